@@ -10,6 +10,7 @@ Options:
   --nodes <count>     nodes in the cluster (default 5)
   --topology <name>   managed (default); static: shards with primaries; chord: a ring with eventual buckets alone
   --updates           update nodes to a newer release, and roll them back
+  --snapshots         short runs with faults during snapshots and slot migrations
   --seeds <count>     number of runs, counting up from --seed
   --minutes <number>  count up from --seed, and start no run after this time; 0.5 is 30 seconds
   --mutation <name>   plant a bug that the simulator must catch; 'list' names them
