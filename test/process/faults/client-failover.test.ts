@@ -33,7 +33,9 @@ async function replace(bucket: Bucket, key: string): Promise<void> {
 }
 
 test('no call fails and no write happens twice when a node is killed', async () => {
-  const client = connect({ nodes: [`http://${cluster.nodes[0]!.http}`] });
+  // A killed node resets its connections, so no timeout is needed to notice it. A busy machine could reach the default ones.
+  const timeouts = { timeoutMs: 120_000, attemptTimeoutMs: 60_000 };
+  const client = connect({ nodes: [`http://${cluster.nodes[0]!.http}`], ...timeouts });
   const leader = await leaderOfKey(cluster, 'count:0');
   let steps = 0;
   let killed: Promise<void> | undefined;

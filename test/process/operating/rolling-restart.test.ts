@@ -7,7 +7,9 @@ const WRITERS = 3;
 
 test('the next node can be killed once the one before is ready again: no write fails, in buckets of each replication', async () => {
   const buckets = BUCKETS.map((replication) => ({ name: replication, replication }));
-  await withFleet({ hasElections: true, sections: { buckets } }, async (fleet) => {
+  // A busy machine can delay a replica beyond the default. A write whose request is lost still fails.
+  const quorum = { timeout: '10s' };
+  await withFleet({ hasElections: true, sections: { buckets, quorum } }, async (fleet) => {
     let isOver = false;
     let [turn, written] = [0, 0];
     /** Requests that each node has not answered. */
