@@ -68,6 +68,7 @@ const HEAVY_FILES = [
   'test/process/data/large-values.test.ts',
   'test/process/data/redis-packages.test.ts',
   'test/process/faults/application-failover.test.ts',
+  'test/process/limits/limits.test.ts',
   'test/process/operating/restart-command.test.ts',
   'test/process/releases/update.test.ts',
 ];
@@ -76,7 +77,7 @@ export const LISTED_FILES = [...QUICK_FILES, ...LONG_FILES, ...HEAVY_FILES];
 
 /** Matches further files that start early because they take long. */
 const STARTS_EARLY =
-  /^test\/sim|\/(bullmq-large|churn|crash|damage|documented-examples|growing|large-slot|limits\/limits|log-nodes|released-data|stop)\./;
+  /^test\/sim|\/(bullmq-large|churn|crash|damage|documented-examples|growing|large-slot|log-nodes|released-data|stop)\./;
 
 export type ProjectName =
   | 'conventions'

@@ -39,12 +39,17 @@ const sha1 = (source: string): string => createHash('sha1').update(source).diges
 /** Storing a million members takes long, so only a campaign makes all arguments distinct. */
 const MEMBERS = IS_CAMPAIGN ? 1_000_000 : 5000;
 
+/** A command's deadline runs while the scripts before it are compiled. */
+const SCRIPTS_PER_PIPELINE = 32;
+
 const buildScript = (result: number): string => `redis.call('INCR', KEYS[1]) return ${result}`;
 
 async function loadScripts(node: ProbedNode, sources: readonly string[]): Promise<void> {
   await node.send(['SCRIPT', 'FLUSH']);
   // A write makes its script known too, and many of them share one log entry.
-  await node.send(...sources.map((source) => ['EVAL', source, '1', 'scripts']));
+  const commands = sources.map((source) => ['EVAL', source, '1', 'scripts']);
+  for (let at = 0; at < commands.length; at += SCRIPTS_PER_PIPELINE)
+    await node.send(...commands.slice(at, at + SCRIPTS_PER_PIPELINE));
   const known = await node.send(['SCRIPT', 'EXISTS', ...sources.map(sha1)]);
   if ((known as number[]).includes(0)) throw new Error('a script is forgotten');
 }
