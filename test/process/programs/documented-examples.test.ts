@@ -11,12 +11,13 @@ import { requireTools } from '../../support/tools.js';
 requireTools('bash', 'curl', 'redis-cli');
 
 /**
- * Sections without examples. The test cluster has no log nodes and never loses power, disk space or files; the page on operating
- * shows how nodes join and leave; and buckets with other replications reply like any other.
+ * Sections without examples. The test cluster has no log nodes, needs no snapshots, and never loses power, disk space or files; the
+ * page on operating shows how nodes join and leave; and buckets with other replications reply like any other.
  */
 const WITHOUT_EXAMPLE = [
   'Begin a cluster',
   'When nodes come and go',
+  'A node was away for long',
   'Two data nodes and a log replica',
   'Large values',
   'A disk is full',
