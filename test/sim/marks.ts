@@ -17,12 +17,15 @@ export function markState(isReached: (cluster: SimulatedCluster) => boolean): Ma
 export function markCall<Target extends object>(prototype: Target, method: keyof Target & string): Mark {
   return () => {
     let isCalled = false;
-    onTestFinished(
-      patchHidden(prototype, method, (_receiver, args, next) => {
-        isCalled = true;
-        return next(args);
-      }),
-    );
+    const undo = patchHidden(prototype, method, (_receiver, args, next) => {
+      isCalled = true;
+      return next(args);
+    });
+    const patched = prototype[method];
+    onTestFinished(() => {
+      // A run that observes the same method has removed both patches. Undoing this one would bring the run's back for good.
+      if (prototype[method] === patched) undo();
+    });
     return () => isCalled;
   };
 }
