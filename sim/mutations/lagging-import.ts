@@ -3,6 +3,7 @@ import { SlotConfirmations } from '../../src/replication/log/migration/slot-conf
 import { SlotImporter } from '../../src/replication/log/migration/slot-importer.js';
 import { DataReplica } from '../../src/replication/log/replica/data-replica.js';
 import { IncomingSlots } from '../../src/store/slots/incoming-slots.js';
+import { WholeCopies } from '../checkers/copies/whole-copies.js';
 import { SimulationViolation } from '../checkers/violation.js';
 import type { SimulatedCluster } from '../cluster.js';
 import { getReplicaNode } from '../observe.js';
@@ -37,6 +38,8 @@ export const migratePastLaggingReplica: Scenario = async (cluster, until) => {
       next([id, ...report]);
       return next([from, ...report]);
     }),
+    // The source trusts that forged confirmation, and forgets the slot early.
+    patchMethod(WholeCopies.prototype, 'forgot', () => () => {}),
     patchMethod(
       SlotImporter.prototype,
       'ordered',
