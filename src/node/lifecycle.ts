@@ -78,7 +78,7 @@ export class NodeLifecycle implements Ticked, LifecycleControl {
   /** The map found on disk at startup. Hellos carry it until it is applied. */
   storedMap: ClusterMap | undefined;
   /** Functions that are called with each tick. */
-  readonly #tickWatchers: ((lateMs: number) => void)[] = [];
+  readonly #tickWatchers: ((lateMs: number, nowMs: number) => void)[] = [];
   readonly #configuration: NodeConfiguration;
   readonly #env: Env;
   readonly #logger: Logger;
@@ -164,7 +164,7 @@ export class NodeLifecycle implements Ticked, LifecycleControl {
       : [...found, { text: 'waits for the first contact with all other nodes' }];
   }
 
-  watchTicks(watcher: (lateMs: number) => void): void {
+  watchTicks(watcher: (lateMs: number, nowMs: number) => void): void {
     this.#tickWatchers.push(watcher);
   }
 
@@ -187,7 +187,8 @@ export class NodeLifecycle implements Ticked, LifecycleControl {
     } catch (error) {
       this.fail(asError(error));
     }
-    for (const watcher of this.#tickWatchers) watcher(lateMs);
+    const nowMs = this.#env.clock.monotonicMs();
+    for (const watcher of this.#tickWatchers) watcher(lateMs, nowMs);
   }
 
   isAtRest(): boolean {

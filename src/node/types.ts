@@ -202,8 +202,8 @@ export interface StatusApi {
     readonly isLeaving: boolean;
     /** Returns the reasons for which a serving node is not ready, or an empty list when it is. */
     readinessReasons(): readonly ReadinessReason[];
-    /** Calls back with each regular wake-up of the node. `lateMs` is its delay, because the event loop was busy. */
-    watchTicks(watcher: (lateMs: number) => void): void;
+    /** Calls back with each regular wake-up of the node: its delay by a busy event loop, and the node's monotonic time. */
+    watchTicks(watcher: (lateMs: number, nowMs: number) => void): void;
   };
   /** Whether this node is cut off from the majority of groups (`isolation.ts`). */
   readonly isolation: {

@@ -104,7 +104,7 @@ export class RespServer {
     // Requests that wait fail as soon as a new map arrives, even if no client sends anything.
     node.data.loop.addParticipant({ beginIteration: () => {}, endIteration: () => state.access.follow() });
     state.sentinel.configuration = options.sentinel ?? DEFAULT_SENTINEL;
-    node.status.lifecycle.watchTicks(() => state.sentinel.tick(performance.now()));
+    node.status.lifecycle.watchTicks((_lateMs, nowMs) => state.sentinel.tick(nowMs));
     node.status.isolation.whileCutOff(() => this.#closeStranded());
     this.#loop = new IoLoop(node);
     this.#descriptorBound = descriptorBound;

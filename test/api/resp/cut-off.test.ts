@@ -1,5 +1,5 @@
 /** What Redis clients see of a node that has lost its peers, and of the nodes that remain. */
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { LIMITS } from '../../../src/base/limits.js';
 import { splitAddress } from '../../../src/base/network/address.js';
 import { defaultConfiguration } from '../../../src/config/types.js';
@@ -114,6 +114,18 @@ test('an election closes nothing, and Sentinel clients hear of its winner', asyn
   await world.pass(NOTICED_MS);
   expect(await run(client, FIND_MASTER)).toEqual(toEndpoint(findLeader(node)));
   expect(await run(application, 'PING')).toEqual(['pong', '']);
+});
+
+test('the wait of a Sentinel for an election ends by the clock of its node', async () => {
+  const { world, nodes, connect, cutOff } = await openSimulatedCluster({ buckets });
+  const listener = await connect(nodes[0]!, 'SUBSCRIBE +sdown');
+  await world.pass(1000);
+  const realClock = vi.spyOn(performance, 'now').mockReturnValue(performance.now());
+  onTestFinished(() => realClock.mockRestore());
+  cutOff(nodes[0]!);
+  await world.pass(NOTICED_MS);
+  realClock.mockRestore();
+  expect(await listener.next()).toEqual(['message', '+sdown', expect.stringContaining('mymaster')]);
 });
 
 test('a silence within a long election timeout closes nothing', async () => {

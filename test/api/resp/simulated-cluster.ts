@@ -1,5 +1,5 @@
 /** Real nodes under virtual time, each with a real Redis-protocol server. Time passes only while a test lets it. */
-import { setImmediate as nextIteration } from 'node:timers/promises';
+import { setImmediate as nextIteration, setTimeout as sleep } from 'node:timers/promises';
 import { onTestFinished } from 'vitest';
 import { startRespServer } from '../../../src/api/resp/server.js';
 import type { Node } from '../../../src/node/node.js';
@@ -7,6 +7,8 @@ import { NodeWorld, type StartOptions } from '../../support/nodes/nodes.js';
 import { type Decoded, RespSocket } from '../../support/resp-socket.js';
 
 const STEP_MS = 5;
+/** After these steps virtual time runs no faster than real time, so that a slow kernel does not let the node's timeouts pass. */
+const FAST_STEPS = 20;
 
 export async function openSimulatedCluster(options: StartOptions, count = 3) {
   const world = new NodeWorld('redis clients', count);
@@ -18,17 +20,16 @@ export async function openSimulatedCluster(options: StartOptions, count = 3) {
     await Promise.all(servers.map((server) => server.close()));
   });
 
-  const step = async (): Promise<void> => {
-    await nextIteration();
-    await world.pass(STEP_MS);
-  };
   /** Lets virtual time pass until something has happened on a socket. */
   const settle = async <T>(promise: Promise<T>): Promise<T> => {
     let isSettled = false;
     void Promise.allSettled([promise]).then(() => {
       isSettled = true;
     });
-    while (!isSettled) await step();
+    for (let step = 0; !isSettled; step++) {
+      await (step < FAST_STEPS ? nextIteration() : sleep(STEP_MS));
+      await world.pass(STEP_MS);
+    }
     return promise;
   };
   const run = (socket: RespSocket, command: string): Promise<Decoded> =>
