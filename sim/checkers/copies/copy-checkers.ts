@@ -1,9 +1,11 @@
 /** Passes what replicas do to `RecoverableWrites` and `WholeCopies`, whose guarantees hold from level 3 on. */
+
 import type { LogEntry } from '../../../src/protocol/log-core.js';
 import { DataReplica } from '../../../src/replication/log/replica/data-replica.js';
 import type { PendingRequest } from '../../../src/replication/log/replica/pending.js';
 import { DirectReplies } from '../../../src/replication/log/replica/replies.js';
 import { ReplyGate } from '../../../src/replication/log/replica/reply-gate.js';
+import { LogRoute } from '../../../src/replication/log/routing/log-route.js';
 import { isSlotEntry, readSlotEntry, SLOT_ENTRY } from '../../../src/store/slots/slot-entries.js';
 import type { SimulatedCluster } from '../../cluster.js';
 import { type HiddenMethod, patchHidden, undoAll } from '../../patch.js';
@@ -46,6 +48,11 @@ export class CopyCheckers {
       this.#monitor.observe(),
       patchHidden(DirectReplies.prototype, 'respond', respond),
       patchHidden(ReplyGate.prototype, 'respond', respond),
+      patchHidden(LogRoute.prototype, 'replied', (_route, args, next) => {
+        this.#writes.isRelaying = true;
+        next(args);
+        this.#writes.isRelaying = false;
+      }),
       patchHidden(DataReplica.prototype, 'applyEntry', (replica, args, next) => {
         applying = [replica as DataReplica, args[0] as LogEntry];
         next(args);

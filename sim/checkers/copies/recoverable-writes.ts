@@ -58,6 +58,8 @@ export class RecoverableWrites {
   readonly #slots = new Map<string, WrittenSlot>();
   readonly #slotsByLog = new Map<number, Set<WrittenSlot>>();
   readonly #due = new Set<WrittenSlot>();
+  /** Whether a route is handling a peer's reply. That peer has acknowledged its own entry, not a retry in the log here. */
+  isRelaying = false;
 
   constructor(clock: { readonly nowMs: number }, monitor: ReplicaMonitor, losses: DiskLosses) {
     this.#clock = clock;
@@ -77,6 +79,10 @@ export class RecoverableWrites {
     const arrival = machine.slotTable.getArrival(slot);
     const undo = patchMethod(request, 'respond', () => (reply) => {
       undo();
+      if (this.isRelaying) {
+        request.respond(reply);
+        return;
+      }
       const written = this.#getSlot(host.protocol.replication, slot);
       const { firstIndex = index, lastIndex = 0 } = written.spans.get(arrival) ?? {};
       if (index > lastIndex)
