@@ -5,22 +5,25 @@ import { DEFAULT_BUCKET, NodeWorld } from '../../support/nodes/nodes.js';
 
 const SEGMENT_BYTES = 2 ** 16;
 
-test('the entries that a quiet log retains do not keep the segments of a busy one', async () => {
-  const shipped = { ...LIMITS };
-  onTestFinished(() => void Object.assign(LIMITS, shipped));
-  Object.assign(LIMITS, {
-    logSegmentBytes: SEGMENT_BYTES,
-    logFillBytes: 4096,
-    retainedLogBytesAlone: SEGMENT_BYTES,
-    retainedLogAgeBytes: 4 * SEGMENT_BYTES,
-  });
-  const world = new NodeWorld('quiet log', 1);
-  const [node] = await world.startAll({
-    buckets: [DEFAULT_BUCKET, { ...DEFAULT_BUCKET, name: 'quiet', replication: 'primary' }],
-  });
-  const set = ['SET', 'key', 'x'.repeat(SEGMENT_BYTES / 2)];
-  expect(await world.run(node!, set, { bucket: 'quiet' })).toBe('+OK');
-  for (let count = 0; count < 60; count++) expect(await world.run(node!, set)).toBe('+OK');
-  await world.pass(4000);
-  expect(world.machines[0]!.disk.list('/data/log').length).toBeLessThan(6);
-});
+test.each(['primary', 'mencius'] as const)(
+  'a quiet %s log does not keep the segments of a busy one',
+  async (replication) => {
+    const shipped = { ...LIMITS };
+    onTestFinished(() => void Object.assign(LIMITS, shipped));
+    Object.assign(LIMITS, {
+      logSegmentBytes: SEGMENT_BYTES,
+      logFillBytes: 4096,
+      retainedLogBytesAlone: SEGMENT_BYTES,
+      retainedLogAgeBytes: 4 * SEGMENT_BYTES,
+    });
+    const world = new NodeWorld('quiet log', 1);
+    const [node] = await world.startAll({
+      buckets: [DEFAULT_BUCKET, { ...DEFAULT_BUCKET, name: 'quiet', replication }],
+    });
+    const set = ['SET', 'key', 'x'.repeat(SEGMENT_BYTES / 2)];
+    expect(await world.run(node!, set, { bucket: 'quiet' })).toBe('+OK');
+    for (let count = 0; count < 60; count++) expect(await world.run(node!, set)).toBe('+OK');
+    const countSegments = (): number => world.machines[0]!.disk.list('/data/log').length;
+    await world.until('the old segments are removed', () => countSegments() < 6, 600_000);
+  },
+);

@@ -8,6 +8,8 @@ interface CheckpointedLog {
   readonly durableIndex: number;
   /** The durable index of the checkpoint before. */
   readonly durableBefore: number;
+  /** Entries up to here are dropped, since a quiet group would otherwise keep all segments that the busy ones write after them. */
+  readonly staleIndex: number;
   /** Whether the state has all its slots. */
   readonly isComplete: boolean;
   /** Whether the group has no other member. */
@@ -16,13 +18,11 @@ interface CheckpointedLog {
 
 export function findCompactableIndex(
   host: Pick<ReplicaHost, 'log' | 'diskSpace'>,
-  { logNumber, durableIndex, durableBefore, isComplete, isAlone }: CheckpointedLog,
+  { logNumber, durableIndex, durableBefore, staleIndex, isComplete, isAlone }: CheckpointedLog,
 ): number {
   const { retainedLogEntries, retainedForMissingEntries } = LIMITS;
   const retainedEntries = host.diskSpace.isLowHere ? 0 : retainedLogEntries;
   const retainedBytes = isAlone ? LIMITS.retainedLogBytesAlone : LIMITS.retainedLogBytes;
-  // A group that has become quiet would otherwise keep all segments that the busy ones write after its entries.
-  const staleIndex = Math.min(durableIndex, host.log.findLastStale(logNumber));
   return Math.min(
     // The missing slots would be absent from a snapshot, which would remove them from members that still have them. So these
     // members must be able to catch up from the log.

@@ -93,6 +93,8 @@ export abstract class Replica<Read>
   #isMember: boolean;
   /** Whether the group continues without this node, which is removing its data of the group. */
   #isRetired = false;
+  /** The last entry that kept old segments of the node's log at the last checkpoint, or 0. */
+  #staleIndex = 0;
   #leading = false;
   #term = 0;
   #leader: NodeId | undefined;
@@ -266,6 +268,7 @@ export abstract class Replica<Read>
       if (this.#leader !== undefined && !(this.#leading && this.stateMissing))
         this.memberLookup.noteLeader(nowMs);
       this.#keepUp(nowMs);
+      if (this.#staleIndex > 0) this.#outgrowStaleEntries();
       if (this.stateMissing) this.#seekState(nowMs);
       else if (this.#leading) {
         if (!this.host.diskSpace.hasFreeSpace(this.host.self))
@@ -276,6 +279,12 @@ export abstract class Replica<Read>
       }
     });
     if (this.core.hasEffects()) this.markDirty();
+  }
+
+  /** A protocol that keeps its last entries would keep their segments for as long as the group is quiet. Empty entries replace them. */
+  #outgrowStaleEntries(): void {
+    if (this.policy.compactableIndex >= this.#staleIndex) this.#staleIndex = 0;
+    else if (this.accepts && this.appliedIndex === this.groupLog.lastIndex()) this.moveOn();
   }
 
   /** A suspended member may campaign when its leader is gone, because the new term resumes its state. */
@@ -501,7 +510,7 @@ export abstract class Replica<Read>
     return this.#leading && this.#outgoing.admission.isTooOld;
   }
 
-  /** Adds an entry without an effect, if members may lack parts of a state that is otherwise up to date. */
+  /** Adds an entry without an effect. */
   protected moveOn(): void {}
 
   /** Removes this node's data of a group that has been dissolved or has other members now. `onDone` is called when only the log is left. */
@@ -531,11 +540,20 @@ export abstract class Replica<Read>
     invariant(this.durableIndex <= this.appliedIndex, 'a checkpoint reflects only applied entries');
     this.#durableIndexTracker.reaches(this.durableIndex);
     const { logNumber, durableIndex, isComplete } = this;
+    const staleIndex = Math.min(durableIndex, this.host.log.findLastStale(logNumber));
+    this.#staleIndex = staleIndex;
     const { configuration } = this.core.status();
     const { voters, outgoing, learners } = configuration;
     const isAlone = [...voters, ...outgoing, ...learners].every((member) => member === this.member);
     return Math.min(
-      findCompactableIndex(this.host, { logNumber, durableIndex, durableBefore, isComplete, isAlone }),
+      findCompactableIndex(this.host, {
+        logNumber,
+        durableIndex,
+        durableBefore,
+        staleIndex,
+        isComplete,
+        isAlone,
+      }),
       this.#outgoing.compactableIndex,
       this.#durableIndexTracker.index,
       this.policy.compactableIndex,
