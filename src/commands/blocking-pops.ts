@@ -114,6 +114,7 @@ function defineBlockingMultiPop(pop: CommandDefinition, details: Details): Comma
       return toBlockingRequest(timeout, demands);
     },
     estimateElements: (sizes, args) => pop.estimateElements?.(sizes, args.slice(1)) ?? 0,
+    estimateBytes: (sizes, args, count) => pop.estimateBytes?.(sizes, args.slice(1), count) ?? 0,
     execute: (context, args) => validate(args) ?? pop.execute(context, args.slice(1)),
   });
 }

@@ -13,6 +13,7 @@ import type { ReplyDestination } from '../keyspace/reply-builder.js';
 import type { BucketDescription } from '../keyspace/types.js';
 import type { CollectionSizes } from '../types/collections/collection-sizes.js';
 import type { EncodingLimits } from '../types/collections/encoding-limits.js';
+import type { ValueSizes } from '../types/collections/value-sizes.js';
 import type { KeyShape } from './command-keys.js';
 
 /** How commands can change the state of their group beyond one bucket's keys. */
@@ -209,6 +210,11 @@ export interface CommandDefinition {
    * The number of arguments has been checked, but they may be invalid.
    */
   readonly estimateElements?: (sizes: CollectionSizes, args: readonly Buffer[]) => number;
+  /**
+   * For commands that hold stored data all at once, or write more than their arguments: about how many bytes. `elementCount` is the
+   * result of `estimateElements`. A reply from a `ReplyBuilder` does not count, since it can be dropped.
+   */
+  readonly estimateBytes?: (sizes: ValueSizes, args: readonly Buffer[], elementCount: number) => number;
   /** Whether the command changes the state and must pass through the log. Derived: it has the flag `write`. */
   readonly isWrite: boolean;
   /** Derived for the categories of collections, where it is `collection`. */
@@ -295,6 +301,7 @@ const ALL_FIELDS: object = {
   valueAfterKey: undefined,
   announcedBytes: undefined,
   estimateElements: undefined,
+  estimateBytes: undefined,
   isWrite: undefined,
   inEventualBuckets: undefined,
   split: undefined,

@@ -3,6 +3,7 @@
  * many readers) share one copy, as they do for a string that is stored whole.
  */
 import { LIMITS } from '../base/limits.js';
+import { MEMORY_GUARD } from '../base/memory/guard.js';
 
 export class JoinedStrings {
   /** Keyed by the key prefix of the string's chunks, oldest first. `version` is that of the string's metadata record. */
@@ -15,6 +16,8 @@ export class JoinedStrings {
 
   keep(name: string, version: number, value: Buffer): void {
     this.#strings.delete(name);
+    // A new weak reference keeps its target until the current task ends, and a transaction may read many strings in one task.
+    if (MEMORY_GUARD.isShort) return;
     this.#strings.set(name, { version, value: new WeakRef(value) });
     if (this.#strings.size > LIMITS.maxJoinedStrings)
       this.#strings.delete(this.#strings.keys().next().value!);

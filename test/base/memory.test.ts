@@ -58,6 +58,13 @@ describe('the guard', () => {
     expect(guard.isShort).toBe(false);
   });
 
+  test('rejects a large buffer while the C library keeps the memory of freed ones', () => {
+    const { guard, memory } = createGuard(50 * MIB);
+    memory.unusedBytes = 100 * MIB;
+    expect(guard.admits({ bufferBytes: LIMITS.maxValueBytes })).toBe(false);
+    expect(guard.admits({ bufferBytes: 8 * MIB })).toBe(true);
+  });
+
   test('rejects without a collection for each request, keeps a reserve, and recovers', () => {
     const { guard, memory } = createGuard(300 * MIB);
     for (let i = 0; i < 100; i++) expect(guard.mayKeep(MIB)).toBe(false);

@@ -223,7 +223,8 @@ async function compareRun(
     const theirs = fromRedis(await callRedis(name, words));
     // Inside a transaction an estimate meets arguments that nothing has checked.
     expect(
-      machine.machine.beginEstimate().countCommand(0, definition, words.map(bytes)),
+      machine.machine.beginEstimate().computeCost({ bucketId: 0, definition, args: words.map(bytes) })
+        .elementCount,
     ).toBeGreaterThanOrEqual(0);
     const ours = fromOurs(machine.run(name, ...words));
     if (name === 'dump') {

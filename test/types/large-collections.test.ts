@@ -1,7 +1,9 @@
 /** The work of commands over large collections, counted in calls of the engine, and the estimates of that work. */
+
 import { describe, expect, test, vi } from 'vitest';
 import { toElementsBucketId } from '../../src/base/key-mapping.js';
 import { LIMITS } from '../../src/base/limits.js';
+import type { BucketCommand } from '../../src/commands/definition.js';
 import { encodeTransaction } from '../../src/commands/internal/transaction.js';
 import type { SetReply } from '../../src/keyspace/reply.js';
 import { BatchBuilder } from '../../src/store/machine/batch.js';
@@ -176,5 +178,54 @@ describe('an estimate', () => {
     const payload = builder.take(store.nowMs, 2);
     const counts = [false, true].map((reads) => store.machine.beginEstimate().countEntry(payload, reads));
     expect(counts).toEqual([SIZE - 2, 2 * SIZE - 2]);
+  });
+});
+
+describe('the estimate of the bytes that a request holds', () => {
+  const LONG_BYTES = 10_000;
+  const long = Array.from({ length: 1000 }, (_, number) => `m${number}`.padEnd(LONG_BYTES));
+  const store = createStore(
+    ['rpush', 'l', ...long, ...MEMBERS],
+    ['rpush', 'outlier', 'a', 'b', 'c', 'd', 'e', 'x'.repeat(2_000_000), ...MEMBERS],
+    ['sadd', 's', ...long],
+    ['sadd', 'one', long[0]!],
+    ['zadd', 'z', ...long.flatMap((member, number) => [number, member])],
+    ['setrange', 'string', 999_999, 'x'],
+  );
+  const toCommand = (line: string) => {
+    const [name, ...words] = line.split(' ');
+    return { bucketId: 0, definition: command(name!), args: words.map(bytes) };
+  };
+  const estimateMb = (request: BucketCommand): number =>
+    Math.round(store.machine.beginEstimate().computeCost(request).heldBytes / 1e6);
+
+  test.each([
+    ['lpop l 500', 5],
+    ['rpop l 500', 0],
+    ['lpop outlier 10', 0],
+    ['blmpop 0 2 missing l left count 200', 2],
+    ['ltrim l 0 299', 3],
+    ['ltrim l 0 -2', 0],
+    ['lrem l 0 m1', 0],
+    ['copy l to', 10],
+    ['copy string to', 1],
+    ['sort s alpha limit 0 1', 10],
+    ['spop s 300', 3],
+    ['srandmember one -700', 7],
+    ['sinterstore to s one', 0],
+    ['zunionstore to 2 z s', 20],
+    ['zpopmin z 400', 4],
+    ['bitop or to string string', 2],
+    ['setrange string 3000000 x', 2],
+    ['setbit string 7000000 1', 0],
+    ['bitfield to get u8 90000000 set u8 16000000 1', 2],
+  ])('of %s is %i MB', (line, expected) => {
+    expect(estimateMb(toCommand(line))).toBe(expected);
+  });
+
+  test('of a transaction is that of all its writes and its largest read', () => {
+    const commands = ['copy s a', 'copy s b', 'sunion s', 'sunion s'].map(toCommand);
+    const args = encodeTransaction(bytes('s'), [], commands);
+    expect(estimateMb({ bucketId: 0, definition: command('quoin.exec'), args })).toBe(30);
   });
 });

@@ -18,6 +18,12 @@ const RESERVE_FACTOR = 1.3;
 const SHARE_AFTER_COLLECTION = 0.9;
 /** After a collection that has freed too little, the next one waits for this multiple of its duration. */
 const PAUSE_FACTOR = 10;
+/** glibc maps a buffer of this size anew, whatever free memory it has kept from smaller ones. */
+const MAPPED_BUFFER_BYTES = 32 * MIB;
+/** Such a buffer must leave this much to the process, which still has to replicate and store it. */
+const MIN_UNUSED_BYTES = 96 * MIB;
+/** What a write holds is copied into the ledger, and from there into a transaction of the disk store. */
+const WRITE_SHARE = 1 / 8;
 /** Memory is measured whenever this much has been reported. */
 export const MEASURING_STEP_BYTES = MIB;
 
@@ -33,6 +39,8 @@ export interface MemoryProbe {
   measure(): MemoryUse;
   /** The buffers of the engines, which have their own bounds. Counting them walks all buckets. */
   countEngineBytes(): number;
+  /** What the process can still take from its container or machine. */
+  measureUnusedBytes(): number;
   collectGarbage(): void;
   monotonicMs(): number;
 }
@@ -69,6 +77,11 @@ export class MemoryGuard {
   /** The budget, or 0 if none is enforced. */
   get budgetBytes(): number {
     return this.#probe?.budgetBytes ?? 0;
+  }
+
+  /** The stored data that one logged write may hold, or 0 without a budget. Once it is logged, no replica can stop it. */
+  get maxWriteBytes(): number {
+    return WRITE_SHARE * this.budgetBytes;
   }
 
   get #limitBytes(): number {
@@ -127,6 +140,8 @@ export class MemoryGuard {
 
   #fits(probe: MemoryProbe, use: MemoryUse, demand: MemoryDemand, share: number): boolean {
     const { bufferBytes = 0, heapBytes = 0, usesReserve = false } = demand;
+    if (bufferBytes >= MAPPED_BUFFER_BYTES && bufferBytes + MIN_UNUSED_BYTES > probe.measureUnusedBytes())
+      return false;
     const limitBytes = this.#limitBytes * (usesReserve ? RESERVE_FACTOR : 1);
     return (
       use.heapBytes + heapBytes <= share * probe.usableHeapBytes &&

@@ -82,6 +82,13 @@ function parseOperations(args: readonly Buffer[]): Operation[] | ErrorReply {
   return operations;
 }
 
+/** Returns the highest bit offset at which the command writes, or 0. */
+export function findHighestWrite(args: readonly Buffer[]): number {
+  const operations = parseOperations(args.slice(1));
+  if (operations instanceof ErrorReply) return 0;
+  return operations.reduce((most, { kind, offset }) => (kind === 'GET' ? most : Math.max(most, offset)), 0);
+}
+
 export function checkBitField(args: readonly Buffer[], readOnly: boolean): ErrorReply | undefined {
   const operations = parseOperations(args.slice(1));
   if (operations instanceof ErrorReply) return operations;

@@ -2,7 +2,7 @@
 import { isKeyword } from '../../keyspace/arguments.js';
 import { defineCommand } from '../definition.js';
 import { ONE_KEY } from '../shapes.js';
-import { checkBitField, runBitField } from './bit-fields.js';
+import { checkBitField, findHighestWrite, runBitField } from './bit-fields.js';
 
 export const bitfield = defineCommand({
   ...ONE_KEY,
@@ -21,5 +21,6 @@ export const bitfield = defineCommand({
   ],
   inEventualBuckets: 'read-modify-write',
   validate: (args) => checkBitField(args, false),
+  estimateBytes: (sizes, args) => sizes.estimateGrowth(args[0]!, findHighestWrite(args) / 8),
   execute: runBitField,
 });

@@ -66,6 +66,7 @@ export const bitop = defineCommand({
     const operation = parse(args);
     return operation instanceof ErrorReply ? operation : undefined;
   },
+  estimateBytes: (sizes, args) => args.slice(2).reduce((sum, key) => sum + sizes.estimate(key), 0),
   execute(context, args) {
     const operation = parse(args);
     if (operation instanceof ErrorReply) return operation;

@@ -34,6 +34,10 @@ export const setbit = defineCommand({
     const parsed = parse(args);
     return parsed instanceof ErrorReply ? parsed : undefined;
   },
+  estimateBytes(sizes, args) {
+    const parsed = parse(args);
+    return parsed instanceof ErrorReply ? 0 : sizes.estimateGrowth(args[0]!, parsed.offset / 8);
+  },
   execute(context, args) {
     const parsed = parse(args);
     if (parsed instanceof ErrorReply) return parsed;

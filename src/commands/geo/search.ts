@@ -132,6 +132,10 @@ function defineSearch(
       return request instanceof ErrorReply ? request : undefined;
     },
     estimateElements: (sizes, args) => estimateSearch(sizes, form, args),
+    estimateBytes(sizes, args, count) {
+      const request = parseSearch(form, args);
+      return request instanceof ErrorReply ? 0 : sizes.estimateMembers(request.key, count);
+    },
     execute: ({ keyspace }, args) => search(keyspace, form, args),
   });
 }

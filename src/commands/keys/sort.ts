@@ -274,6 +274,7 @@ function sortingCommand(mayStore: boolean) {
       const sorting = parse(args, mayStore);
       return sorting instanceof ErrorReply ? 0 : estimateSort(sizes, args, sorting);
     },
+    estimateBytes: (sizes, args, count) => sizes.estimate(args[0]!, count),
     execute({ keyspace }, args) {
       const sorting = parse(args, mayStore);
       return sorting instanceof ErrorReply ? sorting : run(keyspace, args, sorting);

@@ -54,6 +54,12 @@ export const lmpop = defineCommand({
     if (wanted instanceof ErrorReply) return 0;
     return wanted.keys.reduce((most, key) => Math.max(most, sizes.count(key, wanted.count)), 0);
   },
+  estimateBytes(sizes, args, count) {
+    const wanted = parse(args);
+    if (wanted instanceof ErrorReply) return 0;
+    const key = wanted.keys.find((one) => sizes.keyspace.find(one) !== undefined);
+    return key === undefined ? 0 : sizes.estimate(key, count, wanted.end === 'left' ? 0 : -count);
+  },
   execute(context, args) {
     const { keyspace, level } = context;
     const wanted = parse(args);

@@ -4,6 +4,7 @@ import { FIRST_LEVEL } from '../../base/levels.js';
 import { clampToSafe, NOT_AN_INTEGER, parseInteger } from '../../keyspace/arguments.js';
 import { type ErrorReply, OK } from '../../keyspace/reply.js';
 import { ReplyBuilder } from '../../keyspace/reply-builder.js';
+import { isRebuildCheaper } from '../../types/collections/collection.js';
 import { List } from '../../types/list.js';
 import { defineCommand } from '../definition.js';
 import { ONE_KEY } from '../shapes.js';
@@ -58,6 +59,15 @@ export const ltrim = defineCommand({
   validate: check,
   estimateElements: (sizes, args) =>
     sizes.countTrim(args[0]!, sizes.countRanks(args[0]!, args[1]!, args[2]!)),
+  estimateBytes(sizes, args) {
+    const list = check(args) === undefined ? List.find(sizes.keyspace, args[0]!) : undefined;
+    if (list === undefined) return 0;
+    const { first, end } = resolveRanks(list, args);
+    // Only a trim that rebuilds the list reads the elements that stay.
+    return isRebuildCheaper(list.length - (end - first), list.length)
+      ? sizes.estimate(args[0]!, end - first, first)
+      : 0;
+  },
   execute({ keyspace, level = FIRST_LEVEL }, args) {
     const error = check(args);
     if (error !== undefined) return error;

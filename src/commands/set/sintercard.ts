@@ -49,6 +49,10 @@ export const sintercard = defineCommand({
     const request = parse(args);
     return request instanceof ErrorReply ? 0 : sizes.countCombined('intersection', request.keys);
   },
+  estimateBytes(sizes, args, count) {
+    const request = parse(args);
+    return request instanceof ErrorReply ? 0 : sizes.estimateCombined('intersection', request.keys, count);
+  },
   execute({ keyspace }, args) {
     const request = parse(args);
     if (request instanceof ErrorReply) return request;

@@ -30,6 +30,7 @@ export const spop = defineCommand({
   complexity: 'O(N) for N members',
   validate: check,
   estimateElements: (sizes, args) => sizes.countRequested(args[0]!, args[1]),
+  estimateBytes: (sizes, args, count) => sizes.estimateMembers(args[0]!, count),
   execute({ keyspace, seed = 0, level = FIRST_LEVEL }, args) {
     const error = check(args);
     if (error !== undefined) return error;

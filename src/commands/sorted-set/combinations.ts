@@ -183,6 +183,10 @@ function defineCombine(
       const request = parse(args, operation, purpose, name);
       return request instanceof ErrorReply ? 0 : sizes.countCombined(operation, request.keys);
     },
+    estimateBytes(sizes, args, count) {
+      const request = parse(args, operation, purpose, name);
+      return request instanceof ErrorReply ? 0 : sizes.estimateCombined(operation, request.keys, count);
+    },
     execute({ keyspace }, args) {
       const request = parse(args, operation, purpose, name);
       if (request instanceof ErrorReply) return request;
@@ -218,6 +222,10 @@ function defineCombineStore(operation: Operation, details: Details): CommandDefi
     estimateElements(sizes, args) {
       const request = parse(args.slice(1), operation, 'store', name);
       return request instanceof ErrorReply ? 0 : sizes.countCombined(operation, request.keys, args[0]);
+    },
+    estimateBytes(sizes, args, count) {
+      const request = parse(args.slice(1), operation, 'store', name);
+      return request instanceof ErrorReply ? 0 : sizes.estimateCombined(operation, request.keys, count);
     },
     execute({ keyspace }, args) {
       const request = parse(args.slice(1), operation, 'store', name);

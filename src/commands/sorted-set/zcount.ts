@@ -66,6 +66,7 @@ function defineRemoveRange(kind: RangeKind, details: Details): CommandDefinition
         ? 0
         : sizes.countTrim(args[0]!, estimateSpan(sizes, args[0]!, findSpan));
     },
+    estimateBytes: (sizes, args, count) => sizes.estimateMembers(args[0]!, count),
     execute({ keyspace, level = FIRST_LEVEL }, args) {
       const findSpan = parseSpan(kind, args[1]!, args[2]!);
       if (findSpan instanceof ErrorReply) return findSpan;

@@ -43,6 +43,7 @@ function definePop(
     complexity: 'O(M log N) for M removed members of a set of N',
     validate: check,
     estimateElements: (sizes, args) => sizes.countRequested(args[0]!, args[1]),
+    estimateBytes: (sizes, args, count) => sizes.estimateMembers(args[0]!, count),
     execute({ keyspace, level }, args) {
       const error = check(args);
       if (error !== undefined) return error;
@@ -109,6 +110,11 @@ export const zmpop = defineCommand({
     const wanted = parse(args);
     if (wanted instanceof ErrorReply) return 0;
     return wanted.keys.reduce((most, key) => Math.max(most, sizes.count(key, wanted.count)), 0);
+  },
+  estimateBytes(sizes, args, count) {
+    const wanted = parse(args);
+    if (wanted instanceof ErrorReply) return 0;
+    return wanted.keys.reduce((most, key) => Math.max(most, sizes.estimateMembers(key, count)), 0);
   },
   execute(context, args) {
     const { keyspace, level } = context;

@@ -224,6 +224,7 @@ export const zrangestore = defineCommand({
     return request instanceof ErrorReply ? request : undefined;
   },
   estimateElements: (sizes, args) => sizes.store(args[0], estimateRange(sizes, args.slice(1), STORES)),
+  estimateBytes: (sizes, args, count) => sizes.estimateMembers(args[1]!, count),
   execute({ keyspace }, args) {
     const request = parse(args.slice(1), STORES);
     if (request instanceof ErrorReply) return request;

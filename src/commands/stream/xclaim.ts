@@ -162,6 +162,10 @@ export const xclaim: CommandDefinition = defineCommand({
     const atMs = Math.max(0, Math.round(delivered.atMs + aheadMs));
     return { definition: xclaim, args: args.with(delivered.index, encodeInteger(atMs)) };
   },
+  estimateBytes(sizes, args) {
+    const claim = parseClaim(args);
+    return claim instanceof ErrorReply || claim.isIdAlone ? 0 : sizes.estimate(args[0]!, claim.ids.length);
+  },
   execute(context, args) {
     const { keyspace } = context;
     const stream = Stream.find(keyspace, args[0]!);
@@ -223,6 +227,11 @@ export const xautoclaim = defineCommand({
     const search = parseSearch(args);
     if (search instanceof ErrorReply) return 0;
     return Math.min(search.count * ATTEMPTS, estimatePending(sizes, args[0]!, args[1]!));
+  },
+  estimateBytes(sizes, args, count) {
+    const search = parseSearch(args);
+    if (search instanceof ErrorReply || search.isIdAlone) return 0;
+    return sizes.estimate(args[0]!, Math.min(count, search.count));
   },
   execute(context, args) {
     const { keyspace } = context;

@@ -1,4 +1,5 @@
 /** The memory of the real machine: the default of `limits.memory`, and the measurements of the guard (`base/memory/guard.ts`). */
+import { readFileSync } from 'node:fs';
 import { totalmem } from 'node:os';
 import { getHeapStatistics } from 'node:v8';
 import { LIMITS } from '../../base/limits.js';
@@ -13,6 +14,15 @@ const MAX_EMBEDDED_BYTES = 1024 * MIB;
 /** Node.js reads the limit of cgroup v1 or v2. Without one it reports nothing, 0 or a huge number, depending on its version. */
 function readMachineBytes(): number {
   return Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY);
+}
+
+/** Returns the memory of this process without mapped files, or 0 where the system does not tell. */
+function readPrivateBytes(): number {
+  try {
+    return 1024 * Number(/^RssAnon:\s*(\d+)/m.exec(readFileSync('/proc/self/status', 'latin1'))?.[1] ?? 0);
+  } catch {
+    return 0;
+  }
 }
 
 function toBudget(bytes: number): number {
@@ -51,6 +61,7 @@ export function createMemoryProbe(budgetBytes: number, countEngineBytes: () => n
     usableHeapBytes: USABLE_HEAP_BYTES,
     measure,
     countEngineBytes,
+    measureUnusedBytes: () => readMachineBytes() - readPrivateBytes(),
     collectGarbage,
     monotonicMs: () => performance.now(),
   };

@@ -8,6 +8,7 @@
  * what it has already read (`#floor`).
  */
 import { LIMITS } from '../../base/limits.js';
+import { MEMORY_GUARD } from '../../base/memory/guard.js';
 import { KEY_HASH_END } from '../../base/slots.js';
 import type { KeyChangeRecord } from '../../keyspace/change.js';
 import { sizeOfChange } from '../../store/feed/change-history.js';
@@ -203,9 +204,9 @@ export class Watch implements FeedReader {
   // Catching up with its own follower
 
   get isFull(): boolean {
-    return (
-      this.#waiting.length >= LIMITS.maxWaitingEvents || this.#waitingBytes >= LIMITS.maxWaitingEventBytes
-    );
+    // Many slow watchers can fill a small node, although each stays within its own limit.
+    const maxBytes = MEMORY_GUARD.isShort ? LIMITS.maxShortResponseBytes : LIMITS.maxWaitingEventBytes;
+    return this.#waiting.length >= LIMITS.maxWaitingEvents || this.#waitingBytes >= maxBytes;
   }
 
   begun(): void {}

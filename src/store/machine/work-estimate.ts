@@ -1,12 +1,13 @@
 /**
- * Estimates how many elements commands will read or write, before they run. Long work is announced to peers, and a command past
- * `LIMITS.maxCommandElements` is rejected (`replication/log/replica/long-entries.ts`).
+ * Estimates how many elements commands will read or write, and how much they will hold in memory, before they run. Long work is
+ * announced to peers, and a command past a limit is rejected (`replication/log/replica/long-entries.ts`).
  *
  * Invariant: an estimate changes nothing, and the result of a logged command never depends on it, so replicas need not agree on it.
  */
+
 import { ByteReader, DecodeError } from '../../base/encoding/bytes.js';
 import { checkArity } from '../../commands/arity.js';
-import type { CommandDefinition } from '../../commands/definition.js';
+import type { BucketCommand, CommandDefinition } from '../../commands/definition.js';
 import { quoinWithChunks } from '../../commands/internal/chunks.js';
 import { quoinExec } from '../../commands/internal/scripts/quoin-exec.js';
 import { parseTransaction } from '../../commands/internal/transaction.js';
@@ -15,6 +16,7 @@ import { RecordDamaged } from '../../engine/repair/damage.js';
 import { ErrorReply } from '../../keyspace/reply.js';
 import { CollectionSizes } from '../../types/collections/collection-sizes.js';
 import { CommandRejection } from '../../types/collections/command-rejection.js';
+import { ValueSizes } from '../../types/collections/value-sizes.js';
 import type { BucketKeySpace } from '../buckets/bucket-key-space.js';
 import { COMMANDS_HEADER_BYTES, SUB_BATCH_COUNT_AT } from './batch.js';
 import { joinCommand } from './chunked-run.js';
@@ -33,48 +35,85 @@ export function needsEstimate(definition: CommandDefinition): boolean {
   );
 }
 
+export interface CommandCost {
+  readonly elementCount: number;
+  /** The elements and the bytes in memory at the peak. The reads of a transaction run one after the other, so only the largest counts. */
+  readonly heldElements: number;
+  readonly heldBytes: number;
+}
+
 /** The estimate for one command, or for the commands of one entry in their order. */
 export class WorkEstimate {
   readonly #openBucket: (bucketId: number) => BucketKeySpace | undefined;
   #sizes: Map<number, CollectionSizes> | undefined;
-  #readElements = 0;
-  #largestRead = 0;
 
   /** `openBucket` prepares a bucket for reads that do not count as uses. */
   constructor(openBucket: (bucketId: number) => BucketKeySpace | undefined) {
     this.#openBucket = openBucket;
   }
 
-  /** How many of the counted elements need no memory at the peak, because the reads of a transaction run one after the other. */
-  get transientElements(): number {
-    return this.#readElements - this.#largestRead;
-  }
-
   countCommand(bucketId: number, definition: CommandDefinition, args: readonly Buffer[]): number {
-    if (definition !== quoinWithChunks) return this.#countWhole(bucketId, definition, args);
-    const keyspace = this.#openBucket(bucketId);
-    const joined = keyspace && unlessInvalid(() => joinCommand(keyspace, args));
-    return joined === undefined ? 0 : this.#countWhole(bucketId, joined.definition, joined.args);
-  }
-
-  #countWhole(bucketId: number, definition: CommandDefinition, args: readonly Buffer[]): number {
-    if (definition !== quoinExec) return this.#countSingle(bucketId, definition, args);
-    const transaction = args[1] && parseTransaction(args[1]);
-    if (transaction === undefined || transaction instanceof ErrorReply) return 0;
     let count = 0;
-    for (const queued of transaction.commands) {
-      const nested = commandById(queued.commandId);
-      if (nested === undefined) continue;
-      const elementCount = this.#countSingle(queued.bucketId, nested, queued.args);
-      count += elementCount;
-      if (nested.isWrite) continue;
-      this.#readElements += elementCount;
-      this.#largestRead = Math.max(this.#largestRead, elementCount);
-    }
+    for (const command of this.#listCommands({ bucketId, definition, args }))
+      count += this.#countSingle(command);
     return count;
   }
 
-  #countSingle(bucketId: number, definition: CommandDefinition, args: readonly Buffer[]): number {
+  /** Like `countCommand`, and also estimates the memory. That reads samples of the data. */
+  computeCost(request: BucketCommand): CommandCost {
+    let elementCount = 0;
+    const writes = { elements: 0, bytes: 0 };
+    const largestRead = { elements: 0, bytes: 0 };
+    for (const command of this.#listCommands(request)) {
+      const elements = this.#countSingle(command);
+      const bytes = this.#estimateBytes(command, elements);
+      elementCount += elements;
+      if (command.definition.isWrite) {
+        writes.elements += elements;
+        writes.bytes += bytes;
+      } else {
+        largestRead.elements = Math.max(largestRead.elements, elements);
+        largestRead.bytes = Math.max(largestRead.bytes, bytes);
+      }
+    }
+    return {
+      elementCount,
+      heldElements: writes.elements + largestRead.elements,
+      heldBytes: writes.bytes + largestRead.bytes,
+    };
+  }
+
+  /** Returns the commands of a transaction, or else the command itself with its chunks joined. */
+  #listCommands(request: BucketCommand): readonly BucketCommand[] {
+    const command = request.definition === quoinWithChunks ? this.#join(request) : request;
+    if (command === undefined) return [];
+    if (command.definition !== quoinExec) return [command];
+    const transaction = command.args[1] && parseTransaction(command.args[1]);
+    if (transaction === undefined || transaction instanceof ErrorReply) return [];
+    const commands: BucketCommand[] = [];
+    for (const { bucketId, commandId, args } of transaction.commands) {
+      const definition = commandById(commandId);
+      if (definition !== undefined) commands.push({ bucketId, definition, args });
+    }
+    return commands;
+  }
+
+  #join({ bucketId, args }: BucketCommand): BucketCommand | undefined {
+    const keyspace = this.#openBucket(bucketId);
+    const joined = keyspace && unlessInvalid(() => joinCommand(keyspace, args));
+    return joined && { bucketId, definition: joined.definition, args: joined.args };
+  }
+
+  #estimateBytes({ bucketId, definition, args }: BucketCommand, elementCount: number): number {
+    const { estimateBytes } = definition;
+    if (estimateBytes === undefined || checkArity(definition, args.length) !== undefined) return 0;
+    const keyspace = this.#openSizes(bucketId)?.keyspace;
+    return (
+      (keyspace && unlessInvalid(() => estimateBytes(new ValueSizes(keyspace), args, elementCount))) ?? 0
+    );
+  }
+
+  #countSingle({ bucketId, definition, args }: BucketCommand): number {
     const { estimateElements } = definition;
     const fromArguments = countArguments(args.length);
     if (estimateElements === undefined || checkArity(definition, args.length) !== undefined)

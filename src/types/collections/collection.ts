@@ -46,6 +46,11 @@ const MIN_BATCH = 64;
 const NO_DETAILS = Buffer.alloc(0);
 const NO_RECORDS = Buffer.alloc(0);
 
+/** Returns whether adding the elements that stay to a new collection is cheaper than removing the others one by one. */
+export function isRebuildCheaper(removedCount: number, count: number): boolean {
+  return removedCount > FEW_REMOVALS && removedCount * 2 > count;
+}
+
 /** Rejects members or fields that are too long, before a command has changed anything. */
 export function checkNameLengths(members: readonly Buffer[]): ErrorReply | undefined {
   return members.some(({ length }) => length > LIMITS.maxKeyBytes) ? NAME_TOO_LONG.reply : undefined;
@@ -166,9 +171,9 @@ export class Collection {
     else this.elements.batch(work);
   }
 
-  /** Returns whether `clear` and adding the elements that stay is cheaper than removing `removedCount` elements one by one. */
+  /** Returns whether a command that removes this many elements should call `clear`, and add those that stay. */
   shouldRebuild(removedCount: number, level: number): boolean {
-    if (level < REBUILD_LEVEL || removedCount <= FEW_REMOVALS || removedCount * 2 <= this.count) return false;
+    if (level < REBUILD_LEVEL || !isRebuildCheaper(removedCount, this.count)) return false;
     // Ranks are unreliable in a collection that has lost elements.
     return this.count === this.countElements();
   }

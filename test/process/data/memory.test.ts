@@ -75,11 +75,14 @@ describe.each(['leader', 'follower'])('through the %s', (role) => {
   });
 });
 
-test('a transaction that would hold too many elements is rejected before it is logged', async () => {
+test.each([
+  ['elements', 200, /limit is 312500 .*limits.memory/],
+  ['bytes', 10, /limit is 32 MiB .*limits.memory/],
+])('a transaction that would hold too many %s is rejected before it is logged', async (_, copies, error) => {
   const client = await connectRealClient('ioredis', portOf(fleet.nodes[0]!.resp));
   onTestFinished(() => client.close());
   await client.call('MULTI');
-  for (let n = 0; n < 200; n++) await client.call('COPY', 'list', `copy${n}`);
-  await expect(client.call('EXEC')).rejects.toThrow(/limit is 312500 .*limits.memory/);
+  for (let n = 0; n < copies; n++) await client.call('COPY', 'list', `copy${n}`);
+  await expect(client.call('EXEC')).rejects.toThrow(error);
   expect(await client.call('EXISTS', 'copy0')).toBe(0);
 });

@@ -7,6 +7,7 @@ export class FakeMemory implements MemoryProbe {
   liveBytes: number;
   garbageBytes = 0;
   engineBytes = 0;
+  unusedBytes = Number.POSITIVE_INFINITY;
   collections = 0;
   nowMs = 0;
 
@@ -20,6 +21,10 @@ export class FakeMemory implements MemoryProbe {
 
   countEngineBytes(): number {
     return this.engineBytes;
+  }
+
+  measureUnusedBytes(): number {
+    return this.unusedBytes;
   }
 
   collectGarbage(): void {

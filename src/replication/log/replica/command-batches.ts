@@ -38,6 +38,9 @@ import type { GroupDiskSpace } from './writes/group-disk-space.js';
 import type { LogBuckets } from './writes/log-buckets.js';
 import type { BatchMaintenance, RetentionMaintenance } from './writes/retention-maintenance.js';
 
+/** Replicas wait for their disks only between entries, so a pipeline of large copies must not share one. */
+const MAX_HELD_BYTES = 8 * 1024 * 1024;
+
 /** The commands for one entry. */
 interface BufferedBatch {
   /** The request of each command; undefined for the node's own commands. */
@@ -92,6 +95,8 @@ export class CommandBatches {
   readonly #costs = new ScriptCosts();
   /** Expected time for the collected scripts. */
   #scriptsMs = 0;
+  /** The stored data that the collected commands will hold in memory. */
+  #heldBytes = 0;
   /** Waiting batches in their order. New batches are proposed after these. */
   #delayed: DelayedBatch[] = [];
   #delayedBytes = 0;
@@ -120,7 +125,7 @@ export class CommandBatches {
   }
 
   /** Adds a client's command, or the one that replaces it in the log. */
-  add(request: PendingRequest, definition: CommandDefinition, args: readonly Buffer[]): void {
+  add(request: PendingRequest, definition: CommandDefinition, args: readonly Buffer[], heldBytes = 0): void {
     const { bucketId } = request;
     if (this.#isQueueing || this.isEvaluated(definition, args)) {
       this.#queue.add({ bucketId, definition, args }, request);
@@ -133,6 +138,7 @@ export class CommandBatches {
       this.#replica.machine.scripts.argumentsForLog(definition, args),
     );
     if (definition.isWrite) this.#bucketIds.add(bucketId);
+    this.#heldBytes += heldBytes;
     this.#scriptsMs += this.#costs.expectedMs(request);
     this.#requests.push(request);
   }
@@ -150,7 +156,7 @@ export class CommandBatches {
 
   /** Whether the collected commands have to be proposed before more are added. */
   get isFull(): boolean {
-    return this.#builder.isFull || this.#scriptsMs >= FULL_ENTRY_MS;
+    return this.#builder.isFull || this.#heldBytes >= MAX_HELD_BYTES || this.#scriptsMs >= FULL_ENTRY_MS;
   }
 
   /** Whether there is anything to propose. */
@@ -186,6 +192,7 @@ export class CommandBatches {
     this.#requests = [];
     this.#bucketIds = new Set();
     this.#scriptsMs = 0;
+    this.#heldBytes = 0;
     const payload = this.#builder.take(this.#parts.time.nextTimestamp(nowMs), this.#parts.level.inUse);
     this.#enterOrDelay(
       { payload, requests, bucketIds, hasScripts, maintenance: this.#parts.maintenance.take() },
@@ -383,6 +390,7 @@ export class CommandBatches {
     this.#requests = [];
     this.#bucketIds = new Set();
     this.#scriptsMs = 0;
+    this.#heldBytes = 0;
     if (this.#builder.commandCount > 0) this.#builder.take(0);
     return () => {
       for (const { requests, cut } of batches) {

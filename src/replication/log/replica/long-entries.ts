@@ -1,6 +1,6 @@
 /**
  * A replica applies an entry, or serves a read, without a pause. When that takes long it tells its peers first, so that they do not
- * consider it dead. A command that would take too long is rejected before it enters the log.
+ * consider it dead. A command that would take too long, or too much memory, is rejected before it enters the log.
  *
  * Invariant: no entry is applied while a read waits for its notice, so the read never sees the later writes of its pipeline.
  */
@@ -8,16 +8,18 @@
 import { invariant } from '../../../base/errors.js';
 import { decodeLevelMarker } from '../../../base/levels.js';
 import { LIMITS } from '../../../base/limits.js';
+import { MEMORY_GUARD } from '../../../base/memory/guard.js';
 import type { NodeLevel } from '../../../base/node-level.js';
 import { ErrorReply } from '../../../keyspace/reply.js';
 import type { GroupStateMachine } from '../../../store/machine/group-state-machine.js';
-import { needsEstimate } from '../../../store/machine/work-estimate.js';
+import { type CommandCost, needsEstimate } from '../../../store/machine/work-estimate.js';
 import { isGuarded } from '../../../store/scripts/trial/entry-guard.js';
 import { DROPPED_READ } from '../../abandoned-requests.js';
 import type { BusyNotices } from '../../busy-notices.js';
 import type { Driven, Driver } from '../../driver.js';
 import type { PendingRequest } from './pending.js';
 
+const MIB = 1024 * 1024;
 const NOTICE_LEVEL = 2;
 /** Effects of this size can be ten thousand records, which take about a tenth of a second. */
 const LONG_EFFECTS_BYTES = 256 * 1024;
@@ -51,6 +53,22 @@ function tooManyElements(elementCount: number, limit: number = LIMITS.maxCommand
   );
 }
 
+function checkCost(
+  { elementCount, heldElements, heldBytes }: CommandCost,
+  isWrite: boolean,
+): ErrorReply | undefined {
+  if (elementCount > LIMITS.maxCommandElements) return tooManyElements(elementCount);
+  // A read can be stopped while it runs.
+  if (!isWrite) return undefined;
+  if (heldElements > LIMITS.maxLoggedElements) return tooManyElements(heldElements, LIMITS.maxLoggedElements);
+  const { maxWriteBytes } = MEMORY_GUARD;
+  if (maxWriteBytes === 0 || heldBytes <= maxWriteBytes) return undefined;
+  return ErrorReply.of(
+    'REQUEST_TOO_LARGE',
+    `the request would hold about ${Math.ceil(heldBytes / MIB)} MiB, and the limit is ${Math.floor(maxWriteBytes / MIB)} MiB with this node's limits.memory; divide it into smaller ones`,
+  );
+}
+
 export class LongWork {
   readonly #replica: AnnouncingReplica;
   /** The limits on requests in flight bound this queue. */
@@ -73,25 +91,18 @@ export class LongWork {
     return this.#replica.host.busy.announce(this.#replica, MIN_NOTICE_MS + workMs);
   }
 
-  /** Returns the error for a request that is too large for the log. */
-  checkSize(request: PendingRequest): ErrorReply | undefined {
-    const elementCount = this.#estimate(request);
-    const error =
-      elementCount > LIMITS.maxCommandElements
-        ? tooManyElements(elementCount)
-        : this.#checkMemory(request, elementCount);
-    if (error === undefined) return undefined;
+  /** Returns about how many bytes of stored data a request will hold, or the error if it is too large for the log. */
+  checkSize(request: PendingRequest): ErrorReply | number {
+    const { definition, args } = request;
+    if (!needsEstimate(definition) && definition.estimateBytes === undefined && args.length < LONG_ELEMENTS)
+      return 0;
+    const { machine, host } = this.#replica;
+    if (host.level.inUse < NOTICE_LEVEL) return 0;
+    const cost = machine.beginEstimate().computeCost(request);
+    const error = checkCost(cost, definition.isWrite);
+    if (error === undefined) return cost.heldBytes;
     // A retry of a write that has already happened gets the original reply, even if that write has enlarged its own input.
-    const isRepeated = request.definition.isWrite && this.#replica.machine.hasOutcome(request.requestId);
-    return isRepeated ? undefined : error;
-  }
-
-  #checkMemory({ bucketId, definition, args }: PendingRequest, elementCount: number): ErrorReply | undefined {
-    const limit = LIMITS.maxLoggedElements;
-    if (elementCount <= limit || !definition.isWrite) return undefined;
-    const estimate = this.#replica.machine.beginEstimate();
-    const heldCount = estimate.countCommand(bucketId, definition, args) - estimate.transientElements;
-    return heldCount > limit ? tooManyElements(heldCount, limit) : undefined;
+    return definition.isWrite && machine.hasOutcome(request.requestId) ? 0 : error;
   }
 
   /**

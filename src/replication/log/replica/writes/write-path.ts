@@ -101,9 +101,9 @@ export class WritePath {
 
   /** Adds a request to the next entry, unless it is too large or its bucket has no space for it. */
   add(request: PendingRequest): void {
-    const tooLarge = this.#parts.longWork.checkSize(request);
-    if (tooLarge !== undefined) {
-      request.respond(tooLarge);
+    const heldBytes = this.#parts.longWork.checkSize(request);
+    if (typeof heldBytes !== 'number') {
+      request.respond(heldBytes);
       return;
     }
     if (this.#maintenance.isNeeded || this.#machine.isFull(request.bucketId)) {
@@ -122,7 +122,7 @@ export class WritePath {
         return;
       }
     }
-    this.#addToLog(request, request.definition, request.args);
+    this.#addToLog(request, request.definition, request.args, heldBytes);
   }
 
   /** Adds a read that has met expired or idle keys, which only an entry may remove. */
@@ -131,8 +131,13 @@ export class WritePath {
     this.#addToLog(request, request.definition, request.args);
   }
 
-  #addToLog(request: PendingRequest, definition: CommandDefinition, args: readonly Buffer[]): void {
-    this.batches.add(request, definition, args);
+  #addToLog(
+    request: PendingRequest,
+    definition: CommandDefinition,
+    args: readonly Buffer[],
+    heldBytes = 0,
+  ): void {
+    this.batches.add(request, definition, args, heldBytes);
     if (this.batches.isFull) this.#parts.flush();
   }
 
