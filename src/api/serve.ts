@@ -16,7 +16,7 @@ import { rebuildStores } from '../engine/repair/rebuild-stores.js';
 import type { Network } from '../env/env.js';
 import type { ClientServices } from '../env/real/grpc-network.js';
 import { realEnv } from '../env/real/index.js';
-import { computeDefaultBudget, createMemoryProbe } from '../env/real/memory.js';
+import { computeOwnBudget, createMemoryProbe } from '../env/real/memory.js';
 import { countFreeClientDescriptors, descriptorBounds } from '../env/real/open-files.js';
 import { collectWhenQuiet } from '../env/real/quiet-collection.js';
 import { isDiskFull } from '../env/system-errors.js';
@@ -172,7 +172,7 @@ export async function serveNode(
   // The node's gRPC port opens before the node exists.
   const created: { node?: Node; access?: AccessControl } = {};
   const limits = capToOpenFileLimit(configuration.limits, logger);
-  const memoryBytes = limits.memoryBytes ?? computeDefaultBudget();
+  const memoryBytes = limits.memoryBytes ?? computeOwnBudget();
   divideMemoryBudget(memoryBytes, OLD_SPACE_BYTES);
   const auditTarget = configuration.security?.audit;
   const audit = auditTarget === undefined ? undefined : new AuditLog(auditTarget, logger);

@@ -8,7 +8,7 @@ import { MemoryGuard } from '../../src/base/memory/guard.js';
 import { collectGarbage } from '../../src/base/memory/heap.js';
 import { WeakSlot } from '../../src/base/memory/weak-slot.js';
 import { parseConfiguration } from '../../src/config/index.js';
-import { computeDefaultBudget, computeEmbeddedBudget } from '../../src/env/real/memory.js';
+import { computeDefaultBudget, computeEmbeddedBudget, computeOwnBudget } from '../../src/env/real/memory.js';
 import { ChangeHistory } from '../../src/store/feed/change-history.js';
 import { FakeMemory } from '../support/fakes/fake-memory.js';
 
@@ -28,6 +28,11 @@ describe('limits.memory', () => {
     onTestFinished(() => limit.mockRestore());
     expect([1, 3, 100].map((count) => computeDefaultBudget(count) / MIB)).toEqual([1536, 512, 256]);
     expect(computeEmbeddedBudget()).toBe(384 * MIB);
+    onTestFinished(() => void vi.unstubAllEnvs());
+    vi.stubEnv('GLIBC_TUNABLES', '');
+    expect(computeOwnBudget()).toBe(1152 * MIB);
+    vi.stubEnv('GLIBC_TUNABLES', 'glibc.malloc.mmap_threshold=65536');
+    expect(computeOwnBudget()).toBe(1536 * MIB);
   });
 
   test('shrinks caches and the heap only on a small node', () => {
@@ -36,6 +41,7 @@ describe('limits.memory', () => {
     const full = { ...LIMITS };
     divideMemoryBudget(512 * MIB);
     expect(LIMITS.maxLedgerBytes).toBe(32 * MIB);
+    expect(LIMITS.maxLoggedElements).toBe(349_525);
     expect(computeHeapSizes(512 * MIB)).toEqual({ oldSpaceMb: 384, semiSpaceMb: 8 });
     divideMemoryBudget(4096 * MIB, 2048 * MIB);
     expect(LIMITS).toEqual(full);

@@ -209,12 +209,12 @@ describe('the estimate of the bytes that a request holds', () => {
     ['lrem l 0 m1', 0],
     ['copy l to', 10],
     ['copy string to', 1],
-    ['sort s alpha limit 0 1', 10],
-    ['spop s 300', 3],
-    ['srandmember one -700', 7],
+    ['sort s alpha limit 0 1', 40],
+    ['spop s 300', 12],
+    ['srandmember one -700', 28],
     ['sinterstore to s one', 0],
-    ['zunionstore to 2 z s', 20],
-    ['zpopmin z 400', 4],
+    ['zunionstore to 2 z s', 80],
+    ['zpopmin z 400', 16],
     ['bitop or to string string', 2],
     ['setrange string 3000000 x', 2],
     ['setbit string 7000000 1', 0],
@@ -226,6 +226,6 @@ describe('the estimate of the bytes that a request holds', () => {
   test('of a transaction is that of all its writes and its largest read', () => {
     const commands = ['copy s a', 'copy s b', 'sunion s', 'sunion s'].map(toCommand);
     const args = encodeTransaction(bytes('s'), [], commands);
-    expect(estimateMb({ bucketId: 0, definition: command('quoin.exec'), args })).toBe(30);
+    expect(estimateMb({ bucketId: 0, definition: command('quoin.exec'), args })).toBe(120);
   });
 });

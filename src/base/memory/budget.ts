@@ -47,6 +47,11 @@ const HEAP_SHARES: readonly ShareName[] = [
   'maxLoggedElements',
 ];
 const BUDGET_PER_HEAP_BYTE = 2;
+/** A small node under load uses this much without any long command, so its limit of elements shrinks faster than its budget. */
+const BASE_BYTES = 256 * MIB;
+/** ZUNIONSTORE needs the most for an element, about 520 bytes. */
+const ELEMENT_BYTES = 768;
+const MIN_LOGGED_ELEMENTS = 100_000;
 
 /** Sets the shares of this thread, before its node is created. Without arguments they get their full sizes. */
 export function divideMemoryBudget(
@@ -59,6 +64,11 @@ export function divideMemoryBudget(
     const fraction = Math.min(1, dividedBytes / FULL_SIZE_BUDGETS[name]);
     Reflect.set(LIMITS, name, Math.floor(FULL_SIZES[name] * fraction));
   }
+  const fittingElements = Math.max(
+    MIN_LOGGED_ELEMENTS,
+    Math.floor((budgetBytes - BASE_BYTES) / ELEMENT_BYTES),
+  );
+  Reflect.set(LIMITS, 'maxLoggedElements', Math.min(LIMITS.maxLoggedElements, fittingElements));
 }
 
 export interface HeapSizes {

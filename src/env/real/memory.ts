@@ -9,6 +9,7 @@ import { collectGarbage, USABLE_HEAP_BYTES } from '../../base/memory/heap.js';
 const MIB = 1024 * 1024;
 /** The application needs the rest. */
 const EMBEDDED_SHARE = 1 / 4;
+const UNTUNED_SHARE = 3 / 4;
 const MAX_EMBEDDED_BYTES = 1024 * MIB;
 
 /** Node.js reads the limit of cgroup v1 or v2. Without one it reports nothing, 0 or a huge number, depending on its version. */
@@ -37,6 +38,15 @@ export function readLocalNodeCount(): number {
 /** Returns the default budget of a node with a process of its own. */
 export function computeDefaultBudget(nodeCount = readLocalNodeCount()): number {
   return toBudget(readMachineBytes() / nodeCount);
+}
+
+/**
+ * Returns the default budget of the node in this process. Without the setting that `quoin start --restart` passes, glibc keeps freed
+ * buffers in an arena for each thread, and the budget must leave room for them.
+ */
+export function computeOwnBudget(): number {
+  const returnsBuffers = process.env.GLIBC_TUNABLES?.includes('glibc.malloc.mmap_threshold') === true;
+  return toBudget(computeDefaultBudget() * (returnsBuffers ? 1 : UNTUNED_SHARE));
 }
 
 /** Returns the default budget of each of an application's nodes. */

@@ -17,9 +17,11 @@
  *   reflects it, restarts its histories;
  * - the histories in memory share `LIMITS.maxChangeHistoryBytes`, and exceed it only within the node's `HistoryBudget`.
  */
+
 import { crc32 } from 'node:zlib';
 import { isElementsBucket } from '../../base/key-mapping.js';
 import { LIMITS } from '../../base/limits.js';
+import { MEMORY_GUARD } from '../../base/memory/guard.js';
 import { RecordDamaged } from '../../engine/repair/damage.js';
 import type { KeyChangeRecord } from '../../keyspace/change.js';
 import type { BucketDescription } from '../../keyspace/types.js';
@@ -139,8 +141,10 @@ export class ChangeFeed {
 
   #withValue(change: KeyChangeRecord, readValue: () => Buffer, isWanted: boolean): KeyChangeRecord {
     if (change.type !== 'put') return change;
-    // Chunks are not joined for a bucket without a known watcher.
-    if (!isWanted && decodeChunksMetadata(change.value) !== undefined) return omitValue(change);
+    // Chunks are not joined for a bucket without a known watcher, nor while the request itself fills the memory.
+    const chunks = decodeChunksMetadata(change.value);
+    if (chunks !== undefined && !(isWanted && MEMORY_GUARD.admits({ bufferBytes: chunks.length })))
+      return omitValue(change);
     try {
       return { ...change, value: readValue() };
     } catch (error) {

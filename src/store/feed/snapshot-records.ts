@@ -2,9 +2,13 @@
  * Reads a snapshot of a bucket's records as of the last applied entry, in chunks ordered by key hash. Watchers start from
  * it when the history does not reach back to their position.
  */
+
+import { MEMORY_GUARD } from '../../base/memory/guard.js';
 import { keyHashToSlot, SLOT_COUNT, slotToFirstKeyHash } from '../../base/slots.js';
+import type { EngineRecord } from '../../engine/record.js';
 import { RecordDamaged } from '../../engine/repair/damage.js';
 import type { KeyChangeRecord } from '../../keyspace/change.js';
+import { decodeChunksMetadata } from '../../types/collections/stored-value.js';
 import { readDisplayValue } from '../../types/large-strings/chunked-string.js';
 import type { BucketKeySpace } from '../buckets/bucket-key-space.js';
 import { sizeOfChange } from './change-history.js';
@@ -41,7 +45,7 @@ export function readSnapshotRecords(options: SnapshotRecordsOptions): SnapshotRe
     for (let keyHash = Math.max(fromKeyHash, slotToFirstKeyHash(slot)); keyHash < end; ) {
       if (leftBytes <= 0 || deadCount >= KEYS_AT_ONCE) return { records, nextKeyHash: keyHash };
       const some = readBatch(keyspace, keyHash, end, leftBytes);
-      // A record is damaged here, so the read stops before it. Another replica can serve it.
+      // A record cannot be read here, so the read stops before it. Another replica can serve it.
       if (some === undefined) return records.length === 0 ? undefined : { records, nextKeyHash: keyHash };
       for (const record of some.records) leftBytes -= sizeOfChange(record);
       records.push(...some.records);
@@ -54,7 +58,7 @@ export function readSnapshotRecords(options: SnapshotRecordsOptions): SnapshotRe
 
 /**
  * Reads the records of the next batch of keys. Keys with the same hash are never separated. Returns undefined if a record is
- * damaged.
+ * damaged, or too large for the free memory.
  */
 function readBatch(
   keyspace: BucketKeySpace,
@@ -85,7 +89,8 @@ function readBatch(
       const current = keyspace.find(key);
       if (current === undefined) continue;
       const { version, expiresAtMs } = current;
-      const value = Buffer.from(readDisplayValue(keyspace, key, current));
+      const value = copyValue(keyspace, key, current);
+      if (value === undefined) return undefined;
       const record: KeyChangeRecord = {
         type: 'put',
         keyHash,
@@ -103,4 +108,13 @@ function readBatch(
     throw error;
   }
   return { records, nextKeyHash, deadCount };
+}
+
+/** Returns undefined if the node has no memory for the value now. */
+function copyValue(keyspace: BucketKeySpace, key: Buffer, record: EngineRecord): Buffer | undefined {
+  const chunks = decodeChunksMetadata(record.value);
+  if (chunks === undefined) return Buffer.from(readDisplayValue(keyspace, key, record));
+  // Joined chunks are a copy already.
+  const fits = MEMORY_GUARD.admits({ bufferBytes: chunks.length, usesReserve: true });
+  return fits ? readDisplayValue(keyspace, key, record) : undefined;
 }

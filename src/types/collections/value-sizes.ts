@@ -15,7 +15,9 @@ const MAX_SAMPLES = 61;
 /** Sampling ends early after this many bytes. */
 const MAX_SAMPLED_BYTES = 16 * 1024 * 1024;
 /** This many members of a set or sorted set always fit, because their length is limited. */
-const FEW_MEMBERS = 128;
+const FEW_MEMBERS = 64;
+/** A member or a field name takes this many times the memory of a value, since it is also in the key order and in look-up tables. */
+const NAME_WEIGHT = 4;
 const ALL = Number.POSITIVE_INFINITY;
 
 export class ValueSizes {
@@ -85,7 +87,9 @@ export class ValueSizes {
     while (sizes.length < samples && (sumBytes < MAX_SAMPLED_BYTES || sizes.length === 1)) {
       const elementKey = elements.keyAt(slot, base + Math.floor(((sizes.length + 0.5) * span) / samples));
       if (elementKey === undefined) break;
-      sizes.push(elementKey.length - prefix.length + (elements.read(elementKey)?.value.length ?? 0));
+      sizes.push(
+        NAME_WEIGHT * (elementKey.length - prefix.length) + (elements.read(elementKey)?.value.length ?? 0),
+      );
       sumBytes += sizes.at(-1)!;
     }
     if (sizes.length <= 1) return sumBytes;

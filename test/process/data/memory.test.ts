@@ -76,7 +76,7 @@ describe.each(['leader', 'follower'])('through the %s', (role) => {
 });
 
 test.each([
-  ['elements', 200, /limit is 312500 .*limits.memory/],
+  ['elements', 200, /limit is 100000 .*limits.memory/],
   ['bytes', 10, /limit is 32 MiB .*limits.memory/],
 ])('a transaction that would hold too many %s is rejected before it is logged', async (_, copies, error) => {
   const client = await connectRealClient('ioredis', portOf(fleet.nodes[0]!.resp));

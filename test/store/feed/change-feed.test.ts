@@ -1,6 +1,10 @@
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { LIMITS } from '../../../src/base/limits.js';
+import { MEMORY_GUARD } from '../../../src/base/memory/guard.js';
+import { ID_BYTES, toChunksId } from '../../../src/keyspace/element-keys.js';
 import { ChangeFeed } from '../../../src/store/feed/change-feed.js';
+import { encodeChunksMetadata } from '../../../src/types/collections/stored-value.js';
+import { FakeMemory } from '../../support/fakes/fake-memory.js';
 
 const BUCKET = 7;
 
@@ -41,6 +45,31 @@ describe('a feed of changes', () => {
     expect(log.after(1, 102)).toBe('c');
     expect(log.after(1, 103)).toBe('');
     expect(log.after(1, 100, 1)).toBe('a');
+  });
+
+  test.each([
+    [0, 1],
+    [200, 0],
+  ])('with %i MiB in use joins the chunks of the largest value %i times', (usedMib, times) => {
+    onTestFinished(MEMORY_GUARD.attach(new FakeMemory(usedMib * 2 ** 20)));
+    const id = toChunksId(Buffer.alloc(ID_BYTES));
+    const value = encodeChunksMetadata({
+      id,
+      length: LIMITS.maxValueBytes,
+      chunkBytes: LIMITS.valueChunkBytes,
+    });
+    const join = vi.fn(() => Buffer.alloc(1));
+    const change = {
+      type: 'put',
+      keyHash: 0,
+      key: id,
+      value,
+      expiresAtMs: 0,
+      commandId: 2,
+      version: 101,
+    } as const;
+    new Log().feed.note(BUCKET, change, join);
+    expect(join).toHaveBeenCalledTimes(times);
   });
 
   test('has no changes from before it was asked for', () => {
