@@ -182,22 +182,21 @@ export class RollbackCheck {
    * one.
    */
   receive(hello: Hello, isParticipating: boolean): QuoinError | undefined {
-    const { node, starts, testimony: buildObservations } = hello;
+    const { node, starts, testimony: observations } = hello;
     const hold = this.#hold;
     // Copies of this cluster that run elsewhere have another history, which must not affect this node.
     if (hold === undefined ? !isParticipating : !hold.queried.has(node.grpc)) return undefined;
     // After `quoin recover`, former members still remember what this node had promised in the old cluster.
     const clusterId = isParticipating ? undefined : parseClusterId(hello.map);
     if (clusterId !== undefined && clusterId !== this.#options.known.current?.clusterId) return undefined;
-    const loss = this.#renewedSince(hello) ?? (buildObservations && this.#loss(buildObservations));
+    const loss = this.#renewedSince(hello) ?? (observations && this.#loss(observations));
     if (loss !== undefined) return new QuoinError('LOST_DISK', `${node.id} says: ${loss}`);
-    if (buildObservations !== undefined) this.#compare(node.id, buildObservations);
+    if (observations !== undefined) this.#compare(node.id, observations);
     if (isParticipating && starts !== undefined && !isEphemeralId(node.id))
       this.#options.starts.see(node.id, node.incarnation, starts);
     // A node without a map knows nothing, and earlier versions remember nothing, so waiting for their observations is pointless:
     // the hello alone counts as their response.
-    if (buildObservations !== undefined || starts === undefined || hello.map === '')
-      hold?.responded.add(node.id);
+    if (observations !== undefined || starts === undefined || hello.map === '') hold?.responded.add(node.id);
     return undefined;
   }
 

@@ -201,12 +201,12 @@ export class RepairSession {
         this.abandon();
         return true;
       }
-      message.ranges.forEach((handleResponse, position) => {
+      message.ranges.forEach((response, position) => {
         this.#descend(
           pending.ranges[position]!,
           pending.counts[position]!,
-          handleResponse.differing,
-          handleResponse.counts,
+          response.differing,
+          response.counts,
         );
       });
     } else if (message.kind === 'records' && (pending.kind === 'list' || pending.kind === 'want')) {
@@ -264,22 +264,22 @@ export class RepairSession {
     pending: Extract<PendingRequest, { kind: 'list' | 'want' }>,
     message: Extract<RepairResponse, { kind: 'records' }>,
   ): void {
-    message.ranges.forEach((handleResponse, position) => {
+    message.ranges.forEach((response, position) => {
       const range = pending.ranges[position];
       if (range === undefined) return;
       if (pending.kind === 'list') {
-        for (const wanted of handleResponse.wanted) {
+        for (const wanted of response.wanted) {
           const keyHash = pending.keyHashes[position]![wanted];
           if (keyHash !== undefined) this.#pushKeyHash(range.bucketId, keyHash);
         }
       }
       if (
-        handleResponse.resume === WHOLE ||
-        handleResponse.resume < range.skip ||
-        handleResponse.resume >= rangeWidth(range.level)
+        response.resume === WHOLE ||
+        response.resume < range.skip ||
+        response.resume >= rangeWidth(range.level)
       )
         return;
-      const rest = { ...range, skip: handleResponse.resume };
+      const rest = { ...range, skip: response.resume };
       if (pending.kind === 'list') this.#lists.push(rest);
       else this.#wants.push(rest);
     });

@@ -75,9 +75,9 @@ export class Participant {
       }
     }
     const notes = this.#notes.length > 0 ? this.#notes : NO_NOTES;
-    const buildResponse = { kind: 'mutated' as const, id: message.id, notes };
-    if (message.durable) outbox.sendAfterPersist(from, buildResponse);
-    else outbox.send(from, buildResponse);
+    const response = { kind: 'mutated' as const, id: message.id, notes };
+    if (message.durable) outbox.sendAfterPersist(from, response);
+    else outbox.send(from, response);
   }
 
   #merge(mutation: Mutation, position: number, keyHash: number): void {
@@ -141,9 +141,9 @@ export class Participant {
         }
         // The first record is always sent, so that a repeated request makes progress.
         const versionAlone = recordBytes > LIMITS.maxQuorumResponseBytes;
-        const buildResponse = this.#buildResponse(queries[first + i]!, keyHashes[i]!, versionAlone);
-        if (buildResponse.what === 'record') recordBytes += buildResponse.record.value.length;
-        responses.push(buildResponse);
+        const response = this.#buildResponse(queries[first + i]!, keyHashes[i]!, versionAlone);
+        if (response.what === 'record') recordBytes += response.record.value.length;
+        responses.push(response);
       }
     }
     this.#context.outbox.send(from, { kind: 'records', id: message.id, responses });

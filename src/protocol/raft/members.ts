@@ -93,30 +93,29 @@ export class MembershipChanger {
   #handOver(jointIndex: number): boolean {
     if (this.#triedToLeaveAt === jointIndex) return false;
     this.#triedToLeaveAt = jointIndex;
-    const pickSuccessor = this.#pickSuccessor();
-    return pickSuccessor !== undefined && this.#transfer.start(pickSuccessor);
+    const successor = this.#pickSuccessor();
+    return successor !== undefined && this.#transfer.start(successor);
   }
 
   /** The new voter with the longest log. */
   #pickSuccessor(): NodeId | undefined {
     const { configurations, progress } = this.#state;
-    let pickSuccessor: NodeId | undefined;
+    let successor: NodeId | undefined;
     let longest = -1;
     for (const id of configurations.latest.voters) {
       const matchIndex = progress.get(id)?.matchIndex ?? -1;
       if (!this.#keepsUp(id) || this.#state.isReserve(id) || matchIndex <= longest) continue;
-      pickSuccessor = id;
+      successor = id;
       longest = matchIndex;
     }
-    return pickSuccessor;
+    return successor;
   }
 
   /** Asks the member with the longest log to campaign, so that the group need not wait an election time-out for the next leader. */
   #leave(): void {
     const state = this.#state;
-    const pickSuccessor = this.#pickSuccessor();
-    if (pickSuccessor !== undefined)
-      state.outbox.send(pickSuccessor, { kind: 'timeout-now', term: state.term });
+    const successor = this.#pickSuccessor();
+    if (successor !== undefined) state.outbox.send(successor, { kind: 'timeout-now', term: state.term });
     this.#roles.becomeFollower(state.term, undefined);
   }
 }

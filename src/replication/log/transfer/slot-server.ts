@@ -47,13 +47,13 @@ export class SlotServer {
     const purpose = toPurposeKey(from, request);
     this.#end(this.#latest.get(purpose));
     this.#latest.set(purpose, name);
-    const findUnchangedIndex = movement === undefined ? this.#findUnchangedIndex(request) : undefined;
+    const unchangedIndex = movement === undefined ? this.#findUnchangedIndex(request) : undefined;
     const isNewEnough = isReady && (movement !== undefined || appliedIndex >= request.since);
-    const slots = findUnchangedIndex !== undefined || isNewEnough ? request.slots : [];
+    const slots = unchangedIndex !== undefined || isNewEnough ? request.slots : [];
     const wantsSalvage = request.wantsSalvage && isNewEnough;
     this.#senders.set(
       name,
-      new SlotSender(this.#replica, from, { ...request, slots, wantsSalvage }, findUnchangedIndex),
+      new SlotSender(this.#replica, from, { ...request, slots, wantsSalvage }, unchangedIndex),
     );
   }
 
