@@ -7,6 +7,7 @@ import { closeSync, fstatSync, openSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { ERRORS, type ErrorCode, QuoinError } from '../../base/errors.js';
 import type { CliIo } from '../io.js';
+import { warnOfEditedFile } from './generated-file.js';
 import { checkLayout, prepareCluster, UP_LOG } from './layout.js';
 import { entryPath } from './node-process.js';
 import { checkPorts } from './ports.js';
@@ -55,7 +56,7 @@ function toUpArguments(options: UpOptions, dir: string): string[] {
 export async function runInBackground(options: UpOptions, io: CliIo): Promise<void> {
   checkLayout(options);
   await checkPorts(options);
-  const layout = await prepareCluster(options);
+  const layout = await prepareCluster(options, (path) => warnOfEditedFile(io, path));
   try {
     const ready = await startDetached(layout.dir, toUpArguments(options, layout.dir), io);
     if (ready === undefined) return;

@@ -2,7 +2,7 @@
  * Decides the ports and files of a local cluster before anything is started.
  *
  *   DIR/cluster.json   options of the cluster, and the nodes added and removed since (`roster.ts`)
- *   DIR/n1.yaml        the node's configuration, written again by each `up`
+ *   DIR/n1.yaml        the node's configuration, written again by each `up` (`generated-file.ts`)
  *   DIR/n1.log         its log
  *   DIR/n1.restart     a request to start it again (`restart-request.ts`)
  *   DIR/shards.yaml    the shards of a sharded store (`sharded.ts`)
@@ -30,6 +30,7 @@ import { quoteForShell, shortPath } from '../io.js';
 import { Drafts } from '../shards/drafts.js';
 import { escapePath } from '../start/paths.js';
 import { AUTHORITY_FILE, DEFAULT_RESP_PORT } from '../start/secure-node.js';
+import { addGeneratedHeader, readEditedFile, toEditedPath } from './generated-file.js';
 import { getPreset } from './presets.js';
 import {
   type Addition,
@@ -366,15 +367,24 @@ function checkOverrides(roster: Roster, overrides: readonly string[]): void {
     parseConfiguration(configurationText(node, roster), `${node.id}.yaml`, overrides);
 }
 
-/** Drafts the configurations of these nodes, and the file with the shards. */
-export function draftConfigurations(nodes: readonly NodeLayout[], roster: Roster): Drafts {
+/** Drafts the configurations of these nodes, a copy of each one that was edited, and the file with the shards. */
+export function draftConfigurations(
+  nodes: readonly NodeLayout[],
+  roster: Roster,
+  onEdited?: (path: string) => void,
+): Drafts {
   const drafts = new Drafts();
-  for (const node of nodes)
-    drafts.add(
-      node.configurationPath,
-      `# Written by quoin up.\n${configurationText(node, roster)}`,
-      modeOfConfiguration(roster),
-    );
+  for (const node of nodes) {
+    const path = node.configurationPath;
+    const settings = configurationText(node, roster);
+    const edited = readEditedFile(path, settings);
+    if (edited !== undefined) {
+      // An edit may have added a password.
+      drafts.add(toEditedPath(path), edited, 0o600);
+      onEdited?.(path);
+    }
+    drafts.add(path, addGeneratedHeader(settings), modeOfConfiguration(roster));
+  }
   if (roster.shards !== undefined)
     drafts.add(join(dirname(nodes[0]!.configurationPath), SHARD_FILE), formatLocalShardFile(roster.shards));
   return drafts;
@@ -420,14 +430,17 @@ export function checkLayout(options: LayoutOptions): void {
 }
 
 /** Writes the files of a cluster, after `checkLayout`. */
-export async function prepareCluster(options: LayoutOptions): Promise<LocalLayout> {
+export async function prepareCluster(
+  options: LayoutOptions,
+  onEdited?: (path: string) => void,
+): Promise<LocalLayout> {
   try {
     const dir = options.ephemeral === true ? mkdtempSync(join(tmpdir(), 'quoin-')) : resolve(options.dir);
     new RealDisk().makeDirectory(dir);
     const roster = await checkRoster(dir, buildRoster({ ...options, dir }), options.set ?? []);
     const layout = toLayout(dir, roster);
     writeCertificates(layout.nodes, roster);
-    draftConfigurations(layout.nodes, roster).commit();
+    draftConfigurations(layout.nodes, roster, onEdited).commit();
     return layout;
   } catch (error) {
     if (error instanceof QuoinError) throw error;

@@ -91,6 +91,8 @@ export function printReady(
 
 ${table}
 
+Dashboard: ${scheme}://${first?.http}/
+
 Try in another terminal:
 ${examples.join('\n')}
 

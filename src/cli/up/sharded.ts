@@ -41,5 +41,5 @@ export function doubledShards(
 export const SHARD_FILE = 'shards.yaml';
 
 export function formatLocalShardFile(shards: readonly ShardDescription[]): string {
-  return `# Written by quoin up.\n${formatShardFile(shards)}`;
+  return `# Written by quoin up at each start: change the shards with quoin cluster reshard.\n${formatShardFile(shards)}`;
 }

@@ -15,6 +15,7 @@ import { findLockHolder } from '../../env/real/directory-lock.js';
 import type { RunningProxy } from '../../proxy/server.js';
 import { type CliIo, printLine, quoteForShell, shortPath } from '../io.js';
 import { openProxy } from '../open-proxy.js';
+import { warnOfEditedFile } from './generated-file.js';
 import {
   checkLayout,
   type LayoutOptions,
@@ -279,7 +280,7 @@ export async function runUp(options: UpOptions, io: CliIo): Promise<void> {
   // These checks come first, so that refused options leave no files behind.
   checkLayout(options);
   await checkPorts(options);
-  const layout = await prepareCluster(options);
+  const layout = await prepareCluster(options, (path) => warnOfEditedFile(io, path));
   recordSupervisor(layout.dir);
   const cluster = new LocalCluster(layout, options, io);
   const removesData = options.ephemeral === true || options.removeData === true;
