@@ -2,6 +2,7 @@
  * Writes `docs/benchmarks.md` and all plots from the stored results of the benchmarks: `npm run docs:benchmarks`. What was not
  * measured is left out. A test keeps page and results equal.
  */
+import { createHash } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -17,6 +18,7 @@ const PAGE = join(DOCS, 'benchmarks.md');
 
 const INTRODUCTION = [
   'The servers and their clients share one machine, so compare the figures within a table.',
+  'A difference is *within noise* if it is smaller than the variation between rounds.',
   'For figures to plan with, [measure where you mean to run Quoin](../bench/README.md).',
 ];
 
@@ -26,22 +28,45 @@ function listSources(results: readonly string[], directory: string): string[] {
   return [...new Set(stored.map(({ command, machine }) => `Measured by \`${command}\`\non ${machine}.`))];
 }
 
-/** Returns the paragraphs of a section, or none if nothing of it was measured. */
-function renderSection({ heading, method, results, present }: Section, directory: string): string[] {
+function readFigures({ results }: Section, directory: string): Record<string, unknown> {
   const figures: Record<string, unknown> = {};
   for (const name of results) {
     const stored = storedResult(name, directory);
     if (stored !== undefined) figures[name] = stored.figures;
   }
+  return figures;
+}
+
+function computeChecksum(figures: object): string {
+  return createHash('sha256').update(JSON.stringify(figures)).digest('hex').slice(0, 8);
+}
+
+function isOutdated({ writtenFor }: Section, figures: object): boolean {
+  return writtenFor !== undefined && writtenFor !== computeChecksum(figures);
+}
+
+/** Returns what to do for each conclusion that was written for other figures than the stored ones. */
+export function listOutdatedConclusions(directory = RESULTS_DIRECTORY): string[] {
+  return SECTIONS.flatMap((section) => {
+    const figures = readFigures(section, directory);
+    if (Object.keys(figures).length === 0 || !isOutdated(section, figures)) return [];
+    return `${section.heading}: revise its conclusion in scripts/benchmark-sections.ts, and set writtenFor to '${computeChecksum(figures)}'`;
+  });
+}
+
+/** Returns the paragraphs of a section, or none if nothing of it was measured. */
+function renderSection(section: Section, directory: string): string[] {
+  const { heading, method, present, conclusion } = section;
+  const figures = readFigures(section, directory);
   if (Object.keys(figures).length === 0) return [];
-  const { tables, plots = {}, conclusion } = present(figures);
+  const { tables, plots = {} } = present(figures);
   if (tables.length === 0) return [];
   return [
     `## ${heading}`,
     method.join('\n'),
     ...tables.map(renderMarkdownTable),
     ...Object.entries(plots).map(([name, { title }]) => `![${title}](images/${name}.svg)`),
-    conclusion.join('\n'),
+    isOutdated(section, figures) ? '' : conclusion.join('\n'),
   ].filter((paragraph) => paragraph !== '');
 }
 
@@ -69,4 +94,5 @@ if (process.argv[1] === fileURLToPath(import.meta.url)) {
       writeFileSync(join(DOCS, 'images', `${name}.svg`), plot(drawn));
   }
   writeFileSync(PAGE, renderBenchmarks());
+  for (const advice of listOutdatedConclusions()) console.warn(advice);
 }

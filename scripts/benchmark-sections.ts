@@ -1,117 +1,72 @@
 /**
  * The sections of `docs/benchmarks.md`, in the order of the page. Each states its method and what follows from its figures, one
- * sentence a line. A conclusion is computed from the figures or is true whatever they are, so that a new run cannot make it false.
+ * sentence a line. A conclusion is written for one run, and leaves the page when another run replaces those figures.
  */
 
 import { THROUGHPUT_MEASURES } from '../bench/compare/measures.js';
 import type { Part } from '../bench/compare/part.js';
 import { failover, limits, near, repair, tls } from '../bench/compare/parts.js';
-import type { Rates } from '../bench/compare/rounds.js';
 import type { Table } from '../bench/compare/table.js';
-import { type Throughput, throughputTables } from '../bench/compare/throughput.js';
+import { throughputTables } from '../bench/compare/throughput.js';
 import { disk, latency, shards } from '../bench/evaluation/evaluation.js';
-import { type Point, QUANTITIES, type Quantity } from '../bench/evaluation/lines.js';
 import { footprint } from '../bench/footprint/footprint.js';
 import { IN_FLIGHT_PER_NODE } from '../bench/load/pipelined-load.js';
 import {
   type ComparisonFigures,
   DIFFERENCE_RULE,
-  describeVerdicts,
   type Subject,
   tabulateComparisons,
 } from '../bench/optimizations/figures.js';
 import { optimizations, ROUND_TRIP_MS } from '../bench/optimizations/optimizations.js';
-import { describeWriteGrowth } from '../bench/scale-out/figures.js';
 import { scaleOut } from '../bench/scale-out/scale-out.js';
-import type { TlsRates } from '../bench/security/tls-rates.js';
 import { soak } from '../bench/soak/soak.js';
 import { OPERATIONS_PER_CONNECTION, SESSION_TTL_SECONDS, STREAM_ENTRIES } from '../bench/soak/workload.js';
 import { strings } from '../bench/strings/strings.js';
 import type { Plot } from '../bench/support/plot.js';
 import { SLOW_CORE_SHARE } from '../bench/support/slow-nodes.js';
-import { estimate, median, percentile } from '../bench/support/statistics.js';
 import { sizes } from '../bench/types/sizes.js';
 import { types } from '../bench/types/types.js';
 import { valkey } from '../bench/valkey/valkey.js';
 
-export interface Section {
+interface SectionText {
   readonly heading: string;
   readonly method: readonly string[];
+  readonly conclusion: readonly string[];
+  /** The checksum of the figures that the conclusion describes. A conclusion that holds for any figures has none. */
+  readonly writtenFor?: string;
+}
+
+export interface Section extends SectionText {
   /** The names of the stored results that it shows. */
   readonly results: readonly string[];
   /** Receives the figures of those results that exist, by name. */
   readonly present: (figures: Readonly<Record<string, unknown>>) => {
     readonly tables: readonly Table[];
     readonly plots?: Readonly<Record<string, Plot>> | undefined;
-    readonly conclusion: readonly string[];
   };
 }
 
-interface SectionText<Figures> extends Pick<Section, 'heading' | 'method'> {
-  readonly conclude: (figures: Figures) => readonly string[];
-}
-
 /** Returns the section with the tables and plots of one part. */
-function describePart<Figures>(part: Part<Figures>, { conclude, ...text }: SectionText<Figures>): Section {
+function describePart<Figures>(part: Part<Figures>, text: SectionText): Section {
   return {
     ...text,
     results: [part.name],
     present: (stored) => {
       const figures = stored[part.name] as Figures;
-      return { tables: part.tables(figures), plots: part.plots?.(figures), conclusion: conclude(figures) };
+      return { tables: part.tables(figures), plots: part.plots?.(figures) };
     },
   };
 }
 
 /** Returns the section with the optimizations, or the one with the safeguards. One part measures both. */
-function describeComparisons(
-  subject: Subject,
-  { advice, ...text }: Pick<Section, 'heading' | 'method'> & { readonly advice: readonly string[] },
-): Section {
+function describeComparisons(subject: Subject, text: SectionText): Section {
   return {
     ...text,
     results: [optimizations.name],
-    present: (stored) => {
-      const figures = stored[optimizations.name] as ComparisonFigures[];
-      return {
-        tables: tabulateComparisons(figures, subject),
-        conclusion: [...describeVerdicts(figures, subject), ...advice],
-      };
-    },
+    present: (stored) => ({
+      tables: tabulateComparisons(stored[optimizations.name] as ComparisonFigures[], subject),
+    }),
   };
-}
-
-/** Returns a sentence about the range of the ratios, or none if there are no ratios. */
-function describeRatios(ratios: readonly number[], write: (range: string) => string): string[] {
-  const known = ratios.filter((ratio) => Number.isFinite(ratio));
-  if (known.length === 0) return [];
-  const ends = new Set([Math.min(...known).toFixed(2), Math.max(...known).toFixed(2)]);
-  return [write(`${[...ends].join(' to ')} times`)];
-}
-
-/** Divides the median rate of one contender by that of another, for each load. */
-function divideRates(rates: Rates, first: string, second: string): number[] {
-  return Object.entries(rates[first] ?? {}).map(
-    ([load, samples]) => median(samples) / median(rates[second]?.[load] ?? []),
-  );
-}
-
-/** Divides the mean at the last point by that at the first, for each line. */
-function divideLastByFirst(points: readonly Point[], quantity: Quantity): number[] {
-  const computeMean = (point: Point | undefined, line: string): number =>
-    estimate((point?.lines[line] ?? []).map(QUANTITIES[quantity].of)).mean;
-  return Object.keys(points[0]?.lines ?? {}).map(
-    (line) => computeMean(points.at(-1), line) / computeMean(points[0], line),
-  );
-}
-
-/** Divides the median rate of `quoin` by that of another system, for SET and for GET. */
-function divideThroughput(figures: Throughput, other: 'etcd' | 'redis-cluster'): number[] {
-  return [figures.set, figures.get].map((bySystem) => {
-    const computeRate = (system: 'quoin' | typeof other): number =>
-      median((bySystem?.[system] ?? []).map(({ ratePerSecond }) => ratePerSecond));
-    return computeRate('quoin') / computeRate(other);
-  });
 }
 
 const INTERVALS = 'The figures are means with their 95 % confidence intervals.';
@@ -124,16 +79,11 @@ export const SECTIONS: readonly Section[] = [
       '`quoin-default` is the bucket `default` as `quoin up` creates it: like etcd, it answers a write when a majority has synced it.',
       '`eventual-r1w1` keeps three copies of each key in memory and answers from one; Redis Cluster keeps one copy.',
     ],
-    conclude: (rates) => [
-      ...describeRatios(
-        divideRates(rates, 'quoin-default', 'etcd'),
-        (range) => `With the guarantees of etcd, Quoin reaches ${range} its rate.`,
-      ),
-      ...describeRatios(
-        divideRates(rates, 'eventual-r1w1', 'redis-cluster'),
-        (range) => `An eventual bucket reaches ${range} the rate of Redis Cluster.`,
-      ),
+    conclusion: [
+      'With the guarantees of etcd, Quoin is about three times as fast. Its slowest round beats the fastest one of etcd.',
+      'An eventual bucket, with its three copies, takes half the writes and two thirds of the reads of Redis Cluster.',
     ],
+    writtenFor: 'c9779a63',
   }),
   describePart(types, {
     heading: 'Collections, scripts and queues',
@@ -143,25 +93,23 @@ export const SECTIONS: readonly Section[] = [
       "SET, HSET and ZADD overwrite 100,000 keys, fields or members. Values have 64 bytes, and BullMQ's jobs do nothing.",
       'Checkpoints come once a minute by default. A shorter interval puts them into short loads, and makes overwrites cost more.',
     ],
-    conclude: ({ rates }) =>
-      describeRatios(
-        divideRates(rates, 'quoin', 'redis-replicated'),
-        (range) =>
-          `An application that moves from such a Redis gets ${range} its rate, and loses no acknowledged write in a failover.`,
-      ),
+    conclusion: [
+      'An application that moves from such a Redis keeps a quarter to two fifths of its rate of plain writes.',
+      'Scripts cost the most: the rate limiter and a single BullMQ worker run at a fifth.',
+      'In return, a failover loses no acknowledged write. Reads of collections are not measured here.',
+    ],
+    writtenFor: 'dc6cca58',
   }),
   describePart(sizes, {
     heading: 'Large collections',
     method: [
       'A single node changes one collection of each type and keeps its size: by HSET, LMOVE, SADD with SREM, ZADD, and XADD with MAXLEN.',
     ],
-    conclude: ({ rates, elements }) => {
-      const large = `${elements.toLocaleString('en')} elements`;
-      return describeRatios(
-        divideRates(rates, large, '100 elements'),
-        (range) => `A collection of ${large} takes changes at ${range} the rate of one of 100.`,
-      );
-    },
+    conclusion: [
+      'A set or a stream of a million elements takes changes at less than half the rate of a small one, and a sorted set at less than a third.',
+      'A list probably slows down too, but its rounds overlap. For a hash, the difference is within noise.',
+    ],
+    writtenFor: '3b01a4f4',
   }),
   describePart(valkey, {
     heading: 'The same durability in Valkey',
@@ -170,12 +118,11 @@ export const SECTIONS: readonly Section[] = [
       "Quoin has three nodes and the bucket `default`, and its reply to the write says as much. Both keep their other settings' defaults.",
       'One generator in Node.js loads both, and overwrites 100,000 keys, fields or members.',
     ],
-    conclude: (figures) =>
-      describeRatios(
-        divideRates(figures.rates, 'quoin', figures.valkey),
-        (range) =>
-          `Where a write must be on two disks before the client continues, Quoin reaches ${range} the rate of Valkey.`,
-      ),
+    conclusion: [
+      "For SET and HSET the difference is within noise: Quoin's rounds of SET range from 5,100 to 11,100, and all of Valkey's lie between them.",
+      'Valkey is faster at ZADD in every round, and Quoin reaches about 70 % of its rate.',
+    ],
+    writtenFor: '4fcf9fa4',
   }),
   describePart(footprint, {
     heading: 'Memory',
@@ -184,9 +131,12 @@ export const SECTIONS: readonly Section[] = [
       'The figures are the growth of its process since it was empty, as Linux reports it: `RssAnon` for private memory, otherwise `VmRSS`.',
       'Quoin keeps the bucket `default` on disk. Its private memory includes bounded caches.',
     ],
-    conclude: () => [
+    conclusion: [
+      'Plain keys take less than half as much private memory as in Redis, and stream entries a little more.',
+      'Elements of the other collections take two to four times as much.',
       'A machine must have room for the private memory. The system can drop the mapped pages, and reads of them then go to the disk.',
     ],
+    writtenFor: 'bb9059d7',
   }),
   {
     heading: 'Beside other stores',
@@ -195,42 +145,30 @@ export const SECTIONS: readonly Section[] = [
       'The stores promise different things, which the last column names.',
     ],
     results: THROUGHPUT_MEASURES.map(({ name }) => name),
-    present: (figures) => ({
-      tables: throughputTables(figures),
-      conclusion: [
-        ...describeRatios(
-          divideThroughput(figures, 'etcd'),
-          (range) =>
-            `With its keys spread over all nodes, Quoin reaches ${range} the rate of etcd, which promises the same.`,
-        ),
-        ...describeRatios(
-          divideThroughput(figures, 'redis-cluster'),
-          (range) => `It reaches ${range} the rate of a Redis Cluster that neither replicates nor syncs.`,
-        ),
-      ],
-    }),
+    present: (figures) => ({ tables: throughputTables(figures) }),
+    conclusion: [
+      'Only etcd promises the same as Quoin, which takes two and a half times its writes and four times its reads.',
+      'Redis, which waits for no replica, writes two to three times as fast as Quoin.',
+      'On one machine, the difference between keys that are spread and keys that live together is within noise.',
+    ],
+    writtenFor: '548e200c',
   },
   describePart(near, {
     heading: 'Near caches',
     method: [
       'One caller reads 10,000 keys from a [near cache](develop/near-caches.md), while another client changes 100 of them a second.',
     ],
-    conclude: () => ['A cached read does not leave the process, so it costs the cluster nothing.'],
+    conclusion: ['A cached read does not leave the process, so it costs the cluster nothing.'],
   }),
   describePart(tls, {
     heading: 'The cost of TLS',
     method: [
       '64 clients of redis-benchmark send values of 64 bytes to one node, over connections that stay open.',
     ],
-    conclude: (rates) => {
-      const listRates = (wanted: TlsRates['way']): number[] =>
-        rates.filter(({ way }) => way === wanted).map(({ ratesPerSecond }) => median(ratesPerSecond));
-      const plain = listRates('without TLS');
-      return describeRatios(
-        listRates('with TLS').map((rate, index) => rate / plain[index]!),
-        (range) => `With TLS a node and its clients reach ${range} the rate without it.`,
-      );
-    },
+    conclusion: [
+      "TLS costs a little over a quarter of the writes, and up to two fifths of the reads. That includes the clients' share, on the same cores.",
+    ],
+    writtenFor: '0fe35f04',
   }),
   describePart(failover, {
     heading: 'Failover',
@@ -238,14 +176,12 @@ export const SECTIONS: readonly Section[] = [
       'Writes go out every 5 ms through the surviving nodes of three, and the leader is killed.',
       'The outage lasts until a write that was sent after the kill is acknowledged.',
     ],
-    conclude: ({ quoin }) => [
-      ...(quoin === undefined
-        ? []
-        : [
-            `A crash of Quoin's leader delays writes by ${Math.round(percentile(quoin, 0.5))} ms in the median.`,
-          ]),
-      'A leader that hangs or is cut off closes no connection, so [replacing it takes longer](operate/membership.md#a-leader-that-falls-silent).',
+    conclusion: [
+      "A killed process closes its connections, so Quoin's followers wait for no timeout: writes resume in about a tenth of a second or less.",
+      'With etcd they resume after one to two seconds.',
+      'An application also has to reconnect, and a leader that hangs closes no connection: see [the pauses of Redis clients](start/failover.md#how-long-it-takes).',
     ],
+    writtenFor: '57771b80',
   }),
   describePart(scaleOut, {
     heading: 'More machines',
@@ -256,10 +192,12 @@ export const SECTIONS: readonly Section[] = [
       'A ratio above the ideal is noise: rounds of the same load often differ by a quarter.',
       'The nodes still share one disk and the caches, and have no network between them: see [what this cannot show](../bench/README.md#slow-nodes).',
     ],
-    conclude: (figures) => [
-      ...describeWriteGrowth(figures),
+    conclusion: [
+      'When clients ask the right node, four times the nodes serve 3.3 to 3.9 times the requests.',
+      'Through any node, writes stop growing at six nodes, so give a large cluster clients that route by key.',
       'A node that forwards requests sends to every leader, so in a larger cluster each of its frames carries fewer of them.',
     ],
+    writtenFor: '1a2465db',
   }),
   describePart(disk, {
     heading: 'Syncing to disk',
@@ -267,24 +205,23 @@ export const SECTIONS: readonly Section[] = [
       'One group of three nodes syncs nothing, its checkpoints alone, or also its log before each reply, which is the default.',
       INTERVALS,
     ],
-    conclude: (points) => [
-      ...describeRatios(
-        divideLastByFirst(points, 'rate'),
-        (range) =>
-          `A group that syncs its log and checkpoints reaches ${range} the rate of one that syncs nothing.`,
-      ),
+    conclusion: [
+      'With Raft, syncing the log costs about a quarter of the rate, although the intervals only just separate.',
+      'All other differences in rate are within noise, including the one by which Mencius seems to gain from syncing.',
+      'This disk [syncs in 0.2 ms](#the-machine); expect a higher cost on a slower one.',
       'Only a synced log keeps every acknowledged write when all machines lose power.',
     ],
+    writtenFor: 'c3589359',
   }),
   describePart(latency, {
     heading: 'Latency',
     method: ['Each client sends its next write when it has the reply to the last one.', INTERVALS],
-    conclude: (points) =>
-      describeRatios(
-        divideLastByFirst(points, 'latency'),
-        (range) =>
-          `With ${points.at(-1)?.x} a write takes ${range} as long as with one, because concurrent writes share their messages and syncs.`,
-      ),
+    conclusion: [
+      'A single client waits about 1.5 ms for a write with Raft. More clients queue for the same two cores, so each waits longer.',
+      'Their writes share messages and syncs, which is why 256 clients wait only about 15 times as long as one.',
+      'Mencius is slower with 4 and 16 clients. In the other rows the difference is within noise.',
+    ],
+    writtenFor: '99909461',
   }),
   describePart(shards, {
     heading: 'Shards',
@@ -292,12 +229,11 @@ export const SECTIONS: readonly Section[] = [
       'Four nodes form a [sharded store](operate/shards.md) without replicas. Each node is asked for any key, and forwards what it does not hold.',
       INTERVALS,
     ],
-    conclude: (points) =>
-      describeRatios(
-        divideLastByFirst(points, 'rate'),
-        (range) =>
-          `${points.at(-1)?.x} get ${range} the rate of one, so an application should keep many requests in flight.`,
-      ),
+    conclusion: [
+      '256 clients get over ten times the writes and about six times the reads of one, so keep many requests in flight.',
+      'The difference between the engines is within noise in every row.',
+    ],
+    writtenFor: '83388670',
   }),
   describeComparisons('optimization', {
     heading: 'Optimizations',
@@ -307,20 +243,28 @@ export const SECTIONS: readonly Section[] = [
       'The clusters of a row run side by side. Slow nodes are loaded at the same time, and the others alternately.',
       ...DIFFERENCE_RULE,
     ],
-    advice: [
+    conclusion: [
+      'Where processors are the limit, batching and reads from replicas each add about four fifths to the rate, and three groups two fifths.',
+      'A log replica needs less processor time than a data node, but does not make its group faster.',
+      'Between distant nodes, a lease saves a read all its waiting for the network. Pipelining triples the rate of large writes, and barely helps small ones.',
+      'With gossip, a write that cannot reach its replicas is rejected at once, instead of after the timeout of two seconds.',
       'Each gain holds for a load with that limit. Where nodes share their cores and have no latency between them, it can vanish.',
       'A log replica and lease reads must be chosen; clients choose reads from replicas with `READONLY`.',
     ],
+    writtenFor: '36b7236c',
   }),
   describeComparisons('safeguard', {
     heading: 'The cost of safeguards',
     method: [
       'Safeguards are measured like [optimizations](#optimizations), each under a load that shows its cost.',
     ],
-    advice: [
+    conclusion: [
+      'Syncing the log adds about 0.3 ms to a write, and costs a busy node a quarter of its rate. A mirror costs about as much again.',
+      'The costs of checksums and of idle repair are within noise, and these rounds vary too much to show that of scrubbing.',
       'Syncing, checksums and repair are on by default, and a mirror is not.',
       'By default a node scrubs its data once a day, so it pays for scrubbing only while that round lasts.',
     ],
+    writtenFor: '36b7236c',
   }),
   describePart(repair, {
     heading: 'Repair',
@@ -328,7 +272,7 @@ export const SECTIONS: readonly Section[] = [
       'One of three nodes with an eventual bucket is killed, every key is written again, and the node returns with its old data.',
       'This is measured without repair, with each kind of repair alone, and with all three.',
     ],
-    conclude: () => [
+    conclusion: [
       'Read repair corrects only the keys that are read. Hinted handoff and anti-entropy also reach the keys that are never read.',
     ],
   }),
@@ -339,7 +283,7 @@ export const SECTIONS: readonly Section[] = [
       `An operation is a job (four commands), a session (two) or a stream entry, and one in ${OPERATIONS_PER_CONNECTION} opens a connection of its own.`,
       'Operations start on a fixed schedule, from which their latency counts. A sample has the peaks of memory and disk in its interval.',
     ],
-    conclude: () => [
+    conclusion: [
       'The live data keeps its size. Caches and the log fill up first, so compare the last two thirds.',
     ],
   }),
@@ -348,7 +292,7 @@ export const SECTIONS: readonly Section[] = [
     method: [
       'One process syncs a few bytes to the disk, or has them echoed over loopback, without any store.',
     ],
-    conclude: () => [
+    conclusion: [
       'A write that is synced before its reply cannot take less than the sum of both, in any store.',
     ],
   }),

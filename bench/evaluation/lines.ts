@@ -76,7 +76,7 @@ export async function measureLines(
   return lines;
 }
 
-export const QUANTITIES = {
+const QUANTITIES = {
   rate: { unit: 'requests a second', of: ({ ratePerSecond }: LineSample) => ratePerSecond, digits: 0 },
   latency: { unit: 'ms', of: ({ meanMs }: LineSample) => meanMs, digits: 2 },
   processor: { unit: 'µs of processor', of: ({ processorMicros }: LineSample) => processorMicros, digits: 0 },

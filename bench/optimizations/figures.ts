@@ -1,4 +1,4 @@
-/** The figures of optimizations and safeguards, the rule by which off and on differ, and their tables and conclusions. */
+/** The figures of optimizations and safeguards, the rule by which off and on differ, and their tables. */
 import type { Table } from '../compare/table.js';
 import { median } from '../support/statistics.js';
 
@@ -35,15 +35,15 @@ export const DIFFERENCE_RULE = [
   `A row is *unclear* if its ranges overlap although its medians are ${MIN_UNCLEAR_PERCENT} % apart.`,
 ];
 
-type Verdict = 'better' | 'worse' | 'no difference' | 'unclear' | 'too few rounds';
+type Verdict = 'better' | 'worse' | 'within noise' | 'unclear' | 'too few rounds';
 
 function judge({ quantity, off, on }: ComparisonFigures): Verdict {
   if (Math.min(off.length, on.length) < MIN_ROUNDS) return 'too few rounds';
   const [lower, higher] = median(on) > median(off) ? [off, on] : [on, off];
   const percentApart = (median(higher) / median(lower) - 1) * 100;
-  if (percentApart < MIN_DIFFERENCE_PERCENT) return 'no difference';
+  if (percentApart < MIN_DIFFERENCE_PERCENT) return 'within noise';
   if (Math.max(...lower) >= Math.min(...higher))
-    return percentApart < MIN_UNCLEAR_PERCENT ? 'no difference' : 'unclear';
+    return percentApart < MIN_UNCLEAR_PERCENT ? 'within noise' : 'unclear';
   return (higher === on) === QUANTITIES[quantity].isMoreBetter ? 'better' : 'worse';
 }
 
@@ -59,12 +59,12 @@ function formatRounds(values: readonly number[], quantity: Quantity): string {
   return `${middle} (${least} to ${greatest})`;
 }
 
-/** Returns the change from off to on, as a percentage or, from twice on, as a factor. */
-function formatChange({ off, on }: ComparisonFigures): string {
+/** Returns the change from off to on, as a percentage, or a large one as a factor or by its result. */
+function formatChange({ quantity, off, on }: ComparisonFigures): string {
   const ratio = median(on) / median(off);
-  const formatFactor = (factor: number): string => factor.toFixed(factor < 10 ? 1 : 0);
-  if (ratio >= 2) return `${formatFactor(ratio)} times as much`;
-  if (ratio <= 0.1) return `1/${formatFactor(1 / ratio)} as much`;
+  if (ratio >= 2) return `${ratio.toFixed(ratio < 10 ? 1 : 0)} times as much`;
+  // The ratio to a value near zero says nothing.
+  if (ratio <= 0.1) return `down to ${formatValue(median(on), quantity)}`;
   return `${Math.round(Math.abs(ratio - 1) * 100)} % ${ratio > 1 ? 'more' : 'less'}`;
 }
 
@@ -87,25 +87,4 @@ export function tabulateComparisons(figures: readonly ComparisonFigures[], subje
     });
   const headings = ['', 'load', 'measured', 'off', 'on', 'with it'];
   return rows.length === 0 ? [] : [{ title: TITLES[subject], rows: [headings, ...rows] }];
-}
-
-const COSTS: Readonly<Record<Quantity, (percent: number) => string>> = {
-  rate: (percent) => `${-percent} % of the rate`,
-  latency: (percent) => `${percent} % more latency`,
-  processor: (percent) => `${percent} % more processor time`,
-  utilization: (percent) => `${percent} % more processor time`,
-};
-
-/** Returns a sentence that counts the verdicts of a subject, and one for each comparison that shows a cost. */
-export function describeVerdicts(figures: readonly ComparisonFigures[], subject: Subject): string[] {
-  const own = figures.filter((comparison) => comparison.subject === subject);
-  const select = (verdict: Verdict) => own.filter((comparison) => judge(comparison) === verdict);
-  const [better, worse, same] = [select('better'), select('worse'), select('no difference')];
-  return [
-    `The ${subject} makes the result better in ${better.length} of ${own.length} rows, worse in ${worse.length}, and no different in ${same.length}.`,
-    ...worse.map(({ name, load, quantity, off, on }) => {
-      const cost = COSTS[quantity](Math.round((median(on) / median(off) - 1) * 100));
-      return `The cost of ${name} is ${cost} (${load}).`;
-    }),
-  ];
 }

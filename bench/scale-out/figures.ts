@@ -48,18 +48,6 @@ function groupByLoad(figures: readonly LoadFigures[]): LoadFigures[][] {
 const computeRatio = (load: LoadFigures, smallest: LoadFigures): number =>
   findMedian(load, 'ratePerSecond') / findMedian(smallest, 'ratePerSecond');
 
-/** Returns one sentence for each load of writes, which compares the largest cluster that got its share with the smallest. */
-export function describeWriteGrowth(figures: readonly LoadFigures[]): string[] {
-  return groupByLoad(figures.filter(({ command }) => command === 'SET')).flatMap((row) => {
-    const [smallest, largest] = [row[0]!, row.findLast((load) => !isLimitedByMachine(load))];
-    if (largest === undefined || largest === smallest) return [];
-    const ratio = computeRatio(largest, smallest).toFixed(1);
-    return [
-      `With ${smallest.name}, ${largest.nodes} nodes make ${ratio} times the writes of ${smallest.nodes}.`,
-    ];
-  });
-}
-
 function formatCell(load: LoadFigures, smallest: LoadFigures): string {
   const rate = thousands(findMedian(load, 'ratePerSecond'));
   const cell = `${rate}, ${computeRatio(load, smallest).toFixed(2)} ×, ${findMedian(load, 'processorMicros').toFixed(0)} µs`;

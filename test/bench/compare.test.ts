@@ -16,7 +16,7 @@ import { plot } from '../../bench/support/plot.js';
 import { parseRedisBenchmark, redisBenchmarkArgs } from '../../bench/support/redis-benchmark.js';
 import { estimate, median, percentile } from '../../bench/support/statistics.js';
 import { checkWaitAofReply } from '../../bench/valkey/durable-writes.js';
-import { renderBenchmarks } from '../../scripts/benchmark-docs.js';
+import { listOutdatedConclusions, renderBenchmarks } from '../../scripts/benchmark-docs.js';
 import { SECTIONS } from '../../scripts/benchmark-sections.js';
 
 describe('statistics', () => {
@@ -259,6 +259,7 @@ describe('results', () => {
   test('are those of docs/benchmarks.md', () => {
     const page = readFileSync(new URL('../../docs/benchmarks.md', import.meta.url), 'utf8');
     expect(page).toBe(renderBenchmarks());
+    expect(listOutdatedConclusions()).toEqual([]);
   });
 
   test('of a long run are shown by thirds, with three plots', () => {
@@ -327,9 +328,9 @@ describe('results', () => {
     ]);
     expect(introduction).toContain('Measured by `npm run bench`\non a machine.');
     expect(sections.join()).not.toContain('Measured by');
-    expect(sections[0]).toContain('With the guarantees of etcd, Quoin reaches 3.00 times its rate.');
-    expect(sections[0]).not.toContain('An eventual bucket reaches');
-    expect(sections[2]).toContain('takes changes at 0.90 times the rate of one of 100.');
+    // The conclusions describe other figures, so each section ends with its table.
+    expect(sections.filter((section) => !section.trimEnd().endsWith('|'))).toEqual([]);
+    expect(listOutdatedConclusions(directory)).toHaveLength(sections.length);
 
     storeResults({ ...results, machine: 'another', figures: { types: figures.types } }, directory);
     const machines = renderBenchmarks(directory).match(/(?<=`\non ).*/g);

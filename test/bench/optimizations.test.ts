@@ -5,7 +5,6 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { storeResults } from '../../bench/compare/results.js';
 import { type ComparisonFigures, tabulateComparisons } from '../../bench/optimizations/figures.js';
-import { EXPERIMENTS } from '../../bench/optimizations/optimizations.js';
 import { renderBenchmarks } from '../../scripts/benchmark-docs.js';
 
 function renderSections(optimizations: readonly ComparisonFigures[]): string[] {
@@ -22,18 +21,18 @@ test.each([
   ['rate', [100, 110, 90], [130, 150, 140], 'better: 40 % more'],
   ['rate', [100, 110, 90], [300, 310, 290], 'better: 3.0 times as much'],
   ['rate', [100, 110, 90], [70, 80, 75], 'worse: 25 % less'],
-  ['latency', [100, 110, 90], [1, 2, 3], 'better: 1/50 as much'],
+  ['latency', [100, 110, 90], [1, 2, 3], 'better: down to 2.00'],
   ['processor', [100, 110, 90], [130, 150, 140], 'worse: 40 % more'],
   ['rate', [100, 135, 90], [130, 150, 140], 'unclear'],
-  ['rate', [100, 115, 90], [110, 105, 120], 'no difference'],
-  ['rate', [100, 101, 99], [103, 104, 102], 'no difference'],
+  ['rate', [100, 115, 90], [110, 105, 120], 'within noise'],
+  ['rate', [100, 101, 99], [103, 104, 102], 'within noise'],
   ['rate', [100, 110], [300, 310], 'too few rounds'],
 ] as const)('a %s of %j without and %j with an optimization is "%s"', (quantity, off, on, verdict) => {
   const figures = { subject: 'optimization', name: 'batching', load: 'writes', quantity, off, on } as const;
   expect(tabulateComparisons([figures], 'optimization')[0]?.rows[1]?.at(-1)).toBe(verdict);
 });
 
-test('optimizations and safeguards have a section each, which names every cost in words', () => {
+test('optimizations and safeguards have a section each', () => {
   const row = { load: 'writes', quantity: 'rate', off: [100, 110, 90] } as const;
   const [optimizations, safeguards] = renderSections([
     { ...row, subject: 'optimization', name: 'batching', on: [130, 150, 140] },
@@ -42,17 +41,6 @@ test('optimizations and safeguards have a section each, which names every cost i
   ]);
   expect(optimizations).toContain('| 100 (90 to 110) | 140 (130 to 150) | better: 40 % more |');
   expect(optimizations).not.toContain('a mirror');
-  expect(safeguards).toContain('better in 0 of 2 rows, worse in 1, and no different in 1.');
-  expect(safeguards).toContain('The cost of a mirror is 25 % of the rate (writes).');
-  expect(safeguards).not.toContain('The cost of checksums');
-});
-
-test('the sentences fit their lines, also if every row shows a cost', () => {
-  const figures = EXPERIMENTS.flatMap(({ comparisons }) => comparisons).map((comparison) => {
-    const on = comparison.quantity === 'rate' ? 1 : 1000;
-    return { ...comparison, off: [10, 10, 10], on: [on, on, on] };
-  });
-  const lines = renderSections(figures).flatMap((section) => section.split('\n'));
-  expect(lines.filter((line) => /^The cost of .+\)\.$/.test(line))).toHaveLength(figures.length);
-  expect(lines.filter((line) => line.length > 160 && !line.startsWith('|'))).toEqual([]);
+  expect(safeguards).toContain('| 75 (70 to 80) | worse: 25 % less |');
+  expect(safeguards).toContain('| 100 (95 to 105) | within noise |');
 });

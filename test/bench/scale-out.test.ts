@@ -1,7 +1,7 @@
 /** The benchmark `scale-out`: its table, its plots and its requests. */
 import { describe, expect, test } from 'vitest';
 import { encodePipelines } from '../../bench/load/pipelined-load.js';
-import { describeWriteGrowth, type LoadFigures } from '../../bench/scale-out/figures.js';
+import type { LoadFigures } from '../../bench/scale-out/figures.js';
 import { scaleOut } from '../../bench/scale-out/scale-out.js';
 import { computeSlot, SLOT_COUNT } from '../../src/base/slots.js';
 
@@ -36,11 +36,6 @@ describe('figures', () => {
     ]);
     expect(table!.title).toContain('†');
     expect(scaleOut.tables(figures.slice(0, 2))[0]!.title).not.toContain('†');
-  });
-
-  test('are summarized by the largest cluster that got its share', () => {
-    expect(describeWriteGrowth(figures)).toEqual(['With raft, 9 nodes make 2.7 times the writes of 3.']);
-    expect(describeWriteGrowth(figures.slice(0, 1))).toEqual([]);
   });
 
   test('are plotted beside the ideal line', () => {
