@@ -9,6 +9,8 @@
  * await users.set('ada', '{"name":"Ada"}');
  * console.log(await users.getText('ada'));
  * ```
+ *
+ * @module quoin
  */
 /// <reference types="node" preserve="true" />
 

@@ -33,6 +33,7 @@ const LONG_FILES = [
   'test/base/linear-work.test.ts',
   'test/bench/compare.test.ts',
   'test/cli/users.test.ts',
+  'test/client/api-page.test.ts',
   'test/client/bucket-methods.test.ts',
   'test/client/collections.test.ts',
   'test/engine/engine-host.test.ts',

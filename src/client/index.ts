@@ -1,4 +1,8 @@
-/** `quoin/client`: a running cluster over the network, with the same bucket handle as an embedded node. */
+/**
+ * A running cluster over the network, with the same bucket handle as an embedded node.
+ *
+ * @module quoin/client
+ */
 /// <reference types="node" preserve="true" />
 export { ERRORS, type ErrorCode, QuoinError } from '../base/errors.js';
 export type {

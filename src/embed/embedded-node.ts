@@ -270,7 +270,7 @@ export class EmbeddedNode implements Store {
     return this.stop();
   }
 
-  /** Opens a connection for publish and subscribe. Returns undefined if the node has a Redis port for that. */
+  /** Opens a connection for publish and subscribe. Returns undefined if the node has a Redis port for that. @internal */
   connectToThread(): Socket | undefined {
     if (this.#opensPorts) return undefined;
     const { port1, port2 } = new MessageChannel();
@@ -278,7 +278,7 @@ export class EmbeddedNode implements Store {
     return toThreadSocket(port1);
   }
 
-  /** Runs one internal command; bucket handles are based on this. */
+  /** Runs one internal command; bucket handles are based on this. @internal */
   call(
     bucket: string,
     command: CommandName,

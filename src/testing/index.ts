@@ -2,7 +2,8 @@
  * A real store for each test file. Its nodes run on a thread of their own, with disks and network in memory and a clock that the
  * test advances. See docs/develop/testing.md.
  *
- * ```ts import { createTestStore } from 'quoin/testing';
+ * ```ts
+ * import { createTestStore } from 'quoin/testing';
  *
  * const store = await createTestStore();
  * await store.bucket().set('session', 'ada', { ttlMs: 60_000 });
@@ -10,6 +11,8 @@
  * console.log(await store.bucket().has('session'));
  * await store.stop();
  * ```
+ *
+ * @module quoin/testing
  */
 /// <reference types="node" preserve="true" />
 import { QuoinError } from '../base/errors.js';

@@ -1,5 +1,6 @@
 /** Argument types shared by the methods of buckets and collections. */
 
+/** Text, which is stored as UTF-8, or bytes. */
 export type Bytes = string | Uint8Array;
 
 export interface CallOptions {

@@ -1,0 +1,133 @@
+/**
+ * Writes `docs/reference/api.md` from TypeDoc's model of the package's entries (`npm run docs:api`). TypeDoc's own themes write a
+ * file for each export; this is one page with a line for each member. A test keeps page and source equal.
+ */
+import { writeFileSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
+import {
+  Application,
+  Comment,
+  type DeclarationReflection,
+  ReflectionKind,
+  type SignatureReflection,
+  type SomeType,
+  type TypeParameterReflection,
+} from 'typedoc';
+import { formatMarkdownTable, linkToHeading, wrapText } from './markdown.js';
+
+const toPath = (path: string): string => fileURLToPath(new URL(`../../${path}`, import.meta.url));
+
+/** The test passes a path of its own. */
+const PAGE = process.argv[2] ?? toPath('docs/reference/api.md');
+const ENTRIES = ['src/index.ts', 'src/client/index.ts', 'src/testing/index.ts'];
+
+const INTRODUCTION = `# TypeScript API
+
+Every export of [\`quoin\`](#quoin), [\`quoin/client\`](#quoinclient) and [\`quoin/testing\`](#quointesting).
+Begin with [\`open\`](#open), [\`Store\`](#store) and [\`Bucket\`](#bucket). \`quoin/client\` also exports the errors and the types of buckets.
+[Configuration](configuration.md#keys) explains the options of nodes and buckets, and [errors](errors.md) the codes.
+This page is generated from the source with TypeDoc, by \`npm run docs:api\`.`;
+
+function formatComment(comment: Comment | undefined): string {
+  const text = Comment.combineDisplayParts(comment?.summary).replace(/```.*?```/gs, '');
+  return text
+    .replace(/\s+/g, ' ')
+    .trim()
+    .replace(/\bdocs\/([\w/-]+\.md)(?!`)/g, '[$1](../$1)');
+}
+
+/** Shortens what the compiler has expanded: the default argument of `Buffer`, and long unions such as that of the error codes. */
+function formatType(type: SomeType | undefined): string {
+  return (type?.toString() ?? 'unknown')
+    .replaceAll('<ArrayBufferLike>', '')
+    .replace(/("\w+" \| "\w+")( \| "\w+"){10,}/g, '$1 | …');
+}
+
+function formatTypeParameters(parameters: readonly TypeParameterReflection[] = []): string {
+  const names = parameters.map((one) =>
+    one.default ? `${one.name} = ${formatType(one.default)}` : one.name,
+  );
+  return names.length === 0 ? '' : `<${names.join(', ')}>`;
+}
+
+function formatSignature({ name, typeParameters, parameters = [], type }: SignatureReflection): string {
+  const list = parameters.map((one) => {
+    const isOptional = one.flags.isOptional || one.defaultValue !== undefined;
+    const label = one.name === '__namedParameters' ? 'options' : one.name;
+    return `${one.flags.isRest ? '...' : ''}${label}${isOptional ? '?' : ''}: ${formatType(one.type)}`;
+  });
+  return `${name}${formatTypeParameters(typeParameters)}(${list.join(', ')}): ${formatType(type)}`;
+}
+
+/** Returns a row for a property, or for each overload of a function. */
+function listRows(member: DeclarationReflection): string[][] {
+  const { name, flags, signatures, getSignature } = member;
+  if (signatures !== undefined)
+    return signatures.map((one) => [
+      `\`${formatSignature(one)}\``,
+      formatComment(one.comment ?? member.comment),
+    ]);
+  const { type, comment } = getSignature ?? member;
+  return [[`\`${name}${flags.isOptional ? '?' : ''}: ${formatType(type)}\``, formatComment(comment)]];
+}
+
+const findExport = (type: SomeType) => (type.type === 'reference' ? type.reflection : undefined);
+
+function renderExport(declaration: DeclarationReflection): string[] {
+  const { name, comment, type, typeParameters, children = [], extendedTypes = [] } = declaration;
+  if (declaration.kindOf(ReflectionKind.Function)) return listRows(declaration).flat();
+  const description = wrapText(formatComment(comment));
+  if (declaration.kindOf(ReflectionKind.Variable)) return [description];
+  const title = `${name}${formatTypeParameters(typeParameters)}`;
+  if (type !== undefined) return [`\`type ${title} = ${formatType(type)}\``, description];
+
+  // Inherited members are listed only if their type has no section to link to.
+  const bases = extendedTypes
+    .flatMap((base) => findExport(base) ?? [])
+    .filter((base) => base.isDeclaration());
+  const members = children.filter(
+    (member) =>
+      !member.kindOf(ReflectionKind.Constructor) &&
+      !(
+        member.flags.isInherited &&
+        bases.some((base) => base.children?.some((one) => one.name === member.name))
+      ),
+  );
+  const links = extendedTypes.map((base) => {
+    const [text, target] = [`\`${formatType(base)}\``, findExport(base)];
+    return target === undefined ? text : linkToHeading(target.name, text);
+  });
+  const heritage = links.length === 0 ? '' : ` extends ${links.join(', ')}`;
+  return [
+    heritage === '' && title === name ? '' : `\`${title}\`${heritage}`,
+    description,
+    members.length === 0 ? '' : formatMarkdownTable(['member', 'description'], members.flatMap(listRows)),
+  ];
+}
+
+function renderEntry({ name, children = [] }: DeclarationReflection): string[] {
+  const rank = (one: DeclarationReflection): number => (one.kindOf(ReflectionKind.Function) ? 0 : 1);
+  const exports = children
+    .filter((one) => !one.isReference())
+    .sort((one, other) => rank(one) - rank(other) || one.name.localeCompare(other.name, 'en'));
+  return [`## ${name}`, ...exports.flatMap((one) => [`### ${one.name}`, ...renderExport(one)])];
+}
+
+async function renderApi(): Promise<string> {
+  const application = await Application.bootstrap({
+    entryPoints: ENTRIES.map(toPath),
+    tsconfig: toPath('tsconfig.build.json'),
+    readme: 'none',
+    sort: ['source-order'],
+    disableSources: true,
+    excludeExternals: true,
+    excludeInternal: true,
+    // `npm run check` checks the types.
+    skipErrorChecking: true,
+  });
+  const entries = (await application.convert())?.children;
+  if (entries === undefined) throw new Error('TypeDoc could not read the sources');
+  return `${[INTRODUCTION, ...entries.flatMap(renderEntry)].filter((text) => text !== '').join('\n\n')}\n`;
+}
+
+writeFileSync(PAGE, await renderApi());
