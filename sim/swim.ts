@@ -1,7 +1,7 @@
 /**
  * Failure detection at the size of a large cluster: the membership cores of all nodes in one process, with one seed and virtual
  * time, and a network that delays and loses messages. Run directly (`npx tsx sim/swim.ts`), it prints the table of
- * `docs/operate/membership.md`.
+ * `docs/internals/membership.md`.
  *
  * After a warm-up, all nodes stay healthy for a while, so that every declared death is wrong. Then some nodes crash one after the
  * other, and the run measures the time until the first node and until all others know it.

@@ -1,6 +1,6 @@
 /**
  * Checks that a connected majority serves while faults last: a healthy node that reaches a healthy majority of a key's group must
- * write and read that key within the recovery time of `docs/operate/membership.md`.
+ * write and read that key within the recovery time of `docs/internals/membership.md`.
  *
  * The time counts from when a fault last began or ended on that node or on a member of that group. Faults elsewhere excuse nothing.
  */

@@ -25,7 +25,7 @@ const WITHOUT_EXAMPLE = [
 
 describe.each([
   { page: 'docs/develop/consistency.md', isInPart: true },
-  { page: 'docs/develop/eventual-buckets.md' },
+  { page: 'docs/internals/eventual-examples.md' },
   { page: 'docs/develop/watches.md', isInPart: true },
   { page: 'docs/operate/disaster-recovery.md', isInPart: true },
   { page: 'docs/operate/operating.md' },

@@ -42,9 +42,12 @@ function programsIn(page: string, name: string): string[] {
     .map((code) => ts.transpileModule(code, { compilerOptions }).outputText);
 }
 
-/** Turns the program for several machines into one for a single node on loopback. */
+/** Turns the program for several machines into one for a single node on loopback, which waits for no signal. */
 function toOneMachine(code: string): string {
-  return code.replaceAll(/join: \[.*?\]/g, 'join: []').replaceAll(/`\$\{host\}:\d+`/g, "'127.0.0.1:0'");
+  return code
+    .replace("await once(process, 'SIGTERM');", '')
+    .replaceAll(/join: \[.*?\]/g, 'join: []')
+    .replaceAll(/`\$\{host\}:\d+`/g, "'127.0.0.1:0'");
 }
 
 describe('the documentation', () => {

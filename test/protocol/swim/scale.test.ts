@@ -1,4 +1,4 @@
-/** Failure detection among a thousand nodes: bounds in virtual time. The table of `docs/operate/membership.md` comes from the same code. */
+/** Failure detection among a thousand nodes: bounds in virtual time. The table of `docs/internals/membership.md` comes from the same code. */
 import { describe, expect, test } from 'vitest';
 import { quantile, type SwimReport, simulateSwim } from '../../../sim/swim.js';
 import { SWIM_TIMING } from '../../../src/protocol/swim/options.js';
