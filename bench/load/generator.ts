@@ -10,7 +10,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { QuoinError } from '../../src/base/errors.js';
 import { encodeRequest, LoadConnection } from './connection.js';
 import type { LoadOptions } from './options.js';
-import { fetchRoutedTargets, type RoutedTarget } from './routes.js';
+import { fetchRoutedTargets, type RoutedTarget, unknownBucket } from './routes.js';
 import { type Figures, LoadStatistics } from './statistics.js';
 import { type Operation, type OperationKind, Workload } from './workload.js';
 
@@ -105,9 +105,9 @@ class LoadRun {
   }
 
   async run(): Promise<LoadResult> {
-    const { clients, ratePerSecond, durationMs, route } = this.#options;
+    const { clients, ratePerSecond, durationMs, route, bucket } = this.#options;
     const timers: NodeJS.Timeout[] = [];
-    if (route !== undefined) this.#targets = await fetchRoutedTargets(this.#targets[0]!, route);
+    if (route !== undefined) this.#targets = await fetchRoutedTargets(this.#targets[0]!, route, bucket);
     try {
       for (let client = 0; client < clients; client++)
         this.#connections[client] = await this.#connect(client, client);
@@ -139,8 +139,7 @@ class LoadRun {
     const connection = await LoadConnection.open(target.host, target.port, {
       onReply: (tag, isError) => {
         if (tag >= 0) this.#onReply(client, connection, tag, isError);
-        else if (isError)
-          selected?.(new QuoinError('UNKNOWN_BUCKET', `the server has no bucket '${bucket}'`));
+        else if (isError) selected?.(unknownBucket(bucket));
         else selected?.();
       },
       onClose: (pending, reason) => {

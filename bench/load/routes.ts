@@ -1,7 +1,8 @@
 /** `--route`: chooses the node and the keys of each client from the slot map, as Redis Cluster clients do. */
+import { QuoinError } from '../../src/base/errors.js';
 import { SLOT_COUNT } from '../../src/base/slots.js';
 import { RespClient } from '../../src/client/transport/resp-client.js';
-import type { RespValue } from '../../src/client/transport/resp-reader.js';
+import { RespError, type RespValue } from '../../src/client/transport/resp-reader.js';
 
 /** `leaders`: the leader of each group. `members`: every member, which answers reads itself. */
 export const ROUTES = ['leaders', 'members'] as const;
@@ -19,10 +20,21 @@ export interface RoutedTarget extends Target {
 
 const TIMEOUT_MS = 10_000;
 
-/** Fetches the slot map from one node and returns the targets for the route. */
-export async function fetchRoutedTargets(seedNode: Target, route: Route): Promise<readonly RoutedTarget[]> {
+export const unknownBucket = (bucket: string | undefined): QuoinError =>
+  new QuoinError('UNKNOWN_BUCKET', `the server has no bucket '${bucket}'`);
+
+/** Fetches the slot map of a bucket from one node and returns the targets for the route. */
+export async function fetchRoutedTargets(
+  seedNode: Target,
+  route: Route,
+  bucket?: string,
+): Promise<readonly RoutedTarget[]> {
   const client = await RespClient.connect({ ...seedNode, timeoutMs: TIMEOUT_MS });
   try {
+    if (bucket !== undefined)
+      await client.command('SELECT', bucket).catch((error: unknown) => {
+        throw error instanceof RespError ? unknownBucket(bucket) : error;
+      });
     const response = (await client.command('CLUSTER', 'SLOTS')) as readonly (readonly RespValue[])[];
     const targets = new Map<string, Required<RoutedTarget>>();
     for (const [first, last, ...members] of response)

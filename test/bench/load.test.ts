@@ -98,7 +98,10 @@ describe('load generator', () => {
       name === 'CLUSTER' ? `*2\r\n${half(0, 8191, ports[0])}${half(8192, 16383, ports[1])}` : '+OK\r\n';
     const nodes = [await listen(answer), await listen(answer)];
     ports = nodes.map(({ port }) => port);
-    await runLoad(options(ports[0]!, '--route', 'leaders', '--requests', '400', '--clients', '4'));
+    await runLoad(
+      options(ports[0]!, '--bucket', 'raft', '--route', 'leaders', '--requests', '400', '--clients', '4'),
+    );
+    expect(nodes[0]!.seen.slice(0, 2)).toEqual(['SELECT raft', 'CLUSTER SLOTS']);
     const slots = nodes.map(({ seen }) =>
       seen
         .flatMap((request) => /key:\d+/.exec(request)?.[0] ?? [])
