@@ -54,6 +54,11 @@ async function loadScripts(node: ProbedNode, sources: readonly string[]): Promis
   if ((known as number[]).includes(0)) throw new Error('a script is forgotten');
 }
 
+const LOCKS_AT_ONCE = 50;
+
+const enqueue = (node: ProbedNode, lock: number): Promise<unknown> =>
+  node.http(`/v1/locks/default?key=${lock}&ttl=1h`, {});
+
 /** Lists the buckets that count against the limit. */
 async function listBuckets(node: ProbedNode): Promise<string[]> {
   const { buckets } = (await node.http('/v1/buckets')) as { buckets: { id: number; name: string }[] };
@@ -248,6 +253,14 @@ export const PROBES: ByLimit<Probe> = {
       node.http('/v1/console/default', [['ECHO', 'x'.repeat(size - '[["ECHO",""]]'.length)]]),
     error: /TOO_LARGE/,
   },
+  maxLockQueue: {
+    async attempt(node, size) {
+      for (let count = 0; count < size; count += LOCKS_AT_ONCE)
+        await Promise.all(times(Math.min(LOCKS_AT_ONCE, size - count), () => enqueue(node, size)));
+    },
+    error: /OVERLOADED/,
+    verify: async (node, limit) => await expect(enqueue(node, limit)).rejects.toThrow(/OVERLOADED/),
+  },
   maxBucketNameBytes: {
     attempt: (node, size) => node.http('/v1/buckets', { name: 'n'.repeat(size) }),
     error: /64/,
@@ -303,7 +316,6 @@ export const SETTINGS: ByLimit<string> = {
 /** These limits need many nodes, a stalled peer or another level. */
 export const TESTED_ELSEWHERE: ByLimit<readonly [file: string, title: string]> = {
   maxCopiedElements: ['types/large-collections', 'COPY has its own limit at level 1 only'],
-  maxLockQueue: ['types/locks', 'has a queue of limited length'],
   maxNodes: ['cluster/cluster-size', 'a cluster at level %i has at most %i nodes'],
   maxConnections: ['api/resp/connection', 'are refused past the limit, and accepted again when one has gone'],
   maxWaitingRequestBytes: ['node/large-requests', 'large requests are refused when too many wait'],
