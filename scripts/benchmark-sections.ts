@@ -284,8 +284,10 @@ export const SECTIONS: readonly Section[] = [
       'Operations start on a fixed schedule, from which their latency counts. A sample has the peaks of memory and disk in its interval.',
     ],
     conclusion: [
-      'The live data keeps its size. Caches and the log fill up first, so compare the last two thirds.',
+      'The live data keeps its size. Caches and the log fill up first, so compare the last two thirds: memory, disk and p99 are flat.',
+      'The disk rises and falls with the segments of the log. The nodes had a budget of 8 GB each, so their caches had the full size.',
     ],
+    writtenFor: '6eedcc1a',
   }),
   describePart(limits, {
     heading: 'The machine',

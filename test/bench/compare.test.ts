@@ -283,7 +283,7 @@ describe('results', () => {
     const shown = SECTIONS.flatMap(({ results }) => results).filter(
       (name) => storedResult(name) !== undefined,
     );
-    expect(parseCompareOptions(['--only', 'manual'])?.only).toEqual(new Set([...shown, 'soak']));
+    expect(parseCompareOptions(['--only', 'manual'])?.only).toEqual(new Set(shown));
   });
 
   test('are shown with a title of its own for each table and plot, and without glued lines', () => {
