@@ -18,7 +18,7 @@ const RESERVE_FACTOR = 1.3;
 const SHARE_AFTER_COLLECTION = 0.9;
 /** After a collection that has freed too little, the next one waits for this multiple of its duration. */
 const PAUSE_FACTOR = 10;
-/** glibc maps a buffer of this size anew, whatever free memory it has kept from smaller ones. */
+/** glibc maps new pages for a buffer of this size, whatever free memory it has kept from smaller ones. */
 const MAPPED_BUFFER_BYTES = 32 * MIB;
 /** Such a buffer must leave this much to the process, which still has to replicate and store it. */
 const MIN_UNUSED_BYTES = 96 * MIB;
