@@ -79,12 +79,14 @@ function start(
 describe('A server', () => {
   test('ends at once when it is told to stop again, not when its terminal closes meanwhile', () => {
     const told: boolean[] = [];
+    // Earlier files of this worker may have left listeners that end the process, so only the new one is called.
+    const deliver = (signal: NodeJS.Signals): void => process.listeners(signal).at(-1)!(signal);
     const forget = onStop(process.ppid, {}, (again) => told.push(again));
     try {
-      process.emit('SIGTERM');
-      process.emit('SIGHUP');
+      deliver('SIGTERM');
+      deliver('SIGHUP');
       expect(told).toEqual([false]);
-      process.emit('SIGTERM');
+      deliver('SIGTERM');
       expect(told).toEqual([false, true]);
     } finally {
       forget();

@@ -46,7 +46,10 @@ function formatFailures(modules: readonly TestModule[], unhandled: readonly Seri
   const failures = modules.flatMap((module) => {
     const file = module.relativeModuleId;
     const hooks = [module, ...module.children.allSuites()].flatMap((suite) => suite.errors());
+    const isUnfinished = module.state() === 'pending' || module.state() === 'queued';
     return [
+      // The runner's own error for a worker that has exited does not name the file.
+      ...(isUnfinished ? [`FAILED ${file}\n  the file did not run to its end\n`] : []),
       ...hooks.map((error) => formatFailure(file, error)),
       ...[...module.children.allTests('failed')].flatMap((test) =>
         (test.result().errors ?? []).map((error) => formatFailure(`${file} > ${test.fullName}`, error)),
