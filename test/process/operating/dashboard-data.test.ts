@@ -243,7 +243,8 @@ test('buckets that hold keys come first, with their keys and bytes', async () =>
   await redis.command('QUOIN.CALL', 'used', 'HSET', 'k', 'f', 'x'.repeat(100 * 1024));
   await visit('buckets');
   const cards = page.locator('.bucket');
-  await cards.first().waitFor();
+  // The first overview may be one that the node has shared since before these buckets existed.
+  await cards.filter({ hasText: /^used/ }).waitFor();
   const texts = await cards.allInnerTexts();
   const used = texts.findIndex((text) => text.startsWith('used'));
   expect(texts[used]).toMatch(/1 key\s+100 kB in all copies/);
