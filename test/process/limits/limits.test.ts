@@ -50,12 +50,12 @@ function withLimits<Value>(table: Partial<Record<LimitName, Value>>): [string, n
   return Object.entries(table).map(([name, value]) => [name, LIMITS[name as LimitName], value]);
 }
 
-async function start(): Promise<void> {
+async function start(...settings: readonly string[]): Promise<void> {
   const wrapper = ['env', `NODE_OPTIONS=--max-old-space-size=${HEAP_MB}`];
   // A busy machine must not end a script before it has reached its limit.
   fleet.startNode('n1', {
     wrapper,
-    words: ['--set', 'limits.scriptTimeout=60s', 'storage.checkpointInterval=10s'],
+    words: ['--set', 'limits.scriptTimeout=60s', 'storage.checkpointInterval=10s', ...settings],
   });
   await fleet.untilReady();
 }
@@ -63,6 +63,15 @@ async function start(): Promise<void> {
 async function listIndexes(kind: 'last' | 'durable'): Promise<number[]> {
   const info = String(await node.send(['INFO', 'everything']));
   return [...info.matchAll(new RegExp(`,${kind}=(\\d+)`, 'g'))].map(([, index]) => Number(index));
+}
+
+async function crashAfterCheckpoint(): Promise<void> {
+  const last = await listIndexes('last');
+  expect(last).not.toEqual([]);
+  const isDurable = async () =>
+    (await listIndexes('durable')).every((index, at) => index >= last[at]!) || undefined;
+  await waitFor('a checkpoint', TIMEOUT_MS, isDurable, 500);
+  await fleet.kill('n1');
 }
 
 beforeAll(async () => {
@@ -78,12 +87,7 @@ test.each(withLimits(PROBES))('%s: accepts %i, and rejects one more', async (_, 
 });
 
 test('all of it is there after a checkpoint and a crash', async () => {
-  const last = await listIndexes('last');
-  expect(last).not.toEqual([]);
-  const isDurable = async () =>
-    (await listIndexes('durable')).every((index, at) => index >= last[at]!) || undefined;
-  await waitFor('a checkpoint', TIMEOUT_MS, isDurable, 500);
-  await fleet.kill('n1');
+  await crashAfterCheckpoint();
   await start();
   for (const [, limit, probe] of withLimits(PROBES)) await probe.verify?.(node, limit);
 });
@@ -105,3 +109,16 @@ test.each(withLimits(SETTINGS))(
     expect(() => parse(limit + 1)).toThrow(setting.split('=')[0]);
   },
 );
+
+test('a new node with all settings at their limits keeps a stream in each database through a crash', async () => {
+  await fleet.stop();
+  fleet = await Fleet.prepare({ nodes: 1 });
+  const settings = withLimits(SETTINGS).map(([, limit, setting]) => setting.replace('#', `${limit}`));
+  const databases = Array.from({ length: LIMITS.maxDatabases }, (_, number) => `${number}`);
+  await start('cluster.placement=ring', ...settings);
+  for (const number of databases) await node.send(['SELECT', number], ['XADD', 's', '1-1', 'db', number]);
+  await crashAfterCheckpoint();
+  await start('cluster.placement=ring', ...settings);
+  for (const number of databases)
+    expect(String(await node.send(['SELECT', number], ['XRANGE', 's', '-', '+']))).toBe(`1-1,db,${number}`);
+});
