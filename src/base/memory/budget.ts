@@ -49,7 +49,7 @@ const HEAP_SHARES: readonly ShareName[] = [
 const BUDGET_PER_HEAP_BYTE = 2;
 /** A small node under load uses this much without any long command, so its limit of elements shrinks faster than its budget. */
 const BASE_BYTES = 256 * MIB;
-/** ZUNIONSTORE needs the most for an element, about 520 bytes. */
+/** ZUNIONSTORE needs about 520 bytes for an element, and the rest is a margin. */
 const ELEMENT_BYTES = 768;
 const MIN_LOGGED_ELEMENTS = 100_000;
 
