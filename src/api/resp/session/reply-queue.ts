@@ -148,6 +148,8 @@ export class ReplyQueue {
       this.#requestBytes -= pending.sizeBytes;
       last = pending;
       pending = pending.next;
+      // One dead request in the old generation would keep all later ones alive until a full garbage collection.
+      last.next = undefined;
       if (last.closes || writer.pendingBytes > LIMITS.maxConnectionOutputBytes) break;
     }
     this.#head = pending;

@@ -104,7 +104,6 @@ export class CommandBatches {
   #admission: 'awaited' | 'come' | undefined;
   /** Proposed batches that are not applied yet, in their order. */
   #proposed: ProposedBatch[] = [];
-  #nextProposed = 0;
   readonly #queue: ScriptQueue;
   /** Whether an entry from a trial is being built, waits for capacity in the log, or is not applied yet. */
   #isTrialOpen = false;
@@ -167,8 +166,7 @@ export class CommandBatches {
   get requestCount(): number {
     let count = this.#requests.length + this.#queue.length;
     for (const { requests } of this.#delayed) count += requests.length;
-    for (let i = this.#nextProposed; i < this.#proposed.length; i++)
-      count += this.#proposed[i]!.requests.length;
+    for (const { requests } of this.#proposed) count += requests.length;
     return count;
   }
 
@@ -324,9 +322,9 @@ export class CommandBatches {
     if (commandCount === 0 || isFull) return isFull;
     if (!time.canTimestamp(nowMs) || hold.isHolding(nowMs)) return false;
     if (this.isFull) return true;
-    const inFlight = this.#proposed.length - this.#nextProposed;
+    const inFlight = this.#proposed.length;
     if (inFlight === 0) return true;
-    return inFlight === 1 && commandCount >= this.#proposed[this.#nextProposed]!.requests.length;
+    return inFlight === 1 && commandCount >= this.#proposed[0]!.requests.length;
   }
 
   /** Records that this entry is a cut. */
@@ -337,7 +335,7 @@ export class CommandBatches {
 
   /** Returns the batch that has become this entry, or undefined if the entry comes from another member. */
   of({ index, term }: LogEntry): ProposedBatch | undefined {
-    const batch = this.#proposed[this.#nextProposed];
+    const batch = this.#proposed[0];
     return batch?.index === index && batch.term === term ? batch : undefined;
   }
 
@@ -351,15 +349,10 @@ export class CommandBatches {
     tookMs: number,
   ): void {
     if (maintenance !== undefined) this.#parts.maintenance.settle(maintenance);
-    invariant(
-      this.#proposed[this.#nextProposed]?.requests === requests,
-      'batches are applied in the order of their proposal',
-    );
+    invariant(this.#proposed[0]?.requests === requests, 'batches are applied in the order of their proposal');
     if (hasScripts) this.#costs.note(requests, tookMs);
     if (tried !== undefined) this.#closeTrial(tried, replies);
-    if (++this.#nextProposed < this.#proposed.length) return;
-    this.#proposed = [];
-    this.#nextProposed = 0;
+    this.#proposed.shift();
   }
 
   #closeTrial(tried: readonly TrialCommand[], replies: Reply[]): void {
@@ -379,14 +372,13 @@ export class CommandBatches {
    * rejects their requests.
    */
   clear(): () => void {
-    const batches = this.#proposed.slice(this.#nextProposed);
+    const batches = this.#proposed;
     const buffered = [...this.#delayed.flatMap(({ requests }) => requests), ...this.#requests];
     for (const { request } of this.#queue.remove()) buffered.push(request);
     this.#isTrialOpen = false;
     this.#delayed = [];
     this.#delayedBytes = 0;
     this.#proposed = [];
-    this.#nextProposed = 0;
     this.#requests = [];
     this.#bucketIds = new Set();
     this.#scriptsMs = 0;

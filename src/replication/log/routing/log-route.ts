@@ -386,6 +386,9 @@ export class LogRoute {
     const { busy, self } = this.#host;
     if (busy.isBusy(this.#leader ?? self, nowMs) || busy.isBusy(self, nowMs)) this.#postpone(nowMs);
     this.#tickedAtMs = nowMs;
+    // Under a steady load the window is never empty, and would keep finished requests with their values.
+    this.#window.splice(0, this.#head);
+    this.#head = 0;
     this.#reportAbandoned(nowMs);
     while (this.#head < this.#window.length) {
       const routed = this.#window[this.#head]!;
@@ -491,9 +494,6 @@ export class LogRoute {
     if (head === window.length) {
       invariant(this.#windowBytes === 0, 'an empty window has no bytes');
       window.length = 0;
-      head = 0;
-    } else if (head > 4096 && head * 2 > window.length) {
-      this.#window = window.slice(head);
       head = 0;
     }
     this.#head = head;
