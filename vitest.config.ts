@@ -30,7 +30,11 @@ const SHARED = {
 
 const IN_PROCESS = {
   ...SHARED,
-  setupFiles: ['test/support/processor-time.ts', 'test/support/quick-equality.ts'],
+  setupFiles: [
+    'test/support/processor-time.ts',
+    'test/support/setup/quick-equality.ts',
+    'test/support/setup/repeatable-runs.ts',
+  ],
   maxWorkers: PROCESSORS,
   sequence: { groupOrder: 0 },
 };

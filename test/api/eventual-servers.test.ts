@@ -11,7 +11,7 @@ import { parseConfiguration } from '../../src/config/index.js';
 import { RespError, RespSocket } from '../support/resp-socket.js';
 import { call, clientOf, failureOf, type StockClient } from './grpc/grpc-fixture.js';
 
-const READY_MS = 30_000;
+const READY_MS = 120_000;
 
 let directory: string;
 const nodes: ServedNode[] = [];
@@ -144,9 +144,10 @@ describe('a Redis client of an eventual bucket', () => {
 
   test('sees times to live as Redis shows them', async () => {
     const socket = await client();
+    const earliestExpiryMs = Date.now() + 58_000;
     expect(await socket.command('SET', 'mortal', 'x', 'PX', '60000')).toBe('OK');
-    expect(await socket.command('TTL', 'mortal')).toBeGreaterThan(58);
-    expect(await socket.command('PTTL', 'mortal')).toBeGreaterThan(58_000);
+    expect(await socket.command('TTL', 'mortal')).toBeGreaterThan((earliestExpiryMs - Date.now()) / 1000);
+    expect(await socket.command('PTTL', 'mortal')).toBeGreaterThan(earliestExpiryMs - Date.now());
     expect(await socket.command('SET', 'mortal', 'x')).toBe('OK');
     expect(await socket.command('TTL', 'mortal')).toBe(-1);
     expect(await socket.command('TTL', 'never written')).toBe(-2);

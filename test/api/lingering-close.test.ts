@@ -1,10 +1,11 @@
 /** The last reply reaches the client, even if the client keeps sending and reads late. */
 import { connect, type Socket } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
-import { afterEach, describe, expect, test } from 'vitest';
+import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { startHttpServer } from '../../src/api/http/index.js';
 import { startRespServer } from '../../src/api/resp/server.js';
 import { FakeNode } from '../support/fakes/fake-node.js';
+import { useLoopTime } from '../support/fakes/loop-time.js';
 
 /** Long enough for a reset to arrive, if there is one. */
 const BETWEEN_WRITES_MS = 20;
@@ -60,6 +61,8 @@ async function readAfter(socket: Socket, parts: readonly string[]): Promise<stri
 const MORE = ['more\r\n'.repeat(20_000), 'and more\r\n', 'and more\r\n'];
 
 describe('a client that sends on and reads late', () => {
+  beforeEach(useLoopTime);
+
   test('reads why its RESP was refused', async () => {
     const answer = await readAfter(await dial(await openResp()), ['*abc\r\n', ...MORE]);
     expect(answer).toBe('-ERR Protocol error: invalid multibulk length\r\n');

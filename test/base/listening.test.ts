@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import { createServer as createHttpServer } from 'node:http';
 import { connect, createServer, type Server } from 'node:net';
 import { afterEach, expect, test } from 'vitest';
+import { freeBasePort } from '../../bench/support/ports.js';
 import {
   closeAll,
   formatTakenHost,
@@ -42,9 +43,10 @@ test('an HTTP server answers on connections that others accept for it', async ()
 });
 
 test('when one of its addresses is taken, that is said, and the others are let go', async () => {
-  const { servers, address } = await listenOnHost({ host: '::1', port: 0 }, create);
+  // A port that the system picks for IPv6 may be in use for IPv4.
+  const port = await freeBasePort([0]);
+  const { servers } = await listenOnHost({ host: '::1', port }, create);
   open.push(...servers);
-  const port = Number(address.slice(address.lastIndexOf(':') + 1));
   const error = await listenOnHost(at(port), create, {}, BOTH).catch((reason: unknown) => reason);
   expect(error).toMatchObject({ code: 'EADDRINUSE' });
   expect(formatTakenHost(`localhost:${port}`, error)).toBe(' (::1)');

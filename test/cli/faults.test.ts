@@ -1,6 +1,7 @@
 /** `quoin faults` and its proxy, in front of servers in this process. */
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
+import { freeBasePort } from '../../bench/support/ports.js';
 import { waitFor } from '../../bench/support/wait.js';
 import { FaultProxy } from '../../src/cli/faults/fault-proxy.js';
 import type { Faults } from '../../src/cli/faults/faults.js';
@@ -97,8 +98,8 @@ test('bandwidth is what was asked for, and a server whose client does not read i
     socket.on('drain', write);
     write();
   });
-  const client = await openClient((await openProxy(port, { bytesPerSecond: 500_000 })).port);
   const begin = performance.now();
+  const client = await openClient((await openProxy(port, { bytesPerSecond: 500_000 })).port);
   await waitFor('200 kB', TIMEOUT_MS, () => (client.socket.bytesRead >= 200_000 ? true : undefined));
   expect(performance.now() - begin).toBeGreaterThan(350);
   // The proxy holds 1 MiB; the rest is the system's buffers.
@@ -155,8 +156,7 @@ test('a reset of one side reaches the other one', async () => {
 
 test('the command leads to each server until it is stopped, and says when one cannot be reached', async () => {
   const echo = await startEcho();
-  const gone = await openProxy(echo);
-  await gone.close();
+  const unusedPort = await freeBasePort([0]);
   const printed = { out: '', err: '' };
   let stop = (): void => undefined;
   const io: CliIo = {
@@ -171,7 +171,7 @@ test('the command leads to each server until it is stopped, and says when one ca
     },
     onHangUp: () => () => undefined,
   };
-  const to = `127.0.0.1:${echo},127.0.0.1:${gone.port}`;
+  const to = `127.0.0.1:${echo},127.0.0.1:${unusedPort}`;
   const ended = run(['faults', '--to', to, '--latency', '1ms', '--json'], io);
   onTestFinished(() => stop());
   const line = await waitFor('the proxies', TIMEOUT_MS, () => /^\{.*\}$/m.exec(printed.out)?.[0]);
@@ -181,7 +181,7 @@ test('the command leads to each server until it is stopped, and says when one ca
   client.socket.write('hello');
   await untilArrived(client, 'hello');
   expect(await (await openClient(second!)).closed).toBe('ECONNRESET');
-  expect(printed.err).toContain(`127.0.0.1:${gone.port}: connect ECONNREFUSED`);
+  expect(printed.err).toContain(`127.0.0.1:${unusedPort}: connect ECONNREFUSED`);
   stop();
   expect(await ended).toBe(0);
 });

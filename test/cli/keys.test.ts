@@ -6,6 +6,7 @@ import { LIMITS } from '../../src/base/limits.js';
 import { splitAddress } from '../../src/base/network/address.js';
 import { RespClient } from '../../src/client/transport/resp-client.js';
 import { createFakeCluster, FakeNode, setAddresses } from '../support/fakes/fake-node.js';
+import { useLoopTime } from '../support/fakes/loop-time.js';
 import { expectFailure, quoin } from './memory-io.js';
 
 /** Nothing listens there. */
@@ -118,6 +119,7 @@ describe.each([
   });
 
   test('passes on the server’s errors with their codes', async () => {
+    useLoopTime();
     node.phase = { phase: 'starting', reason: 'reading the log' };
     expectFailure(await call('get', 'a', '--timeout', '500ms'), 1, 'STARTING');
   });
@@ -153,7 +155,7 @@ describe('where only the Redis ports can be reached', () => {
   let nodes: FakeNode[];
   let servers: RunningRespServer[];
   const url = (index: number): string => `redis://${servers[index]!.address}`;
-  const call = (...argv: string[]) => quoin([...argv, '--timeout', '1s'], { QUOIN_URL: url(0) });
+  const call = (...argv: string[]) => quoin(argv, { QUOIN_URL: url(0) });
 
   beforeEach(async () => {
     nodes = createFakeCluster(3);
@@ -178,6 +180,7 @@ describe('where only the Redis ports can be reached', () => {
   });
 
   test('goes on to another node when one refuses, and sends a write in doubt only once', async () => {
+    useLoopTime();
     nodes[0]!.phase = { phase: 'stopping', reason: 'the node is stopping' };
     expect((await call('put', 'a', '1')).out).toBe('OK\n');
     nodes[0]!.phase = { phase: 'serving', reason: 'serving' };
@@ -185,7 +188,7 @@ describe('where only the Redis ports can be reached', () => {
       node.recording = true;
       node.holding = true;
     }
-    expectFailure(await call('put', 'a', '2'), 1, 'OUTCOME_UNKNOWN');
+    expectFailure(await call('put', 'a', '2', '--timeout', '1s'), 1, 'OUTCOME_UNKNOWN');
     expect(nodes.flatMap(({ requests }) => requests)).toHaveLength(1);
   });
 

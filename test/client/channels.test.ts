@@ -6,6 +6,7 @@ import { LIMITS } from '../../src/base/limits.js';
 import { ChannelSubscription } from '../../src/client/channels/subscription.js';
 import { type Client, type ConnectOptions, connect } from '../../src/client/index.js';
 import { FakeNode, setAddresses } from '../support/fakes/fake-node.js';
+import { useLoopTime } from '../support/fakes/loop-time.js';
 import { RespSocket } from '../support/resp-socket.js';
 
 async function openNode(options: Partial<ConnectOptions> = {}): Promise<[Client, RespSocket]> {
@@ -71,6 +72,7 @@ test('a subscription goes on after its connection was lost, and says that messag
 });
 
 test('a refused channel and a cluster that cannot be reached end the loop with the reason', async () => {
+  useLoopTime();
   const [client, other] = await openNode();
   expect(await other.command('ACL', 'SETUSER', 'default', 'resetchannels')).toBe('OK');
   const refused = { code: 'NOT_PERMITTED', message: expect.stringContaining('&PATTERN') as string };

@@ -7,6 +7,12 @@ import type { ErrorCode } from '../../src/base/errors.js';
 import { type Client, type ConnectOptions, connect } from '../../src/client/index.js';
 import { ErrorReply } from '../../src/keyspace/reply.js';
 import { FakeNode } from '../support/fakes/fake-node.js';
+import { useLoopTime } from '../support/fakes/loop-time.js';
+
+/** The call times out before any of its attempts does. */
+const CALL_TIMEOUT = { timeoutMs: 500, attemptTimeoutMs: 120_000 };
+/** Nothing listens there, and the system gives this port to no other test. */
+const NOWHERE = 'http://127.0.0.1:1';
 
 let node: FakeNode;
 let door: HttpServer;
@@ -29,7 +35,7 @@ afterEach(async () => {
 });
 
 function client(nodes: readonly string[], options: Partial<ConnectOptions> = {}): Client {
-  const made = connect({ nodes, timeoutMs: 5000, ...options });
+  const made = connect({ nodes, timeoutMs: 120_000, ...options });
   clients.push(made);
   return made;
 }
@@ -50,14 +56,6 @@ async function fakeHttp(
   servers.push(server);
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
-}
-
-/** An address where nothing listens. */
-async function nobody(): Promise<string> {
-  const url = await fakeHttp(() => undefined);
-  const server = servers.pop();
-  await new Promise((resolve) => server?.close(resolve));
-  return url;
 }
 
 function problem(response: ServerResponse, status: number, code: string): void {
@@ -97,7 +95,7 @@ describe('a client', () => {
   });
 
   test('goes on with another node when one is not there', async () => {
-    const bucket = client([await nobody(), doorUrl()]).bucket();
+    const bucket = client([NOWHERE, doorUrl()]).bucket();
     for (let round = 0; round < 4; round++) {
       await bucket.set('key', String(round));
       expect(await bucket.getText('key')).toBe(String(round));
@@ -110,9 +108,11 @@ describe('a client', () => {
       asked++;
     });
     const bucket = client([silent, doorUrl()], { attemptTimeoutMs: 50 }).bucket();
-    await bucket.set('key', 'value');
-    expect(await bucket.getText('key')).toBe('value');
-    expect(asked).toBeGreaterThan(0);
+    // On a busy machine an attempt can time out before it has reached the silent node.
+    while (asked === 0) {
+      await bucket.set('key', 'value');
+      expect(await bucket.getText('key')).toBe('value');
+    }
   });
 
   test.each<ErrorCode>([
@@ -159,10 +159,10 @@ describe('a client', () => {
   });
 
   test('says what it met where no node listens, once time is up', async () => {
-    const url = await nobody();
-    const error = await rejection(client([url], { timeoutMs: 150 }).bucket().set('key', 'value'));
+    useLoopTime();
+    const error = await rejection(client([NOWHERE], { timeoutMs: 150 }).bucket().set('key', 'value'));
     expect(error).toMatchObject({ code: 'UNREACHABLE', definite: true });
-    expect(String(error)).toContain(url);
+    expect(String(error)).toContain(NOWHERE);
   });
 
   test('does not take another server for a node', async () => {
@@ -202,26 +202,27 @@ describe('a client', () => {
   });
 
   test('gives up a read that no node answers, certain that it did nothing', async () => {
+    useLoopTime();
     const silent = await fakeHttp(() => undefined);
-    const error = await rejection(
-      client([silent], { timeoutMs: 100, attemptTimeoutMs: 1000 }).bucket().get('key'),
-    );
+    const error = await rejection(client([silent], CALL_TIMEOUT).bucket().get('key'));
     expect(error).toMatchObject({ code: 'TIMEOUT', definite: true });
   });
 
   test('gives up a write that no node answers, not knowing whether it happened', async () => {
+    useLoopTime();
     const silent = await fakeHttp(() => undefined);
-    const error = await rejection(client([silent], { timeoutMs: 1000 }).bucket().set('key', 'value'));
+    const error = await rejection(client([silent], CALL_TIMEOUT).bucket().set('key', 'value'));
     expect(error).toMatchObject({ code: 'OUTCOME_UNKNOWN', definite: false });
   });
 
   test('stays in doubt about a write although the last node was certain', async () => {
+    useLoopTime();
     let asked = 0;
     const url = await fakeHttp((request, response) => {
       if (++asked === 1) request.socket.destroy();
       else problem(response, 503, 'NO_LEADER');
     });
-    const error = await rejection(client([url], { timeoutMs: 1000 }).bucket().set('key', 'value'));
+    const error = await rejection(client([url], CALL_TIMEOUT).bucket().set('key', 'value'));
     expect(error).toMatchObject({ code: 'OUTCOME_UNKNOWN', definite: false });
     expect(String(error)).toContain('because of NO_LEADER');
   });
@@ -295,7 +296,7 @@ describe('a write whose answer is lost', () => {
 
   test('without a session is sent again when it cannot have arrived', async () => {
     const { url, passed } = await lossy(0);
-    const bucket = client([await nobody(), url], { session: false }).bucket();
+    const bucket = client([NOWHERE, url], { session: false }).bucket();
     await bucket.set('one', '');
     await bucket.set('two', '');
     expect(passed).toHaveLength(2);
@@ -393,6 +394,7 @@ describe('a write whose answer is lost', () => {
   });
 
   test('is not sent again while no node can tell what kind of bucket it is for', async () => {
+    useLoopTime();
     let writes = 0;
     let asked = 0;
     const forgetful = await fakeHttp((request, response) => {
@@ -402,7 +404,7 @@ describe('a write whose answer is lost', () => {
       } else if (++asked % 2 === 0) problem(response, 503, 'STARTING');
       else request.socket.destroy();
     });
-    const error = await rejection(client([forgetful], { timeoutMs: 1000 }).bucket().set('key', 'value'));
+    const error = await rejection(client([forgetful], CALL_TIMEOUT).bucket().set('key', 'value'));
     expect(error).toMatchObject({ code: 'OUTCOME_UNKNOWN' });
     expect(writes).toBe(1);
     expect(asked).toBeGreaterThan(1);

@@ -5,6 +5,7 @@ import type { Bucket } from '../../src/client/index.js';
 import { CronTimes } from '../../src/client/locks/cron-times.js';
 import type { HeldLock } from '../../src/client/locks/options.js';
 import { type OpenWay, openWay } from '../support/bucket-ways.js';
+import { useLoopTime } from '../support/fakes/loop-time.js';
 
 const WAIT_MS = 120_000;
 const EACH_SECOND = '* * * * * *';
@@ -110,6 +111,7 @@ describe('a holder that cannot reach the cluster', () => {
   });
 
   test('is told before its lease has ended', async () => {
+    useLoopTime();
     const node = open.nodes[0]!;
     const leaseEndsMs = () => keys().get(Buffer.from(`{lock:door}${token}`))?.expiresAtMs ?? 0;
     let token = 0;

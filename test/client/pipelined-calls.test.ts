@@ -8,6 +8,7 @@ import { ErrorReply } from '../../src/keyspace/reply.js';
 import type { Request } from '../../src/replication/request.js';
 import { type OpenWay, openWay } from '../support/bucket-ways.js';
 import type { FakeNode } from '../support/fakes/fake-node.js';
+import { useLoopTime } from '../support/fakes/loop-time.js';
 import { RespClient } from '../support/resp-client.js';
 
 let open: OpenWay;
@@ -123,6 +124,7 @@ describe('a write to an eventual bucket that meets a newer version', () => {
 
 describe('a client', () => {
   test('gives up at the deadline what no node answers', async () => {
+    useLoopTime();
     const bucket = await start({ timeoutMs: 400, attemptTimeoutMs: 400 });
     for (const node of open.nodes) node.holding = true;
     const [read, write] = await Promise.all([rejection(bucket.get('a')), rejection(bucket.set('a', ''))]);

@@ -1,10 +1,13 @@
 /** The remedies that the client and the command line show when no node responds as expected. */
 import { createServer } from 'node:net';
-import { expect, onTestFinished, test } from 'vitest';
+import { beforeEach, expect, onTestFinished, test } from 'vitest';
 import { connect, type QuoinError } from '../../src/client/index.js';
 import { quoin } from '../cli/memory-io.js';
+import { useLoopTime } from '../support/fakes/loop-time.js';
 
 const TIMEOUT_MS = 300;
+
+beforeEach(useLoopTime);
 
 /** Opens a Redis port that sends the same reply to any request and then closes the connection. */
 async function portThatAnswers(line: string): Promise<string> {

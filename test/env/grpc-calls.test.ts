@@ -76,7 +76,9 @@ async function statusOf(stream: ClientHttp2Stream): Promise<number> {
 }
 
 test('messages that arrive in part are bounded all together', async () => {
-  const first = send(700_000, 600_000);
+  const first = send(700_000, 0);
+  // Flow control would let later calls overtake bytes that are still queued.
+  await new Promise((resolve) => first.write(Buffer.alloc(600_000), resolve));
   // A completed call shows that the data sent before it has arrived.
   const small = send(10, 10);
   small.end();

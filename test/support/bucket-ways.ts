@@ -75,8 +75,11 @@ function withResolvers<T>(): PromiseWithResolvers<T> {
   return { promise, resolve, reject };
 }
 
-/** Resolves once calls of this bucket arrive over the Redis protocol at the nodes that lead their keys. */
-async function untilPipelined(nodes: readonly FakeNode[], bucket: Bucket): Promise<void> {
+/** Resolves once such calls arrive over the Redis protocol at the nodes that lead their keys. */
+async function untilPipelined(
+  nodes: readonly FakeNode[],
+  call: (key: string) => Promise<unknown>,
+): Promise<void> {
   for (const node of nodes) node.recording = true;
   const arrived = (): boolean => nodes.every(({ requests }) => requests.at(-1) instanceof StoreRequest);
   // Some tests give their client a timeout that is too short for opening its connections on a busy machine.
@@ -85,7 +88,7 @@ async function untilPipelined(nodes: readonly FakeNode[], bucket: Bucket): Promi
     120_000,
     async () => {
       // These keys are of three different thirds of the slots.
-      await Promise.all(['a', 'b', 'c'].map((key) => bucket.get(key)));
+      await Promise.all(['a', 'b', 'c'].map(call));
       return arrived() || undefined;
     },
     0,
@@ -134,7 +137,11 @@ export async function openWay(
   await proxy?.until((rotation) => rotation.healthy);
   const given = proxy === undefined ? addresses : [`127.0.0.1:${proxy.port}`];
   const client = connect({ nodes: given.map((address) => `http://${address}`), ...options });
-  if (way !== 'HTTP') await untilPipelined(nodes, client.bucket());
+  if (way !== 'HTTP') {
+    await untilPipelined(nodes, (key) => client.bucket().get(key));
+    // Writes have their own connections, which open later. A named user may lack the right to this one.
+    if (options.username === undefined) await untilPipelined(nodes, (key) => client.bucket().delete(key));
+  }
   return {
     nodes,
     bucket: (name, handling) => client.bucket(name, handling),

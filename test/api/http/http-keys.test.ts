@@ -1,6 +1,6 @@
 /** Keys over HTTP: written, read, deleted, compared and set, and listed. */
 import fc from 'fast-check';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { startHttpServer } from '../../../src/api/http/index.js';
 import { describeNode } from '../../support/fakes/fake-node.js';
 import {
@@ -133,6 +133,8 @@ describe('a key', () => {
   });
 
   test('gets the ttl of its bucket unless it has one of its own', async () => {
+    const clock = vi.spyOn(Date, 'now').mockReturnValue(Date.now());
+    onTestFinished(() => clock.mockRestore());
     await call('POST', '/v1/buckets', { body: JSON.stringify({ name: 'short', ttl: '10s' }) });
     await call('PUT', '/v1/kv/short/a', { body: 'v' });
     await call('PUT', '/v1/kv/short/b?ttl=0', { body: 'v' });

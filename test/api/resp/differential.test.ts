@@ -2,56 +2,23 @@
  * The same connection-scope requests to a real Redis 7 (Debian: redis-server) and to this one: the replies must be equal.
  * Requests whose replies may differ (times, ids, lists of commands) are left out.
  */
-import { type ChildProcess, spawn } from 'node:child_process';
-import { createServer } from 'node:net';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { type RedisServer, startRedisServer } from '../../support/processes/redis-server.js';
 import { RespSocket } from '../../support/resp-socket.js';
 import { requireTools } from '../../support/tools.js';
-import { openServer, until } from './test-server.js';
+import { openServer } from './test-server.js';
 
 requireTools('redis-server');
 
-let redis: ChildProcess;
+let redis: RedisServer;
 let redisAddress = '';
 
-function freePort(): Promise<number> {
-  return new Promise((resolve, reject) => {
-    const server = createServer();
-    server.once('error', reject);
-    server.listen(0, '127.0.0.1', () => {
-      const address = server.address();
-      server.close(() => resolve(typeof address === 'object' && address !== null ? address.port : 0));
-    });
-  });
-}
-
 beforeAll(async () => {
-  const port = await freePort();
-  redisAddress = `127.0.0.1:${port}`;
-  let failure: Error | undefined;
-  let output = '';
-  redis = spawn(
-    'redis-server',
-    ['--port', String(port), '--save', '', '--appendonly', 'no', '--dir', '/tmp'],
-    {
-      stdio: ['ignore', 'pipe', 'pipe'],
-    },
-  );
-  redis.once('error', () => {
-    failure = new Error('redis-server is missing: install the Debian package redis-server');
-  });
-  redis.stdout?.on('data', (chunk: Buffer) => {
-    output += chunk.toString();
-  });
-  await until(() => {
-    if (failure !== undefined) throw failure;
-    return output.includes('Ready to accept connections');
-  }, 'redis-server');
+  redis = await startRedisServer();
+  redisAddress = `127.0.0.1:${redis.port}`;
 });
 
-afterAll(() => {
-  redis.kill('SIGKILL');
-});
+afterAll(() => redis.stop());
 
 /** Collects `since` of all commands and subcommands from a reply to COMMAND DOCS, in which names and documents alternate. */
 function versionsIn(documents: unknown, found = new Map<string, unknown>()): ReadonlyMap<string, unknown> {

@@ -1,6 +1,7 @@
 /** Publish/subscribe at one node, compared with a real Redis 7 (Debian: redis-server) where it can show the same. */
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { LIMITS } from '../../../src/base/limits.js';
+import { useLoopTime } from '../../support/fakes/loop-time.js';
 import { type RedisServer, startRedisServer } from '../../support/processes/redis-server.js';
 import { RespError, RespSocket, textOf } from '../../support/resp-socket.js';
 import { requireTools } from '../../support/tools.js';
@@ -182,6 +183,7 @@ describe('a subscriber', () => {
   });
 
   it('is not disconnected for being idle', async () => {
+    useLoopTime();
     const { connect } = await openServer({ limits: { idleTimeoutMs: 1000 } });
     const [subscriber, other, publisher] = [await connect(), await connect(), await connect()];
     await subscriber.command('SUBSCRIBE', 'news');

@@ -135,7 +135,7 @@ test('a restarted source may delete keys if its offset shows that it has lost no
   const following = await new Following(source).copied();
   await call(redis.client, 'MSET a 1 b 1');
   await following.stop();
-  await call(redis.client, 'SAVE');
+  await saveSnapshot();
   await redis.restart();
   await call(redis.client, 'DEL a');
   await (await new Following(source).copied()).stop();
@@ -214,7 +214,7 @@ test.each(Array.from({ length: effort(6) }, (_, index) => index + 1))(
       async restartRedis() {
         mayFail = true;
         const kept = pick('all', 'all', 'last snapshot', 'nothing');
-        if (kept === 'all') await call(redis.client, 'SAVE');
+        if (kept === 'all') await saveSnapshot();
         if (kept === 'nothing') rmSync(join(redis.folder, 'dump.rdb'), { force: true });
         await redis.restart();
       },

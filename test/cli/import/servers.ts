@@ -106,7 +106,8 @@ export async function expectSameContents(
 }
 
 export async function saveSnapshot(): Promise<string> {
-  await call(redis.client, 'SAVE');
+  // Redis rejects SAVE until it has reaped the child that made an import's snapshot.
+  await waitFor('the snapshot', DEADLINE_MS, () => call(redis.client, 'SAVE'));
   return join(redis.folder, 'dump.rdb');
 }
 

@@ -1,6 +1,6 @@
 /** A real redis-server for comparison, on loopback, ended by its own process id. */
 import { spawn } from 'node:child_process';
-import { createServer } from 'node:net';
+import { freeBasePort } from '../../../bench/support/ports.js';
 import { RespClient } from '../resp-client.js';
 
 export interface RedisServer {
@@ -9,16 +9,9 @@ export interface RedisServer {
   stop(): Promise<void>;
 }
 
+/** A port that the system has picked could be picked again before Redis listens on it, or while Redis restarts. */
 export function freePort(): Promise<number> {
-  return new Promise((resolve, reject) => {
-    const server = createServer();
-    server.once('error', reject);
-    server.listen(0, '127.0.0.1', () => {
-      const address = server.address();
-      const port = typeof address === 'object' && address !== null ? address.port : 0;
-      server.close(() => resolve(port));
-    });
-  });
+  return freeBasePort([0]);
 }
 
 const START_DEADLINE_MS = 20_000;

@@ -1,0 +1,12 @@
+/** Runs before each in-process test file, so that its outcome depends neither on chance nor on the earlier files of its worker. */
+import fc from 'fast-check';
+import { afterAll } from 'vitest';
+import { LIMITS } from '../../../src/base/limits.js';
+import { IS_CAMPAIGN } from '../effort.js';
+
+// A property without a seed of its own tries new inputs only in a campaign.
+if (!IS_CAMPAIGN) fc.configureGlobal({ seed: 1 });
+
+// A node that fails to start leaves the shares of its memory budget behind, and these differ between machines.
+const shippedLimits = { ...LIMITS };
+afterAll(() => void Object.assign(LIMITS, shippedLimits));
