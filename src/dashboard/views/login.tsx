@@ -1,6 +1,6 @@
 /** The login form. The password is kept only in the page's memory. */
 import { useSignal } from '@preact/signals';
-import { useEffect, useRef } from 'preact/hooks';
+import { useLayoutEffect, useRef } from 'preact/hooks';
 import { getErrorMessage, logInUser, RequestFailure } from '../http.js';
 
 function explain(error: unknown): string {
@@ -14,7 +14,8 @@ export function LoginView() {
   const password = useSignal('');
   const isBusy = useSignal(false);
   const first = useRef<HTMLInputElement>(null);
-  useEffect(() => first.current?.focus(), []);
+  // An effect after the first paint could take the focus from a password that is being entered.
+  useLayoutEffect(() => first.current?.focus(), []);
 
   const submit = async (event: SubmitEvent): Promise<void> => {
     event.preventDefault();
