@@ -86,9 +86,10 @@ test('a loop that follows a stream ends when its client is closed', async () => 
 });
 
 test('each element reaches one consumer, and a follower sees each entry once, while the leader stops', async () => {
-  const [range] = await clusterSlots(parsePort(cluster.nodes[0]!.addresses.resp));
+  const port = parsePort(cluster.nodes[0]!.addresses.resp);
+  const range = await waitFor('a leader', TIMEOUT_MS, async () => (await clusterSlots(port))[0]);
   const leader = cluster.nodes.find(
-    ({ addresses }) => parsePort(addresses.resp) === parsePort(range!.leader),
+    ({ addresses }) => parsePort(addresses.resp) === parsePort(range.leader),
   )!;
   const buckets = [client.bucket(), cluster.nodes.find((node) => node !== leader)!.bucket()];
   const ending = new AbortController();

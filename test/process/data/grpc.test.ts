@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { ROOT } from '../../../bench/support/checkout.js';
 import { startProcess } from '../../../bench/support/processes.js';
-import { QuoinCluster, waitFor } from '../../support/processes/local-cluster.js';
+import { QuoinCluster } from '../../support/processes/local-cluster.js';
 import { RespSocket } from '../../support/resp-socket.js';
 import { requireTools } from '../../support/tools.js';
 
@@ -59,25 +59,21 @@ test('Python reads, writes and uses a session', () => {
 });
 
 test('a session writes each entry once, though a leader and its own node die', async () => {
-  const entries = 60_000;
-  const code = documented('ts').replace('length: 20_000', `length: ${entries}`);
+  // The program kills its node itself, so that this happens in the middle of its writes however fast they are.
+  const kill = `process.kill(${cluster.node('n1').pid}, 'SIGKILL'); console.log('killed');`;
+  const code = documented('ts').replace(
+    'done += results.length;',
+    `if (done < 1000 && done + results.length >= 1000) { ${kill} } $&`,
+  );
   const file = join(directory, 'example.mts');
   writeFileSync(file, code);
   const tsx = join(ROOT, 'node_modules/tsx/dist/loader.mjs');
   const program = await startProcess(process.execPath, ['--import', tsx, file], { directory });
-  const isWritten = async (key: string): Promise<boolean> =>
-    (await fetch(`http://${cluster.node('n2').http}/v1/kv/default/${key}`)).status === 200;
   try {
-    await waitFor('the session writes', TIMEOUT_MS, async () => (await isWritten('once:1000')) || undefined);
-    // Pausing the program ensures that the kill happens in the middle of its writes.
-    process.kill(program.pid, 'SIGSTOP');
-    expect(program.output()).not.toContain('done');
-    cluster.signal('n1', 'SIGKILL');
-    process.kill(program.pid, 'SIGCONT');
     expect(await program.exited, program.output()).toBe(0);
-    expect(program.output()).toContain('done');
+    expect(program.output()).toMatch(/killed.*done/s);
     const socket = await RespSocket.connect(cluster.node('n2').resp);
-    expect(await socket.command('DBSIZE')).toBeGreaterThanOrEqual(entries);
+    expect(await socket.command('KEYS', 'once:*')).toHaveLength(20_000);
     socket.close();
   } finally {
     await program.stop();

@@ -73,6 +73,8 @@ test.each(['yes', 'no'])('cluster clients are led to its group (cluster-redirect
 
 test('a backup brings its keys into a bucket that spreads them, and back, and into an eventual one', async () => {
   const client = await createClient({ url: `redis://${cluster.nodes[1]!.resp}` }).connect();
+  // Earlier files may have left keys in this bucket.
+  await client.flushDb();
   const entries = Array.from({ length: 500 }, (_, i) => [`key:${i}`, String(i)] as const);
   // This value is stored in chunks, which are in a different slot in each bucket.
   const large = '0123456789abcdefghi'.repeat(60_000);

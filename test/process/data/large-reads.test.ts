@@ -44,6 +44,7 @@ let fleet: Fleet;
 
 beforeAll(async () => {
   fleet = await Fleet.start();
+  await fleet.untilPreferredLeaders();
 });
 afterAll(() => fleet?.stop());
 

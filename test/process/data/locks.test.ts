@@ -75,8 +75,13 @@ test('a holder that was paused for too long is told so, and what it still writes
   const holder = await program(
     `await bucket.lock('guarded', async ({ signal, token }) => {
       console.log('held');
-      signal.addEventListener('abort', () => console.log('told', signal.reason.code));
-      for (;;) await bucket.set('value', 'former', { token });
+      try {
+        for (;;) await bucket.set('value', 'former', { token });
+      } finally {
+        // The rejection of a write may arrive before the overdue timer of the lease has fired.
+        if (!signal.aborted) await new Promise((resolve) => signal.addEventListener('abort', resolve));
+        console.log('told', signal.reason.code);
+      }
     }, { ttlMs: 1000 }).catch((error) => console.log('refused', error.code));`,
     'held',
   );

@@ -17,6 +17,7 @@ let fleet: Fleet;
 
 beforeAll(async () => {
   fleet = await Fleet.start({ sections: { limits: { memory: '256mb' } } });
+  await fleet.untilPreferredLeaders();
   const client = await connectRealClient('ioredis', portOf(fleet.nodes[0]!.resp));
   await Promise.all(ENTRIES.map(([id]) => client.call('XADD', 'stream', id, ...FIELDS)));
   for (let n = 0; n < ELEMENTS; n += 250)

@@ -8,7 +8,7 @@ import { SPREAD_KEYS } from '../../../bench/support/quoin-cluster.js';
 import { installPackages, PACKAGES_FOLDER } from '../../../bench/support/redis-packages.js';
 import { cleanUp, end, ROOT, runNode } from '../../support/processes/applications.js';
 import { INSTALL_TIMEOUT_MS } from '../../support/processes/installation.js';
-import { type ClusterNode, QuoinCluster } from '../../support/processes/local-cluster.js';
+import { type ClusterNode, QuoinCluster, waitFor } from '../../support/processes/local-cluster.js';
 import { installedVersions, listedPackages } from '../../support/processes/redis-packages.js';
 import { requireTools } from '../../support/tools.js';
 
@@ -91,7 +91,7 @@ test(
 test(
   'all of them work while a leader is killed',
   async () => {
-    const killed = (await cluster.leaderOfSlot(queuesSlot))!;
+    const killed = await waitFor('a leader', ROUND_TIMEOUT_MS, () => cluster.leaderOfSlot(queuesSlot));
     const played = play(2, cluster.nodes.find((node) => node !== killed)!);
     await cluster.kill(killed);
     expect(await played).toEqual({});

@@ -27,7 +27,7 @@ test('under load, and beside buckets of other engines, with everybody killed at 
     const inEach = async (work: (client: RealClient, name: string) => Promise<void>): Promise<void> => {
       const client = await connectRealClient('ioredis', portOf(fleet.node('n2').resp));
       for (const name of names) {
-        await client.call('SELECT', name);
+        await expect.poll(() => client.call('SELECT', name)).toBe('OK');
         await work(client, name);
       }
       client.close();
@@ -47,7 +47,8 @@ test('under load, and beside buckets of other engines, with everybody killed at 
     await inEach(async (client, name) => {
       const found = await Promise.all(numbers.map((i) => client.call('GET', `key${i}`)));
       expect(found).toEqual(numbers.map((i) => (i === 7 ? null : `${name} ${i}`)));
-      expect(await client.call('DBSIZE')).toBe(299);
+      // An eventual bucket is counted on single replicas, which may have missed the last writes before the kill.
+      await expect.poll(() => client.call('DBSIZE')).toBe(299);
     });
   });
 });

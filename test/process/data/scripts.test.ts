@@ -14,6 +14,7 @@ async function startNodes(ids: readonly string[]): Promise<void> {
     fleet.startNode(id, { words: ['--set', `security.tls=${tls}`] });
   }
   await fleet.untilReady();
+  await fleet.untilPreferredLeaders();
 }
 
 /** Returns a connection to a node that does not lead the keys of `default`, and the node that does. */
@@ -34,7 +35,6 @@ beforeAll(async () => {
     sections: { limits: { scriptTimeout: '10s' } },
   });
   await startNodes(fleet.nodes.map(({ id }) => id));
-  await fleet.untilPreferredLeaders();
 });
 
 afterAll(async () => {
@@ -86,7 +86,6 @@ test.each([
 );
 
 test('a leader whose machine stops during a script is replaced before the announced minute has passed', async () => {
-  await fleet.untilPreferredLeaders();
   const { client, leader } = await connectToFollower();
   const port = portOf(fleet.node(leader).resp);
   const [caller, probe] = [await RespClient.open(port), await RespClient.open(port)];

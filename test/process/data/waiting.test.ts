@@ -102,6 +102,16 @@ class Stage {
     return client;
   }
 
+  /**
+   * Blocks a client that competes with others for the same elements. They all use one node, because a wait queue skips a slow node
+   * and is rebuilt after an election. `test/services/blocking.test.ts` covers the order across nodes in virtual time.
+   */
+  async queued(line: string): Promise<Client> {
+    const client = await this.client(1);
+    await client.block(line);
+    return client;
+  }
+
   async run(...lines: readonly string[]): Promise<void> {
     for (const line of lines) this.note(line, await this.#main.command(...wordsOf(line)));
   }
@@ -134,7 +144,7 @@ const SCENES: Readonly<Record<string, (stage: Stage) => Promise<void>>> = {
   async 'clients are served in their order, from the key that has something'(stage) {
     const clients: Client[] = [];
     for (const end of ['LEFT', 'RIGHT COUNT 10', 'LEFT COUNT 10', 'RIGHT'])
-      clients.push(await stage.blocked(`BLMPOP 0 2 a b ${end}`));
+      clients.push(await stage.queued(`BLMPOP 0 2 a b ${end}`));
     await stage.run('RPUSH a 1 2 3 4');
     await stage.read(...clients.slice(0, 2));
     await stage.run('RPUSH b 5 6');
@@ -165,7 +175,7 @@ const SCENES: Readonly<Record<string, (stage: Stage) => Promise<void>>> = {
   async 'a moved element wakes the next client, and a wrong destination leaves it'(stage) {
     const clients = [];
     for (const line of ['BRPOPLPUSH a text 0', 'BLMOVE a b LEFT LEFT 0', 'BRPOPLPUSH b c 0', 'BLPOP c 0'])
-      clients.push(await stage.blocked(line));
+      clients.push(await stage.queued(line));
     await stage.run('SET text t', 'RPUSH a 1');
     await stage.read(...clients);
     await stage.run('EXISTS a b c');
@@ -206,7 +216,7 @@ const SCENES: Readonly<Record<string, (stage: Stage) => Promise<void>>> = {
     );
     const consumers = [];
     for (const line of [read('g', 'a'), read('g', 'b'), read('h', 'a'), read('g', 'c')])
-      consumers.push(await stage.blocked(line));
+      consumers.push(await stage.queued(line));
     await stage.run('XADD s 1 f a', 'XADD s 2 f b');
     await stage.read(...consumers.slice(0, 3));
     await stage.run('XPENDING s g', 'XGROUP DESTROY s g', read('h', 'a'));

@@ -239,7 +239,8 @@ test('caches of applications and Redis clients follow when a leader is killed', 
   reader.end();
   await reading;
   expect(reader.tooOld).toEqual([]);
-  expect(redis.clientSideCache?.stats().hitCount).toBeGreaterThan(0);
+  // Until the writes ended, each cached value may have been invalidated before its next read.
+  await expect.poll(() => hasLast().then(() => redis.clientSideCache?.stats().hitCount)).toBeGreaterThan(0);
 });
 
 test('a near cache keeps no process alive', async () => {

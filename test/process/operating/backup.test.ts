@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { createInterface } from 'node:readline';
 import { promisify } from 'node:util';
 import { createClient } from 'redis';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -11,7 +12,7 @@ import { QUOIN } from '../../../bench/support/checkout.js';
 import { SPREAD_KEYS } from '../../../bench/support/quoin-cluster.js';
 import { findMoment } from '../../../src/cli/backup/archive.js';
 import { MemoryIo } from '../../cli/memory-io.js';
-import { QuoinCluster, waitFor } from '../../support/processes/local-cluster.js';
+import { QuoinCluster, STEADY_LEADERS, waitFor } from '../../support/processes/local-cluster.js';
 
 /** Each is written in turn, after the one before was acknowledged: n is never there without n - 1. */
 const CHAIN = 60;
@@ -36,7 +37,7 @@ beforeAll(async () => {
   directory = mkdtempSync(join(tmpdir(), 'quoin-backup-'));
   file = join(directory, 'all.quoin');
   // Each group gives a part of the backup. The clusters into which it is restored keep the same keys together.
-  source = await QuoinCluster.start({ args: SPREAD_KEYS });
+  source = await QuoinCluster.start({ args: [...SPREAD_KEYS, ...STEADY_LEADERS] });
   const client = await clientOf(source);
   await Promise.all(
     Array.from({ length: KEYS }, (_, i) =>
@@ -109,7 +110,7 @@ test('a restore refuses buckets with keys, and damaged files, before it writes',
 test('an interrupted restore is finished when it is run again', async () => {
   const words = ['restore', '-', '--bucket', 'default=again', '--url', `redis://${source.nodes[0]!.resp}`];
   const interrupted = spawn(process.execPath, [QUOIN, ...words], { stdio: ['pipe', 'ignore', 'pipe'] });
-  const exit = new Promise((resolve) => interrupted.once('exit', resolve));
+  const exit = new Promise((resolve) => interrupted.once('close', resolve));
   const bytes = readFileSync(file);
   interrupted.stdin.end(bytes.subarray(0, bytes.length - 100));
   let said = '';
@@ -119,7 +120,7 @@ test('an interrupted restore is finished when it is run again', async () => {
   expect(await exit).toBe(1);
   expect(said).toMatch(/BACKUP_DAMAGED: .* keys of it are in the cluster/);
   const client = await clientOf(source);
-  await client.sendCommand(['SELECT', 'again']);
+  await expect.poll(() => client.sendCommand(['SELECT', 'again'])).toBe('OK');
   expect(await client.exists('quoin:restoring')).toBe(1);
   expect(await quoin(source, 'restore', file, '--bucket', 'default=again')).toMatch(
     /^restored .* into again$/m,
@@ -143,8 +144,8 @@ test('an archive is restored as of the moment that was asked for, or not at all'
   const words = [QUOIN, 'archive', archive, '--every', '100ms', '--json', '--url', url];
   const following = spawn(process.execPath, words, { stdio: ['ignore', 'pipe', 'inherit'] });
   const exit = new Promise((resolve) => following.once('exit', resolve));
-  const [line] = (await once(following.stdout, 'data')) as [Buffer];
-  const { whole } = JSON.parse(line.toString()) as { whole: string };
+  const [line] = (await once(createInterface(following.stdout), 'line')) as [string];
+  const { whole } = JSON.parse(line) as { whole: string };
   await quoin(source, 'bucket', 'update', 'default', '--ttl', '30d');
   const latest = () => findMoment(archive, { atMs: undefined, takesNearest: false }, new MemoryIo());
   // A change of leaders starts a new file, which has the policy in its metadata instead of among its changes.

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import type { Browser, Locator, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { installPackages, PACKAGES_FOLDER } from '../../../bench/support/redis-packages.js';
+import { waitFor } from '../../../bench/support/wait.js';
 import { splitAddress } from '../../../src/base/network/address.js';
 import { RespClient } from '../../../src/client/transport/resp-client.js';
 import { launchBrowser } from '../../support/processes/browser.js';
@@ -132,6 +133,8 @@ test('a large folder hides no other key, and is not listed whole', async () => {
   await redis.command('MSET', ...range(5000).flatMap((n) => [`tree:big:${n}`, n]));
   await redis.command('SET', 'tree:last', 'hello', 'EX', '7300');
   await redis.command('SELECT', 'default');
+  // The previous page still follows its keys.
+  await page.goto('about:blank');
   let listings = 0;
   page.on('request', (request) => {
     if (request.url().includes('/v1/entries/')) listings++;
@@ -244,8 +247,10 @@ test('buckets that hold keys come first, with their keys and bytes', async () =>
   await visit('buckets');
   const cards = page.locator('.bucket');
   // The first overview may be one that the node has shared since before these buckets existed.
-  await cards.filter({ hasText: /^used/ }).waitFor();
-  const texts = await cards.allInnerTexts();
+  const texts = await waitFor('the keys of both buckets to be counted', TIMEOUT_MS, async () => {
+    const shown = await cards.allInnerTexts();
+    return shown.filter((text) => /^(used|empty).*\d keys?\s/s.test(text)).length === 2 ? shown : undefined;
+  });
   const used = texts.findIndex((text) => text.startsWith('used'));
   expect(texts[used]).toMatch(/1 key\s+100 kB in all copies/);
   expect(texts.findIndex((text) => /\b0 keys/.test(text))).toBeGreaterThan(used);

@@ -130,8 +130,8 @@ test('users log in, and see what they may', async () => {
 test('a dead node is named, and the page survives its own', async () => {
   await page.getByRole('link', { name: 'Overview' }).click();
   await fleet.kill('n3');
-  await page.getByText('n3 is down').waitFor();
-  await page.getByText('Start a node again').waitFor();
+  await page.getByText('n3 is down').first().waitFor();
+  await page.getByText('Start a node again').first().waitFor();
   await page.getByText('n3 (down)').first().waitFor();
   await fleet.kill('n1');
   await page.getByText('n1 does not answer').waitFor();

@@ -80,11 +80,15 @@ test('the pods of the manifest form a cluster, and are replaced one by one', asy
     start(pod);
     await untilReady(pod);
   }
-  const { level, nodes } = JSON.parse(await probe(0, '/v1/nodes')) as {
-    readonly level: number;
-    readonly nodes: readonly { readonly id: string }[];
-  };
-  expect(nodes.map(({ id }) => id)).toEqual(COMMANDS.map(({ id }) => id));
-  expect(level).toBe(HIGHEST_LEVEL);
+  // A majority may have formed the cluster before the last pod had started.
+  await expect
+    .poll(async () => {
+      const { level, nodes } = JSON.parse(await probe(0, '/v1/nodes')) as {
+        readonly level: number;
+        readonly nodes: readonly { readonly id: string }[];
+      };
+      return { level, ids: nodes.map(({ id }) => id).sort() };
+    })
+    .toEqual({ level: HIGHEST_LEVEL, ids: COMMANDS.map(({ id }) => id) });
   expect(readFileSync(join(directory, '0/lib/quoin/data.instance'), 'utf8')).toBe('uid-of-quoin-0');
 });

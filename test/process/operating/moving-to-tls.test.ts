@@ -54,7 +54,9 @@ test('a running cluster moves to TLS one node after the other, and its clients n
       await restart('n1', false);
       await untilConnected(secure, plainly('n2'));
       expect(String(await secure.bucket().get('greeting'))).toBe('hello');
-      const rejection = await fetch(`http://${fleet.node('n1').http}/healthz`);
+      const rejection = await waitFor('n1 to listen', TIMEOUT_MS, () =>
+        fetch(`http://${fleet.node('n1').http}/healthz`),
+      );
       expect([rejection.status, await rejection.text()]).toEqual([400, expect.stringContaining('needs TLS')]);
     } finally {
       isOver = true;

@@ -63,7 +63,9 @@ test('recovers a directory that was restored from its mirror, and the mirror fol
   start();
   await fleet.untilReady(['n1']);
   expect(await read('a')).toBe('value of a');
-  expect(JSON.parse(readFileSync(join(mirror, 'cluster.json'), 'utf8'))).toMatchObject({ clusterId });
+  await expect
+    .poll(() => JSON.parse(readFileSync(join(mirror, 'cluster.json'), 'utf8')))
+    .toMatchObject({ clusterId });
 });
 
 test('keeps the readable records of a damaged store', async () => {

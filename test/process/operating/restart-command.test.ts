@@ -8,6 +8,9 @@ import { TIMEOUT_MS } from '../../support/processes/fleet.js';
 import { QuoinCluster } from '../../support/processes/local-cluster.js';
 import { SteadyClients } from '../../support/processes/steady-clients.js';
 
+/** A stalled replica must not fail a call. A request that is lost still does. */
+const SLOW_REPLICAS = ['--set', 'quorum.timeout=10s'];
+
 const restart = ({ nodes }: QuoinCluster, ...words: readonly string[]): Promise<Outcome> =>
   quoin(['restart', '--dir', dirname(nodes[0]!.dir), ...words]);
 
@@ -31,7 +34,7 @@ const pidsOf = (cluster: QuoinCluster): Promise<number[]> =>
 describe('a cluster of three nodes', () => {
   let cluster: QuoinCluster;
   beforeAll(async () => {
-    cluster = await QuoinCluster.start();
+    cluster = await QuoinCluster.start({ args: SLOW_REPLICAS });
   });
   afterAll(() => cluster?.stop());
 
@@ -66,7 +69,9 @@ describe('a cluster of three nodes', () => {
     expectFailure(failed, 1, 'CONFIG_INVALID');
     expect(failed.err).toMatch(/node n2 ended before it was ready: .*colour/);
     expect((await restart(cluster, 'n1')).err).toContain('n1 is not stopped while n2 is down');
-    expect(await without(cluster, 'n1')).toMatch(/^1 n1 must not be taken down: n2 is down; .*no majority/);
+    await expect
+      .poll(() => without(cluster, 'n1'))
+      .toMatch(/^1 n1 must not be taken down: n2 is down; .*no majority/);
 
     writeFileSync(path, configuration);
     expect(await restart(cluster, 'n2')).toMatchObject({ code: 0, out: 'n2 is ready again\n' });
@@ -78,15 +83,17 @@ test('the primary of a shard with one replica hands over before it stops', async
   const cluster = await QuoinCluster.start({ nodes: 2, args: ['--preset', 'simple'] });
   onTestFinished(() => cluster.stop());
   const [primary, replica] = cluster.nodes.map(({ id }) => id) as [string, string];
-  expect(await without(cluster, replica)).toBe(`0 ${replica} may be taken down`);
-  expect(await without(cluster, primary)).toContain(`\`quoin cluster failover shard0 --to ${replica}\``);
+  await expect.poll(() => without(cluster, replica)).toBe(`0 ${replica} may be taken down`);
+  await expect
+    .poll(() => without(cluster, primary))
+    .toContain(`\`quoin cluster failover shard0 --to ${replica}\``);
   const clients = await startClients(cluster, ['default']);
   expect((await restart(cluster, primary)).err).toBe('');
   await clients.check();
-  expect(await without(cluster, primary)).toBe(`0 ${primary} may be taken down`);
+  await expect.poll(() => without(cluster, primary)).toBe(`0 ${primary} may be taken down`);
   // This built-in bucket waits for a replica.
   await fetch(`http://${cluster.node(primary).http}/v1/kv/primary/key`, { method: 'PUT', body: 'value' });
-  expect(await without(cluster, primary)).toMatch(/^1 .*: bucket primary would be read-only$/);
+  await expect.poll(() => without(cluster, primary)).toMatch(/^1 .*: bucket primary would be read-only$/);
 });
 
 const OTHERS = [
@@ -97,7 +104,7 @@ const OTHERS = [
 
 for (const { preset, nodes } of OTHERS)
   test(`a cluster of the preset ${preset} is restarted, and no call fails`, async () => {
-    const cluster = await QuoinCluster.start({ nodes, args: ['--preset', preset] });
+    const cluster = await QuoinCluster.start({ nodes, args: ['--preset', preset, ...SLOW_REPLICAS] });
     onTestFinished(() => cluster.stop());
     // Otherwise a read in a ring need not find the latest write.
     if (preset === 'chord') await cluster.changeBucket('default', { r: 2, w: 2, firstFound: false });

@@ -122,6 +122,8 @@ test('whoever may read the data of a node makes an administrator without a login
   const { password } = JSON.parse(out) as { readonly password: string };
   const rescue = ['--user', 'rescue', '--url', `rediss://127.0.0.1:${basePort}`];
   const login = { QUOIN_CA: made.ca, QUOIN_PASSWORD: password };
+  // The user was added at n2, which waits only briefly for a slow n1 to learn of it.
+  await expect.poll(async () => (await quoin(['user', 'list', ...rescue], login)).out).toContain('rescue');
   expect((await quoin(['user', 'remove', 'rescue', ...rescue], login)).out).toBe('removed rescue\n');
   expect((await quoin(['user', 'list'], environment)).out).toMatch(/^admin +password/m);
 });

@@ -117,10 +117,10 @@ describe('quoin up', () => {
       / died, SIGKILL: killed from outside.*; it stays dead/.test(first.err) ? true : undefined,
     );
     const configuration = join(dir, 'data', 'n2.yaml');
-    expect(first.err).toContain(configuration);
+    await expect.poll(() => first.err).toContain(configuration);
     const back = run('start', '--config', configuration);
     await serving(victim.http);
-    expect(back.out).toContain('quoin n2 ready');
+    await expect.poll(() => back.out).toContain('quoin n2 ready');
     process.kill(nodes[2]?.pid ?? 0, 'SIGTERM');
     await waitFor('the report', TIMEOUT_MS, () =>
       first.err.includes(`node n3 (pid ${nodes[2]?.pid}) stopped, exit code 0; it stays dead`)

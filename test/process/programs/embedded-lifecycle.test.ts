@@ -5,7 +5,7 @@ import { request } from 'node:https';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { build } from 'esbuild';
-import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
+import { beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import { waitFor } from '../../../bench/support/wait.js';
 import { TestAuthority } from '../../support/certificates.js';
 import {
@@ -28,8 +28,9 @@ const DOORS_ANYWHERE = { resp: '127.0.0.1:0', http: '127.0.0.1:0', grpc: '127.0.
 let directory: string;
 beforeEach(() => {
   directory = newDirectory();
+  // These hooks run in reverse order, so the nodes of a test stop before their directories are removed.
+  onTestFinished(cleanUp);
 });
-afterEach(cleanUp);
 
 describe('an application with data of its own', () => {
   const KEEPER = `
@@ -156,14 +157,18 @@ describe('an eventual bucket whose nodes end one after the other', () => {
       const bucket = last!.bucket('quorum');
       await bucket.set('key', 'three', { w: 3 });
       const rejection = { code: 'QUORUM_UNREACHABLE', definite: true };
+      // A write that is sent before the node has noticed the loss has an unknown outcome.
+      const untilRejected = (r: number): Promise<void> =>
+        expect.poll(() => bucket.get('key', { r }).catch((error: unknown) => error)).toMatchObject(rejection);
 
       await others[0]!.stop();
+      await untilRejected(3);
       await expect(bucket.set('key', 'none', { w: 3 })).rejects.toMatchObject(rejection);
-      await expect(bucket.get('key', { r: 3 })).rejects.toMatchObject(rejection);
       await bucket.set('key', 'two', { w: 2 });
       expect(await bucket.getText('key', { r: 2 })).toBe('two');
 
       await others[1]!.stop();
+      await untilRejected(2);
       await expect(bucket.set('key', 'none')).rejects.toMatchObject(rejection);
       await expect(bucket.delete('key', { w: 2 })).rejects.toMatchObject(rejection);
       await bucket.set('key', 'one', { w: 1 });

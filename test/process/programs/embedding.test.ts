@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import ts from 'typescript';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
+import { freeBasePort, quoinPortOffsets } from '../../../bench/support/ports.js';
 import { waitFor } from '../../../bench/support/wait.js';
 import {
   cleanUp,
@@ -333,12 +334,13 @@ describe('a cluster in this process', () => {
   });
 
   test('refuses a second cluster on its ports, and leaves nothing of it', async () => {
+    const basePort = await freeBasePort(quoinPortOffsets(1));
+    const port = basePort + 1000;
     const blocker = createHttpServer();
-    await new Promise<void>((resolve) => blocker.listen(0, '127.0.0.1', resolve));
+    await new Promise<void>((resolve) => blocker.listen(port, '127.0.0.1', resolve));
     closers.push(() => new Promise((resolve) => blocker.close(resolve)));
-    const { port } = blocker.address() as AddressInfo;
     const before = readdirSync(tmpdir()).filter((name) => name.startsWith('quoin-'));
-    const starting = quoin.startCluster({ nodes: 1, basePort: port - 1000 });
+    const starting = quoin.startCluster({ nodes: 1, basePort });
     await expect(starting).rejects.toMatchObject({
       code: 'ADDRESS_IN_USE',
       message: expect.stringContaining(`127.0.0.1:${port}`),
