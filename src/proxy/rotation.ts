@@ -2,7 +2,8 @@
  * Decides which coordinators receive requests, and hands them out round-robin.
  *
  * Invariants:
- * - a coordinator is not handed out before its first answer, nor after its latest heartbeats failed;
+ * - a coordinator is not handed out before its first answer, nor after its latest heartbeats failed. The exception is one that has
+ *   just fallen silent, while none is healthy: it or the proxy may only have stalled, and the request would fail otherwise;
  * - while one coordinator is ready, those that still wait for leaders or for their data are not handed out, because they serve
  *   only some of the keys, or serve them late. While none is ready they are better than nothing, since eventual buckets need no
  *   leader;
@@ -39,11 +40,15 @@ interface Member {
   state: CoordinatorState;
   sinceMs: number;
   timeouts: number;
+  /** Whether the last heartbeat that did not time out found it serving. */
+  wasServing: boolean;
   /** Number of the newest heartbeat that got a response. Responses to older ones are ignored. */
   lastResponseBeat: number;
 }
 
 const MAX_TIMEOUTS = 2;
+/** A silent coordinator remains the last resort for this many heartbeats, which take five seconds. */
+const LAST_RESORT_TIMEOUTS = 25;
 
 export class Rotation {
   /** By id, in the order of the map. */
@@ -59,7 +64,16 @@ export class Rotation {
       if (kept) known.coordinator = coordinator;
       members.set(
         coordinator.id,
-        kept ? known : { coordinator, state: 'unknown', sinceMs: nowMs, timeouts: 0, lastResponseBeat: -1 },
+        kept
+          ? known
+          : {
+              coordinator,
+              state: 'unknown',
+              sinceMs: nowMs,
+              timeouts: 0,
+              wasServing: false,
+              lastResponseBeat: -1,
+            },
       );
     }
     this.#members = members;
@@ -82,18 +96,21 @@ export class Rotation {
     }
     member.lastResponseBeat = beat;
     member.timeouts = 0;
-    return setState(member, outcome === 'ready' || outcome === 'waiting' ? outcome : 'down', nowMs);
+    const isServing = outcome === 'ready' || outcome === 'waiting';
+    member.wasServing = isServing;
+    return setState(member, isServing ? outcome : 'down', nowMs);
   }
 
-  /** Returns the next coordinator in round-robin order, or undefined when none is healthy. */
+  /** Returns the next coordinator in round-robin order, or undefined when none may serve. */
   next(): Coordinator | undefined {
     const members = [...this.#members.values()];
     const best = members.some(({ state }) => state === 'ready') ? 'ready' : 'waiting';
     const healthy = members.filter(({ state }) => state === best);
-    return healthy[this.#nextIndex++ % healthy.length]?.coordinator;
+    const candidates = healthy.length > 0 ? healthy : members.filter(isLastResort);
+    return candidates[this.#nextIndex++ % candidates.length]?.coordinator;
   }
 
-  /** Whether `next` has a coordinator to hand out. */
+  /** Whether a coordinator answers its heartbeats and serves. */
   get healthy(): boolean {
     return [...this.#members.values()].some(({ state }) => state === 'ready' || state === 'waiting');
   }
@@ -105,6 +122,10 @@ export class Rotation {
       sinceMs,
     }));
   }
+}
+
+function isLastResort({ wasServing, timeouts }: Member): boolean {
+  return wasServing && timeouts < LAST_RESORT_TIMEOUTS;
 }
 
 function setState(member: Member, state: CoordinatorState, nowMs: number): boolean {

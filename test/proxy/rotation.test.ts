@@ -46,11 +46,23 @@ describe('the rotation', () => {
     expect(rotation.recordHeartbeat('b', 3, 'silent', 8)).toBe(false);
     expect(rotation.healthy).toBe(true);
     expect(rotation.recordHeartbeat('b', 4, 'silent', 9)).toBe(true);
-    expect(rotation.next()).toBeUndefined();
+    expect(rotation.healthy).toBe(false);
     expect(rotation.entries().map(({ state, sinceMs }) => [state, sinceMs])).toEqual([
       ['down', 5],
       ['down', 9],
     ]);
+  });
+
+  test('falls back for a while on a coordinator that has fallen silent, when none is healthy', () => {
+    const rotation = rotationOf('a', 'b', 'never heard');
+    for (const id of ['a', 'b']) rotation.recordHeartbeat(id, 0, 'ready', 1);
+    for (let beat = 1; beat < 25; beat++)
+      for (const id of ['a', 'never heard']) rotation.recordHeartbeat(id, beat, 'silent', 2);
+    expect(turns(rotation, 2)).toEqual(['b', 'b']);
+    rotation.recordHeartbeat('b', 24, 'refused', 3);
+    expect(turns(rotation, 2)).toEqual(['a', 'a']);
+    rotation.recordHeartbeat('a', 25, 'silent', 4);
+    expect(rotation.next()).toBeUndefined();
   });
 
   test('takes a coordinator back with its first good answer', () => {
@@ -101,13 +113,14 @@ describe('the rotation', () => {
           const before = model.get(id) ?? { state: 'unknown', silences: 0 };
           const silences = outcome === 'silent' ? before.silences + 1 : 0;
           const good = outcome === 'ready' || outcome === 'waiting';
+          const afterSilence = ['unknown', 'down'].includes(before.state) ? 'down' : 'stalled';
           const state =
-            outcome === 'silent' ? (silences < 2 ? before.state : 'down') : good ? outcome : 'down';
+            outcome === 'silent' ? (silences < 2 ? before.state : afterSilence) : good ? outcome : 'down';
           model.set(id, { state, silences });
         });
         const having = (state: string): string[] =>
           [...model].filter(([, one]) => one.state === state).map(([id]) => id);
-        const best = having('ready').length > 0 ? having('ready') : having('waiting');
+        const best = ['ready', 'waiting', 'stalled'].map(having).find((ids) => ids.length > 0);
         const given = turns(rotation, 6).filter((id) => id !== undefined);
         expect(new Set(given)).toEqual(new Set(best));
       }),
