@@ -97,7 +97,8 @@ export async function startProcess(
   child.stdin.on('error', () => {});
   trackChild(child);
   const exited = new Promise<number | null>((resolve) => {
-    child.once('exit', resolve);
+    // The last output may still be in the pipes, so one whole loop iteration passes. 'close' would also wait for grandchildren.
+    child.once('exit', (code) => setImmediate(() => setImmediate(resolve, code)));
   });
   await new Promise<void>((resolve, reject) => {
     child.once('spawn', resolve);
@@ -127,10 +128,7 @@ export async function startProcess(
       };
       listeners.add(listener);
       void exited.then((code) => {
-        // The last lines may arrive after the exit event.
-        setImmediate(() => {
-          if (listeners.has(listener)) fail(`ended with ${code ?? 'a signal'}`);
-        });
+        if (listeners.has(listener)) fail(`ended with ${code ?? 'a signal'}`);
       });
     });
 

@@ -10,7 +10,7 @@ import { requireTools } from '../../support/tools.js';
 requireTools('ipv6');
 
 async function json(fleet: Fleet, id: string, path: string): Promise<Record<string, unknown>> {
-  const answer = await fetch(`http://${fleet.node(id).http}${path}`, { signal: AbortSignal.timeout(5000) });
+  const answer = await fetch(`http://${fleet.node(id).http}${path}`);
   return (await answer.json()) as Record<string, unknown>;
 }
 
@@ -18,7 +18,7 @@ async function json(fleet: Fleet, id: string, path: string): Promise<Record<stri
 async function serves(fleet: Fleet, id: string, key: string): Promise<void> {
   const url = `http://${fleet.node(id).http}/v1/kv/default/${key}`;
   await waitFor(`${id} to serve ${key}`, TIMEOUT_MS, async () => {
-    const request = { method: 'PUT', body: id, signal: AbortSignal.timeout(5000) };
+    const request = { method: 'PUT', body: id };
     return (await fetch(url, request)).ok ? true : undefined;
   });
   expect(await (await fetch(url)).text()).toBe(id);
@@ -26,7 +26,7 @@ async function serves(fleet: Fleet, id: string, key: string): Promise<void> {
 
 test('a node that returns at other ports is found by the others and by clients, on IPv6 too', async () => {
   await withFleet({ hasElections: true, keys: 'spread', host: '::1' }, async (fleet) => {
-    const client = new Cluster([splitAddress(fleet.node('n3').resp)]);
+    const client = new Cluster([splitAddress(fleet.node('n3').resp)], { slotsRefreshTimeout: 10_000 });
     client.on('error', () => {});
     try {
       for (let number = 0; number < 20; number++) await client.set(`key:${number}`, String(number));
@@ -47,7 +47,9 @@ test('a node that returns at other ports is found by the others and by clients, 
       for (let number = 0; number < 20; number++)
         expect(await client.get(`key:${number}`)).toBe(String(number));
       const { host, port } = splitAddress(resp);
-      expect(JSON.stringify(await client.cluster('SLOTS'))).toContain(`["${host}",${port},`);
+      await expect
+        .poll(async () => JSON.stringify(await client.cluster('SLOTS')))
+        .toContain(`["${host}",${port},`);
     } finally {
       client.disconnect();
     }
@@ -55,12 +57,12 @@ test('a node that returns at other ports is found by the others and by clients, 
 });
 
 test('copies of all nodes, started beside them, end with the reason and disturb nobody', async () => {
-  // With this timeout an election indicates a disturbance, not merely a busy machine.
-  await withFleet({ cluster: { electionTimeout: '3s' } }, async (fleet) => {
+  // With the fleet's long timeout an election indicates a disturbance, not merely a busy machine.
+  await withFleet({}, async (fleet) => {
     const ids = fleet.nodes.map(({ id }) => id);
     await serves(fleet, 'n1', 'a');
     // Pausing all nodes gives a snapshot of all disks at one moment.
-    for (const id of ids) fleet.process(id).signal('SIGSTOP');
+    await Promise.all(ids.map((id) => fleet.process(id).pause()));
     const copy = await fleet.elsewhere().finally(() => {
       for (const id of ids) fleet.process(id).signal('SIGCONT');
     });
@@ -73,6 +75,7 @@ test('copies of all nodes, started beside them, end with the reason and disturb 
         }),
       );
     await fleet.untilPreferredLeaders();
+    await fleet.untilReady();
     const before = await state();
     let isOver = false;
     let writes = 0;
@@ -105,6 +108,8 @@ test('copies of all nodes, started beside them, end with the reason and disturb 
     expect(failures).toEqual([]);
     expect(await state()).toEqual(before);
     // The original nodes report it too.
-    expect(fleet.output()).toContain('a second process has the id and the data of this node');
+    await expect
+      .poll(() => fleet.output())
+      .toContain('a second process has the id and the data of this node');
   });
 });

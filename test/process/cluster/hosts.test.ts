@@ -1,6 +1,7 @@
 /**
  * Five machines on their own network, under load: the network is partitioned, a machine changes its address, and machines go
  * down. Addresses, cables and connections are real, as in production, which they are not on loopback.
+ * `test/node/silent-leader.test.ts` proves in virtual time how soon writes continue.
  */
 import { type ChildProcessByStdio, execFile, spawn } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -23,8 +24,6 @@ requireTools('iproute2', 'namespaces');
 const NODES = [0, 1, 2, 3, 4];
 /** Where the application runs. */
 const APPLICATION = NODES.length;
-/** Longer than an election on a busy machine, and shorter than an application's timeout. */
-const LONGEST_WAIT_MS = 10_000;
 
 let directory: string;
 let hosts: Hosts;
@@ -81,7 +80,7 @@ async function untilHealthy(): Promise<void> {
 class Load {
   readonly #program: ChildProcessByStdio<Writable, Readable, null>;
   readonly #ended: Promise<void>;
-  news: LoadNews = { writes: 0, slowestMs: 0, failures: [] };
+  news: LoadNews = { writes: 0, failures: [] };
 
   constructor() {
     const urls = NODES.map((node) => `http://${hosts.addresses[node]}:8001`);
@@ -135,8 +134,7 @@ test('a cluster on five machines serves while its network is divided and an addr
   await hosts.divide();
   await untilHealthy();
 
-  const { failures, wrong, slowestMs } = await load.end();
+  const { failures, wrong } = await load.end();
   expect(failures).toEqual([]);
   expect(wrong).toEqual([]);
-  expect(slowestMs).toBeLessThan(LONGEST_WAIT_MS);
 });

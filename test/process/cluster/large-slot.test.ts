@@ -22,6 +22,7 @@ import { SeededRandom } from '../../../sim/env/random.js';
 import { formatTableName } from '../../../src/engine/disk/table-names.js';
 import { scribble } from '../../engine/support/lmdb.js';
 import { metricOf } from '../../support/nodes/eventual-fleet.js';
+import type { GroupView } from '../../support/processes/fleet.js';
 import {
   type ClusterNode,
   QuoinCluster,
@@ -160,15 +161,9 @@ async function bucketNow(): Promise<Bucket> {
   return (await answer.json()) as Bucket;
 }
 
-async function groupOf(slot: number): Promise<{ readonly id: number; readonly leader: string }> {
+async function groupOf(slot: number): Promise<GroupView> {
   const answer = await fetch(`http://${cluster.nodes[0]!.http}/v1/cluster`);
-  const { groups } = (await answer.json()) as {
-    readonly groups: readonly {
-      readonly id: number;
-      readonly leader: string;
-      readonly slots: readonly { readonly from: number; readonly to: number }[];
-    }[];
-  };
+  const { groups } = (await answer.json()) as { readonly groups: readonly GroupView[] };
   return groups.find(({ slots }) => slots.some(({ from, to }) => from <= slot && slot <= to))!;
 }
 
@@ -212,9 +207,12 @@ test(
   async () => {
     const url = ['--url', cluster.nodes.map(({ resp }) => `redis://${resp}`).join()];
     await quoin('bucket', 'create', 'large', '--keys', 'together', '--engine', 'lmdb', ...url);
+    for (const { http } of cluster.nodes)
+      await expect.poll(async () => (await fetch(`http://${http}/v1/buckets/large`)).status).toBe(200);
     const bucket = await bucketNow();
-    const { leader } = await groupOf(bucket.slot);
-    const victim = cluster.nodes.find(({ id }) => id !== leader)!;
+    const { leader, members } = await groupOf(bucket.slot);
+    // Leadership may still move to the first member.
+    const victim = cluster.nodes.find(({ id }) => id !== leader && id !== members[0])!;
     const others = cluster.nodes.filter((node) => node !== victim);
     const clients = new Clients(others.map(({ resp }) => resp));
     const isHealthy = async (nodes: number): Promise<true | undefined> =>

@@ -1,6 +1,6 @@
 /** Two data nodes and a log replica in real processes, of which any one dies under load: no acknowledged write is missing. */
 import { rmSync } from 'node:fs';
-import { expect, test } from 'vitest';
+import { test } from 'vitest';
 import { withFleet } from '../../support/processes/fleet.js';
 import { RecordedLoad } from '../../support/recorded-load.js';
 
@@ -31,6 +31,7 @@ test('two data nodes and a log replica survive the death of any one, and the los
       await load.stop();
     }
     await load.check();
-    for (const { id, leader } of await fleet.groups('n1')) if (id !== 0) expect(leader).not.toBe('n3');
+    // A log replica may win an election, and then hands over.
+    for (const group of load.dataGroups()) await fleet.leaderOf(group, 'n1', (leader) => leader !== 'n3');
   });
 });

@@ -36,7 +36,8 @@ async function keysAt(fleet: Fleet, node: string): Promise<readonly string[]> {
 }
 
 test('a primary that is killed under load takes no acknowledged write with it', async () => {
-  await withFleet({ cluster: { electionTimeout: '1s' } }, async (fleet) => {
+  // A killed primary is noticed by its connections. A short election timeout could abort the handover at the end.
+  await withFleet({}, async (fleet) => {
     const acknowledged: string[] = [];
     let isOver = false;
     const write = async (writer: number): Promise<void> => {
@@ -67,6 +68,7 @@ test('a primary that is killed under load takes no acknowledged write with it', 
     await grow();
     isOver = true;
     await Promise.all(writers);
+    await fleet.untilReady();
     const stored = new Set(await keysAt(fleet, 'n1'));
     expect(acknowledged.filter((key) => !stored.has(key))).toEqual([]);
 

@@ -97,7 +97,10 @@ test('three machines of two processes lose no acknowledged write when one machin
   for (const machinesOfGroup of replicas) expect(machinesOfGroup).toEqual(['a', 'b', 'c']);
   expect(voters.filter((zone, index) => zone === voters[index + 2])).toEqual([]);
 
-  const client = connect({ nodes: [`redis://${address(2)}`, `redis://${address(5)}`] });
+  const client = connect({
+    nodes: [`redis://${address(2)}`, `redis://${address(5)}`],
+    timeoutMs: TIMEOUT_MS,
+  });
   try {
     const bucket = client.bucket('raft');
     const acknowledged: string[] = [];
@@ -111,8 +114,10 @@ test('three machines of two processes lose no acknowledged write when one machin
     await spreadDefaultBucket(listKeys('together'), client);
     const inFlight = listKeys('during').map(write);
     await Promise.any(inFlight);
-    machines[0]!.signal('SIGKILL');
+    // The nodes would stop by themselves without their supervisor, and a running supervisor would restart them.
+    await machines[0]!.pause();
     for (const { pid } of victims) process.kill(pid, 'SIGKILL');
+    machines[0]!.signal('SIGKILL');
     await Promise.allSettled(inFlight);
     await Promise.all(
       listKeys('after').map((key) => waitFor(`a write of ${key}`, TIMEOUT_MS, () => write(key))),
@@ -165,8 +170,8 @@ test('a secure node grows into processes, which are restarted, joined by a machi
   const second = (await waitForReadyLines(machine, 2)).find(({ id }) => id === 'n1+2');
   process.kill(second!.pid, 'SIGKILL');
   expect((await waitForReadyLines(machine, 3)).at(-1)?.id).toBe('n1+2');
-  expect(machine.stderr).toContain('a node has died, and is started again');
-  expect(machine.stderr).toContain('[n1+2] the node serves');
+  await expect.poll(() => machine.stderr).toContain('a node has died, and is started again');
+  await expect.poll(() => machine.stderr).toContain('[n1+2] the node serves');
 
   const joined = start(
     ...['--config', join(directory, 'new/quoin.yaml'), '--processes', '2'],

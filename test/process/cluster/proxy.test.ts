@@ -1,21 +1,8 @@
 /** A proxy in front of coordinators and storage nodes, in real processes that are killed. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { freeBasePort, quoinPortOffsets } from '../../../bench/support/ports.js';
 import { waitFor } from '../../../bench/support/wait.js';
-import { QuoinProcess, TIMEOUT_MS } from '../../support/processes/fleet.js';
-
-interface UpNode {
-  readonly id: string;
-  readonly pid: number;
-  readonly roles: readonly string[];
-  readonly http: string;
-}
-
-interface UpLine {
-  readonly ready: boolean;
-  readonly nodes: readonly UpNode[];
-  readonly proxy: string;
-}
+import { LONG_QUORUM_TIMEOUT, portOf, QuoinProcess, TIMEOUT_MS } from '../../support/processes/fleet.js';
+import { MemorySystem, type SystemNode } from '../../support/processes/memory-system.js';
 
 interface ProxyView {
   readonly healthy: boolean;
@@ -47,26 +34,19 @@ async function untilRotation(proxy: string, ids: readonly string[]): Promise<voi
 }
 
 describe('the proxy of quoin up --preset memory', () => {
-  let up: QuoinProcess;
-  let nodes: readonly UpNode[];
+  let system: MemorySystem;
+  let nodes: readonly SystemNode[];
   let proxy: string;
-  let basePort: number;
 
   beforeAll(async () => {
-    basePort = await freeBasePort([999, ...quoinPortOffsets(5)]);
-    const words = ['--preset', 'memory', '--ephemeral', '--restart', '--json'];
-    up = new QuoinProcess(['up', ...words, '--base-port', String(basePort)]);
-    const line = JSON.parse(await firstLine(up)) as UpLine;
-    expect(line.ready).toBe(true);
-    ({ nodes, proxy } = line);
+    system = await MemorySystem.start([`quorum.timeout=${LONG_QUORUM_TIMEOUT}`]);
+    ({ nodes, proxy } = system);
   });
 
-  afterAll(async () => {
-    up?.signal('SIGTERM');
-    await up?.exited;
-  });
+  afterAll(() => system?.stop());
 
   test('stands before three nodes that store and two that only coordinate', async () => {
+    const basePort = portOf(system.node('n1').resp);
     expect(nodes.map(({ id, roles, http }) => [id, roles.join(), http])).toEqual([
       ['n1', 'storage,coordinator', `127.0.0.1:${basePort + 1000}`],
       ['n2', 'storage,coordinator', `127.0.0.1:${basePort + 1001}`],
@@ -95,10 +75,13 @@ describe('the proxy of quoin up --preset memory', () => {
       ['mencius', 'mencius'],
     ]);
 
-    await untilRotation(proxy, IDS);
-    const handed = new Set<string>();
-    for (const _ of IDS) handed.add((await json<{ id: string }>(`http://${proxy}/v1/coordinator`)).id);
-    expect([...handed].sort()).toEqual(IDS);
+    const fetchRound = async (): Promise<string[]> => {
+      const handed: string[] = [];
+      for (const _ of IDS) handed.push((await json<{ id: string }>(`http://${proxy}/v1/coordinator`)).id);
+      return handed.sort();
+    };
+    // A node is out of the rotation while it stalls, and while any group changes its leader.
+    await expect.poll(fetchRound).toEqual(IDS);
   });
 
   test('leads every request to a coordinator that answers it, for each kind of bucket', async () => {
@@ -117,15 +100,15 @@ describe('the proxy of quoin up --preset memory', () => {
 
   test('drops a coordinator that is killed, goes on without it, and takes it back', async () => {
     await untilRotation(proxy, IDS);
-    const victim = nodes.find(({ id }) => id === 'c1');
-    if (victim === undefined) throw new Error('a coordinator c1');
-    process.kill(victim.pid, 'SIGKILL');
+    await system.kill('c1');
     await untilRotation(proxy, ['c2', 'n1', 'n2', 'n3']);
-    // The supervisor may bring it back at any time from here on, which must hurt no request either.
+    // Its return must hurt no request either.
+    const returned = system.startAgain('c1');
     for (let turn = 0; turn < 12; turn++) {
       const answer = await fetch(`http://${proxy}/put?key=turn&value=${turn}`);
       expect([answer.status, await answer.text()]).toEqual([200, 'OK\n']);
     }
+    await returned;
     await untilRotation(proxy, IDS);
   });
 
@@ -133,14 +116,11 @@ describe('the proxy of quoin up --preset memory', () => {
     await untilRotation(proxy, IDS);
     const before = await fetch(`http://${proxy}/put?key=kept&value=before`);
     expect(before.status).toBe(200);
-    const victim = nodes.find(({ id }) => id === 'n2');
-    if (victim === undefined) throw new Error('a node n2');
-    process.kill(victim.pid, 'SIGKILL');
-    // Others notice the death at their own pace; a request may fail until then, and none after.
-    await waitFor('reads to go on', TIMEOUT_MS, async () => {
-      const answer = await fetch(`http://${proxy}/get?key=kept`);
-      return (await answer.text()) === 'before' ? true : undefined;
-    });
+    await system.kill('n2');
+    await untilRotation(proxy, ['c1', 'c2', 'n1', 'n3']);
+    // Others notice the death at their own pace, and a request may fail until then.
+    await expect.poll(async () => (await fetch(`http://${proxy}/get?key=kept`)).text()).toBe('before');
+    await system.startAgain('n2');
     await untilRotation(proxy, IDS);
     expect(await (await fetch(`http://${proxy}/get?key=kept`)).text()).toBe('before');
   });

@@ -35,6 +35,7 @@ test('gets the replicas that all its nodes are configured with, and loses nothin
       const views = await Promise.all(fleet.nodes.map(({ id }) => fleet.groups(id)));
       return views.flat().every(({ local }) => local !== null) ? true : undefined;
     });
+    await fleet.untilReady();
     await load.check();
   });
 });

@@ -51,8 +51,11 @@ async function expectParts(fleet: Fleet, bucket: string, parts: readonly string[
       Array.from({ length: KEYS }, (_, index) => `${part}:${index + 1}`),
     );
     expect([...keys].sort()).toEqual(wanted.sort());
+    // With r = 1 a read may ask a replica that is still behind those that were listed.
     for (const part of parts)
-      expect(await (await ask(node, `kv/${bucket}/${part}:7`)).text()).toBe(`${bucket}-${part}-7`);
+      await expect
+        .poll(async () => (await ask(node, `kv/${bucket}/${part}:7`)).text())
+        .toBe(`${bucket}-${part}-7`);
   }
 }
 

@@ -9,6 +9,7 @@ import { Redis } from 'ioredis';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { QUOIN } from '../../../bench/support/checkout.js';
 import { freeBasePort, quoinPortOffsets } from '../../../bench/support/ports.js';
+import { LONG_QUORUM_TIMEOUT, TIMEOUT_MS } from '../../support/processes/fleet.js';
 import { QuoinCluster, waitFor } from '../../support/processes/local-cluster.js';
 
 const WRITERS = 2;
@@ -27,7 +28,7 @@ beforeAll(async () => {
   basePort = await freeBasePort(quoinPortOffsets(6));
   cluster = await QuoinCluster.start({
     nodes: 5,
-    args: ['--preset', 'chord'],
+    args: ['--preset', 'chord', '--set', `quorum.timeout=${LONG_QUORUM_TIMEOUT}`],
     directory: join(directory, 'data'),
     basePort,
   });
@@ -103,23 +104,20 @@ test('a node joins and one leaves while no request fails', async () => {
     isOver = true;
   }
   await Promise.all(writers);
-  const ring = await waitFor('all nodes to find their places', 30_000, async () => {
+  const ring = await waitFor('all nodes to find their places', TIMEOUT_MS, async () => {
     const now = await ringNow();
-    return isInOrder(now) ? now : undefined;
+    return now.length === 5 && isInOrder(now) ? now : undefined;
   });
   expect(ring.map(({ id }) => id).sort()).toEqual(['n1', 'n2', 'n3', 'n4', 'n6']);
   await expectAll(clientOf(6));
 });
 
 test('all keys can be read with two of five nodes dead', async () => {
-  for (const id of ['n2', 'n4']) cluster.signal(id, 'SIGKILL');
-  const client = clientOf(3);
-  await waitFor('the others to answer for every key', 30_000, () =>
-    expectAll(client).then(
-      () => true,
-      () => undefined,
-    ),
-  );
-  await client.set('after', 'two deaths');
-  expect(await clientOf(6).get('after')).toBe('two deaths');
+  await Promise.all(['n2', 'n4'].map((id) => cluster.kill(cluster.node(id))));
+  const [writer, reader] = [clientOf(3), clientOf(6)];
+  // Each node notices the deaths by itself.
+  for (const client of [writer, reader])
+    await waitFor('the others to answer for every key', TIMEOUT_MS, () => expectAll(client).then(() => true));
+  await writer.set('after', 'two deaths');
+  expect(await reader.get('after')).toBe('two deaths');
 });

@@ -6,7 +6,12 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { freeBasePort, quoinPortOffsets } from '../../../bench/support/ports.js';
 import { waitFor } from '../../../bench/support/wait.js';
 import { RespClient } from '../../../src/client/transport/resp-client.js';
-import { QuoinProcess, TIMEOUT_MS } from '../../support/processes/fleet.js';
+import {
+  LONG_ELECTION_TIMEOUT,
+  LONG_QUORUM_TIMEOUT,
+  QuoinProcess,
+  TIMEOUT_MS,
+} from '../../support/processes/fleet.js';
 
 describe('roles', () => {
   let dir: string;
@@ -24,6 +29,8 @@ describe('roles', () => {
       `listen.http=${http(index)}`,
       `listen.grpc=127.0.0.1:${basePort + 2000 + index}`,
       `cluster.join=127.0.0.1:${basePort + 2000},127.0.0.1:${basePort + 2001}`,
+      `cluster.electionTimeout=${LONG_ELECTION_TIMEOUT}`,
+      `quorum.timeout=${LONG_QUORUM_TIMEOUT}`,
     ];
     const process = new QuoinProcess(['start', '--set', ...settings]);
     processes.push(process);
@@ -77,9 +84,11 @@ describe('roles', () => {
     });
     expect(await created.json()).toMatchObject({ n: 1, r: 1, w: 1 });
     for (const index of [0, 1])
-      expect(await (await fetch(`http://${http(index)}/v1/coordinator`)).json()).toMatchObject({
-        id: 'front',
-      });
+      await expect
+        .poll(async () => (await fetch(`http://${http(index)}/v1/coordinator`)).json())
+        .toMatchObject({
+          id: 'front',
+        });
   });
 
   test('let a coordinator that was away, or has lost its directory, find its cluster again', async () => {

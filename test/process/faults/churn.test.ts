@@ -69,9 +69,10 @@ describe('a node that was away under full write load', { timeout: TIMEOUT_MS }, 
       await bringBack(fleet);
       await load.untilAcknowledged(1000);
       await expectConverged(fleet, load);
+      // Hints are kept until their acknowledgement, which may come after the copies are equal.
+      await expect.poll(() => metricSum(fleet, 'quoin_hint_bytes', OTHERS)).toBe(0);
       expect(await metricSum(fleet, 'quoin_hints_replayed_total', OTHERS)).toBeGreaterThan(0);
       expect(await metricSum(fleet, 'quoin_hints_dropped_total', OTHERS)).toBe(0);
-      expect(await metricSum(fleet, 'quoin_hint_bytes', OTHERS)).toBe(0);
       expect(await metricSum(fleet, 'quoin_repair_keys_total')).toBe(0);
       expect(await metricSum(fleet, 'quoin_read_repairs_total')).toBe(0);
     });
@@ -80,10 +81,13 @@ describe('a node that was away under full write load', { timeout: TIMEOUT_MS }, 
   test('converges by anti-entropy alone, which moves at most three times the bytes that differ', async () => {
     const bucket = { hintedHandoff: false, readRepair: false };
     await withFleet(eventualFleet({ bucket, quorum: { repairInterval: '1s' } }), async (fleet) => {
-      const load = EventualLoad.start(fleet, { bucket: EVENTUAL, nodes: OTHERS });
-      await load.untilAcknowledged(1000);
+      // n3 must not lag when it dies, or more would differ than the later writes. Those have other keys.
+      const earlier = EventualLoad.start(fleet, { bucket: EVENTUAL, nodes: ['n3'] });
+      await earlier.untilAcknowledged(1000);
+      await earlier.stop();
+      await untilConverged(fleet);
       await fleet.kill('n3');
-      const before = load.attempts();
+      const load = EventualLoad.start(fleet, { bucket: EVENTUAL, nodes: OTHERS });
       const killedAtMs = performance.now();
       await load.untilAcknowledged(MISSED_WRITES);
       await load.atFullSpeed(untilElapsed('n3 to have been away', killedAtMs, AWAY_MS));
@@ -95,10 +99,9 @@ describe('a node that was away under full write load', { timeout: TIMEOUT_MS }, 
       await untilConverged(fleet);
       const moved = (await metricSum(fleet, 'quoin_repair_bytes_total')) - bytesBefore;
       await expectEqualValues(load);
-      const differing = load.bytesSince(before);
-      expect(differing).toBeGreaterThan(0);
-      expect(moved).toBeGreaterThan(differing);
-      expect(moved / differing).toBeLessThanOrEqual(3);
+      await expectEqualValues(earlier);
+      expect(moved).toBeGreaterThan(load.countBytes('acknowledged'));
+      expect(moved / load.countBytes('attempted')).toBeLessThanOrEqual(3);
       expect(await metricSum(fleet, 'quoin_hints_kept_total')).toBe(0);
       expect(await metricSum(fleet, 'quoin_read_repairs_total')).toBe(0);
     });

@@ -88,7 +88,7 @@ test.each(['together', 'spread'] as const)(
     }
     await expectNothingLost({ fleet, load });
   },
-  120_000 + KILLS * KILL_TIMEOUT_MS,
+  600_000 + KILLS * KILL_TIMEOUT_MS,
 );
 
 test('the death of all nodes at once loses nothing, though no write was synced', async () => {

@@ -173,7 +173,7 @@ test(
       await clients.write();
       while (changed < DAMAGES) {
         for (const [node, id] of ids.entries()) {
-          fleet.process(id).signal('SIGSTOP');
+          await fleet.process(id).pause();
           damage(node);
           fleet.process(id).signal('SIGCONT');
         }

@@ -117,7 +117,9 @@ test('a node that starts on a full disk answers reads, and takes writes once the
 
 test('a node that cannot write the files of a start waits for room', async () => {
   await withFleet({ nodes: 1 }, async (fleet) => {
-    const namesNow = (): string[] => readdirSync(fleet.node('n1').dataDirectory);
+    // The kill may leave a file of a replacement in the background, which the next replacement takes away.
+    const namesNow = (): string[] =>
+      readdirSync(fleet.node('n1').dataDirectory).filter((name) => !name.endsWith('.new'));
     await waitFor('the reserve', TIMEOUT_MS, () => namesNow().includes('reserve-small') || undefined);
     await fleet.kill('n1');
     const names = namesNow();
@@ -128,6 +130,6 @@ test('a node that cannot write the files of a start waits for room', async () =>
     );
     await letFilesGrow(process.pid);
     await fleet.untilReady();
-    expect(namesNow()).toEqual(names);
+    await expect.poll(namesNow).toEqual(names);
   });
 });

@@ -48,6 +48,7 @@ test('while the disk of a leader hangs, every node takes reads and writes of its
   const fleet = await startFleet();
   try {
     await fleet.untilReady();
+    await fleet.untilPreferredLeaders();
     const group = await fleet.findGroup(KEY);
     const hung = await fleet.leaderOf(group, 'n1');
     const clients = await Promise.all(
@@ -67,7 +68,7 @@ test('while the disk of a leader hangs, every node takes reads and writes of its
       expect(String(await client.call('GET', KEY))).toBe(`during ${index}`);
     }
     // The disk still hangs, so the acknowledged writes are on the other two nodes.
-    for (const { id } of fleet.nodes) expect(await fleet.leaderOf(group, id)).not.toBe(hung);
+    for (const { id } of fleet.nodes) await fleet.leaderOf(group, id, (leader) => leader !== hung);
     rmSync(holdFileOf(fleet, hung));
     for (const client of clients) await write(client, 'after');
     await fleet.untilReady();

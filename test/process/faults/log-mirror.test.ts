@@ -1,7 +1,7 @@
 /** A single node whose log is written to two directories: with either of them gone or damaged it has all its data. */
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { stringify } from 'yaml';
 import { waitFor } from '../../../bench/support/wait.js';
 import { Fleet, TIMEOUT_MS } from '../../support/processes/fleet.js';
@@ -84,5 +84,9 @@ test('either directory brings back the other one, whole or in part', async () =>
   await fleet.kill('n1');
   // The mirror is out of date now.
   await start();
-  expect(readdirSync(join(mirrorDir, 'log'))).toEqual(readdirSync(join(dataDirectory, 'log')));
+  // The running node creates and removes a segment in one directory after the other.
+  await vi.waitFor(
+    () => expect(readdirSync(join(mirrorDir, 'log'))).toEqual(readdirSync(join(dataDirectory, 'log'))),
+    TIMEOUT_MS,
+  );
 });

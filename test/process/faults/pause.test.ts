@@ -36,6 +36,7 @@ async function writeAll(load: RecordedLoad, client: RealClient, keys: readonly s
 
 /** Pauses the group's leader until another one has acknowledged writes, sends it requests meanwhile, and then resumes it. */
 async function pauseLeader(fleet: Fleet, load: RecordedLoad, group: number, round: string): Promise<void> {
+  await fleet.untilPreferredLeaders();
   const leader = await fleet.leaderOf(group, fleet.nodes[0]?.id ?? '');
   const witness = fleet.nodes.find(({ id }) => id !== leader);
   if (witness === undefined) throw new Error('a second node');

@@ -16,6 +16,7 @@ import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { stringify } from 'yaml';
+import { BATCH_HEADER_BYTES, decodeSegmentHeader, readBatchHeader } from '../../../src/wal/format.js';
 import { Fleet, portOf, QuoinProcess } from '../../support/processes/fleet.js';
 import { connectRealClient } from '../../support/processes/real-clients.js';
 import { requireTools } from '../../support/tools.js';
@@ -112,12 +113,15 @@ function lastSegment(): string {
   return join(directory, names.sort().at(-1) ?? '');
 }
 
-/** Where the log's last batch ends: behind it are zeros. */
+/** Returns where the log's last batch ends. Its own last bytes may be zeros, like those behind it. */
 function tailOf(path: string): number {
   const bytes = readFileSync(path);
-  let end = bytes.length;
-  while (end > 0 && bytes[end - 1] === 0) end--;
-  return end;
+  const { salt } = decodeSegmentHeader(bytes)!;
+  for (let end = HEADER_BYTES; ; ) {
+    const batch = readBatchHeader(bytes, end, salt);
+    if (batch === undefined) return end;
+    end += BATCH_HEADER_BYTES + batch.lengthBytes;
+  }
 }
 
 describe('addresses', () => {

@@ -3,6 +3,8 @@
  * beside embedded nodes. The election timeout outlasts the delays of a busy machine, and each disturbance outlasts the timeout.
  * `test/node/scripts.test.ts` and `node.test.ts` prove the first two with short timers, in virtual time.
  */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { afterEach, describe, expect, onTestFinished, test } from 'vitest';
 import { waitFor } from '../../../bench/support/wait.js';
 import { parseAddress } from '../../../src/base/network/address.js';
@@ -11,9 +13,9 @@ import { Fleet, withFleet } from '../../support/processes/fleet.js';
 import { RecordedLoad } from '../../support/recorded-load.js';
 import { RespClient } from '../../support/resp-client.js';
 
-const CLUSTER = { electionTimeout: '3s' };
+const CLUSTER = { electionTimeout: '4s' };
 /** Followers whose heartbeats were late wait for up to two election timeouts. */
-const DISTURBANCE_MS = 7000;
+const DISTURBANCE_MS = 9000;
 
 afterEach(cleanUp);
 
@@ -57,8 +59,9 @@ test('neither endless scripts nor the death of a follower move the leadership of
 });
 
 describe('an application that blocks its own loop', () => {
-  /** Starts a cluster, then blocks its loop whenever it is told to, and says when. */
-  const writeApplication = (options: readonly object[]): string => `
+  /** Starts a cluster, then blocks its loop whenever it is told to, and says when. It stays blocked until `releasePath` exists. */
+  const writeApplication = (options: readonly object[], releasePath: string): string => `
+    import { existsSync } from 'node:fs';
     import { startNode } from 'quoin';
     const nodes = await Promise.all(${JSON.stringify(options)}.map((one) => startNode(one)));
     console.log(JSON.stringify({ http: nodes.map((node) => node.addresses.http) }));
@@ -67,7 +70,7 @@ describe('an application that blocks its own loop', () => {
       const until = Date.now() + ${DISTURBANCE_MS};
       process.stdout.write('blocked\\n');
       let turns = 0;
-      while (Date.now() < until) turns++;
+      while (Date.now() < until || !existsSync(${JSON.stringify(releasePath)})) turns++;
       await nodes[0].bucket().set('after', String(turns));
       process.stdout.write('unblocked\\n');
     });`;
@@ -122,13 +125,13 @@ describe('an application that blocks its own loop', () => {
       listen,
       cluster,
     }));
-    const application = await run(writeApplication(options));
+    const releasePath = join(fleet.directory, 'release');
+    const application = await run(writeApplication(options, releasePath));
     const line = await application.line((text) => text.startsWith('{'), TIMEOUT_MS);
     const { http } = JSON.parse(line) as { readonly http: readonly string[] };
     const before = await settled(http);
 
     let unblocked = false;
-    let answeredMeanwhile = 0;
     application.onLine((text) => {
       if (text === 'unblocked') unblocked = true;
     });
@@ -139,9 +142,8 @@ describe('an application that blocks its own loop', () => {
       const bucket = client.bucket();
       await bucket.set(`meanwhile:${count}`, String(count));
       expect(await bucket.getText(`meanwhile:${count}`)).toBe(String(count));
-      if (!unblocked) answeredMeanwhile++;
+      if (count === 10) writeFileSync(releasePath, '');
     }
-    expect(answeredMeanwhile).toBeGreaterThan(10);
     expect(await leadership(http)).toEqual(before);
     expect(Number(await client.bucket().getText('after'))).toBeGreaterThan(0);
     client.close();

@@ -95,17 +95,12 @@ export class EventualLoad {
     return `${this.acknowledged} acknowledged on ${this.keys.size} keys; ${failures}`;
   }
 
-  /** Bytes of keys and values written since `earlier`, each key once: what a node that missed them lacks. */
-  bytesSince(earlier: ReadonlyMap<string, number>): number {
+  /** Returns the size of the keys and values with such a write, each key once. */
+  countBytes(writes: keyof KeyState): number {
     let bytes = 0;
-    for (const [key, { attempted }] of this.keys)
-      if (attempted > (earlier.get(key) ?? 0)) bytes += key.length + this.#options.valueBytes;
+    for (const [key, state] of this.keys)
+      if (state[writes] > 0) bytes += key.length + this.#options.valueBytes;
     return bytes;
-  }
-
-  /** The newest attempt of each key. */
-  attempts(): Map<string, number> {
-    return new Map([...this.keys].map(([key, { attempted }]) => [key, attempted]));
   }
 
   /** Reads every key through a node with read quorum `r` (1 reads its local copy). Returns the counts, with 0 for an absent key. */

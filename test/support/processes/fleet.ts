@@ -5,7 +5,7 @@
  * Invariant: a node has a channel to this process and stops when that closes, so that no node outlives its test.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
-import { cpSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { stringify } from 'yaml';
@@ -19,6 +19,8 @@ import { computeSlot } from '../../../src/base/slots.js';
 export const TIMEOUT_MS = 240_000;
 /** A busy machine does not delay a heartbeat for this long, so it unseats no leader. */
 export const LONG_ELECTION_TIMEOUT = '10s';
+/** A busy machine does not delay a replica for this long. A node that has lost its disk waits as long before it counts as filled. */
+export const LONG_QUORUM_TIMEOUT = '6s';
 /** The interval between two polls of a node, which shares the processors with the test. */
 const ASK_EVERY_MS = 100;
 const SPREAD_DEFAULT_BUCKET = { name: 'default', replication: 'raft', engine: 'lmdb', keys: 'spread' };
@@ -66,6 +68,20 @@ export class QuoinProcess {
   signal(signal: NodeJS.Signals): void {
     // The process may have ended while its output is still arriving, and `process.kill` would throw then.
     this.#child.kill(signal);
+  }
+
+  /** Sends SIGSTOP. Threads go on writing files until the signal reaches them, so on Linux this resolves once all have stopped. */
+  async pause(): Promise<void> {
+    this.signal('SIGSTOP');
+    if (process.platform !== 'linux') return;
+    const threads = `/proc/${this.pid}/task`;
+    const isStopped = (thread: string): boolean =>
+      /^State:\s+T/m.test(readFileSync(join(threads, thread, 'status'), 'utf8'));
+    await waitFor(
+      `process ${this.pid} to pause`,
+      TIMEOUT_MS,
+      () => !this.alive || readdirSync(threads).every(isStopped) || undefined,
+    );
   }
 
   /** Resolves with the exit status; rejects if the process does not exit in time. */
@@ -124,6 +140,20 @@ export interface GroupView {
 
 export const portOf = (hostAndPort: string): number => splitAddress(hostAndPort).port;
 
+async function fetchGroups(http: string, query = ''): Promise<GroupView[]> {
+  const response = await fetch(`http://${http}/v1/cluster${query}`, { signal: AbortSignal.timeout(30_000) });
+  return ((await response.json()) as { readonly groups: GroupView[] }).groups;
+}
+
+/** Resolves once these nodes know the preferred member of each group as its leader, after which terms stay as they are. */
+export async function waitForPreferredLeaders(nodes: readonly { readonly http: string }[]): Promise<void> {
+  const isSettled = async (): Promise<true | undefined> => {
+    const views = await Promise.all(nodes.map(({ http }) => fetchGroups(http)));
+    return views.flat().every(({ leader, members }) => leader === members[0]) || undefined;
+  };
+  await waitFor('the preferred leaders', TIMEOUT_MS, isSettled, ASK_EVERY_MS);
+}
+
 export class Fleet {
   readonly directory: string;
   readonly nodes: FleetNode[];
@@ -167,6 +197,7 @@ export class Fleet {
         ...(options.keys === 'spread' ? { buckets: [SPREAD_DEFAULT_BUCKET] } : {}),
         log: { format: 'json' },
         ...options.sections,
+        quorum: { timeout: LONG_QUORUM_TIMEOUT, ...options.sections?.quorum },
       };
       const configurationPath = join(directory, `${id}.yaml`);
       writeFileSync(configurationPath, stringify(configuration));
@@ -277,11 +308,8 @@ export class Fleet {
   }
 
   /** The groups as a node sees them now. */
-  async groups(id: string): Promise<GroupView[]> {
-    const answer = await fetch(`http://${this.node(id).http}/v1/cluster?digests=yes`, {
-      signal: AbortSignal.timeout(30_000),
-    });
-    return ((await answer.json()) as { readonly groups: GroupView[] }).groups;
+  groups(id: string): Promise<GroupView[]> {
+    return fetchGroups(this.node(id).http, '?digests=yes');
   }
 
   /** Returns the one slot of the bucket `default`, or undefined if its keys are spread. */
@@ -310,11 +338,8 @@ export class Fleet {
     return await waitFor(`a leader of group ${group} in the eyes of ${via}`, TIMEOUT_MS, ask, ASK_EVERY_MS);
   }
 
-  /** Resolves once leadership has moved to the preferred member of each group, after which terms stay as they are. */
-  async untilPreferredLeaders(): Promise<void> {
-    const isSettled = async (): Promise<true | undefined> =>
-      (await this.groups('n1')).every(({ leader, members }) => leader === members[0]) || undefined;
-    await waitFor('the preferred leaders', TIMEOUT_MS, isSettled, ASK_EVERY_MS);
+  untilPreferredLeaders(): Promise<void> {
+    return waitForPreferredLeaders(this.running());
   }
 
   /** Returns each node's term in each group. */

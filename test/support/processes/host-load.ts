@@ -10,11 +10,12 @@ const WRITERS = 4;
 const PAUSE_MS = 5;
 const SAID_EVERY_MS = 50;
 const READ_AT_ONCE = 100;
+/** A call may try two silent nodes and then wait for an election, all on a busy machine. */
+const CALL_TIMEOUT_MS = 30_000;
 
 /** The program's report, printed as one line of JSON each time. */
 export interface LoadNews {
   readonly writes: number;
-  readonly slowestMs: number;
   /** The errors that writers and readers received. */
   readonly failures: readonly string[];
   /** Present at the end: keys that do not hold what was written. */
@@ -22,31 +23,28 @@ export interface LoadNews {
 }
 
 const urls = process.argv.slice(2);
-const client = connect({ nodes: urls });
+const client = connect({ nodes: urls, timeoutMs: CALL_TIMEOUT_MS });
 const written: string[] = [];
 const failures: string[] = [];
-let slowestMs = 0;
 let isOver = false;
 process.stdin.resume().once('end', () => {
   isOver = true;
 });
 
 const say = (wrong?: readonly string[]): void => {
-  const news: LoadNews = { writes: written.length, slowestMs, failures, ...(wrong && { wrong }) };
+  const news: LoadNews = { writes: written.length, failures, ...(wrong && { wrong }) };
   process.stdout.write(`${JSON.stringify(news)}\n`);
 };
 
 async function write(writer: number): Promise<void> {
   for (let count = 0; !isOver; count++) {
     const key = `${writer}:${count}`;
-    const startedMs = performance.now();
     try {
       await client.bucket().set(key, key);
       written.push(key);
     } catch (error) {
       failures.push(`set ${key}: ${String(error)}`);
     }
-    slowestMs = Math.max(slowestMs, performance.now() - startedMs);
     await delay(PAUSE_MS);
   }
 }

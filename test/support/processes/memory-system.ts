@@ -9,6 +9,7 @@ import { QuoinProcess, TIMEOUT_MS } from './fleet.js';
 export interface SystemNode {
   readonly id: string;
   readonly pid: number;
+  readonly roles: readonly string[];
   readonly resp: string;
   readonly http: string;
   readonly dir: string;

@@ -5,6 +5,7 @@
  */
 import { expect, test } from 'vitest';
 import { respondsToPing } from '../../../bench/support/redis-cli.js';
+import { waitForPreferredLeaders } from './fleet.js';
 import { parsePort, QuoinCluster, waitFor } from './local-cluster.js';
 
 const READY_TIMEOUT_MS = 120_000;
@@ -27,6 +28,8 @@ export function beforeAllWithCluster(setUp: (cluster: QuoinCluster) => Promise<v
     for (const node of cluster.nodes)
       if (!(await respondsToPing(parsePort(node.resp)))) await cluster.revive(node);
     await cluster.waitUntilHealthy(READY_TIMEOUT_MS);
+    // Leadership returns to a restarted node, which must not happen in the middle of a test.
+    await waitForPreferredLeaders(cluster.nodes);
     await setUp(cluster);
   });
 }
