@@ -1,5 +1,5 @@
 /**
- * A leader that is paused breaks no connection, so the others must notice its silence. `test/node/silent-leader.test.ts` proves in
+ * A leader that is paused breaks no connection, so the others must notice its silence. `test/node/membership/silent-leader.test.ts` proves in
  * virtual time that they do so long before the election timeout.
  */
 import { expect, onTestFinished, test } from 'vitest';

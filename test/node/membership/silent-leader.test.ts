@@ -1,6 +1,6 @@
 /** How soon writes continue when leaders fall silent and no connection breaks. */
 import { expect, test } from 'vitest';
-import { NodeWorld } from '../support/nodes/nodes.js';
+import { NodeWorld } from '../../support/nodes/nodes.js';
 
 /** This is far too long to explain how soon writes continue. */
 const ELECTION_TIMEOUT_MS = 5000;
