@@ -178,13 +178,13 @@ export async function serveNode(
   const audit = auditTarget === undefined ? undefined : new AuditLog(auditTarget, logger);
   const security = createNodeTls(configuration, logger);
   const isCounted = (limits.maxConnectionsPerAddress ?? limits.maxConnectionsPerUser) !== undefined;
-  const connectionLimits = isCounted ? new ConnectionLimiter(limits) : undefined;
+  const connectionLimiter = isCounted ? new ConnectionLimiter(limits) : undefined;
   const traffic = new ClientTraffic();
   const offer: ClientServices = {
     maxConnections: limits.maxConnections,
     idleTimeoutMs: limits.idleTimeoutMs,
     enter: (socket) => {
-      if (connectionLimits?.admit(socket) === false) {
+      if (connectionLimiter?.admit(socket) === false) {
         traffic.grpc.refuse();
         return false;
       }
@@ -199,7 +199,7 @@ export async function serveNode(
             node: () => created.node,
             limits,
             access: () => created.access,
-            connectionLimiter: connectionLimits,
+            connectionLimiter,
           });
       } catch (error) {
         logger.error({ reason: asError(error).message }, 'gRPC clients cannot be served');
@@ -282,7 +282,7 @@ export async function serveNode(
       sync: configuration.storage.sync,
       sentinel: configuration.sentinel,
       descriptorBound,
-      connectionLimiter: connectionLimits,
+      connectionLimiter,
       security,
       logger,
       onShutdown: () => end(undefined),
@@ -296,7 +296,7 @@ export async function serveNode(
       limits,
       access,
       descriptorBound,
-      connectionLimiter: connectionLimits,
+      connectionLimiter,
       security,
       warnings,
       resp,
