@@ -227,6 +227,8 @@ export class NodeParts {
       env,
       self: self.id,
       peers: this.peers,
+      // A pause that a leader survives must not fail the requests of eventual buckets either.
+      timing: { minSuspicionMs: cluster.leaderSilenceMs },
       isIdle: () => this.isIdle,
     });
     this.checkpointer = new Checkpointer({

@@ -21,8 +21,10 @@ class FakeCluster {
   readonly clock = new ManualClock();
   readonly nodes = new Map<string, FakeNode>();
   readonly #open = new Set<string>();
+  readonly minSuspicionMs: number;
 
-  constructor(ids: readonly string[]) {
+  constructor(ids: readonly string[], minSuspicionMs = 0) {
+    this.minSuspicionMs = minSuspicionMs;
     for (const id of ids) this.nodes.set(id, new FakeNode(this, id, 1));
     for (const id of ids) this.node(id).membership.setMembers(ids.map((one) => ({ id: one })));
     for (const id of ids) for (const other of ids) if (other !== id) this.connect(id, other);
@@ -94,7 +96,8 @@ class FakeNode {
   #start(): Membership {
     const clock: Clock = this.#cluster.clock;
     const random = new SeededRandom(this.boot);
-    const membership = new Membership({ env: { clock, random }, self: this.id, peers: this.#hub() });
+    const timing = { minSuspicionMs: this.#cluster.minSuspicionMs };
+    const membership = new Membership({ env: { clock, random }, self: this.id, peers: this.#hub(), timing });
     membership.onChange((change) => this.changes.push(change));
     return membership;
   }
@@ -183,6 +186,14 @@ describe('the membership of a node', () => {
     cluster.runUntil(() => ['n1', 'n3'].every((id) => cluster.node(id).stateOf('n2') === 'dead'), 10_000);
     const states = cluster.node('n1').changes.filter(({ node }) => node === 'n2');
     expect(states.map(({ state }) => state)).toEqual(['alive', 'alive', 'suspect', 'dead']);
+  });
+
+  test('suspects a silent member for the configured minimum before it declares it dead', () => {
+    const cluster = new FakeCluster(IDS, 10_000);
+    cluster.run(1000);
+    cluster.node('n2').up = false;
+    const tookMs = cluster.runUntil(() => cluster.node('n1').stateOf('n2') === 'dead', 12_000);
+    expect(tookMs).toBeGreaterThan(10_000);
   });
 
   test('declares a member dead at once whose process is gone, and spreads it', () => {

@@ -293,15 +293,16 @@ export class SwimCore {
   }
 
   #beginSuspicion(suspect: NodeId, accuser: NodeId): void {
-    const { periodMs, suspicionMultiplier, suspicionMaxMultiplier, suspicionConfirmations } = this.#timing;
+    const { periodMs, suspicionMultiplier, suspicionMaxMultiplier, minSuspicionMs, suspicionConfirmations } =
+      this.#timing;
     const { liveCount } = this.#table;
-    const minMs = suspicionMultiplier * Math.max(1, Math.log10(liveCount + 1)) * periodMs;
+    const confirmedMs = suspicionMultiplier * Math.max(1, Math.log10(liveCount + 1)) * periodMs;
     this.#suspicions.start(
       suspect,
       accuser,
       {
-        minMs,
-        maxMs: minMs * suspicionMaxMultiplier,
+        minMs: Math.max(minSuspicionMs, confirmedMs),
+        maxMs: Math.max(minSuspicionMs, confirmedMs * suspicionMaxMultiplier),
         // All live members except the suspect; this node and the accuser may be the same, or this node may accuse later.
         wanted: Math.min(suspicionConfirmations, liveCount - 1),
       },

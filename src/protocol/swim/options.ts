@@ -15,6 +15,8 @@ export interface SwimTiming {
   readonly suspicionMultiplier: number;
   /** A suspect that only one member has missed is dead after this multiple of that time (Lifeguard's beta). */
   readonly suspicionMaxMultiplier: number;
+  /** No suspicion is shorter than this, however many members confirm it. */
+  readonly minSuspicionMs: number;
   /** Number of further accusers that make a suspicion as short as possible. */
   readonly suspicionConfirmations: number;
   /** Each update is sent this number of times, multiplied by the natural logarithm of the number of members (the paper's lambda). */
@@ -29,6 +31,7 @@ export const SWIM_TIMING: SwimTiming = {
   indirectProbes: 3,
   suspicionMultiplier: 4,
   suspicionMaxMultiplier: 4,
+  minSuspicionMs: 0,
   suspicionConfirmations: 3,
   disseminationMultiplier: 3,
   maxTickGapMs: 100,
