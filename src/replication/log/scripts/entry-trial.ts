@@ -3,6 +3,7 @@
  *
  * Invariants:
  * - the commands keep their order, and each gets the position in the entry with which it was tried;
+ * - a rejection ends the entry, because later commands may have to wait for the retry;
  * - every write before a script was either tried, or replaced by a placeholder that changes nothing;
  * - only the trial runs under the watchdog. An interruption leaves the lists of this class in a consistent state.
  */
@@ -102,7 +103,8 @@ export class EntryTrial {
     if (this.#isAnnounced && hash !== undefined)
       this.#watch.noteRun(hash, this.#machine.buckets.get(commands[0]!.bucketId)?.name, this.#deadline);
     // The commands after the last script need no trial, because no script depends on them.
-    if (this.count === scriptsEnd) this.logged.push(...commands.slice(scriptsEnd).map(asLogged));
+    if (this.count === scriptsEnd && this.rejected.length === 0)
+      this.logged.push(...commands.slice(scriptsEnd).map(asLogged));
   }
 
   /** Fails a script without running it. The error is logged, so that a retry of the request gets the same outcome. */
@@ -119,7 +121,7 @@ export class EntryTrial {
     if (request !== undefined && key !== undefined) {
       if (!this.#machine.servesSlot(queued)) {
         this.rejected.push({ queued, reason: 'moved' });
-        return true;
+        return false;
       }
       if (this.#machine.hasOutcome(request.requestId))
         return this.#log({ queued, definition: quoinEffects, args: [key] });

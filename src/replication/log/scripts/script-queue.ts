@@ -4,10 +4,15 @@
  *
  * Invariants:
  * - commands leave in the order in which they came. Outdated commands return to the front;
+ * - when a request has to come again because this replica lacks its data, so do all others for its slot. Other replicas would
+ *   apply them out of order;
  * - only the leader runs scripts, and only when every entry that it has proposed is applied;
  * - the queue is bounded in bytes.
  */
+
+import { getKeyMapping } from '../../../base/key-mapping.js';
 import { LIMITS } from '../../../base/limits.js';
+import { computeCommandSlot } from '../../../commands/command-keys.js';
 import type { BucketCommand } from '../../../commands/definition.js';
 import { quoinDeny } from '../../../commands/internal/buckets/quoin-deny.js';
 import { quoinWithChunks } from '../../../commands/internal/chunks.js';
@@ -142,9 +147,27 @@ export class ScriptQueue {
     trial.run(commands);
     this.remove(trial.count);
     const admitted = this.#admit(trial.logged, trial.rejected);
+    const moved = trial.rejected.find(({ reason }) => reason === 'moved');
+    const behind = moved === undefined ? [] : this.#removeRequests(this.#computeSlot(moved.queued));
     // A rejection can submit further requests, so the queue must be consistent by now.
     for (const rejected of trial.rejected) this.#reject(rejected);
+    for (const queued of behind) this.#reject({ queued, reason: 'moved' });
     return { commands: admitted, guardVersion: machine.lastChange.version };
+  }
+
+  #computeSlot({ bucketId, definition, args }: BucketCommand): number | undefined {
+    const bucket = this.#replica.machine.buckets.get(bucketId);
+    return bucket && computeCommandSlot(getKeyMapping(bucket), definition, args);
+  }
+
+  /** Removes and returns the requests for a slot. */
+  #removeRequests(slot: number | undefined): QueuedLogCommand[] {
+    const removed: QueuedLogCommand[] = [];
+    const kept: QueuedLogCommand[] = [];
+    for (const queued of this.remove())
+      (queued.request !== undefined && this.#computeSlot(queued) === slot ? removed : kept).push(queued);
+    this.putBack(kept);
+    return removed;
   }
 
   /** Returns as many commands as one entry can hold. An announced script is alone in its entry. */

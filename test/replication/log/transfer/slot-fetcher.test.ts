@@ -4,6 +4,7 @@ import { computeKeyHash, computeSlot } from '../../../../src/base/slots.js';
 import { MESSAGE } from '../../../../src/peers/frame.js';
 import { type Member, ReplicaWorld, type TestRequest } from '../../../support/nodes/replica-world.js';
 import { bucketOf, bytes } from '../../../support/nodes/test-machine.js';
+import { evalWords } from '../../../support/nodes/trial-machine.js';
 
 const KEYS = Array.from({ length: 30 }, (_, i) => `key-${i}`);
 
@@ -112,6 +113,24 @@ describe('members that lack slots', () => {
     world.until('all slots are whole', () => areWhole(world));
     world.agree();
     for (const key of KEYS.slice(0, 5)) expect(world.run('GET', `{${key}}count`)).toBe('6');
+  });
+
+  test('reject the writes that wait behind a rejected script, but only those of its slot', () => {
+    const world = filled('queued');
+    const leader = world.leader();
+    const script = evalWords("return redis.call('append', KEYS[1], 'a')", 'key-1');
+    const requests = [script, ['APPEND', 'key-1', 'b'], ['SET', 'key-2', 'c']].map((words) =>
+      world.request(words),
+    );
+    for (const request of requests) leader.replica.enqueue(request);
+    lose(leader, ['key-1']);
+    world.until('all have ended', () => requests.every(({ outcome }) => outcome !== undefined));
+    expect(world.run('GET', 'key-1')).toBe('value of key-1');
+    expect(requests.map(({ outcome }) => outcome)).toEqual([
+      { refused: 'moved' },
+      { refused: 'moved' },
+      '+OK',
+    ]);
   });
 
   test('still lack them after a crash, and get them then', () => {
