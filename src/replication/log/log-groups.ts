@@ -46,7 +46,7 @@ import { ForwardGate } from './routing/forward-gate.js';
 import { decodeForwardedReply, RemoteRequest, type RemoteRequestHost } from './routing/forwarding.js';
 import { LogRoute } from './routing/log-route.js';
 import { ReplicaReads } from './routing/replica-reads.js';
-import { RouteSessions } from './routing/route-session.js';
+import { PeerRoutes } from './routing/route-session.js';
 import { respondToLogRequest } from './transfer/log-exchange.js';
 import { ReplicaSource } from './transfer/replica-source.js';
 
@@ -168,7 +168,7 @@ export class LogGroups implements ReplicationRuntime {
       peers: host.peers,
       replyKind: MESSAGE.forwardReplies,
       gate: new ForwardGate(),
-      sessions: new RouteSessions(),
+      routes: new PeerRoutes(),
       largeInProgress: new Set(),
     };
     this.replicaReads = new ReplicaReads(this);
@@ -433,6 +433,8 @@ export class LogGroups implements ReplicationRuntime {
     const request = new RemoteRequest(this.#remoteRequests, from, this.getLogNumber(group), body);
     const replica = this.data(group);
     if (replica === undefined || !request.isAdmitted) request.refuse('not-leader');
+    // This rejection makes the sender hold back only the requests of this slot.
+    else if (request.isEarly) request.refuse('moved');
     else {
       const { backlogBytes } = replica;
       if (backlogBytes >= LIMITS.maxEntryBytes) request.reportBacklog(backlogBytes);

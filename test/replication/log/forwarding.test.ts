@@ -17,7 +17,7 @@ import {
   RemoteRequest,
   type RemoteRequestHost,
 } from '../../../src/replication/log/routing/forwarding.js';
-import { RouteSessions, routeSession } from '../../../src/replication/log/routing/route-session.js';
+import { PeerRoutes, routeSession } from '../../../src/replication/log/routing/route-session.js';
 import { quietHub } from '../../support/fakes/hub.js';
 import { manualEnv } from '../../support/fakes/manual-env.js';
 import { command, plain } from '../../support/nodes/test-machine.js';
@@ -70,7 +70,7 @@ function shared(peers: PeerHub): RemoteRequestHost {
     peers,
     replyKind: MESSAGE.forwardReplies,
     gate: new ForwardGate(),
-    sessions: new RouteSessions(),
+    routes: new PeerRoutes(),
     largeInProgress: new Set(),
   };
 }

@@ -2,7 +2,7 @@
  * Requests between nodes: a node that does not lead a group forwards its requests to the leader.
  *
  *   request = routeSequence | acknowledgedBelow | flags u8 | [session text | sequence | acknowledgedBelow] | [slotsTag u32]
- *             | [clientBehindMs f64] | bucketId | commandId | argc | args
+ *             | [clientBehindMs f64] | [predecessor] | bucketId | commandId | argc | args
  *   reply   = bootTag u32 | routeSequence | status u8 | [reply, or backlogBytes]
  *
  * Integers are varints. Without a session of the client, the request belongs to the session of the sending process and this group
@@ -24,7 +24,8 @@ import type { PeerHub } from '../../../peers/peer-hub.js';
 import type { NodeId } from '../../../protocol/log-core.js';
 import type { PendingRequest, Rejection } from '../replica/pending.js';
 import type { ForwardGate } from './forward-gate.js';
-import type { RouteSessions } from './route-session.js';
+import type { ExpectedRequests } from './predecessors.js';
+import type { PeerRoutes } from './route-session.js';
 
 const FLAG_THROUGH_LOG = 1;
 const FLAG_OWN_SESSION = 2;
@@ -32,6 +33,8 @@ const FLAG_OWN_SESSION = 2;
 const FLAG_KNOWS_REPEATS = 4;
 const FLAG_SLOTS_TAG = 8;
 const FLAG_OTHER_CLOCK = 16;
+/** The request must not be taken before another one. @level 3 */
+const FLAG_PREDECESSOR = 64;
 
 /** The status code of each rejection. Codes are only ever added; 0 is a normal reply. */
 const STATUS_BY_REJECTION: Readonly<Record<Rejection, number>> = {
@@ -66,13 +69,15 @@ export interface ForwardedRequest {
   readonly throughLog: boolean;
   readonly session: RequestId | undefined;
   readonly slotsTag?: number | undefined;
+  /** The sequence number of the predecessor (`predecessors.ts`), or 0. @level 3 */
+  readonly predecessor?: number;
   readonly bucketId: number;
   readonly definition: CommandDefinition;
   readonly args: readonly Buffer[];
 }
 
 export function encodeForwardedRequest(writer: ByteWriter, request: ForwardedRequest): void {
-  const { session, slotsTag, clientBehindMs, args } = request;
+  const { session, slotsTag, clientBehindMs, predecessor = 0, args } = request;
   writer.varint(request.sequence);
   writer.varint(request.acknowledgedBelow);
   writer.u8(
@@ -80,7 +85,8 @@ export function encodeForwardedRequest(writer: ByteWriter, request: ForwardedReq
       (request.throughLog ? FLAG_THROUGH_LOG : 0) |
       (session === undefined ? 0 : FLAG_OWN_SESSION) |
       (slotsTag === undefined ? 0 : FLAG_SLOTS_TAG) |
-      (clientBehindMs === 0 ? 0 : FLAG_OTHER_CLOCK),
+      (clientBehindMs === 0 ? 0 : FLAG_OTHER_CLOCK) |
+      (predecessor === 0 ? 0 : FLAG_PREDECESSOR),
   );
   if (session !== undefined) {
     writer.string(session.session);
@@ -89,6 +95,7 @@ export function encodeForwardedRequest(writer: ByteWriter, request: ForwardedReq
   }
   if (slotsTag !== undefined) writer.u32(slotsTag);
   if (clientBehindMs !== 0) writer.f64(clientBehindMs);
+  if (predecessor !== 0) writer.varint(predecessor);
   writer.varint(request.bucketId);
   writer.varint(request.definition.id);
   writer.varint(args.length);
@@ -113,7 +120,7 @@ export interface RemoteRequestHost {
   /** The message kind for replies. */
   readonly replyKind: MessageKind;
   readonly gate: ForwardGate;
-  readonly sessions: RouteSessions;
+  readonly routes: PeerRoutes;
   /** Names of large requests that are not answered yet. */
   readonly largeInProgress: Set<string>;
 }
@@ -134,9 +141,12 @@ export class RemoteRequest implements PendingRequest {
   readonly #logNumber: number;
   readonly #sequence: number;
   readonly #gate: ForwardGate;
+  readonly #expected: ExpectedRequests;
   readonly #knowsRepeats: boolean;
   /** False if the request follows one that was rejected, and so must be rejected too. */
   readonly isAdmitted: boolean;
+  /** Whether the request would overtake its predecessor. */
+  readonly isEarly: boolean;
   /**
    * Whether a large request that is still in progress here has arrived again, because its sender cannot know how much a broken
    * link has lost. The reply to the first copy is enough, and a second copy would need as much memory again.
@@ -147,7 +157,7 @@ export class RemoteRequest implements PendingRequest {
   readonly #inProgressKey: string;
 
   constructor(host: RemoteRequestHost, from: NodeId, logNumber: number, body: Buffer) {
-    const { peers, replyKind, gate, sessions, largeInProgress } = host;
+    const { peers, replyKind, gate, routes, largeInProgress } = host;
     const reader = new ByteReader(body);
     this.#peers = peers;
     this.#replyKind = replyKind;
@@ -159,16 +169,15 @@ export class RemoteRequest implements PendingRequest {
     const acknowledgedBelow = reader.varint();
     const flags = reader.u8();
     this.#knowsRepeats = (flags & FLAG_KNOWS_REPEATS) !== 0;
+    const { session, expected } = routes.get(from, this.#boot, logNumber);
+    this.#expected = expected;
     this.requestId =
       (flags & FLAG_OWN_SESSION) === 0
-        ? {
-            session: sessions.of(from, this.#boot, logNumber),
-            sequence: this.#sequence,
-            acknowledgedBelow,
-          }
+        ? { session, sequence: this.#sequence, acknowledgedBelow }
         : { session: readSession(reader), sequence: reader.varint(), acknowledgedBelow: reader.varint() };
     this.slotsTag = (flags & FLAG_SLOTS_TAG) === 0 ? undefined : reader.u32();
     this.clientBehindMs = (flags & FLAG_OTHER_CLOCK) === 0 ? 0 : reader.f64();
+    const predecessor = (flags & FLAG_PREDECESSOR) === 0 ? 0 : reader.varint();
     this.bucketId = reader.varint();
     const definition = commandById(reader.varint());
     if (definition === undefined) throw new DecodeError('a forwarded command is unknown here');
@@ -184,6 +193,8 @@ export class RemoteRequest implements PendingRequest {
     this.#inProgressKey = isLarge ? `${this.#boot} ${logNumber} ${this.#sequence}` : '';
     this.isRepeat = isLarge && largeInProgress.has(this.#inProgressKey);
     if (isLarge) largeInProgress.add(this.#inProgressKey);
+    expected.noteArrived(this.#sequence, acknowledgedBelow);
+    this.isEarly = predecessor !== 0 && !this.isRepeat && expected.has(predecessor);
     this.isAdmitted =
       this.isRepeat || gate.admits(from, this.#boot, logNumber, this.#sequence, acknowledgedBelow);
   }
@@ -237,6 +248,7 @@ export class RemoteRequest implements PendingRequest {
 
   refuse(rejection: Rejection): void {
     this.#largeInProgress.delete(this.#inProgressKey);
+    if (rejection === 'moved') this.#expected.noteRejected(this.#sequence);
     // Requests for other slots need not wait for a request whose slot has moved.
     if (!['overloaded', 'moved', 'missing', 'no-room', 'no-replicas'].includes(rejection))
       this.#gate.noteRejected(this.#from, this.#boot, this.#logNumber, this.#sequence);

@@ -34,9 +34,12 @@ import type { LocalGroups } from '../local-groups.js';
 import { toGroupId } from '../log-protocol.js';
 import type { PendingRequest, Rejection } from '../replica/pending.js';
 import { encodeForwardedRequest, type ForwardedRequest } from './forwarding.js';
+import { Predecessors } from './predecessors.js';
 import type { ReplicaReads } from './replica-reads.js';
 import { routeSession } from './route-session.js';
 
+/** From this level on, a forwarded request names its predecessor. */
+const PREDECESSOR_LEVEL = 3;
 /** A forwarded request without a reply is sent again after this time, if nothing is queued on the link. */
 const RESEND_MS = 2000;
 /**
@@ -95,6 +98,8 @@ class RoutedRequest implements PendingRequest, RequestId {
   /** The value of the route's `#transfers` counter when the request was first sent. */
   firstTransfer = 0;
   acknowledgedBelow = 0;
+  /** The sequence number of the request that the leader must take first, or 0. */
+  predecessor = 0;
   readonly #route: LogRoute;
   /** The node that has the request; undefined if it still has to be sent. */
   sentTo: NodeId | undefined;
@@ -206,6 +211,7 @@ export class LogRoute {
   /** Size of the arguments of the requests in the window. */
   #windowBytes = 0;
   #nextSequence = 1;
+  readonly #predecessors = new Predecessors();
   /** Whether some request in the window is not sent. All later ones wait behind it. */
   #waiting = false;
   #redispatching = false;
@@ -262,6 +268,7 @@ export class LogRoute {
     );
     this.#window.push(routed);
     this.#windowBytes += routed.sizeBytes;
+    routed.predecessor = this.#findPredecessor(routed);
     routed.transferMs = this.#transferMs;
     if (this.#leader !== undefined) routed.waitsBehind(this.#host.peers.queuedBytes(this.#leader));
     routed.firstTransfer = this.#leader === undefined ? this.#transfers + 1 : this.#transfers;
@@ -271,6 +278,13 @@ export class LogRoute {
     }
     if (this.#waiting && !this.#isServedHere(routed)) return;
     this.#dispatch(routed, nowMs);
+  }
+
+  #findPredecessor({ request, sequence, throughLog, slotsTag }: RoutedRequest): number {
+    if (request.client === undefined || !throughLog || slotsTag !== undefined) return 0;
+    const slot = getRequestSlot(request);
+    if (slot < 0) return 0;
+    return this.#predecessors.add(request.client, slot, sequence, this.#window[this.#head]!.sequence);
   }
 
   /** Called when slots have new owners. Requests for slots of other groups are sent there, in their order. */
@@ -687,8 +701,12 @@ export class LogRoute {
 
   /** Returns false if there is no link to the leader right now, or if the link's queue is full. */
   #forward(routed: RoutedRequest, leader: NodeId): boolean {
-    const { peers } = this.#host;
+    const { peers, level } = this.#host;
     const { request } = routed;
+    const predecessor =
+      routed.predecessor === 0 || level.inUse < PREDECESSOR_LEVEL
+        ? undefined
+        : this.#find(routed.predecessor);
     const forwarded: ForwardedRequest = {
       sequence: routed.sequence,
       acknowledgedBelow: routed.acknowledgedBelow,
@@ -696,6 +714,7 @@ export class LogRoute {
       throughLog: routed.throughLog,
       session: request.session,
       slotsTag: request.slotsTag,
+      predecessor: predecessor?.sentTo === leader && !predecessor.done ? predecessor.sequence : 0,
       bucketId: routed.bucketId,
       definition: request.definition,
       args: request.args,

@@ -29,7 +29,7 @@ import {
   RemoteRequest,
   type RemoteRequestHost,
 } from './forwarding.js';
-import { RouteSessions } from './route-session.js';
+import { PeerRoutes } from './route-session.js';
 
 /** A read goes to the leader if the member has not started to reply within this time: it may hang, or may be waiting for a leader. */
 const MEMBER_TIMEOUT_MS = 1000;
@@ -96,7 +96,7 @@ export class ReplicaReads {
       peers: host.peers,
       replyKind: MESSAGE.replicaReplies,
       gate: new ForwardGate(),
-      sessions: new RouteSessions(),
+      routes: new PeerRoutes(),
       largeInProgress: new Set(),
     };
   }

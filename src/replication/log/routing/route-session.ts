@@ -5,6 +5,7 @@
  */
 import type { NodeId } from '../../../protocol/log-core.js';
 import { toGroupId } from '../log-protocol.js';
+import { ExpectedRequests } from './predecessors.js';
 
 const GROUP_DIGITS = 4;
 
@@ -14,21 +15,26 @@ export function routeSession(boot: string, logNumber: number): string {
   return boot.slice(0, -GROUP_DIGITS) + mixed.toString(16).padStart(GROUP_DIGITS, '0');
 }
 
-/** The sessions of other nodes, by log. They are kept so that they need not be computed for each request. */
-export class RouteSessions {
-  readonly #nodes = new Map<NodeId, { readonly boot: string; readonly sessions: Map<number, string> }>();
+/** What this node keeps about a route of another node's process. */
+interface PeerRoute {
+  readonly session: string;
+  readonly expected: ExpectedRequests;
+}
 
-  of(node: NodeId, boot: string, logNumber: number): string {
+export class PeerRoutes {
+  readonly #nodes = new Map<NodeId, { readonly boot: string; readonly routes: Map<number, PeerRoute> }>();
+
+  get(node: NodeId, boot: string, logNumber: number): PeerRoute {
     let known = this.#nodes.get(node);
     if (known?.boot !== boot) {
-      known = { boot, sessions: new Map() };
+      known = { boot, routes: new Map() };
       this.#nodes.set(node, known);
     }
-    let session = known.sessions.get(logNumber);
-    if (session === undefined) {
-      session = routeSession(boot, logNumber);
-      known.sessions.set(logNumber, session);
+    let route = known.routes.get(logNumber);
+    if (route === undefined) {
+      route = { session: routeSession(boot, logNumber), expected: new ExpectedRequests() };
+      known.routes.set(logNumber, route);
     }
-    return session;
+    return route;
   }
 }

@@ -1,0 +1,70 @@
+/** A forwarded pipeline keeps its order when the leader misses one of its requests. */
+
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { patchMethod } from '../../../sim/patch.js';
+import { computeSlot } from '../../../src/base/slots.js';
+import { MESSAGE } from '../../../src/peers/frame.js';
+import { LogGroups } from '../../../src/replication/log/log-groups.js';
+import { WritePath } from '../../../src/replication/log/replica/writes/write-path.js';
+import { ExpectedRequests, Predecessors } from '../../../src/replication/log/routing/predecessors.js';
+import { DEFAULT_BUCKET, NodeWorld } from '../../support/nodes/nodes.js';
+
+function loseFirstRequest(): () => void {
+  let count = 0;
+  return patchMethod(
+    LogGroups.prototype,
+    'receive',
+    (receive) =>
+      function (this: LogGroups, ...args) {
+        if (args[1] !== MESSAGE.forwardRequests || count++ > 0) receive.apply(this, args);
+      },
+  );
+}
+
+function lackSlotOnce(): () => void {
+  const spy = vi.spyOn(WritePath.prototype, 'check').mockReturnValueOnce('moved');
+  return () => spy.mockRestore();
+}
+
+describe.each(['together', 'spread'] as const)('with keys %s', (keys) => {
+  test.each([
+    ['is lost on its way', loseFirstRequest],
+    ['arrives just before its slot is repaired', lackSlotOnce],
+  ])('no write overtakes one that %s', async (_fault, inject) => {
+    const world = new NodeWorld('predecessors', 3);
+    for (const number of [0, 1, 2]) await world.start(number, { buckets: [{ ...DEFAULT_BUCKET, keys }] });
+    const nodes = [...world.nodes.values()];
+    await world.until('all nodes are ready', () => nodes.every((node) => node.status.ready()));
+    await world.pass(2000);
+    await world.run(nodes[0]!, ['DEL', 'list']);
+    const bucket = nodes[0]!.data.bucketByName('default')!;
+    const { leader } = nodes[0]!.data.locate(bucket.slot ?? computeSlot(Buffer.from('list')), bucket);
+    const follower = nodes.find(({ id }) => id !== leader)!;
+    onTestFinished(inject());
+    const client = {};
+    const replies = ['a', 'b', 'c'].map((value) =>
+      world.submit(follower, ['RPUSH', 'list', value], { client }),
+    );
+    await world.until('all are answered', () => replies.every(({ length }) => length > 0));
+    expect(await world.run(follower, ['LRANGE', 'list', 0, -1])).toEqual(['a', 'b', 'c']);
+  });
+});
+
+test('the predecessor is the last open request of the same client and slot', () => {
+  const predecessors = new Predecessors();
+  const client = {};
+  expect(predecessors.add(client, 7, 1, 1)).toBe(0);
+  expect(predecessors.add(client, 8, 2, 1)).toBe(0);
+  expect(predecessors.add({}, 7, 3, 1)).toBe(0);
+  expect(predecessors.add(client, 7, 4, 1)).toBe(1);
+  expect(predecessors.add(client, 8, 5, 3)).toBe(0);
+});
+
+test('a skipped request is expected until it arrives or is acknowledged', () => {
+  const expected = new ExpectedRequests();
+  const list = (): number[] => [1, 2, 3, 4, 5].filter((sequence) => expected.has(sequence));
+  expected.noteArrived(5, 2);
+  expect(list()).toEqual([2, 3, 4]);
+  expected.noteArrived(4, 3);
+  expect(list()).toEqual([3]);
+});
