@@ -1,7 +1,7 @@
 /**
  * The process `quoin`: passes the real stdin, stdout, stderr and signals to `run`, and sets the exit code. The process ends when
  * its event loop is empty, so that output to a pipe is complete. Whatever still keeps the loop busy after LINGER_MS is not waited
- * for.
+ * for, except for a transaction of the store.
  */
 import type { CliIo } from './io.js';
 import { onHangUp, onStop } from './start/stopping.js';
@@ -14,10 +14,11 @@ const parentId = process.ppid;
 /** Number of running commands that end only when they are asked to. */
 let servers = 0;
 
-const [{ QuoinError }, { formatFailure }, { run }] = await Promise.all([
+const [{ QuoinError }, { formatFailure }, { run }, { isLoopHeld }] = await Promise.all([
   import('../base/errors.js'),
   import('./failure.js'),
   import('./run.js'),
+  import('../env/real/exit-guard.js'),
 ]);
 
 process.stdout.on('error', (error: NodeJS.ErrnoException) => {
@@ -56,4 +57,6 @@ const io: CliIo = {
 };
 
 process.exitCode = await run(process.argv.slice(2), io);
-setTimeout(() => process.exit(), LINGER_MS).unref();
+setInterval(() => {
+  if (!isLoopHeld()) process.exit();
+}, LINGER_MS).unref();

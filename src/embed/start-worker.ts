@@ -6,6 +6,7 @@ import { type ResourceLimits, Worker } from 'node:worker_threads';
 import { QuoinError } from '../base/errors.js';
 import { computeHeapSizes } from '../base/memory/budget.js';
 import { sourceUrl } from '../base/source-folder.js';
+import { guardNextWorker } from '../env/real/exit-guard.js';
 import { computeEmbeddedBudget } from '../env/real/memory.js';
 import type { WorkerStart } from './protocol.js';
 
@@ -25,6 +26,7 @@ export function startWorker(
       remedy:
         "Have your bundler leave the package 'quoin' outside (external), and install it beside the bundle.",
     });
+  guardNextWorker();
   return new Worker(script, {
     workerData,
     ...(inherits ? {} : { execArgv: [] }),

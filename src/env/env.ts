@@ -35,6 +35,11 @@ export interface Clock {
    * the messages sent before it leave first.
    */
   soon(callback: () => void): void;
+  /**
+   * Runs work during which a native thread waits for this event loop, and which therefore keeps the process from exiting. The work
+   * must hurry once `isExiting` returns true. Only the real clock needs this.
+   */
+  holdLoop?(work: (isExiting: () => boolean) => Promise<unknown>): Promise<void>;
 }
 
 /**

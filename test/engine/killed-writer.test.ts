@@ -1,5 +1,5 @@
 /** Real processes that write to the stores of a node, and die. */
-import { spawn } from 'node:child_process';
+import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { beforeAll, expect, test } from 'vitest';
@@ -52,3 +52,21 @@ test.each(ENGINES)(
     removeDirectory(directory);
   },
 );
+
+test.each([
+  ['worker', 'exit', 7],
+  ['worker', 'throw', 1],
+  ['main', 'throw', 'SIGABRT'],
+])('a process ends during a commit of its %s thread, by %s', async (thread, ending, outcome) => {
+  const directory = temporaryDirectory();
+  const writer = await buildProgram(new URL('./support/exiting-writer.ts', import.meta.url));
+  const { status, signal, stderr } = spawnSync(process.execPath, [writer, directory, thread, ending], {
+    cwd: directory,
+    encoding: 'utf8',
+    timeout: 120_000,
+    killSignal: 'SIGKILL',
+  });
+  removeDirectory(directory);
+  expect(status ?? signal).toBe(outcome);
+  expect(stderr.includes('Error: a defect')).toBe(ending === 'throw');
+});

@@ -153,6 +153,7 @@ test('a key that a damaged page hides while the store is open does not count as 
 test.each([
   ['number', 0],
   ['transaction', 12],
+  ['end of the free space', 23],
 ])('a damaged %s of a page is noticed before LMDB goes by it, and at the next start', async (_, at) => {
   const engines = host();
   const engine = engines.open(BUCKET);

@@ -204,8 +204,10 @@ export class LmdbDiskStore implements DiskStore {
         'a dropped table is written to',
       );
     const opened = new Map<string, Binary>();
+    const transact = (isExiting: () => boolean): Promise<unknown> =>
+      this.#root.childTransaction(() => this.#write(hurryWhen(isExiting, batch), pendingDrops, opened));
     try {
-      await this.#root.childTransaction(() => this.#write(batch, pendingDrops, opened));
+      await (this.#clock.holdLoop?.(transact) ?? transact(() => false));
     } catch (error) {
       const failure = this.#toCommitError(await resolveCause(error));
       if (isTransientDiskError(failure)) for (const name of pendingDrops) this.#pendingDrops.add(name);
@@ -293,7 +295,7 @@ export class LmdbDiskStore implements DiskStore {
         // LMDB copies a large record to its own memory, which is enough work for a whole event loop iteration.
         if (sizeBytes >= SLICE_BYTES) await slices.pause();
         guard?.beforeWrite(databaseName, key);
-        this.#search.requireHeaders(databaseName, key, record === undefined);
+        this.#search.requireIntactPages(databaseName, key, record === undefined);
         if (record === undefined) database.removeSync(key);
         else database.putSync(key, record);
         written++;
@@ -312,8 +314,8 @@ export class LmdbDiskStore implements DiskStore {
       const key = Buffer.from(name);
       guard?.beforeWrite(NOTES, key);
       guard?.beforeWrite(toDatabaseName(NOTE_COPIES_TABLE), key);
-      this.#search.requireHeaders(NOTES, key, bytes === undefined);
-      this.#search.requireHeaders(toDatabaseName(NOTE_COPIES_TABLE), key, bytes === undefined);
+      this.#search.requireIntactPages(NOTES, key, bytes === undefined);
+      this.#search.requireIntactPages(toDatabaseName(NOTE_COPIES_TABLE), key, bytes === undefined);
       const stored = bytes === undefined ? undefined : encodeNote(bytes);
       for (const database of [this.#notes, copies])
         if (stored === undefined) database.removeSync(key);
@@ -332,7 +334,7 @@ export class LmdbDiskStore implements DiskStore {
       for (const key of database.getKeys({ start, ...bound, limit: CLEAR_STEP })) {
         keys.push(key);
         this.#guard?.beforeWrite(databaseName, key);
-        this.#search.requireHeaders(databaseName, key, true);
+        this.#search.requireIntactPages(databaseName, key, true);
       }
       for (const key of keys) database.removeSync(key);
       if (keys.length < CLEAR_STEP) return;
@@ -384,6 +386,14 @@ class LargeRecordBuffer {
       this.#buffer = Buffer.allocUnsafeSlow(sizeBytes);
     return this.#buffer;
   }
+}
+
+/** Returns the batch with a rate limit that ends when the condition holds. */
+function hurryWhen(isUrgent: () => boolean, batch: DiskBatch): DiskBatch {
+  const { throttle } = batch;
+  if (throttle === undefined) return batch;
+  const dueShare = (doneShare?: number): number => (isUrgent() ? 1 : throttle.dueShare(doneShare));
+  return { ...batch, throttle: { writeCount: throttle.writeCount, dueShare } };
 }
 
 function isEverything({ fromKeyHash, toKeyHash }: KeyHashRange): boolean {

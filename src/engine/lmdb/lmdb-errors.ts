@@ -19,6 +19,11 @@ const MEANINGS: ReadonlyMap<number, readonly [ErrorCode, string]> = new Map([
   [5, ['SYNC_FAILED', 'the disk failed to read or write']],
 ]);
 
+/** Returns whether LMDB has thrown the error. The codes of Quoin and of Node.js are strings. */
+export function isLmdbError(error: unknown): boolean {
+  return error instanceof Error && 'code' in error && typeof error.code === 'number';
+}
+
 /** Converts a caught error to a `QuoinError`. `otherwise` is the code to use if the error number has no known meaning. */
 export function lmdbError(error: unknown, doing: string, otherwise: ErrorCode): QuoinError {
   if (error instanceof QuoinError) return error;

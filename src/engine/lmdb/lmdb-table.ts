@@ -5,7 +5,7 @@ import { SPREAD } from '../../base/key-mapping.js';
 import { decodeKeyHash, diskKey, getMaxLeadingBytes } from '../disk/record-codec.js';
 import { type HeaderVisitor, StoredTable, type StoredVisitor } from '../disk/stored-table.js';
 import { getTableKeyMapping } from '../disk/table-names.js';
-import { lmdbError } from './lmdb-errors.js';
+import { isLmdbError, lmdbError } from './lmdb-errors.js';
 import type { PageGuard } from './page-guard.js';
 import type { PageSearch } from './page-search.js';
 
@@ -69,9 +69,13 @@ export class LmdbTable extends StoredTable {
   protected walk(start: Buffer, end: Buffer | undefined, visit: StoredVisitor): void {
     const range = { start, ...(end === undefined ? {} : { end }) };
     const guardKey = this.#lookAheadFrom(start);
-    for (const { key, value } of this.database?.getRange(range) ?? []) {
-      guardKey(key);
-      if (!visit(key, value)) return;
+    try {
+      for (const { key, value } of this.database?.getRange(range) ?? []) {
+        guardKey(key);
+        if (!visit(key, value)) return;
+      }
+    } catch (error) {
+      throw this.#toWalkError(error);
     }
   }
 
@@ -83,14 +87,23 @@ export class LmdbTable extends StoredTable {
     const { database } = this;
     if (database === undefined) return;
     const guardKey = this.#lookAheadFrom(start);
-    for (const key of database.getKeys({ start, ...(end === undefined ? {} : { end }) })) {
-      guardKey(key);
-      const stored = database.getBinaryFast(key);
-      if (stored === undefined) continue;
-      const sizeBytes = stored.length;
-      const header = Buffer.from(stored.subarray(0, Math.min(sizeBytes, getMaxLeadingBytes(key))));
-      if (!visit(key, header, sizeBytes)) return;
+    try {
+      for (const key of database.getKeys({ start, ...(end === undefined ? {} : { end }) })) {
+        guardKey(key);
+        const stored = database.getBinaryFast(key);
+        if (stored === undefined) continue;
+        const sizeBytes = stored.length;
+        const header = Buffer.from(stored.subarray(0, Math.min(sizeBytes, getMaxLeadingBytes(key))));
+        if (!visit(key, header, sizeBytes)) return;
+      }
+    } catch (error) {
+      throw this.#toWalkError(error);
     }
+  }
+
+  /** The errors of a visitor pass unchanged. */
+  #toWalkError(error: unknown): unknown {
+    return isLmdbError(error) ? lmdbError(error, `cannot read table ${this.name}`, 'DISK_FAILED') : error;
   }
 
   /** Returns a function to be called with each key that a walk from `start` on visits. */

@@ -5,7 +5,8 @@
  *   keys next to the position where the key would be, which is possible because a bucket's key hashes are derived from its keys.
  *   These keys must also be in the range that the parent pages give, because the page may belong to another table.
  * - LMDB writes a changed page to another location, and frees the old one by the number that is written on it. A damaged number may
- *   be that of a page in use, which would then be overwritten. So headers are checked before a write.
+ *   be that of a page in use, which would then be overwritten. A damaged size or offset makes LMDB write past its copy of the page, into
+ *   the memory of the process. So pages are checked before a write.
  *
  * Pages written by the last reported commit are not overwritten by the next one.
  */
@@ -17,15 +18,7 @@ import type { Disk, DiskFile } from '../../env/env.js';
 import { isStoredKeyIntact } from '../disk/record-codec.js';
 import { dataFilePath, type MetaPage, readMetaPage } from './data-file.js';
 import { databaseTrees } from './page-check.js';
-import {
-  checkHeader,
-  checkPage,
-  HEADER_BYTES,
-  PageDamageError,
-  readPage,
-  type Tree,
-  TreePage,
-} from './pages.js';
+import { checkPage, PageDamageError, readPage, type Tree, TreePage } from './pages.js';
 
 /** Branch pages kept until the next commit: 16 MiB. */
 const MAX_BRANCHES = 4096;
@@ -36,7 +29,7 @@ interface LeafParent {
   readonly page: TreePage;
   readonly from: Buffer | undefined;
   readonly to: Buffer | undefined;
-  /** For each leaf, 1 once its header has been checked. */
+  /** For each leaf, 1 once it has been checked. */
   readonly checked: Uint8Array;
 }
 
@@ -52,6 +45,7 @@ export class PageSearch {
   #parent: LeafParent | undefined;
   /** The last root that is a leaf and has been checked. */
   #checkedRoot: Tree | undefined;
+  #leaf: Buffer | undefined;
 
   constructor(disk: Disk, directory: string) {
     this.#disk = disk;
@@ -74,11 +68,11 @@ export class PageSearch {
   }
 
   /**
-   * To be called before the key is written or removed. Throws CHECKPOINT_DAMAGED when the header of a page that LMDB will replace
+   * To be called before the key is written or removed. Throws CHECKPOINT_DAMAGED when a page that LMDB will replace
    * is damaged.
    */
-  requireHeaders(database: string, storedKey: Buffer, isRemoval: boolean): void {
-    this.#reporting(() => this.#requireHeaders(database, storedKey, isRemoval));
+  requireIntactPages(database: string, storedKey: Buffer, isRemoval: boolean): void {
+    this.#reporting(() => this.#requireIntactPages(database, storedKey, isRemoval));
   }
 
   #reporting(check: () => void): void {
@@ -93,7 +87,7 @@ export class PageSearch {
     }
   }
 
-  #requireHeaders(database: string, storedKey: Buffer, isRemoval: boolean): void {
+  #requireIntactPages(database: string, storedKey: Buffer, isRemoval: boolean): void {
     const metaPage = this.#readNewestMetaPage();
     const tree = this.#trees.get(database);
     if (metaPage === undefined || tree === undefined) return;
@@ -139,13 +133,9 @@ export class PageSearch {
   }
 
   #checkLeaf(metaPage: MetaPage, tree: Tree, number: number): void {
-    checkHeader(
-      metaPage,
-      tree,
-      number,
-      metaPage.file.readAt(number * metaPage.pageBytes, HEADER_BYTES),
-      true,
-    );
+    const { file, pageBytes } = metaPage;
+    this.#leaf ??= Buffer.allocUnsafeSlow(pageBytes);
+    checkPage(metaPage, tree, number, file.readAt(number * pageBytes, pageBytes, this.#leaf), true);
   }
 
   #requireAbsent(database: string, storedKey: Buffer, keyMapping: KeyMapping): void {

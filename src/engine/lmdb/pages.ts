@@ -14,7 +14,7 @@
  */
 import type { DiskFile } from '../../env/env.js';
 
-export const HEADER_BYTES = 24;
+const HEADER_BYTES = 24;
 const TRANSACTION_AT = 8;
 const FLAGS_AT = 18;
 const LOWER_AT = 20;
@@ -152,18 +152,6 @@ export function checkPage(from: DataFile, tree: Tree, number: number, page: Buff
   const nodeFlags = tree.name === LIST_OF_TABLES ? TREE : OVERFLOW;
   if (!isIntact(from, number, page, isLeaf, tree.hasBytes, nodeFlags))
     throw new PageDamageError(`page ${number} of ${tree.name} is damaged`);
-}
-
-/** `checkPage` for the header alone, which LMDB uses when it changes the page. */
-export function checkHeader(
-  from: DataFile,
-  tree: Tree,
-  number: number,
-  header: Buffer,
-  isLeaf: boolean,
-): void {
-  if (header.length < HEADER_BYTES || !isHeaderIntact(from, number, header, isLeaf))
-    throw new PageDamageError(`the header of page ${number} of ${tree.name} is damaged`);
 }
 
 function isHeaderIntact({ transaction }: DataFile, number: number, header: Buffer, isLeaf: boolean): boolean {

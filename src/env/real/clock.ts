@@ -7,6 +7,7 @@
  */
 import { performance } from 'node:perf_hooks';
 import type { Clock, Timer } from '../env.js';
+import { holdLoop } from './exit-guard.js';
 
 const LONGEST_TIMEOUT_MS = 2 ** 31 - 1;
 
@@ -40,6 +41,7 @@ class RealTimer implements Timer {
 }
 
 export class RealClock implements Clock {
+  readonly holdLoop = holdLoop;
   #deferred: (() => void)[] = [];
   readonly #runDeferred = (): void => this.#run();
 

@@ -1,0 +1,82 @@
+/**
+ * Lets a process end while a native thread waits for an event loop, as LMDB's writer does during a transaction. Node.js joins that
+ * thread when it exits, so `process.exit()` and an uncaught exception would otherwise hang forever.
+ *
+ * An exiting thread waits until its workers have finished such work. Its own work cannot finish, so it aborts the process.
+ */
+import { writeSync } from 'node:fs';
+import { inspect } from 'node:util';
+import { getEnvironmentData, isMainThread, setEnvironmentData } from 'node:worker_threads';
+
+const STATE_NAME = 'quoin/exit-guard';
+/** The positions in the state that a thread shares with its workers. */
+const HOLDS = 0;
+const IS_EXITING = 1;
+const MAX_WAIT_MS = 30_000;
+
+const createState = (): Int32Array => new Int32Array(new SharedArrayBuffer(8));
+const inherited: unknown = isMainThread ? undefined : getEnvironmentData(STATE_NAME);
+const own = inherited instanceof Int32Array ? inherited : createState();
+const ofWorkers = createState();
+let isWatching = false;
+let uncaught: unknown;
+
+/** Returns whether an exit would interrupt the work of `holdLoop`. */
+export function isLoopHeld(): boolean {
+  return Atomics.load(own, HOLDS) > 0;
+}
+
+/** Returns false if a worker has not finished in time. */
+function waitForWorkers(): boolean {
+  Atomics.store(ofWorkers, IS_EXITING, 1);
+  for (;;) {
+    const holds = Atomics.load(ofWorkers, HOLDS);
+    if (holds === 0) return true;
+    if (Atomics.wait(ofWorkers, HOLDS, holds, MAX_WAIT_MS) === 'timed-out') return false;
+  }
+}
+
+function handleExit(): void {
+  const mayExit = waitForWorkers() && !isLoopHeld();
+  if (mayExit || !isMainThread) return;
+  try {
+    // Node.js prints an uncaught exception only after this event.
+    if (uncaught !== undefined) writeSync(2, `${inspect(uncaught)}\n`);
+    writeSync(2, 'quoin: the process is aborted, because it cannot exit during a write to its store\n');
+  } finally {
+    process.abort();
+  }
+}
+
+function watchExit(): void {
+  if (isWatching) return;
+  isWatching = true;
+  process.on('uncaughtExceptionMonitor', (error) => {
+    uncaught = error;
+  });
+  // Other listeners may remove the directories that the workers are writing to.
+  process.prependListener('exit', handleExit);
+}
+
+/** Makes this thread's exit wait for the worker that it starts next. */
+export function guardNextWorker(): void {
+  watchExit();
+  setEnvironmentData(STATE_NAME, ofWorkers);
+}
+
+/** See `Clock.holdLoop`. */
+export async function holdLoop(work: (isExiting: () => boolean) => Promise<unknown>): Promise<void> {
+  watchExit();
+  const isExiting = (): boolean => Atomics.load(own, IS_EXITING) === 1;
+  // The hold is counted first, so that either the parent sees it or this thread sees the exit.
+  Atomics.add(own, HOLDS, 1);
+  const mayBegin = !isExiting();
+  try {
+    if (mayBegin) await work(isExiting);
+  } finally {
+    Atomics.sub(own, HOLDS, 1);
+    Atomics.notify(own, HOLDS);
+  }
+  // The thread is about to be terminated, and must not take the work for done.
+  if (!mayBegin) await new Promise(() => {});
+}

@@ -1,0 +1,31 @@
+/** Ends its process in the middle of a throttled commit: `node exiting-writer DIRECTORY main|worker exit|throw`. */
+import { isMainThread, parentPort, Worker } from 'node:worker_threads';
+import type { DiskWrite } from '../../../src/engine/types.js';
+import { guardNextWorker } from '../../../src/env/real/exit-guard.js';
+import { writeOf } from './disk-writes.js';
+import { openLmdb } from './lmdb.js';
+
+const WRITES = 2000;
+const [directory = '', thread, ending] = process.argv.slice(2);
+
+function end(): void {
+  if (ending === 'exit') process.exit(7);
+  throw new Error('a defect');
+}
+
+function* generateWrites(): Generator<DiskWrite> {
+  setImmediate(() => (isMainThread ? end() : parentPort?.postMessage('writing')));
+  for (let i = 0; i < WRITES; i++) yield writeOf(`key ${i}`, 'value');
+}
+
+if (isMainThread && thread === 'worker') {
+  guardNextWorker();
+  new Worker(new URL(import.meta.url), { argv: [directory] }).on('message', end);
+} else {
+  const store = openLmdb(directory);
+  store.openTable('a');
+  const throttle = { writeCount: WRITES, dueShare: () => 0 };
+  const commit = (): void =>
+    store.commit({ tables: new Map([['a', generateWrites()]]), notes: new Map(), throttle }, commit);
+  commit();
+}
