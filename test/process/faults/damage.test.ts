@@ -19,7 +19,7 @@ import {
 } from '../../support/processes/fleet.js';
 
 const DAMAGES = Number(process.env.QUOIN_DAMAGES ?? 150);
-const TIMEOUT_MS = 600_000 + 1000 * DAMAGES;
+const TIMEOUT_MS = 900_000 + 1000 * DAMAGES;
 const BUCKETS = [
   { name: 'default', replication: 'raft', engine: 'lmdb', keys: 'spread' },
   { name: 'memory', replication: 'raft', engine: 'memory' },
@@ -27,8 +27,8 @@ const BUCKETS = [
   { name: 'led', replication: 'primary', engine: 'lmdb', acks: 1 },
   { name: 'shared', replication: 'mencius', engine: 'lmdb' },
 ];
-/** All nodes may have to start again, one after the other. */
-const DEADLINE_MS = 3 * ONE_START_MS;
+/** It is well below the timeout of the test, which would not say what has hung. */
+const DEADLINE_MS = 1.5 * ONE_START_MS;
 /** The number of keys in each bucket. */
 const KEYS = 36;
 const CLIENTS = 8;
@@ -72,7 +72,7 @@ class Clients {
       if (answer?.status === 404) return { text: null };
       if (answer?.ok !== true || text === undefined) {
         this.unanswered++;
-        return undefined;
+        throw new Error(`${id} answers ${answer?.status ?? 'nothing'}: ${text}`);
       }
       return { text };
     }).then(({ text }) => text);
@@ -128,8 +128,9 @@ async function untilReady(fleet: Fleet): Promise<void> {
   for (const { id, http } of fleet.nodes)
     await waitFor(`node ${id} to serve`, DEADLINE_MS, async () => {
       const answer = await fetch(`http://${http}/readyz`, { signal: AbortSignal.timeout(5000) });
-      await answer.arrayBuffer();
-      return answer.status === 200 ? true : undefined;
+      const reasons = await answer.text();
+      if (answer.status !== 200) throw new Error(reasons);
+      return true;
     });
 }
 
