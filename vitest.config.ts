@@ -43,25 +43,20 @@ const PROCESS = {
   ...SHARED,
   globalSetup: ['scripts/prepare-tests.mjs'],
   setupFiles: ['test/support/processor-time.ts'],
-  // Real nodes spend much of their time waiting.
-  maxWorkers: Math.min(Math.ceil(1.5 * PROCESSORS), MAX_PROCESS_WORKERS),
+  // With less than one processor, a cluster under load misses the deadlines of its own requests.
+  maxWorkers: Math.min(PROCESSORS, MAX_PROCESS_WORKERS),
   sequence: { groupOrder: 1 },
 };
 
 const PROJECTS: Readonly<Record<ProjectName, TestUserConfig>> = {
   conventions: IN_PROCESS,
   'quick:in-process': IN_PROCESS,
-  // The quick tier also runs on machines that are busy with other work.
-  'quick:process': {
-    ...PROCESS,
-    maxWorkers: Math.min(PROCESSORS, MAX_PROCESS_WORKERS),
-    sequence: { groupOrder: 2 },
-  },
+  'quick:process': { ...PROCESS, sequence: { groupOrder: 2 } },
   'full:in-process': IN_PROCESS,
   'full:process': PROCESS,
   'full:process-heavy': {
     ...PROCESS,
-    maxWorkers: Math.ceil(PROCESS.maxWorkers / 3),
+    maxWorkers: Math.ceil(PROCESS.maxWorkers / 2),
     sequence: { groupOrder: 3 },
   },
 };

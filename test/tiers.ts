@@ -63,7 +63,7 @@ const LONG_FILES = [
   'test/types/large-collections.test.ts',
 ];
 
-/** Files that keep two processors busy and let no call fail or wait long while a node is down. Each gets the processors of three files. */
+/** Files that keep two processors busy, and let no call fail or wait long. Each gets the processors of two files. */
 const HEAVY_FILES = [
   'test/process/cluster/hosts.test.ts',
   'test/process/data/large-values.test.ts',
@@ -71,6 +71,7 @@ const HEAVY_FILES = [
   'test/process/faults/application-failover.test.ts',
   'test/process/limits/limits.test.ts',
   'test/process/operating/restart-command.test.ts',
+  'test/process/programs/examples.test.ts',
   'test/process/releases/update.test.ts',
 ];
 
