@@ -32,7 +32,11 @@ networkConformance('The gRPC network', () => ({
 }));
 
 /** Starts a process that echoes each frame, and returns its address. */
-async function startEchoProcess(): Promise<{ address: string; kill: (signal: NodeJS.Signals) => void }> {
+async function startEchoProcess(): Promise<{
+  address: string;
+  kill: (signal: NodeJS.Signals) => void;
+  exited: Promise<unknown>;
+}> {
   const program = await buildProgram(new URL('./echo-process.ts', import.meta.url));
   // A port that no other process takes once this one is dead.
   const address = `127.0.0.1:${await freeBasePort([0])}`;
@@ -45,7 +49,7 @@ async function startEchoProcess(): Promise<{ address: string; kill: (signal: Nod
     output += text;
   });
   await until(() => output.includes('\n'));
-  return { address: output.trim(), kill: (signal) => child.kill(signal) };
+  return { address: output.trim(), kill: (signal) => child.kill(signal), exited: once(child, 'exit') };
 }
 
 describe('The gRPC network between processes', () => {
@@ -60,6 +64,8 @@ describe('The gRPC network between processes', () => {
     // The wait is far below the keepalive time, so only the closed sockets can have signalled the close.
     await until(() => events.closes.length === 1, 4_000);
     expect(['reset', 'closed', 'refused']).toContain(events.closes[0]);
+    // A dying process may close its listener last, which then accepts a connection and resets it.
+    await peer.exited;
     const again = new RecordedEvents();
     network.dial(peer.address, again);
     await until(() => again.closes.length === 1);
