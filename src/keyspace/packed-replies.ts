@@ -4,46 +4,57 @@
  *
  * Invariant: both forms have the same encoding and the same estimated size, so replicas need not agree on the form.
  */
+import { ByteSpan } from '../base/encoding/byte-span.js';
 import { ByteReader, ByteWriter } from '../base/encoding/bytes.js';
 import { copyUnpooled, detachBytes } from '../base/memory/retained-bytes.js';
 import {
   createAggregate,
   hasPairs,
+  isMemberList,
   PackedReply,
   type Reply,
+  type ReplyMember,
   type ReplyShape,
   splitAggregate,
 } from './reply.js';
-import { readCompactReply, readReply, writeReply } from './reply-codec.js';
+import { readCompactReply, readReply, writeArrayHeader, writeReply, writeSpanReply } from './reply-codec.js';
 import {
   countReplyValues,
-  estimateMemberBytes,
   estimateReplyBytes,
   hasPackedPart,
   isWorthPacking,
+  type ReplySize,
 } from './reply-size.js';
 
 const CHUNK_BYTES = 64 * 1024;
+/** Most packed replies fit into this. Each growth of the buffer costs as much as packing ten members. */
+const FIRST_BUFFER_BYTES = 16 * 1024;
 
 /** Encodes members into chunks. A member of a map, or of pairs, is an array of two replies. */
 export class ReplyPacker {
   readonly #shape: ReplyShape;
-  readonly #writer = new ByteWriter();
+  readonly #writer = new ByteWriter(FIRST_BUFFER_BYTES);
   readonly #chunks: Buffer[] = [];
-  readonly #size = { count: 0, valueCount: 1, estimatedBytes: 0 };
+  #count = 0;
 
-  constructor(shape: ReplyShape, members: readonly Reply[]) {
+  constructor(shape: ReplyShape, members: readonly ReplyMember[]) {
     this.#shape = shape;
     for (const member of members) this.add(member);
   }
 
-  add(member: Reply, estimatedBytes = estimateMemberBytes(member)): void {
+  add(member: ReplyMember): void {
     if (this.#writer.lengthBytes >= CHUNK_BYTES) this.#closeChunk();
-    if (hasPairs(this.#shape)) for (const half of member as readonly Reply[]) writeReply(this.#writer, half);
-    else writeReply(this.#writer, member);
-    this.#size.count++;
-    this.#size.valueCount += countReplyValues(member);
-    this.#size.estimatedBytes += estimatedBytes;
+    if (hasPairs(this.#shape)) for (const half of member as readonly ReplyMember[]) this.#write(half);
+    else this.#write(member);
+    this.#count++;
+  }
+
+  #write(member: ReplyMember): void {
+    if (member instanceof ByteSpan) writeSpanReply(this.#writer, member);
+    else if (isMemberList(member)) {
+      writeArrayHeader(this.#writer, member.length);
+      for (const part of member) this.#write(part);
+    } else writeReply(this.#writer, member);
   }
 
   #closeChunk(): void {
@@ -51,9 +62,10 @@ export class ReplyPacker {
     this.#writer.reset();
   }
 
-  finish(): PackedReply {
+  /** `size` is that of the whole reply. */
+  finish({ valueCount, estimatedBytes }: ReplySize): PackedReply {
     this.#closeChunk();
-    return new PackedReply(this.#shape, this.#chunks, this.#size);
+    return new PackedReply(this.#shape, this.#chunks, { count: this.#count, valueCount, estimatedBytes });
   }
 }
 
@@ -61,8 +73,9 @@ export class ReplyPacker {
 export function packReply(reply: Reply): Reply {
   const aggregate = splitAggregate(reply);
   if (aggregate === undefined || hasPackedPart(reply)) return reply;
-  if (!isWorthPacking(countReplyValues(reply), estimateReplyBytes(reply))) return reply;
-  return new ReplyPacker(aggregate.shape, aggregate.members).finish();
+  const size = { valueCount: countReplyValues(reply), estimatedBytes: estimateReplyBytes(reply) };
+  if (!isWorthPacking(size.valueCount, size.estimatedBytes)) return reply;
+  return new ReplyPacker(aggregate.shape, aggregate.members).finish(size);
 }
 
 /** Decodes one member at a time. By default, members that are long themselves stay packed. */

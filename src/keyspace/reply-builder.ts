@@ -4,10 +4,18 @@
  *
  * Invariant: a command runs to its end whether its reply is dropped or not, so its effects and its errors are the same everywhere.
  */
+import { ByteSpan } from '../base/encoding/byte-span.js';
 import { MEASURING_STEP_BYTES, MEMORY_GUARD } from '../base/memory/guard.js';
 import { ReplyPacker } from './packed-replies.js';
-import { createAggregate, DroppedReply, type Reply, type ReplyShape } from './reply.js';
-import { countReplyValues, estimateMemberBytes, isWorthPacking } from './reply-size.js';
+import {
+  createAggregate,
+  DroppedReply,
+  isMemberList,
+  type Reply,
+  type ReplyMember,
+  type ReplyShape,
+} from './reply.js';
+import { addMemberSize, isWorthPacking, type ReplySize } from './reply-size.js';
 
 export interface ReplyDestination {
   /** Whether the reply goes to a client. A script acts on its replies, so they are neither packed nor dropped. */
@@ -18,9 +26,8 @@ export class ReplyBuilder {
   readonly #shape: ReplyShape;
   readonly #isForClient: boolean;
   readonly #mayPack: boolean;
-  #members: Reply[] | ReplyPacker | 'dropped' = [];
-  #valueCount = 0;
-  #estimatedBytes = 0;
+  #members: ReplyMember[] | ReplyPacker | 'dropped' = [];
+  readonly #size: ReplySize = { valueCount: 1, estimatedBytes: 0 };
   #checkedBytes = 0;
 
   /** Packing copies, so `mayPack` is false where a request can name one large value many times. */
@@ -31,34 +38,38 @@ export class ReplyBuilder {
   }
 
   /** A member of a map, or of pairs, is an array of two replies. */
-  add(member: Reply): void {
+  add(member: ReplyMember): void {
     const members = this.#members;
-    const sizeBytes = estimateMemberBytes(member);
-    this.#estimatedBytes += sizeBytes;
+    addMemberSize(this.#size, member);
+    const { valueCount, estimatedBytes } = this.#size;
     if (members === 'dropped') return;
-    if (members instanceof ReplyPacker) members.add(member, sizeBytes);
+    if (members instanceof ReplyPacker) members.add(member);
     else {
       members.push(member);
-      this.#valueCount += countReplyValues(member);
-      if (this.#mayPack && isWorthPacking(this.#valueCount, this.#estimatedBytes))
+      if (this.#mayPack && isWorthPacking(valueCount, estimatedBytes))
         this.#members = new ReplyPacker(this.#shape, members);
     }
     // One step is more than a session remembers, so a remembered reply is never dropped.
-    if (!this.#isForClient || this.#estimatedBytes - this.#checkedBytes < MEASURING_STEP_BYTES) return;
-    this.#checkedBytes = this.#estimatedBytes;
-    if (!MEMORY_GUARD.admits({ heldBytes: this.#estimatedBytes, usesReserve: true }))
-      this.#members = 'dropped';
+    if (!this.#isForClient || estimatedBytes - this.#checkedBytes < MEASURING_STEP_BYTES) return;
+    this.#checkedBytes = estimatedBytes;
+    if (!MEMORY_GUARD.admits({ heldBytes: estimatedBytes, usesReserve: true })) this.#members = 'dropped';
   }
 
   /** Adds a member for each item, and returns the reply. */
-  build<Item>(items: Iterable<Item> | undefined, toMember: (item: Item) => Reply): Reply {
+  build<Item>(items: Iterable<Item> | undefined, toMember: (item: Item) => ReplyMember): Reply {
     for (const item of items ?? []) this.add(toMember(item));
     return this.finish();
   }
 
   finish(): Reply {
     const members = this.#members;
-    if (members === 'dropped') return new DroppedReply(this.#estimatedBytes);
-    return members instanceof ReplyPacker ? members.finish() : createAggregate(this.#shape, members);
+    if (members === 'dropped') return new DroppedReply(this.#size.estimatedBytes);
+    if (members instanceof ReplyPacker) return members.finish(this.#size);
+    return createAggregate(this.#shape, members.map(toMemberReply));
   }
+}
+
+function toMemberReply(member: ReplyMember): Reply {
+  if (member instanceof ByteSpan) return member.toBuffer();
+  return isMemberList(member) ? member.map(toMemberReply) : member;
 }

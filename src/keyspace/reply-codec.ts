@@ -17,6 +17,7 @@
  * errors are only kept if they are valid UTF-8.
  */
 
+import type { ByteSpan } from '../base/encoding/byte-span.js';
 import { ByteReader, ByteWriter, DecodeError } from '../base/encoding/bytes.js';
 import { ERRORS, type ErrorCode, invariant } from '../base/errors.js';
 import {
@@ -46,6 +47,7 @@ import {
   isWorthPacking,
   MIN_PACKED_VALUES,
   REPLY_MEMBER_BYTES,
+  type ReplySize,
 } from './reply-size.js';
 
 const TAG = {
@@ -94,7 +96,8 @@ export function writeReply(writer: ByteWriter, reply: Reply, parts?: ReplyParts)
       writer.u8(TAG.bytes);
       writer.bytes(reply);
     }
-  } else if (typeof reply === 'bigint') {
+  } else if (isArrayReply(reply)) writeMembers(writer, TAG.array, reply, parts);
+  else if (typeof reply === 'bigint') {
     const bits = BigInt.asUintN(64, reply);
     writer.u8(TAG.bigint);
     writer.u32(Number(bits & 0xffff_ffffn));
@@ -125,11 +128,22 @@ export function writeReply(writer: ByteWriter, reply: Reply, parts?: ReplyParts)
     writer.u8(TAG.bigNumber);
     writer.string(reply.digits);
   } else if (reply instanceof NullArray) writer.u8(TAG.nullArray);
-  else if (reply instanceof PackedReply) writePacked(writer, reply, parts);
   else {
-    invariant(isArrayReply(reply), 'a command of the store returns a push');
-    writeMembers(writer, TAG.array, reply, parts);
+    invariant(reply instanceof PackedReply, 'a command of the store returns a push');
+    writePacked(writer, reply, parts);
   }
+}
+
+/** Appends a bulk string. */
+export function writeSpanReply(writer: ByteWriter, span: ByteSpan): void {
+  writer.u8(TAG.bytes);
+  writer.span(span);
+}
+
+/** Appends the beginning of an array. The caller appends its members. */
+export function writeArrayHeader(writer: ByteWriter, count: number): void {
+  writer.u8(TAG.array);
+  writer.varint(count);
 }
 
 function writePacked(writer: ByteWriter, reply: PackedReply, parts: ReplyParts | undefined): void {
@@ -274,13 +288,36 @@ function readMembers(reader: ByteReader, depth: number, long: Buffer[]): Reply[]
   return members;
 }
 
-interface ScannedSize {
-  valueCount: number;
-  estimatedBytes: number;
+/** Receives the parts of an encoded reply in their order. */
+export interface ReplyVisitor {
+  /** A bulk string is the bytes [start, end) of the input. */
+  visitBytes(start: number, end: number): void;
+  /** The members of the array follow. */
+  visitArray(count: number): void;
+  visitOther(reply: Reply): void;
+}
+
+/** Reads the next `count` replies of a packed part, without an object for each string or array. */
+export function visitReplies(reader: ByteReader, count: number, visitor: ReplyVisitor): void {
+  for (let left = count; left > 0; left--) {
+    const tag = reader.u8();
+    if (tag === TAG.bytes) {
+      const length = reader.varint();
+      reader.skip(length);
+      visitor.visitBytes(reader.position - length, reader.position);
+    } else if (tag === TAG.array) {
+      const memberCount = readCount(reader);
+      left += memberCount;
+      visitor.visitArray(memberCount);
+    } else {
+      reader.rewind(reader.position - 1);
+      visitor.visitOther(readCompactReply(reader));
+    }
+  }
 }
 
 /** Skips a reply and adds its size, without an object for each string. Returns false at the tag `again`. */
-function scanReply(reader: ByteReader, size: ScannedSize, depth: number): boolean {
+function scanReply(reader: ByteReader, size: ReplySize, depth: number): boolean {
   if (depth > MAX_DEPTH) throw new DecodeError('a reply is nested too deeply');
   const tag = reader.u8();
   size.valueCount++;

@@ -1,5 +1,15 @@
 /** Measures replies. */
-import { DroppedReply, ErrorReply, getReplyMembers, PackedReply, type Reply, SimpleString } from './reply.js';
+import { ByteSpan } from '../base/encoding/byte-span.js';
+import {
+  DroppedReply,
+  ErrorReply,
+  getReplyMembers,
+  isMemberList,
+  PackedReply,
+  type Reply,
+  type ReplyMember,
+  SimpleString,
+} from './reply.js';
 
 export const REPLY_MEMBER_BYTES = 16;
 export const MIN_PACKED_VALUES = 128;
@@ -10,25 +20,44 @@ const MAX_PACKED_VALUE_BYTES = 1024;
 export function estimateReplyBytes(reply: Reply): number {
   if (Buffer.isBuffer(reply)) return reply.length;
   if (typeof reply !== 'object') return 0;
-  if (reply instanceof SimpleString) return reply.text.length;
-  if (reply instanceof PackedReply || reply instanceof DroppedReply) return reply.estimatedBytes;
-  if (reply instanceof ErrorReply) return reply.text.length;
-  let sum = 0;
-  for (const member of getReplyMembers(reply) ?? []) sum += estimateMemberBytes(member);
+  const members = getReplyMembers(reply);
+  if (members === undefined) {
+    if (reply instanceof PackedReply || reply instanceof DroppedReply) return reply.estimatedBytes;
+    return reply instanceof SimpleString || reply instanceof ErrorReply ? reply.text.length : 0;
+  }
+  let sum = members.length * REPLY_MEMBER_BYTES;
+  for (const member of members) sum += Buffer.isBuffer(member) ? member.length : estimateReplyBytes(member);
   return sum;
 }
 
-/** Returns what a member adds to the estimate of its aggregate. */
-export function estimateMemberBytes(member: Reply): number {
-  return REPLY_MEMBER_BYTES + estimateReplyBytes(member);
+/** The size of an aggregate. */
+export interface ReplySize {
+  valueCount: number;
+  estimatedBytes: number;
+}
+
+/** Adds a member to the size of its aggregate. */
+export function addMemberSize(size: ReplySize, member: ReplyMember): void {
+  size.estimatedBytes += REPLY_MEMBER_BYTES;
+  if (member instanceof ByteSpan) {
+    size.valueCount++;
+    size.estimatedBytes += member.length;
+  } else if (isMemberList(member)) {
+    size.valueCount++;
+    for (const part of member) addMemberSize(size, part);
+  } else {
+    size.valueCount += countReplyValues(member);
+    size.estimatedBytes += estimateReplyBytes(member);
+  }
 }
 
 /** Counts the reply and all that is nested in it. */
 export function countReplyValues(reply: Reply): number {
+  if (Buffer.isBuffer(reply)) return 1;
   const members = getReplyMembers(reply);
   if (members === undefined) return reply instanceof PackedReply ? reply.valueCount : 1;
   let count = 1;
-  for (const member of members) count += countReplyValues(member);
+  for (const member of members) count += Buffer.isBuffer(member) ? 1 : countReplyValues(member);
   return count;
 }
 

@@ -2,6 +2,7 @@
  * The reply of a command, independent of the wire format. The shapes follow RESP3; the RESP2 writer converts them as Redis does.
  * Buffers are bulk strings.
  */
+import type { ByteSpan } from '../base/encoding/byte-span.js';
 import { ERRORS, type ErrorCode, QuoinError } from '../base/errors.js';
 
 /** A status line such as `OK`. */
@@ -164,6 +165,9 @@ export type Reply =
   | PackedReply
   | readonly Reply[];
 
+/** A member of a reply that is being built. Its strings may be spans. */
+export type ReplyMember = Reply | ByteSpan | readonly ReplyMember[];
+
 export const OK = new SimpleString('OK');
 export const QUEUED = new SimpleString('QUEUED');
 export const NULL_ARRAY = new NullArray();
@@ -171,6 +175,11 @@ export const NULL_ARRAY = new NullArray();
 /** Like `Array.isArray`, but keeps the members' type. */
 export function isArrayReply(reply: Reply): reply is readonly Reply[] {
   return Array.isArray(reply);
+}
+
+/** Like `isArrayReply`. */
+export function isMemberList(member: ReplyMember): member is readonly ReplyMember[] {
+  return Array.isArray(member);
 }
 
 /** Returns whether each member of this shape is an array of two replies. */

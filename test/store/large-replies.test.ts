@@ -44,6 +44,10 @@ describe.each(['array', 'set', 'map', 'nestedMap', 'pairs'] as const)('a packed 
     for (const protocol of [2, 3] as const) {
       writer.write(reply, protocol);
       const expected = writer.take();
+      for (const packed of forms) {
+        writer.write(packed, protocol);
+        expect(writer.take().equals(expected)).toBe(true);
+      }
       const steps = Array.from(writer.writeInSteps(forms[0]!, protocol), () => writer.take());
       expect(steps).toHaveLength(1);
       expect(Buffer.concat([...steps, writer.take()]).equals(expected)).toBe(true);

@@ -5,6 +5,8 @@
  * Invariant: a reader never reads past its end; malformed input throws `DecodeError` and nothing else.
  */
 import { FIRST_LEVEL } from '../levels.js';
+import { ByteSpan } from './byte-span.js';
+import { copyBytes } from './short-bytes.js';
 
 export class DecodeError extends Error {
   override readonly name = 'DecodeError';
@@ -105,6 +107,14 @@ export class ByteWriter {
   bytes(bytes: Uint8Array): void {
     this.varint(bytes.length);
     this.raw(bytes);
+  }
+
+  /** Like `bytes`, for a span. */
+  span({ bytes, start, end }: ByteSpan): void {
+    this.varint(end - start);
+    this.#reserve(end - start);
+    copyBytes(bytes, start, end, this.#buffer, this.#length);
+    this.#length += end - start;
   }
 
   /** UTF-8 with a varint byte length. */
@@ -231,6 +241,12 @@ export class ByteReader {
   /** A varint length, then a view of that many bytes. */
   bytes(): Buffer {
     return this.raw(this.varint());
+  }
+
+  /** Like `bytes`, as a span. */
+  span(): ByteSpan {
+    const at = this.#advance(this.varint());
+    return new ByteSpan(this.#buffer, at, this.#position);
   }
 
   string(): string {

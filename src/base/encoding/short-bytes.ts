@@ -3,7 +3,9 @@
  * code, which costs more than a loop over a few dozen bytes. Longer input goes to those methods.
  */
 
-const MAX_LOOP_BYTES = 64;
+const MAX_COPIED_BYTES = 24;
+/** Keys mostly differ early, so a loop that compares them may be longer. */
+const MAX_COMPARED_BYTES = 64;
 
 /** Copies the bytes [start, end) of `source` to position `at` of another array. */
 export function copyBytes(
@@ -13,7 +15,7 @@ export function copyBytes(
   target: Uint8Array,
   at: number,
 ): void {
-  if (end - start <= MAX_LOOP_BYTES) for (let i = start; i < end; i++) target[at++] = source[i]!;
+  if (end - start <= MAX_COPIED_BYTES) for (let i = start; i < end; i++) target[at++] = source[i]!;
   else target.set(end - start === source.length ? source : source.subarray(start, end), at);
 }
 
@@ -42,7 +44,7 @@ export function countSharedBytes(one: Uint8Array, other: Uint8Array): number {
 /** Returns a negative number when `one` sorts first, 0 when both are equal, and otherwise a positive number. */
 export function compareBytes(one: Uint8Array, other: Uint8Array): number {
   const most = Math.min(one.length, other.length);
-  if (most > MAX_LOOP_BYTES) return Buffer.compare(one, other);
+  if (most > MAX_COMPARED_BYTES) return Buffer.compare(one, other);
   const shared = countSharedBytes(one, other);
   return shared < most ? one[shared]! - other[shared]! : one.length - other.length;
 }
@@ -50,7 +52,7 @@ export function compareBytes(one: Uint8Array, other: Uint8Array): number {
 /** Like `Buffer.from(text, 'latin1')`. */
 export function encodeLatin1(text: string): Buffer {
   const { length } = text;
-  if (length > MAX_LOOP_BYTES) return Buffer.from(text, 'latin1');
+  if (length > MAX_COPIED_BYTES) return Buffer.from(text, 'latin1');
   const bytes = Buffer.allocUnsafe(length);
   for (let i = 0; i < length; i++) bytes[i] = text.charCodeAt(i);
   return bytes;

@@ -1,5 +1,6 @@
 /** Converts replies of commands to values of scripts, and the results of scripts to replies, as Redis does. */
 
+import { encodeLatin1 } from '../../base/encoding/short-bytes.js';
 import { LIMITS } from '../../base/limits.js';
 import {
   BigNumberReply,
@@ -57,13 +58,12 @@ export function toLuaValue(reply: Reply, protocol: 2 | 3, level: number, spend: 
     return isNew ? field('verbatim_string', field('format', 'txt').with('string', text)) : text;
   }
   if (reply instanceof MapReply) {
-    if (!isNew)
-      return toLuaList(reply instanceof NestedMapReply ? reply.entries : reply.entries.flat(), convert);
+    if (!isNew) return (reply instanceof NestedMapReply ? toLuaList : toFlatLuaList)(reply.entries, convert);
     const map = new LuaTable();
     for (const [key, value] of reply.entries) map.set(convert(key) ?? NULL_POINTER, convert(value));
     return field('map', map);
   }
-  if (reply instanceof PairsReply) return toLuaList(isNew ? reply.pairs : reply.pairs.flat(), convert);
+  if (reply instanceof PairsReply) return (isNew ? toLuaList : toFlatLuaList)(reply.pairs, convert);
   if (reply instanceof SetReply) {
     if (!isNew) return toLuaList(reply.members, convert);
     const set = new LuaTable();
@@ -76,6 +76,13 @@ export function toLuaValue(reply: Reply, protocol: 2 | 3, level: number, spend: 
 
 function toLuaList(members: readonly Reply[], convert: (member: Reply) => LuaValue): LuaTable {
   return new LuaTable(members.map(convert));
+}
+
+/** `Array.prototype.flat` takes longer than converting the members. */
+function toFlatLuaList(pairs: PairsReply['pairs'], convert: (member: Reply) => LuaValue): LuaTable {
+  const values: LuaValue[] = [];
+  for (const pair of pairs) values.push(convert(pair[0]), convert(pair[1]));
+  return new LuaTable(values);
 }
 
 /** Replaces CR and LF with spaces, since a status or error reply must be a single line. */
@@ -116,7 +123,7 @@ export function toReply(result: LuaValue, protocol: 2 | 3, meter: Meter): Reply 
     if (typeof value === 'string') {
       meter.spendBytes(value.length + 32);
       grow(value.length);
-      return Buffer.from(value, 'latin1');
+      return encodeLatin1(value);
     }
     if (typeof value === 'number') return toIntegerReply(value);
     if (typeof value === 'boolean') return protocol === 3 ? value : value ? 1 : null;

@@ -9,12 +9,16 @@
  */
 
 import type { Socket } from 'node:net';
+import { ByteReader } from '../../../base/encoding/bytes.js';
+import { copyBytes } from '../../../base/encoding/short-bytes.js';
 import { readPackedMembers } from '../../../keyspace/packed-replies.js';
 import {
   BigNumberReply,
   DoubleReply,
   ErrorReply,
   FormattedReply,
+  hasPairs,
+  isArrayReply,
   NullArray,
   PackedReply,
   PushReply,
@@ -24,6 +28,7 @@ import {
   splitAggregate,
   VerbatimReply,
 } from '../../../keyspace/reply.js';
+import { type ReplyVisitor, visitReplies } from '../../../keyspace/reply-codec.js';
 
 export type ProtocolVersion = 2 | 3;
 
@@ -32,8 +37,6 @@ export const REPLY_STEP_BYTES = 256 * 1024;
 const BUFFER_BYTES = 64 * 1024;
 /** Strings from this size on are sent without copying. For shorter ones a copy is cheaper than another segment. */
 const LARGE_BYTES = 16 * 1024;
-/** Up to this size a loop is faster than `Buffer.copy`. */
-const LOOP_BYTES = 24;
 /** A buffer that a socket is still reading from is replaced when it has less free space than this. */
 const MIN_FREE_BYTES = 4 * 1024;
 
@@ -182,22 +185,43 @@ export class ReplyWriter {
     else if (typeof reply === 'number') this.#line(TYPE.integer, reply);
     else if (reply instanceof SimpleString) this.#simple(reply.text);
     else if (reply instanceof ErrorReply) this.#text(TYPE.error, reply.text);
-    else if (Array.isArray(reply)) this.#writeAggregate(reply, protocol);
+    else if (isArrayReply(reply)) this.#writeArray(reply, protocol);
+    else if (reply instanceof PackedReply) this.#writePacked(reply, protocol);
     else this.#writeRare(reply, protocol);
   }
 
+  #writeArray(members: readonly Reply[], protocol: ProtocolVersion): void {
+    this.#line(TYPE.array, members.length);
+    for (const member of members) this.write(member, protocol);
+  }
+
+  /** Copies the strings of a packed reply straight into the buffer. */
+  #writePacked({ shape, count, chunks }: PackedReply, protocol: ProtocolVersion): void {
+    const isFlattened = this.#writeHeader(shape, count, protocol);
+    const isPaired = hasPairs(shape);
+    for (const chunk of chunks) {
+      const visitor: ReplyVisitor = {
+        visitBytes: (start, end) => this.#bulk(chunk, TYPE.bulk, start, end),
+        visitArray: (memberCount) => this.#line(TYPE.array, memberCount),
+        visitOther: (member) => this.write(member, protocol),
+      };
+      for (const reader = new ByteReader(chunk); reader.remainingBytes > 0; ) {
+        if (isPaired && !isFlattened) this.#line(TYPE.array, 2);
+        visitReplies(reader, isPaired ? 2 : 1, visitor);
+      }
+    }
+  }
+
   #writeRare(reply: Reply, protocol: ProtocolVersion): void {
-    if (typeof reply === 'bigint') {
+    if (reply instanceof DoubleReply) {
+      this.#double(reply.value, protocol);
+    } else if (typeof reply === 'bigint') {
       this.#text(TYPE.integer, reply.toString());
     } else if (typeof reply === 'boolean') {
       if (protocol === 3) this.#text(TYPE.boolean, reply ? 't' : 'f');
       else this.#line(TYPE.integer, reply ? 1 : 0);
     } else if (reply instanceof NullArray) {
       this.#null(protocol, NULL_ARRAY_LINE);
-    } else if (reply instanceof DoubleReply) {
-      const text = formatDouble(reply.value);
-      if (protocol === 3) this.#text(TYPE.double, text);
-      else this.#bulk(Buffer.from(text, 'latin1'), TYPE.bulk);
     } else if (reply instanceof VerbatimReply) {
       if (protocol === 3) this.#bulk(Buffer.from(`txt:${reply.text}`, 'utf8'), TYPE.verbatim);
       else this.#bulk(Buffer.from(reply.text, 'utf8'), TYPE.bulk);
@@ -244,11 +268,25 @@ export class ReplyWriter {
     members: Iterable<Reply>,
     protocol: ProtocolVersion,
   ): Iterable<Reply> {
+    return this.#writeHeader(shape, count, protocol) ? flattenPairs(members) : members;
+  }
+
+  /** Returns whether the halves of each pair follow as replies of their own. */
+  #writeHeader(shape: ReplyShape, count: number, protocol: ProtocolVersion): boolean {
     const isFlattened = shape === 'map' || shape === (protocol === 3 ? 'nestedMap' : 'pairs');
     if (protocol === 2) this.#line(TYPE.array, isFlattened ? 2 * count : count);
     else if (isFlattened) this.#line(TYPE.map, count);
     else this.#line(shape === 'set' ? TYPE.set : TYPE.array, count);
-    return isFlattened ? flattenPairs(members) : members;
+    return isFlattened;
+  }
+
+  #double(value: number, protocol: ProtocolVersion): void {
+    const text = formatDouble(value);
+    if (protocol === 2) this.#line(TYPE.bulk, text.length);
+    this.#reserve(text.length + 3);
+    if (protocol === 3) this.#buffer[this.#length++] = TYPE.double;
+    for (let i = 0; i < text.length; i++) this.#buffer[this.#length++] = text.charCodeAt(i);
+    this.#lineEnd();
   }
 
   #null(protocol: ProtocolVersion, lowered: Buffer): void {
@@ -314,22 +352,17 @@ export class ReplyWriter {
     this.#buffer[this.#length++] = LF;
   }
 
-  #bulk(bytes: Buffer, type: number): void {
-    const size = bytes.length;
+  #bulk(bytes: Buffer, type: number, start = 0, end = bytes.length): void {
+    const size = end - start;
     this.#line(type, size);
     if (size >= LARGE_BYTES) {
       this.#closeSegment();
-      this.#segments.push(bytes);
+      this.#segments.push(size === bytes.length ? bytes : bytes.subarray(start, end));
       this.#segmentBytes += size;
       this.#reserve(2);
     } else {
       this.#reserve(size + 2);
-      if (size <= LOOP_BYTES) {
-        const buffer = this.#buffer;
-        for (let i = 0; i < size; i++) buffer[this.#length + i] = bytes[i]!;
-      } else {
-        this.#buffer.set(bytes, this.#length);
-      }
+      copyBytes(bytes, start, end, this.#buffer, this.#length);
       this.#length += size;
     }
     this.#lineEnd();
