@@ -100,6 +100,14 @@ export function hashElementKey(bytes: Uint8Array, start = 0, end = bytes.length)
   return (hash32(bytes, start, end - 1) + cluster * CLUSTER_DISTANCE + last) >>> 0;
 }
 
+/** The keys of a collection's elements begin with its slot and its id. */
+export const COLLECTION_PREFIX_BYTES = 12;
+
+/** Returns a hash that all elements of a collection share. It has 30 bits, so that V8 keeps it as a small integer. */
+export function hashCollectionPrefix(key: Uint8Array): number {
+  return hash32(key, 0, Math.min(key.length, COLLECTION_PREFIX_BYTES)) >>> 2;
+}
+
 /** Returns the prefix of all keys that are mapped to this slot by prefix. */
 export function slotPrefix(slot: number): Buffer {
   const prefix = Buffer.allocUnsafe(SLOT_BYTES);

@@ -263,6 +263,8 @@ export const LIMITS = {
    * keys.
    */
   maxCachedOrderBytes: 16 * MIB,
+  /** Cached ranges of elements on one node, for all buckets together. An element takes about 40 bytes besides its own. */
+  maxCachedRangeBytes: 32 * MIB,
   /** The block cache of RocksDB. */
   rocksDbCacheBytes: 64 * MIB,
   /** Applied writes are checkpointed when the log has grown by this much, which keeps the replay after a crash short. */

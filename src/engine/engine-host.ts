@@ -29,6 +29,8 @@ import {
 import { type LoadingPause, PersistentMemoryEngine } from './ledger/persistent-memory-engine.js';
 import { MemoryEngine } from './memory/memory-engine.js';
 import type { KeyHashRange } from './record.js';
+import { RangeCache } from './record-ranges/range-cache.js';
+import { RangeReader } from './record-ranges/range-reader.js';
 import type {
   DiskStore,
   DiskTable,
@@ -84,6 +86,7 @@ export class EngineHost {
   /** Memory engines that were loaded before they are opened. */
   readonly #loaded = new Map<string, PersistentMemoryEngine>();
   readonly #orderPages = new PageCache();
+  readonly #cachedRanges = new RangeCache();
   /** Tables that the next checkpoint removes. */
   #dropped = new Set<string>();
   /** Tables that the checkpoint in flight removes. */
@@ -140,11 +143,19 @@ export class EngineHost {
     const engine = this.#make(bucket, name, isDropped);
     this.#restoreDamage(name, engine);
     this.#add(name, engine, isDropped);
-    if (isElementsBucket(bucket.id))
-      engine.keyOrder ??= new ElementOrder(engine, this.#openOrder(bucket), this.#orderPages);
+    if (isElementsBucket(bucket.id)) this.#orderElements(bucket, engine);
     else if (bucket.slot !== undefined)
       engine.keyOrder = new KeyOrder(engine, this.#openOrder(bucket), this.#orderPages);
     return engine;
+  }
+
+  #orderElements(bucket: HostedBucket, engine: LedgerEngine | PersistentMemoryEngine): void {
+    if (engine.keyOrder !== undefined) return;
+    const order = new ElementOrder(engine, this.#openOrder(bucket), this.#orderPages);
+    engine.keyOrder = order;
+    // A memory engine has its records at hand, and a cache would hold them twice.
+    if (engine instanceof LedgerEngine)
+      engine.ranges = new RangeReader(engine, getKeyMapping(bucket), order, this.#cachedRanges);
   }
 
   /** Returns whether the bucket has a table on this node, and so may have records here. */
@@ -388,7 +399,7 @@ export class EngineHost {
 
   /** Memory that the engines use. */
   memoryBytes(): number {
-    let bytes = this.#orderPages.memoryBytes;
+    let bytes = this.#orderPages.memoryBytes + this.#cachedRanges.memoryBytes;
     for (const engine of this.#engines.values()) bytes += engine.memoryBytes();
     return bytes;
   }

@@ -11,6 +11,7 @@
 import type { KeyRange } from '../base/key-range.js';
 import type { EngineKind } from './engines.js';
 import type { EngineRecord, KeyHashRange } from './record.js';
+import type { RecordBlock } from './record-ranges/record-block.js';
 import type { DamageTracker, RecordDamaged } from './repair/damage.js';
 
 export type { EngineKind } from './engines.js';
@@ -122,6 +123,34 @@ export interface Engine {
   readonly access?: AccessTracker;
   /** The keys in byte order, in engines that were opened with an ordered index. */
   readonly keyOrder?: OrderedKeys | undefined;
+  /** A faster way to read neighbouring elements of a collection than `keyOrder` and `get`. */
+  readonly ranges?: RecordRanges | undefined;
+}
+
+/** Asks for the first `limit` records from `from` up to, but excluding, `to`, or for the last ones. All belong to one collection. */
+export interface RangeRequest {
+  readonly from: Buffer;
+  readonly to: Buffer;
+  readonly isReverse: boolean;
+  readonly limit: number;
+  /** Whether the records are known to have empty values and no expiry, like the members of a set. Then their keys say all. */
+  readonly areEmpty: boolean;
+  /** The number of records that the earlier slices of this read have returned. */
+  readonly readCount: number;
+}
+
+/** The records [first, end) of a block, which may be none. */
+export interface BlockSlice {
+  readonly block: RecordBlock;
+  readonly first: number;
+  readonly end: number;
+  /** The request for the records that follow. It is undefined if there are none. */
+  readonly rest: RangeRequest | undefined;
+}
+
+export interface RecordRanges {
+  /** Returns the next records of a range that is not empty. Returns undefined if the collection must be read key by key. */
+  read(request: RangeRequest): BlockSlice | undefined;
 }
 
 /** Called for each key of an ordered walk. Returns false to stop. The visitor must not write to the engine. */

@@ -19,7 +19,7 @@
  */
 
 import { copyBytes, sliceBytes } from '../base/encoding/short-bytes.js';
-import { CLUSTERED_ID } from '../base/key-mapping.js';
+import { CLUSTERED_ID, COLLECTION_PREFIX_BYTES } from '../base/key-mapping.js';
 import { type KeyRange, toKeyRange } from '../base/key-range.js';
 
 /** 10 bytes. */
@@ -27,7 +27,7 @@ export type CollectionId = Buffer;
 
 export const ID_BYTES = 10;
 const ID_AT = 2;
-export const SECTION_AT = ID_AT + ID_BYTES;
+export const SECTION_AT = COLLECTION_PREFIX_BYTES;
 export const NAME_AT = SECTION_AT + 1;
 
 const COMMON_SECTION = 0;

@@ -6,14 +6,21 @@
  *   details     empty, or one byte once any field has had an expiry
  */
 
+import type { ByteSpan } from '../base/encoding/byte-span.js';
 import type { EngineRecord } from '../engine/record.js';
 import type { KeySpace } from '../keyspace/key-space.js';
 import { type Collection, findCollection, openOrCreateCollection } from './collections/collection.js';
 import type { Section } from './collections/section.js';
-import { decodeMember, memberName } from './members.js';
+import { decodeMember, decodeMemberSpan, memberName } from './members.js';
 
 const FIELDS = 1;
 const EXPIRES = Buffer.from([1]);
+
+export interface HashEntry {
+  readonly field: ByteSpan;
+  readonly value: ByteSpan;
+  readonly expiresAtMs: number;
+}
 
 export class Hash {
   readonly #collection: Collection;
@@ -39,14 +46,14 @@ export class Hash {
     return this.#collection.count;
   }
 
-  #isLive({ expiresAtMs }: EngineRecord): boolean {
+  #isLive(expiresAtMs: number): boolean {
     return expiresAtMs === 0 || !this.#collection.elements.isExpiredAt(expiresAtMs);
   }
 
   /** The live record of a field. */
   get(field: Buffer): EngineRecord | undefined {
     const record = this.fields.get(memberName(field));
-    return record !== undefined && this.#isLive(record) ? record : undefined;
+    return record !== undefined && this.#isLive(record.expiresAtMs) ? record : undefined;
   }
 
   has(field: Buffer): boolean {
@@ -78,12 +85,11 @@ export class Hash {
     return wasThere;
   }
 
-  /** All live fields with their records. */
-  *entries(): Generator<[field: Buffer, record: EngineRecord]> {
-    for (const name of this.fields.iterateNames()) {
-      const record = this.fields.get(name);
-      if (record !== undefined && this.#isLive(record)) yield [decodeMember(name), record];
-    }
+  /** Yields the live fields. */
+  *entries(): Generator<HashEntry> {
+    for (const { name, value, expiresAtMs } of this.fields.iterateRecords())
+      if (value !== undefined && this.#isLive(expiresAtMs))
+        yield { field: decodeMemberSpan(name), value, expiresAtMs };
   }
 
   /** Returns the names of the live fields. */
@@ -92,7 +98,7 @@ export class Hash {
   }
 
   *iterateNames(): Generator<Buffer> {
-    if (this.#mayExpire) for (const [field] of this.entries()) yield field;
+    if (this.#mayExpire) for (const { field } of this.entries()) yield field.toBuffer();
     else for (const name of this.fields.iterateNames()) yield decodeMember(name);
   }
 

@@ -6,6 +6,7 @@
  * Positions leave gaps between neighbours, so that an element can be inserted between them. Where no gap is left, the following
  * elements shift by one, up to the next gap.
  */
+import type { ByteSpan } from '../base/encoding/byte-span.js';
 import { invariant } from '../base/errors.js';
 import { FIRST_LEVEL } from '../base/levels.js';
 import { collectionPrefix } from '../keyspace/element-keys.js';
@@ -18,6 +19,7 @@ const MIDDLE = 2 ** 52;
 /** The distance between pushed elements. It leaves space at each end for more pushes than a queue sees in centuries. */
 const SPACING = 16;
 const POSITION_BYTES = 8;
+const START = Buffer.alloc(0);
 
 export type ListEnd = 'left' | 'right';
 
@@ -37,6 +39,11 @@ function encodePosition(position: number): Buffer {
 
 function decodePosition(name: Buffer): number {
   return name.readUInt32BE() * 2 ** 32 + name.readUInt32BE(4);
+}
+
+function requireValue<Value>(value: Value | undefined): Value {
+  invariant(value !== undefined, 'the order of a list has an element that is not there');
+  return value;
 }
 
 export class List {
@@ -152,13 +159,15 @@ export class List {
 
   /** Up to `count` elements from this rank on. */
   range(rank: number, count: number): Buffer[] {
-    return [...this.iterateRange(rank, count)];
+    return Array.from(this.iterateRange(rank, count), (value) => value.toBuffer());
   }
 
-  *iterateRange(rank: number, count: number): Generator<Buffer> {
-    const first = count > 0 && rank < this.length ? this.#elements.nameAt(rank) : undefined;
-    if (first === undefined) return;
-    for (const name of this.#elements.iterateNames(count, { from: first })) yield this.#readValue(name);
+  *iterateRange(rank: number, count: number): Generator<ByteSpan> {
+    if (count <= 0 || rank >= this.length) return;
+    // A range from the start includes the positions of later pushes, so it stays cached.
+    const from = rank === 0 ? START : this.#elements.nameAt(rank);
+    if (from === undefined) return;
+    for (const { value } of this.#elements.iterateRecords(count, { from })) yield requireValue(value);
   }
 
   all(): Buffer[] {
@@ -224,9 +233,7 @@ export class List {
   }
 
   #readValue(name: Buffer): Buffer {
-    const record = this.#elements.get(name);
-    invariant(record !== undefined, 'the order of a list has an element that is not there');
-    return record.value;
+    return requireValue(this.#elements.get(name)?.value);
   }
 
   #outermost(end: ListEnd): Buffer | undefined {

@@ -4,6 +4,7 @@
  *   section 1   member (`members.ts`) -> nothing
  */
 
+import type { ByteSpan } from '../base/encoding/byte-span.js';
 import type { KeySpace } from '../keyspace/key-space.js';
 import {
   type Collection,
@@ -12,7 +13,7 @@ import {
   replaceCollection,
 } from './collections/collection.js';
 import type { Section } from './collections/section.js';
-import { decodeMember, memberName } from './members.js';
+import { decodeMember, decodeMemberSpan, memberName } from './members.js';
 import { pickMembers, pickRanks, type SeededRandom } from './picks.js';
 
 const MEMBERS = 1;
@@ -96,7 +97,14 @@ export class MemberSet {
   }
 
   all(): Buffer[] {
-    return this.members.names().map(decodeMember);
+    const members: Buffer[] = [];
+    for (const member of this.iterate()) members.push(member.toBuffer());
+    return members;
+  }
+
+  *iterate(): Generator<ByteSpan> {
+    for (const { name } of this.members.iterateRecords(undefined, { areEmpty: true }))
+      yield decodeMemberSpan(name);
   }
 
   /** To be called once, after all changes. */

@@ -6,6 +6,7 @@
  *   name = hash u32 | member
  */
 
+import type { ByteSpan } from '../base/encoding/byte-span.js';
 import { copyBytes } from '../base/encoding/short-bytes.js';
 import { LIMITS } from '../base/limits.js';
 import { hash32 } from '../base/slots.js';
@@ -28,6 +29,21 @@ export function memberName(member: Buffer): Buffer {
 
 export function decodeMember(name: Buffer): Buffer {
   return name.subarray(HASH_BYTES);
+}
+
+export function decodeMemberSpan(name: ByteSpan): ByteSpan {
+  return name.skip(HASH_BYTES);
+}
+
+/** Returns the indexes of members in the order of their names, apart from members with nearly the same hash. */
+export function orderByName(members: readonly Buffer[]): Float64Array {
+  // Numbers sort without a comparison function. Each has as many high bits of a hash as fit, and then the index.
+  const scale = 2 ** Math.ceil(Math.log2(members.length + 1));
+  const hashScale = 2 ** (53 - 32) / scale;
+  const numbers = new Float64Array(members.length);
+  for (const [index, member] of members.entries())
+    numbers[index] = Math.floor(hash32(member) * hashScale) * scale + index;
+  return numbers.sort().map((number) => number % scale);
 }
 
 function hashName(hash: number): Buffer {

@@ -1,4 +1,5 @@
 /** Scores of sorted sets: parses them as Redis does, and encodes them as bytes that sort in numeric order. */
+import type { ByteSpan } from '../base/encoding/byte-span.js';
 import { forLongText } from '../base/encoding/long-text-pattern.js';
 import { ErrorReply } from '../keyspace/reply.js';
 
@@ -9,6 +10,7 @@ const SOME_DIGIT = /^[^e]*[1-9]/i;
 
 export const SCORE_BYTES = 8;
 const SIGN = 0x80;
+const SCRATCH = new DataView(new ArrayBuffer(SCORE_BYTES));
 const NO_FLOATS = ErrorReply.of('WRONG_ARGUMENTS', 'min or max is not a float');
 
 /** Parses a whole text as C's `strtod` does. Returns undefined if it is not a number. */
@@ -46,6 +48,14 @@ export function encodeSortableScore(score: number): Buffer {
   if (bytes[0]! < SIGN) bytes[0]! |= SIGN;
   else for (let i = 0; i < SCORE_BYTES; i++) bytes[i]! ^= 0xff;
   return bytes;
+}
+
+/** Reads the score with which a span begins. */
+export function decodeSortableScore({ bytes, start }: ByteSpan): number {
+  const isNegative = bytes[start]! < SIGN;
+  for (let i = 0; i < SCORE_BYTES; i++)
+    SCRATCH.setUint8(i, isNegative ? ~bytes[start + i]! : bytes[start + i]!);
+  return isNegative ? SCRATCH.getFloat64(0) : -SCRATCH.getFloat64(0);
 }
 
 /** Returns the smallest bytes that sort after every name that begins with this score. */

@@ -17,11 +17,21 @@ import {
 } from './collections/collection.js';
 import { ELEMENTS_LOST } from './collections/command-rejection.js';
 import type { Section } from './collections/section.js';
-import { decodeMember, memberName } from './members.js';
-import { bytesAfter, encodeSortableScore, SCORE_BYTES, type ScoreInterval } from './scores.js';
+import { decodeMember, memberName, orderByName } from './members.js';
+import {
+  bytesAfter,
+  decodeSortableScore,
+  encodeSortableScore,
+  SCORE_BYTES,
+  type ScoreInterval,
+} from './scores.js';
 
 const SCORES = 1;
 export const ORDER = 2;
+/** Replicas of an older release read each score's record, and so may answer otherwise for a set that has lost some. */
+const SCORES_FROM_ORDER_LEVEL = 3;
+/** Reading fewer scores costs less than counting them. */
+const MIN_TRUSTING_MEMBERS = 4;
 const NOTHING = Buffer.alloc(0);
 const SMALLEST = Buffer.alloc(1);
 const NO_MEMBERS = ErrorReply.of('WRONG_ARGUMENTS', 'min or max not valid string range item');
@@ -63,6 +73,10 @@ export function toOrderName(member: Buffer, score: number): Buffer {
   return concatBytes(encodeSortableScore(score), member);
 }
 
+function dropRepeated(members: readonly SortedSetMember[]): SortedSetMember[] {
+  return [...new Map(members.map((each) => [each.member.toString('latin1'), each])).values()];
+}
+
 export class SortedSet {
   readonly #collection: Collection;
   /** The scores of all members, ordered by the hashes of the members. */
@@ -80,24 +94,28 @@ export class SortedSet {
     return new SortedSet(openOrCreateCollection(keyspace, key, 'zset'));
   }
 
-  /** Replaces whatever the key holds with a sorted set of these members. Returns its size. */
-  static store(keyspace: KeySpace, key: Buffer, members: readonly SortedSetMember[]): number {
+  /** Replaces whatever the key holds with a sorted set of these members. Returns its size. The last score of a member counts. */
+  static store(
+    keyspace: KeySpace,
+    key: Buffer,
+    members: readonly SortedSetMember[],
+    areDistinct = false,
+  ): number {
     const set = new SortedSet(replaceCollection(keyspace, key, 'zset'));
-    set.addMany(members.length, () => set.#fill(members));
+    set.addMany(members.length, () => {
+      // A script at level 1 pays for a look-up of each member, and all replicas must agree on its cost.
+      if (set.#collection.elements.isMetered) for (const { member, score } of members) set.set(member, score);
+      else set.#fill(areDistinct ? members : dropRepeated(members));
+    });
     set.save();
     return set.size;
   }
 
-  /** Adds members to an empty set. Only they can be in it, so nothing has to be looked up in the store. */
+  /** Adds distinct members to an empty set. Records that are written in the order of their names need no sorting afterwards. */
   #fill(members: readonly SortedSetMember[]): void {
-    // A script at level 1 pays for those lookups, and all replicas must agree on its cost.
-    const { isMetered } = this.#collection.elements;
-    const scores = new Map<string, number>();
-    for (const { member, score } of members) {
-      const name = member.toString('latin1');
-      this.replace(member, isMetered ? this.getScore(member) : scores.get(name), score);
-      scores.set(name, score);
-    }
+    for (const index of orderByName(members.map(({ member }) => member))) this.#putScore(members[index]!);
+    for (const { member, score } of members) this.#order.put(toOrderName(member, score));
+    this.#collection.count = members.length;
   }
 
   private constructor(collection: Collection) {
@@ -123,10 +141,14 @@ export class SortedSet {
   replace(member: Buffer, current: number | undefined, score: number): void {
     if (current === undefined) this.#collection.count++;
     else this.#order.remove(toOrderName(member, current));
+    this.#putScore({ member, score });
+    this.#order.put(toOrderName(member, score));
+  }
+
+  #putScore({ member, score }: SortedSetMember): void {
     const value = Buffer.allocUnsafe(SCORE_BYTES);
     value.writeDoubleBE(score);
     this.scores.put(memberName(member), value);
-    this.#order.put(toOrderName(member, score));
   }
 
   /** Returns whether the member existed. */
@@ -213,14 +235,22 @@ export class SortedSet {
     const count = Math.min(limit, end - first);
     if (count <= 0) return;
     const range = isReverse
-      ? { to: end >= this.size ? undefined : this.#order.nameAt(end), isReverse }
-      : { from: this.#order.nameAt(first)! };
-    for (const name of this.#order.iterateNames(count, range)) {
-      const member = name.subarray(SCORE_BYTES);
-      const score = this.getScore(member);
+      ? { to: end >= this.size ? undefined : this.#order.nameAt(end), isReverse, areEmpty: true }
+      : { from: first === 0 ? NOTHING : this.#order.nameAt(first)!, areEmpty: true };
+    const trustsOrder = count >= MIN_TRUSTING_MEMBERS && this.#hasAllScores();
+    for (const { name } of this.#order.iterateRecords(count, range)) {
+      const member = name.skip(SCORE_BYTES).toBuffer();
+      const sorted = trustsOrder ? decodeSortableScore(name) : 0;
+      // The order has -0 as 0.
+      const score = sorted === 0 ? this.getScore(member) : sorted;
       if (score === undefined) throw ELEMENTS_LOST;
       yield { member, score };
     }
+  }
+
+  /** Returns whether the scores in the order may be used without a look at their records, which finds those that are lost. */
+  #hasAllScores(): boolean {
+    return this.#collection.level >= SCORES_FROM_ORDER_LEVEL && this.scores.size === this.size;
   }
 
   all(): SortedSetMember[] {

@@ -16,6 +16,7 @@ const FULL_SIZE_BUDGETS = {
   maxChangeHistoryBytes: GIB,
   readLogCacheBytes: GIB,
   maxLedgerBytes: 2 * GIB,
+  maxCachedRangeBytes: 2 * GIB,
   logCacheBytes: 2 * GIB,
   rocksDbCacheBytes: 2 * GIB,
   maxCommittedBytesPerIteration: 2 * GIB,

@@ -20,6 +20,6 @@ export const hgetall = defineCommand({
   execute: (context, args) =>
     new ReplyBuilder(context, 'map').build(
       Hash.find(context.keyspace, args[0]!)?.entries(),
-      ([field, { value }]) => [field, value],
+      ({ field, value }) => [field, value],
     ),
 });

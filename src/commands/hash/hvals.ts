@@ -17,8 +17,5 @@ export const hvals = defineCommand({
   complexity: 'O(N) for N fields',
   estimateElements: (sizes, args) => sizes.count(args[0]!),
   execute: (context, args) =>
-    new ReplyBuilder(context).build(
-      Hash.find(context.keyspace, args[0]!)?.entries(),
-      ([, { value }]) => value,
-    ),
+    new ReplyBuilder(context).build(Hash.find(context.keyspace, args[0]!)?.entries(), ({ value }) => value),
 });

@@ -28,9 +28,9 @@ export function loadValue(
     case 'hash': {
       const fields = Array.from(
         Hash.find(keyspace, key)?.entries() ?? [],
-        ([field, { value, expiresAtMs }]) => ({
-          field,
-          value,
+        ({ field, value, expiresAtMs }) => ({
+          field: field.toBuffer(),
+          value: value.toBuffer(),
           expiresAtMs: withFieldExpiries ? expiresAtMs : 0,
         }),
       );

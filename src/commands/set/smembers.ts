@@ -3,7 +3,6 @@
 import { SetReply } from '../../keyspace/reply.js';
 import { ReplyBuilder } from '../../keyspace/reply-builder.js';
 import { MemberSet } from '../../types/member-set.js';
-import { decodeMember } from '../../types/members.js';
 import { MAX_ORDERED_INTEGERS, orderSetMembers } from '../compact-order.js';
 import { defineCommand } from '../definition.js';
 import { ONE_KEY } from '../shapes.js';
@@ -24,6 +23,6 @@ export const smembers = defineCommand({
     const set = MemberSet.find(context.keyspace, args[0]!);
     if (set === undefined || set.size <= MAX_ORDERED_INTEGERS)
       return new SetReply(orderSetMembers(context, set?.all() ?? []));
-    return new ReplyBuilder(context, 'set').build(set.members.iterateNames(), decodeMember);
+    return new ReplyBuilder(context, 'set').build(set.iterate(), (member) => member);
   },
 });

@@ -230,7 +230,7 @@ function defineCombineStore(operation: Operation, details: Details): CommandDefi
     execute({ keyspace }, args) {
       const request = parse(args.slice(1), operation, 'store', name);
       if (request instanceof ErrorReply) return request;
-      return SortedSet.store(keyspace, args[0]!, combine(keyspace, operation, request));
+      return SortedSet.store(keyspace, args[0]!, combine(keyspace, operation, request), true);
     },
   });
 }

@@ -1,11 +1,15 @@
 /** Replies that several commands on streams share. */
 import { quoteArg } from '../../keyspace/arguments.js';
-import { ErrorReply, type Reply } from '../../keyspace/reply.js';
-import type { StoredStreamEntry } from '../../types/stream/stream.js';
-import { formatStreamId } from '../../types/stream/stream-id.js';
+import { ErrorReply, type Reply, type ReplyMember } from '../../keyspace/reply.js';
+import type { RangeEntry, StoredStreamEntry } from '../../types/stream/stream.js';
+import { formatEncodedId, formatStreamId } from '../../types/stream/stream-id.js';
 
 export function entryReply({ id, fields }: StoredStreamEntry): Reply {
   return [formatStreamId(id), fields];
+}
+
+export function rangeEntryReply({ encodedId, fields }: RangeEntry): ReplyMember {
+  return [formatEncodedId(encodedId), fields];
 }
 
 export function invalid(message: string): ErrorReply {

@@ -8,19 +8,30 @@
  * Invariant: the order has exactly the keys of its engine.
  */
 
-import { encodeLatin1 } from '../../base/encoding/short-bytes.js';
-import { hashElementKey, slotPrefix } from '../../base/key-mapping.js';
-import { type KeyRange, rangeBefore } from '../../base/key-range.js';
+import { compareBytes, countSharedBytes, encodeLatin1, sliceBytes } from '../../base/encoding/short-bytes.js';
+import { COLLECTION_PREFIX_BYTES, hashElementKey, slotPrefix } from '../../base/key-mapping.js';
+import { type KeyRange, rangeBefore, toKeyRange } from '../../base/key-range.js';
 import type { Engine, KeyRanks, OrderVisitor } from '../types.js';
 import { KeyOrder } from './key-order.js';
 import type { PageCache } from './page-cache.js';
+
+const NOTHING = Buffer.alloc(0);
+
+interface Batch {
+  /** The new keys that are not in the tree yet. Keys that arrive in ascending order need no sorting, and are added at once. */
+  readonly pending: string[];
+  /** The last key that was added at once. It is only a hint, so it is not copied. */
+  greatest: Buffer;
+  /** The collection that was looked up last, and whether the tree had none of its keys then. */
+  prefix: Buffer;
+  isNew: boolean;
+}
 
 export class ElementOrder extends KeyOrder implements KeyRanks {
   readonly ranks: KeyRanks = this;
   readonly #engine: Engine;
   #isChecked = false;
-  /** During a batch, the new keys that are not in the tree yet. */
-  #pending: string[] | undefined;
+  #batch: Batch | undefined;
 
   constructor(engine: Engine, pages: Engine, cache?: PageCache) {
     super(engine, pages, cache);
@@ -28,20 +39,37 @@ export class ElementOrder extends KeyOrder implements KeyRanks {
   }
 
   batch<Result>(work: () => Result): Result {
-    if (this.#pending !== undefined) return work();
-    this.#pending = [];
+    if (this.#batch !== undefined) return work();
+    const pending: string[] = [];
+    this.#batch = { pending, greatest: NOTHING, prefix: NOTHING, isNew: false };
     try {
       return work();
     } finally {
-      const keys = this.#pending;
-      this.#pending = undefined;
-      this.#addAll(keys);
+      this.#batch = undefined;
+      this.#addAll(pending);
     }
   }
 
   override add(key: Buffer): void {
-    if (this.#pending === undefined) super.add(key);
-    else this.#pending.push(key.toString('latin1'));
+    const batch = this.#batch;
+    if (batch === undefined) super.add(key);
+    else if (compareBytes(key, batch.greatest) < 0) batch.pending.push(key.toString('latin1'));
+    else {
+      batch.greatest = key;
+      super.add(key);
+    }
+  }
+
+  /** Filling a new collection would otherwise spend a third of its time on searching the disk for each key. */
+  override isNewInBatch(key: Buffer): boolean {
+    const batch = this.#batch;
+    if (batch === undefined || !this.isBuilt || !this.#isChecked) return false;
+    if (countSharedBytes(key, batch.prefix) < COLLECTION_PREFIX_BYTES) {
+      const prefix = sliceBytes(key, 0, Math.min(key.length, COLLECTION_PREFIX_BYTES));
+      batch.isNew = this.excludesRange(toKeyRange({ prefix }));
+      batch.prefix = prefix;
+    }
+    return batch.isNew;
   }
 
   override remove(key: Buffer): void {
@@ -50,7 +78,8 @@ export class ElementOrder extends KeyOrder implements KeyRanks {
   }
 
   #flush(): void {
-    if (this.#pending !== undefined && this.#pending.length > 0) this.#addAll(this.#pending.splice(0));
+    const pending = this.#batch?.pending;
+    if (pending !== undefined && pending.length > 0) this.#addAll(pending.splice(0));
   }
 
   /** Sorted keys visit each page once, also in a tree that is larger than the cache. */

@@ -40,12 +40,30 @@ export class KeyOrder implements OrderedKeys {
 
   /** Returns true when the order proves that the engine lacks this key. It changes nothing, so a walk's visitor may call it. */
   excludes(key: Buffer): boolean {
+    return this.#proves(() => !this.tree.has(key));
+  }
+
+  /** Like `excludes`, for all keys of a range. */
+  protected excludesRange(range: KeyRange): boolean {
+    return this.#proves(() => {
+      let isEmpty = true;
+      this.tree.walk(range, false, () => (isEmpty = false));
+      return isEmpty;
+    });
+  }
+
+  #proves(check: () => boolean): boolean {
     try {
-      return this.isBuilt && !this.tree.has(key);
+      return this.isBuilt && check();
     } catch (error) {
       if (error instanceof LostPageError) return false;
       throw error;
     }
+  }
+
+  /** Returns true when it is known without a search that the key is absent, unless the running batch has written it. */
+  isNewInBatch(_key: Buffer): boolean {
+    return false;
   }
 
   /** Called when all keys of the engine have been removed. */

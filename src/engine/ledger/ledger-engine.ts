@@ -22,6 +22,7 @@ import { isKeyIntact } from '../disk/record-codec.js';
 import type { KeyOrder } from '../key-order/key-order.js';
 import { mergeOrder } from '../merge-order.js';
 import type { EngineRecord } from '../record.js';
+import type { RangeReader } from '../record-ranges/range-reader.js';
 import { DamageTracker, RecordDamaged, unlessDamaged } from '../repair/damage.js';
 import { type CountedRecords, type CountVisitor, SlotRecount } from '../repair/slot-recount.js';
 import { SlotStatistics, STATISTICS_PAGES } from '../slot-statistics.js';
@@ -94,6 +95,8 @@ export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
   #existingChecksum = 0;
   /** Set once, before any write, by the host of a bucket whose keys are kept in order. */
   keyOrder: KeyOrder | undefined;
+  /** Set like `keyOrder`, if the keys are those of elements. */
+  ranges: RangeReader | undefined;
   // The record that the last merge found.
   previousVersion = 0;
   previousExpiresAtMs = 0;
@@ -281,6 +284,7 @@ export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
     const { active, below } = this.#ledger;
     // A slot without keys needs no further look-up.
     if (active.hidesSlot(slot) || this.#statistics.keysInSlot(slot) === 0) return false;
+    if (this.damage.size === 0 && this.keyOrder?.isNewInBatch(key) === true) return false;
     if (below !== undefined) {
       const found = below.table.find(keyHash, key);
       if (found !== 0) return this.#noteExisting(below, found);
@@ -353,6 +357,7 @@ export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
   /** Updates the statistics for a written record. `exists` means that it replaces the record described by the `#existing…` fields. */
   #account(exists: boolean, keyHash: number, key: Buffer, value: Buffer, digest: number): void {
     const bytes = key.length + value.length;
+    this.ranges?.index.noteChange(key);
     if (exists) this.#count(keyHash, 0, digest - this.#existingDigest, bytes - this.#existingBytes);
     else {
       this.#count(keyHash, 1, digest, bytes);
@@ -389,6 +394,7 @@ export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
     if (exists) this.#count(keyHash, -1, -this.#existingDigest, -this.#existingBytes);
     else if (!this.#recount.isEmpty) this.#recount.countSmall();
     this.keyOrder?.remove(key);
+    this.ranges?.index.noteChange(key);
   }
 
   /** Returns whether the active generation has an entry for the key that hides no record, not even a damaged one. */
@@ -516,6 +522,7 @@ export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
     this.#statistics.clearSlot(slot);
     this.#recount.clearedSlot(slot);
     if (hadKeys) this.keyOrder?.clearedSlot(slot);
+    this.ranges?.index.clear();
   }
 
   clear(): void {
@@ -524,6 +531,7 @@ export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
     this.#statistics.clear();
     this.#recount.clear();
     this.keyOrder?.clear();
+    this.ranges?.index.clear();
   }
 
   memoryBytes(): number {

@@ -17,7 +17,7 @@ import { keyHashToSlot, slotToFirstKeyHash } from '../../base/slots.js';
 import { quoinExpire } from '../../commands/internal/buckets/quoin-expire.js';
 import type { EngineRecord } from '../../engine/record.js';
 import { getIntactRecord } from '../../engine/repair/damage.js';
-import type { KeyRanks, OrderVisitor } from '../../engine/types.js';
+import type { BlockSlice, KeyRanks, OrderVisitor, RangeRequest } from '../../engine/types.js';
 import {
   type CollectionId,
   collectionPrefix,
@@ -119,9 +119,13 @@ export class ElementSpace extends BucketKeySpace implements ElementKeySpace {
   // Key order
 
   /** Throws `RecordDamaged` when elements of the slot may be missing. */
+  #requireIntact(slot: number): void {
+    this.engine.damage.requireIntact(slotToFirstKeyHash(slot), slotToFirstKeyHash(slot + 1));
+  }
+
   #getRanks(slot: number): KeyRanks {
-    const { damage, keyOrder } = this.engine;
-    damage.requireIntact(slotToFirstKeyHash(slot), slotToFirstKeyHash(slot + 1));
+    this.#requireIntact(slot);
+    const { keyOrder } = this.engine;
     invariant(keyOrder?.ranks !== undefined, 'the elements of collections are not in order');
     return keyOrder.ranks;
   }
@@ -153,6 +157,18 @@ export class ElementSpace extends BucketKeySpace implements ElementKeySpace {
       this.readMeter.noteRecord(key.length);
       return visitor(key);
     });
+  }
+
+  readRange(slot: number, request: RangeRequest): BlockSlice | undefined {
+    // All replicas must charge a logged script of level 1 for the same steps.
+    if (this.isMetered && !this.readMeter.isActive) return undefined;
+    this.#requireIntact(slot);
+    const slice = this.engine.ranges?.read(request);
+    if (slice === undefined) return undefined;
+    const sizeBytes = slice.block.countBytes(slice.first, slice.end);
+    this.undo?.spend(sizeBytes);
+    this.readMeter.noteRecords(slice.end - slice.first, sizeBytes);
+    return slice;
   }
 
   /** Updates the owner record, if there is one, after a collection was renamed. */

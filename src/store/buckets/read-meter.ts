@@ -18,6 +18,11 @@ export class ReadMeter {
   #readBytes = 0;
   #checkedBytes = 0;
 
+  /** Whether the current command is a read that only this replica runs. */
+  get isActive(): boolean {
+    return this.#isActive;
+  }
+
   /** Runs a read. Throws `CommandRejection` if it is stopped. */
   run(definition: CommandDefinition, context: ExecutionContext, args: readonly Buffer[]): Reply {
     // The node's own probes are not registered, and would take a rejection for a fact about the data.
@@ -37,6 +42,10 @@ export class ReadMeter {
   }
 
   noteRecord(sizeBytes: number): void {
+    this.noteRecords(1, sizeBytes);
+  }
+
+  noteRecords(count: number, sizeBytes: number): void {
     if (!this.#isActive) return;
     // The check comes first, so that EXISTS and its relatives are never stopped at their only record.
     if (this.#readBytes - this.#checkedBytes >= MEASURING_STEP_BYTES) {
@@ -44,6 +53,6 @@ export class ReadMeter {
       this.#checkedBytes = heldBytes;
       if (!MEMORY_GUARD.admits({ heldBytes })) throw new CommandRejection(rejectRead(heldBytes));
     }
-    this.#readBytes += sizeBytes + RECORD_HEAP_BYTES;
+    this.#readBytes += sizeBytes + count * RECORD_HEAP_BYTES;
   }
 }

@@ -132,6 +132,11 @@ export class Collection {
     this.inline = metadata.id === undefined ? new InlineRecords(metadata.type, metadata.records) : undefined;
   }
 
+  /** The level of the current command. */
+  get level(): number {
+    return getLevel(this.#keyspace);
+  }
+
   /** Returns a section: the records of one kind. `number` is from 1 to 254. */
   section(number: number): Section {
     return new Section(this, number);

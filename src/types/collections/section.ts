@@ -1,10 +1,12 @@
 /** One kind of records of a collection, whether they are inline or records of their own. */
 
-import { concatBytes, countSharedBytes } from '../../base/encoding/short-bytes.js';
+import { ByteSpan } from '../../base/encoding/byte-span.js';
+import { compareBytes, concatBytes, countSharedBytes } from '../../base/encoding/short-bytes.js';
 import { invariant } from '../../base/errors.js';
 import { endOfPrefix } from '../../base/key-range.js';
 import { LIMITS } from '../../base/limits.js';
 import type { EngineRecord } from '../../engine/record.js';
+import type { BlockSlice } from '../../engine/types.js';
 import { type CollectionId, sectionPrefix } from '../../keyspace/element-keys.js';
 import type { Elements } from '../../keyspace/elements.js';
 import { NAME_TOO_LONG } from './command-rejection.js';
@@ -14,8 +16,11 @@ import type { InlineRecords } from './inline-records.js';
 const ORDER_BYTES = 16;
 /** `iterateNames` holds this many names at a time. */
 const PAGE_NAMES = 1024;
+/** Fewer records are read one by one, as a queue does at its ends. */
+const MIN_RANGE_RECORDS = 4;
 const ZERO_BYTE = Buffer.of(0);
 const NOTHING = Buffer.alloc(0);
+const NO_VALUE = new ByteSpan(NOTHING);
 /** The key prefix of an inline record is only its section number. */
 const INLINE_PREFIXES = Array.from({ length: 255 }, (_, section) => Buffer.of(section));
 
@@ -30,6 +35,13 @@ interface SectionOwner {
   readonly id: CollectionId | undefined;
   readonly inline: InlineRecords | undefined;
   spill(): CollectionId;
+}
+
+/** A record of a range. It has no value if the order names a record that is lost. */
+export interface SectionRecord {
+  readonly name: ByteSpan;
+  readonly value: ByteSpan | undefined;
+  readonly expiresAtMs: number;
 }
 
 /** Names are in the order of their bytes, except in an inline hash, where they are in the order of their insertion. */
@@ -75,6 +87,11 @@ export class Section {
     return name.length === 0 ? this.#prefix : concatBytes(this.#prefix, name);
   }
 
+  /** Returns the key before which a range ends. Without a name it ends with the section. */
+  #toEndKey(name: Buffer | undefined): Buffer {
+    return name === undefined ? this.#end : this.#toKey(name);
+  }
+
   /** Returns a view of the records whose names begin with `beginning`. Its names omit that prefix. */
   part(beginning: Buffer): Section {
     const whole = this.#beginning.length === 0 ? beginning : concatBytes(this.#beginning, beginning);
@@ -112,7 +129,7 @@ export class Section {
    */
   discard(from: Buffer = NOTHING, to?: Buffer): void {
     invariant(!this.isInline, 'only streams discard ranges, and they are never inline');
-    const [start, end] = [this.#toKey(from), to === undefined ? this.#end : this.#toKey(to)];
+    const [start, end] = [this.#toKey(from), this.#toEndKey(to)];
     this.#owner.elements.discardRange(
       this.#owner.slot,
       start,
@@ -151,8 +168,7 @@ export class Section {
     visitor: (name: Buffer) => boolean,
     { from = NOTHING, to, isReverse = false }: WalkOptions = {},
   ): void {
-    const end = to === undefined ? this.#end : this.#toKey(to);
-    this.#records.walkKeys(this.#owner.slot, this.#toKey(from), end, isReverse, (key) =>
+    this.#records.walkKeys(this.#owner.slot, this.#toKey(from), this.#toEndKey(to), isReverse, (key) =>
       visitor(this.#toName(key)),
     );
   }
@@ -171,6 +187,50 @@ export class Section {
     return isWhole ? this.names(limit, options) : this.#iteratePages(limit, options);
   }
 
+  /** Like `iterateNames`, with the values, and faster for a range that was read recently. Expired records are included. */
+  *iterateRecords(limit = Number.POSITIVE_INFINITY, options: RangeOptions = {}): Generator<SectionRecord> {
+    const { isReverse = false, areEmpty = false } = options;
+    const { elements, slot } = this.#owner;
+    let slice = this.#readFirstSlice(limit, options);
+    if (slice === undefined)
+      for (const name of this.iterateNames(limit, options))
+        yield areEmpty
+          ? { name: new ByteSpan(name), value: NO_VALUE, expiresAtMs: 0 }
+          : this.#readRecord(name);
+    const prefixBytes = this.#prefix.length;
+    for (; slice !== undefined; slice = slice.rest && elements.readRange(slot, slice.rest)) {
+      const { block, first, end } = slice;
+      for (let n = first; n < end; n++) {
+        const index = isReverse ? first + end - 1 - n : n;
+        const name = block.keyAt(index, prefixBytes);
+        const value = block.valueAt(index);
+        yield value === undefined ? this.#readRecord(name.toBuffer()) : { name, value, expiresAtMs: 0 };
+      }
+    }
+  }
+
+  /** Returns undefined if the range must be read name by name. */
+  #readFirstSlice(limit: number, options: RangeOptions): BlockSlice | undefined {
+    if (this.isInline || limit < MIN_RANGE_RECORDS) return undefined;
+    const { from = NOTHING, to, isReverse = false, areEmpty = false } = options;
+    const request = {
+      from: this.#toKey(from),
+      to: this.#toEndKey(to),
+      isReverse,
+      limit,
+      areEmpty,
+      readCount: 0,
+    };
+    if (compareBytes(request.from, request.to) >= 0) return undefined;
+    return this.#owner.elements.readRange(this.#owner.slot, request);
+  }
+
+  #readRecord(name: Buffer): SectionRecord {
+    const record = this.get(name);
+    const value = record && new ByteSpan(record.value);
+    return { name: new ByteSpan(name), value, expiresAtMs: record?.expiresAtMs ?? 0 };
+  }
+
   *#iteratePages(limit: number, options: WalkOptions): Generator<Buffer> {
     let rest = options;
     for (let left = limit; left > 0; left -= PAGE_NAMES) {
@@ -184,8 +244,13 @@ export class Section {
   }
 }
 
-interface WalkOptions {
+export interface WalkOptions {
   readonly from?: Buffer;
   readonly to?: Buffer | undefined;
   readonly isReverse?: boolean;
+}
+
+interface RangeOptions extends WalkOptions {
+  /** Whether no record of this section has a value, so that none need be looked up. */
+  readonly areEmpty?: boolean;
 }

@@ -1,4 +1,5 @@
 /** The ids of stream entries: milliseconds and a sequence number, each an unsigned 64-bit integer, held as one 128-bit integer. */
+import type { ByteSpan } from '../../base/encoding/byte-span.js';
 import { concatBytes, copyBytes, sliceBytes } from '../../base/encoding/short-bytes.js';
 import { ErrorReply } from '../../keyspace/reply.js';
 
@@ -20,6 +21,10 @@ const MAX_TEXT_BYTES = 127;
 /** Redis reads each half with `strtoull`, which accepts leading spaces and a plus sign. */
 const ID_TEXT = /^[\t-\r ]*\+?(\d+)(?:-[\t-\r ]*\+?(\d+))?$/;
 const EXCLUSIVE = 0x28;
+const DASH = 0x2d;
+const DIGIT_ZERO = 0x30;
+/** Scratch space for the text of an id whose halves have 48 bits. */
+const TEXT = new Uint8Array(32);
 const ZERO_BYTE = Buffer.alloc(1);
 /** Scratch space for converting ids: a `DataView` does in one step what the methods of `Buffer` do with several temporary bigints. */
 const HALVES_BYTES = new Uint8Array(STREAM_ID_BYTES);
@@ -40,6 +45,28 @@ export function getIdSequence(id: StreamId): bigint {
 /** Formats an id for clients, such as `1526985054069-0`. */
 export function formatStreamId(id: StreamId): Buffer {
   return Buffer.from(`${getIdMs(id)}-${getIdSequence(id)}`, 'latin1');
+}
+
+/** Like `formatStreamId`, for an encoded id. Usual ids need no bigint, whose arithmetic would dominate a range's time. */
+export function formatEncodedId(id: ByteSpan): Buffer {
+  const { bytes, start: at } = id;
+  if (bytes.readUInt16BE(at) !== 0 || bytes.readUInt16BE(at + 8) !== 0)
+    return formatStreamId(decodeStreamId(id.toBuffer()));
+  let start = writeDigits(bytes.readUIntBE(at + 10, 6), TEXT.length);
+  TEXT[--start] = DASH;
+  return sliceBytes(TEXT, writeDigits(bytes.readUIntBE(at + 2, 6), start));
+}
+
+/** Writes a number into `TEXT` before `end`, and returns where it begins. */
+function writeDigits(value: number, end: number): number {
+  let at = end;
+  let rest = value;
+  do {
+    const shorter = Math.floor(rest / 10);
+    TEXT[--at] = DIGIT_ZERO + (rest - shorter * 10);
+    rest = shorter;
+  } while (rest > 0);
+  return at;
 }
 
 /** Bytes whose order is that of the ids. */

@@ -15,12 +15,13 @@
  *
  * Invariant: no record of the current generation up to the last trimmed id is read or written.
  */
+import { ByteSpan } from '../../base/encoding/byte-span.js';
 import { ByteReader, ByteWriter } from '../../base/encoding/bytes.js';
 import { invariant } from '../../base/errors.js';
 import type { KeySpace } from '../../keyspace/key-space.js';
 import { type Collection, findCollection, openOrCreateCollection } from '../collections/collection.js';
 import { DEFAULT_LIMITS } from '../collections/encoding-limits.js';
-import type { Section } from '../collections/section.js';
+import type { Section, WalkOptions } from '../collections/section.js';
 import { numberBytes, readCounter, StreamGroup, writeCounter } from './stream-group.js';
 import {
   bytesAfterId,
@@ -43,6 +44,22 @@ export interface StoredStreamEntry {
   /** Alternating fields and values. */
   readonly fields: readonly Buffer[];
 }
+
+/** An entry as it is stored. */
+export interface RangeEntry {
+  readonly encodedId: ByteSpan;
+  readonly fields: readonly ByteSpan[];
+}
+
+function decodeFields({ bytes, start, end }: ByteSpan): ByteSpan[] {
+  const reader = new ByteReader(bytes, start, end);
+  reader.varint();
+  const fields: ByteSpan[] = [];
+  while (reader.remainingBytes > 0) fields.push(reader.span());
+  return fields;
+}
+
+const toBuffers = (spans: readonly ByteSpan[]): Buffer[] => spans.map((span) => span.toBuffer());
 
 export class Stream {
   /** The next entry gets a greater id. */
@@ -129,32 +146,28 @@ export class Stream {
 
   /** Up to `limit` ids from `start` through `end`. */
   ids(start: StreamId, end: StreamId, limit: number, isReverse = false): StreamId[] {
-    return Array.from(this.#iterateNames(start, end, limit, isReverse), decodeStreamId);
+    const range = this.#findRange(start, end, isReverse);
+    return range === undefined ? [] : Array.from(this.#entries.iterateNames(limit, range), decodeStreamId);
   }
 
-  #iterateNames(start: StreamId, end: StreamId, limit: number, isReverse: boolean): Iterable<Buffer> {
+  #findRange(start: StreamId, end: StreamId, isReverse: boolean): WalkOptions | undefined {
     const first = start > this.#trimmedId ? start : this.#trimmedId + 1n;
-    if (first > end) return [];
-    return this.#entries.iterateNames(limit, {
-      from: encodeStreamId(first),
-      to: bytesAfterId(end),
-      isReverse,
-    });
+    return first > end ? undefined : { from: encodeStreamId(first), to: bytesAfterId(end), isReverse };
   }
 
   range(start: StreamId, end: StreamId, limit: number, isReverse = false): StoredStreamEntry[] {
-    return [...this.iterateRange(start, end, limit, isReverse)];
+    return Array.from(this.iterateRange(start, end, limit, isReverse), ({ encodedId, fields }) => ({
+      id: decodeStreamId(encodedId.toBuffer()),
+      fields: toBuffers(fields),
+    }));
   }
 
-  *iterateRange(
-    start: StreamId,
-    end: StreamId,
-    limit: number,
-    isReverse = false,
-  ): Generator<StoredStreamEntry> {
-    for (const name of this.#iterateNames(start, end, limit, isReverse)) {
-      const id = decodeStreamId(name);
-      yield { id, fields: this.readFields(id)! };
+  *iterateRange(start: StreamId, end: StreamId, limit: number, isReverse = false): Generator<RangeEntry> {
+    const range = this.#findRange(start, end, isReverse);
+    if (range === undefined) return;
+    for (const { name, value } of this.#entries.iterateRecords(limit, range)) {
+      invariant(value !== undefined, 'the order of a stream has an entry that is not there');
+      yield { encodedId: name, fields: decodeFields(value) };
     }
   }
 
@@ -175,12 +188,7 @@ export class Stream {
   /** Returns undefined if the entry does not exist. */
   readFields(id: StreamId): Buffer[] | undefined {
     const record = id > this.#trimmedId ? this.#entries.get(encodeStreamId(id)) : undefined;
-    if (record === undefined) return undefined;
-    const reader = new ByteReader(record.value);
-    reader.varint();
-    const fields: Buffer[] = [];
-    while (reader.remainingBytes > 0) fields.push(reader.bytes());
-    return fields;
+    return record && toBuffers(decodeFields(new ByteSpan(record.value)));
   }
 
   /** Number of entries with a lower id. */

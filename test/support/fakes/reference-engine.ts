@@ -5,6 +5,8 @@ import { keyHashToSlot, SLOT_COUNT, slotToFirstKeyHash } from '../../../src/base
 import { ElementOrder } from '../../../src/engine/key-order/element-order.js';
 import { MemoryEngine } from '../../../src/engine/memory/memory-engine.js';
 import type { EngineRecord } from '../../../src/engine/record.js';
+import { RangeCache } from '../../../src/engine/record-ranges/range-cache.js';
+import { RangeReader } from '../../../src/engine/record-ranges/range-reader.js';
 import { DamageTracker } from '../../../src/engine/repair/damage.js';
 import {
   DELETED_EXPIRY_MS,
@@ -144,11 +146,36 @@ export class ReferenceEngine implements Engine {
   }
 }
 
-/** Collections need their elements in order. */
-function orderedEngine(bucket: BucketDescription): Engine {
-  const engine = new MemoryEngine(getKeyMapping(bucket));
-  engine.keyOrder = new ElementOrder(engine, new MemoryEngine());
-  return engine;
+/** Keeps the elements of collections in order, and caches their ranges as an engine on disk does. */
+class ElementsEngine extends MemoryEngine {
+  readonly ranges: RangeReader;
+
+  constructor(bucket: BucketDescription) {
+    super(getKeyMapping(bucket));
+    const order = new ElementOrder(this, new MemoryEngine());
+    this.keyOrder = order;
+    this.ranges = new RangeReader(this, getKeyMapping(bucket), order, new RangeCache());
+  }
+
+  override put(...record: Parameters<Engine['put']>): void {
+    super.put(...record);
+    this.ranges.index.noteChange(record[1]);
+  }
+
+  override remove(keyHash: number, key: Buffer): boolean {
+    this.ranges.index.noteChange(key);
+    return super.remove(keyHash, key);
+  }
+
+  override clearSlot(slot: number): void {
+    super.clearSlot(slot);
+    this.ranges.index.clear();
+  }
+
+  override clear(): void {
+    super.clear();
+    this.ranges.index.clear();
+  }
 }
 
 /** Opens engines of one kind, one for each bucket. */
@@ -167,7 +194,7 @@ export class TestEngines implements LogEngineProvider {
   open(bucket: BucketDescription): Engine {
     const present = this.engines.get(bucket.id);
     if (present !== undefined) return present;
-    const engine = isElementsBucket(bucket.id) ? orderedEngine(bucket) : this.#create();
+    const engine = isElementsBucket(bucket.id) ? new ElementsEngine(bucket) : this.#create();
     this.engines.set(bucket.id, engine);
     return engine;
   }

@@ -6,10 +6,19 @@
 
 import { encodeLatin1, sliceBytes } from '../../../base/encoding/short-bytes.js';
 import { invariant } from '../../../base/errors.js';
+import { COLLECTION_PREFIX_BYTES } from '../../../base/key-mapping.js';
 import { keyHashToSlot } from '../../../base/slots.js';
 import type { EngineRecord } from '../../../engine/record.js';
 import type { DamageTracker } from '../../../engine/repair/damage.js';
-import type { Engine, EngineKind, OrderedKeys, VersionVisitor } from '../../../engine/types.js';
+import type {
+  BlockSlice,
+  Engine,
+  EngineKind,
+  OrderedKeys,
+  RangeRequest,
+  RecordRanges,
+  VersionVisitor,
+} from '../../../engine/types.js';
 import type { KeyChangeRecord } from '../../../keyspace/change.js';
 import type { Effect } from './effects.js';
 import { OverlayOrder } from './overlay-order.js';
@@ -57,6 +66,10 @@ function toSortKey(keyHash: number, name: string): string {
   return keyHash.toString(16).padStart(HASH_DIGITS, '0') + name;
 }
 
+function toCollectionPrefix(name: string): string {
+  return name.slice(0, COLLECTION_PREFIX_BYTES);
+}
+
 function unsupported(): never {
   invariant(false, 'commands on keys do not use this part of an engine');
 }
@@ -65,6 +78,7 @@ export class OverlayEngine implements Engine {
   readonly kind: EngineKind;
   readonly damage: DamageTracker;
   readonly keyOrder: OrderedKeys | undefined;
+  readonly ranges: RecordRanges = { read: (request) => this.#readRange(request) };
   readonly previousVersion = 0;
   readonly previousExpiresAtMs = 0;
   readonly #stored: Engine;
@@ -73,6 +87,8 @@ export class OverlayEngine implements Engine {
   readonly #written = new Map<string, WrittenKey>();
   /** The written keys in the order of a scan. The first scan builds it. */
   #scanOrder: SortedKeys | undefined;
+  /** The prefixes of the collections with written elements. The first read of a range builds it. */
+  #writtenCollections: Set<string> | undefined;
   readonly #addedBySlot = new Map<number, number>();
   /** The keys that the running command has changed, in the order of their first changes. */
   #pending: WrittenKey[] = [];
@@ -126,6 +142,22 @@ export class OverlayEngine implements Engine {
     this.#host.countRecord(record.value.length);
     if (this.#stored.access?.tracking === true) this.#used.set(name, keyHash);
     return record;
+  }
+
+  /** The stored engine's ranges are right for each collection that the trial has not written. */
+  #readRange(request: RangeRequest): BlockSlice | undefined {
+    const { ranges } = this.#stored;
+    if (ranges === undefined) return undefined;
+    this.#writtenCollections ??= new Set(Array.from(this.#written.keys(), toCollectionPrefix));
+    if (this.#writtenCollections.has(toCollectionPrefix(request.from.toString('latin1')))) return undefined;
+    const slice = ranges.read(request);
+    if (slice === undefined) return undefined;
+    for (let index = slice.first; index < slice.end; index++) {
+      const sizeBytes = slice.block.countBytes(index, index + 1);
+      this.#host.countRecord(sizeBytes);
+      this.#host.meter(sizeBytes);
+    }
+    return slice;
   }
 
   getVersion(keyHash: number, key: Buffer): number {
@@ -193,6 +225,7 @@ export class OverlayEngine implements Engine {
     };
     this.#written.set(name, written);
     this.#scanOrder?.add(toSortKey(keyHash, name));
+    this.#writtenCollections?.add(toCollectionPrefix(name));
     return written;
   }
 

@@ -1,0 +1,163 @@
+/** Ranges of elements on disk: cached or not, a read returns what the engine has. */
+import { expect, test, vi } from 'vitest';
+import { getKeyMapping, toElementsBucketId } from '../../src/base/key-mapping.js';
+import { ElementOrder } from '../../src/engine/key-order/element-order.js';
+import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
+import { RangeCache } from '../../src/engine/record-ranges/range-cache.js';
+import { RangeReader } from '../../src/engine/record-ranges/range-reader.js';
+import type { Engine, RangeRequest, RecordRanges } from '../../src/engine/types.js';
+import { sectionPrefix } from '../../src/keyspace/element-keys.js';
+import { effort } from '../support/effort.js';
+import { seededRandom } from '../support/seeded-random.js';
+import { hosted, simulatedStores } from './support/hosted-engine.js';
+
+const BUCKET = { id: toElementsBucketId(0), name: 'elements', engine: 'lmdb' } as const;
+const KEYS = getKeyMapping(BUCKET);
+const END = 0xffff;
+
+/** Collections with an odd number lie in another slot. */
+function toKey(collection: number, position: number): Buffer {
+  const id = Buffer.alloc(10);
+  id.writeUInt16BE(collection + 1, 8);
+  return Buffer.concat([sectionPrefix(collection % 2, id, 1), Buffer.of(position >> 8, position & 0xff)]);
+}
+
+function put(engine: Engine, key: Buffer, value: string, expiresAtMs = 0): void {
+  engine.put(KEYS.computeKeyHash(key), key, Buffer.from(value), 1, expiresAtMs);
+}
+
+function fill(engine: Engine, collection: number, count: number, value = 'v'): void {
+  for (let position = 0; position < count; position++) put(engine, toKey(collection, position), value);
+}
+
+/** Returns `position=value` for each record. */
+function read(
+  engine: Engine,
+  collection: number,
+  { from = 0, to = END, isReverse = false, limit = Number.POSITIVE_INFINITY } = {},
+  ranges: RecordRanges = engine.ranges!,
+): string[] {
+  const bounds = { from: toKey(collection, from), to: toKey(collection, to) };
+  const found: string[] = [];
+  let request: RangeRequest | undefined = { ...bounds, isReverse, limit, areEmpty: false, readCount: 0 };
+  while (request !== undefined) {
+    const { block, first, end, rest }: NonNullable<ReturnType<RecordRanges['read']>> = ranges.read(request)!;
+    const records = Array.from({ length: end - first }, (_, n) => {
+      const key = block.keyAt(first + n, 0).toBuffer();
+      const value = block.valueAt(first + n)?.toBuffer() ?? engine.get(KEYS.computeKeyHash(key), key)!.value;
+      return `${key.readUInt16BE(key.length - 2)}=${value.toString()}`;
+    });
+    found.push(...(isReverse ? records.reverse() : records));
+    request = rest;
+  }
+  return found;
+}
+
+test('reads follow writes, removals, cleared slots and checkpoints', async () => {
+  for (let seed = 1; seed <= effort(4); seed++) {
+    const random = seededRandom(seed);
+    const pick = (bound: number): number => Math.floor(random() * bound);
+    const harness = hosted(BUCKET, simulatedStores());
+    const engine = harness.engine();
+    const models = [0, 1, 2].map(() => new Map<number, string>());
+    for (let step = 0; step < 600; step++) {
+      const collection = pick(models.length);
+      const model = models[collection]!;
+      const [first, isPut] = [pick(700), pick(3) > 0];
+      for (let position = first + [0, 1, 1, 2, 3, 20, 300][pick(7)]!; position > first; position--) {
+        const key = toKey(collection, position);
+        const value = `${step}`.padEnd(pick(400) === 0 ? 3000 : pick(300));
+        if (isPut) put(engine, key, value, pick(50) === 0 ? 99 : 0);
+        else engine.remove(KEYS.computeKeyHash(key), key);
+        if (isPut) model.set(position, value);
+        else model.delete(position);
+      }
+      if (pick(100) === 0) {
+        engine.clearSlot(1);
+        models[1]!.clear();
+      }
+      if (pick(60) === 0) harness.beginCheckpoint();
+      if (pick(30) === 0) await harness.endCheckpoint();
+      const from = pick(2) * pick(900);
+      const range = { from, to: pick(2) === 0 ? END : from + 1 + pick(400), isReverse: pick(2) === 0 };
+      const limit = [5, 30, 256, 2000][pick(4)]!;
+      const expected = [...model]
+        .filter(([position]) => position >= range.from && position < range.to)
+        .sort(([one], [other]) => (range.isReverse ? other - one : one - other))
+        .slice(0, limit)
+        .map(([position, value]) => `${position}=${value}`);
+      expect(read(engine, collection, { ...range, limit }).join(), `${seed}/${step}`).toBe(expected.join());
+    }
+    await harness.close();
+  }
+});
+
+test('a second read looks up only the records that were written since the first', async () => {
+  const harness = hosted(BUCKET, simulatedStores());
+  const engine = harness.engine();
+  fill(engine, 0, 600);
+  read(engine, 0);
+  const get = vi.spyOn(engine, 'get');
+  expect(read(engine, 0, { from: 100, limit: 300, isReverse: true })).toHaveLength(300);
+  expect(get).toHaveBeenCalledTimes(0);
+  put(engine, toKey(0, 600), 'pushed');
+  put(engine, toKey(0, 0), 'replaced');
+  const records = read(engine, 0);
+  expect([records[0], records.at(-1), records.length]).toEqual(['0=replaced', '600=pushed', 601]);
+  expect(get).toHaveBeenCalledTimes(2);
+  engine.clear();
+  expect(read(engine, 0)).toEqual([]);
+  await harness.close();
+});
+
+test('the cache keeps to its size, and evicts what was not read recently', () => {
+  const engine = new MemoryEngine(KEYS);
+  const order = new ElementOrder(engine, new MemoryEngine());
+  engine.keyOrder = order;
+  const cache = new RangeCache(100_000);
+  const ranges = new RangeReader(engine, KEYS, order, cache);
+  const get = vi.spyOn(engine, 'get');
+  for (let collection = 0; collection < 50; collection++) {
+    fill(engine, collection, 100, 'v'.repeat(64));
+    for (const each of [collection, 0]) read(engine, each, {}, ranges);
+    expect(cache.memoryBytes).toBeLessThanOrEqual(100_000);
+  }
+  expect(get).toHaveBeenCalledTimes(50 * 100);
+  read(engine, 1, {}, ranges);
+  expect(get).toHaveBeenCalledTimes(51 * 100);
+  ranges.index.clear();
+  expect(cache.memoryBytes).toBe(0);
+});
+
+test('a batch searches the disk only for the keys of a collection that has some', async () => {
+  const stores = simulatedStores();
+  const searched: Buffer[] = [];
+  const harness = hosted(BUCKET, {
+    ...stores,
+    open() {
+      const store = stores.open();
+      const openTable = store.openTable.bind(store);
+      store.openTable = (...call) => {
+        const table = openTable(...call);
+        const summary = table.summary.bind(table);
+        table.summary = (keyHash, key) => {
+          searched.push(key);
+          return summary(keyHash, key);
+        };
+        return table;
+      };
+      return store;
+    },
+  });
+  fill(harness.engine(), 0, 10);
+  await harness.restart();
+  const engine = harness.engine();
+  expect(read(engine, 0)).toHaveLength(10);
+  searched.length = 0;
+  engine.keyOrder!.batch!(() => {
+    for (const collection of [2, 0, 2]) fill(engine, collection, 20);
+  });
+  expect(searched).toEqual(Array.from({ length: 20 }, (_, position) => toKey(0, position)));
+  expect([engine.keyCount(), read(engine, 0).length, read(engine, 2).length]).toEqual([40, 20, 20]);
+  await harness.close();
+});
