@@ -3,14 +3,17 @@
  * sentence a line. A conclusion is written for one run, and leaves the page when another run replaces those figures.
  */
 
+import { cold } from '../bench/cold/cold.js';
 import { THROUGHPUT_MEASURES } from '../bench/compare/measures.js';
 import type { Part } from '../bench/compare/part.js';
 import { failover, limits, near, repair, tls } from '../bench/compare/parts.js';
 import type { Table } from '../bench/compare/table.js';
 import { throughputTables } from '../bench/compare/throughput.js';
+import { DEPLOYED, deployed } from '../bench/deployed/deployed.js';
 import { disk, latency, shards } from '../bench/evaluation/evaluation.js';
 import { footprint } from '../bench/footprint/footprint.js';
 import { IN_FLIGHT_PER_NODE } from '../bench/load/pipelined-load.js';
+import { minimal } from '../bench/minimal/minimal.js';
 import {
   type ComparisonFigures,
   DIFFERENCE_RULE,
@@ -18,12 +21,17 @@ import {
   tabulateComparisons,
 } from '../bench/optimizations/figures.js';
 import { optimizations, ROUND_TRIP_MS } from '../bench/optimizations/optimizations.js';
+import { ELEMENT_BYTES, ELEMENTS } from '../bench/ranges/collections.js';
+import { FEW_COLLECTIONS, ranges } from '../bench/ranges/ranges.js';
+import { restart } from '../bench/restart/restart.js';
 import { scaleOut } from '../bench/scale-out/scale-out.js';
 import { soak } from '../bench/soak/soak.js';
 import { OPERATIONS_PER_CONNECTION, SESSION_TTL_SECONDS, STREAM_ENTRIES } from '../bench/soak/workload.js';
 import { strings } from '../bench/strings/strings.js';
 import type { Plot } from '../bench/support/plot.js';
 import { SLOW_CORE_SHARE } from '../bench/support/slow-nodes.js';
+import { COMPARED_RELEASE } from '../bench/tail/builds.js';
+import { tail } from '../bench/tail/tail.js';
 import { sizes } from '../bench/types/sizes.js';
 import { types } from '../bench/types/types.js';
 import { valkey } from '../bench/valkey/valkey.js';
@@ -100,6 +108,17 @@ export const SECTIONS: readonly Section[] = [
     ],
     writtenFor: 'dc6cca58',
   }),
+  describePart(ranges, {
+    heading: 'Reading collections',
+    method: [
+      `Each request reads a whole collection of ${ELEMENTS} elements of ${ELEMENT_BYTES} bytes, which a checkpoint has stored in the bucket \`default\`.`,
+      `In the first table each load reads ${FEW_COLLECTIONS} collections, at the leader of three nodes or at a Redis 7.0 with two replicas.`,
+      'A script reads one collection and replies with its length. The writes change the collections that are being read.',
+      "In the second table the node has the smallest memory budget. Its data exceeds its own cache, and fits into the system's file cache.",
+      'The clients are redis-benchmark, whose work on each element shares the cores with the servers.',
+    ],
+    conclusion: [],
+  }),
   describePart(sizes, {
     heading: 'Large collections',
     method: [
@@ -123,6 +142,53 @@ export const SECTIONS: readonly Section[] = [
       'Valkey is faster at ZADD in every round, and Quoin reaches about 70 % of its rate.',
     ],
     writtenFor: '4fcf9fa4',
+  }),
+  describePart(minimal, {
+    heading: 'The same durability in a minimal server',
+    method: [
+      '[The minimal server](../bench/minimal-server.ts) is three processes of Node.js that batch, checksum and sync writes, and keep them in a `Map`.',
+      'Like the bucket `default` on three nodes, it replies when the leader and a follower have synced. It has no elections, checkpoints or recovery.',
+      'Both get SET of 100,000 keys with values of 64 bytes.',
+    ],
+    conclusion: [],
+  }),
+  describePart(deployed, {
+    heading: 'Latency as deployed',
+    method: [
+      `Proxies add a round trip of about ${DEPLOYED.roundTripMs} ms between three nodes, and each sync of the log is stretched to at least ${DEPLOYED.syncMs} ms.`,
+      "The table's title has both delays as they were measured. The client reaches its node without a delay, and its reads are linearizable.",
+      'For the last column the nodes are much farther apart, and the latency is divided by their round trip.',
+    ],
+    conclusion: [],
+  }),
+  describePart(tail, {
+    heading: 'Checkpoints and rests',
+    method: [
+      `Three nodes of this build are compared with three of release ${COMPARED_RELEASE}.`,
+      'Writes start on a fixed schedule, from which their latency counts. Half of their keys exist at first.',
+      'Each round lasts one interval between checkpoints, which is a minute by default.',
+      'The script is a rate limiter. Its clients connect to a cluster that has had no requests, and the warm rate is measured a few seconds later.',
+    ],
+    conclusion: [],
+  }),
+  describePart(cold, {
+    heading: 'Reads from the disk',
+    method: [
+      "A single node starts with its files out of the system's file cache, as most of them are when the data is larger than memory.",
+      'One client reads random keys, and then the same keys again. Another client keeps reading one cached key meanwhile.',
+      "The bytes are those that Linux reports for the node's process. A virtual disk may answer from its host's cache.",
+    ],
+    conclusion: [],
+  }),
+  describePart(restart, {
+    heading: 'Disk writes and restarts',
+    method: [
+      'A single node with the default settings has keys of 16 bytes and values of 64, which one client overwrites at random.',
+      'The disk bytes include the log and the checkpoints, from the end of one checkpoint to the end of the next.',
+      'The node is killed shortly before a checkpoint would end, when it has the most log to replay. The clean stop follows a short burst of writes.',
+      "A start lasts until the node answers a read. Its files are in the system's file cache.",
+    ],
+    conclusion: [],
   }),
   describePart(footprint, {
     heading: 'Memory',

@@ -28,7 +28,9 @@ const ENTRIES = [
   'bench/apply.ts',
   'bench/bare-resp-server.ts',
   'bench/memory-engine.ts',
+  'bench/minimal-server.ts',
   'bench/slow-node.ts',
+  'bench/slow-sync.ts',
   'bench/without.ts',
 ];
 

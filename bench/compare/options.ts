@@ -26,6 +26,7 @@ const MEASURE_SETS: Readonly<Record<string, readonly string[]>> = {
   manual: [
     ...['set', 'get', 'limits', 'strings', 'types', 'sizes', 'valkey', 'footprint', 'scale-out'],
     ...['disk', 'latency', 'shards', 'optimizations', 'repair', 'failover', 'near', 'tls', 'soak'],
+    ...['ranges', 'minimal', 'deployed', 'tail', 'cold', 'restart'],
   ],
 };
 
@@ -48,10 +49,12 @@ docs/benchmarks.md is written: see bench/README.md.
                       ten seconds, unless --quick or without a warm-up
   --warm-up N         requests of each kind before any are counted (default: as many as are counted; 0: none);
                       in scale-out for each node (default 60000)
-  --seconds N         duration of each load of strings, types, sizes and valkey, and of the trial in soak (default 10)
+  --seconds N         duration of each load of strings, types, sizes and valkey, and of the trial in soak (default 10);
+                      other short loads last a share or a multiple of it
   --duration TIME     duration of the steady load of soak, such as 90s or 2h (default 30m)
   --checkpoint-interval N
-                      seconds between Quoin's checkpoints in types and sizes (default: as long as a load)
+                      seconds between Quoin's checkpoints in types and sizes (default: as long as a load),
+                      and in tail (default: six times as long)
   --only LIST         of: ${MEASURE_NAMES.join(',')};
                       evaluation: ${MEASURE_SETS.evaluation!.join(',')}
                       scripts: ${MEASURE_SETS.scripts!.join(',')}
@@ -196,6 +199,17 @@ export function parseCompareOptions(args: readonly string[]): CompareOptions | u
     engineKeys: quick ? 5000 : 100_000,
     typeElements: quick ? 10_000 : 1_000_000,
     soakMs: parseSoakMs(text('duration') ?? (quick ? '6s' : '30m')),
+    ranges: quick ? { timesCache: 0.1, unionMembers: 10_000 } : { timesCache: 10, unionMembers: 1_000_000 },
+    tail: {
+      keys: quick ? 10_000 : 300_000,
+      checkpointSeconds: count('checkpoint-interval', quick ? 2 : 6 * seconds),
+      // A node looks every ten seconds whether it was idle, so this rest has at least one whole interval.
+      restSeconds: quick ? 1 : 22,
+    },
+    coldKeys: quick ? 6000 : 150_000,
+    restart: quick
+      ? { sizes: [10_000], storage: { checkpointInterval: '2s' } }
+      : { sizes: [300_000, 3_000_000], storage: {} },
     growth: {
       sizes: parseSizes('keys', values.keys) ?? (quick ? [1000, 20_000] : [100_000, 1_000_000, 10_000_000]),
       fillLimitMs: 200_000,

@@ -3,6 +3,8 @@
 import { clientRatesTable, measureClientRates } from '../client/client-rates.js';
 import { grpcRatesTable, measureGrpcRates } from '../client/grpc-rates.js';
 import { measureNearRates, nearRatesTable } from '../client/near-rates.js';
+import { cold } from '../cold/cold.js';
+import { deployed } from '../deployed/deployed.js';
 import { enginesTable, measureEngines } from '../engines/engines.js';
 import { EVALUATION } from '../evaluation/evaluation.js';
 import { startEtcdFailover } from '../failover/etcd.js';
@@ -11,18 +13,22 @@ import { startQuoinFailover } from '../failover/quoin.js';
 import { footprint } from '../footprint/footprint.js';
 import { type GrowthFigures, growthTable, measureGrowth } from '../growth/growth.js';
 import { limitsTable, measureLimits } from '../limits/limits.js';
+import { minimal } from '../minimal/minimal.js';
 import { measureSlotMigration, slotMigrationTable } from '../moving/moving.js';
 import { optimizations } from '../optimizations/optimizations.js';
 import { measureRingLoad, ringLoadTable, ringPlots } from '../placement/ring-load.js';
+import { ranges } from '../ranges/ranges.js';
 import { measureRepair, REPAIR_MODES, type RepairFigures } from '../repair/repair.js';
 import { repairTables, slowReplicaTable } from '../repair/repair-tables.js';
 import { measureSlowReplica } from '../repair/slow-replica.js';
+import { restart } from '../restart/restart.js';
 import { measureScale, type ScaleFigures, scaleTable } from '../scale/scale.js';
 import { scaleOut } from '../scale-out/scale-out.js';
 import { measureTlsRates, tlsRatesTable } from '../security/tls-rates.js';
 import { measureUserRates, userRatesTable } from '../security/user-rates.js';
 import { soak } from '../soak/soak.js';
 import { strings } from '../strings/strings.js';
+import { tail } from '../tail/tail.js';
 import { sizes } from '../types/sizes.js';
 import { types } from '../types/types.js';
 import { valkey } from '../valkey/valkey.js';
@@ -99,6 +105,12 @@ export const PARTS = [
   types,
   sizes,
   valkey,
+  ranges,
+  minimal,
+  deployed,
+  tail,
+  cold,
+  restart,
   footprint,
   scaleOut,
   ...EVALUATION,

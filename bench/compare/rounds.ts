@@ -12,15 +12,15 @@ const WARM_UP_STEP_SECONDS = 1;
 /** A checkpoint begins within one interval after a write, and is spread over half an interval. */
 const INTERVALS_UNTIL_WRITTEN = 1.5;
 
-export interface Load {
+export interface Load<Sample = number> {
   readonly name: string;
   /** Writes the data that the load needs, once. */
   prepare?(): Promise<void>;
-  /** Runs for about this long, and returns the operations a second. */
-  run(seconds: number): Promise<number>;
+  /** Runs for about this long, and returns what it has measured: by default the operations a second. */
+  run(seconds: number): Promise<Sample>;
 }
 
-export interface Contender {
+export interface Contender<Sample = number> {
   readonly name: string;
   /** Duration of each counted load. */
   readonly seconds: number;
@@ -28,11 +28,14 @@ export interface Contender {
   readonly warmUpSeconds: number;
   /** Whether a checkpoint begins during each load. It must then fall into this contender's loads, and not into those of the next. */
   readonly countsCheckpoints?: boolean;
-  start(): Promise<{ readonly loads: readonly Load[]; stop(): Promise<void> }>;
+  start(): Promise<{ readonly loads: readonly Load<Sample>[]; stop(): Promise<void> }>;
 }
 
-/** Operations a second by contender and load, one for each round. */
-export type Rates = Record<string, Record<string, number[]>>;
+/** Samples by contender and load, one for each round. */
+export type Samples<Sample> = Record<string, Record<string, Sample[]>>;
+
+/** Operations a second. */
+export type Rates = Samples<number>;
 
 /** Adapts a load generator that takes a number of operations: each run is sized by the rate of the previous one. */
 export function sizeRunsByRate(firstCount: number, run: (count: number) => Promise<number>): Load['run'] {
@@ -44,13 +47,18 @@ export function sizeRunsByRate(firstCount: number, run: (count: number) => Promi
 }
 
 /** Returns the loads whose data could be written. */
-async function warmUp(run: Run, contender: Contender, loads: readonly Load[]): Promise<Load[]> {
-  const prepared: Load[] = [];
+async function warmUp<Sample>(
+  run: Run,
+  contender: Contender<Sample>,
+  loads: readonly Load<Sample>[],
+): Promise<Load<Sample>[]> {
+  const prepared: Load<Sample>[] = [];
   for (const load of loads)
     await run.attempt(`data of ${load.name} on ${contender.name}`, async () => {
       await load.prepare?.();
       prepared.push(load);
     });
+  if (contender.warmUpSeconds === 0) return prepared;
   run.say(`${contender.name}: warm-up ...`);
   const seconds = contender.warmUpSeconds / loads.length;
   const stepSeconds = Math.min(WARM_UP_STEP_SECONDS, seconds / 2);
@@ -64,11 +72,11 @@ async function warmUp(run: Run, contender: Contender, loads: readonly Load[]): P
   return prepared;
 }
 
-async function measureRound(
+async function measureRound<Sample>(
   run: Run,
-  { name, seconds, countsCheckpoints = false }: Contender,
-  loads: readonly Load[],
-  keep: (load: string, rate: number) => void,
+  { name, seconds, countsCheckpoints = false }: Contender<Sample>,
+  loads: readonly Load<Sample>[],
+  keep: (load: string, sample: Sample) => void,
 ): Promise<void> {
   // Without earlier writes, the checkpoint during the first load would have little to write.
   if (countsCheckpoints)
@@ -80,12 +88,22 @@ async function measureRound(
   if (countsCheckpoints) await delay(INTERVALS_UNTIL_WRITTEN * seconds * 1000);
 }
 
+function formatSample(sample: unknown): string {
+  if (typeof sample === 'number') return `${Math.round(sample)}/s`;
+  return JSON.stringify(sample, (_name, value: unknown) =>
+    typeof value === 'number' ? Number(value.toPrecision(4)) : value,
+  );
+}
+
 /** A contender or load that fails is reported, and the others are still measured. */
-export async function measureInRounds(run: Run, contenders: readonly Contender[]): Promise<Rates> {
+export async function measureInRounds<Sample = number>(
+  run: Run,
+  contenders: readonly Contender<Sample>[],
+): Promise<Samples<Sample>> {
   const { rounds } = run.options;
-  const rates: Rates = {};
+  const samples: Samples<Sample> = {};
   const stops: (() => Promise<void>)[] = [];
-  const warm = new Map<Contender, readonly Load[]>();
+  const warm = new Map<Contender<Sample>, readonly Load<Sample>[]>();
   try {
     for (const contender of contenders)
       await run.attempt(contender.name, async () => {
@@ -96,15 +114,26 @@ export async function measureInRounds(run: Run, contenders: readonly Contender[]
       });
     for (let round = 1; round <= rounds; round++)
       for (const [contender, loads] of warm)
-        await measureRound(run, contender, loads, (load, rate) => {
+        await measureRound(run, contender, loads, (load, sample) => {
           const { name } = contender;
-          rates[name] = { ...rates[name], [load]: [...(rates[name]?.[load] ?? []), rate] };
-          run.say(`round ${round}/${rounds}  ${name.padEnd(18)}  ${load.padEnd(24)}  ${Math.round(rate)}/s`);
+          samples[name] = { ...samples[name], [load]: [...(samples[name]?.[load] ?? []), sample] };
+          run.say(
+            `round ${round}/${rounds}  ${name.padEnd(18)}  ${load.padEnd(24)}  ${formatSample(sample)}`,
+          );
         });
   } finally {
     await Promise.all(stops.map((stop) => stop()));
   }
-  return rates;
+  return samples;
+}
+
+/** Returns the median of a figure over the rounds, or a dash if none was measured. */
+export function formatMedian<Sample>(
+  samples: readonly Sample[] | undefined,
+  pick: (sample: Sample) => number,
+  digits: number,
+): string {
+  return samples === undefined || samples.length === 0 ? '–' : median(samples.map(pick)).toFixed(digits);
 }
 
 function formatRate(rates: readonly number[] | undefined): string {

@@ -13,6 +13,27 @@ interface ScaleOutOptions {
   readonly warmUpRequests: number;
 }
 
+interface RangesOptions {
+  /** The size of the large data of each type, as a multiple of the node's cache. */
+  readonly timesCache: number;
+  /** Members of the result of ZUNIONSTORE. */
+  readonly unionMembers: number;
+}
+
+interface TailOptions {
+  readonly keys: number;
+  /** `storage.checkpointInterval` under the steady writes, and the duration of each of their rounds. */
+  readonly checkpointSeconds: number;
+  readonly restSeconds: number;
+}
+
+interface RestartOptions {
+  /** Numbers of keys. */
+  readonly sizes: readonly number[];
+  /** Differences from the default settings. */
+  readonly storage: Readonly<Record<string, unknown>>;
+}
+
 export interface CompareOptions {
   readonly only: ReadonlySet<string>;
   readonly systems: ReadonlySet<SystemName>;
@@ -54,6 +75,11 @@ export interface CompareOptions {
   readonly typeElements: number;
   /** Duration of the steady load of `soak`. */
   readonly soakMs: number;
+  readonly ranges: RangesOptions;
+  readonly tail: TailOptions;
+  /** Number of keys that the node of `cold` stores. */
+  readonly coldKeys: number;
+  readonly restart: RestartOptions;
   readonly growth: GrowthOptions;
   readonly scale: ScaleOptions;
   readonly scaleOut: ScaleOutOptions;

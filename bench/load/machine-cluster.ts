@@ -168,20 +168,25 @@ export class MachineCluster {
   }
 
   /** Returns the processor time that all nodes have used so far, or NaN if one does not respond. */
-  async processorSeconds(): Promise<number> {
-    const used = await this.#eachNode(async ({ http }) => {
+  processorSeconds(): Promise<number> {
+    return this.sumMetric('process_cpu_seconds_total');
+  }
+
+  /** Returns the sum of a metric over all nodes, or NaN if one does not respond. */
+  async sumMetric(name: string): Promise<number> {
+    const values = await this.#eachNode(async ({ http }) => {
       try {
         const response = await fetch(`http://${http}/metrics`, {
           signal: AbortSignal.timeout(PROBE_TIMEOUT_MS),
         });
-        const [, seconds] =
-          /^process_cpu_seconds_total(?:\{[^}]*\})? (\S+)/m.exec(await response.text()) ?? [];
-        return Number(seconds);
+        const [, value] =
+          new RegExp(`^${name}(?:\\{[^}]*\\})? (\\S+)`, 'm').exec(await response.text()) ?? [];
+        return Number(value);
       } catch {
         return Number.NaN;
       }
     });
-    return used.reduce((sum, seconds) => sum + seconds);
+    return values.reduce((sum, value) => sum + value);
   }
 
   /** Ends whatever is in progress, which then throws. */

@@ -13,8 +13,6 @@ export const IN_FLIGHT_PER_NODE = CONNECTIONS_PER_NODE * PIPELINE;
 const VALUE_BYTES = 64;
 const DRAIN_TIMEOUT_MS = 60_000;
 
-const TAGS = new Array<number>(PIPELINE).fill(0);
-
 export type Command = 'SET' | 'GET';
 
 /** The pipelines that the clients of one node send, in a cycle. */
@@ -48,15 +46,30 @@ export function encodePipelines(
   });
 }
 
+interface Clients {
+  readonly bucket: string;
+  readonly readsFromReplicas?: boolean;
+  /** Connections to each node. */
+  readonly connections?: number;
+  /** The number of requests in each of the pipelines, if `encodePipelines` has not made them. */
+  readonly pipeline?: number;
+}
+
 /**
  * Keeps the load running for as long as `observe` takes, and then waits for the last replies. `countReplies` returns the number of
  * replies so far, and throws once a request has failed.
  */
 export async function withPipelinedLoad<T>(
   nodes: readonly NodeRequests[],
-  { bucket, readsFromReplicas = false }: { readonly bucket: string; readonly readsFromReplicas?: boolean },
+  {
+    bucket,
+    readsFromReplicas = false,
+    connections: connectionsPerNode = CONNECTIONS_PER_NODE,
+    pipeline = PIPELINE,
+  }: Clients,
   observe: (countReplies: () => number) => Promise<T>,
 ): Promise<T> {
+  const tags = new Array<number>(pipeline).fill(0);
   const connections: LoadConnection[] = [];
   let replies = 0;
   let failure: Error | undefined;
@@ -65,13 +78,13 @@ export async function withPipelinedLoad<T>(
     for (const { target, pipelines } of nodes) {
       const { host, port } = target;
       let next = 0;
-      for (let count = 0; count < CONNECTIONS_PER_NODE; count++) {
+      for (let count = 0; count < connectionsPerNode; count++) {
         const connection: LoadConnection = await LoadConnection.open(host, port, {
           onReply: (_tag, isError) => {
             replies++;
             if (isError) failure ??= new Error(`${host}:${port} replied with an error`);
             if (connection.pendingCount === 0 && !isOver)
-              connection.send(pipelines[next++ % pipelines.length]!, TAGS);
+              connection.send(pipelines[next++ % pipelines.length]!, tags);
           },
           onClose: (_pending, reason) => {
             isOver = true;

@@ -30,11 +30,11 @@ export const MIRROR_VARIABLE = 'QUOIN_BENCH_MIRROR';
 
 const PRELOADED = pathToFileURL(join(ROOT, 'dist', 'bench', 'without.js')).href;
 /** A node listens for its peers on this loopback address, and its proxy takes the same port on the advertised one. */
-const PROXIED_HOST = '127.0.0.2';
+export const PROXIED_HOST = '127.0.0.2';
 const LEADERS_TIMEOUT_MS = 60_000;
 
 /** Clients still reach the node directly. */
-function listenBehindProxy({ resp, http, grpc }: ClusterNode): Settings {
+export function listenBehindProxy({ resp, http, grpc }: ClusterNode): Settings {
   return {
     listen: {
       resp: formatAddress(resp.host, resp.port),

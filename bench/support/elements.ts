@@ -69,3 +69,20 @@ export async function fillTo(port: number, type: DataType, key: string, size: nu
     client.close();
   }
 }
+
+/** Sends the commands that `build` returns for each number below `count`, in pipelines of `batchSize` numbers. */
+export async function sendInBatches(
+  port: number,
+  { count, batchSize }: { readonly count: number; readonly batchSize: number },
+  build: (number: number) => readonly (readonly (string | Buffer)[])[],
+): Promise<void> {
+  const client = await RespClient.connect({ host: '127.0.0.1', port, timeoutMs: REPLY_TIMEOUT_MS });
+  let next = 0;
+  const sendRest = async (): Promise<void> => {
+    while (next < count) {
+      const commands = Array.from({ length: Math.min(count - next, batchSize) }, () => build(next++)).flat();
+      await Promise.all(commands.map((args) => client.command(...args)));
+    }
+  };
+  await Promise.all(Array.from({ length: BATCHES_IN_FLIGHT }, sendRest)).finally(() => client.close());
+}

@@ -35,6 +35,8 @@ export interface ClusterOptions {
   readonly args?: readonly string[];
   /** The Node.js that runs it. Default: this one. */
   readonly program?: string;
+  /** The script of the command `quoin`, for a cluster of another build. */
+  readonly script?: string;
   /** Use these ports instead of free ones. */
   readonly basePort?: number;
   readonly readyTimeoutMs?: number;
@@ -66,7 +68,7 @@ export class QuoinCluster {
     const count = options.nodes ?? 3;
     const basePort = options.basePort ?? (await freeBasePort(quoinPortOffsets(count)));
     const supervisor = await startProcess(options.program ?? process.execPath, [
-      QUOIN,
+      options.script ?? QUOIN,
       'up',
       '--json',
       ...['--nodes', String(count), '--base-port', String(basePort)],

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { stringify } from 'yaml';
 import { buildNodeEnvironment, buildNodeFlags } from '../../src/cli/up/node-process.js';
 import { RespClient } from '../../src/client/transport/resp-client.js';
+import { formatSize } from '../../src/config/units.js';
 import { QUOIN } from './checkout.js';
 import { type RunningProcess, startProcess } from './processes.js';
 import { waitFor } from './wait.js';
@@ -19,12 +20,14 @@ export interface SingleNodeOptions {
   readonly port: number;
   readonly buckets: readonly object[];
   readonly storage?: Readonly<Record<string, unknown>>;
+  /** `limits.memory`. */
+  readonly memoryBytes?: number;
   /** Additional flags for Node.js. */
   readonly flags?: readonly string[];
 }
 
 export function startSingleNode(options: SingleNodeOptions): Promise<RunningProcess> {
-  const { directory, port, buckets, storage = {}, flags = [] } = options;
+  const { directory, port, buckets, storage = {}, memoryBytes, flags = [] } = options;
   const path = join(directory, 'n1.yaml');
   const address = (offset: number): string => `127.0.0.1:${port + offset}`;
   writeFileSync(
@@ -33,18 +36,28 @@ export function startSingleNode(options: SingleNodeOptions): Promise<RunningProc
       node: { id: 'n1', dataDir: options.dataDirectory ?? join(directory, 'data') },
       listen: { resp: address(0), http: address(1000), grpc: address(2000) },
       storage,
+      ...(memoryBytes === undefined ? {} : { limits: { memory: formatSize(memoryBytes) } }),
       buckets,
     }),
   );
   const environment = buildNodeEnvironment() as Record<string, string>;
-  return startProcess(process.execPath, [...buildNodeFlags(), ...flags, QUOIN, 'start', '--config', path], {
-    environment,
-  });
+  return startProcess(
+    process.execPath,
+    [...buildNodeFlags(memoryBytes), ...flags, QUOIN, 'start', '--config', path],
+    {
+      environment,
+    },
+  );
 }
 
-/** Resolves when the node answers a read. */
-export async function waitUntilServing(port: number): Promise<void> {
-  await waitFor(`an answer on port ${port}`, TIMEOUT_MS, async () => {
+/** Resolves when the node answers a read. Rejects at once if its process is given and ends before that. */
+export async function waitUntilServing(port: number, server?: RunningProcess): Promise<void> {
+  let hasEnded = false;
+  void server?.exited.then(() => {
+    hasEnded = true;
+  });
+  const isServing = await waitFor(`an answer on port ${port}`, TIMEOUT_MS, async () => {
+    if (hasEnded) return false;
     const client = await RespClient.connect({ host: '127.0.0.1', port, timeoutMs: TIMEOUT_MS });
     try {
       await client.command('GET', 'key');
@@ -53,12 +66,19 @@ export async function waitUntilServing(port: number): Promise<void> {
       client.close();
     }
   });
+  if (!isServing) throw new Error(`the server on port ${port} has ended: ${server?.output()}`);
 }
 
 /** Returns the processor time that a process has used so far. */
 export function processorSeconds(pid: number): number {
   const fields = readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ')[1]!.split(' ');
   return (Number(fields[11]) + Number(fields[12])) / CLOCK_TICKS_A_SECOND;
+}
+
+/** Returns the bytes that a process has read from a disk, or written for it, so far. Hits of the file cache do not count. */
+export function readDiskBytes(pid: number, direction: 'read' | 'write'): number {
+  const counters = readFileSync(`/proc/${pid}/io`, 'utf8');
+  return Number(new RegExp(`^${direction}_bytes: (\\d+)`, 'm').exec(counters)?.[1]);
 }
 
 function readStatusBytes(pid: number, field: string): number {

@@ -14,6 +14,8 @@ export interface Commands {
   readonly commands: readonly (readonly string[])[];
   /** Exclusive upper bound of the random numbers. */
   readonly range: number;
+  /** Default: `CLIENTS`. */
+  readonly clients?: number;
 }
 
 /** Returns the port for clients. It is looked up for each run, because the leader of a cluster may change. */
@@ -22,10 +24,10 @@ export type FindPort = () => Promise<number>;
 /** Returns the requests a second. An error reply ends redis-benchmark, and so rejects. */
 export async function sendCommands(
   port: number,
-  { commands, range }: Commands,
+  { commands, range, clients: allClients = CLIENTS }: Commands,
   requests: number,
 ): Promise<number> {
-  const [clients, each] = [CLIENTS, requests].map((count) => Math.ceil(count / commands.length));
+  const [clients, each] = [allClients, requests].map((count) => Math.ceil(count / commands.length));
   const options = `-p ${port} -c ${clients} -n ${each} -r ${range} --csv`.split(' ');
   const outputs = await Promise.all(
     commands.map((args) => runProcess('redis-benchmark', [...options, ...args])),

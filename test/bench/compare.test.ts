@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { listComparePackages, runCompareCommand } from '../../bench/compare/main.js';
+import { THROUGHPUT_MEASURES } from '../../bench/compare/measures.js';
 import { MEASURE_NAMES, parseCompareOptions } from '../../bench/compare/options.js';
 import { type Results, renderResults, storedResult, storeResults } from '../../bench/compare/results.js';
 import { type Contender, measureInRounds, sizeRunsByRate } from '../../bench/compare/rounds.js';
@@ -280,8 +281,10 @@ describe('results', () => {
   });
 
   test('on that page are those that `--only manual` measures', () => {
+    // The section of other stores can show any measure of throughput, and the manual has only some of them.
+    const optional = new Set<string>(THROUGHPUT_MEASURES.map(({ name }) => name));
     const shown = SECTIONS.flatMap(({ results }) => results).filter(
-      (name) => storedResult(name) !== undefined,
+      (name) => !optional.has(name) || storedResult(name) !== undefined,
     );
     expect(parseCompareOptions(['--only', 'manual'])?.only).toEqual(new Set(shown));
   });
@@ -424,9 +427,9 @@ describe('Debian packages', () => {
   const ETCD = 'etcd-server golang-etcd-server-dev golang-go';
   const ALL = `${ETCD} nats-server ${REDIS}`;
   const MEASURES_BY_PACKAGES = {
-    '': 'limits scale-out disk latency shards optimizations repair slow-replica near grpc memory simulator ring-load scale soak',
-    [TOOLS]: 'set-plain get-plain set-plain-pipelined engines users tls sizes valkey',
-    [REDIS]: 'set-pipelined get-pipelined script-hot script-spread types footprint client moving',
+    '': 'limits scale-out disk latency shards optimizations repair slow-replica near grpc memory simulator ring-load scale soak cold restart',
+    [TOOLS]: 'set-plain get-plain set-plain-pipelined engines users tls sizes valkey minimal deployed tail',
+    [REDIS]: 'set-pipelined get-pipelined script-hot script-spread types footprint client moving ranges',
     'redis-server': 'growth',
     [`${ETCD} ${TOOLS}`]: 'failover',
     [`${ETCD} ${REDIS}`]: 'strings',

@@ -8,6 +8,7 @@ import { PodDisruptionBudget } from 'kubernetes-models/policy/v1';
 import { ConfigMap, Service } from 'kubernetes-models/v1';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { ROOT } from '../../bench/support/checkout.js';
+import { type Release, unpackRelease } from '../../bench/support/releases.js';
 import { waitFor } from '../../bench/support/wait.js';
 import { HIGHEST_LEVEL } from '../../src/base/levels.js';
 import { parseConfiguration } from '../../src/config/index.js';
@@ -22,7 +23,6 @@ import {
 } from '../support/manifests.js';
 import { NodeWorld } from '../support/nodes/nodes.js';
 import { QuoinProcess, TIMEOUT_MS } from '../support/processes/fleet.js';
-import { type Release, unpackRelease } from '../support/releases.js';
 import { requireTools } from '../support/tools.js';
 
 requireTools('systemd-analyze', 'tar');

@@ -3,8 +3,8 @@ import { join } from 'node:path';
 import { Redis } from 'ioredis';
 import { expect, onTestFinished, test } from 'vitest';
 import { ROOT } from '../../../bench/support/checkout.js';
+import { type Release, readRelease, unpackRelease } from '../../../bench/support/releases.js';
 import { Fleet, TIMEOUT_MS } from '../../support/processes/fleet.js';
-import { type Release, readRelease, unpackRelease } from '../../support/releases.js';
 import { requireTools } from '../../support/tools.js';
 
 requireTools('tar');

@@ -12,6 +12,7 @@ import { crc32 } from 'node:zlib';
 import { Redis } from 'ioredis';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { ROOT } from '../../../bench/support/checkout.js';
+import { type Release, readRelease, unpackRelease } from '../../../bench/support/releases.js';
 import { waitFor } from '../../../bench/support/wait.js';
 import { HIGHEST_LEVEL } from '../../../src/base/levels.js';
 import type * as Client from '../../../src/client/index.js';
@@ -26,7 +27,6 @@ import {
   useScript,
   useWatch,
 } from '../../support/processes/steady-workloads.js';
-import { type Release, readRelease, unpackRelease } from '../../support/releases.js';
 import { requireTools } from '../../support/tools.js';
 
 requireTools('linux', 'npm-registry', 'tar');

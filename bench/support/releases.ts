@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { mkdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { brotliDecompressSync } from 'node:zlib';
-import { ROOT } from '../../bench/support/checkout.js';
+import { ROOT } from './checkout.js';
 
 export interface Release {
   readonly folder: string;
@@ -17,10 +17,14 @@ export function readRelease(folder: string): Release {
   return { folder, version, program: join(folder, 'dist/src/cli/main.js') };
 }
 
-export function unpackRelease(version: '0.3.0' | '0.4.0', folder: string): Release {
-  const input = brotliDecompressSync(
-    readFileSync(join(ROOT, `test/process/fixtures/release-${version}.tar.br`)),
-  );
+type Version = '0.3.0' | '0.4.0';
+
+/** Only a checkout has this file. */
+export const findReleasePackage = (version: Version): string =>
+  join(ROOT, `test/process/fixtures/release-${version}.tar.br`);
+
+export function unpackRelease(version: Version, folder: string): Release {
+  const input = brotliDecompressSync(readFileSync(findReleasePackage(version)));
   mkdirSync(folder);
   execFileSync('tar', ['--extract', '--directory', folder], { input });
   symlinkSync(join(ROOT, 'node_modules'), join(folder, 'node_modules'));

@@ -1,0 +1,127 @@
+/** The collections that the part `ranges` reads: one kind for each type, with the commands that fill, read and change it. */
+import { setTimeout as delay } from 'node:timers/promises';
+import { RespClient } from '../../src/client/transport/resp-client.js';
+import { formatNumber, sendInBatches, VALUE } from '../support/elements.js';
+import { callOnce } from '../support/redis-cli.js';
+
+/** With 64 bytes each, they are too many for an inline collection. */
+export const ELEMENTS = 100;
+export const ELEMENT_BYTES = VALUE.length;
+export const WRITES_PER_SECOND = 1000;
+const WRITES_PER_PIPELINE = 20;
+const COLLECTIONS_PER_BATCH = 10;
+const REPLY_TIMEOUT_MS = 60_000;
+
+export interface CollectionKind {
+  /** The command that reads all elements, and its arguments after the key. */
+  readonly command: string;
+  readonly args: readonly string[];
+  /** The length of its reply. */
+  readonly replyLength: number;
+  fill(key: string): string[][];
+  /** Returns commands that change one element and keep the size. */
+  change(key: string, element: number): string[][];
+}
+
+const NUMBERS = Array.from({ length: ELEMENTS }, (_, number) => formatNumber(number));
+const MEMBERS = NUMBERS.map((number) => number.padEnd(ELEMENT_BYTES, 'x'));
+
+export const COLLECTION_KINDS: readonly CollectionKind[] = [
+  {
+    command: 'LRANGE',
+    args: ['0', '-1'],
+    replyLength: ELEMENTS,
+    fill: (key) => [['RPUSH', key, ...MEMBERS]],
+    change: (key) => [['LMOVE', key, key, 'LEFT', 'RIGHT']],
+  },
+  {
+    command: 'HGETALL',
+    args: [],
+    replyLength: 2 * ELEMENTS,
+    fill: (key) => [['HSET', key, ...NUMBERS.flatMap((field) => [field, VALUE])]],
+    change: (key, element) => [
+      ['HSET', key, NUMBERS[element]!, String(Math.random()).padEnd(ELEMENT_BYTES, 'x')],
+    ],
+  },
+  {
+    command: 'ZRANGE',
+    args: ['0', '-1'],
+    replyLength: ELEMENTS,
+    fill: (key) => [['ZADD', key, ...MEMBERS.flatMap((member, score) => [String(score), member])]],
+    change: (key, element) => [['ZINCRBY', key, '7', MEMBERS[element]!]],
+  },
+  {
+    command: 'SMEMBERS',
+    args: [],
+    replyLength: ELEMENTS,
+    fill: (key) => [['SADD', key, ...MEMBERS]],
+    change: (key, element) => ['SREM', 'SADD'].map((command) => [command, key, MEMBERS[element]!]),
+  },
+  {
+    command: 'XRANGE',
+    args: ['-', '+'],
+    replyLength: ELEMENTS,
+    fill: (key) => MEMBERS.map((value) => ['XADD', key, '*', 'f', value]),
+    change: (key) => [['XADD', key, 'MAXLEN', String(ELEMENTS), '*', 'f', VALUE]],
+  },
+];
+
+/** Collections of one kind, whose keys are numbered from zero. */
+export interface Collections {
+  readonly kind: CollectionKind;
+  readonly prefix: string;
+  readonly count: number;
+}
+
+/** `number` has twelve digits, or is the placeholder of redis-benchmark for them. */
+export const formatCollectionKey = ({ kind, prefix }: Collections, number: string): string =>
+  `${prefix}:${kind.command}:${number}`;
+
+export function fillCollections(port: number, collections: Collections): Promise<void> {
+  return sendInBatches(port, { count: collections.count, batchSize: COLLECTIONS_PER_BATCH }, (number) =>
+    collections.kind.fill(formatCollectionKey(collections, formatNumber(number))),
+  );
+}
+
+/** Rejects unless the last collection is whole. redis-benchmark would count empty replies like any others. */
+export async function checkCollections(port: number, collections: Collections): Promise<void> {
+  const { command, args, replyLength } = collections.kind;
+  const key = formatCollectionKey(collections, formatNumber(collections.count - 1));
+  const reply = await callOnce(port, command, key, ...args);
+  if (!Array.isArray(reply) || reply.length !== replyLength)
+    throw new Error(`${command} ${key} does not reply with ${ELEMENTS} elements`);
+}
+
+/** Changes random collections at a fixed rate for as long as `work` takes. */
+export async function withChanges<T>(
+  port: number,
+  collections: Collections,
+  work: () => Promise<T>,
+): Promise<T> {
+  const client = await RespClient.connect({ host: '127.0.0.1', port, timeoutMs: REPLY_TIMEOUT_MS });
+  const pick = (count: number): number => Math.floor(Math.random() * count);
+  const buildChange = (): string[][] =>
+    collections.kind.change(
+      formatCollectionKey(collections, formatNumber(pick(collections.count))),
+      pick(ELEMENTS),
+    );
+  const done = new AbortController();
+  const change = async (): Promise<void> => {
+    // The next pipeline does not wait for the replies, so a slow server gets as many writes as a fast one.
+    const pipelines: Promise<unknown>[] = [];
+    for (let dueMs = performance.now(); !done.signal.aborted; ) {
+      const commands: string[][] = [];
+      while (commands.length < WRITES_PER_PIPELINE) commands.push(...buildChange());
+      const replies = Promise.all(commands.map((args) => client.command(...args)));
+      replies.catch(() => done.abort());
+      pipelines.push(replies);
+      dueMs += (1000 * commands.length) / WRITES_PER_SECOND;
+      await delay(Math.max(0, dueMs - performance.now()));
+    }
+    await Promise.all(pipelines);
+  };
+  const [result] = await Promise.all([work().finally(() => done.abort()), change()]).finally(() =>
+    client.close(),
+  );
+  return result;
+}
