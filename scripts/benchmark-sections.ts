@@ -115,7 +115,7 @@ export const SECTIONS: readonly Section[] = [
       `In the first table each load reads ${FEW_COLLECTIONS} collections, at the leader of three nodes or at a Redis 7.0 with two replicas.`,
       'A script reads one collection and replies with its length. The writes change the collections that are being read.',
       "In the second table the node has the smallest memory budget. Its data exceeds its own cache, and fits into the system's file cache.",
-      'The clients are redis-benchmark, whose work on each element shares the cores with the servers.',
+      'The clients count the bytes of each reply instead of parsing it, which leaves the processors to the servers.',
     ],
     conclusion: [],
   }),

@@ -32,6 +32,8 @@ interface Reads {
 }
 
 interface ColdSample {
+  /** What the start and the warm-up have read, and so brought back into the file cache. */
+  readonly earlierDiskBytes: number;
   readonly cold: Reads;
   /** The same keys again. */
   readonly cached: Reads;
@@ -93,10 +95,14 @@ function createColdLoad(node: StoredNode, keyCount: number): Load<ColdSample> {
       const keys = Array.from({ length: Math.ceil(keyCount * READ_SHARE) }, () =>
         Math.floor(Math.random() * keyCount),
       );
-      const cold = await measureReads(node, keys);
-      if (cold.diskBytesPerRead === 0)
+      const earlierDiskBytes = readDiskBytes(node.pid, 'read');
+      if (earlierDiskBytes === 0)
         throw new Error(`no read has reached a disk: is ${node.dataDirectory} in memory?`);
-      return { cold, cached: await measureReads(node, keys) };
+      return {
+        earlierDiskBytes,
+        cold: await measureReads(node, keys),
+        cached: await measureReads(node, keys),
+      };
     },
   };
 }
@@ -123,6 +129,7 @@ export const cold: Part<ColdFigures> = {
       formatRow('not in the file cache', (sample) => sample.cold),
       formatRow('in the file cache', (sample) => sample.cached),
     ];
+    if (samples.length === 0) return [];
     return [
       {
         title: `One GET among ${keys.toLocaleString('en-US')} values of ${VALUE_BYTES / 1000} kB: medians`,

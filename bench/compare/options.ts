@@ -206,7 +206,7 @@ export function parseCompareOptions(args: readonly string[]): CompareOptions | u
       // A node looks every ten seconds whether it was idle, so this rest has at least one whole interval.
       restSeconds: quick ? 1 : 22,
     },
-    coldKeys: quick ? 6000 : 150_000,
+    coldKeys: quick ? 30_000 : 150_000,
     restart: quick
       ? { sizes: [10_000], storage: { checkpointInterval: '2s' } }
       : { sizes: [300_000, 3_000_000], storage: {} },

@@ -17,6 +17,8 @@ const TIMER_ERROR_MS = 2;
 const ECHOES = 200;
 const ECHO_LIMIT_MS = 300;
 const CORRECTIONS = 3;
+/** The proxy's own work takes less than this from each delay. Echoes that suggest more have waited for a processor. */
+const MAX_CORRECTION_MS = 0.2;
 const NEVER_WOKEN = new Int32Array(new SharedArrayBuffer(4));
 
 export class DelayLine {
@@ -43,7 +45,7 @@ export class DelayLine {
     this.#delayMs = wantedMs / 2;
     for (let count = 0; count < CORRECTIONS; count++) {
       const excessMs = (await measureEchoMs(client)) - wantedMs;
-      this.#delayMs = Math.max(0, this.#delayMs - excessMs / 2);
+      this.#delayMs = Math.max(wantedMs / 2 - MAX_CORRECTION_MS, this.#delayMs - excessMs / 2);
     }
     return await measureEchoMs(client).finally(() => client.destroy());
   }

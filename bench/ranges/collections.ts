@@ -19,12 +19,16 @@ export interface CollectionKind {
   /** The length of its reply. */
   readonly replyLength: number;
   fill(key: string): string[][];
-  /** Returns commands that change one element and keep the size. */
+  /** Returns commands that change one element. A read has the same size before, between and after them. */
   change(key: string, element: number): string[][];
 }
 
 const NUMBERS = Array.from({ length: ELEMENTS }, (_, number) => formatNumber(number));
 const MEMBERS = NUMBERS.map((number) => number.padEnd(ELEMENT_BYTES, 'x'));
+
+/** The ids of stream entries ascend, and all have the same length. */
+let lastEntryMs = 10 ** 12;
+const createEntryId = (): string => `${++lastEntryMs}-0`;
 
 export const COLLECTION_KINDS: readonly CollectionKind[] = [
   {
@@ -55,14 +59,19 @@ export const COLLECTION_KINDS: readonly CollectionKind[] = [
     args: [],
     replyLength: ELEMENTS,
     fill: (key) => [['SADD', key, ...MEMBERS]],
-    change: (key, element) => ['SREM', 'SADD'].map((command) => [command, key, MEMBERS[element]!]),
+    change: (key, element) => [
+      ['MULTI'],
+      ['SREM', key, MEMBERS[element]!],
+      ['SADD', key, MEMBERS[element]!],
+      ['EXEC'],
+    ],
   },
   {
     command: 'XRANGE',
     args: ['-', '+'],
     replyLength: ELEMENTS,
-    fill: (key) => MEMBERS.map((value) => ['XADD', key, '*', 'f', value]),
-    change: (key) => [['XADD', key, 'MAXLEN', String(ELEMENTS), '*', 'f', VALUE]],
+    fill: (key) => MEMBERS.map((value) => ['XADD', key, createEntryId(), 'f', value]),
+    change: (key) => [['XADD', key, 'MAXLEN', String(ELEMENTS), createEntryId(), 'f', VALUE]],
   },
 ];
 
@@ -73,20 +82,22 @@ export interface Collections {
   readonly count: number;
 }
 
-/** `number` has twelve digits, or is the placeholder of redis-benchmark for them. */
-export const formatCollectionKey = ({ kind, prefix }: Collections, number: string): string =>
-  `${prefix}:${kind.command}:${number}`;
+const formatCollectionKey = ({ kind, prefix }: Collections, number: number): string =>
+  `${prefix}:${kind.command}:${formatNumber(number)}`;
+
+export const listCollectionKeys = (collections: Collections): string[] =>
+  Array.from({ length: collections.count }, (_, number) => formatCollectionKey(collections, number));
 
 export function fillCollections(port: number, collections: Collections): Promise<void> {
   return sendInBatches(port, { count: collections.count, batchSize: COLLECTIONS_PER_BATCH }, (number) =>
-    collections.kind.fill(formatCollectionKey(collections, formatNumber(number))),
+    collections.kind.fill(formatCollectionKey(collections, number)),
   );
 }
 
-/** Rejects unless the last collection is whole. redis-benchmark would count empty replies like any others. */
+/** Rejects unless the last collection is whole. The load only checks that all replies have the same size. */
 export async function checkCollections(port: number, collections: Collections): Promise<void> {
   const { command, args, replyLength } = collections.kind;
-  const key = formatCollectionKey(collections, formatNumber(collections.count - 1));
+  const key = formatCollectionKey(collections, collections.count - 1);
   const reply = await callOnce(port, command, key, ...args);
   if (!Array.isArray(reply) || reply.length !== replyLength)
     throw new Error(`${command} ${key} does not reply with ${ELEMENTS} elements`);
@@ -101,21 +112,17 @@ export async function withChanges<T>(
   const client = await RespClient.connect({ host: '127.0.0.1', port, timeoutMs: REPLY_TIMEOUT_MS });
   const pick = (count: number): number => Math.floor(Math.random() * count);
   const buildChange = (): string[][] =>
-    collections.kind.change(
-      formatCollectionKey(collections, formatNumber(pick(collections.count))),
-      pick(ELEMENTS),
-    );
+    collections.kind.change(formatCollectionKey(collections, pick(collections.count)), pick(ELEMENTS));
   const done = new AbortController();
   const change = async (): Promise<void> => {
     // The next pipeline does not wait for the replies, so a slow server gets as many writes as a fast one.
     const pipelines: Promise<unknown>[] = [];
     for (let dueMs = performance.now(); !done.signal.aborted; ) {
-      const commands: string[][] = [];
-      while (commands.length < WRITES_PER_PIPELINE) commands.push(...buildChange());
+      const commands = Array.from({ length: WRITES_PER_PIPELINE }, buildChange).flat();
       const replies = Promise.all(commands.map((args) => client.command(...args)));
       replies.catch(() => done.abort());
       pipelines.push(replies);
-      dueMs += (1000 * commands.length) / WRITES_PER_SECOND;
+      dueMs += (1000 * WRITES_PER_PIPELINE) / WRITES_PER_SECOND;
       await delay(Math.max(0, dueMs - performance.now()));
     }
     await Promise.all(pipelines);

@@ -24,7 +24,7 @@ import { median } from '../support/statistics.js';
 import { FILLING, StoredNode, waitUntilStored } from '../support/stored-node.js';
 import { temporaryDirectory } from '../support/temporary-directory.js';
 import { startReplicated } from '../systems/redis.js';
-import { CLIENTS, createCommandRunner, type FindPort, RANDOM } from '../types/commands.js';
+import { CLIENTS, type FindPort } from '../types/commands.js';
 import {
   COLLECTION_KINDS,
   type Collections,
@@ -32,10 +32,11 @@ import {
   ELEMENT_BYTES,
   ELEMENTS,
   fillCollections,
-  formatCollectionKey,
+  listCollectionKeys,
   WRITES_PER_SECOND,
   withChanges,
 } from './collections.js';
+import { createEqualRepliesRunner } from './equal-replies.js';
 import { startQuietRedis } from './single-redis.js';
 import { listUnionContenders, type UnionSample } from './union.js';
 
@@ -62,11 +63,11 @@ const CHANGED = listCollections('changed', FEW_COLLECTIONS);
 
 function createRead(findPort: FindPort, collections: Collections): Load {
   const { command, args } = collections.kind;
-  const commands = [[command, formatCollectionKey(collections, RANDOM), ...args]];
+  const commands = listCollectionKeys(collections).map((key) => [command, key, ...args]);
   return {
     name: command,
     prepare: async () => await checkCollections(await findPort(), collections),
-    run: createCommandRunner(findPort, { commands, range: collections.count }),
+    run: createEqualRepliesRunner(findPort, commands),
   };
 }
 
@@ -74,13 +75,13 @@ function createScriptRead(findPort: FindPort, collections: Collections): Load {
   const { command, args } = collections.kind;
   const source = `return #redis.call('${command}', KEYS[1], unpack(ARGV))`;
   const hash = createHash('sha1').update(source).digest('hex');
-  const commands = [['EVALSHA', hash, '1', formatCollectionKey(collections, RANDOM), ...args]];
+  const commands = listCollectionKeys(collections).map((key) => ['EVALSHA', hash, '1', key, ...args]);
   return {
     name: `${command} in a script`,
     prepare: async () => {
       await callOnce(await findPort(), 'SCRIPT', 'LOAD', source);
     },
-    run: createCommandRunner(findPort, { commands, range: collections.count }),
+    run: createEqualRepliesRunner(findPort, commands),
   };
 }
 
@@ -189,7 +190,7 @@ function tabulateUnion({ unionMembers, union }: RangesFigures): Table[] {
 
 export const ranges: Part<RangesFigures> = {
   name: 'ranges',
-  packages: () => ['redis-server', 'redis-tools'],
+  packages: () => ['redis-server'],
   async measure(run) {
     const { timesCache, unionMembers } = run.options.ranges;
     const seconds = run.options.seconds * SHARE_OF_SECONDS;

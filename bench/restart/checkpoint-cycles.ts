@@ -2,6 +2,7 @@
  * Divides a steady load of writes into cycles, from the end of one checkpoint to the end of the next. A whole cycle has all the
  * disk bytes of its writes. Shortly before the end of a cycle, the log that a restart must replay is at its longest.
  */
+import { median } from '../support/statistics.js';
 
 /** Cycles differ a little, so a share closer to 1 would often be overtaken by the end of the checkpoint. */
 const LATE_SHARE = 0.85;
@@ -35,10 +36,11 @@ export class CheckpointCycles {
     this.#start = totals;
   }
 
-  /** Whether the current cycle has had most of the writes that the one before it had. */
+  /** Whether the current cycle has had most of the writes of a usual one. */
   get isLate(): boolean {
-    const previous = this.all.at(-1);
-    if (previous === undefined || this.#latest === undefined || this.#start === undefined) return false;
-    return this.#latest.writes - this.#start.writes >= LATE_SHARE * previous.writes;
+    if (this.all.length === 0 || this.#latest === undefined || this.#start === undefined) return false;
+    return (
+      this.#latest.writes - this.#start.writes >= LATE_SHARE * median(this.all.map(({ writes }) => writes))
+    );
   }
 }

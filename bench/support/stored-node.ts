@@ -10,6 +10,7 @@ import { type TemporaryDirectory, temporaryDirectory } from './temporary-directo
 import { waitFor } from './wait.js';
 
 const CHECKPOINT_TIMEOUT_MS = 180_000;
+const STOP_TIMEOUT_MS = 120_000;
 const POLL_MS = 200;
 
 /** The settings of a node that is being filled: `waitUntilStored` then takes seconds, not minutes. */
@@ -80,11 +81,17 @@ export class StoredNode {
     return waitUntilStored(this.port, [this.dataDirectory]);
   }
 
-  /** Resolves when the process has ended. A clean stop gets all the time that it takes. */
+  /** Resolves when the process has ended. A clean stop gets enough time for a large checkpoint. */
   async stop(signal: 'SIGTERM' | 'SIGKILL' = 'SIGTERM'): Promise<void> {
-    this.#process?.kill(signal);
-    await this.#process?.exited;
+    const running = this.#process;
+    if (running === undefined) return;
     this.#process = undefined;
+    running.kill(signal);
+    const timer = setTimeout(() => running.kill('SIGKILL'), STOP_TIMEOUT_MS);
+    const code = await running.exited;
+    clearTimeout(timer);
+    if (signal === 'SIGTERM' && code !== 0)
+      throw new Error(`the node has not stopped cleanly: ${running.output()}`);
   }
 
   async remove(): Promise<void> {

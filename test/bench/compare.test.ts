@@ -429,8 +429,8 @@ describe('Debian packages', () => {
   const MEASURES_BY_PACKAGES = {
     '': 'limits scale-out disk latency shards optimizations repair slow-replica near grpc memory simulator ring-load scale soak cold restart',
     [TOOLS]: 'set-plain get-plain set-plain-pipelined engines users tls sizes valkey minimal deployed tail',
-    [REDIS]: 'set-pipelined get-pipelined script-hot script-spread types footprint client moving ranges',
-    'redis-server': 'growth',
+    [REDIS]: 'set-pipelined get-pipelined script-hot script-spread types footprint client moving',
+    'redis-server': 'growth ranges',
     [`${ETCD} ${TOOLS}`]: 'failover',
     [`${ETCD} ${REDIS}`]: 'strings',
     [ALL]: 'set get',

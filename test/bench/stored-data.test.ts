@@ -26,7 +26,7 @@ describe('cycles of checkpoints', () => {
     expect(observe([7, 10], [8, 50], [8, 90], [9, 150]).all).toEqual([{ writes: 100, diskBytes: 300 }]);
   });
 
-  test('are late after most of the writes of the previous cycle, until the checkpoint ends', () => {
+  test('are late after most of the writes of a usual cycle, until the checkpoint ends', () => {
     const whole = [
       [7, 10],
       [8, 50],
@@ -94,7 +94,12 @@ describe('tables', () => {
       other: { p50Ms: 3 * ms, p99Ms: 4 * ms },
     });
     expect(
-      render(cold.tables({ keys: 1, samples: [{ cold: read(8200, 1), cached: read(0, 0.1) }] })),
+      render(
+        cold.tables({
+          keys: 1,
+          samples: [{ earlierDiskBytes: 1, cold: read(8200, 1), cached: read(0, 0.1) }],
+        }),
+      ),
     ).toContain(
       '| not in the file cache | 8.2 | 1.00 | 2.00 | 3.00 | 4.00 |\n| in the file cache | 0.0 | 0.10 | 0.20 | 0.30 | 0.40 |',
     );

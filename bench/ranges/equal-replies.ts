@@ -1,0 +1,94 @@
+/**
+ * A closed-loop generator for requests whose replies all have the same size. It counts bytes instead of parsing them: redis-benchmark
+ * needs more time to parse a reply of 100 elements than Redis needs to write it, and so would measure itself.
+ */
+import { connect, type Socket } from 'node:net';
+import type { Load } from '../compare/rounds.js';
+import { encodeRequest } from '../load/connection.js';
+import { ReplyCounter } from '../load/reply-counter.js';
+import { CLIENTS, type FindPort } from '../types/commands.js';
+
+const HOST = '127.0.0.1';
+const REPLY_TIMEOUT_MS = 60_000;
+const READ_BUFFER = Buffer.allocUnsafeSlow(64 * 1024);
+const ERROR_MARK = '-'.charCodeAt(0);
+
+/** Returns the size of the reply to one request. */
+async function fetchReplyBytes(port: number, request: Buffer): Promise<number> {
+  const socket = connect({ host: HOST, port, signal: AbortSignal.timeout(REPLY_TIMEOUT_MS) });
+  let bytes = 0;
+  let replies = 0;
+  const counter = new ReplyCounter(() => void replies++);
+  socket.write(request);
+  for await (const chunk of socket as AsyncIterable<Buffer>) {
+    bytes += chunk.length;
+    counter.push(chunk);
+    if (replies > 0) return bytes;
+  }
+  throw new Error(`port ${port} has closed the connection`);
+}
+
+/** Sends random requests until the time is over, and resolves with the number of replies. */
+function runClient(
+  port: number,
+  requests: readonly Buffer[],
+  replyBytes: number,
+  endMs: number,
+  sockets: Socket[],
+): Promise<number> {
+  return new Promise((resolve, reject) => {
+    let replies = 0;
+    let receivedBytes = 0;
+    const send = (): void => void socket.write(requests[Math.floor(Math.random() * requests.length)]!);
+    const callback = (length: number): boolean => {
+      const isError = receivedBytes === 0 && READ_BUFFER[0] === ERROR_MARK;
+      receivedBytes += length;
+      if (isError) reject(new Error(READ_BUFFER.toString('latin1', 0, length).trim()));
+      else if (receivedBytes > replyBytes) reject(new Error(`a reply has more than ${replyBytes} bytes`));
+      else if (receivedBytes === replyBytes) {
+        receivedBytes = 0;
+        replies++;
+        if (performance.now() < endMs) send();
+        else resolve(replies);
+      }
+      return true;
+    };
+    const socket = connect(
+      { host: HOST, port, noDelay: true, onread: { buffer: READ_BUFFER, callback } },
+      send,
+    );
+    socket
+      .on('error', reject)
+      .on('close', () => reject(new Error(`no reply of ${replyBytes} bytes from port ${port}`)));
+    sockets.push(socket);
+  });
+}
+
+/** Returns a function that sends the commands in random order for some time, and returns the replies a second. */
+export function createEqualRepliesRunner(
+  findPort: FindPort,
+  commands: readonly (readonly string[])[],
+): Load['run'] {
+  const requests = commands.map(encodeRequest);
+  return async (seconds) => {
+    const port = await findPort();
+    const replyBytes = await fetchReplyBytes(port, requests[0]!);
+    const sockets: Socket[] = [];
+    const close = (): void => {
+      for (const socket of sockets) socket.destroy();
+    };
+    // A client waits forever for the rest of a reply that is too short.
+    const timer = setTimeout(close, seconds * 1000 + REPLY_TIMEOUT_MS);
+    try {
+      const startedMs = performance.now();
+      const endMs = startedMs + seconds * 1000;
+      const counts = await Promise.all(
+        Array.from({ length: CLIENTS }, () => runClient(port, requests, replyBytes, endMs, sockets)),
+      );
+      return (1000 * counts.reduce((sum, count) => sum + count)) / (performance.now() - startedMs);
+    } finally {
+      clearTimeout(timer);
+      close();
+    }
+  };
+}
