@@ -19,7 +19,7 @@ export interface CollectionKind {
   /** The length of its reply. */
   readonly replyLength: number;
   fill(key: string): string[][];
-  /** Returns commands that change one element. A read has the same size before, between and after them. */
+  /** Returns commands that change one element. All elements keep the same size. */
   change(key: string, element: number): string[][];
 }
 
@@ -59,12 +59,7 @@ export const COLLECTION_KINDS: readonly CollectionKind[] = [
     args: [],
     replyLength: ELEMENTS,
     fill: (key) => [['SADD', key, ...MEMBERS]],
-    change: (key, element) => [
-      ['MULTI'],
-      ['SREM', key, MEMBERS[element]!],
-      ['SADD', key, MEMBERS[element]!],
-      ['EXEC'],
-    ],
+    change: (key, element) => ['SREM', 'SADD'].map((command) => [command, key, MEMBERS[element]!]),
   },
   {
     command: 'XRANGE',
@@ -94,7 +89,7 @@ export function fillCollections(port: number, collections: Collections): Promise
   );
 }
 
-/** Rejects unless the last collection is whole. The load only checks that all replies have the same size. */
+/** Rejects unless the last collection is whole. The load only checks that the elements of all replies have the same size. */
 export async function checkCollections(port: number, collections: Collections): Promise<void> {
   const { command, args, replyLength } = collections.kind;
   const key = formatCollectionKey(collections, collections.count - 1);

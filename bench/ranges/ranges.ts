@@ -202,7 +202,7 @@ export const ranges: Part<RangesFigures> = {
       { name: 'redis', seconds, warmUpSeconds: 2 * seconds, start: startFilledReplicas },
     ]);
     const uncached = await measureInRounds(run, [
-      { name: 'quoin', seconds, warmUpSeconds: 10 * seconds, start: () => startSmallNodes(large) },
+      { name: 'quoin', seconds, warmUpSeconds: 15 * seconds, start: () => startSmallNodes(large) },
       { name: 'redis', seconds, warmUpSeconds: seconds, start: () => startFilledRedis(large) },
     ]);
     const union = await measureInRounds(run, listUnionContenders(unionMembers));

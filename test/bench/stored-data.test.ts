@@ -5,6 +5,7 @@ import { parseCompareOptions } from '../../bench/compare/options.js';
 import { renderMarkdownTable, type Table } from '../../bench/compare/table.js';
 import { deployed } from '../../bench/deployed/deployed.js';
 import { ELEMENT_BYTES, ELEMENTS } from '../../bench/ranges/collections.js';
+import { createReplySizer } from '../../bench/ranges/equal-replies.js';
 import { ranges } from '../../bench/ranges/ranges.js';
 import { CheckpointCycles } from '../../bench/restart/checkpoint-cycles.js';
 import { restart } from '../../bench/restart/restart.js';
@@ -42,6 +43,15 @@ test('the collections of `ranges` are too large to be inline', () => {
   expect(ELEMENTS * ELEMENT_BYTES).toBeGreaterThan(
     Math.max(LIMITS.maxInlineBytes, LIMITS.maxInlineHashBytes),
   );
+});
+
+test('the size of a reply follows from its first line', () => {
+  const encode = (elements: number): Buffer =>
+    Buffer.from(`*${elements}\r\n${'$2\r\nab\r\n'.repeat(elements)}`);
+  const computeSize = createReplySizer(encode(100));
+  for (const elements of [100, 99, 0])
+    expect(computeSize(encode(elements).subarray(0, 8))).toBe(encode(elements).length);
+  expect(createReplySizer(Buffer.from(':100\r\n'))(Buffer.from(':99\r\n'))).toBe(5);
 });
 
 test('`tail` has the default interval between checkpoints, unless the run is shortened', () => {
