@@ -167,7 +167,7 @@ async function startFilledRedis(all: readonly Collections[]): ReturnType<Contend
 
 function computeSmallestCacheBytes(): number {
   divideMemoryBudget(LIMITS.minMemoryBytes);
-  const cacheBytes = LIMITS.maxCachedOrderBytes;
+  const cacheBytes = LIMITS.maxCachedOrderBytes + LIMITS.maxCachedRangeBytes;
   divideMemoryBudget();
   return cacheBytes;
 }
