@@ -9,6 +9,7 @@ import { VERSION } from './version.js';
 /** The default level of anything that does not specify one. */
 export const FIRST_LEVEL = 1;
 
+/** It does not rise, because the data of every earlier release must open. */
 export const LOWEST_LEVEL = 1;
 export const HIGHEST_LEVEL = 3;
 

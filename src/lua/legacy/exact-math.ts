@@ -2,8 +2,8 @@
  * Powers, logarithms and trigonometric functions that give the same result on every machine. JavaScript leaves their last digits
  * to the engine, and replicas may run different engines, so they are computed in high-precision fixed point and rounded once.
  *
- * Legacy: only scripts of level 1 (Quoin 0.3) run on every replica and need these digits. This file can go when `LOWEST_LEVEL` rises
- * above 1. The search for the first key of a script is a counted run at any level, and can then use `Math`.
+ * Legacy: only scripts of level 1 (Quoin 0.3) run on every replica and need these digits. This file stays as long as logs of that
+ * level are read. The search for the first key of a script is a counted run at any level, but could use `Math`.
  */
 import { scale } from '../scale.js';
 

@@ -1,7 +1,7 @@
 /**
  * The latest RDB version and the types of values that RESTORE accepts at level 1. They never change.
  *
- * Legacy: only entries of level 1 (Quoin 0.3) need this file. It can go when `LOWEST_LEVEL` rises above 1.
+ * Legacy: only entries of level 1 (Quoin 0.3) need this file. It stays as long as logs of that level are read.
  */
 
 export const LATEST_VERSION = 12;
