@@ -71,8 +71,10 @@ export async function commitSteps(
 ): Promise<Reply[][] | undefined> {
   const args = encodeCommit(bucket, steps, options);
   if (args instanceof ErrorReply) throw toQuoinError(args);
-  const replies = await submit(gateway, 'quoin.exec', bucket, args, { session: options.session });
-  if (replies instanceof NullArray) return undefined;
+  const reply = await submit(gateway, 'quoin.exec', bucket, args, { session: options.session });
+  if (reply instanceof NullArray) return undefined;
+  // A retry gets the reply of its first attempt, which over the Redis protocol was a command outside a transaction.
+  const replies = options.session === undefined || isArrayReply(reply) ? reply : [reply];
   let next = options.rollsBack === true ? 1 : 0;
   const count = steps.reduce((sum, { commands }) => sum + commands.length, next);
   if (!isArrayReply(replies) || replies.length !== count) throw unexpectedReply('quoin.exec');

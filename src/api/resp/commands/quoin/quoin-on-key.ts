@@ -17,6 +17,7 @@ import { getdel } from '../../../../commands/string/getdel.js';
 import { incrby } from '../../../../commands/string/incrby.js';
 import { ErrorReply } from '../../../../keyspace/reply.js';
 import { encodeExpiringIncrement, unwrapSum } from '../../../operations/counters.js';
+import { unwrapFencedReply } from '../../../operations/fencing.js';
 import { buildTouch } from '../../../operations/keys.js';
 import type { ReplyTransform } from '../../session/transaction.js';
 import type { ConnectionCommand } from '../connection-command.js';
@@ -27,6 +28,8 @@ export const WRITE_OPTIONS: ReadonlySet<string> = new Set(['token', 'stamp']);
 const WRITE_OPTIONS_SYNTAX = '[TOKEN token] [STAMP session sequence acknowledged-below version]';
 const INCREMENT_OPTIONS: ReadonlySet<string> = new Set([...WRITE_OPTIONS, 'ttl']);
 const SUM: ReplyTransform = { transform: unwrapSum };
+/** A retry gets the reply of its first attempt, which over HTTP was a transaction of this one command. */
+const ONLY_REPLY: ReplyTransform = { transform: unwrapFencedReply };
 
 /** `argumentCount` is the number of positional arguments after the key. */
 function onKey(
@@ -60,7 +63,8 @@ function onKey(
         return submitBucketCall(client, server, quoinExec, callArgs, transaction, options, SUM);
       }
       const command = definition === pexpire ? buildTouch(args[0]!, args[1]!) : { definition, args };
-      return submitBucketCall(client, server, command.definition, callArgs, command.args, options, undefined);
+      const transform = options.session === undefined ? undefined : ONLY_REPLY;
+      return submitBucketCall(client, server, command.definition, callArgs, command.args, options, transform);
     },
   };
 }
