@@ -44,6 +44,7 @@ const SCRIPTS = [
   'redis.setresp(3) return redis.call(unpack(ARGV))',
   "redis.call('incr', 'counter') local reply = redis.call(unpack(ARGV)) redis.call('publish', 'c', 'm') return reply",
   "redis.call('set', KEYS[1], cjson.encode({math.random(1000), ARGV[1]})) return redis.call('time')",
+  "return {redis.pcall('select', 0), redis.pcall('select', 1)}",
 ].map(bytes);
 
 const sha1 = (source: Buffer): string => createHash('sha1').update(source).digest('hex');
@@ -168,6 +169,8 @@ export function createMakers(test: TestMachine, listNames: () => readonly string
           pick(4) === 0 ? (['quoin.eval', ...makers['quoin.eval']!(pick)] as const) : nextCommand(pick);
         return { bucketId: 0, definition: command(name), args: words.map(bytes) };
       });
+      if (pick(3) === 0)
+        commands.unshift({ bucketId: 0, definition: command('quoin.atomic'), args: [target] });
       return encodeTransaction(target, watched, commands);
     },
     'quoin.open-bucket': otherBucket,
@@ -189,7 +192,7 @@ export function createMakers(test: TestMachine, listNames: () => readonly string
       1 + pick(9),
       one(pick, ['keys', 'values']),
     ],
-    'quoin.lock': () => ['lock', 0, 3000],
+    'quoin.lock': (pick) => [one(pick, ['lock', 'lock', key(pick)]), 0, 3000],
     'quoin.unlock': (pick) => ['lock', pick(2) * findVersion('lock')],
     'quoin.atomic': (pick) => [key(pick)],
     'quoin.place': (pick) => {

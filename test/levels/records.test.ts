@@ -20,9 +20,9 @@ test.each(RELEASED)('level %i has what it had when it was released', (level) => 
   expect(differencesFrom(recorded, contentsOf(level, SOURCES)), advice).toEqual([]);
 });
 
-test('this release speaks the latest released level, and the levels of all that it has', () => {
+test('this release speaks every released level, and the levels of all that it has', () => {
   const latest = Math.max(...RELEASED);
-  expect(LOWEST_LEVEL).toBeLessThanOrEqual(Math.min(latest, Math.max(FIRST_LEVEL, HIGHEST_LEVEL - 1)));
+  expect(LOWEST_LEVEL, 'the data of every release must open').toBe(FIRST_LEVEL);
   expect([latest, latest + 1]).toContain(HIGHEST_LEVEL);
   const beyond = differencesFrom(
     contentsOf(HIGHEST_LEVEL, SOURCES),
