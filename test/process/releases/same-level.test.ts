@@ -1,50 +1,83 @@
-/** The release that introduced level 2 and this checkout serve as one cluster at that level, and open each other's directories. */
+/** The release that introduced a level and this checkout serve as one cluster at that level, and open each other's directories. */
 import { join } from 'node:path';
 import { Redis } from 'ioredis';
 import { expect, onTestFinished, test } from 'vitest';
 import { ROOT } from '../../../bench/support/checkout.js';
-import { type Release, readRelease, unpackRelease } from '../../../bench/support/releases.js';
+import { readRelease, unpackRelease } from '../../../bench/support/releases.js';
+import { HIGHEST_LEVEL } from '../../../src/base/levels.js';
 import { Fleet, TIMEOUT_MS } from '../../support/processes/fleet.js';
 import { requireTools } from '../../support/tools.js';
 
 requireTools('tar');
 
-/** A script's effects, an inline hash and HyperLogLog all need level 2. */
+/** Level 1 runs the script on every replica. Level 2 logs its effects, and stores a new hash inline. */
 const WRITE = `
   redis.call('RPUSH', 'steps', ARGV[1])
-  redis.call('HSET', 'versions', ARGV[1], ARGV[2])
-  return redis.call('PFADD', 'seen', ARGV[1])`;
+  return redis.call('HSET', 'places', ARGV[1], ARGV[2])`;
 
-test('a cluster of 0.4.0 is updated node by node and goes back, after a crash of each node', async () => {
+async function prepareFleet(raiseLevelAfter: string): Promise<Fleet> {
   const fleet = await Fleet.prepare({
     hasElections: true,
-    cluster: { raiseLevelAfter: 'never' },
+    cluster: { raiseLevelAfter },
     sections: { buckets: [{ name: 'default', keys: 'together' }] },
   });
   onTestFinished(() => fleet.stop());
-  const released = unpackRelease('0.4.0', join(fleet.directory, 'released'));
-  const versions = new Map<string, string>();
+  return fleet;
+}
 
-  const writeAndRead = async (id: string, step: string, { version }: Release): Promise<void> => {
+/** Returns a function that adds a step through a node, and expects all steps so far. */
+function trackSteps(fleet: Fleet): (id: string, step: string) => Promise<void> {
+  const places = new Map<string, string>();
+  return async (id, step) => {
     await fleet.untilReady();
     const redis = new Redis(`redis://${fleet.node(id).resp}`, { commandTimeout: TIMEOUT_MS });
     try {
-      await redis.eval(WRITE, 0, step, version);
-      versions.set(step, version);
-      expect(await redis.lrange('steps', 0, -1)).toEqual([...versions.keys()]);
-      expect(await redis.hgetall('versions')).toEqual(Object.fromEntries(versions));
-      expect(await redis.pfcount('seen')).toBe(versions.size);
+      await redis.eval(WRITE, 0, step, id);
+      places.set(step, id);
+      expect(await redis.lrange('steps', 0, -1)).toEqual([...places.keys()]);
+      expect(await redis.hgetall('places')).toEqual(Object.fromEntries(places));
     } finally {
       redis.disconnect();
     }
   };
+}
 
-  for (const { id } of fleet.nodes) fleet.startNode(id, { program: released.program });
-  await writeAndRead('n1', 'start', released);
-  for (const [step, release] of Object.entries({ update: readRelease(ROOT), rollback: released }))
-    for (const { id } of fleet.nodes) {
-      await fleet.kill(id);
-      fleet.startNode(id, { program: release.program });
-      await writeAndRead(id, `${step} of ${id}`, release);
-    }
+async function fetchLevel(fleet: Fleet): Promise<number> {
+  const response = await fetch(`http://${fleet.node('n1').http}/v1/nodes`);
+  return ((await response.json()) as { readonly level: number }).level;
+}
+
+test.each([
+  ['0.4.0', 2],
+  ['0.5.0', 3],
+] as const)(
+  'a cluster of %s is updated node by node at level %i and goes back, after a crash of each node',
+  async (version, level) => {
+    const fleet = await prepareFleet('never');
+    const writeAndRead = trackSteps(fleet);
+    const released = unpackRelease(version, join(fleet.directory, 'released'));
+    for (const { id } of fleet.nodes) fleet.startNode(id, { program: released.program });
+    await writeAndRead('n1', 'start');
+    for (const [step, { program }] of Object.entries({ update: readRelease(ROOT), rollback: released }))
+      for (const { id } of fleet.nodes) {
+        await fleet.kill(id);
+        fleet.startNode(id, { program });
+        await writeAndRead(id, `${step} of ${id}`);
+      }
+    expect(await fetchLevel(fleet)).toBe(level);
+  },
+);
+
+test('the directories of a crashed cluster of 0.3.0 open, and rise from level 1 to the highest', async () => {
+  const fleet = await prepareFleet('0s');
+  const writeAndRead = trackSteps(fleet);
+  const { program } = unpackRelease('0.3.0', join(fleet.directory, 'released'));
+  const ids = fleet.nodes.map(({ id }) => id);
+  for (const id of ids) fleet.startNode(id, { program });
+  await writeAndRead('n1', 'start');
+  await fleet.kill(...ids);
+  for (const id of ids) fleet.startNode(id);
+  await writeAndRead('n2', 'opened');
+  await expect.poll(() => fetchLevel(fleet), { timeout: TIMEOUT_MS, interval: 200 }).toBe(HIGHEST_LEVEL);
+  await writeAndRead('n3', 'raised');
 });
