@@ -6,26 +6,12 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { Queue, Worker } from 'bullmq';
 import { Redis } from 'ioredis';
 import { createClient, createSentinel } from 'redis';
+import { connection, sentinels } from './sentinel-options.mjs';
 
 const PAUSE_MS = 100;
 const PROXY_URL = 'redis://127.0.0.1:6379';
 /** A job whose delivery is lost returns when its lock has expired. With BullMQ's defaults that takes a minute. */
 const STALLED_JOBS = { lockDuration: 5000, stalledInterval: 2000, maxStalledCount: 100 };
-
-const sentinels = ['10.0.0.1', '10.0.0.2', '10.0.0.3'].map((host) => ({ host, port: 7001 }));
-
-const connection = {
-  name: 'mymaster',
-  sentinels,
-  failoverDetector: true,
-  connectTimeout: 1000,
-  disconnectTimeout: 100,
-  socketTimeout: 30_000,
-  sentinelCommandTimeout: 1000,
-  sentinelReconnectStrategy: () => 1000,
-  retryStrategy: () => 100,
-  maxRetriesPerRequest: null,
-};
 
 const client = createSentinel({
   name: 'mymaster',

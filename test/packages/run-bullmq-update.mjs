@@ -1,15 +1,19 @@
 /**
- * Queues of BullMQ in the bucket whose URL is the argument, while its cluster is updated. The program prints `completed` for each
- * job of the busy queue, and obeys two lines on standard input:
+ * Queues of BullMQ in the bucket `default`, while its cluster is updated. The arguments are a route (`node`, `HAProxy` or `Sentinel`)
+ * and its addresses. The program prints `completed` for each job of the busy queue, and obeys two lines on standard input:
  *
  * - `park NAME` fills a new queue with active, waiting, prioritized and delayed jobs and a parent, and prints `parked NAME`;
  * - `finish` lets all jobs complete. The exit code is 0 if no call has failed and each job has completed once.
+ *
+ * A client that fails over repeats commands whose reply it has lost (`docs/start/failover.md`). So on those routes jobs have ids,
+ * a job may run again, and a repeated completion may be rejected. On the route `node` none of this is allowed.
  */
 import assert from 'node:assert/strict';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Scene, until } from './bullmq-scene.mjs';
 import { Place } from './place.mjs';
+import { connection } from './sentinel-options.mjs';
 
 const PAUSE_MS = 150;
 const HOUR_MS = 3_600_000;
@@ -18,8 +22,18 @@ const ACTIVE_JOBS = 2;
 const CONNECTION_ERRORS = ['ECONNREFUSED', 'ECONNRESET', 'EPIPE'];
 /** The kinds of jobs in the busy queue. A job with `attempts` fails once. */
 const KINDS = [{}, { delay: 400 }, { priority: 3 }, { attempts: 2, backoff: 100 }];
+/** A job whose delivery is lost returns when its lock has expired. */
+const FAILOVER_TIMERS = { drainDelay: 5, lockDuration: 5000, skipLockRenewal: true, maxStalledCount: 100 };
+const REPEATED_COMPLETION = /^(Missing lock|Lock mismatch) for job|is not in the active state/;
 
-const place = new Place(process.argv[2], 'bullmq:update');
+const [route, ...addresses] = process.argv.slice(2);
+const failsOver = route !== 'node';
+const places = addresses.map((address) => new Place(`redis://${address}/0`, `bullmq:${route}`));
+const [place] = places;
+if (route === 'Sentinel') place.options = { ...connection, sentinels: places.map(({ options }) => options) };
+
+const isExpected = ({ code, message }) =>
+  CONNECTION_ERRORS.includes(code) || (failsOver && REPEATED_COMPLETION.test(message));
 
 /** A queue that records which jobs were added, ran to their end, and were reported as completed. */
 class CountedQueue {
@@ -33,7 +47,8 @@ class CountedQueue {
   }
 
   async add(options) {
-    const job = await this.scene.queue.add('job', {}, options);
+    const jobId = failsOver ? `job-${this.added.length}` : undefined;
+    const job = await this.scene.queue.add('job', {}, { ...options, jobId });
     this.added.push(job.id);
     return job;
   }
@@ -43,16 +58,18 @@ class CountedQueue {
       await run(job);
       this.#ran.push(job.id);
     };
-    return this.scene.worker(runAndRecord, { concurrency: ACTIVE_JOBS, stalledInterval: 2000 });
+    const timers = { stalledInterval: 2000, ...(failsOver ? FAILOVER_TIMERS : {}) };
+    return this.scene.worker(runAndRecord, { concurrency: ACTIVE_JOBS, ...timers });
   }
 
   async check() {
     const { scene, added } = this;
-    const listErrors = () => scene.errors.filter(({ code }) => !CONNECTION_ERRORS.includes(code));
+    const listErrors = () => scene.errors.filter((error) => !isExpected(error));
     const isOver = () => listErrors().length > 0 || this.#reported.length >= added.length;
     await until(`all jobs of ${scene.name} are reported`, isOver);
     assert.deepEqual(listErrors(), []);
-    assert.deepEqual(this.#ran.toSorted(), added.toSorted());
+    const ran = failsOver ? [...new Set(this.#ran)] : this.#ran;
+    assert.deepEqual(ran.toSorted(), added.toSorted());
     assert.deepEqual(this.#reported.toSorted(), added.toSorted());
     const counts = Object.entries(await scene.queue.getJobCounts()).filter(([, count]) => count > 0);
     assert.deepEqual(counts, [['completed', added.length]]);

@@ -35,7 +35,9 @@ afterAll(() => site.close());
 
 test('the clients have the options that the manual gives', () => {
   const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8');
-  const programs = read('test/packages/failover.mjs') + read('test/packages/failover.py');
+  const programs = ['sentinel-options.mjs', 'failover.mjs', 'failover.py']
+    .map((name) => read(`test/packages/${name}`))
+    .join('');
   const examples = [...read('docs/start/failover.md').matchAll(/```(?:js|python)\n(.*?)```/gs)];
   expect(examples).toHaveLength(4);
   for (const [, example] of examples) expect(programs).toContain(example);

@@ -2,20 +2,23 @@
  * A real cluster is updated node by node, goes back, and is updated for good, while clients work on strings and collections, run
  * scripts, watch keys and process the jobs of BullMQ.
  *
- * `fixtures/release-0.3.0.tar.br` is the package of the earlier release (`scripts/release-fixture.mjs`). Nodes n1 and n2 are
+ * `fixtures/release-0.4.0.tar.br` is the package of the earlier release (`scripts/release-fixture.mjs`). Nodes n1 and n2 are
  * servers, and n3 is inside an application. As `docs/operate/updates.md` says, only `/readyz` decides when the next node stops.
+ * Queues work at one node and through HAProxy all the time. Nodes of 0.4 are not Sentinels, so that route starts after the last one.
  */
-import { readdirSync, readFileSync, statSync } from 'node:fs';
+import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { crc32 } from 'node:zlib';
 import { Redis } from 'ioredis';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { ROOT } from '../../../bench/support/checkout.js';
+import { freeBasePort } from '../../../bench/support/ports.js';
+import { type RunningProcess, startProcess } from '../../../bench/support/processes.js';
 import { type Release, readRelease, unpackRelease } from '../../../bench/support/releases.js';
 import { waitFor } from '../../../bench/support/wait.js';
 import { HIGHEST_LEVEL } from '../../../src/base/levels.js';
-import type * as Client from '../../../src/client/index.js';
+import * as Client from '../../../src/client/index.js';
 import { quoin } from '../../cli/memory-io.js';
 import { Fleet, portOf, type QuoinProcess, TIMEOUT_MS } from '../../support/processes/fleet.js';
 import { buildProgram } from '../../support/processes/program.js';
@@ -29,18 +32,20 @@ import {
 } from '../../support/processes/steady-workloads.js';
 import { requireTools } from '../../support/tools.js';
 
-requireTools('linux', 'npm-registry', 'tar');
+requireTools('haproxy', 'linux', 'npm-registry', 'tar');
 
 const BUCKETS = [
-  // Scripts and queues use database 0, because a starting node of 0.3 can refuse `SELECT`, which ioredis ignores.
   { name: 'default', replication: 'raft', keys: 'together', history: '16mb' },
   { name: 'mencius', replication: 'mencius' },
   { name: 'primary', replication: 'primary' },
   { name: 'quorum', replication: 'quorum' },
   { name: 'spread', replication: 'raft', keys: 'spread' },
 ];
+const EARLIER_LEVEL = 2;
+/** The files in `deploy/` have this setting. */
+const KEEP_LEVEL = ['--set', 'cluster.raiseLevelAfter=24h'];
 const EMBEDDED = 'n3';
-/** The node of scripts and queues. It restarts but is never killed, because ioredis would then repeat commands that have run. */
+/** The node of scripts and parked jobs. It restarts but is never killed, because ioredis would then repeat commands that have run. */
 const REDIS_NODE = 'n2';
 const RECONNECT_MS = 60;
 
@@ -51,11 +56,11 @@ interface Status {
 
 let fleet: Fleet;
 let clients: SteadyClients;
-let queues: SteadyQueues;
+let queuesAtNode: SteadyQueues;
+const queues: SteadyQueues[] = [];
+let haproxy: RunningProcess;
 let redis: Redis;
 let checks: readonly FinalCheck[];
-/** Nodes of the earlier release can reset the watchers of a bucket without a history on disk when they restart. */
-let mayResetWatchers = true;
 let earlier: Release;
 let next: Release;
 let application: string;
@@ -94,7 +99,8 @@ async function untilApplicationWorks(): Promise<void> {
 }
 
 async function untilAllWork(): Promise<void> {
-  await Promise.all([clients.untilAllWork(), queues.untilWorking(), untilApplicationWorks()]);
+  const working = queues.map((each) => each.untilWorking());
+  await Promise.all([clients.untilAllWork(), ...working, untilApplicationWorks()]);
 }
 
 async function status(): Promise<{ readonly level: number; readonly versions: readonly string[] }> {
@@ -128,15 +134,31 @@ async function rejectionOf(refusing: QuoinProcess): Promise<string> {
   return line;
 }
 
+/** Runs the shipped configuration with the ports of the fleet, and resolves with its address. */
+async function startHaproxy(): Promise<string> {
+  const shipped = readFileSync(join(ROOT, 'deploy/haproxy/haproxy.cfg'), 'utf8');
+  const configuration = shipped.replace(/"\$QUOIN_(\d)":7001/g, (_, number: string) => {
+    const { resp, http } = fleet.node(`n${number}`);
+    return `${resp} port ${portOf(http)}`;
+  });
+  const path = join(fleet.directory, 'haproxy.cfg');
+  writeFileSync(path, configuration);
+  const address = `127.0.0.1:${await freeBasePort([0])}`;
+  haproxy = await startProcess('haproxy', ['-f', path], { environment: { QUOIN_BIND: address } });
+  return address;
+}
+
 async function startWorkloads(): Promise<void> {
   await clients.untilAllWork();
   const watches = [
-    await useWatch(clients, clients.bucket('spread'), () => mayResetWatchers),
-    await useWatch(clients, clients.bucket('default'), () => false),
+    await useWatch(clients, clients.bucket('spread')),
+    await useWatch(clients, clients.bucket('default')),
   ];
-  const url = `redis://${fleet.node(REDIS_NODE).resp}/0`;
-  queues = await SteadyQueues.start(url);
-  redis = new Redis(url, { maxRetriesPerRequest: null, retryStrategy: () => RECONNECT_MS });
+  const { resp } = fleet.node(REDIS_NODE);
+  queuesAtNode = await SteadyQueues.start('node', resp);
+  queues.push(queuesAtNode);
+  queues.push(await SteadyQueues.start('HAProxy', await startHaproxy()));
+  redis = new Redis(`redis://${resp}`, { maxRetriesPerRequest: null, retryStrategy: () => RECONNECT_MS });
   // A connection that breaks is not a failure. A call that fails rejects.
   redis.on('error', () => undefined);
   clients.count('default');
@@ -149,7 +171,7 @@ beforeAll(async () => {
     cluster: { raiseLevelAfter: '0s' },
     sections: { buckets: BUCKETS },
   });
-  earlier = unpackRelease('0.3.0', join(fleet.directory, 'earlier'));
+  earlier = unpackRelease('0.4.0', join(fleet.directory, 'earlier'));
   next = readRelease(ROOT);
   application = await buildProgram(new URL('../programs/embedding-application.ts', import.meta.url));
   for (const { id } of fleet.nodes) start(id, earlier);
@@ -173,20 +195,36 @@ afterEach(({ task }) => {
 afterAll(async () => {
   clients?.close();
   redis?.disconnect();
-  await queues?.stop();
+  await Promise.all(queues.map((each) => each.stop()));
+  await haproxy?.stop();
   await fleet?.stop();
 });
 
+/** Writes to a collection in a transaction of this release's client, which needs level 3. Resolves with the list. */
+async function pushInTransaction(element: string): Promise<string[]> {
+  const client = Client.connect({ nodes: fleet.nodes.map(({ resp }) => `redis://${resp}`) });
+  try {
+    await client.bucket().transaction((tx) => tx.list('transactions').push(element));
+    return await client.bucket().list('transactions').slice();
+  } finally {
+    client.close();
+  }
+}
+
 /** Nodes of two releases serve as one cluster. One node's setting keeps the level when all are updated. */
 async function updateOnTrial(): Promise<void> {
-  await queues.park('earlier');
+  await queuesAtNode.park('earlier');
   await install(next, 'n1', 'n3');
-  expect(await status()).toEqual({ level: 1, versions: [next.version, earlier.version, next.version] });
+  expect(await status()).toEqual({
+    level: EARLIER_LEVEL,
+    versions: [next.version, earlier.version, next.version],
+  });
   await stop('n2');
-  await bringBack('n2', next, '--set', 'cluster.raiseLevelAfter=24h');
-  await queues.park('next');
+  await bringBack('n2', next, ...KEEP_LEVEL);
+  await queuesAtNode.park('next');
   await untilAllWork();
-  expect(await status()).toEqual({ level: 1, versions: fleet.nodes.map(() => next.version) });
+  await expect(pushInTransaction('on trial')).rejects.toMatchObject({ code: 'LEVEL_TOO_LOW' });
+  expect(await status()).toEqual({ level: EARLIER_LEVEL, versions: fleet.nodes.map(() => next.version) });
 }
 
 /** The earlier release opens what the next one has written, also after a crash. */
@@ -195,17 +233,26 @@ async function killOneAndGoBack(): Promise<void> {
   await untilApplicationWorks();
   await bringBack('n1', earlier);
   await install(earlier, 'n3', 'n2');
-  expect(await status()).toEqual({ level: 1, versions: fleet.nodes.map(() => earlier.version) });
+  expect(await status()).toEqual({ level: EARLIER_LEVEL, versions: fleet.nodes.map(() => earlier.version) });
 }
 
 async function updateForGood(): Promise<void> {
-  await install(next, 'n3', 'n2', 'n1');
+  await install(next, 'n3', 'n2');
+  await stop('n1');
+  await bringBack('n1', next, ...KEEP_LEVEL);
+  queues.push(await SteadyQueues.start('Sentinel', ...fleet.nodes.map(({ resp }) => resp)));
+  await untilAllWork();
+}
+
+async function raiseLevel(): Promise<void> {
+  const { out } = await quoin(['cluster', 'raise-level', '--url', `http://${fleet.node('n1').http}`]);
+  expect(out).toBe(`the level has risen from ${EARLIER_LEVEL} to ${HIGHEST_LEVEL}\n`);
   await expect
     .poll(status, { timeout: TIMEOUT_MS, interval: 200 })
     .toEqual({ level: HIGHEST_LEVEL, versions: fleet.nodes.map(() => next.version) });
   await untilAllWork();
-  mayResetWatchers = false;
-  await queues.park('raised');
+  expect(await pushInTransaction('raised')).toEqual(['raised']);
+  await queuesAtNode.park('raised');
 }
 
 /** The earlier release refuses the directory and the cluster, and changes neither. */
@@ -240,7 +287,7 @@ async function checkClients(): Promise<void> {
     clients.noteWrite(bucket, key);
   }
   await clients.check();
-  await queues.check();
+  await Promise.all(queues.map((each) => each.check()));
   for (const check of checks) await check();
 }
 
@@ -253,10 +300,11 @@ async function checkReplicas(): Promise<void> {
   await expect.poll(countStates, { timeout: TIMEOUT_MS, interval: 200 }).toBe(1);
 }
 
-test('a cluster is updated, goes back, and is updated for good: no call fails, no answer is wrong, and no write is lost', async () => {
+test('a cluster is updated, goes back, is updated for good and raised: no call fails, no answer is wrong, and no write is lost', async () => {
   await updateOnTrial();
   await killOneAndGoBack();
   await updateForGood();
+  await raiseLevel();
   await tryEarlierRelease();
   await checkClients();
   await checkReplicas();

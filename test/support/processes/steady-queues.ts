@@ -24,11 +24,14 @@ export class SteadyQueues {
     });
   }
 
-  /** `url` names a bucket whose keys live together. */
-  static async start(url: string): Promise<SteadyQueues> {
+  /** The keys of the bucket `default` must live together. Each address is `host:port`. */
+  static async start(
+    route: 'node' | 'HAProxy' | 'Sentinel',
+    ...addresses: readonly string[]
+  ): Promise<SteadyQueues> {
     await installPackages();
     const path = join(PACKAGES_FOLDER, 'run-bullmq-update.mjs');
-    return new SteadyQueues(await startProcess(process.execPath, [path, url]));
+    return new SteadyQueues(await startProcess(process.execPath, [path, route, ...addresses]));
   }
 
   /** Adds a queue whose jobs stay active, waiting or delayed until `check`. */

@@ -119,28 +119,21 @@ export function useScript(clients: SteadyClients, redis: Redis): FinalCheck {
   };
 }
 
-/** Increments some keys, and watches that each value arrives once and in order. Only a permitted reset may skip values. */
-export async function useWatch(
-  clients: SteadyClients,
-  bucket: Bucket,
-  mayReset: () => boolean,
-): Promise<FinalCheck> {
+/** Increments some keys, and watches that each value arrives once and in order. */
+export async function useWatch(clients: SteadyClients, bucket: Bucket): Promise<FinalCheck> {
   const written = new Map<string, number>();
   const seen = new Map<string, number>();
   const problems: string[] = [];
   const changes = bucket.watch({ prefix: 'watched:' });
   await changes.begun;
   const follow = async (): Promise<void> => {
-    let awaitsSnapshot = new Set<string>();
     for await (const { type, key, value } of changes) {
       if (type === 'reset') {
-        if (!mayReset()) problems.push(`a reset after ${[...seen].join(' ')}`);
-        awaitsSnapshot = new Set(WATCHED_KEYS);
+        problems.push(`a reset after ${[...seen].join(' ')}`);
         continue;
       }
       const [before, count] = [seen.get(key) ?? 0, Number(value?.toString())];
-      const isInOrder = awaitsSnapshot.delete(key) ? count >= before : count === before + 1;
-      if (!isInOrder) problems.push(`${type} ${key} ${count} after ${before}`);
+      if (count !== before + 1) problems.push(`${type} ${key} ${count} after ${before}`);
       seen.set(key, count);
     }
   };

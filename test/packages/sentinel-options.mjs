@@ -1,0 +1,17 @@
+/** The options of ioredis that `docs/start/failover.md` gives. */
+const sentinels = ['10.0.0.1', '10.0.0.2', '10.0.0.3'].map((host) => ({ host, port: 7001 }));
+
+const connection = {
+  name: 'mymaster',
+  sentinels,
+  failoverDetector: true,
+  connectTimeout: 1000,
+  disconnectTimeout: 100,
+  socketTimeout: 30_000,
+  sentinelCommandTimeout: 1000,
+  sentinelReconnectStrategy: () => 1000,
+  retryStrategy: () => 100,
+  maxRetriesPerRequest: null,
+};
+
+export { connection, sentinels };
