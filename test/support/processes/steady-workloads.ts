@@ -7,7 +7,7 @@ import type { Redis } from 'ioredis';
 import { expect } from 'vitest';
 import type { Bucket } from '../../../src/client/index.js';
 import { TIMEOUT_MS } from './fleet.js';
-import type { SteadyClients } from './steady-clients.js';
+import { COUNTER_OPTIONS, type SteadyClients } from './steady-clients.js';
 
 export type FinalCheck = () => Promise<void>;
 
@@ -140,7 +140,7 @@ export async function useWatch(clients: SteadyClients, bucket: Bucket): Promise<
   const following = follow().catch((error: unknown) => problems.push(String(error)));
   clients.repeat(`watch of ${bucket.name}`, async (round) => {
     const key = WATCHED_KEYS[round % WATCHED_KEYS.length]!;
-    written.set(key, await bucket.increment(key));
+    written.set(key, await bucket.increment(key, 1, COUNTER_OPTIONS));
     expect(problems.splice(0)).toEqual([]);
   });
   return async () => {
