@@ -54,6 +54,7 @@ import { LOCK_MUTATIONS } from './locks.js';
 import { LOG_REPLICA_MUTATIONS } from './log-replicas.js';
 import { MENCIUS_MUTATIONS } from './mencius.js';
 import type { Mutation } from './mutation.js';
+import { PAIR_READ_MUTATIONS } from './pair-reads.js';
 import { PRIMARY_MUTATIONS } from './primary.js';
 import { QUEUE_MUTATIONS } from './queues.js';
 import { REPLACEMENT_MUTATIONS } from './replacements.js';
@@ -697,6 +698,7 @@ export const RAFT_MUTATIONS: readonly Mutation[] = [
 
 export const MUTATIONS: readonly Mutation[] = [
   ...RAFT_MUTATIONS,
+  ...PAIR_READ_MUTATIONS,
   ...MENCIUS_MUTATIONS,
   ...LOG_MUTATIONS,
   ...LOG_REPLICA_MUTATIONS,

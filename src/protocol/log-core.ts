@@ -79,6 +79,14 @@ export interface ReadReady {
   readonly index: number;
 }
 
+/** Lets a follower and its leader confirm a forwarded read between them, where they are a majority (`raft/pair-reads.ts`). */
+export interface PairReads {
+  /** On a follower: returns the term to send to this leader with a read that has begun, or undefined if it would confirm nothing. */
+  getFollowedTerm(leader: NodeId): number | undefined;
+  /** On the leader: returns the index at which a read that came with this term may be served, or undefined if it needs `requestRead`. */
+  confirm(follower: NodeId, term: number): number | undefined;
+}
+
 export interface LogEffects<Message = LogMessage> {
   readonly hardState: HardState | undefined;
   /** Entries to append durably. If the first one does not follow the log's last index, the log is first truncated from there on. */
@@ -249,6 +257,8 @@ export interface LogCore {
   readonly shared?: SharedLog;
   /** If absent, every committed entry survives, and operators cannot choose the leader. */
   readonly primary?: PrimaryLog;
+  /** If absent, every read needs `requestRead`. */
+  readonly pairReads?: PairReads;
   /** Asks for a point at which reads are linearizable; the outcome is in `readsReady`. The caller chooses `id` and uses each one once. */
   requestRead(id: number, nowMs: number): void;
   /** Whether this node is a member of the group, as far as it knows. It may be the last to learn that it was removed. */

@@ -32,6 +32,11 @@ export class PrimaryState extends RaftState {
     return Math.max(super.readIndex, this.persistedIndex);
   }
 
+  /** A read index is not a settled index here, so a follower could not take it as its commit index. */
+  override isMajorityWith(): boolean {
+    return false;
+  }
+
   settle(index: number): void {
     if (index > this.#settledIndex) this.#settledIndex = index;
   }

@@ -3,7 +3,7 @@
  *
  * Source: Ongaro and Ousterhout 2014, figure 2; Ongaro's thesis 2014 for the extensions. This file handles calls, applies the
  * rule about terms that holds for every message (section 5.1), and returns effects. The parts: `election` (votes), `roles`
- * (changes of role), `replication` (leader), `follower`, `reads`, `transfer`, `members` (changes of members), `quorum`.
+ * (changes of role), `replication` (leader), `follower`, `reads`, `pair-reads`, `transfer`, `members` (changes of members), `quorum`.
  *
  * Departure: time in which the event loop itself was blocked does not count as silence of other members, and time-outs are
  * extended by one heartbeat interval. Messages that arrived meanwhile are still unread, so their absence proves nothing.
@@ -32,6 +32,7 @@ import { Election } from './election.js';
 import { RaftFollower } from './follower.js';
 import { MembershipChanger } from './members.js';
 import { NO_ENTRIES } from './outbox.js';
+import { RaftPairReads } from './pair-reads.js';
 import { ForwardedReads, LeaderReads } from './reads.js';
 import { Replication } from './replication.js';
 import { Roles } from './roles.js';
@@ -61,6 +62,7 @@ export class RaftCore implements LogCore {
   protected readonly state: RaftState;
   readonly #reads: LeaderReads;
   readonly #forwarded: ForwardedReads;
+  readonly pairReads: RaftPairReads;
   readonly #transfer: RaftLeadershipTransfer;
   protected readonly roles: Roles;
   readonly #election: Election;
@@ -81,6 +83,7 @@ export class RaftCore implements LogCore {
     this.state = new parts.State(options);
     this.#reads = new LeaderReads(this.state);
     this.#forwarded = new ForwardedReads(this.state);
+    this.pairReads = new RaftPairReads(this.state, this.#reads);
     this.#transfer = new RaftLeadershipTransfer(this.state, this.#reads);
     this.roles = new Roles(this.state, this.#reads, this.#forwarded, this.#transfer);
     this.#election = new Election(this.state, this.roles);
@@ -113,9 +116,10 @@ export class RaftCore implements LogCore {
         this.#replication.handleHeartbeatResponse(from, message);
         break;
       case 'read-index-request':
-        this.#readRequested(from, message.id);
+        this.#readRequested(from, message.term, message.id);
         break;
       case 'read-index-response':
+        this.#follower.handleReadIndex(from, message);
         this.#forwarded.onResponse(message.id, message.index);
         break;
       case 'pre-vote-request':
@@ -227,9 +231,16 @@ export class RaftCore implements LogCore {
     state.isRemoved = true;
   }
 
-  #readRequested(from: NodeId, id: number): void {
-    if (this.state.role === 'leader') this.#reads.register(id, from);
-    else this.state.outbox.send(from, { kind: 'read-index-response', term: this.state.term, id, index: -1 });
+  #readRequested(from: NodeId, term: number, id: number): void {
+    const { state } = this;
+    const index = state.role === 'leader' ? this.pairReads.confirm(from, term) : -1;
+    if (index === undefined) {
+      this.#reads.register(id, from);
+      return;
+    }
+    // No round tells the follower what is committed, and one of version 0.4 does not conclude it from the response.
+    this.#replication.announceCommit(from);
+    state.outbox.send(from, { kind: 'read-index-response', term: state.term, id, index });
   }
 
   /** Handles the passing of time. To be called every 10 to 25 ms; the effect depends only on the time. */

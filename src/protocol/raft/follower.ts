@@ -14,6 +14,7 @@ import type { RaftState } from './state.js';
 import type { RaftMessage } from './types.js';
 
 type AppendRequest = Extract<RaftMessage, { kind: 'append-request' }>;
+type ReadIndexResponse = Extract<RaftMessage, { kind: 'read-index-response' }>;
 type Heartbeat = Extract<RaftMessage, { kind: 'heartbeat' }>;
 
 export class RaftFollower {
@@ -47,6 +48,14 @@ export class RaftFollower {
     if (isAwaited || !state.mayDelayResponse) state.outbox.send(from, response);
     else state.outbox.sendWithNext(from, response);
     this.#lastResponded = { term, readRound };
+  }
+
+  /**
+   * Commits up to a read index, since the read would otherwise wait for the leader's next append or tick. The log is verified
+   * against the current term's leader only.
+   */
+  handleReadIndex(from: NodeId, { term, index }: ReadIndexResponse): void {
+    if (term === this.state.term && this.state.isMajorityWith(from)) this.followTo(index);
   }
 
   handleAppend(from: NodeId, message: AppendRequest): void {

@@ -6,10 +6,10 @@
  * - an entry that was proposed after it is held by a majority, which proves the same, or
  * - the lease holds (only with `leaseReads`), or this node alone is a majority.
  * And not before an entry of this term is committed: until then a new leader does not know which entries its predecessors have
- * committed.
+ * committed. A read that comes from a follower may need none of this (`pair-reads.ts`).
  *
  * Invariants:
- * - reads are released in the order they came, and a read no later than the effects that commit an entry proposed after it; both
+ * - waiting reads are released in the order they came, and a read no later than the effects that commit an entry proposed after it; both
  *   follow because rounds and last indices only grow along the queue;
  * - when leadership ends every waiting read is refused (index -1), in the same call.
  *
@@ -86,6 +86,12 @@ export class LeaderReads {
     }
     this.#queue.push({ id, from, index, lastIndex: state.log.lastIndex, round: undefined });
     state.sendPending = true;
+  }
+
+  /** Returns the index for a read that needs no further proof of leadership, or undefined while the commit index is not known. */
+  admitConfirmed(): number | undefined {
+    this.#lastReadMs = this.#state.nowMs;
+    return this.#knowsCommitted() ? this.#state.readIndex : undefined;
   }
 
   /** Opens a round that covers every read registered so far; the caller must send the heartbeats now. */
@@ -238,6 +244,13 @@ export class ForwardedReads {
   onResponse(wireId: number, index: number): void {
     const read = this.#pending.get(wireId);
     if (read === undefined) return;
+    // The index is valid for earlier reads too. They must not be overtaken while they wait for a round that this one did not need.
+    if (index >= 0)
+      for (const [earlierId, earlier] of this.#pending) {
+        if (earlierId === wireId) break;
+        this.#pending.delete(earlierId);
+        this.#state.outbox.readReady(earlier.id, index);
+      }
     this.#pending.delete(wireId);
     this.#state.outbox.readReady(read.id, index);
   }

@@ -291,8 +291,15 @@ export class Replication {
     // A silent follower gets heartbeats even while appends are sent to it, because it responds to appends only after its disk has
     // synced.
     if (beat && isQuiet && progress.lastHeartbeatMs !== state.nowMs) this.sendHeartbeat(progress);
-    else if (Math.min(progress.matchIndex, state.settledIndex) > progress.sentCommitIndex)
-      this.sendHeartbeat(progress);
+    else this.announceCommit(progress.id);
+  }
+
+  /** Sends a heartbeat if the member holds committed entries and has not been told that they are. */
+  announceCommit(member: NodeId): void {
+    const { progress, settledIndex } = this.state;
+    const known = progress.get(member);
+    if (known !== undefined && Math.min(known.matchIndex, settledIndex) > known.sentCommitIndex)
+      this.sendHeartbeat(known);
   }
 
   /** Switches to probing a peer whose messages in flight are probably lost. */

@@ -189,6 +189,11 @@ export class RaftState {
     return this.voters.hasMajority(predicate);
   }
 
+  /** Returns whether this member and one other confirm a read between them (`pair-reads.ts`). */
+  isMajorityWith(other: NodeId): boolean {
+    return !this.isJoint && this.voters.hasMajority((id) => id === this.id || id === other);
+  }
+
   get hardStateDirty(): boolean {
     return this.#hardStateDirty;
   }

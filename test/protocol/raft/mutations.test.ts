@@ -6,6 +6,7 @@
 import { describe, vi } from 'vitest';
 import { ConfigurationHistory } from '../../../src/protocol/raft/configuration.js';
 import { Election } from '../../../src/protocol/raft/election.js';
+import { RaftFollower } from '../../../src/protocol/raft/follower.js';
 import { RaftLogView } from '../../../src/protocol/raft/log-view.js';
 import { MembershipChanger } from '../../../src/protocol/raft/members.js';
 import { RaftOutbox } from '../../../src/protocol/raft/outbox.js';
@@ -57,14 +58,28 @@ const mutations: readonly PlantedBug[] = [
   ],
   [
     'reads are answered without proof of leadership',
-    48,
+    187,
     () => {
       vi.spyOn(LeaderReads.prototype, 'isConfirmed').mockReturnValue(true);
     },
   ],
   [
+    'a follower commits up to a read index whatever its log has there',
+    19,
+    () => {
+      vi.spyOn(RaftFollower.prototype, 'handleReadIndex').mockImplementation(function (
+        this: RaftFollower,
+        _from,
+        { index },
+      ) {
+        const held = Math.min(index, this.state.log.lastIndex);
+        if (held > this.state.commitIndex) this.state.commitTo(held);
+      });
+    },
+  ],
+  [
     'the lease lasts as long as the leader leads',
-    89,
+    103,
     () => {
       vi.spyOn(LeaderReads.prototype, 'leaseHolds').mockReturnValue(true);
     },

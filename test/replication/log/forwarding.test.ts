@@ -97,6 +97,7 @@ const anyRequest: fc.Arbitrary<ForwardedRequest> = fc.record({
   acknowledgedBelow: fc.nat(),
   clientBehindMs: fc.integer(),
   throughLog: fc.boolean(),
+  followedTerm: fc.option(fc.nat(), { nil: undefined }),
   session: fc.option(
     fc.record({
       session: fc.stringMatching(/^[0-9a-f]{16}$/),
@@ -174,6 +175,7 @@ describe('a forwarded request', () => {
         expect(remote.definition).toBe(request.definition);
         expect(remote.args).toEqual(request.args);
         expect(remote.clientBehindMs).toBe(request.clientBehindMs);
+        expect(remote.followedTerm).toBe(request.followedTerm);
         expect(remote.requestId).toEqual(
           request.session ?? {
             // The process's own session for the target group.

@@ -78,7 +78,11 @@ export class DataReplica extends Replica<PendingRequest> implements ReplicaView 
     this.#replies = replies;
     this.#writes = writes;
     this.#entries = new ControlEntries(this, time, hold);
-    this.reads = new LocalReads(this, { time, clientTimes, longWork, replies, writes });
+    const barriers = {
+      register: this.registerReads.bind(this),
+      registerConfirmed: this.registerConfirmed.bind(this),
+    };
+    this.reads = new LocalReads(this, { time, clientTimes, longWork, replies, writes, barriers });
     this.cuts = new Cuts(this, { clock, time, clientTimes, hold, openCuts, batches: writes.batches });
     this.slots = new ReplicaSlots(this, this.#entries);
   }
@@ -116,13 +120,13 @@ export class DataReplica extends Replica<PendingRequest> implements ReplicaView 
       const rejection = this.#writes.check(request);
       if (rejection !== undefined) request.refuse(rejection);
       else if (request.throughLog) this.#writes.add(request);
-      else this.reads.buffer(request);
+      else this.reads.add(request);
     }
     this.markDirty();
   }
 
   protected override proposeBuffered(nowMs: number): void {
-    if (this.reads.bufferedCount > 0) this.registerReads(this.reads.takeBuffered(), nowMs);
+    this.reads.registerBuffered(nowMs);
     this.#writes.batches.propose(nowMs);
   }
 

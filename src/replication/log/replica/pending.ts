@@ -5,6 +5,7 @@
 import type { CommandDefinition, TranslatedCommand } from '../../../commands/definition.js';
 import type { Reply } from '../../../keyspace/reply.js';
 import type { RequestId } from '../../../keyspace/types.js';
+import type { NodeId } from '../../../protocol/log-core.js';
 
 /**
  * Why a replica rejects a request. None of these is itself a reply to the client. The route turns `overloaded`, `no-room` and
@@ -39,6 +40,10 @@ export interface PendingRequest {
   readonly throughLog: boolean;
   /** For a command on all groups, the slots that the group must own (`tagOfSlots`), so that all groups together see each key once. */
   readonly slotsTag?: number | undefined;
+  /** The node that has forwarded the request. */
+  readonly sender?: NodeId | undefined;
+  /** For a read, the term in which the sender's replica followed this one after the read began (`PairReads`). */
+  readonly followedTerm?: number | undefined;
   /** True once no client waits for the outcome, as far as this node knows. */
   readonly done?: boolean;
   /** Exactly one of `respond` and `refuse` is called, once. */
@@ -57,6 +62,8 @@ export class TranslatedRequest implements PendingRequest {
   readonly requestId: RequestId;
   readonly throughLog: boolean;
   readonly slotsTag: number | undefined;
+  readonly sender: NodeId | undefined;
+  readonly followedTerm: number | undefined;
   readonly #request: PendingRequest;
   readonly #restore: TranslatedCommand['restore'];
 
@@ -67,6 +74,8 @@ export class TranslatedRequest implements PendingRequest {
     this.requestId = request.requestId;
     this.throughLog = request.throughLog;
     this.slotsTag = request.slotsTag;
+    this.sender = request.sender;
+    this.followedTerm = request.followedTerm;
     this.#request = request;
     this.#restore = restore;
   }

@@ -303,7 +303,7 @@ export abstract class Replica<Read>
     if (this.stateMissing) this.#catchUp.begin();
     else if (this.#leader === undefined) this.#catchUp.missLeader();
     else if (this.#catchUp.isDue(this.appliedIndex))
-      this.core.requestRead(this.#reads.add([], this.#catchUp.noteRequested(this.appliedIndex)), nowMs);
+      this.core.requestRead(this.#reads.addBarrier(this.#catchUp.noteRequested(this.appliedIndex)), nowMs);
   }
 
   get isIdle(): boolean {
@@ -675,13 +675,18 @@ export abstract class Replica<Read>
   }
 
   /** Answers `reads` (through `serveRead`) once no other leader can have committed a newer entry, or rejects them (`refuseRead`). */
-  protected registerReads(reads: readonly Read[], nowMs: number): void {
-    this.core.requestRead(this.#reads.add(reads), nowMs);
+  protected registerReads(reads: Read[], senders: readonly NodeId[], nowMs: number): void {
+    this.core.requestRead(this.#reads.add(reads, senders), nowMs);
+  }
+
+  /** Answers a forwarded read (through `serveRead`) once the entry at its read index is applied. */
+  protected registerConfirmed(read: Read, sender: NodeId, index: number): void {
+    this.#reads.addConfirmed(read, sender, index);
   }
 
   /** Informs the barrier once this replica has applied everything that was acknowledged before this call. */
   awaitUpToDate(barrier: Barrier): void {
-    this.core.requestRead(this.#reads.add([], barrier), this.host.env.clock.monotonicMs());
+    this.core.requestRead(this.#reads.addBarrier(barrier), this.host.env.clock.monotonicMs());
     this.markDirty();
   }
 

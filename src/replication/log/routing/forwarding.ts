@@ -2,7 +2,7 @@
  * Requests between nodes: a node that does not lead a group forwards its requests to the leader.
  *
  *   request = routeSequence | acknowledgedBelow | flags u8 | [session text | sequence | acknowledgedBelow] | [slotsTag u32]
- *             | [clientBehindMs f64] | [predecessor] | bucketId | commandId | argc | args
+ *             | [clientBehindMs f64] | [predecessor] | [followedTerm] | bucketId | commandId | argc | args
  *   reply   = bootTag u32 | routeSequence | status u8 | [reply, or backlogBytes]
  *
  * Integers are varints. Without a session of the client, the request belongs to the session of the sending process and this group
@@ -33,6 +33,8 @@ const FLAG_OWN_SESSION = 2;
 const FLAG_KNOWS_REPEATS = 4;
 const FLAG_SLOTS_TAG = 8;
 const FLAG_OTHER_CLOCK = 16;
+/** The read comes with the term in which its sender follows the receiver. @level 3 */
+const FLAG_FOLLOWED_TERM = 32;
 /** The request must not be taken before another one. @level 3 */
 const FLAG_PREDECESSOR = 64;
 
@@ -71,13 +73,15 @@ export interface ForwardedRequest {
   readonly slotsTag?: number | undefined;
   /** The sequence number of the predecessor (`predecessors.ts`), or 0. @level 3 */
   readonly predecessor?: number;
+  /** See `PendingRequest.followedTerm`. @level 3 */
+  readonly followedTerm?: number | undefined;
   readonly bucketId: number;
   readonly definition: CommandDefinition;
   readonly args: readonly Buffer[];
 }
 
 export function encodeForwardedRequest(writer: ByteWriter, request: ForwardedRequest): void {
-  const { session, slotsTag, clientBehindMs, predecessor = 0, args } = request;
+  const { session, slotsTag, clientBehindMs, predecessor = 0, followedTerm, args } = request;
   writer.varint(request.sequence);
   writer.varint(request.acknowledgedBelow);
   writer.u8(
@@ -86,6 +90,7 @@ export function encodeForwardedRequest(writer: ByteWriter, request: ForwardedReq
       (session === undefined ? 0 : FLAG_OWN_SESSION) |
       (slotsTag === undefined ? 0 : FLAG_SLOTS_TAG) |
       (clientBehindMs === 0 ? 0 : FLAG_OTHER_CLOCK) |
+      (followedTerm === undefined ? 0 : FLAG_FOLLOWED_TERM) |
       (predecessor === 0 ? 0 : FLAG_PREDECESSOR),
   );
   if (session !== undefined) {
@@ -96,6 +101,7 @@ export function encodeForwardedRequest(writer: ByteWriter, request: ForwardedReq
   if (slotsTag !== undefined) writer.u32(slotsTag);
   if (clientBehindMs !== 0) writer.f64(clientBehindMs);
   if (predecessor !== 0) writer.varint(predecessor);
+  if (followedTerm !== undefined) writer.varint(followedTerm);
   writer.varint(request.bucketId);
   writer.varint(request.definition.id);
   writer.varint(args.length);
@@ -134,9 +140,10 @@ export class RemoteRequest implements PendingRequest {
   readonly throughLog: boolean;
   readonly slotsTag: number | undefined;
   readonly clientBehindMs: number;
+  readonly sender: NodeId;
+  readonly followedTerm: number | undefined;
   readonly #peers: PeerHub;
   readonly #replyKind: MessageKind;
-  readonly #from: NodeId;
   readonly #boot: string;
   readonly #logNumber: number;
   readonly #sequence: number;
@@ -162,7 +169,7 @@ export class RemoteRequest implements PendingRequest {
     this.#peers = peers;
     this.#replyKind = replyKind;
     this.#gate = gate;
-    this.#from = from;
+    this.sender = from;
     this.#boot = peers.getBootId(from);
     this.#logNumber = logNumber;
     this.#sequence = reader.varint();
@@ -178,6 +185,7 @@ export class RemoteRequest implements PendingRequest {
     this.slotsTag = (flags & FLAG_SLOTS_TAG) === 0 ? undefined : reader.u32();
     this.clientBehindMs = (flags & FLAG_OTHER_CLOCK) === 0 ? 0 : reader.f64();
     const predecessor = (flags & FLAG_PREDECESSOR) === 0 ? 0 : reader.varint();
+    this.followedTerm = (flags & FLAG_FOLLOWED_TERM) === 0 ? undefined : reader.varint();
     this.bucketId = reader.varint();
     const definition = commandById(reader.varint());
     if (definition === undefined) throw new DecodeError('a forwarded command is unknown here');
@@ -205,7 +213,7 @@ export class RemoteRequest implements PendingRequest {
     // grow further. Short replies are always accepted.
     if (
       !this.definition.isWrite &&
-      this.#peers.queuedBytes(this.#from) > LIMITS.maxPeerResponseBytes &&
+      this.#peers.queuedBytes(this.sender) > LIMITS.maxPeerResponseBytes &&
       isLongerThan(reply, LIMITS.maxShortResponseBytes)
     ) {
       this.refuse('overloaded');
@@ -219,7 +227,7 @@ export class RemoteRequest implements PendingRequest {
     if (writer === undefined) return;
     writeReply(writer, reply);
     // Each reply identifies its request, so small ones need not wait for large ones.
-    this.#peers.endMessage(this.#from, false);
+    this.#peers.endMessage(this.sender, false);
   }
 
   #respondInParts(reply: Reply): void {
@@ -234,8 +242,8 @@ export class RemoteRequest implements PendingRequest {
     // Without this message the sender would retry while the reply is in transit, and the same bytes would be queued twice.
     let replyBytes = 0;
     for (const part of parts) replyBytes += part.length;
-    this.reportBacklog(this.#peers.queuedBytes(this.#from) + replyBytes);
-    this.#peers.sendLarge(this.#from, this.#replyKind, this.#logNumber, parts, false);
+    this.reportBacklog(this.#peers.queuedBytes(this.sender) + replyBytes);
+    this.#peers.sendLarge(this.sender, this.#replyKind, this.#logNumber, parts, false);
   }
 
   /** Tells the sender that the request was accepted, but its reply waits for this number of bytes to be written or sent. */
@@ -243,7 +251,7 @@ export class RemoteRequest implements PendingRequest {
     const writer = this.#begin(STATUS_WAITS);
     if (writer === undefined) return;
     writer.varint(backlogBytes);
-    this.#peers.endMessage(this.#from, false);
+    this.#peers.endMessage(this.sender, false);
   }
 
   refuse(rejection: Rejection): void {
@@ -251,20 +259,20 @@ export class RemoteRequest implements PendingRequest {
     if (rejection === 'moved') this.#expected.noteRejected(this.#sequence);
     // Requests for other slots need not wait for a request whose slot has moved.
     if (!['overloaded', 'moved', 'missing', 'no-room', 'no-replicas'].includes(rejection))
-      this.#gate.noteRejected(this.#from, this.#boot, this.#logNumber, this.#sequence);
-    if (this.#begin(STATUS_BY_REJECTION[rejection]) !== undefined) this.#peers.endMessage(this.#from, false);
+      this.#gate.noteRejected(this.sender, this.#boot, this.#logNumber, this.#sequence);
+    if (this.#begin(STATUS_BY_REJECTION[rejection]) !== undefined) this.#peers.endMessage(this.sender, false);
   }
 
   #begin(status: number): ByteWriter | undefined {
     if (!this.#isAwaited) return undefined;
-    const writer = this.#peers.beginMessage(this.#from, this.#replyKind, this.#logNumber);
+    const writer = this.#peers.beginMessage(this.sender, this.#replyKind, this.#logNumber);
     if (writer !== undefined) this.#writeHeader(writer, status);
     return writer;
   }
 
   /** Whether the peer still waits for the reply, which it does not after a restart. */
   get #isAwaited(): boolean {
-    return this.#peers.getBootId(this.#from) === this.#boot;
+    return this.#peers.getBootId(this.sender) === this.#boot;
   }
 
   #writeHeader(writer: ByteWriter, status: number): void {

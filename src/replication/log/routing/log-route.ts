@@ -40,6 +40,8 @@ import { routeSession } from './route-session.js';
 
 /** From this level on, a forwarded request names its predecessor. */
 const PREDECESSOR_LEVEL = 3;
+/** From this level on, a forwarded read has the term of this node's replica. */
+const FOLLOWED_TERM_LEVEL = 3;
 /** A forwarded request without a reply is sent again after this time, if nothing is queued on the link. */
 const RESEND_MS = 2000;
 /**
@@ -715,6 +717,10 @@ export class LogRoute {
       session: request.session,
       slotsTag: request.slotsTag,
       predecessor: predecessor?.sentTo === leader && !predecessor.done ? predecessor.sequence : 0,
+      followedTerm:
+        routed.throughLog || level.inUse < FOLLOWED_TERM_LEVEL
+          ? undefined
+          : this.#groups.member(this.#group)?.reads.getFollowedTerm(leader),
       bucketId: routed.bucketId,
       definition: request.definition,
       args: request.args,

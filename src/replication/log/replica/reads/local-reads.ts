@@ -1,6 +1,6 @@
 /**
  * The reads that a replica answers from its own state, without an entry: linearizable ones after a barrier (Raft thesis 6.4),
- * recent ones and stale ones.
+ * recent ones and stale ones. A read from a follower needs no barrier if the two confirm it (`protocol/raft/pair-reads.ts`).
  *
  * Invariants:
  * - only a complete state is read;
@@ -12,6 +12,7 @@ import { invariant } from '../../../../base/errors.js';
 import { quoinEvalRo } from '../../../../commands/internal/scripts/quoin-eval-ro.js';
 import type { Clock } from '../../../../env/env.js';
 import { ErrorReply, type Reply } from '../../../../keyspace/reply.js';
+import type { NodeId } from '../../../../protocol/log-core.js';
 import { CLOCK_BEHIND, type GroupStateMachine } from '../../../../store/machine/group-state-machine.js';
 import { EFFECTS_LEVEL } from '../../../../store/scripts/trial/runs-script.js';
 import { readWithScript } from '../../scripts/script-reads.js';
@@ -26,7 +27,16 @@ import type { WritePath } from '../writes/write-path.js';
 
 type ReadReplica = Pick<
   ReplicaView,
-  'host' | 'machine' | 'isReady' | 'isStalled' | 'appliedIndex' | 'leading' | 'accepts' | 'markDirty'
+  | 'host'
+  | 'core'
+  | 'machine'
+  | 'failed'
+  | 'isReady'
+  | 'isStalled'
+  | 'appliedIndex'
+  | 'leading'
+  | 'accepts'
+  | 'markDirty'
 >;
 
 interface ReadParts {
@@ -35,6 +45,10 @@ interface ReadParts {
   readonly longWork: Pick<LongWork, 'isShort' | 'deferRead'>;
   readonly replies: Pick<Replies, 'respondToRead' | 'respondAsFollower'>;
   readonly writes: Pick<WritePath, 'buckets' | 'noteAccess' | 'addRead'>;
+  readonly barriers: {
+    register(reads: PendingRequest[], senders: readonly NodeId[], nowMs: number): void;
+    registerConfirmed(read: PendingRequest, sender: NodeId, index: number): void;
+  };
 }
 
 export class LocalReads {
@@ -44,6 +58,8 @@ export class LocalReads {
   readonly #parts: ReadParts;
   /** The reads of this loop iteration, which share one barrier. */
   #buffered: PendingRequest[] = [];
+  /** The nodes that have forwarded some of them. */
+  #senders: NodeId[] = [];
   /** The state at `index` contains every write that was acknowledged before the recorded time. */
   #confirmed = { index: 0, atMs: Number.NEGATIVE_INFINITY, atWallMs: 0 };
 
@@ -59,15 +75,39 @@ export class LocalReads {
   }
 
   /** Adds a linearizable read whose times are already those of the log. */
-  buffer(request: PendingRequest): void {
+  add(request: PendingRequest): void {
     invariant(!request.throughLog, 'a request with an order does not bypass the log');
+    const { sender, followedTerm } = request;
+    // A read stays behind the buffered ones of its node.
+    if (sender !== undefined && !this.#senders.includes(sender)) {
+      const { core, host } = this.#replica;
+      const index =
+        followedTerm === undefined
+          ? undefined
+          : core.pairReads?.confirm(host.memberIds.getMemberId(sender), followedTerm);
+      if (index !== undefined) {
+        this.#parts.barriers.registerConfirmed(request, sender, index);
+        return;
+      }
+      this.#senders.push(sender);
+    }
     this.#buffered.push(request);
   }
 
-  takeBuffered(): PendingRequest[] {
-    const reads = this.#buffered;
+  /** Requests one barrier for all buffered reads. */
+  registerBuffered(nowMs: number): void {
+    if (this.#buffered.length === 0) return;
+    const [reads, senders] = [this.#buffered, this.#senders];
     this.#buffered = [];
-    return reads;
+    this.#senders = [];
+    this.#parts.barriers.register(reads, senders, nowMs);
+  }
+
+  /** Returns the term with which a read that this node forwards to the leader confirms itself, if there is one. */
+  getFollowedTerm(leader: NodeId): number | undefined {
+    const { core, host, failed } = this.#replica;
+    // A replica that has stopped learns of no later term, and its successor on this node may vote.
+    return failed ? undefined : core.pairReads?.getFollowedTerm(host.memberIds.getMemberId(leader));
   }
 
   /** Serves a linearizable read from this replica, whether it leads or not. */

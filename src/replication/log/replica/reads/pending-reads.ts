@@ -1,8 +1,11 @@
 /**
  * Reads of one group. They first wait until it is certain that no newer entry was committed elsewhere when they arrived, and then
  * until all entries committed by then are applied.
+ *
+ * Invariant: a read that arrives confirmed does not overtake a waiting read of the same node, which may be of the same pipeline.
  */
 import type { Clock } from '../../../../env/env.js';
+import type { NodeId } from '../../../../protocol/log-core.js';
 
 /** The longest time for which reads are answered without a pause, because heartbeats, other groups and sockets have to wait. */
 const READING_MS_PER_ITERATION = 5;
@@ -14,13 +17,18 @@ export interface Barrier {
   refused(): void;
 }
 
-interface WaitingReads<Read> {
-  readonly reads: readonly Read[];
+interface ReadBatch<Read> {
+  readonly reads: Read[];
   readonly barrier: Barrier | undefined;
 }
 
+interface WaitingReads<Read> extends ReadBatch<Read> {
+  /** The confirmed reads that wait only for these. */
+  readonly behind: ReadyReads<Read>[];
+}
+
 /** Reads that may be answered once the entry `index` is applied. Those before `next` are already answered. */
-interface ReadyReads<Read> extends WaitingReads<Read> {
+interface ReadyReads<Read> extends ReadBatch<Read> {
   readonly index: number;
   next: number;
 }
@@ -37,6 +45,8 @@ export class PendingReads<Read> {
   /** Waiting reads by the id that the core uses. */
   readonly #waiting = new Map<number, WaitingReads<Read>>();
   readonly #ready: ReadyReads<Read>[] = [];
+  /** The id of the last reads from each node that needed one. */
+  readonly #lastIds = new Map<NodeId, number>();
   #nextId = 1;
 
   constructor(clock: Clock, server: ReadServer<Read>) {
@@ -44,11 +54,29 @@ export class PendingReads<Read> {
     this.#server = server;
   }
 
+  /** Returns the id for `settle`. `senders` are the nodes that have forwarded some of the reads. */
+  add(reads: Read[], senders: readonly NodeId[]): number {
+    for (const sender of senders) this.#lastIds.set(sender, this.#nextId);
+    return this.#wait(reads, undefined);
+  }
+
   /** Returns the id for `settle`. */
-  add(reads: readonly Read[], barrier?: Barrier): number {
+  addBarrier(barrier: Barrier): number {
+    return this.#wait([], barrier);
+  }
+
+  #wait(reads: Read[], barrier: Barrier | undefined): number {
     const id = this.#nextId++;
-    this.#waiting.set(id, { reads, barrier });
+    this.#waiting.set(id, { reads, barrier, behind: [] });
     return id;
+  }
+
+  /** Adds a read whose index is already known. */
+  addConfirmed(read: Read, sender: NodeId, index: number): void {
+    const batches = this.#waiting.get(this.#lastIds.get(sender) ?? 0)?.behind ?? this.#ready;
+    const last = batches.at(-1);
+    if (last?.index === index) last.reads.push(read);
+    else batches.push({ index, reads: [read], barrier: undefined, next: 0 });
   }
 
   /**
@@ -59,12 +87,12 @@ export class PendingReads<Read> {
     const waiting = this.#waiting.get(id);
     if (waiting === undefined) return;
     this.#waiting.delete(id);
-    const { reads, barrier } = waiting;
+    const { reads, barrier, behind } = waiting;
     if (index >= 0) {
-      this.#ready.push({ index, reads, barrier, next: 0 });
+      this.#ready.push({ index, reads, barrier, next: 0 }, ...behind);
       return;
     }
-    for (const read of reads) this.#server.refuseRead(read);
+    for (const batch of [waiting, ...behind]) for (const read of batch.reads) this.#server.refuseRead(read);
     barrier?.refused();
   }
 
