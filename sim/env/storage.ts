@@ -9,6 +9,7 @@ import { DiskStores } from '../../src/engine/disk/disk-stores.js';
 import { RedoFiles } from '../../src/engine/disk/redo-files.js';
 import { RetryingSideStore } from '../../src/engine/disk/retrying-side-store.js';
 import { RetryingStore } from '../../src/engine/disk/retrying-store.js';
+import type { TransactionSize } from '../../src/engine/disk/write-splitter.js';
 import { SIDE_ENGINES } from '../../src/engine/engines.js';
 import type { RebuildReport } from '../../src/engine/repair/salvaged-store.js';
 import { SequentialStore } from '../../src/engine/sequential/sequential-store.js';
@@ -34,8 +35,8 @@ export interface StorageImage {
 
 /** Small, so that files are rewritten within a run. */
 const SLACK_BYTES = 4096;
-/** Small, so that even checkpoints of a few records need a redo. */
-const REDO_BATCH_LIMITS = { writes: 2, bytes: 4096 };
+/** The size of a checkpoint's first transaction. It is small, so that even checkpoints of a few records need a redo. */
+const FIRST_TRANSACTION: TransactionSize = { writes: 2, bytes: 4096 };
 
 export class NodeStorage {
   readonly #contents = new SimulatedDiskContents();
@@ -64,8 +65,17 @@ export class NodeStorage {
     const latencyMs = (): number => 0.1 + this.#random.exponential(this.#meanLatencyMs);
     const isFull = (): boolean => this.#disk.freeBytes < COMMIT_BYTES;
     this.#store = new SimulatedDiskStore(this.#contents, { clock, commitLatencyMs: latencyMs, isFull });
-    const store = new LateStore(this.#store, clock, latencyMs, () => {
+    const transactionSize = { ...FIRST_TRANSACTION };
+    const store = new LateStore(this.#store, clock, latencyMs, ({ notes }, error) => {
       this.commits++;
+      if (error !== undefined) return;
+      // Each transaction takes as long as a real one of thousands of writes, so they grow until the checkpoint's notes end it.
+      // Small ones throughout would make a checkpoint on a slow disk take minutes.
+      const { writes, bytes } = transactionSize;
+      Object.assign(
+        transactionSize,
+        notes.size > 0 ? FIRST_TRANSACTION : { writes: 2 * writes, bytes: 2 * bytes },
+      );
     });
     const home = new RetryingStore({ store, clock });
     const existingEngines = SIDE_ENGINES.filter(
@@ -85,7 +95,7 @@ export class NodeStorage {
       openSide,
       existingSides: existingEngines,
       redoFiles,
-      transactionSize: REDO_BATCH_LIMITS,
+      transactionSize,
     });
     return new SequentialStore(stores, { directory: '/memory', clock, disk, slackBytes: SLACK_BYTES });
   }
@@ -130,14 +140,16 @@ export class NodeStorage {
   }
 }
 
+type CommitListener = (batch: DiskBatch, error: Error | undefined) => void;
+
 class LateStore implements DiskStore {
   readonly kind: EngineKind;
   readonly #store: DiskStore;
   readonly #clock: Clock;
   readonly #latencyMs: () => number;
-  readonly #committed: () => void;
+  readonly #committed: CommitListener;
 
-  constructor(store: DiskStore, clock: Clock, latencyMs: () => number, committed: () => void) {
+  constructor(store: DiskStore, clock: Clock, latencyMs: () => number, committed: CommitListener) {
     this.kind = store.kind;
     this.#store = store;
     this.#clock = clock;
@@ -163,7 +175,7 @@ class LateStore implements DiskStore {
 
   commit(batch: DiskBatch, onDurable: (error: Error | undefined) => void): void {
     this.#store.commit(batch, (error) => {
-      this.#committed();
+      this.#committed(batch, error);
       this.#clock.setTimer(this.#latencyMs(), () => onDurable(error));
     });
   }
