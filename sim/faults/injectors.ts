@@ -31,7 +31,9 @@ export class FaultInjectors {
   readonly failovers: FailoverOperator;
 
   constructor(cluster: SimulatedCluster, swarm: Swarm, random: SeededRandom, workloads: Workloads) {
-    this.nemesis = new Nemesis(cluster, swarm, random.fork('nemesis'));
+    this.nemesis = new Nemesis(cluster, swarm, random.fork('nemesis'), (node) =>
+      this.lostSlots.mayDamage(node),
+    );
     this.transfers = new TransferFaults(cluster, swarm, random.fork('transfer faults'), this.nemesis);
     this.replicaChanges = new ReplicaChangesOperator(
       cluster,

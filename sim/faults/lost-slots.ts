@@ -6,7 +6,8 @@
  * - at the end, when clients are quiet, some replicas silently hold other values. Comparisons must find and repair them before
  *   all keys are read once more.
  *
- * Only one node ever loses a given slot, so all others have it, even after crashes.
+ * Invariant: a slot that was lost keeps a whole copy on a sound disk. Only one node ever loses a given slot, and its copy does not
+ * count from then on, since a crash can undo the repair. Other faults of disks ask before they strike (`mayDamage`).
  */
 import { DataReplica } from '../../src/replication/log/replica/data-replica.js';
 import type { SimulatedCluster } from '../cluster.js';
@@ -25,6 +26,7 @@ export class LostSlots {
   readonly #keys: () => readonly string[];
   /** The replicas of running processes, by node and log. */
   readonly #replicas = new Map<string, DataReplica>();
+  readonly #lostSlots = new Set<number>();
   readonly #changed = new Set<number>();
   #isStopped = false;
   lost = 0;
@@ -77,14 +79,33 @@ export class LostSlots {
     return undefined;
   }
 
-  #lose(): void {
+  #getVictim(slot: number): ClusterNode {
     const { nodes } = this.#cluster;
+    return nodes[slot % nodes.length]!;
+  }
+
+  /** Returns whether a node other than the slot's victim and `except` has the slot, and no damage that it has not repaired. */
+  #hasSoundCopy(slot: number, except?: ClusterNode): boolean {
+    return this.#cluster.running().some((node) => {
+      if (node === except || node === this.#getVictim(slot) || node.misplaced.isPending) return false;
+      const isWhole = this.#holderOn(node, slot)?.machine.missingSlots.has(slot) === false;
+      return isWhole && node.server?.status.ready() === true;
+    });
+  }
+
+  /** Returns whether all lost slots can be repaired without this node's disk. */
+  mayDamage(node: ClusterNode): boolean {
+    return [...this.#lostSlots].every((slot) => this.#hasSoundCopy(slot, node));
+  }
+
+  #lose(): void {
     const slot = this.#cluster.slotOfKey(this.#random.pick(this.#keys()));
-    const victim = nodes[slot % nodes.length]!;
+    const victim = this.#getVictim(slot);
     const replica = victim.state === 'running' ? this.#holderOn(victim, slot) : undefined;
     if (replica === undefined) return;
     this.#cluster.within(victim.id, () => {
-      if (!replica.slots.repair([slot])) return;
+      if (!this.#hasSoundCopy(slot) || !replica.slots.repair([slot])) return;
+      this.#lostSlots.add(slot);
       replica.machine.clearSlot(slot);
       this.#cluster.faults.record('damage', victim.id);
       this.lost++;

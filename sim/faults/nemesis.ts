@@ -78,11 +78,19 @@ export class Nemesis {
   readonly #swarm: Swarm;
   readonly #random: SeededRandom;
   readonly #migrations: SeededRandom;
+  /** Returns whether other faults have left enough copies for the node's disk to be damaged too. */
+  readonly #mayDamage: (node: ClusterNode) => boolean;
   #isolatedUntilMs = 0;
   #stopped = false;
 
-  constructor(cluster: SimulatedCluster, swarm: Swarm, random: SeededRandom) {
+  constructor(
+    cluster: SimulatedCluster,
+    swarm: Swarm,
+    random: SeededRandom,
+    mayDamage: (node: ClusterNode) => boolean,
+  ) {
     this.#cluster = cluster;
+    this.#mayDamage = mayDamage;
     this.#swarm = swarm;
     this.#random = random;
     this.#migrations = random.fork('migrations');
@@ -175,7 +183,7 @@ export class Nemesis {
     if (node.state === 'down') return;
     this.counters.crashes++;
     this.#cluster.kill(node, this.#crashMode(random));
-    if (random.chance(this.#swarm.bitFlipRate)) this.#cluster.flipBit(node);
+    if (random.chance(this.#swarm.bitFlipRate) && this.#mayDamage(node)) this.#cluster.flipBit(node);
     this.#cluster.startLater(node, random.exponential(this.#swarm.downMeanMs));
   }
 
@@ -217,7 +225,7 @@ export class Nemesis {
     const { nodes } = this.#cluster;
     if (nodes.length === 1 || nodes.some(({ misplaced }) => misplaced.isPending)) return;
     const node = random.pick(nodes);
-    if (node.state === 'down') return;
+    if (node.state === 'down' || !this.#mayDamage(node)) return;
     this.counters.misplacedDisks++;
     this.#cluster.misplace(node, random.chance(0.25));
   }
@@ -231,9 +239,10 @@ export class Nemesis {
     if (this.#swarm.looseClients > 0) return;
     const running = nodes.filter(({ state }) => state === 'running');
     const victims = random.shuffle(running).slice(0, random.pick([1, 1, 2, nodes.length]));
-    this.counters.rottenLogs += victims.length;
     const isMuch = victims.length === 1 && random.chance(0.6);
     for (const node of victims) {
+      if (!this.#mayDamage(node)) continue;
+      this.counters.rottenLogs++;
       this.#cluster.rot(node, isMuch ? random : undefined);
       this.#cluster.startLater(node, random.exponential(this.#swarm.downMeanMs));
     }
@@ -250,8 +259,8 @@ export class Nemesis {
     const random = this.#random.fork('wipe');
     const wipe = (node: ClusterNode): void => {
       if (this.#stopped) return;
-      // This disk may have the only copy of entries that another node's damaged log lacks.
-      if (this.counters.rottenLogs > 0 && !nodes.every(isRepaired)) {
+      // This disk may have the only copy of entries that another node's damaged log lacks, or of a lost slot.
+      if ((this.counters.rottenLogs > 0 && !nodes.every(isRepaired)) || !this.#mayDamage(node)) {
         this.#cluster.later(REPAIR_POLL_MS, () => wipe(node));
         return;
       }

@@ -78,3 +78,27 @@ it(
   },
   TIMEOUT_MS,
 );
+
+it(
+  'one of two data nodes loses its disk while engines lose slots',
+  async () => {
+    const focus = {
+      logNodes: 1,
+      counterClients: 2,
+      writeOnceClients: 2,
+      thinkMeanMs: 100,
+      checkpointIntervalMs: 100,
+      loseSlotsEveryMs: 100,
+      limits: { retainedLogEntries: 0 },
+    };
+    const { violation, faults } = await play(focus, async (cluster, until) => {
+      const [wiped, other] = cluster.nodes;
+      cluster.wipe(wiped!);
+      await reach(until, 'a lost slot on the other node', () => cluster.faults.has(other!.id, ['damage'], 0));
+      expect(wiped!.server?.status.ready()).toBe(true);
+    });
+    expect(violation).toBeUndefined();
+    expect(faults.lostSlots).toBeGreaterThan(0);
+  },
+  TIMEOUT_MS,
+);
