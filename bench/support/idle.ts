@@ -1,11 +1,11 @@
 /** Waits for a server to finish its background work, and measures its files. */
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { readPrivateBytes } from './single-node.js';
+import { COLLECT_SIGNAL, readPrivateBytes } from './single-node.js';
 import { waitFor } from './wait.js';
 
 const TIMEOUT_MS = 600_000;
-/** An idle node returns memory in two steps, ten seconds apart. */
+/** A node returns memory in two steps, the second of which needs some seconds without work. */
 const IDLE_CHECKS = 4;
 
 /** Sparse parts of files do not count. */
@@ -27,6 +27,7 @@ export async function waitUntilIdle(directory: string, pid: number, restMs: numb
       const now = `${sumFileBytes(directory)} ${Math.round(readPrivateBytes(pid) / 2 ** 24)}`;
       same = now === before ? same + 1 : 0;
       before = now;
+      if (same > 0) process.kill(pid, COLLECT_SIGNAL);
       return same >= IDLE_CHECKS ? true : undefined;
     },
     restMs,

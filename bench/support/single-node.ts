@@ -12,6 +12,10 @@ import { waitFor } from './wait.js';
 const CLOCK_TICKS_A_SECOND = 100;
 const TIMEOUT_MS = 600_000;
 
+/** Makes a node collect its garbage at once, as it would after minutes without work. Other servers ignore this signal. */
+export const COLLECT_SIGNAL = 'SIGURG';
+const COLLECT_FLAG = `--import=data:text/javascript,process.on('${COLLECT_SIGNAL}',()=>gc())`;
+
 export interface SingleNodeOptions {
   /** Directory for the configuration, and also for the data unless `dataDirectory` is given. */
   readonly directory: string;
@@ -43,7 +47,7 @@ export function startSingleNode(options: SingleNodeOptions): Promise<RunningProc
   const environment = buildNodeEnvironment() as Record<string, string>;
   return startProcess(
     process.execPath,
-    [...buildNodeFlags(memoryBytes), ...flags, QUOIN, 'start', '--config', path],
+    [...buildNodeFlags(memoryBytes), COLLECT_FLAG, ...flags, QUOIN, 'start', '--config', path],
     {
       environment,
     },

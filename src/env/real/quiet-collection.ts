@@ -2,12 +2,17 @@
  * Collects garbage once the process has become quiet. V8 itself does so only when it needs space: after a busy period an idle node
  * would keep its grown young generation and all unreferenced buffers for as long as it is not used.
  *
+ * A collection also discards compiled code, after which requests are several times slower for a moment. So a pause between two
+ * bursts of requests is no reason for one.
+ *
  * It needs the flag `--expose-gc`, which `quoin up` gives its nodes.
  */
 
 const INTERVAL_MS = 10_000;
-/** Share of one processor within an interval above which the process counts as busy. */
-const BUSY_SHARE = 0.1;
+/** Share of one processor within an interval above which the process counts as busy. Scrubbing alone takes half as much. */
+const BUSY_SHARE = 0.04;
+/** The time without work before the first collection. */
+const QUIET_MS = 180_000;
 
 /** After the first collection V8 still expects a high load, and keeps its young generation at full size. */
 const COLLECTIONS = 2;
@@ -22,6 +27,7 @@ export function collectWhenQuiet(usedBytes: () => number): () => void {
   let usedBefore = process.cpuUsage();
   let bytesBefore = usedBytes();
   let collections = 0;
+  let quietMs = 0;
   const timer = setInterval(() => {
     const { user, system } = process.cpuUsage(usedBefore);
     usedBefore = process.cpuUsage();
@@ -29,9 +35,12 @@ export function collectWhenQuiet(usedBytes: () => number): () => void {
     const bytes = usedBytes();
     if (isBusy || bytes < bytesBefore - FREED_BYTES) collections = 0;
     bytesBefore = bytes;
-    if (isBusy || collections === COLLECTIONS) return;
+    quietMs = isBusy ? 0 : quietMs + INTERVAL_MS;
+    if (quietMs < QUIET_MS || collections === COLLECTIONS) return;
     collections++;
     void collect();
+    // The collection itself does not count as work.
+    usedBefore = process.cpuUsage();
   }, INTERVAL_MS);
   timer.unref();
   return () => clearInterval(timer);
