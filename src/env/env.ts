@@ -128,6 +128,8 @@ export interface Disk {
   readFileIdentity(path: string): readonly string[];
   /** Returns an id that changes when the machine restarts (which loses all unsynced writes), or '' if the system provides none. */
   bootId(): string;
+  /** Returns how often the process has waited for the disk to read a page of a mapped file. */
+  countMajorFaults?(): number;
   /** Makes creations and removals in a directory durable. */
   syncDirectory(path: string): void;
   /** Measures the space at this path off the event loop. The callback gets undefined if the system does not report it. */

@@ -37,6 +37,7 @@ import { lmdbError } from './lmdb-errors.js';
 import { LmdbTable, parseDatabaseName, toDatabaseName } from './lmdb-table.js';
 import { checkDataFile, type PageGuard } from './page-guard.js';
 import { PageSearch } from './page-search.js';
+import { ReadAhead } from './read-ahead.js';
 
 /**
  * A bucket has up to four tables: its keys, its elements, and the order of each. The rest is for the built-in buckets and the node's
@@ -45,6 +46,8 @@ import { PageSearch } from './page-search.js';
 const MAX_DATABASES = 4 * LIMITS.maxBuckets + 1024;
 /** Raw bytes as keys and values. */
 const BINARY = { encoding: 'binary', keyEncoding: 'binary' } as const;
+/** The system would read hundreds of kilobytes around each page that a lookup needs (`read-ahead.ts`). LMDB's types lack the option. */
+const NO_READ_AHEAD = { noReadAhead: true };
 export const NOTES = 'notes';
 /** A second copy of every note, on other pages: a group that lost its note would need a full snapshot. */
 export const NOTE_COPIES_TABLE = 'stores/notes';
@@ -76,6 +79,7 @@ export class LmdbDiskStore implements DiskStore {
   /** Present until all pages of a large data file have been checked. */
   readonly #guard: PageGuard | undefined;
   readonly #search: PageSearch;
+  readonly #readAhead: ReadAhead;
   readonly #root: RootDatabase<Buffer, Buffer>;
   readonly #notes: Binary;
   readonly #tables = new Map<string, LmdbTable>();
@@ -94,10 +98,12 @@ export class LmdbDiskStore implements DiskStore {
     this.#directory = options.directory;
     const { directory } = options;
     this.#search = new PageSearch(options.disk, directory);
+    this.#readAhead = new ReadAhead(options.disk, directory, this.#search);
     this.#guard = checkDataFile(options.disk, directory, options.clock);
     try {
       this.#root = open<Buffer, Buffer>({
         ...BINARY,
+        ...NO_READ_AHEAD,
         path: directory,
         noSubdir: false,
         overlappingSync: false,
@@ -136,7 +142,7 @@ export class LmdbDiskStore implements DiskStore {
       const table = parseDatabaseName(name);
       if (table === undefined) continue;
       const database = this.#root.openDB<Buffer, Buffer>(name, BINARY);
-      this.#tables.set(table, new LmdbTable(table, database, this.#guard, this.#search));
+      this.#tables.set(table, new LmdbTable(table, database, this.#guard, this.#search, this.#readAhead));
     }
     return notes;
   }
@@ -150,7 +156,7 @@ export class LmdbDiskStore implements DiskStore {
   openTable(name: string): DiskTable {
     let table = this.#tables.get(name);
     if (table === undefined) {
-      table = new LmdbTable(name, undefined, this.#guard, this.#search);
+      table = new LmdbTable(name, undefined, this.#guard, this.#search, this.#readAhead);
       this.#tables.set(name, table);
     }
     return table;
@@ -349,10 +355,15 @@ export class LmdbDiskStore implements DiskStore {
   }
 
   async copyTo(directory: string): Promise<void> {
+    let isOver = false;
+    // The copy is only slower if reading ahead fails.
+    this.#readAhead.leadCopy(directory, this.#clock, () => isOver).catch(ignore);
     try {
       await this.#root.backup(directory, false);
     } catch (error) {
       throw lmdbError(error, `cannot copy the data to ${directory}`, 'DISK_FAILED');
+    } finally {
+      isOver = true;
     }
   }
 

@@ -8,6 +8,7 @@ import { getTableKeyMapping } from '../disk/table-names.js';
 import { isLmdbError, lmdbError } from './lmdb-errors.js';
 import type { PageGuard } from './page-guard.js';
 import type { PageSearch } from './page-search.js';
+import type { ReadAhead } from './read-ahead.js';
 
 const TABLE_PREFIX = 'table/';
 const UNGUARDED = Number.POSITIVE_INFINITY;
@@ -26,6 +27,7 @@ export class LmdbTable extends StoredTable {
   readonly #databaseName: string;
   readonly #guard: PageGuard | undefined;
   readonly #search: PageSearch;
+  readonly #readAhead: ReadAhead;
   /** Set by the store once the database is durable. */
   database: Database<Buffer, Buffer> | undefined;
 
@@ -34,9 +36,11 @@ export class LmdbTable extends StoredTable {
     database: Database<Buffer, Buffer> | undefined,
     guard: PageGuard | undefined,
     search: PageSearch,
+    readAhead: ReadAhead,
   ) {
     super(name);
     this.#search = search;
+    this.#readAhead = readAhead;
     this.database = database;
     this.#databaseName = toDatabaseName(name);
     this.#guard = guard;
@@ -45,6 +49,7 @@ export class LmdbTable extends StoredTable {
   protected read(storedKey: Buffer): Buffer | undefined {
     const shared = this.peek(storedKey);
     if (shared === undefined) return undefined;
+    this.#readAhead.beforeCopy(this.#databaseName, storedKey, shared);
     // LMDB's own `getBinary` allocates memory for each record, which costs as much as finding a small one. The shared buffer is
     // longer than its `length` says, so it must not be copied as a whole.
     return sliceBytes(shared.subarray(0, shared.length));
@@ -53,8 +58,11 @@ export class LmdbTable extends StoredTable {
   /** LMDB can return large values without a copy. Copying a hundred megabytes blocks the event loop for as long as writing them does. */
   protected override peek(storedKey: Buffer): Uint8Array | undefined {
     this.#guard?.beforeGet(this.#databaseName, storedKey);
+    this.#readAhead.beforeLookup(this.#databaseName, storedKey);
     try {
-      return this.database?.getBinaryFast(storedKey);
+      const found = this.database?.getBinaryFast(storedKey);
+      this.#readAhead.afterLookup(found);
+      return found;
     } catch (error) {
       throw lmdbError(error, `cannot read table ${this.name}`, 'DISK_FAILED');
     }
@@ -69,13 +77,17 @@ export class LmdbTable extends StoredTable {
   protected walk(start: Buffer, end: Buffer | undefined, visit: StoredVisitor): void {
     const range = { start, ...(end === undefined ? {} : { end }) };
     const guardKey = this.#lookAheadFrom(start);
+    this.#readAhead.beginScan(this.#databaseName, start, true);
     try {
       for (const { key, value } of this.database?.getRange(range) ?? []) {
         guardKey(key);
         if (!visit(key, value)) return;
+        this.#readAhead.advanceScan(this.#databaseName, key, value.length);
       }
     } catch (error) {
       throw this.#toWalkError(error);
+    } finally {
+      this.#readAhead.noteFaults();
     }
   }
 
@@ -87,6 +99,7 @@ export class LmdbTable extends StoredTable {
     const { database } = this;
     if (database === undefined) return;
     const guardKey = this.#lookAheadFrom(start);
+    this.#readAhead.beginScan(this.#databaseName, start, false);
     try {
       for (const key of database.getKeys({ start, ...(end === undefined ? {} : { end }) })) {
         guardKey(key);
@@ -95,9 +108,12 @@ export class LmdbTable extends StoredTable {
         const sizeBytes = stored.length;
         const header = Buffer.from(stored.subarray(0, Math.min(sizeBytes, getMaxLeadingBytes(key))));
         if (!visit(key, header, sizeBytes)) return;
+        this.#readAhead.advanceScan(this.#databaseName, key, sizeBytes);
       }
     } catch (error) {
       throw this.#toWalkError(error);
+    } finally {
+      this.#readAhead.noteFaults();
     }
   }
 

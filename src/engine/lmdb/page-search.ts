@@ -33,6 +33,8 @@ interface LeafParent {
   readonly checked: Uint8Array;
 }
 
+type PartVisitor = (file: DiskFile, position: number, sizeBytes: number) => void;
+
 export class PageSearch {
   readonly #disk: Disk;
   readonly #directory: string;
@@ -75,11 +77,64 @@ export class PageSearch {
     this.#reporting(() => this.#requireIntactPages(database, storedKey, isRemoval));
   }
 
+  /**
+   * Visits the parts of the file that hold the records from `storedKey` on, until these have more than `maxBytes`; with 0, only of that key's own record. A leaf is visited
+   * before it is read. Returns the last key, or undefined at the end of the database. Damage ends the search too, and is left to
+   * the readers of the records.
+   */
+  locateRecords(
+    database: string,
+    storedKey: Buffer,
+    maxBytes: number,
+    visit: PartVisitor,
+  ): Buffer | undefined {
+    try {
+      const metaPage = this.#readNewestMetaPage();
+      const tree = this.#trees.get(database);
+      if (metaPage === undefined || tree === undefined) return undefined;
+      const { file, pageBytes } = metaPage;
+      let bytes = 0;
+      for (const number of this.#listLeaves(metaPage, tree, tree.root, 1, storedKey)) {
+        visit(file, number * pageBytes, pageBytes);
+        const leaf = checkedPage(metaPage, tree, number, true);
+        for (let index = leaf.findChildIndex(storedKey); index < leaf.nodeCount; index++) {
+          if (bytes === 0 && compareBytes(leaf.key(index), storedKey) < 0) continue;
+          if (maxBytes === 0 && !leaf.key(index).equals(storedKey)) return undefined;
+          const position = leaf.locateOverflow(index, metaPage);
+          if (position !== undefined) visit(file, position, leaf.dataBytes(index));
+          bytes += leaf.dataBytes(index);
+          if (bytes > maxBytes) return leaf.key(index);
+        }
+      }
+    } catch (error) {
+      if (!isPageDamage(error)) throw error;
+    }
+    return undefined;
+  }
+
+  /** Yields the numbers of the leaves below a page, beginning with the key's leaf. */
+  *#listLeaves(
+    metaPage: MetaPage,
+    tree: Tree,
+    number: number,
+    level: number,
+    key: Buffer,
+  ): Generator<number> {
+    if (number >= metaPage.pages) throw new PageDamageError(`${tree.name} refers to page ${number}`);
+    if (level >= tree.depth) {
+      yield number;
+      return;
+    }
+    const page = this.#branch(metaPage, tree, number);
+    for (let index = page.findChildIndex(key); index < page.nodeCount; index++)
+      yield* this.#listLeaves(metaPage, tree, page.child(index), level + 1, key);
+  }
+
   #reporting(check: () => void): void {
     try {
       check();
     } catch (error) {
-      if (!(error instanceof PageDamageError) && !(error instanceof RangeError)) throw error;
+      if (!isPageDamage(error)) throw error;
       throw new QuoinError(
         'CHECKPOINT_DAMAGED',
         `${dataFilePath(this.#directory)} is damaged: ${error.message}`,
@@ -188,6 +243,10 @@ export class PageSearch {
     this.#file?.close();
     this.#file = undefined;
   }
+}
+
+function isPageDamage(error: unknown): error is Error {
+  return error instanceof PageDamageError || error instanceof RangeError;
 }
 
 function leadsTo(parent: LeafParent, database: string, storedKey: Buffer): boolean {

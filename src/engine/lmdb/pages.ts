@@ -122,14 +122,26 @@ export class TreePage {
   }
 
   /** For a leaf: the data of a node. Data on pages of its own is read from the file. */
-  data(index: number, { file, pageBytes }: DataFile): Buffer {
+  data(index: number, from: DataFile): Buffer {
+    const position = this.locateOverflow(index, from);
+    if (position !== undefined) return from.file.readAt(position, this.dataBytes(index));
+    const dataAt = this.#dataAt(this.#node(index));
+    return this.bytes.subarray(dataAt, dataAt + this.dataBytes(index));
+  }
+
+  dataBytes(index: number): number {
+    return this.bytes.readUInt32LE(this.#node(index));
+  }
+
+  /** For a leaf: the position in the file of a node's data, if that is on pages of its own. */
+  locateOverflow(index: number, { pageBytes }: DataFile): number | undefined {
     const node = this.#node(index);
-    const dataBytes = this.bytes.readUInt32LE(node);
-    const dataAt = node + NODE_BYTES + this.bytes.readUInt16LE(node + KEY_LENGTH_AT);
-    if ((this.bytes.readUInt16LE(node + NODE_FLAGS_AT) & OVERFLOW) === 0)
-      return this.bytes.subarray(dataAt, dataAt + dataBytes);
-    const first = Number(this.bytes.readBigUInt64LE(dataAt));
-    return file.readAt(first * pageBytes + HEADER_BYTES, dataBytes);
+    if ((this.bytes.readUInt16LE(node + NODE_FLAGS_AT) & OVERFLOW) === 0) return undefined;
+    return Number(this.bytes.readBigUInt64LE(this.#dataAt(node))) * pageBytes + HEADER_BYTES;
+  }
+
+  #dataAt(node: number): number {
+    return node + NODE_BYTES + this.bytes.readUInt16LE(node + KEY_LENGTH_AT);
   }
 
   /** For a leaf: the tree of that name whose record is in a node; undefined when the node holds something else, or an empty tree. */

@@ -321,6 +321,10 @@ export class RealDisk implements Disk {
     }
   }
 
+  countMajorFaults(): number {
+    return process.resourceUsage().majorPageFault;
+  }
+
   bootId(): string {
     try {
       return readBootId();
