@@ -258,10 +258,15 @@ export async function serveNode(
     stopCollecting();
     localLogin.close();
     security?.close();
+    // The node's timers do not keep the process alive, and its last checkpoint may wait for one when all sockets are closed.
+    const keepAlive = setInterval(() => {}, 1000);
     try {
       await Promise.all([...servers.map((server) => server.close()), env.network.drainClients()]);
     } finally {
-      await node.stop().finally(stopGuarding);
+      await node.stop().finally(() => {
+        clearInterval(keepAlive);
+        stopGuarding();
+      });
     }
   };
   try {

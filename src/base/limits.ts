@@ -269,6 +269,10 @@ export const LIMITS = {
   rocksDbCacheBytes: 64 * MIB,
   /** Applied writes are checkpointed when the log has grown by this much, which keeps the replay after a crash short. */
   checkpointLogBytes: 256 * MIB,
+  /** They are also checkpointed when applying them has taken this long, since a replay repeats that work. */
+  checkpointApplyMs: 3000,
+  /** How long a stopping node waits for its last checkpoint. `quoin up` kills a node after ten seconds. */
+  stopCheckpointMs: 5000,
   /**
    * The first checkpoint of a process comes earlier. The code that it runs is new to V8, which then discards much of its
    * optimized code for the write path: under full load, a minute after the start, the rate halved for three seconds.

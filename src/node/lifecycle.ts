@@ -8,6 +8,7 @@
 import type { UserDescription } from '../access/user.js';
 import { asError, invariant, QuoinError } from '../base/errors.js';
 import { getLevel, type Release } from '../base/levels.js';
+import { LIMITS } from '../base/limits.js';
 import type { Logger } from '../base/logger.js';
 import type { StoredMaps } from '../cluster/known-map.js';
 import type { ClusterMap } from '../cluster/map.js';
@@ -340,6 +341,8 @@ export class NodeLifecycle implements Ticked, LifecycleControl {
     driver.stop();
     checkpointer.stop();
     await peers.close();
+    if (clean && !(await checkpointer.finish(LIMITS.stopCheckpointMs)))
+      this.#logger.warn({}, 'the last checkpoint is not complete, so the next start takes longer');
     await mirror?.stop();
     await log.close();
     await histories.close();

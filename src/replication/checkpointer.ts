@@ -1,6 +1,7 @@
 /**
- * Checkpoints. At intervals, and earlier when much data has accumulated, all applied changes are written back to the disk engines
- * in one synced transaction, together with the index that each group's state reflects. The log before that index is then dropped.
+ * Checkpoints. At intervals, earlier when much data or work has accumulated, and at a clean stop, all applied changes are written
+ * back to the disk engines in one synced transaction, together with the index that each group's state reflects. The log before
+ * that index is then dropped.
  * (docs/internals/decisions/storage/checkpoint-every-minute.md explains the interval.)
  *
  * A checkpoint that no operation waits for is spread over half the interval, so that it hardly slows down requests.
@@ -74,6 +75,8 @@ export class Checkpointer {
   #lastLogBytes = 0;
   /** Size of the changes that were in memory at that time. */
   #lastLedgerBytes = 0;
+  /** Time spent on applying entries since then. */
+  #applyMs = 0;
   /** The fraction of the current checkpoint that is written; 0 if unknown. */
   #doneShare = 0;
   #isHoldingWrites = false;
@@ -82,6 +85,8 @@ export class Checkpointer {
   #running = false;
   #failed = false;
   #stopped = false;
+  /** Called in place of everything else when a checkpoint ends after the stop. */
+  #afterStop: ((error: Error | undefined) => void) | undefined;
   readonly #stall = new StallWatch();
 
   constructor(options: {
@@ -130,6 +135,11 @@ export class Checkpointer {
     return this.#lastLedgerBytes + headroomBytes * (FREE_SHARE + (1 - FREE_SHARE) * this.#doneShare);
   }
 
+  /** Records the time that applying entries has taken, which is about what a replay of them would take. */
+  noteApplied(tookMs: number): void {
+    this.#applyMs += tookMs;
+  }
+
   get isRunning(): boolean {
     return this.#running;
   }
@@ -147,12 +157,17 @@ export class Checkpointer {
     if (failure !== undefined) this.#fail(failure);
     this.#engines.advanceRecount();
     if (this.#running || this.#failed || this.#stopped) return;
-    const isDue =
-      this.#waiting.length > 0 ||
-      nowMs - this.#lastMs >= this.#intervalMs ||
-      this.#engines.ledgerBytes() > LIMITS.maxLedgerBytes / 2 ||
-      this.#logGrowth() > this.#dueLogBytes;
-    if (isDue) this.#start();
+    if (this.#waiting.length > 0 || this.#measureProgress(nowMs) >= 1) this.#start();
+  }
+
+  /** Returns how near the next checkpoint is. It is due at 1. */
+  #measureProgress(nowMs: number): number {
+    return Math.max(
+      (nowMs - this.#lastMs) / this.#intervalMs,
+      this.#engines.ledgerBytes() / (LIMITS.maxLedgerBytes / 2),
+      this.#logGrowth() / this.#dueLogBytes,
+      this.#applyMs / LIMITS.checkpointApplyMs,
+    );
   }
 
   #admitWrites(): void {
@@ -172,6 +187,35 @@ export class Checkpointer {
     this.#stopped = true;
   }
 
+  /**
+   * Stops, and writes a last checkpoint of everything, so that the next start replays nothing. No entry may be applied any more.
+   * Resolves with whether it is durable, after `timeoutMs` at the latest. Replicas are not told, so the log stays as it is.
+   */
+  finish(timeoutMs: number): Promise<boolean> {
+    this.stop();
+    if (this.#failed || this.#engines.blockingError !== undefined) return Promise.resolve(false);
+    return new Promise((resolve) => {
+      const end = (isDurable: boolean): void => {
+        timer.cancel();
+        this.#afterStop = undefined;
+        resolve(isDurable);
+      };
+      const timer = this.#clock.setTimer(timeoutMs, () => end(false));
+      const writeLast = (error: Error | undefined): void => {
+        this.#afterStop = (lastError) => end(lastError === undefined);
+        try {
+          if (error !== undefined) throw error;
+          this.#start();
+        } catch {
+          // The log has everything, and the next start meets the error again if it lasts.
+          end(false);
+        }
+      };
+      if (this.#running) this.#afterStop = writeLast;
+      else writeLast(undefined);
+    });
+  }
+
   #fail(error: Error): void {
     if (this.#failed || this.#stopped) return;
     this.#failed = true;
@@ -188,13 +232,14 @@ export class Checkpointer {
     // The first commit syncs most of the log in the background, and the second one the entries that arrived in the meantime.
     this.#log.demandSync();
     this.#log.commit((error) => {
-      if (this.#stopped) return;
+      if (this.#stopped && this.#afterStop === undefined) return;
       try {
         if (error !== undefined) throw error;
         this.#log.syncNow();
       } catch (failure) {
         this.#running = false;
         this.#fail(asError(failure));
+        this.#afterStop?.(asError(failure));
         return;
       }
       this.#writeBack();
@@ -207,12 +252,13 @@ export class Checkpointer {
     this.#lastMs = this.#clock.monotonicMs();
     this.#lastLogBytes = this.#log.statistics().bytesWritten;
     this.#lastLedgerBytes = this.#engines.ledgerBytes();
+    this.#applyMs = 0;
     this.#doneShare = 0;
     const waiting = this.#waiting;
     this.#waiting = [];
     const replicas = this.#participants
       .flatMap((participant) => [...participant.checkpointed()])
-      .filter((replica) => replica.isDue?.(this.#lastMs) ?? true);
+      .filter((replica) => (replica.isDue?.(this.#lastMs) ?? true) || this.#stopped);
     const includesMerged = replicas.some((replica) => replica.isDue !== undefined);
     const taken = replicas.map((replica) => ({ replica, note: replica.note() }));
     const notes = new Map(
@@ -222,7 +268,10 @@ export class Checkpointer {
       notes,
       (error) => {
         this.#running = false;
-        if (this.#stopped) return;
+        if (this.#stopped) {
+          this.#afterStop?.(error);
+          return;
+        }
         if (error !== undefined) {
           this.#fail(error);
           return;
@@ -262,16 +311,17 @@ export class Checkpointer {
 
   /**
    * Returns the fraction of the current checkpoint that should be written by now. It follows the elapsed time and how much of
-   * their log and memory budgets new writes have used. It is 1 when a caller waits for the next checkpoint, or writes wait for
-   * this one.
+   * their budgets of log, memory and work new writes have used. It is 1 when a caller waits for the next checkpoint, or writes or
+   * a stop wait for this one.
    */
   #dueShare(): number {
-    if (this.#waiting.length > 0 || this.#isHoldingWrites) return 1;
+    if (this.#waiting.length > 0 || this.#isHoldingWrites || this.#stopped) return 1;
     const timeShare = (this.#clock.monotonicMs() - this.#lastMs) / this.#intervalMs;
     const logShare = this.#logGrowth() / LIMITS.checkpointLogBytes;
     const headroomBytes = Math.max(1, LIMITS.maxLedgerBytes - this.#lastLedgerBytes);
     const ledgerShare = (this.#engines.ledgerBytes() - this.#lastLedgerBytes) / headroomBytes;
-    return Math.max(timeShare, logShare, ledgerShare) / SPREAD;
+    const applyShare = this.#applyMs / LIMITS.checkpointApplyMs;
+    return Math.max(timeShare, logShare, ledgerShare, applyShare) / SPREAD;
   }
 
   /** Growth of the log after which a checkpoint is due. */

@@ -183,6 +183,17 @@ describe('checkpoints', () => {
     }
   });
 
+  test('are made early when applying entries has taken so long that a replay would too', () => {
+    const fixture = new Fixture();
+    fixture.write(10);
+    fixture.checkpointer.noteApplied(LIMITS.checkpointApplyMs - 1);
+    fixture.pass(10 + COMMIT_MS);
+    expect(fixture.durable).toEqual([]);
+    fixture.checkpointer.noteApplied(1);
+    fixture.pass(3 * COMMIT_MS);
+    expect(fixture.durable).toEqual([1]);
+  });
+
   test('come sooner the first time, so that what they bring with them is known before the load is at its highest', () => {
     const restore = changeLimits({ firstCheckpointLogBytes: 5000 });
     try {
@@ -367,6 +378,42 @@ describe('checkpoints', () => {
     fixture.checkpointer.request(() => told++);
     fixture.pass(INTERVAL_MS * 2);
     expect([told, fixture.durable, fixture.done]).toEqual([0, [], 0]);
+  });
+});
+
+describe('the last checkpoint', () => {
+  test.each([false, true])(
+    'has all applied entries and merged records (one is under way: %s)',
+    async (isUnderWay) => {
+      const fixture = new Fixture();
+      fixture.mergedAreDue = false;
+      fixture.write(10);
+      if (isUnderWay) fixture.checkpointer.request(() => {});
+      fixture.write(10);
+      const finished = fixture.checkpointer.finish(INTERVAL_MS);
+      fixture.pass(2 * COMMIT_MS);
+      expect(await finished).toBe(true);
+      for (const log of [1, 2])
+        expect(decodeGroupNote(log, fixture.contents.notes.get(groupNoteName(log))!).appliedIndex).toBe(2);
+    },
+  );
+
+  test('is given up at its deadline, and does not begin after it', async () => {
+    const fixture = new Fixture();
+    fixture.write(10);
+    fixture.checkpointer.request(() => {});
+    const finished = fixture.checkpointer.finish(COMMIT_MS / 2);
+    fixture.pass(COMMIT_MS);
+    expect(await finished).toBe(false);
+    expect(fixture.engines.checkpointing).toBe(false);
+  });
+
+  test('does not fail the node when the disk fails', async () => {
+    const fixture = new Fixture();
+    fixture.store.failNextCommit(new Error('no disk'));
+    const finished = fixture.checkpointer.finish(INTERVAL_MS);
+    fixture.pass(COMMIT_MS);
+    expect([await finished, fixture.failures]).toEqual([false, []]);
   });
 });
 

@@ -7,7 +7,7 @@
  * checkpoint is first written to files, as redo (`redo-files.ts`). Then a transaction of the home store, with the notes, is the
  * commit point, and the stores apply their parts in steps: large transactions in a B+tree cost more for each write, and leave as
  * much unused space as they have changed. The commit is reported when everything is durable; after a crash it is repeated from
- * the files.
+ * the files. Closing the stores does not wait for the steps either, because a stop has a deadline.
  *
  * Invariants:
  * - no store has any part of a checkpoint that has not reached its commit point;
@@ -229,6 +229,7 @@ export class DiskStores implements DiskStore {
       await this.#decide(batch, dropped, files.note);
       isDecided = true;
       await this.#apply(batch.tables, this.#throttleForPhase(batch.throttle, REDO_SHARE, 1));
+      if (this.#closed) return;
       await this.#noteApplied();
       files.remove();
     } catch (error) {
@@ -263,7 +264,7 @@ export class DiskStores implements DiskStore {
     });
   }
 
-  /** Applies the committed checkpoint to every store. */
+  /** Applies the committed checkpoint to every store, unless they are being closed. */
   async #apply(tables: DiskBatch['tables'], throttle?: BatchThrottle): Promise<void> {
     const { isApplied, stores } = this.#redo ?? NO_REDO;
     const ofSides = new Set(stores.flatMap((store) => store.tables ?? []));
@@ -272,9 +273,10 @@ export class DiskStores implements DiskStore {
     for (const table of own.keys()) this.#home.openTable(table);
     const rest = (): { readonly throttle?: BatchThrottle } =>
       throttle ? { throttle: throttleForRemainder(throttle, batches.written) } : {};
-    while (batches.hasMore)
+    while (batches.hasMore && !this.#closed)
       await commitTo(this.#home, { tables: batches.next(), notes: new Map(), ...rest() });
     for (const { kind, number, dropped, cleared, tables: names } of stores) {
+      if (this.#closed) return;
       const side = this.#side(kind);
       await side.opened;
       if (side.applied === number) continue;
@@ -300,7 +302,7 @@ export class DiskStores implements DiskStore {
 
   /**
    * Returns the rate limit for the phase between the fractions `from` and `to` of a commit's time. Closing the stores lifts the
-   * limit, because it waits for the whole commit.
+   * limit, because it waits for the commit point.
    */
   #throttleForPhase(
     throttle: BatchThrottle | undefined,

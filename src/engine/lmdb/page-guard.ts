@@ -17,6 +17,12 @@ import { checkPage, readPage, type Tree, TreePage } from './pages.js';
 /** How long each slice of background work runs, and the pause between slices. */
 const WORK_MS = 2;
 const REST_MS = 10;
+/**
+ * A busy event loop delays the slices, and its lookups all pay for the guard meanwhile. So a late
+ * slice runs longer, by this share of its delay and up to the maximum.
+ */
+const LATE_SHARE = 1 / 2;
+const MAX_WORK_MS = 25;
 /** Leaves checked between two readings of the clock. */
 const STEP_LEAVES = 16;
 /** Number of leaves that are checked when a scan begins; it doubles each time, up to the maximum. */
@@ -204,8 +210,10 @@ export class PageGuard {
   }
 
   #work(steps: Generator<void>): void {
+    const dueMs = this.#clock.monotonicMs() + REST_MS;
     this.#timer = this.#clock.setTimer(REST_MS, () => {
-      const endMs = this.#clock.monotonicMs() + WORK_MS;
+      const nowMs = this.#clock.monotonicMs();
+      const endMs = nowMs + Math.min(WORK_MS + (nowMs - dueMs) * LATE_SHARE, MAX_WORK_MS);
       try {
         do {
           if (steps.next().done === true) {

@@ -239,6 +239,7 @@ class Life {
         },
         checkpointer: {
           mayApplyNext: () => member.mayApply && this.checkpointer.mayApply(),
+          noteApplied: (tookMs) => this.checkpointer.noteApplied(tookMs),
           request: (onDurable) => this.checkpointer.request(onDurable),
         },
         isInDoubt: false,

@@ -28,7 +28,7 @@ export interface ReplicaHost {
   readonly heartbeats: HeartbeatSchedule;
   /** Whether the machine has lost power, and with it possibly entries that this node has acknowledged (`src/node/directory/starts.ts`). */
   readonly isInDoubt: boolean;
-  readonly checkpointer: Pick<Checkpointer, 'mayApplyNext' | 'request'>;
+  readonly checkpointer: Pick<Checkpointer, 'mayApplyNext' | 'noteApplied' | 'request'>;
   readonly diskSpace: DiskSpaceStatus;
   /** While the disk hangs, other nodes should lead. */
   readonly disk: Pick<DiskWatch, 'hangs'>;

@@ -606,7 +606,8 @@ export abstract class Replica<Read>
     const { state } = this;
     const appliedBefore = state.appliedIndex;
     const { clock } = this.host.env;
-    const untilMs = clock.monotonicMs() + APPLYING_MS_PER_ITERATION;
+    const beganMs = clock.monotonicMs();
+    let tookMs = 0;
     let isInTime = true;
     this.guard(() => {
       this.#receiver.advance();
@@ -624,8 +625,10 @@ export abstract class Replica<Read>
         if (!isConfigurationPayload(entry.payload)) this.applyEntry(entry);
         state.appliedIndex = entry.index;
         this.#durableIndexTracker.applied(entry);
-        isInTime = clock.monotonicMs() < untilMs;
+        tookMs = clock.monotonicMs() - beganMs;
+        isInTime = tookMs < APPLYING_MS_PER_ITERATION;
       }
+      this.host.checkpointer.noteApplied(tookMs);
       if ((!state.isPaused && state.committed.refill(state.appliedIndex)) || !isInTime) this.markDirty();
       if (state.appliedIndex > appliedBefore) this.core.applied(state.appliedIndex);
     });
