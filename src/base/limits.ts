@@ -288,6 +288,8 @@ export const LIMITS = {
   logCacheBytes: 64 * MIB,
   /** Cached payload of log entries that all followers already have, so that a follower that was briefly away is served from memory. */
   readLogCacheBytes: 8 * MIB,
+  /** The number of such entries in one log. Each collection of young garbage copies those that are new since the last one. */
+  readLogCacheEntries: 2048,
   /** Cache size when large entries are still needed by followers or by the local state: reading one back would hold up the event loop. */
   neededLogCacheBytes: 384 * MIB,
   /** A log segment grows by this many zeros at a time, so that most syncs do not change the file's size (half the cost). */

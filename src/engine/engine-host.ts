@@ -320,7 +320,7 @@ export class EngineHost {
   ): void {
     invariant(!this.#checkpointing, 'a checkpoint begins while another one is in flight');
     this.#checkpointing = true;
-    if (this.#failure === undefined) this.#flushOrders();
+    this.#writeOrders(() => this.#orderPages.flush());
     const failure = this.#failure;
     if (failure !== undefined) {
       this.#clock.defer(() => {
@@ -370,10 +370,21 @@ export class EngineHost {
     });
   }
 
-  /** Writes the changed pages of all key orders to their ledgers. This reads the disk, so it may fail on damaged data. */
-  #flushOrders(): void {
+  /**
+   * Does work in advance that the next checkpoint would do at once: writes changed pages of the key orders to their ledgers, until
+   * `maxDirtyBytes` are left or `hasTime` no longer holds.
+   */
+  prepareCheckpoint(maxDirtyBytes: number, hasTime: () => boolean): void {
+    const pages = this.#orderPages;
+    const hasTooMany = (): boolean => pages.dirtyBytes > maxDirtyBytes;
+    if (hasTooMany()) this.#writeOrders(() => pages.writeWhile(() => hasTooMany() && hasTime()));
+  }
+
+  /** Writing pages of the key orders reads the disk, so it may fail on damaged data. */
+  #writeOrders(write: () => void): void {
+    if (this.#failure !== undefined) return;
     try {
-      this.#orderPages.flush();
+      write();
     } catch (error) {
       this.#failure = asError(error);
     }

@@ -8,6 +8,7 @@ import { asError, QuoinError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import type { Logger } from '../base/logger.js';
 import type { NodeLevel } from '../base/node-level.js';
+import { hash32 } from '../base/slots.js';
 import { KnownMap } from '../cluster/known-map.js';
 import type { ClusterMap, NodeDescription } from '../cluster/map.js';
 import type { NodeConfiguration } from '../config/types.js';
@@ -237,6 +238,7 @@ export class NodeParts {
       log,
       mirror,
       intervalMs: storage.checkpointIntervalMs,
+      phase: hash32(Buffer.from(self.id)) / 2 ** 32,
       onFailure: (error) => lifecycle.fail(error),
     });
     diskSpaceMonitor.serve({ engines, checkpointer: this.checkpointer });

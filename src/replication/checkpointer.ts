@@ -32,6 +32,18 @@ const SPREAD = 1 / 2;
  */
 const FREE_SHARE = 1 / 2;
 
+/**
+ * While the next checkpoint gets this near, the changed pages that the key orders may hold go down from all to none. So its start,
+ * which has to write the rest at once, is short.
+ */
+const PREPARE_FROM = 0.7;
+const PREPARE_TO = 0.95;
+/** The time for that work in each tick. */
+const PREPARE_MS = 2;
+
+/** Nodes see the same writes, so each begins its checkpoints earlier by its own part of this fraction, and they drift apart. */
+const STAGGER = 0.1;
+
 /** The parts of a replica that the checkpointer uses. */
 export interface Checkpointed {
   /** The number of the replica's log, which also determines the name of its note. */
@@ -68,6 +80,7 @@ export class Checkpointer {
   readonly #log: WriteAheadLog;
   readonly #participants: CheckpointParticipant[] = [];
   readonly #intervalMs: number;
+  readonly #stagger: number;
   readonly #mirror: LogCopies | undefined;
   readonly #onFailure: (error: Error) => void;
   #lastMs: number;
@@ -94,6 +107,8 @@ export class Checkpointer {
     engines: EngineHost;
     log: WriteAheadLog;
     intervalMs: number;
+    /** A number from 0 to 1 that differs between nodes. Default: 0. */
+    phase?: number;
     mirror?: LogCopies | undefined;
     onFailure: (error: Error) => void;
   }) {
@@ -101,6 +116,7 @@ export class Checkpointer {
     this.#engines = options.engines;
     this.#log = options.log;
     this.#intervalMs = options.intervalMs;
+    this.#stagger = 1 - STAGGER * (options.phase ?? 0);
     this.#mirror = options.mirror;
     this.#onFailure = options.onFailure;
     this.#lastMs = options.clock.monotonicMs();
@@ -157,7 +173,18 @@ export class Checkpointer {
     if (failure !== undefined) this.#fail(failure);
     this.#engines.advanceRecount();
     if (this.#running || this.#failed || this.#stopped) return;
-    if (this.#waiting.length > 0 || this.#measureProgress(nowMs) >= 1) this.#start();
+    const progress = this.#measureProgress(nowMs) / this.#stagger;
+    if (this.#waiting.length > 0 || progress >= 1) this.#start();
+    else if (progress > PREPARE_FROM) this.#prepare(progress);
+  }
+
+  #prepare(progress: number): void {
+    const share = Math.max(0, (PREPARE_TO - progress) / (PREPARE_TO - PREPARE_FROM));
+    const untilMs = this.#clock.monotonicMs() + PREPARE_MS;
+    this.#engines.prepareCheckpoint(
+      share * LIMITS.maxCachedOrderBytes,
+      () => this.#clock.monotonicMs() < untilMs,
+    );
   }
 
   /** Returns how near the next checkpoint is. It is due at 1. */

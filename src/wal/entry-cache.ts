@@ -24,6 +24,12 @@ export class EntryCache {
     this.#dueBytes = this.#readLimitBytes;
   }
 
+  /** To be called when entries have been added to this group. */
+  keepFewRead({ table, neededAfter }: GroupState, written: SegmentPosition): void {
+    const lastIndex = Math.min(neededAfter, table.last - LIMITS.readLogCacheEntries);
+    table.evict(table.cachedBytes, written, { lastIndex });
+  }
+
   /** To be called when entries have been added. Entries that are not `written` yet stay. */
   keepInBounds(groups: Iterable<GroupState>, written: SegmentPosition): void {
     if (this.use.bytes <= this.#dueBytes) return;

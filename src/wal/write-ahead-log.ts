@@ -227,7 +227,8 @@ class SegmentedLog implements WriteAheadLog {
     const first = entries[0];
     if (first === undefined) return;
     this.#checkOpen();
-    const { table } = this.#state(group);
+    const state = this.#state(group);
+    const { table } = state;
     invariant(first.index > table.base && first.index <= table.last + 1, 'appended entries leave a gap');
     if (first.index <= table.last) table.cutFrom(first.index);
     for (const entry of compactPayloads(entries)) {
@@ -235,6 +236,7 @@ class SegmentedLog implements WriteAheadLog {
       const index = table.push(entry.term, entry.payload.length, this.#batchSegment, offset, entry);
       invariant(entry.index === index, 'appended entries are not consecutive');
     }
+    this.#cache.keepFewRead(state, this.#written);
     this.#cache.keepInBounds(this.#groups.values(), this.#written);
     this.#forgetIfFailed();
   }

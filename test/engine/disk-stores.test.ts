@@ -86,6 +86,38 @@ describe('a large checkpoint', () => {
     expect(found).toEqual(['old', ...Array.from({ length: 7 }, () => 'new'), 'ended']);
   });
 
+  test('is completed by the next start if the stores are closed meanwhile', async () => {
+    const { stores } = await open();
+    const committed = commit(stores, batchOf('new'));
+    await stores.close();
+    await committed;
+    expect(files.list('/redo').length).toBe(1);
+    const { stores: next } = await open();
+    expect([next.note('value')?.toString(), contents(next.openTable(TABLE)).length]).toEqual(['new', 32]);
+  });
+
+  test.each([
+    ['small transactions while it keeps to its schedule', 0, 512],
+    ['large transactions when it is late', 1, 8192],
+  ])('has %s', async (_name, dueShare, size) => {
+    const store = new SimulatedDiskStore(home, { clock });
+    const own = store.commit.bind(store);
+    const sizes: number[] = [];
+    store.commit = ({ tables, notes }, onDurable) => {
+      const writes = [...(tables.get(TABLE) ?? [])];
+      sizes.push(writes.length);
+      own({ tables: new Map([[TABLE, writes]]), notes }, onDurable);
+    };
+    const redoFiles = new RedoFiles({ directory: '/redo', disk: files, clock });
+    const stores = new DiskStores({ home: store, openSide: () => expect.fail('no other store'), redoFiles });
+    store.openTable(TABLE);
+    const writes = Array.from({ length: 9000 }, (_, i) => writeOf(`key ${i}`, 'value'));
+    // The first quarter of the time is that of the redo.
+    const throttle = { writeCount: writes.length, dueShare: () => Math.max(1 / 4, dueShare) };
+    await commit(stores, { tables: new Map([[TABLE, writes]]), throttle });
+    expect(Math.max(...sizes)).toBe(size);
+  });
+
   test('whose redo is damaged leaves keys that are known to be damaged, and no wrong values', async () => {
     const { stores, died } = await open(1);
     void commit(stores, batchOf('new'));

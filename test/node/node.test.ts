@@ -243,6 +243,17 @@ describe('a node', () => {
     }
   });
 
+  test('has all its writes in the store when it has stopped', async () => {
+    const world = new NodeWorld('last-checkpoint', 3);
+    const buckets = [DEFAULT_BUCKET, EVENTUAL_BUCKET];
+    const [node] = await world.startAll({ buckets, checkpointIntervalMs: 60_000 });
+    for (const { name } of buckets)
+      expect(await world.run(node!, ['SET', 'key', 'x'], { bucket: name })).toBe('+OK');
+    await world.settled(node!.stop());
+    const tables = [...world.contents[0]!.tables].filter(([name]) => /^\d+$/.test(name));
+    expect(tables.map(([, table]) => table.count)).toEqual([1, 1]);
+  });
+
   test('stops before its cluster has formed, and can take part in forming it later', async () => {
     const world = new NodeWorld('stop-early', 2);
     const node = await world.start(0);

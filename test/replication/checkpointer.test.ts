@@ -1,8 +1,10 @@
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { SimulatedDiskContents, SimulatedDiskStore } from '../../sim/env/disk-store.js';
 import { changeLimits } from '../../sim/limits.js';
+import { getKeyMapping } from '../../src/base/key-mapping.js';
 import { LIMITS } from '../../src/base/limits.js';
 import { EngineHost } from '../../src/engine/engine-host.js';
+import { TreePages } from '../../src/engine/key-order/page-cache.js';
 import type { WriteThrottle } from '../../src/engine/types.js';
 import { Checkpointer } from '../../src/replication/checkpointer.js';
 import {
@@ -37,15 +39,17 @@ class Fixture {
   timesLetIn = 0;
   done = 0;
   readonly failures: Error[] = [];
-  readonly checkpointer = new Checkpointer({
-    clock: this.env.clock,
-    engines: this.engines,
-    log: this.log,
-    intervalMs: INTERVAL_MS,
-    onFailure: (error) => this.failures.push(error),
-  });
+  readonly checkpointer: Checkpointer;
 
-  constructor() {
+  constructor(phase = 0) {
+    this.checkpointer = new Checkpointer({
+      clock: this.env.clock,
+      engines: this.engines,
+      log: this.log,
+      intervalMs: INTERVAL_MS,
+      phase,
+      onFailure: (error) => this.failures.push(error),
+    });
     this.checkpointer.include({
       checkpointed: () => [
         {
@@ -123,6 +127,34 @@ describe('checkpoints', () => {
     fixture.pass(INTERVAL_MS);
     expect(fixture.durable).toEqual([1, 2]);
     expect(fixture.done).toBe(2);
+  });
+
+  test('begin at different times on nodes that started together', () => {
+    const fixtures = [0, 0.5].map((phase) => new Fixture(phase));
+    for (const fixture of fixtures) fixture.pass(INTERVAL_MS - 20);
+    expect(fixtures.map(({ checkpointer }) => checkpointer.isRunning)).toEqual([false, true]);
+  });
+
+  test('find the changed pages of key orders written when they begin', () => {
+    const fixture = new Fixture();
+    const bucket = { id: 2, name: 'ordered', engine: 'lmdb', slot: 5 } as const;
+    const engine = fixture.engines.open(bucket);
+    for (let index = 0; index < 5000; index++) {
+      const key = Buffer.from(`key-${index}`);
+      engine.put(getKeyMapping(bucket).computeKeyHash(key), key, key, 1, 0);
+    }
+    const written = vi.spyOn(TreePages.prototype, 'writeRecord');
+    try {
+      fixture.pass(INTERVAL_MS / 2);
+      expect(written).not.toHaveBeenCalled();
+      fixture.pass(INTERVAL_MS / 2 - 10);
+      expect(written.mock.calls.length).toBeGreaterThan(10);
+      written.mockClear();
+      fixture.pass(10);
+      expect([fixture.checkpointer.isRunning, written.mock.calls]).toEqual([true, []]);
+    } finally {
+      written.mockRestore();
+    }
   });
 
   test('leave merged records and the note of their journal alone until they are due', () => {

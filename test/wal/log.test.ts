@@ -167,6 +167,25 @@ describe('A log', () => {
     expect(isInMemory()).toEqual([false, false, true]);
   });
 
+  it('keeps only the newest small entries in memory once they have been read', () => {
+    const harness = new LogHarness();
+    const { log } = harness;
+    const group = log.group(1);
+    let readIndex = 0;
+    group.readIndex = () => readIndex;
+    const read = (index: number): unknown => group.entries(index, index + 1, 1)[0]!.payload;
+    const isInMemory = (index: number): boolean => new Set([read(index), read(index)]).size === 1;
+    const last = LIMITS.readLogCacheEntries + 10;
+    for (let index = 1; index < last; index++) log.append(1, [entry(index, 1)]);
+    harness.commit();
+    readIndex = 5;
+    log.append(1, [entry(last, 1)]);
+    expect([5, 6].map(isInMemory)).toEqual([false, true]);
+    readIndex = last;
+    log.append(1, [entry(last + 1, 1)]);
+    expect([11, 12].map(isInMemory)).toEqual([false, true]);
+  });
+
   it('keeps small entries in memory without the large frame that brought them', () => {
     const { log } = new LogHarness();
     const frame = Buffer.alloc(200_000, 'x');

@@ -32,8 +32,13 @@ import type { SideStore, SideWrite } from './side-store.js';
 import { throttleForRemainder } from './write-slices.js';
 import { type TransactionSize, WriteSplitter } from './write-splitter.js';
 
-/** Size of one transaction of the home store. A smaller batch needs no redo. */
+/** Size of one transaction of the home store. A smaller batch needs no redo, unless it has time for smaller transactions. */
 const TRANSACTION_SIZE: TransactionSize = { writes: 8192, bytes: 16 << 20 };
+/**
+ * Writes in one transaction of a commit that keeps to its schedule. The sync of a large one holds up those of the log, and its writes
+ * stay on the heap for so long that collections of garbage must copy them.
+ */
+const UNHURRIED_WRITES = 512;
 /** Share of a commit's time for writing the redo. */
 const REDO_SHARE = 1 / 4;
 const NO_REDO: RedoNote = { isApplied: true, stores: [] };
@@ -212,7 +217,12 @@ export class DiskStores implements DiskStore {
     const affectsSides =
       dropped.size > 0 ||
       [...batch.tables.keys(), ...(batch.cleared?.keys() ?? [])].some((name) => this.#sideOfTable.has(name));
-    const isLarge = batch.tables.size > 0 && (batch.throttle?.writeCount ?? 0) > this.#transactionSize.writes;
+    const isUnhurried = (batch.throttle?.dueShare() ?? 1) < 1;
+    const maxWrites = Math.min(
+      this.#transactionSize.writes,
+      isUnhurried ? 2 * UNHURRIED_WRITES : Number.POSITIVE_INFINITY,
+    );
+    const isLarge = batch.tables.size > 0 && (batch.throttle?.writeCount ?? 0) > maxWrites;
     if (affectsSides || isLarge || this.#failure !== undefined)
       this.#committing = this.#commitWithRedo(batch, dropped).then(() => onDurable(undefined), onDurable);
     else this.#home.commit(batch, onDurable);
@@ -273,8 +283,11 @@ export class DiskStores implements DiskStore {
     for (const table of own.keys()) this.#home.openTable(table);
     const rest = (): { readonly throttle?: BatchThrottle } =>
       throttle ? { throttle: throttleForRemainder(throttle, batches.written) } : {};
-    while (batches.hasMore && !this.#closed)
-      await commitTo(this.#home, { tables: batches.next(), notes: new Map(), ...rest() });
+    while (batches.hasMore && !this.#closed) {
+      const remainder = rest();
+      const maxWrites = Math.max(UNHURRIED_WRITES, countDueWrites(remainder.throttle));
+      await commitTo(this.#home, { tables: batches.next(maxWrites), notes: new Map(), ...remainder });
+    }
     for (const { kind, number, dropped, cleared, tables: names } of stores) {
       if (this.#closed) return;
       const side = this.#side(kind);
@@ -322,6 +335,12 @@ export class DiskStores implements DiskStore {
     await this.#home.close();
     await Promise.all([...this.#sides.values()].map((side) => side.close()));
   }
+}
+
+/** Returns the number of writes that are due by now, which has no limit when all are. */
+function countDueWrites(throttle: BatchThrottle | undefined): number {
+  const dueShare = throttle?.dueShare() ?? 1;
+  return throttle === undefined || dueShare >= 1 ? Number.POSITIVE_INFINITY : dueShare * throttle.writeCount;
 }
 
 function* sideWrites(names: readonly string[], tables: DiskBatch['tables']): Generator<SideWrite> {

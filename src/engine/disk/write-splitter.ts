@@ -16,6 +16,8 @@ interface Source {
 export class WriteSplitter {
   readonly #sources: readonly Source[];
   readonly #size: TransactionSize;
+  /** The writes of the last batch, by source. */
+  #taken: DiskWrite[][] = [];
   /** The number of writes in all batches so far. */
   written = 0;
 
@@ -33,9 +35,12 @@ export class WriteSplitter {
     return this.#sources.some(({ isOver }) => !isOver);
   }
 
-  /** Returns the next batch, which must be read before the next call. It can be read again if its commit is retried. */
-  next(): DiskBatch['tables'] {
-    const left = { ...this.#size };
+  /** Returns the next batch, which must be read before the next call. Until then it can be read again, if its commit is retried. */
+  next(maxWrites: number): DiskBatch['tables'] {
+    // Finished transactions stay reachable until a full collection, so each scavenge would copy all writes since the last one.
+    for (const taken of this.#taken) taken.length = 0;
+    this.#taken = [];
+    const left = { writes: Math.min(maxWrites, this.#size.writes), bytes: this.#size.bytes };
     return new Map(
       this.#sources.filter(({ isOver }) => !isOver).map((source) => [source.table, this.#take(source, left)]),
     );
@@ -44,6 +49,7 @@ export class WriteSplitter {
   /** Takes writes from the source lazily, because a commit yields to the event loop between them. */
   #take(source: Source, left: { writes: number; bytes: number }): Iterable<DiskWrite> {
     const taken: DiskWrite[] = [];
+    this.#taken.push(taken);
     const takeOne = (): boolean => {
       if (source.isOver || left.writes <= 0 || left.bytes <= 0) return false;
       const next = source.writes.next();

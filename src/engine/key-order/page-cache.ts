@@ -59,6 +59,11 @@ export class PageCache {
     }
   }
 
+  /** Writes changed pages to their engines, and keeps them, while `shouldWrite` holds. To be called between two changes of a tree. */
+  writeWhile(shouldWrite: () => boolean): void {
+    for (const tree of this.#trees) tree.writeWhile(shouldWrite);
+  }
+
   /** Writes all changed pages to their engines, and empties the cache. That also lets go of the trees of dropped buckets. */
   flush(): void {
     for (const tree of this.#trees) tree.evict(Number.POSITIVE_INFINITY);
@@ -133,6 +138,16 @@ export class TreePages {
       }
       if (cached.isDirty) this.writeRecord(number, cached.page.view());
       this.#forget(cached);
+    }
+  }
+
+  writeWhile(shouldWrite: () => boolean): void {
+    for (const cached of this.#cached.values()) {
+      if (!cached.isDirty) continue;
+      if (!shouldWrite()) return;
+      this.writeRecord(cached.page.number, cached.page.view());
+      cached.isDirty = false;
+      this.#cache.dirtyBytes -= cached.memoryBytes;
     }
   }
 
