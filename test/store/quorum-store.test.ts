@@ -221,6 +221,7 @@ describe('a flush of an eventual bucket', () => {
       machine.store.updateBucket(quorumBucket(1, engine));
       check();
       expect(machine.store.contents.buckets()[0]!.flushedThrough).toBe(versionAgo(50));
+      machine.store.sweepFlushed(() => true);
       await machine.checkpoint();
       machine.start();
       machine.store.openBucket(quorumBucket(1, engine));

@@ -97,6 +97,15 @@ describe('a slot that is copied in parts while commands change it', () => {
     expect(sentBytes).toBeLessThan(4000);
   });
 
+  test('is compared one section at a time when the sender has no time', () => {
+    const source = machine();
+    for (let number = 0; number < 200; number++) source.run('SET', `{t}${number}`, 'v');
+    const stream = source.machine.streamSlot(SLOT, heldSections(source, 8));
+    let parts = 0;
+    for (; !stream.isDone; parts++) stream.write(new PartsWriter(), 1000, true, () => false);
+    expect(parts).toBe(8);
+  });
+
   /** Steps with `commands` commands between two parts. */
   const stepsWith = (commands: number): Word[][] =>
     Array.from({ length: 40 * commands }, (_, number) => {

@@ -64,6 +64,8 @@ import type { EventualStatistics } from './statistics.js';
 const REPAIR_RESPONSE_TIMEOUT_MS = 5000;
 /** The share of the event loop's time for comparisons, purges and hints. */
 const REPAIR_SHARE = 0.5;
+/** The share of the event loop's time for removing flushed records, and for moving those of joined buckets. */
+const CLEANUP_SHARE = 0.25;
 /** Another replica is asked when a response takes longer than this quantile of the recent ones, and longer than the minimum below. */
 const SPECULATION_QUANTILE = 0.99;
 const MIN_SPECULATION_MS = 2;
@@ -155,6 +157,7 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
   readonly #queries: RemoteQueries;
   readonly #early = new EarlyMessages();
   readonly firstContact: FirstContact;
+  readonly #cleanupTime: TimeBudget;
   #opened: Opened | undefined;
   #map: ClusterMap | undefined;
   readonly #sets: ReplicaSets;
@@ -168,6 +171,7 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
     const { env, peers, driver } = options;
     options.checkpointer.include(this);
     this.#sets = new ReplicaSets(options.self);
+    this.#cleanupTime = new TimeBudget(env.clock, CLEANUP_SHARE);
     this.firstContact = new FirstContact(options);
     this.#queries = new RemoteQueries({
       env,
@@ -534,7 +538,7 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
     this.firstContact.tick(nowMs);
     this.#opened?.replica.tick(nowMs);
     this.#opened?.transition.tick(nowMs);
-    this.#opened?.store.moveJoinedRecords(this.timeMs);
+    this.#cleanupTime.run(this.#cleanUp);
     this.#opened?.damageRepair.tick(nowMs);
     const late = this.#postponed.filter(({ deadlineMs }) => deadlineMs <= nowMs);
     if (late.length === 0) return;
@@ -542,9 +546,19 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
     for (const { giveUp } of late) giveUp();
   }
 
+  /** Removals take memory until they are written back, so they also wait for a slow disk. */
+  readonly #mayCleanUp = (): boolean => this.#cleanupTime.hasTime() && this.#options.checkpointer.mayApply();
+
+  readonly #cleanUp = (): void => {
+    const store = this.#opened?.store;
+    if (store?.hasJoined === false && this.#mayCleanUp()) store.moveJoinedRecords(this.timeMs);
+    store?.sweepFlushed(this.#mayCleanUp);
+  };
+
   isIdle(): boolean {
     const opened = this.#opened;
     if (opened === undefined || this.#postponed.length > 0 || !opened.store.hasJoined) return false;
+    if (opened.store.isSweeping) return false;
     return opened.antiEntropy.isIdle && opened.replica.isIdle && opened.transition.isIdle;
   }
 

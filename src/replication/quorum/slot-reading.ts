@@ -16,6 +16,8 @@ import type { RepairContents } from '../../store/eventual/repair-contents.js';
 
 /** No further slot is read once a response has grown past this size. */
 const MAX_RESPONSE_BYTES = 256 * 1024;
+/** Flushed records add nothing to a response, so the number of records is limited too. */
+const MAX_VISITED_RECORDS = 16_384;
 
 export function readHeldSlots(
   contents: RepairContents,
@@ -25,8 +27,15 @@ export function readHeldSlots(
 ): Buffer {
   const records = new ByteWriter(4096);
   let slot = firstSlot;
-  for (; slot < endSlot && records.lengthBytes < MAX_RESPONSE_BYTES; slot++) {
-    if (contents.keyCountInSlot(bucketId, slot) === 0) continue;
+  let visited = 0;
+  for (
+    ;
+    slot < endSlot && records.lengthBytes < MAX_RESPONSE_BYTES && visited < MAX_VISITED_RECORDS;
+    slot++
+  ) {
+    const keyCount = contents.keyCountInSlot(bucketId, slot);
+    if (keyCount === 0) continue;
+    visited += keyCount;
     contents.scanRange(
       bucketId,
       slotToFirstKeyHash(slot),

@@ -179,6 +179,15 @@ export class BucketBounds {
 
   // Merges
 
+  /** Returns whether a record with this many bytes of key and value would exceed the eviction threshold. */
+  lacksSpaceFor(dataBytes: number): boolean {
+    const enforcer = this.#enforcer;
+    return (
+      enforcer.policy.maxMemoryBytes > 0 &&
+      enforcer.excessBytes() + enforcer.access.recordBytes(dataBytes) > 0
+    );
+  }
+
   /** Returns whether a live record of this size may be merged. Evicts keys to free space for it if the policy allows. */
   admits(keyHash: number, key: Buffer, valueBytes: number, version: number): boolean {
     const enforcer = this.#enforcer;

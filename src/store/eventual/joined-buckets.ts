@@ -89,7 +89,7 @@ export class JoinedBuckets {
 }
 
 function moveBatch(waiting: Waiting, target: StoredBucket, nowMs: number): void {
-  const { engine } = waiting.source;
+  const { engine, flushed } = waiting.source;
   const found: FoundRecord[] = [];
   let bytes = 0;
   let next = 0;
@@ -103,9 +103,10 @@ function moveBatch(waiting: Waiting, target: StoredBucket, nowMs: number): void 
   });
   waiting.position = next;
   for (const { keyHash, key, value, version, expiresAtMs } of found) {
+    if (flushed.sweepKey(keyHash, key)) continue;
     const result = target.mergeRepaired(key, value, version, expiresAtMs, nowMs, Number.POSITIVE_INFINITY);
     // If the target is full, the record stays in the source and is retried later.
-    const isKept = result === 'refused' && version > target.flushedThrough;
+    const isKept = result === 'refused' && !target.flushed.covers(version);
     if (!isKept) engine.remove(keyHash, key);
   }
 }

@@ -86,7 +86,7 @@ export class QuorumKeySpace extends ReadOnlyKeySpace {
     this.#slots.forEachPart(fromKeyHash, toKeyHash, (start, end) => {
       let reached = end;
       bucket.engine.scanVersions(start, end, (keyHash, key, version, expiresAtMs) => {
-        shouldContinue = bucket.isVisible(keyHash, key, expiresAtMs, this.#nowMs)
+        shouldContinue = bucket.isVisible(keyHash, key, version, expiresAtMs, this.#nowMs)
           ? visitor(keyHash, key, version, expiresAtMs)
           : (onDead?.(keyHash) ?? true);
         if (!shouldContinue) reached = keyHash;

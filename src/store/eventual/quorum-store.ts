@@ -161,13 +161,25 @@ export class QuorumStore implements VersionedRecords {
       this.#engines.drop(description);
   }
 
-  /** Applies a newer policy of an open bucket. Records that it declares as flushed are removed at once, and refused from then on. */
+  /** Applies a newer policy of an open bucket. Records that it declares as flushed are absent at once, and refused from then on. */
   updateBucket(description: BucketDescription): void {
     const bucket = this.#stored.get(description.id);
     if (bucket === undefined) return;
     bucket.update(description);
     this.#descriptions.set(description.id, description);
     this.#noteBounds(description.id, bucket.bounds);
+  }
+
+  /** Whether flushed records wait for their removal. */
+  get isSweeping(): boolean {
+    for (const { flushed } of this.#stored.values()) if (flushed.isSweeping) return true;
+    return false;
+  }
+
+  /** Removes flushed records for as long as `mayContinue` allows. */
+  sweepFlushed(mayContinue: () => boolean): void {
+    for (const { flushed } of this.#stored.values())
+      while (flushed.isSweeping && mayContinue()) flushed.sweep();
   }
 
   /** Drops a bucket and its records. */
@@ -247,7 +259,7 @@ export class QuorumStore implements VersionedRecords {
   }
 
   readVersion(bucketId: number, key: Buffer, keyHash = computeKeyHash(key)): number {
-    return this.#bucket(bucketId)?.engine.getVersion(keyHash, key) ?? 0;
+    return this.#bucket(bucketId)?.getVersion(keyHash, key) ?? 0;
   }
 
   isSuperseded(bucketId: number, key: Buffer, version: number, keyHash?: number): boolean {

@@ -21,10 +21,15 @@ export class RepairContents implements ReplicaContents, RemovalContents {
 
   buckets(): readonly RepairedBucket[] {
     const buckets: RepairedBucket[] = [];
-    for (const [bucketId, { description, flushedThrough }] of this.#stored) {
+    for (const [bucketId, { description, flushed }] of this.#stored) {
       const { quorum } = description;
       if (quorum === undefined) continue;
-      buckets.push({ bucketId, n: quorum.n, antiEntropy: quorum.antiEntropy, flushedThrough });
+      buckets.push({
+        bucketId,
+        n: quorum.n,
+        antiEntropy: quorum.antiEntropy,
+        flushedThrough: flushed.through,
+      });
     }
     return buckets.sort((left, right) => left.bucketId - right.bucketId);
   }
@@ -43,11 +48,22 @@ export class RepairContents implements ReplicaContents, RemovalContents {
     toKeyHash: number,
     visitor: RepairVersionVisitor,
   ): void {
-    this.#stored.get(bucketId)?.engine.scanVersions(fromKeyHash, toKeyHash, visitor);
+    const bucket = this.#stored.get(bucketId);
+    bucket?.engine.scanVersions(
+      fromKeyHash,
+      toKeyHash,
+      (keyHash, key, version, expiresAtMs, digest) =>
+        bucket.flushed.covers(version) || visitor(keyHash, key, version, expiresAtMs, digest),
+    );
   }
 
   scanRange(bucketId: number, fromKeyHash: number, toKeyHash: number, visitor: RepairRecordVisitor): void {
-    this.#stored.get(bucketId)?.engine.scan(fromKeyHash, toKeyHash, visitor);
+    const bucket = this.#stored.get(bucketId);
+    bucket?.engine.scan(
+      fromKeyHash,
+      toKeyHash,
+      (keyHash, key, record) => bucket.flushed.covers(record.version) || visitor(keyHash, key, record),
+    );
   }
 
   mergeRepaired(

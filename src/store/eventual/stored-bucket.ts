@@ -1,14 +1,14 @@
 /**
  * The records of one eventual bucket on one node: its engine, and the rules for refusing records.
  *
- * The bucket refuses flushed records (versions up to `flushedThrough`); writes of absent keys in a purged slot that are not newer
+ * The bucket refuses flushed records (`flushed-records.ts`); writes of absent keys in a purged slot that are not newer
  * than the purge, since a tombstone that hid them may have been purged; records of absent keys that may have been replaced by one
  * that was removed without a tombstone (`removal-bounds.ts`); and records that do not fit into the bucket's memory limit
  * (`bucket-bounds.ts`).
  *
  * Invariants:
- * - no record at or below `flushedThrough` is stored;
- * - `purgedThroughMs` of a slot and `flushedThrough` never go back;
+ * - no flushed record is accepted or returned;
+ * - `purgedThroughMs` of a slot never goes back;
  * - only a purge, on which all replicas have agreed, and a flush remove tombstones.
  */
 import {
@@ -27,10 +27,12 @@ import { composeVersion, versionMs } from '../../protocol/time/hybrid-clock.js';
 import { isBounded, removesByItself } from '../expiry/retention.js';
 import { BucketBounds } from './bucket-bounds.js';
 import { DeadRecords, deadSinceMs } from './dead-records.js';
+import { FlushedRecords } from './flushed-records.js';
 import { RemovalBounds, type SlotVersions } from './removal-bounds.js';
 
 /** The metadata that a checkpoint stores for a bucket, in addition to its records. */
 export interface BucketMetadata {
+  /** No record up to this version is stored. */
   readonly flushedThrough: number;
   readonly highestVersion: number;
   /** Purged slots, with the time up to which they were purged. */
@@ -46,9 +48,9 @@ function isDeletion(version: number, expiresAtMs: number): boolean {
 
 export class StoredBucket {
   readonly engine: Engine;
+  readonly flushed: FlushedRecords;
   readonly #dead = new DeadRecords();
   #description: BucketDescription;
-  #flushedThrough: number;
   #highestVersion: number;
   /** The time up to which each slot has been purged. Allocated with the first purge. */
   #purgedThroughMs: Float64Array | undefined;
@@ -63,7 +65,7 @@ export class StoredBucket {
   constructor(description: BucketDescription, engine: Engine, metadata: BucketMetadata | undefined) {
     this.engine = engine;
     this.#description = description;
-    this.#flushedThrough = metadata?.flushedThrough ?? 0;
+    this.flushed = new FlushedRecords(engine, this.#dead, metadata?.flushedThrough ?? 0);
     // Without checkpoint metadata, the engine may hold any version.
     const unknown = engine.keyCount() === 0 ? 0 : Number.POSITIVE_INFINITY;
     this.#highestVersion = metadata?.highestVersion ?? unknown;
@@ -78,10 +80,6 @@ export class StoredBucket {
 
   get description(): BucketDescription {
     return this.#description;
-  }
-
-  get flushedThrough(): number {
-    return this.#flushedThrough;
   }
 
   /** The highest version that was ever stored here, as far as is known; 0: none. */
@@ -115,39 +113,7 @@ export class StoredBucket {
     else this.#bounds = BucketBounds.of({ engine: this.engine, policy: retention, remove: this.#dropRecord });
     if (this.#bounds !== undefined && retention !== undefined && removesByItself(retention))
       this.#removals ??= new RemovalBounds();
-    const through = quorum?.flushedThrough ?? 0;
-    if (through <= this.#flushedThrough) return;
-    this.#flushedThrough = through;
-    this.#removeFlushed();
-  }
-
-  #removeFlushed(): void {
-    const { engine } = this;
-    if (this.#highestVersion <= this.#flushedThrough) {
-      engine.clear();
-      this.#dead.clear();
-      return;
-    }
-    for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      if (engine.keyCountInSlot(slot) > 0) this.#removeFlushedInSlot(slot);
-    }
-  }
-
-  #removeFlushedInSlot(slot: number): void {
-    const { engine } = this;
-    const flushed: { readonly keyHash: number; readonly key: Buffer }[] = [];
-    engine.scanVersions(slotToFirstKeyHash(slot), slotToFirstKeyHash(slot + 1), (keyHash, key, version) => {
-      if (version <= this.#flushedThrough) flushed.push({ keyHash, key });
-      return true;
-    });
-    if (flushed.length === engine.keyCountInSlot(slot)) {
-      engine.clearSlot(slot);
-      this.#dead.cleared(slot);
-      return;
-    }
-    if (flushed.length === 0) return;
-    for (const { keyHash, key } of flushed) engine.remove(keyHash, key);
-    this.#dead.forget(slot);
+    this.flushed.flush(quorum?.flushedThrough ?? 0, this.#highestVersion);
   }
 
   /** Clears a slot: this node is no longer a replica of it, or becomes one again from the beginning. */
@@ -173,18 +139,25 @@ export class StoredBucket {
     this.#removals.restore(bounds);
   }
 
+  /** Returns the version of a key's record, or 0 if it has none. */
+  getVersion(keyHash: number, key: Buffer): number {
+    const version = this.engine.getVersion(keyHash, key);
+    return this.flushed.covers(version) ? 0 : version;
+  }
+
   /** See `VersionedRecords.hiddenBelow` in the contract of the quorum core. */
   hiddenBelow(key: Buffer, keyHash = computeKeyHash(key)): number {
     if (this.#removals === undefined) return 0;
     // A record that was idle for too long is hidden before it is removed.
-    return Math.max(this.#removals.hiddenBelow(keyHashToSlot(keyHash)), this.engine.getVersion(keyHash, key));
+    return Math.max(this.#removals.hiddenBelow(keyHashToSlot(keyHash)), this.getVersion(keyHash, key));
   }
 
   /** The record for a reader, dead or alive: it counts as used now. A live record that was idle for too long is not returned. */
   read(key: Buffer, keyHash = computeKeyHash(key)): QuorumRecord | undefined {
     const record = this.engine.get(keyHash, key);
+    if (record === undefined || this.flushed.covers(record.version)) return undefined;
     const bounds = this.#bounds;
-    if (bounds === undefined || record === undefined || isDead(record, bounds.clusterTimeMs)) return record;
+    if (bounds === undefined || isDead(record, bounds.clusterTimeMs)) return record;
     return bounds.use(keyHash, key) ? record : undefined;
   }
 
@@ -192,13 +165,14 @@ export class StoredBucket {
   peek(key: Buffer, nowMs: number): QuorumRecord | undefined {
     const keyHash = computeKeyHash(key);
     const record = this.engine.get(keyHash, key);
-    return record !== undefined && this.isVisible(keyHash, key, record.expiresAtMs, nowMs)
+    return record !== undefined && this.isVisible(keyHash, key, record.version, record.expiresAtMs, nowMs)
       ? record
       : undefined;
   }
 
-  /** Returns whether a stored record with this expiry is visible to readers. */
-  isVisible(keyHash: number, key: Buffer, expiresAtMs: number, nowMs: number): boolean {
+  /** Returns whether a stored record with this version and expiry is visible to readers. */
+  isVisible(keyHash: number, key: Buffer, version: number, expiresAtMs: number, nowMs: number): boolean {
+    if (this.flushed.covers(version)) return false;
     return !isDead({ expiresAtMs }, nowMs) && !(this.#bounds?.isIdle(keyHash, key) ?? false);
   }
 
@@ -211,6 +185,7 @@ export class StoredBucket {
     nowMs: number,
     keyHash = computeKeyHash(key),
   ): MergeResult {
+    this.#sweepBeforeMerge(keyHash, key, value);
     // Only this path checks whether the engine is full: records from repair or the journal were acknowledged before, and are
     // accepted.
     const isFull = this.engine.access?.isFull === true;
@@ -231,10 +206,23 @@ export class StoredBucket {
     return result;
   }
 
+  /** Removes a flushed record of the key, and as many others as take the space of the new one. */
+  #sweepBeforeMerge(keyHash: number, key: Buffer, value: Buffer): void {
+    const { flushed, engine } = this;
+    if (!flushed.isSweeping) return;
+    flushed.sweepKey(keyHash, key);
+    const dataBytes = key.length + value.length;
+    while (
+      flushed.isSweeping &&
+      (engine.access?.isFull === true || this.#bounds?.lacksSpaceFor(dataBytes) === true)
+    )
+      flushed.sweep();
+  }
+
   /** See `VersionedRecords.isSuperseded` in the contract of the quorum core. */
   isSuperseded(key: Buffer, version: number, keyHash = computeKeyHash(key)): boolean {
     const learnedVersion = this.#removals?.knowledge.learnedVersion ?? 0;
-    return version < learnedVersion && this.engine.getVersion(keyHash, key) === 0;
+    return version < learnedVersion && this.getVersion(keyHash, key) === 0;
   }
 
   #noteTaken(version: number): void {
@@ -247,7 +235,9 @@ export class StoredBucket {
    * them, and were acknowledged.
    */
   replay(key: Buffer, value: Buffer, version: number, expiresAtMs: number, nowMs: number): MergeResult {
-    return this.#mergeWithin(undefined, computeKeyHash(key), key, value, version, expiresAtMs, nowMs);
+    const keyHash = computeKeyHash(key);
+    this.flushed.sweepKey(keyHash, key);
+    return this.#mergeWithin(undefined, keyHash, key, value, version, expiresAtMs, nowMs);
   }
 
   #mergeWithin(
@@ -260,7 +250,7 @@ export class StoredBucket {
     nowMs: number,
   ): MergeResult {
     this.#forgetPrevious();
-    if (version <= this.#flushedThrough) return this.#rejectThrough(this.#flushedThrough);
+    if (this.flushed.covers(version)) return this.#rejectThrough(this.flushed.through);
     if (this.#purgedThroughMs !== undefined) {
       const throughMs = this.#purgedThroughMs[keyHashToSlot(keyHash)]!;
       if (versionMs(version) <= throughMs && this.engine.getVersion(keyHash, key) === 0)
@@ -279,8 +269,9 @@ export class StoredBucket {
     seenMs: number,
   ): RepairMergeResult {
     this.#forgetPrevious();
-    if (version <= this.#flushedThrough) return 'refused';
+    if (this.flushed.covers(version)) return 'refused';
     const keyHash = computeKeyHash(key);
+    this.#sweepBeforeMerge(keyHash, key, value);
     const slot = keyHashToSlot(keyHash);
     const isAbsent = this.engine.getVersion(keyHash, key) === 0;
     const dead = isDead({ expiresAtMs }, nowMs);
@@ -366,7 +357,7 @@ export class StoredBucket {
     const { engine } = this;
     const { fromKeyHash: keyHash } = part;
     if (engine.damage.find(keyHash, key) !== part) return;
-    if (record !== undefined) {
+    if (record !== undefined && !this.flushed.covers(record.version)) {
       const { value, version, expiresAtMs } = record;
       // The damaged record is dropped completely, even though it was newer: no replica has it.
       if (version < part.version) engine.discardDamaged(keyHash, key);
@@ -379,8 +370,9 @@ export class StoredBucket {
 
   /** Removes the stored record, unless it marks a deletion. */
   readonly #dropRecord = (key: Buffer, version: number, expiresAtMs: number): boolean => {
-    if (isDeletion(version, expiresAtMs)) return false;
     const keyHash = computeKeyHash(key);
+    if (this.flushed.sweepKey(keyHash, key)) return true;
+    if (isDeletion(version, expiresAtMs)) return false;
     const slot = keyHashToSlot(keyHash);
     const { access } = this.engine;
     if (this.#removals !== undefined && access?.tracking === true) {
@@ -403,7 +395,7 @@ export class StoredBucket {
       slotToFirstKeyHash(slot),
       slotToFirstKeyHash(slot + 1),
       (_keyHash, _key, version, expiresAtMs) => {
-        this.#dead.written(slot, 0, version, expiresAtMs);
+        this.#dead.written(slot, 0, version, this.flushed.covers(version) ? DELETED_MS : expiresAtMs);
         return true;
       },
     );
@@ -460,7 +452,7 @@ export class StoredBucket {
       if (throughMs > 0) purges.push([slot, throughMs]);
     });
     return {
-      flushedThrough: this.#flushedThrough,
+      flushedThrough: this.flushed.sweptThrough,
       highestVersion: this.highestVersion,
       purges,
       removals: this.#removals?.all() ?? [],

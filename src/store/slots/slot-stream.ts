@@ -39,7 +39,7 @@ const REPLACED = {
   section: 2,
 } as const;
 
-/** The approximate number of sections that are compared for one part. */
+/** The approximate number of sections that are compared for one part, if there is time for them. */
 const SECTIONS_PER_PART = 10;
 
 /** Amount of data that the stream reads at once to finish. It grows when commands change records faster than parts are sent. */
@@ -161,11 +161,11 @@ export class SlotStream implements RecordWatcher {
 
   /**
    * Writes the next part: at least one record, and more until the writer holds `limitBytes`. Throws `RecordDamaged` if a record
-   * cannot be read. With `mayEnd`, the stream may become fixed when little is left.
+   * cannot be read. With `mayEnd`, the stream may become fixed when little is left. Without `hasTime()`, it compares only one section.
    */
-  write(writer: PartsWriter, limitBytes: number, mayEnd = true): void {
+  write(writer: PartsWriter, limitBytes: number, mayEnd = true, hasTime = (): boolean => true): void {
     this.needsPause = false;
-    if (this.#rest === undefined) this.#skipEqualSections();
+    if (this.#rest === undefined) this.#skipEqualSections(hasTime);
     this.#writeReplaced(writer);
     writer.varint(this.#emptied.size);
     for (const bucketId of this.#emptied) writer.varint(bucketId);
@@ -188,9 +188,9 @@ export class SlotStream implements RecordWatcher {
   }
 
   /** Skips the sections that are equal at the receiver. */
-  #skipEqualSections(): void {
+  #skipEqualSections(hasTime: () => boolean): void {
     let leftKeys = SECTIONS_PER_PART * LIMITS.sectionKeys;
-    while (!this.#isRead && !this.#isSectionOpen && leftKeys > 0) {
+    while (!this.#isRead && !this.#isSectionOpen && !this.needsPause) {
       const [from, to] = [this.#sections[this.#section]!, this.#sectionEnd];
       const held = this.#held[this.#section] ?? 0;
       const engines = [...this.#readings].map(([bucketId, { engine }]) => [bucketId, engine] as const);
@@ -206,8 +206,8 @@ export class SlotStream implements RecordWatcher {
         leftKeys -= count;
       }
       this.#section++;
+      this.needsPause = leftKeys <= 0 || !hasTime();
     }
-    this.needsPause = leftKeys <= 0;
   }
 
   #writeReplaced(writer: PartsWriter): void {

@@ -2,6 +2,7 @@
  * The fingerprints of a large slot, section by section. Another replica that gets them sends only the sections that differ
  * (`slot-stream.ts`). This summary is computed in small steps, and the slot must not change meanwhile.
  */
+import { invariant } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Engine } from '../../engine/types.js';
 import type { OpenBuckets } from '../buckets/open-buckets.js';
@@ -42,12 +43,11 @@ export class SlotSummary {
     return this.fingerprints.length === this.#bounds.length - 1;
   }
 
-  /** Computes the fingerprints of the next sections. */
-  advance(sections: number): void {
-    for (let left = sections; left > 0 && !this.isComplete; left--) {
-      const section = this.fingerprints.length;
-      const [from, to] = [this.#bounds[section]!, this.#bounds[section + 1]!];
-      this.fingerprints.push(computeRangeFingerprint(this.#engines, from, to));
-    }
+  /** Computes the fingerprint of the next section. */
+  advance(): void {
+    invariant(!this.isComplete, 'a summary advances only until it is complete');
+    const section = this.fingerprints.length;
+    const [from, to] = [this.#bounds[section]!, this.#bounds[section + 1]!];
+    this.fingerprints.push(computeRangeFingerprint(this.#engines, from, to));
   }
 }

@@ -95,7 +95,7 @@ export class SlotFetcher implements SlotTarget {
 
   constructor(replica: FetcherReplica) {
     this.#replica = replica;
-    this.#summaries = new SlotSummaries(replica.machine);
+    this.#summaries = new SlotSummaries(replica.machine, replica.host.env.clock);
     const { logNumber, host, machine } = replica;
     this.staging = new RepairStaging({
       logNumber,

@@ -15,6 +15,7 @@
 import { PartsWriter } from '../../../base/encoding/parts-writer.js';
 import { invariant } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
+import { TimeBudget } from '../../../base/time-budget.js';
 import { unlessDamaged } from '../../../engine/repair/damage.js';
 import { writeBucket } from '../../../keyspace/bucket-codec.js';
 import { MESSAGE } from '../../../peers/frame.js';
@@ -23,6 +24,7 @@ import { SalvageReader } from '../../../store/slots/salvaged-records.js';
 import type { SlotStream } from '../../../store/slots/slot-stream.js';
 import { OutboxMark } from './outbox-mark.js';
 import type { SlotReplica } from './slot-replica.js';
+import { FINGERPRINT_SHARE } from './slot-summaries.js';
 import { CONTENT, SLOT_PROGRESS, type SlotRequest, type WantedSlot } from './slot-transfer-codec.js';
 
 type SenderReplica = Pick<
@@ -61,6 +63,7 @@ export class SlotSender {
   /** Set if the state is an old one that no entry up to this one has changed. */
   readonly #asOf: number | undefined;
   readonly #outbox: OutboxMark;
+  readonly #time: TimeBudget;
   #unacknowledged: SentChunk[] = [];
   #unacknowledgedBytes = 0;
   #nextNumber = 0;
@@ -79,6 +82,7 @@ export class SlotSender {
     this.#request = request;
     this.#asOf = asOf;
     this.#outbox = new OutboxMark(replica.host.peers, peer);
+    this.#time = new TimeBudget(replica.host.env.clock, FINGERPRINT_SHARE);
     this.#lastHeardMs = replica.host.env.clock.monotonicMs();
     this.#lastSentMs = this.#lastHeardMs;
     this.#fill();
@@ -272,7 +276,7 @@ export class SlotSender {
     const lengthAt = writer.lengthBytes;
     writer.u32(0);
     const partAt = writer.totalBytes;
-    stream.write(writer, LIMITS.maxFrameBytes / 2, this.#mayEnd);
+    this.#time.run(() => stream.write(writer, LIMITS.maxFrameBytes / 2, this.#mayEnd, this.#time.hasTime));
     writer.patchU32(lengthAt, writer.totalBytes - partAt);
     invariant(
       !stream.isFixed || this.#open.state !== undefined || this.#mayEnd,

@@ -1,13 +1,16 @@
 /**
  * Computes the summaries (section fingerprints) of large slots that this replica is about to request
- * (`store/slots/slot-summary.ts`), a few sections per loop iteration. The content of these slots does not change meanwhile.
+ * (`store/slots/slot-summary.ts`), in short steps. The content of these slots does not change meanwhile.
  */
 
+import { TimeBudget } from '../../../base/time-budget.js';
+import type { Clock } from '../../../env/env.js';
 import type { GroupStateMachine } from '../../../store/machine/group-state-machine.js';
 import type { SlotSummary } from '../../../store/slots/slot-summary.js';
 
-/** The number of sections that one loop iteration processes. */
-const SECTIONS_AT_ONCE = 16;
+/** The share of the event loop's time for computing fingerprints. */
+export const FINGERPRINT_SHARE = 0.5;
+const MAX_SECTIONS_PER_TICK = 16;
 const NO_SECTIONS: readonly number[] = [];
 
 interface KnownSummary {
@@ -17,11 +20,16 @@ interface KnownSummary {
 }
 
 export class SlotSummaries {
-  readonly #machine: GroupStateMachine;
+  readonly #machine: Pick<GroupStateMachine, 'slotRepairs' | 'summarizeSlot'>;
+  readonly #time: TimeBudget;
   readonly #summaries = new Map<number, KnownSummary>();
 
-  constructor(machine: GroupStateMachine) {
+  constructor(
+    machine: Pick<GroupStateMachine, 'slotRepairs' | 'summarizeSlot'>,
+    clock: Pick<Clock, 'monotonicMs'>,
+  ) {
     this.#machine = machine;
+    this.#time = new TimeBudget(clock, FINGERPRINT_SHARE);
   }
 
   /** Returns the fingerprints of a slot's sections: none for a small slot, and undefined while they are still being computed. */
@@ -43,11 +51,11 @@ export class SlotSummaries {
   }
 
   advance(): void {
-    for (const { summary } of this.#summaries.values()) {
-      if (summary.isComplete) continue;
-      summary.advance(SECTIONS_AT_ONCE);
-      return;
-    }
+    let left = MAX_SECTIONS_PER_TICK;
+    this.#time.run(() => {
+      for (const { summary } of this.#summaries.values())
+        for (; left > 0 && !summary.isComplete && this.#time.hasTime(); left--) summary.advance();
+    });
   }
 
   /** Called when the slot gets other content, or is not needed any more. */
