@@ -175,7 +175,7 @@ export class ClientTracking implements CachingClient {
     const isNewest = consistency === 'linearizable' || consistency === 'follower';
     if (!isNewest || !getReplication(bucket).linearizable) return true;
     try {
-      this.#tracking.follow(bucket).add(key, this);
+      this.#tracking.track(bucket, key, this);
       return false;
     } catch {
       // The node has too many watchers.

@@ -5,7 +5,6 @@
  * Invariant: a key that a client has read since its last invalidation has not changed, as far as the watch knows. When that
  * cannot be guaranteed, because the watch must restart or this node is cut off from the others, all keys are invalidated.
  */
-import { LIMITS } from '../../../base/limits.js';
 import type { KeyChangeRecord } from '../../../keyspace/change.js';
 import type { BucketDescription } from '../../../keyspace/types.js';
 import type { NodeServer } from '../../../node/types.js';
@@ -84,15 +83,19 @@ export class TrackedBucket {
     return this.#keys.size;
   }
 
-  /** Tracks a key that the client is about to read. Above the memory limit, the oldest keys are invalidated. */
-  add(key: string, client: CachingClient): void {
-    this.#keys.add(key, client);
-    for (let oldest = this.#surplus; oldest !== undefined; oldest = this.#surplus)
-      for (const reader of this.#keys.take(oldest)) reader.invalidate([oldest]);
+  get sizeBytes(): number {
+    return this.#keys.sizeBytes;
   }
 
-  get #surplus(): string | undefined {
-    return this.#keys.surplus(LIMITS.maxTrackedKeyBytes);
+  add(key: string, client: CachingClient): void {
+    this.#keys.add(key, client);
+  }
+
+  /** Invalidates the oldest keys until at most `maxBytes` are left. */
+  shrinkTo(maxBytes: number): void {
+    const keys = this.#keys;
+    for (let oldest = keys.surplus(maxBytes); oldest !== undefined; oldest = keys.surplus(maxBytes))
+      for (const reader of keys.take(oldest)) reader.invalidate([oldest]);
   }
 
   has(key: string, client: CachingClient): boolean {

@@ -17,6 +17,10 @@ export class TrackedKeys<Client> {
     return this.#clients.size;
   }
 
+  get sizeBytes(): number {
+    return this.#sizeBytes;
+  }
+
   add(key: string, client: Client): void {
     let clients = this.#clients.get(key);
     if (clients === undefined) {

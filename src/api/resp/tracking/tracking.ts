@@ -1,5 +1,6 @@
 /** Client-side caching for all clients of one Redis-protocol server. */
 
+import { LIMITS } from '../../../base/limits.js';
 import type { BucketDescription } from '../../../keyspace/types.js';
 import type { NodeServer } from '../../../node/types.js';
 import type { AccessControl } from '../../auth/access-control.js';
@@ -52,6 +53,21 @@ export class Tracking {
     for (const client of known?.listeners ?? []) tracked.listeners.add(client);
     this.#buckets.set(bucket.id, tracked);
     return tracked;
+  }
+
+  /**
+   * Tracks a key that the client is about to read. All buckets share one memory limit, above which the largest loses its oldest
+   * keys. Throws when the bucket cannot be watched.
+   */
+  track(bucket: BucketDescription, key: string, client: CachingClient): void {
+    let largest = this.follow(bucket);
+    largest.add(key, client);
+    let excessBytes = -LIMITS.maxTrackedKeyBytes;
+    for (const tracked of this.#buckets.values()) {
+      excessBytes += tracked.sizeBytes;
+      if (tracked.sizeBytes > largest.sizeBytes) largest = tracked;
+    }
+    if (excessBytes > 0) largest.shrinkTo(Math.max(0, largest.sizeBytes - excessBytes));
   }
 
   #tick(): void {
