@@ -4,6 +4,7 @@
  */
 import { isEphemeralId } from '../../base/ephemeral-ids.js';
 import { QuoinError } from '../../base/errors.js';
+import { getMaxNodes } from '../../cluster/cluster-size.js';
 import type { NodeDescription } from '../../cluster/map.js';
 import type { EntryRejection, Hello } from '../../peers/hello.js';
 import type { NodeId } from '../../protocol/log-core.js';
@@ -83,10 +84,16 @@ export class Admissions {
       })
       .catch((error: unknown) => {
         // If no decision was possible, or its outcome is unknown, the node retries.
-        if (!(error instanceof QuoinError) || error.retriable || !error.definite) return;
+        if (!(error instanceof QuoinError) || !error.definite) return;
+        if (error.retriable && !(error.code === 'OVERLOADED' && this.#isClusterFull)) return;
         this.#refuse(node, error.message);
       })
       .finally(() => this.#admitting.delete(node.id));
+  }
+
+  get #isClusterFull(): boolean {
+    const map = this.#host.known.current;
+    return map !== undefined && map.nodes.length >= getMaxNodes(map);
   }
 
   /**
