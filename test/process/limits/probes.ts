@@ -1,23 +1,13 @@
-/** For each limit of `docs/reference/limits.md`: a request of a given size, a setting, or the test that covers it elsewhere. */
+/** For most limits of `docs/reference/limits.md`: a request of a given size, or a setting. `load-probes.ts` has the others. */
 
 import { createHash } from 'node:crypto';
 import { expect } from 'vitest';
 import { digestPassword, hashPassword } from '../../../src/api/auth/passwords.js';
 import type { LimitName } from '../../../src/base/limits.js';
-import type { RespArgument } from '../../../src/client/transport/resp-client.js';
 import type { RespValue } from '../../../src/client/transport/resp-reader.js';
 import { FIRST_BUILT_IN_ID } from '../../../src/keyspace/types.js';
 import { IS_CAMPAIGN } from '../../support/effort.js';
-
-export type Words = readonly RespArgument[];
-
-/** Both methods reject with the node's error. */
-export interface ProbedNode {
-  /** Sends the commands as one pipeline on a new connection, and returns the last reply. */
-  send(...commands: readonly Words[]): Promise<RespValue>;
-  /** Posts the body, or gets the path if there is none. */
-  http(path: string, body?: unknown): Promise<unknown>;
-}
+import type { ProbedNode, Words } from './probed-node.js';
 
 interface Probe {
   /** Is called with the limit, and then with one more. */
@@ -27,12 +17,12 @@ interface Probe {
   verify?(node: ProbedNode, limit: number): Promise<void>;
 }
 
-type ByLimit<Value> = Readonly<Partial<Record<LimitName, Value>>>;
+export type ByLimit<Value> = Readonly<Partial<Record<LimitName, Value>>>;
 
 const passwordHash = await hashPassword(digestPassword('secret'));
-const MIB = 2 ** 20;
-const filled = (length: number): Buffer => Buffer.alloc(length, 'x');
-const times = <Item>(length: number, make: (index: number) => Item): Item[] =>
+export const MIB = 2 ** 20;
+export const filled = (length: number): Buffer => Buffer.alloc(length, 'x');
+export const times = <Item>(length: number, make: (index: number) => Item): Item[] =>
   Array.from({ length }, (_, index) => make(index));
 const sha1 = (source: string): string => createHash('sha1').update(source).digest('hex');
 
@@ -311,22 +301,4 @@ export const SETTINGS: ByLimit<string> = {
   maxReplicas: 'cluster.replicas=#',
   maxNodeWeight: 'node.weight=#',
   maxVirtualNodes: 'node.virtualNodes=#',
-};
-
-/** These limits need many nodes, a stalled peer or another level. */
-export const TESTED_ELSEWHERE: ByLimit<readonly [file: string, title: string]> = {
-  maxCopiedElements: ['types/large-collections', 'COPY has its own limit at level 1 only'],
-  maxNodes: ['cluster/cluster-size', 'a cluster at level %i has at most %i nodes'],
-  maxConnections: ['api/resp/connection', 'are refused past the limit, and accepted again when one has gone'],
-  maxWaitingRequestBytes: ['node/large-requests', 'large requests are refused when too many wait'],
-  maxWaitingCommandBytes: ['services/blocking', 'across slots, and past the limit'],
-  maxSubscriberBacklogBytes: ['api/resp/subscriptions', 'is disconnected when it reads too slowly'],
-  maxTrackedKeyBytes: ['api/resp/tracking', 'the list of kept keys is bounded'],
-  maxChangeHistoryBytes: [
-    'store/feed/change-feed',
-    'drops the oldest changes when they have grown too large',
-  ],
-  maxSessionWindow: ['client/write-sessions', 'within the window of the state machine'],
-  maxClientQueue: ['client/caller', 'refuses a call that would wait behind too many'],
-  maxSlackCommands: ['api/slack/slack-server', 'refuses commands when too many are'],
 };
