@@ -123,8 +123,10 @@ export class CallHost {
   readonly #limits: EntryLimits;
   readonly #send: (packet: Packet) => void;
   readonly #responses = new ResponseWriter();
-  /** One for each call that waits for a lock, an element or a change. */
-  readonly #waits = new Set<AbortController>();
+  /** One for each call that waits for a lock, an element or a change, by its id. */
+  readonly #waits = new Map<number, AbortController>();
+  /** The callers of reads that may be long, by the id of the call. */
+  readonly #readers = new Map<number, { hasLeft: boolean }>();
 
   constructor(node: NodeServer, limits: EntryLimits, send: (packet: Packet) => void) {
     this.#node = node;
@@ -145,16 +147,23 @@ export class CallHost {
 
   /** Completes all waiting calls as if they had timed out. The handles resend those that they still need. */
   endWaits(): void {
-    for (const wait of this.#waits) wait.abort();
+    for (const wait of this.#waits.values()) wait.abort();
   }
 
-  async #waiting<Result>(work: (signal: AbortSignal) => Promise<Result>): Promise<Result> {
+  /** Called when the result of a call is not needed any more. A wait ends, and a long read may be dropped. */
+  cancel(id: number): void {
+    this.#waits.get(id)?.abort();
+    const reader = this.#readers.get(id);
+    if (reader !== undefined) reader.hasLeft = true;
+  }
+
+  async #waiting<Result>(id: number, work: (signal: AbortSignal) => Promise<Result>): Promise<Result> {
     const wait = new AbortController();
-    this.#waits.add(wait);
+    this.#waits.set(id, wait);
     try {
       return await work(wait.signal);
     } finally {
-      this.#waits.delete(wait);
+      this.#waits.delete(id);
     }
   }
 
@@ -194,7 +203,7 @@ export class CallHost {
     }
   }
 
-  async #waitUntilReady({ args }: EmbeddedCall, bucket: BucketDescription): Promise<CallResult> {
+  async #waitUntilReady({ id, args }: EmbeddedCall, bucket: BucketDescription): Promise<CallResult> {
     const call = parseCollectionCall(args.slice(1), {
       bucket,
       fencingToken: undefined,
@@ -202,14 +211,14 @@ export class CallHost {
     });
     const waitMs = Number(args[0]);
     return Number(
-      await this.#waiting((signal) => waitUntilReady(this.#node, { bucket, call, waitMs, signal })),
+      await this.#waiting(id, (signal) => waitUntilReady(this.#node, { bucket, call, waitMs, signal })),
     );
   }
 
-  async #joinLockQueue({ args }: EmbeddedCall, bucket: BucketDescription): Promise<CallResult> {
+  async #joinLockQueue({ id, args }: EmbeddedCall, bucket: BucketDescription): Promise<CallResult> {
     const [fencingToken = 0, leaseMs = 0, waitMs = 0] = args.slice(1).map(Number);
     const queueRequest = { bucket, name: Buffer.from(args[0]!), fencingToken, leaseMs, waitMs };
-    const entry = await this.#waiting((signal) => this.#locks.take(queueRequest, signal));
+    const entry = await this.#waiting(id, (signal) => this.#locks.take(queueRequest, signal));
     return [entry.fencingToken, entry.isHeld ? 1 : 0];
   }
 
@@ -228,19 +237,28 @@ export class CallHost {
       this.#fail(call.id, error);
       return;
     }
+    const { isWrite, estimateElements } = command.definition;
+    const caller = isWrite || estimateElements === undefined ? undefined : { hasLeft: false };
+    if (caller !== undefined) this.#readers.set(call.id, caller);
     // A transaction has the token in its arguments.
-    const options = { quorum, fencingToken: command.definition === quoinExec ? undefined : fencingToken };
+    const options = {
+      quorum,
+      caller,
+      fencingToken: command.definition === quoinExec ? undefined : fencingToken,
+    };
     startCommand(this.#node, bucket, command, options, {
-      complete: (reply) =>
-        this.#complete(call.id, call.command === INCREMENT_WITH_TTL ? unwrapSum(reply) : reply),
+      complete: (reply) => {
+        if (caller !== undefined) this.#readers.delete(call.id);
+        this.#complete(call.id, call.command === INCREMENT_WITH_TTL ? unwrapSum(reply) : reply);
+      },
     });
   }
 
-  async #watch({ args }: EmbeddedCall, bucket: BucketDescription): Promise<CallResult> {
+  async #watch({ id, args }: EmbeddedCall, bucket: BucketDescription): Promise<CallResult> {
     const [prefix, after, waitMs] = args;
     const position = parsePosition(after!);
     const stream = new EventStream(this.#node, { bucket, prefix: prefix!, after: position });
-    const { events, position: reached } = await this.#waiting((signal) => {
+    const { events, position: reached } = await this.#waiting(id, (signal) => {
       // A watch that has not begun has no position to return, so it is not aborted.
       if (position !== undefined) signal.addEventListener('abort', () => stream.close());
       return pollEvents(stream, Number(waitMs), position === undefined);

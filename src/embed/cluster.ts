@@ -107,10 +107,10 @@ export class EmbeddedCluster implements Store {
 
   /** A handle on a bucket, through the first running node. Throws WRONG_ARGUMENTS for an invalid name or options. */
   bucket(name = 'default', options?: HandleOptions): Bucket {
-    const caller: CallSender = (bucket, command, args, quorum) => {
+    const caller: CallSender = (...call) => {
       const node = this.nodes.find(({ running }) => running);
       if (node === undefined) return Promise.reject(new QuoinError('CLOSED', 'no node of the cluster runs'));
-      return node.call(bucket, command, args, quorum);
+      return node.call(...call);
     };
     const bucket = new BucketHandle(
       new WorkerTransport(checkBucketName(name), caller, SYSTEM_CLOCK, this.#closing.signal),

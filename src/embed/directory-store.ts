@@ -30,10 +30,10 @@ export function createDirectoryStore(
   const nearCaches = new NearCaches();
   let closed: Promise<void> | undefined;
 
-  const send: CallSender = (name, command, args, quorum) => {
+  const send: CallSender = (name, command, args, quorum, callSignal) => {
     // A lock is still released, so that the other stores need not wait for its lease.
     if (signal.aborted && command !== LEAVE_LOCK_QUEUE) return Promise.reject(signal.reason as Error);
-    const result = node.call(name, command, args, quorum);
+    const result = node.call(name, command, args, quorum, callSignal);
     return command === WATCH || command === WAIT_UNTIL_READY ? unlessAborted(result, signal) : result;
   };
   const bucket: Store['bucket'] = (name = 'default', options = {}) => {

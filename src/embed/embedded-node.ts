@@ -30,7 +30,7 @@ import type { SubscribeOptions, Subscription } from '../client/channels/subscrip
 import { warn } from '../client/known-options.js';
 import { NearCaches } from '../client/near-cache/near-caches.js';
 import type { HandleOptions } from '../client/near-cache/options.js';
-import { unlessAborted } from '../client/signals.js';
+import { onAbort, unlessAborted } from '../client/signals.js';
 import type { Store } from '../client/store.js';
 import { defer, SYSTEM_CLOCK } from '../client/timers.js';
 import type { NodeConfiguration } from '../config/types.js';
@@ -227,7 +227,7 @@ export class EmbeddedNode implements Store {
 
   /** A handle on a bucket. The first call shows whether the bucket exists. Throws WRONG_ARGUMENTS for an invalid name or options. */
   bucket(name = 'default', options?: HandleOptions): Bucket {
-    const caller: CallSender = (bucket, command, args, quorum) => this.call(bucket, command, args, quorum);
+    const caller: CallSender = (...call) => this.call(...call);
     const bucket = new BucketHandle(
       new WorkerTransport(checkBucketName(name), caller, SYSTEM_CLOCK, this.#closing.signal),
       this.#computations,
@@ -284,6 +284,7 @@ export class EmbeddedNode implements Store {
     command: CommandName,
     args: readonly Buffer[],
     quorum?: QuorumChoice,
+    signal?: AbortSignal,
   ): Promise<CallResult> {
     if (!this.running) return Promise.reject(this.#closed());
     let sizeBytes = 0;
@@ -293,8 +294,8 @@ export class EmbeddedNode implements Store {
       this.#waitingBytes + sizeBytes > LIMITS.maxClientBytes
     )
       return Promise.reject(new QuoinError('OVERLOADED', 'too many calls are in flight'));
-    return new Promise((resolve, reject) => {
-      const id = this.#nextId++;
+    const id = this.#nextId++;
+    const result = new Promise<CallResult>((resolve, reject) => {
       const waiting: PendingCall = { resolve, reject, isWrite: isWrite(command), sizeBytes, sent: false };
       if (this.#calls.empty) defer(() => this.#flush());
       this.#calls.add({ id, bucket, command, args, quorum });
@@ -302,6 +303,17 @@ export class EmbeddedNode implements Store {
       this.#waitingBytes += sizeBytes;
       this.#unsent.push(waiting);
     });
+    if (signal === undefined) return result;
+    const forget = onAbort(signal, () => this.#cancel(id));
+    result.then(forget, forget);
+    return result;
+  }
+
+  /** The node still answers a cancelled call. */
+  #cancel(id: number): void {
+    if (!this.#waiting.has(id)) return;
+    this.#flush();
+    this.#post({ kind: 'cancel', id });
   }
 
   async #request(request: EmbeddedNodeRequest, signal: AbortSignal | undefined): Promise<void> {
@@ -317,7 +329,7 @@ export class EmbeddedNode implements Store {
     try {
       await (signal === undefined ? reply : unlessAborted(reply, signal));
     } finally {
-      if (this.#waiting.has(id)) this.#post({ kind: 'cancel', id });
+      this.#cancel(id);
     }
   }
 

@@ -117,7 +117,10 @@ export class NodeRunner {
     else if (message.kind === 'calls' || this.#node === undefined) this.#early.push(message);
     else if (message.kind === 'request') void this.#handleRequest(message.id, message.request, this.#node);
     else if (message.kind === 'connect') this.#acceptResp?.(toThreadSocket(message.port));
-    else this.#requests.get(message.id)?.abort();
+    else {
+      this.#requests.get(message.id)?.abort();
+      this.#host?.cancel(message.id);
+    }
   }
 
   async #serveUntilEnd(): Promise<void> {

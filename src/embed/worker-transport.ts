@@ -38,12 +38,13 @@ import {
   WRITE_COLLECTION,
 } from './packet.js';
 
-/** Sends a command to the node; rejects with `QuoinError`. */
+/** Sends a command to the node; rejects with `QuoinError`. Aborting `signal` tells the node that the result is not needed. */
 export type CallSender = (
   bucket: string,
   command: CommandName,
   args: readonly Buffer[],
   quorum?: QuorumChoice,
+  signal?: AbortSignal,
 ) => Promise<CallResult>;
 
 const FIRST_CURSOR = '0';
@@ -298,17 +299,17 @@ export class WorkerTransport implements BucketTransport {
     const quorum = r === undefined && w === undefined ? undefined : { r, w };
     const reply =
       fencingToken === undefined
-        ? this.#caller(this.name, command, args, quorum)
+        ? this.#caller(this.name, command, args, quorum, command === READ_COLLECTION ? signal : undefined)
         : this.#caller(this.name, FENCED, [encodeText(fencingToken), encodeText(command), ...args], quorum);
     return signal === undefined ? reply : unlessAborted(reply, signal);
   }
 
   /** Sends a call that may take long and is safe to retry. */
   #wait(command: CommandName, args: readonly Buffer[], signal: AbortSignal): Promise<CallResult> {
-    const result = this.#caller(this.name, command, args).catch((error: unknown) => {
+    const result = this.#caller(this.name, command, args, undefined, signal).catch((error: unknown) => {
       // In an embedded cluster, the retry goes to another node.
       if (error instanceof QuoinError && error.code === 'CLOSED' && !signal.aborted)
-        return this.#caller(this.name, command, args);
+        return this.#caller(this.name, command, args, undefined, signal);
       throw error;
     });
     return unlessAborted(result, signal);

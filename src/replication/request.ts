@@ -55,6 +55,8 @@ export interface Request {
    * writes to the same key keep their order relative to large ones.
    */
   readonly client?: RequestClient | undefined;
+  /** Tells whether the client has left, for a request without `client`. It has no effect on the order of requests. */
+  readonly caller?: RequestClient | undefined;
   /** The client's own session. Without one, the node's session is used, which makes the node's own retries exactly-once. */
   readonly session: RequestId | undefined;
   /** Number of replicas that must answer or have the write, instead of the bucket's own. Only for buckets with quorum replication. */

@@ -1,5 +1,5 @@
 /** The node's side of the bucket handles, over a fake node. */
-import { beforeEach, describe, expect, test } from 'vitest';
+import { beforeEach, describe, expect, test, vi } from 'vitest';
 import { BucketHandle } from '../../src/client/bucket/bucket-handle.js';
 import { CallHost } from '../../src/embed/call-host.js';
 import {
@@ -7,11 +7,14 @@ import {
   CallWriter,
   type EmbeddedCall,
   type Packet,
+  READ_COLLECTION,
   readResponses,
+  WAIT_UNTIL_READY,
   type WorkerFailure,
 } from '../../src/embed/packet.js';
 import { WorkerTransport } from '../../src/embed/worker-transport.js';
 import { PushReply } from '../../src/keyspace/reply.js';
+import type { RunningWait } from '../../src/services/blocking/wait.js';
 import { FakeNode } from '../support/fakes/fake-node.js';
 
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(() => setImmediate(resolve)));
@@ -53,6 +56,27 @@ describe('calls of an application', () => {
     expect(packets).toHaveLength(1);
     expect(outcomes.get(1)).toBeTypeOf('number');
     expect(outcomes.get(3)).toBeNull();
+  });
+
+  test('that are cancelled count as left by their client', () => {
+    node.holding = true;
+    send(
+      ...[1, 2].map(
+        (id) => ({ id, bucket: 'default', command: READ_COLLECTION, args: ['hgetall', 'h'] }) as const,
+      ),
+    );
+    host.cancel(1);
+    expect(node.held.map(({ request }) => request.caller?.hasLeft)).toEqual([true, false]);
+  });
+
+  test('that are cancelled stop waiting', () => {
+    const end = vi.fn();
+    node.data.wait = () => ({ end }) as unknown as RunningWait;
+    send({ id: 1, bucket: 'default', command: WAIT_UNTIL_READY, args: ['10000', 'blpop', 'l', '0'] });
+    host.cancel(2);
+    expect(end).not.toHaveBeenCalled();
+    host.cancel(1);
+    expect(end).toHaveBeenCalledOnce();
   });
 
   test('are refused with a code and without the error word of Redis', async () => {

@@ -10,6 +10,7 @@ import { defaultConfiguration } from '../../src/config/index.js';
 import { EmbeddedNode, type EmbeddedNodeOptions, type NodeThread } from '../../src/embed/embedded-node.js';
 import { type EmbeddedCall, ResponseWriter, readCalls } from '../../src/embed/packet.js';
 import type { FromWorker, ToWorker, WorkerStart } from '../../src/embed/protocol.js';
+import { WorkerTransport } from '../../src/embed/worker-transport.js';
 import { lockDirectory } from '../../src/env/real/directory-lock.js';
 
 const ADDRESSES = { resp: '127.0.0.1:1', http: '127.0.0.1:2', grpc: '127.0.0.1:3' };
@@ -89,6 +90,27 @@ describe('calls to an embedded node', () => {
     const [one, two] = thread.calls.map(({ id }) => id) as [number, number];
     thread.answer(two, one);
     expect([await first, await second]).toEqual([one, two]);
+  });
+
+  test('are cancelled at the node when they read a collection or wait, and their signal is aborted', async () => {
+    const node = newNode();
+    const bucket = node.bucket();
+    const transport = new WorkerTransport('default', (...call) => node.call(...call));
+    const controller = new AbortController();
+    const { signal } = controller;
+    const calls = [
+      bucket.hash('h').get('field', { signal }),
+      transport.readChanges(Buffer.alloc(0), 'position', signal),
+      bucket.set('a', '1', { signal }),
+    ].map(outcome);
+    await turn();
+    const ids = thread.calls.filter(({ command }) => command !== 'quoin.put').map(({ id }) => id);
+    expect(ids).toHaveLength(2);
+    controller.abort();
+    await Promise.all(calls);
+    expect(thread.messages.filter(({ kind }) => kind === 'cancel')).toEqual(
+      ids.map((id) => ({ kind: 'cancel', id })),
+    );
   });
 
   test('whose answer comes twice take the first', async () => {

@@ -135,6 +135,14 @@ test.each(['leader', 'follower'] as const)(
   },
 );
 
+test('a request without a pipeline is dropped too when its caller has left', async () => {
+  const { world, follower } = await startCluster();
+  const caller = { hasLeft: true };
+  for (let count = 0; count < 6; count++) world.submit(follower, evalWords(SLOW, 'runs'), { caller });
+  expect(await world.run(follower, evalWords(SLOW, 'awaited'), { caller: { hasLeft: false } })).toBe(1);
+  expect(await world.run(follower, ['GET', 'runs'])).toBe('3');
+});
+
 test('without descriptors for the watchdog, scripts fail and the writes around them go on', async () => {
   const { world, follower } = await startCluster();
   const run = vi.spyOn(SimulatedWatchdog.prototype, 'run').mockReturnValue('not-run');

@@ -15,6 +15,7 @@ const PAGE_KEYS = 1000;
 
 /** Resolves when the client can take more, or has disconnected. */
 export function waitForDrain<Request, Reply>(call: ServerWritableStream<Request, Reply>): Promise<void> {
+  if (call.cancelled) return Promise.resolve();
   return new Promise((resolve) => {
     const done = (): void => {
       call.off('drain', done);

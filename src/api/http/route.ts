@@ -4,6 +4,7 @@
  */
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import type { ConnectionSecurity } from '../../base/network/connection-security.js';
+import type { RequestClient } from '../../replication/request.js';
 import { checkRequirement } from '../auth/requirements.js';
 import type { Gateway } from '../operations/gateway.js';
 import type { RunningRespServer } from '../resp/server.js';
@@ -76,13 +77,25 @@ export interface RouteContext {
 /** Returns a signal for long-running requests that is aborted when the client disconnects or the server closes. */
 export function createAbortSignal({ gateway, reply }: RouteContext): AbortSignal {
   const gone = new AbortController();
-  const end = (): void => gone.abort();
-  gateway.closing.addEventListener('abort', end, { once: true });
-  reply.raw.once('close', () => {
+  const end = (): void => {
     gateway.closing.removeEventListener('abort', end);
-    end();
-  });
+    gone.abort();
+  };
+  gateway.closing.addEventListener('abort', end);
+  // The client may have left while its password was checked. The caller adds its listener first.
+  if (reply.raw.destroyed) setImmediate(end);
+  else reply.raw.once('close', end);
   return gone.signal;
+}
+
+/** Returns the client of a request, for the node to see whether it has left. */
+export function toRequestClient({ request }: RouteContext): RequestClient {
+  const { socket } = request.raw;
+  return {
+    get hasLeft() {
+      return socket.readableEnded || socket.destroyed;
+    },
+  };
 }
 
 export interface HttpRoute {

@@ -10,7 +10,7 @@ import { registeredCommand } from '../../commands/registry.js';
 import { ErrorReply, type Reply } from '../../keyspace/reply.js';
 import type { BucketDescription, RequestId } from '../../keyspace/types.js';
 import type { NodeServer, NodeState } from '../../node/types.js';
-import type { Completion, QuorumChoice, ReadConsistency } from '../../replication/request.js';
+import type { Completion, QuorumChoice, ReadConsistency, RequestClient } from '../../replication/request.js';
 import type { AccessControl } from '../auth/access-control.js';
 import { submitFenced } from './fencing.js';
 
@@ -44,6 +44,8 @@ export interface SubmitOptions {
   /** Fencing token: the command runs only while the token holds its lock. */
   readonly fencingToken?: number | undefined;
   readonly takesPackedReply?: boolean;
+  /** For a command that may be a long read, which is not begun late for a client that has left. */
+  readonly caller?: RequestClient | undefined;
 }
 
 /** Throws `QuoinError` if the arguments are invalid. */
@@ -57,7 +59,7 @@ export function startCommand(
   node: NodeServer,
   bucket: BucketDescription,
   { definition, args }: PreparedCommand,
-  { consistency = 'linearizable', session, quorum, fencingToken, takesPackedReply }: SubmitOptions,
+  { consistency = 'linearizable', session, quorum, fencingToken, takesPackedReply, caller }: SubmitOptions,
   completion: Completion,
 ): void {
   submitFenced(node, fencingToken, {
@@ -70,6 +72,7 @@ export function startCommand(
     session,
     quorum,
     takesPackedReply,
+    caller,
   });
 }
 

@@ -21,7 +21,7 @@ import type { NodeDependencies } from '../../../src/node/lifecycle.js';
 import type { Node } from '../../../src/node/node.js';
 import type { PlacementName } from '../../../src/placement/index.js';
 import type { QuorumConfiguration } from '../../../src/replication/quorum/settings.js';
-import type { QuorumChoice, ReadConsistency } from '../../../src/replication/request.js';
+import type { QuorumChoice, ReadConsistency, RequestClient } from '../../../src/replication/request.js';
 import type { TopologyName } from '../../../src/topology/names.js';
 import { listShardNodes, type ShardDescription } from '../../../src/topology/static/shards.js';
 import type { SyncMode } from '../../../src/wal/types.js';
@@ -72,6 +72,7 @@ export interface RunOptions {
   readonly quorum?: QuorumChoice;
   /** Requests with the same client object form a pipeline. */
   readonly client?: object;
+  readonly caller?: RequestClient;
   readonly session?: RequestId;
 }
 
@@ -285,6 +286,7 @@ export class NodeWorld {
       consistency: options.consistency ?? 'linearizable',
       ordered: options.client !== undefined,
       client: options.client,
+      caller: options.caller,
       session: options.session,
       quorum: options.quorum,
     });

@@ -25,7 +25,14 @@ import { jsonList } from '../json.js';
 import { FENCING_TOKEN_QUERY, parseFencingTokenQuery } from '../key-options.js';
 import { parseJsonBytes } from '../operation.js';
 import { streamReplyAsJson } from '../reply-json.js';
-import { createAbortSignal, type HttpRoute, json, jsonResponse, type RouteContext } from '../route.js';
+import {
+  createAbortSignal,
+  type HttpRoute,
+  json,
+  jsonResponse,
+  type RouteContext,
+  toRequestClient,
+} from '../route.js';
 import {
   arraySchema,
   BOOLEAN_SCHEMA,
@@ -83,6 +90,7 @@ export const runCommand: HttpRoute = {
       fencingToken,
       session,
       takesPackedReply: true,
+      caller: command.definition.isWrite ? undefined : toRequestClient(call),
     });
     // Only reads are limited: a write has already been applied, so its reply is sent whatever its size.
     if (!command.definition.isWrite && isLongerThan(reply, LIMITS.maxPostedReplyBytes))

@@ -436,7 +436,8 @@ export class LogRoute {
         request.session !== undefined
       )
         continue;
-      if (request.client?.hasLeft !== true && this.#computeDeadline(routed, nowMs) > nowMs) continue;
+      const hasLeft = (request.client ?? request.caller)?.hasLeft === true;
+      if (!hasLeft && this.#computeDeadline(routed, nowMs) > nowMs) continue;
       routed.abandonedAt = sentTo;
       if (needsEstimate(definition) || mayRunScript(definition, args))
         this.#host.busy.abandoned.report(sentTo, routed);
