@@ -4,7 +4,7 @@ import { ServerResponse } from 'node:http';
 import { connect } from 'node:net';
 import type { ClientReadableStream } from '@grpc/grpc-js';
 import { expect, onTestFinished, test } from 'vitest';
-import { createAbortSignal, type RouteContext } from '../../src/api/http/route.js';
+import { createAbortSignal } from '../../src/api/http/route.js';
 import { splitAddress } from '../../src/base/network/address.js';
 import type { Request } from '../../src/replication/request.js';
 import { until } from '../env/until.js';
@@ -35,7 +35,7 @@ test.each(['end', 'resetAndDestroy'] as const)(
 test('HTTP: a wait ends at once if its client left before it began', async () => {
   const raw = new ServerResponse({ method: 'GET' } as never).destroy();
   const context = { gateway: { closing: new AbortController().signal }, reply: { raw } };
-  const signal = createAbortSignal(context as unknown as RouteContext);
+  const signal = createAbortSignal(context);
   await until(() => signal.aborted);
 });
 

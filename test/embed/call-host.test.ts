@@ -14,7 +14,6 @@ import {
 } from '../../src/embed/packet.js';
 import { WorkerTransport } from '../../src/embed/worker-transport.js';
 import { PushReply } from '../../src/keyspace/reply.js';
-import type { RunningWait } from '../../src/services/blocking/wait.js';
 import { FakeNode } from '../support/fakes/fake-node.js';
 
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(() => setImmediate(resolve)));
@@ -71,7 +70,7 @@ describe('calls of an application', () => {
 
   test('that are cancelled stop waiting', () => {
     const end = vi.fn();
-    node.data.wait = () => ({ end }) as unknown as RunningWait;
+    node.data.wait = () => ({ end, endUnlessAvailable: end, isBlocked: true });
     send({ id: 1, bucket: 'default', command: WAIT_UNTIL_READY, args: ['10000', 'blpop', 'l', '0'] });
     host.cancel(2);
     expect(end).not.toHaveBeenCalled();

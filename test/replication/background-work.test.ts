@@ -20,7 +20,7 @@ test('FLUSHDB beside a write does not block the node', async () => {
   for (let number = 0; number < 2000; number++) world.submit(node!, ['SET', `old ${number}`, 'v'], inBucket);
   await world.pass(100);
   let longestMs = 0;
-  const { clearSlot } = MemoryEngine.prototype;
+  const clearSlot: MemoryEngine['clearSlot'] = Reflect.get(MemoryEngine.prototype, 'clearSlot');
   const spy = vi.spyOn(MemoryEngine.prototype, 'clearSlot').mockImplementation(function (
     this: MemoryEngine,
     slot,

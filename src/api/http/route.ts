@@ -75,7 +75,13 @@ export interface RouteContext {
 }
 
 /** Returns a signal for long-running requests that is aborted when the client disconnects or the server closes. */
-export function createAbortSignal({ gateway, reply }: RouteContext): AbortSignal {
+export function createAbortSignal({
+  gateway,
+  reply,
+}: {
+  readonly gateway: Pick<HttpGateway, 'closing'>;
+  readonly reply: Pick<FastifyReply, 'raw'>;
+}): AbortSignal {
   const gone = new AbortController();
   const end = (): void => {
     gateway.closing.removeEventListener('abort', end);
