@@ -52,6 +52,8 @@ export const LIMITS = {
   maxTransactionCommands: 16_384,
   /** A batch of commands is closed once it exceeds this size. A single larger command forms its own batch. */
   maxEntryBytes: 1 * MIB,
+  /** An entry also ends once its commands hold this much stored data, since replicas wait for their disks only between entries. */
+  maxEntryHeldBytes: 8 * MIB,
   /**
    * Slots that migrate between groups at one time: requests for them wait until they have arrived. Group 0 computes the
    * active slots of the map from it, so another value needs a new level.

@@ -211,7 +211,7 @@ export interface CommandDefinition {
    */
   readonly estimateElements?: (sizes: CollectionSizes, args: readonly Buffer[]) => number;
   /**
-   * For commands that hold stored data all at once, or write more than their arguments: about how many bytes. `elementCount` is the
+   * For commands that hold stored data all at once, or write more than their arguments: how many bytes. `elementCount` is the
    * result of `estimateElements`. A reply from a `ReplyBuilder` does not count, since it can be dropped.
    */
   readonly estimateBytes?: (sizes: ValueSizes, args: readonly Buffer[], elementCount: number) => number;

@@ -83,6 +83,8 @@ export interface Engine {
   readonly previousExpiresAtMs: number;
   /** The stored version of a key, without reading its value; 0 when the key is absent or damaged. */
   getVersion(keyHash: number, key: Buffer): number;
+  /** The length of a key's value, or 0 when the key is absent. Only in engines where that is cheaper than `get`. */
+  measureValue?(keyHash: number, key: Buffer): number;
   /** Removes a record. Returns whether it existed. */
   remove(keyHash: number, key: Buffer): boolean;
   /** Discards what is left of a damaged record, when no other replica has the key. */

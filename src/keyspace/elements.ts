@@ -13,8 +13,12 @@ export interface Elements {
   readonly listIndex: ListIndex | undefined;
   /** Whether the current command is charged for what it reads, as in a script. */
   readonly isMetered: boolean;
+  /** The bytes of the keys and values of all elements of the bucket on this node. */
+  readonly storedBytes: number;
   newId(slot: number): CollectionId;
   read(key: Buffer): EngineRecord | undefined;
+  /** Returns the length of an element's value, if possible without reading it. */
+  measureValue(key: Buffer): number;
   has(key: Buffer): boolean;
   write(key: Buffer, value: Buffer, expiresAtMs: number): void;
   /** Returns whether the element existed. */

@@ -21,6 +21,6 @@ export const bitfield = defineCommand({
   ],
   inEventualBuckets: 'read-modify-write',
   validate: (args) => checkBitField(args, false),
-  estimateBytes: (sizes, args) => sizes.estimateGrowth(args[0]!, findHighestWrite(args) / 8),
+  estimateBytes: (sizes, args) => sizes.measureGrowth(args[0]!, findHighestWrite(args) / 8),
   execute: runBitField,
 });

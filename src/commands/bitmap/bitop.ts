@@ -66,7 +66,7 @@ export const bitop = defineCommand({
     const operation = parse(args);
     return operation instanceof ErrorReply ? operation : undefined;
   },
-  estimateBytes: (sizes, args) => args.slice(2).reduce((sum, key) => sum + sizes.estimate(key), 0),
+  estimateBytes: (sizes, args) => sizes.store(args[1], sizes.measureCombined('union', args.slice(2))),
   execute(context, args) {
     const operation = parse(args);
     if (operation instanceof ErrorReply) return operation;

@@ -36,7 +36,7 @@ export const setbit = defineCommand({
   },
   estimateBytes(sizes, args) {
     const parsed = parse(args);
-    return parsed instanceof ErrorReply ? 0 : sizes.estimateGrowth(args[0]!, parsed.offset / 8);
+    return parsed instanceof ErrorReply ? 0 : sizes.measureGrowth(args[0]!, parsed.offset / 8);
   },
   execute(context, args) {
     const parsed = parse(args);

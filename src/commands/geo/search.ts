@@ -132,9 +132,15 @@ function defineSearch(
       return request instanceof ErrorReply ? request : undefined;
     },
     estimateElements: (sizes, args) => estimateSearch(sizes, form, args),
-    estimateBytes(sizes, args, count) {
+    estimateBytes(sizes, args) {
       const request = parseSearch(form, args);
-      return request instanceof ErrorReply ? 0 : sizes.estimateMembers(request.key, count);
+      if (request instanceof ErrorReply) return 0;
+      const { key, centre, extent, storeAt } = request;
+      const sizeBytes = sizes.measureMembers(key, (set) => {
+        const location = findCentre(set, centre);
+        return location === undefined ? [] : [...findSpans(set, location, extent)];
+      });
+      return sizes.store(storeAt === undefined ? undefined : args[storeAt], sizeBytes);
     },
     execute: ({ keyspace }, args) => search(keyspace, form, args),
   });

@@ -69,7 +69,7 @@ export const copy = defineCommand({
     return options instanceof ErrorReply ? options : undefined;
   },
   estimateElements: (sizes, args) => sizes.store(args[1], sizes.count(args[0]!)),
-  estimateBytes: (sizes, args) => sizes.estimate(args[0]!),
+  estimateBytes: (sizes, args) => sizes.store(args[1], sizes.measure(args[0]!)),
   execute(context, args) {
     const { keyspace } = context;
     const options = parse(args);

@@ -19,7 +19,7 @@ export const dump: CommandDefinition = defineCommand({
   complexity: 'O(N) for N bytes or elements',
   inEventualBuckets: 'read',
   estimateElements: (sizes, args) => sizes.count(args[0]!),
-  estimateBytes: (sizes, args) => sizes.estimate(args[0]!),
+  estimateBytes: (sizes, args) => sizes.measure(args[0]!),
   onOtherClock: (args, aheadMs) => ({
     definition: dump,
     args,

@@ -22,6 +22,7 @@ export const rename = defineCommand({
     sizes.store(args[1], sizes.count(args[0]!));
     return 0;
   },
+  estimateBytes: (sizes, args) => sizes.rename(args[0]!, args[1]!),
   execute(context, args) {
     const { keyspace } = context;
     if (keyspace.find(args[0]!) === undefined) return NO_SUCH_KEY;

@@ -21,6 +21,7 @@ export const renamenx = defineCommand({
     sizes.store(args[1], sizes.count(args[0]!));
     return 0;
   },
+  estimateBytes: (sizes, args) => sizes.rename(args[0]!, args[1]!),
   execute(context, args) {
     const { keyspace } = context;
     const record = keyspace.find(args[0]!);

@@ -21,7 +21,8 @@ import type { KeySpace } from '../../keyspace/key-space.js';
 import { ErrorReply, type Reply } from '../../keyspace/reply.js';
 import type { CollectionSizes } from '../../types/collections/collection-sizes.js';
 import { CommandRejection, WRONG_TYPE } from '../../types/collections/command-rejection.js';
-import { getStoredType, type ValueType } from '../../types/collections/stored-value.js';
+import { decodeMetadata, getStoredType, type ValueType } from '../../types/collections/stored-value.js';
+import type { ValueSizes } from '../../types/collections/value-sizes.js';
 import { Hash } from '../../types/hash.js';
 import { List } from '../../types/list.js';
 import { MemberSet } from '../../types/member-set.js';
@@ -113,18 +114,27 @@ function typeOfKey(keyspace: KeySpace, key: Buffer): ValueType | undefined {
 /** Resolves patterns: `weight_*` names a string, `user_*->age` a field of a hash, and `#` the element itself. */
 class Patterns {
   readonly #keyspace: KeySpace;
-  #readBytes = 0;
+  readonly #sizes: ValueSizes | undefined;
+  readonly #maxBytes: number;
+  readBytes = 0;
 
-  constructor(keyspace: KeySpace) {
+  /** With `sizes` the command is only being measured, and stops before it reads more than would fit. */
+  constructor(keyspace: KeySpace, sizes?: ValueSizes) {
     this.#keyspace = keyspace;
+    this.#sizes = sizes;
+    this.#maxBytes = Math.min(LIMITS.maxCombinedBytes, sizes?.maxBytes ?? LIMITS.maxCombinedBytes);
   }
 
   /** Returns null if there is no such value. */
   resolve(pattern: Buffer, element: Buffer): Buffer | null {
     const value = pattern.equals(ITSELF) ? element : this.#lookUp(pattern, element);
-    this.#readBytes += BYTES_OF_LOOK_UP + pattern.length + (value?.length ?? 0);
-    if (this.#readBytes > LIMITS.maxCombinedBytes) throw TOO_LARGE;
+    this.#addBytes(BYTES_OF_LOOK_UP + pattern.length + (value?.length ?? 0));
     return value ?? null;
+  }
+
+  #addBytes(sizeBytes: number): void {
+    this.readBytes += sizeBytes;
+    if (this.readBytes > this.#maxBytes) throw TOO_LARGE;
   }
 
   #lookUp(pattern: Buffer, element: Buffer): Buffer | undefined {
@@ -139,6 +149,8 @@ class Patterns {
     ]);
     const type = key.length > LIMITS.maxKeyBytes ? undefined : typeOfKey(this.#keyspace, key);
     if (type !== (hasField ? 'hash' : 'string')) return undefined;
+    const stringBytes = hasField ? 0 : (this.#sizes?.measure(key) ?? 0);
+    if (this.readBytes + stringBytes > this.#maxBytes) this.#addBytes(stringBytes);
     return (
       hasField ? Hash.find(this.#keyspace, key)?.get(pattern.subarray(arrow + 2)) : this.#keyspace.get(key)
     )?.value;
@@ -212,6 +224,19 @@ function chosenElements(keyspace: KeySpace, key: Buffer, sorting: SortOptions, p
   );
 }
 
+function selectValues(
+  keyspace: KeySpace,
+  key: Buffer,
+  sorting: SortOptions,
+  patterns: Patterns,
+): (Buffer | null)[] {
+  const { gets } = sorting;
+  const elements = chosenElements(keyspace, key, sorting, patterns);
+  return gets.length === 0
+    ? elements
+    : elements.flatMap((element) => gets.map((pattern) => patterns.resolve(pattern, element)));
+}
+
 function run(keyspace: KeySpace, args: readonly Buffer[], sorting: SortOptions): Reply {
   const { by, gets, storeAt } = sorting;
   if (keyspace.keyMapping?.areTogether !== true) {
@@ -219,12 +244,7 @@ function run(keyspace: KeySpace, args: readonly Buffer[], sorting: SortOptions):
     if (gets.some((pattern) => !pattern.equals(ITSELF)))
       return ErrorReply.of('NOT_SUPPORTED', 'GET option of SORT denied in Cluster mode.');
   }
-  const patterns = new Patterns(keyspace);
-  const elements = chosenElements(keyspace, args[0]!, sorting, patterns);
-  const values =
-    gets.length === 0
-      ? elements
-      : elements.flatMap((element) => gets.map((pattern) => patterns.resolve(pattern, element)));
+  const values = selectValues(keyspace, args[0]!, sorting, new Patterns(keyspace));
   if (storeAt === undefined) return values;
   keyspace.remove(args[storeAt]!);
   const list = List.open(keyspace, args[storeAt]!);
@@ -243,6 +263,36 @@ function estimateSort(sizes: CollectionSizes, args: readonly Buffer[], sorting: 
   );
   const readsAll = isSorted || typeOfKey(sizes.keyspace, args[0]!) === 'set';
   return Math.max(readsAll ? size : 0, results);
+}
+
+function measureElements(
+  sizes: ValueSizes,
+  key: Buffer,
+  { isSorted, offset, count, isDescending }: SortOptions,
+): number {
+  const stored = sizes.keyspace.find(sizes.locate(key))?.value;
+  const metadata = stored && decodeMetadata(stored);
+  if (isSorted || metadata === undefined || metadata.type === 'set') return sizes.measure(key);
+  const taken = Math.min(metadata.count - offset, count < 0 ? metadata.count : count);
+  const first = isDescending ? metadata.count - offset - taken : offset;
+  return sizes.measure(key, [{ first, end: first + taken }]);
+}
+
+/** Only a run shows which values the patterns read. It is not needed where their own limit fits. */
+function measureSort(sizes: ValueSizes, key: Buffer, sorting: SortOptions): number {
+  const { keyspace, maxBytes } = sizes;
+  const elementBytes = measureElements(sizes, key, sorting);
+  const hasPatterns = sorting.by !== undefined || sorting.gets.length > 0;
+  if (!hasPatterns || elementBytes > maxBytes || elementBytes + LIMITS.maxCombinedBytes <= maxBytes)
+    return elementBytes;
+  const patterns = new Patterns(keyspace, sizes);
+  try {
+    selectValues(keyspace, sizes.locate(key), sorting, patterns);
+  } catch (error) {
+    // The command also holds what it has read before it fails.
+    if (!(error instanceof CommandRejection)) throw error;
+  }
+  return elementBytes + patterns.readBytes;
 }
 
 function getKeyShape(args: readonly Buffer[]): KeyShape {
@@ -274,7 +324,12 @@ function sortingCommand(mayStore: boolean) {
       const sorting = parse(args, mayStore);
       return sorting instanceof ErrorReply ? 0 : estimateSort(sizes, args, sorting);
     },
-    estimateBytes: (sizes, args, count) => sizes.estimate(args[0]!, count),
+    estimateBytes(sizes, args) {
+      const sorting = parse(args, mayStore);
+      if (sorting instanceof ErrorReply) return 0;
+      const destination = sorting.storeAt === undefined ? undefined : args[sorting.storeAt];
+      return sizes.store(destination, measureSort(sizes, args[0]!, sorting));
+    },
     execute({ keyspace }, args) {
       const sorting = parse(args, mayStore);
       return sorting instanceof ErrorReply ? sorting : run(keyspace, args, sorting);

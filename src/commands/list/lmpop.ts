@@ -57,8 +57,7 @@ export const lmpop = defineCommand({
   estimateBytes(sizes, args, count) {
     const wanted = parse(args);
     if (wanted instanceof ErrorReply) return 0;
-    const key = wanted.keys.find((one) => sizes.keyspace.find(one) !== undefined);
-    return key === undefined ? 0 : sizes.estimate(key, count, wanted.end === 'left' ? 0 : -count);
+    return sizes.measureListPop(sizes.findFirst(wanted.keys), count, wanted.end);
   },
   execute(context, args) {
     const { keyspace, level } = context;

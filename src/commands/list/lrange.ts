@@ -60,12 +60,14 @@ export const ltrim = defineCommand({
   estimateElements: (sizes, args) =>
     sizes.countTrim(args[0]!, sizes.countRanks(args[0]!, args[1]!, args[2]!)),
   estimateBytes(sizes, args) {
-    const list = check(args) === undefined ? List.find(sizes.keyspace, args[0]!) : undefined;
+    const key = sizes.locate(args[0]!);
+    const list = check(args) === undefined ? List.find(sizes.keyspace, key) : undefined;
     if (list === undefined) return 0;
-    const { first, end } = resolveRanks(list, args);
-    // Only a trim that rebuilds the list reads the elements that stay.
-    return isRebuildCheaper(list.length - (end - first), list.length)
-      ? sizes.estimate(args[0]!, end - first, first)
+    const kept = resolveRanks(list, args);
+    const keptCount = kept.end - kept.first;
+    // Only a trim that rebuilds the list reads the elements that stay. A single one was admitted when it was written.
+    return keptCount > 1 && isRebuildCheaper(list.length - keptCount, list.length)
+      ? sizes.measure(args[0]!, [kept])
       : 0;
   },
   execute({ keyspace, level = FIRST_LEVEL }, args) {

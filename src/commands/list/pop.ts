@@ -27,7 +27,7 @@ function definePop(end: ListEnd, details: Details): CommandDefinition {
     complexity: 'O(N) for N elements',
     validate: check,
     estimateElements: (sizes, args) => sizes.countRequested(args[0]!, args[1]),
-    estimateBytes: (sizes, args, count) => sizes.estimate(args[0]!, count, end === 'left' ? 0 : -count),
+    estimateBytes: (sizes, args, count) => sizes.measureListPop(args[0]!, count, end),
     execute({ keyspace, level }, args) {
       const error = check(args);
       if (error !== undefined) return error;

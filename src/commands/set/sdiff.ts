@@ -18,7 +18,7 @@ export const sdiff = defineCommand({
   syntax: 'key...',
   complexity: 'O(N) for N members in all sets',
   estimateElements: (sizes, args) => sizes.countCombined('difference', args),
-  estimateBytes: (sizes, args, count) => sizes.estimateCombined('difference', args, count),
+  estimateBytes: (sizes, args) => sizes.measureCombined('difference', args),
   execute: (context, args) =>
     new SetReply(orderSetMembers(context, [...subtractSets(context.keyspace, args)])),
 });

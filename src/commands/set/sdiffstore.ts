@@ -17,7 +17,7 @@ export const sdiffstore = defineCommand({
   complexity: 'O(N) for N members in all sets',
   keyAccess: ['write', 'read'],
   estimateElements: (sizes, args) => sizes.countCombined('difference', args.slice(1), args[0]),
-  estimateBytes: (sizes, args, count) => sizes.estimateCombined('difference', args.slice(1), count),
+  estimateBytes: (sizes, args) => sizes.store(args[0], sizes.measureCombined('difference', args.slice(1))),
   execute({ keyspace }, args) {
     const members = [...subtractSets(keyspace, args.slice(1))];
     return MemberSet.store(keyspace, args[0]!, members);

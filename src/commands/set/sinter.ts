@@ -18,7 +18,7 @@ export const sinter = defineCommand({
   syntax: 'key...',
   complexity: 'O(N*M) for N members of the smallest of M sets',
   estimateElements: (sizes, args) => sizes.countCombined('intersection', args),
-  estimateBytes: (sizes, args, count) => sizes.estimateCombined('intersection', args, count),
+  estimateBytes: (sizes, args) => sizes.measureCombined('intersection', args),
   execute: (context, args) =>
     new SetReply(orderSetMembers(context, [...intersectSets(context.keyspace, args)])),
 });

@@ -49,9 +49,9 @@ export const sintercard = defineCommand({
     const request = parse(args);
     return request instanceof ErrorReply ? 0 : sizes.countCombined('intersection', request.keys);
   },
-  estimateBytes(sizes, args, count) {
+  estimateBytes(sizes, args) {
     const request = parse(args);
-    return request instanceof ErrorReply ? 0 : sizes.estimateCombined('intersection', request.keys, count);
+    return request instanceof ErrorReply ? 0 : sizes.measureCombined('intersection', request.keys);
   },
   execute({ keyspace }, args) {
     const request = parse(args);

@@ -17,7 +17,7 @@ export const sinterstore = defineCommand({
   complexity: 'O(N*M) for N members of the smallest of M sets',
   keyAccess: ['write', 'read'],
   estimateElements: (sizes, args) => sizes.countCombined('intersection', args.slice(1), args[0]),
-  estimateBytes: (sizes, args, count) => sizes.estimateCombined('intersection', args.slice(1), count),
+  estimateBytes: (sizes, args) => sizes.store(args[0], sizes.measureCombined('intersection', args.slice(1))),
   execute({ keyspace }, args) {
     const members = [...intersectSets(keyspace, args.slice(1))];
     return MemberSet.store(keyspace, args[0]!, members);

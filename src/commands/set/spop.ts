@@ -30,7 +30,8 @@ export const spop = defineCommand({
   complexity: 'O(N) for N members',
   validate: check,
   estimateElements: (sizes, args) => sizes.countRequested(args[0]!, args[1]),
-  estimateBytes: (sizes, args, count) => sizes.estimateMembers(args[0]!, count),
+  // Members are in the order of their hashes, so the first ones are as large as random ones.
+  estimateBytes: (sizes, args, count) => sizes.measureMemberPop(args[0]!, count, 'left'),
   execute({ keyspace, seed = 0, level = FIRST_LEVEL }, args) {
     const error = check(args);
     if (error !== undefined) return error;

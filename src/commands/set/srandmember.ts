@@ -26,7 +26,7 @@ export const srandmember = defineCommand({
   complexity: 'O(N) for N members that are returned',
   validate: check,
   estimateElements: (sizes, args) => sizes.countPicks(args[0]!, args[1]),
-  estimateBytes: (sizes, args, count) => sizes.estimatePicks(args[0]!, count),
+  estimateBytes: (sizes, args, count) => sizes.measurePicks(args[0]!, count),
   execute({ keyspace, seed = 0 }, args) {
     const count = args[1] === undefined ? undefined : parsePickCount(args[1]);
     if (count instanceof ErrorReply) return count;

@@ -18,6 +18,6 @@ export const sunion = defineCommand({
   syntax: 'key...',
   complexity: 'O(N) for N members in all sets',
   estimateElements: (sizes, args) => sizes.countCombined('union', args),
-  estimateBytes: (sizes, args, count) => sizes.estimateCombined('union', args, count),
+  estimateBytes: (sizes, args) => sizes.measureCombined('union', args),
   execute: (context, args) => new SetReply(orderSetMembers(context, [...uniteSets(context.keyspace, args)])),
 });

@@ -183,9 +183,9 @@ function defineCombine(
       const request = parse(args, operation, purpose, name);
       return request instanceof ErrorReply ? 0 : sizes.countCombined(operation, request.keys);
     },
-    estimateBytes(sizes, args, count) {
+    estimateBytes(sizes, args) {
       const request = parse(args, operation, purpose, name);
-      return request instanceof ErrorReply ? 0 : sizes.estimateCombined(operation, request.keys, count);
+      return request instanceof ErrorReply ? 0 : sizes.measureCombined(operation, request.keys);
     },
     execute({ keyspace }, args) {
       const request = parse(args, operation, purpose, name);
@@ -223,9 +223,11 @@ function defineCombineStore(operation: Operation, details: Details): CommandDefi
       const request = parse(args.slice(1), operation, 'store', name);
       return request instanceof ErrorReply ? 0 : sizes.countCombined(operation, request.keys, args[0]);
     },
-    estimateBytes(sizes, args, count) {
+    estimateBytes(sizes, args) {
       const request = parse(args.slice(1), operation, 'store', name);
-      return request instanceof ErrorReply ? 0 : sizes.estimateCombined(operation, request.keys, count);
+      return request instanceof ErrorReply
+        ? 0
+        : sizes.store(args[0], sizes.measureCombined(operation, request.keys));
     },
     execute({ keyspace }, args) {
       const request = parse(args.slice(1), operation, 'store', name);

@@ -66,7 +66,10 @@ function defineRemoveRange(kind: RangeKind, details: Details): CommandDefinition
         ? 0
         : sizes.countTrim(args[0]!, estimateSpan(sizes, args[0]!, findSpan));
     },
-    estimateBytes: (sizes, args, count) => sizes.estimateMembers(args[0]!, count),
+    estimateBytes(sizes, args, count) {
+      const findSpan = parseSpan(kind, args[1]!, args[2]!);
+      return findSpan instanceof ErrorReply ? 0 : sizes.measureRemoval(args[0]!, count, findSpan);
+    },
     execute({ keyspace, level = FIRST_LEVEL }, args) {
       const findSpan = parseSpan(kind, args[1]!, args[2]!);
       if (findSpan instanceof ErrorReply) return findSpan;

@@ -43,7 +43,8 @@ function definePop(
     complexity: 'O(M log N) for M removed members of a set of N',
     validate: check,
     estimateElements: (sizes, args) => sizes.countRequested(args[0]!, args[1]),
-    estimateBytes: (sizes, args, count) => sizes.estimateMembers(args[0]!, count),
+    estimateBytes: (sizes, args, count) =>
+      sizes.measureMemberPop(args[0]!, count, isReverse ? 'right' : 'left'),
     execute({ keyspace, level }, args) {
       const error = check(args);
       if (error !== undefined) return error;
@@ -114,7 +115,8 @@ export const zmpop = defineCommand({
   estimateBytes(sizes, args, count) {
     const wanted = parse(args);
     if (wanted instanceof ErrorReply) return 0;
-    return wanted.keys.reduce((most, key) => Math.max(most, sizes.estimateMembers(key, count)), 0);
+    const key = sizes.findFirst(wanted.keys);
+    return sizes.measureMemberPop(key, count, wanted.isReverse ? 'right' : 'left');
   },
   execute(context, args) {
     const { keyspace, level } = context;

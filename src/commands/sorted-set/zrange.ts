@@ -224,7 +224,18 @@ export const zrangestore = defineCommand({
     return request instanceof ErrorReply ? request : undefined;
   },
   estimateElements: (sizes, args) => sizes.store(args[0], estimateRange(sizes, args.slice(1), STORES)),
-  estimateBytes: (sizes, args, count) => sizes.estimateMembers(args[1]!, count),
+  estimateBytes(sizes, args) {
+    const request = parse(args.slice(1), STORES);
+    if (request instanceof ErrorReply || request.offset < 0) return 0;
+    const { findSpan, isReverse, offset, limit } = request;
+    const sizeBytes = sizes.measureMembers(args[1]!, (set) => {
+      const span = findSpan(set);
+      const count = Math.min(span.end - span.first - offset, limit < 0 ? set.size : limit);
+      const first = isReverse ? span.end - offset - count : span.first + offset;
+      return [{ first, end: first + count }];
+    });
+    return sizes.store(args[0], sizeBytes);
+  },
   execute({ keyspace }, args) {
     const request = parse(args.slice(1), STORES);
     if (request instanceof ErrorReply) return request;

@@ -9,7 +9,8 @@ import {
   quoteArg,
   SYNTAX_ERROR,
 } from '../../keyspace/arguments.js';
-import { ErrorReply, type Reply } from '../../keyspace/reply.js';
+import { DroppedReply, ErrorReply, type Reply } from '../../keyspace/reply.js';
+import { ReplyBuilder } from '../../keyspace/reply-builder.js';
 import { checkNameLengths } from '../../types/collections/collection.js';
 import { Stream } from '../../types/stream/stream.js';
 import type { PendingEntry, StreamGroup } from '../../types/stream/stream-group.js';
@@ -46,7 +47,8 @@ interface ClaimOptions {
 
 /** The claims of one command. */
 class Claims {
-  readonly replies: Reply[] = [];
+  readonly replies: ReplyBuilder;
+  count = 0;
   readonly #stream: Stream;
   readonly #group: StreamGroup;
   readonly #claimOptions: ClaimOptions;
@@ -55,6 +57,8 @@ class Claims {
   #owner: number | undefined;
 
   constructor(stream: Stream, group: StreamGroup, claimOptions: ClaimOptions, context: ExecutionContext) {
+    // XCLAIM can name one large entry many times.
+    this.replies = new ReplyBuilder(context, 'array', false);
     this.#stream = stream;
     this.#group = group;
     this.#claimOptions = claimOptions;
@@ -76,7 +80,8 @@ class Claims {
       deliveredAtMs: this.#deliveredAtMs,
       deliveries: deliveries >= 0n ? deliveries : deliveriesSoFar + (isIdAlone ? 0n : 1n),
     });
-    this.replies.push(isIdAlone ? formatStreamId(id) : [formatStreamId(id), this.#stream.readFields(id)!]);
+    this.count++;
+    this.replies.add(isIdAlone ? formatStreamId(id) : [formatStreamId(id), this.#stream.readFields(id)!]);
   }
 
   /** A time before 1970 or in the future counts as now. */
@@ -162,10 +167,6 @@ export const xclaim: CommandDefinition = defineCommand({
     const atMs = Math.max(0, Math.round(delivered.atMs + aheadMs));
     return { definition: xclaim, args: args.with(delivered.index, encodeInteger(atMs)) };
   },
-  estimateBytes(sizes, args) {
-    const claim = parseClaim(args);
-    return claim instanceof ErrorReply || claim.isIdAlone ? 0 : sizes.estimate(args[0]!, claim.ids.length);
-  },
   execute(context, args) {
     const { keyspace } = context;
     const stream = Stream.find(keyspace, args[0]!);
@@ -184,7 +185,7 @@ export const xclaim: CommandDefinition = defineCommand({
       else if (pending !== undefined) claims.takeIfIdle(pending);
       else if (claim.isForced) claims.take(id, 1n);
     }
-    return claims.replies;
+    return claims.replies.finish();
   },
 });
 
@@ -228,11 +229,6 @@ export const xautoclaim = defineCommand({
     if (search instanceof ErrorReply) return 0;
     return Math.min(search.count * ATTEMPTS, estimatePending(sizes, args[0]!, args[1]!));
   },
-  estimateBytes(sizes, args, count) {
-    const search = parseSearch(args);
-    if (search instanceof ErrorReply || search.isIdAlone) return 0;
-    return sizes.estimate(args[0]!, Math.min(count, search.count));
-  },
   execute(context, args) {
     const { keyspace } = context;
     const search = parseSearch(args);
@@ -244,7 +240,7 @@ export const xautoclaim = defineCommand({
     const lost: Reply[] = [];
     let [next] = group.pendingRange(search.start, MAX_ID, 1);
     for (let left = search.count * ATTEMPTS; next !== undefined && left > 0; left--) {
-      if (claims.replies.length + lost.length === search.count) break;
+      if (claims.count + lost.length === search.count) break;
       if (stream.has(next.id)) claims.takeIfIdle(next);
       else {
         group.acknowledge(next.id);
@@ -252,6 +248,7 @@ export const xautoclaim = defineCommand({
       }
       [next] = group.pendingRange(next.id + 1n, MAX_ID, 1);
     }
-    return [formatStreamId(next?.id ?? 0n), claims.replies, lost];
+    const claimed = claims.replies.finish();
+    return claimed instanceof DroppedReply ? claimed : [formatStreamId(next?.id ?? 0n), claimed, lost];
   },
 });

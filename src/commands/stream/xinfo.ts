@@ -205,7 +205,8 @@ export const xinfo: CommandDefinition = defineCommand({
     const bound = clampToSafe(count) || Number.POSITIVE_INFINITY;
     return stream === undefined ? 0 : Math.min(bound, stream.length) + Math.min(bound, stream.pendingCount);
   },
-  estimateBytes: (sizes, args, count) => (count === 0 ? 0 : sizes.estimate(args[1]!, count)),
+  estimateBytes: (sizes, args, count) =>
+    count === 0 ? 0 : sizes.measure(args[1]!, [{ first: 0, end: count }]),
   onOtherClock: (args, aheadMs) => ({
     definition: xinfo,
     args,

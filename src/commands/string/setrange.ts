@@ -26,7 +26,7 @@ export const setrange = defineCommand({
     return offset < 0 ? OFFSET_OUT_OF_RANGE : undefined;
   },
   estimateBytes: (sizes, args) =>
-    args[2]!.length === 0 ? 0 : sizes.estimateGrowth(args[0]!, Number(parseInteger(args[1]!) ?? 0) + 1),
+    args[2]!.length === 0 ? 0 : sizes.measureGrowth(args[0]!, Number(parseInteger(args[1]!) ?? 0) + 1),
   execute(context, args) {
     const { keyspace } = context;
     const key = args[0]!;

@@ -354,6 +354,10 @@ export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
     return this.#findExisting(keyHash, key) ? this.#existingVersion : 0;
   }
 
+  measureValue(keyHash: number, key: Buffer): number {
+    return this.#findExisting(keyHash, key) ? this.#existingBytes - key.length : 0;
+  }
+
   /** Updates the statistics for a written record. `exists` means that it replaces the record described by the `#existing…` fields. */
   #account(exists: boolean, keyHash: number, key: Buffer, value: Buffer, digest: number): void {
     const bytes = key.length + value.length;

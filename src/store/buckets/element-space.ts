@@ -68,6 +68,10 @@ export class ElementSpace extends BucketKeySpace implements ElementKeySpace {
     return this.undo !== undefined;
   }
 
+  get storedBytes(): number {
+    return this.engine.dataBytes();
+  }
+
   newId(slot: number): CollectionId {
     if (this.#created.version !== this.version) this.#created = { version: this.version, count: 0 };
     const id = newCollectionId(this.version, slot, this.#created.count++);
@@ -81,6 +85,11 @@ export class ElementSpace extends BucketKeySpace implements ElementKeySpace {
     this.undo?.spend(key.length + (record?.value.length ?? 0));
     this.readMeter.noteRecord(record?.value.length ?? 0);
     return record;
+  }
+
+  measureValue(key: Buffer): number {
+    const keyHash = this.keyMapping.computeKeyHash(key);
+    return this.engine.measureValue?.(keyHash, key) ?? this.engine.get(keyHash, key)?.value.length ?? 0;
   }
 
   has(key: Buffer): boolean {

@@ -16,7 +16,7 @@ import { RecordDamaged } from '../../engine/repair/damage.js';
 import { ErrorReply } from '../../keyspace/reply.js';
 import { CollectionSizes } from '../../types/collections/collection-sizes.js';
 import { CommandRejection } from '../../types/collections/command-rejection.js';
-import { ValueSizes } from '../../types/collections/value-sizes.js';
+import { type KeyChanges, type Measurement, ValueSizes } from '../../types/collections/value-sizes.js';
 import type { BucketKeySpace } from '../buckets/bucket-key-space.js';
 import { COMMANDS_HEADER_BYTES, SUB_BATCH_COUNT_AT } from './batch.js';
 import { joinCommand } from './chunked-run.js';
@@ -40,12 +40,26 @@ export interface CommandCost {
   /** The elements and the bytes in memory at the peak. The reads of a transaction run one after the other, so only the largest counts. */
   readonly heldElements: number;
   readonly heldBytes: number;
+  /** If false, `heldBytes` says nothing: the request must be measured again when all before it are applied. */
+  readonly isFinal: boolean;
+  readonly changes: KeyChanges;
 }
+
+export interface MeasuringOptions {
+  /** The measuring ends once the request holds more than this. */
+  readonly maxBytes?: number;
+  /** A request with this many elements takes too long to be measured now. */
+  readonly longElements?: number;
+  readonly pending?: KeyChanges;
+}
+
+const NO_CHANGES: KeyChanges = new Map();
 
 /** The estimate for one command, or for the commands of one entry in their order. */
 export class WorkEstimate {
   readonly #openBucket: (bucketId: number) => BucketKeySpace | undefined;
   #sizes: Map<number, CollectionSizes> | undefined;
+  #valueSizes: Map<number, ValueSizes> | undefined;
 
   /** `openBucket` prepares a bucket for reads that do not count as uses. */
   constructor(openBucket: (bucketId: number) => BucketKeySpace | undefined) {
@@ -59,15 +73,26 @@ export class WorkEstimate {
     return count;
   }
 
-  /** Like `countCommand`, and also estimates the memory. That reads samples of the data. */
-  computeCost(request: BucketCommand): CommandCost {
+  /** Like `countCommand`, and also measures the memory, which may visit each element that the commands will hold. */
+  computeCost(
+    request: BucketCommand,
+    {
+      maxBytes = Number.POSITIVE_INFINITY,
+      longElements = Number.POSITIVE_INFINITY,
+      pending = NO_CHANGES,
+    }: MeasuringOptions = {},
+  ): CommandCost {
+    const measurement: Measurement = { maxBytes, isFinal: true, pending, changes: new Map() };
     let elementCount = 0;
     const writes = { elements: 0, bytes: 0 };
     const largestRead = { elements: 0, bytes: 0 };
     for (const command of this.#listCommands(request)) {
       const elements = this.#countSingle(command);
-      const bytes = this.#estimateBytes(command, elements);
       elementCount += elements;
+      if (elementCount >= longElements && command.definition.estimateBytes !== undefined)
+        measurement.isFinal = false;
+      measurement.maxBytes = measurement.isFinal ? maxBytes - writes.bytes : 0;
+      const bytes = this.#measureBytes(command, elements, measurement);
       if (command.definition.isWrite) {
         writes.elements += elements;
         writes.bytes += bytes;
@@ -80,6 +105,8 @@ export class WorkEstimate {
       elementCount,
       heldElements: writes.elements + largestRead.elements,
       heldBytes: writes.bytes + largestRead.bytes,
+      isFinal: measurement.isFinal,
+      changes: measurement.changes,
     };
   }
 
@@ -104,13 +131,19 @@ export class WorkEstimate {
     return joined && { bucketId, definition: joined.definition, args: joined.args };
   }
 
-  #estimateBytes({ bucketId, definition, args }: BucketCommand, elementCount: number): number {
+  #measureBytes(
+    { bucketId, definition, args }: BucketCommand,
+    elementCount: number,
+    measurement: Measurement,
+  ): number {
     const { estimateBytes } = definition;
     if (estimateBytes === undefined || checkArity(definition, args.length) !== undefined) return 0;
-    const keyspace = this.#openSizes(bucketId)?.keyspace;
-    return (
-      (keyspace && unlessInvalid(() => estimateBytes(new ValueSizes(keyspace), args, elementCount))) ?? 0
-    );
+    const counts = this.#openSizes(bucketId);
+    if (counts === undefined) return 0;
+    this.#valueSizes ??= new Map();
+    const sizes = this.#valueSizes.get(bucketId) ?? new ValueSizes(bucketId, counts, measurement);
+    this.#valueSizes.set(bucketId, sizes);
+    return unlessInvalid(() => estimateBytes(sizes, args, elementCount)) ?? 0;
   }
 
   #countSingle({ bucketId, definition, args }: BucketCommand): number {

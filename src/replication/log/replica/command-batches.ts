@@ -7,6 +7,7 @@
  * - a batch has the group's time at its proposal. If the log had no capacity, it gets the time of the later attempt;
  * - from level 2 on, a script and all commands behind it wait in a queue (`script-queue.ts`). An entry with the effects of scripts
  *   keeps the time of its trial, and nothing else is proposed until it is applied;
+ * - a command that still has to be measured waits in the same queue;
  * - at level 1 all replicas run the scripts of an entry without a pause, so together they take little longer than a single one may
  *   (`script-costs.ts`).
  */
@@ -28,7 +29,7 @@ import { BatchBuilder, rewriteTimestamp } from '../../../store/machine/batch.js'
 import { EFFECTS_LEVEL, mayRunScript } from '../../../store/scripts/trial/runs-script.js';
 import type { WriteAheadLog } from '../../../wal/types.js';
 import type { Driver } from '../../driver.js';
-import type { TrialCommand } from '../scripts/entry-trial.js';
+import type { SizeCheck, TrialCommand } from '../scripts/entry-trial.js';
 import { FULL_ENTRY_MS, ScriptCosts } from '../scripts/script-costs.js';
 import { ScriptQueue, type ScriptReplica } from '../scripts/script-queue.js';
 import type { PendingRequest, Rejection } from './pending.js';
@@ -37,9 +38,6 @@ import type { WriteHold } from './write-hold.js';
 import type { GroupDiskSpace } from './writes/group-disk-space.js';
 import type { LogBuckets } from './writes/log-buckets.js';
 import type { BatchMaintenance, RetentionMaintenance } from './writes/retention-maintenance.js';
-
-/** Replicas wait for their disks only between entries, so a pipeline of large copies must not share one. */
-const MAX_HELD_BYTES = 8 * 1024 * 1024;
 
 /** The commands for one entry. */
 interface BufferedBatch {
@@ -127,7 +125,7 @@ export class CommandBatches {
   add(request: PendingRequest, definition: CommandDefinition, args: readonly Buffer[], heldBytes = 0): void {
     const { bucketId } = request;
     if (this.#isQueueing || this.isEvaluated(definition, args)) {
-      this.#queue.add({ bucketId, definition, args }, request);
+      this.#queue.add({ bucketId, definition, args }, request, heldBytes);
       return;
     }
     this.#builder.add(
@@ -140,6 +138,11 @@ export class CommandBatches {
     this.#heldBytes += heldBytes;
     this.#scriptsMs += this.#costs.expectedMs(request);
     this.#requests.push(request);
+  }
+
+  /** Adds a command that can be measured only when all before it are applied. Later commands wait behind it. */
+  addUnmeasured(request: PendingRequest, checkSize: SizeCheck): void {
+    this.#queue.add(request, request, LIMITS.maxEntryHeldBytes, checkSize);
   }
 
   /** Adds a command of the node itself. */
@@ -155,7 +158,9 @@ export class CommandBatches {
 
   /** Whether the collected commands have to be proposed before more are added. */
   get isFull(): boolean {
-    return this.#builder.isFull || this.#heldBytes >= MAX_HELD_BYTES || this.#scriptsMs >= FULL_ENTRY_MS;
+    return (
+      this.#builder.isFull || this.#heldBytes >= LIMITS.maxEntryHeldBytes || this.#scriptsMs >= FULL_ENTRY_MS
+    );
   }
 
   /** Whether there is anything to propose. */

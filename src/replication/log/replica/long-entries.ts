@@ -12,8 +12,13 @@ import { MEMORY_GUARD } from '../../../base/memory/guard.js';
 import type { NodeLevel } from '../../../base/node-level.js';
 import { ErrorReply } from '../../../keyspace/reply.js';
 import type { GroupStateMachine } from '../../../store/machine/group-state-machine.js';
-import { type CommandCost, needsEstimate } from '../../../store/machine/work-estimate.js';
+import {
+  type CommandCost,
+  type MeasuringOptions,
+  needsEstimate,
+} from '../../../store/machine/work-estimate.js';
 import { isGuarded } from '../../../store/scripts/trial/entry-guard.js';
+import type { KeyChanges } from '../../../types/collections/value-sizes.js';
 import { DROPPED_READ } from '../../abandoned-requests.js';
 import type { BusyNotices } from '../../busy-notices.js';
 import type { Driven, Driver } from '../../driver.js';
@@ -54,18 +59,18 @@ function tooManyElements(elementCount: number, limit: number = LIMITS.maxCommand
 }
 
 function checkCost(
-  { elementCount, heldElements, heldBytes }: CommandCost,
+  { elementCount, heldElements, heldBytes, isFinal }: CommandCost,
   isWrite: boolean,
+  maxBytes: number,
 ): ErrorReply | undefined {
   if (elementCount > LIMITS.maxCommandElements) return tooManyElements(elementCount);
   // A read can be stopped while it runs.
   if (!isWrite) return undefined;
   if (heldElements > LIMITS.maxLoggedElements) return tooManyElements(heldElements, LIMITS.maxLoggedElements);
-  const { maxWriteBytes } = MEMORY_GUARD;
-  if (maxWriteBytes === 0 || heldBytes <= maxWriteBytes) return undefined;
+  if (!isFinal || heldBytes <= maxBytes) return undefined;
   return ErrorReply.of(
     'REQUEST_TOO_LARGE',
-    `the request would hold about ${Math.ceil(heldBytes / MIB)} MiB, and the limit is ${Math.floor(maxWriteBytes / MIB)} MiB with this node's limits.memory; divide it into smaller ones`,
+    `the request would hold too much stored data, and the limit is ${Math.floor(maxBytes / MIB)} MiB with this node's limits.memory; divide it into smaller ones`,
   );
 }
 
@@ -91,18 +96,35 @@ export class LongWork {
     return this.#replica.host.busy.announce(this.#replica, MIN_NOTICE_MS + workMs);
   }
 
-  /** Returns about how many bytes of stored data a request will hold, or the error if it is too large for the log. */
-  checkSize(request: PendingRequest): ErrorReply | number {
+  /** Returns the error if a request is too large for the log, or else its cost, if that can exceed its arguments. */
+  checkSize(request: PendingRequest, pending: KeyChanges): ErrorReply | CommandCost | undefined {
     const { definition, args } = request;
     if (!needsEstimate(definition) && definition.estimateBytes === undefined && args.length < LONG_ELEMENTS)
-      return 0;
-    const { machine, host } = this.#replica;
-    if (host.level.inUse < NOTICE_LEVEL) return 0;
-    const cost = machine.beginEstimate().computeCost(request);
-    const error = checkCost(cost, definition.isWrite);
-    if (error === undefined) return cost.heldBytes;
+      return undefined;
+    if (this.#replica.host.level.inUse < NOTICE_LEVEL) return undefined;
+    return this.#check(request, { pending, longElements: LONG_ELEMENTS });
+  }
+
+  /**
+   * Measures a request whose cost was not final, now that all before it are applied. Returns 'later' while a long count waits for its
+   * notice. The replica is then scheduled for a later loop iteration.
+   */
+  checkSizeAgain(request: PendingRequest): ErrorReply | 'later' | undefined {
+    const elementCount = this.#estimate(request);
+    if (elementCount >= LONG_ELEMENTS && !this.#announce(elementCount)) return 'later';
+    const outcome = this.#check(request, {});
+    return outcome instanceof ErrorReply ? outcome : undefined;
+  }
+
+  #check(request: PendingRequest, options: MeasuringOptions): ErrorReply | CommandCost | undefined {
+    const { machine } = this.#replica;
+    const { isWrite } = request.definition;
+    const maxBytes = MEMORY_GUARD.maxWriteBytes || Number.POSITIVE_INFINITY;
+    const cost = machine.beginEstimate().computeCost(request, { ...options, maxBytes });
+    const error = checkCost(cost, isWrite, maxBytes);
+    if (error === undefined) return cost;
     // A retry of a write that has already happened gets the original reply, even if that write has enlarged its own input.
-    return definition.isWrite && machine.hasOutcome(request.requestId) ? 0 : error;
+    return isWrite && machine.hasOutcome(request.requestId) ? undefined : error;
   }
 
   /**

@@ -45,7 +45,14 @@ export interface QueuedLogCommand extends BucketCommand {
   readonly sizeBytes: number;
   readonly hasScript: boolean;
   tier: ScriptTier;
+  /** The stored data that the command will hold in memory. */
+  readonly heldBytes?: number;
+  /** Set until the command has been measured. */
+  checkSize?: SizeCheck | undefined;
 }
+
+/** Returns the error if a command is too large, or 'later' if it has to be called again. */
+export type SizeCheck = () => ErrorReply | 'later' | undefined;
 
 /** A queued command in the form in which it is logged. */
 export interface TrialCommand extends Pick<BucketCommand, 'definition' | 'args'> {

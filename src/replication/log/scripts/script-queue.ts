@@ -2,6 +2,8 @@
  * The queue for a script, and all commands after it, that wait to enter the log. From level 2 on the leader runs each script
  * once, on the state as of the end of its log, and the entry carries the effects (`docs/internals/decisions/replication/scripts-run-once.md`).
  *
+ * A command whose size is known only when all before it are applied waits here too (`replica/long-entries.ts`).
+ *
  * Invariants:
  * - commands leave in the order in which they came. Outdated commands return to the front;
  * - when a request has to come again because this replica lacks its data, so do all others for its slot. Other replicas would
@@ -33,6 +35,7 @@ import {
   EntryTrial,
   type QueuedLogCommand,
   type RejectedCommand,
+  type SizeCheck,
   type TrialCommand,
 } from './entry-trial.js';
 
@@ -84,7 +87,12 @@ export class ScriptQueue {
     return this.#commands.length === 0 && this.#evictions === undefined;
   }
 
-  add({ bucketId, definition, args }: BucketCommand, request: PendingRequest | undefined): void {
+  add(
+    { bucketId, definition, args }: BucketCommand,
+    request: PendingRequest | undefined,
+    heldBytes = 0,
+    checkSize?: SizeCheck,
+  ): void {
     const sizeBytes = OVERHEAD_BYTES + sizeOfArguments(args);
     const hasScript = mayRunScript(definition, args);
     // Joining and converting large arguments cannot be interrupted in time, so such a script counts as slow.
@@ -98,6 +106,8 @@ export class ScriptQueue {
       sizeBytes,
       hasScript,
       tier: isSlow ? 'slow' : 'quick',
+      heldBytes,
+      checkSize,
     };
     if (this.#evictions !== undefined) this.#evictions.push(queued);
     else if (request !== undefined && this.sizeBytes + sizeBytes > LIMITS.maxDelayedBytes)
@@ -124,10 +134,11 @@ export class ScriptQueue {
   /** Returns the commands for an entry with this time. There are none when the queue has to wait for something. */
   take(timeMs: number): TakenCommands {
     const { machine, host, leading } = this.#replica;
+    const nothing = { commands: [], guardVersion: undefined };
+    if (!this.#admitFirst()) return nothing;
     const commands = this.#peek();
     if (!commands.some(({ hasScript }) => hasScript))
       return { commands: this.remove(commands.length).map(asLogged), guardVersion: undefined };
-    const nothing = { commands: [], guardVersion: undefined };
     if (!leading) {
       // Where all members propose, a member keeps its queue when another one takes the lead.
       for (const queued of this.remove()) this.#reject({ queued, reason: 'not-leader' });
@@ -155,6 +166,15 @@ export class ScriptQueue {
     return { commands: admitted, guardVersion: machine.lastChange.version };
   }
 
+  /** Measures the first command, if that is still to be done. Returns whether it may enter the log now. */
+  #admitFirst(): boolean {
+    const first = this.#commands[0];
+    const outcome = first?.checkSize?.();
+    if (outcome instanceof ErrorReply) this.#reject({ queued: this.remove(1)[0]!, reason: outcome });
+    else if (first !== undefined && outcome === undefined) first.checkSize = undefined;
+    return outcome === undefined;
+  }
+
   #computeSlot({ bucketId, definition, args }: BucketCommand): number | undefined {
     const bucket = this.#replica.machine.buckets.get(bucketId);
     return bucket && computeCommandSlot(getKeyMapping(bucket), definition, args);
@@ -172,12 +192,14 @@ export class ScriptQueue {
 
   /** Returns as many commands as one entry can hold. An announced script is alone in its entry. */
   #peek(): QueuedLogCommand[] {
-    let [count, sizeBytes] = [0, 0];
+    let [count, sizeBytes, heldBytes] = [0, 0, 0];
     for (const command of this.#commands) {
       const isAlone = command.tier !== 'quick';
-      if ((count > 0 && isAlone) || count >= this.#maxCount) break;
+      if ((count > 0 && (isAlone || command.checkSize !== undefined)) || count >= this.#maxCount) break;
       count++;
       sizeBytes += command.sizeBytes;
+      heldBytes += command.heldBytes ?? 0;
+      if (heldBytes >= LIMITS.maxEntryHeldBytes) break;
       if (isAlone || sizeBytes >= LIMITS.maxEntryBytes || count === LIMITS.maxCommandsPerEntry - 1) break;
     }
     return this.#commands.slice(0, count);

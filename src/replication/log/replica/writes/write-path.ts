@@ -8,12 +8,15 @@
 
 import { invariant } from '../../../../base/errors.js';
 import { getKeyMapping, toOwnerBucketId } from '../../../../base/key-mapping.js';
+import { LIMITS } from '../../../../base/limits.js';
+import { MEMORY_GUARD } from '../../../../base/memory/guard.js';
 import { findFirstKey } from '../../../../commands/command-keys.js';
 import type { CommandDefinition } from '../../../../commands/definition.js';
 import { quoinWithChunks } from '../../../../commands/internal/chunks.js';
 import { TRIAL_OUTDATED } from '../../../../commands/internal/scripts/quoin-effects.js';
 import { registeredCommand } from '../../../../commands/registry.js';
 import type { Clock } from '../../../../env/env.js';
+import { ErrorReply } from '../../../../keyspace/reply.js';
 import type { LogEntry } from '../../../../protocol/log-core.js';
 import { expiryArguments } from '../../../../store/machine/batch.js';
 import type { GroupStateMachine } from '../../../../store/machine/group-state-machine.js';
@@ -30,6 +33,7 @@ import type { WriteHold } from '../write-hold.js';
 import { ExpiryMaintenance } from './expiry-maintenance.js';
 import { GroupDiskSpace } from './group-disk-space.js';
 import { LogBuckets } from './log-buckets.js';
+import { PendingChanges } from './pending-changes.js';
 import { type KeyAtVersion, RetentionMaintenance } from './retention-maintenance.js';
 
 const DENY = registeredCommand('quoin.deny');
@@ -39,7 +43,7 @@ type WritingReplica = Pick<ReplicaView, 'host' | 'core' | 'accepts' | 'term'> & 
 interface WriteParts {
   readonly time: LogTime;
   readonly hold: WriteHold;
-  readonly longWork: Pick<LongWork, 'checkSize'>;
+  readonly longWork: Pick<LongWork, 'checkSize' | 'checkSizeAgain'>;
   readonly replies: Pick<Replies, 'lacksReplicas' | 'noteLongWork' | 'applied' | 'respond'>;
   /** Proposes a full batch at once, after the reads that were collected before it. */
   flush(): void;
@@ -55,6 +59,7 @@ export class WritePath {
   readonly #diskSpace: GroupDiskSpace;
   readonly #expiry: ExpiryMaintenance;
   readonly #maintenance: RetentionMaintenance;
+  readonly #pending = new PendingChanges();
   /** The term in which this node was last seen to lead, and since when. */
   #ledTerm = -1;
   #leadsSinceMs = -1;
@@ -101,9 +106,11 @@ export class WritePath {
 
   /** Adds a request to the next entry, unless it is too large or its bucket has no space for it. */
   add(request: PendingRequest): void {
-    const heldBytes = this.#parts.longWork.checkSize(request);
-    if (typeof heldBytes !== 'number') {
-      request.respond(heldBytes);
+    // Requests that were rejected after their admission have left their changes behind.
+    if (this.#pending.sums.size > 0 && this.batches.requestCount === 0) this.#pending.clear();
+    const cost = this.#parts.longWork.checkSize(request, this.#pending.sums);
+    if (cost instanceof ErrorReply) {
+      request.respond(cost);
       return;
     }
     if (this.#maintenance.isNeeded || this.#machine.isFull(request.bucketId)) {
@@ -122,7 +129,22 @@ export class WritePath {
         return;
       }
     }
-    this.#addToLog(request, request.definition, request.args, heldBytes);
+    if (cost !== undefined) this.#pending.add(request, cost.changes);
+    if (cost?.isFinal === false && MEMORY_GUARD.maxWriteBytes > 0 && request.definition.isWrite)
+      this.batches.addUnmeasured(request, () => this.#checkSizeAgain(request));
+    else
+      this.#addToLog(
+        request,
+        request.definition,
+        request.args,
+        cost?.isFinal === false ? LIMITS.maxEntryHeldBytes : cost?.heldBytes,
+      );
+  }
+
+  #checkSizeAgain(request: PendingRequest): ErrorReply | 'later' | undefined {
+    const outcome = this.#parts.longWork.checkSizeAgain(request);
+    if (outcome instanceof ErrorReply) this.#pending.release(request);
+    return outcome;
   }
 
   /** Adds a read that has met expired or idle keys, which only an entry may remove. */
@@ -173,6 +195,7 @@ export class WritePath {
     for (let i = 0; i < requests.length; i++) {
       const request = requests[i];
       if (request === undefined || replies[i] === TRIAL_OUTDATED) continue;
+      this.#pending.release(request);
       if (isMoved(this.#machine, request, replies[i]!))
         request.refuse(replies[i] === SLOT_MISSING && request.definition.isWrite ? 'missing' : 'moved');
       else if (replies[i] === SOURCE_FORGOTTEN) this.#requeue(request);
