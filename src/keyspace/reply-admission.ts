@@ -19,6 +19,16 @@ export function rejectRead(heldBytes: number): ErrorReply {
   return MEMORY_GUARD.isTooLarge(heldBytes) ? READ_TOO_LARGE : MEMORY_SHORT;
 }
 
+/** Returns the error for a write that would hold more at once than the node allows. */
+export function checkWriteBytes(heldBytes: number): ErrorReply | undefined {
+  const { maxWriteBytes } = MEMORY_GUARD;
+  if (maxWriteBytes === 0 || heldBytes <= maxWriteBytes) return undefined;
+  return ErrorReply.of(
+    'REQUEST_TOO_LARGE',
+    `the request would hold too much data at once, and the limit is ${Math.floor(maxWriteBytes / 2 ** 20)} MiB with this node's limits.memory; divide it into smaller ones`,
+  );
+}
+
 /** The reply may have come from another node, so its text is compared. */
 export function isRejectedForMemory(reply: Reply): boolean {
   return (

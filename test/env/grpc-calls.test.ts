@@ -2,8 +2,10 @@
 import { once } from 'node:events';
 import { type ClientHttp2Session, type ClientHttp2Stream, connect, constants } from 'node:http2';
 import { Server, ServerCredentials, status } from '@grpc/grpc-js';
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest';
+import { MEMORY_GUARD } from '../../src/base/memory/guard.js';
 import { type OpenCalls, watchCalls } from '../../src/env/real/grpc-calls.js';
+import { FakeMemory } from '../support/fakes/fake-memory.js';
 
 const LIMIT_BYTES = 1_000_000;
 const bytes = (message: Buffer): Buffer => message;
@@ -89,6 +91,21 @@ test('messages that arrive in part are bounded all together', async () => {
   const next = send(600_000, 600_000);
   next.end();
   expect(await statusOf(next)).toBe(status.OK);
+});
+
+test('a large message is admitted by its announced length, together with those that are still arriving', async () => {
+  // This leaves less than 5 MiB for requests.
+  onTestFinished(MEMORY_GUARD.attach(new FakeMemory(264 * 2 ** 20)));
+  const first = send(3_000_000, 0);
+  expect(await statusOf(send(10, 10).end())).toBe(status.OK);
+  expect(await statusOf(send(3_000_000, 0))).toBe(status.RESOURCE_EXHAUSTED);
+  expect(await statusOf(send(900_000, 900_000).end())).toBe(status.OK);
+  first.close(constants.NGHTTP2_CANCEL);
+  await expect.poll(() => calls.hasPendingCalls).toBe(false);
+  const { rejectionCount } = MEMORY_GUARD;
+  send(3_000_000, 0).on('error', () => {});
+  expect(await statusOf(send(10, 10).end())).toBe(status.OK);
+  expect(MEMORY_GUARD.rejectionCount).toBe(rejectionCount);
 });
 
 test('clients may send far ahead', async () => {

@@ -190,31 +190,40 @@ describe('the estimate of the bytes that a request holds', () => {
     ['sadd', 's', ...long],
     ['sadd', 'one', long[0]!],
     ['zadd', 'z', ...long.flatMap((member, number) => [number, member])],
+    ['zadd', 'mixed', ...[...MEMBERS, ...long.slice(0, 100)].flatMap((member, number) => [number, member])],
+    ['rpush', 'ids', 1, 2, 3],
+    ['mset', 'v1', 'x'.repeat(1_000_000), 'v3', 'x'.repeat(2_000_000)],
+    ['hset', 'h2', 'f', 'x'.repeat(1_000_000)],
     ['setrange', 'string', 999_999, 'x'],
   );
   const toCommand = (line: string) => {
     const [name, ...words] = line.split(' ');
     return { bucketId: 0, definition: command(name!), args: words.map(bytes) };
   };
-  const estimateMb = (request: BucketCommand): number =>
-    Math.round(store.machine.beginEstimate().computeCost(request).heldBytes / 1e6);
+  const estimateMb = (request: BucketCommand, maxBytes = 100e6): number =>
+    Math.round(store.machine.beginEstimate().computeCost(request, { maxBytes }).heldBytes / 1e6);
 
   test.each([
-    ['lpop l 500', 5],
-    ['rpop l 500', 0],
-    ['lpop outlier 10', 0],
-    ['blmpop 0 2 missing l left count 200', 2],
+    ['copy outlier to', 2],
+    ['sort outlier alpha', 2],
+    ['sort outlier by nosort limit 0 5', 0],
+    ['sort ids by v* alpha', 3],
+    ['sort ids get v* get h*->f store to', 4],
+    ['sort ids get v* limit 0 2', 1],
+    ['ltrim outlier 0 9', 2],
+    ['zrangestore to mixed 0 49 rev', 2],
+    ['zrangestore to mixed 0 inf byscore limit 1950 100', 2],
+    ['zpopmin mixed 1500', 4],
+    ['zremrangebyrank mixed 0 1999', 4],
     ['ltrim l 0 299', 3],
     ['ltrim l 0 -2', 0],
     ['lrem l 0 m1', 0],
     ['copy l to', 10],
     ['copy string to', 1],
     ['sort s alpha limit 0 1', 40],
-    ['spop s 300', 12],
     ['srandmember one -700', 28],
     ['sinterstore to s one', 0],
     ['zunionstore to 2 z s', 80],
-    ['zpopmin z 400', 16],
     ['bitop or to string string', 2],
     ['setrange string 3000000 x', 2],
     ['setbit string 7000000 1', 0],
@@ -223,9 +232,34 @@ describe('the estimate of the bytes that a request holds', () => {
     expect(estimateMb(toCommand(line))).toBe(expected);
   });
 
+  test.each([
+    ['lpop l 500', 5],
+    ['rpop l 500', 0],
+    ['lpop outlier 10', 2],
+    ['blmpop 0 2 missing l left count 200', 2],
+    ['spop s 200', 8],
+    ['zpopmin mixed 100', 0],
+    ['zpopmax mixed 100', 4],
+    ['zremrangebyscore mixed 2000 inf', 4],
+  ])('of %s is %i MB, and is not counted if all collections of the bucket fit', (line, expected) => {
+    expect([estimateMb(toCommand(line), 20e6), estimateMb(toCommand(line), 1e9)]).toEqual([expected, 0]);
+  });
+
+  test('ends once it is past the limit', () => {
+    expect(estimateMb(toCommand('sunionstore to s s'), 2e6)).toBe(2);
+  });
+
+  test.each([
+    ['rename l a, copy a b, copy b c', 20],
+    ['lpop outlier 4, lpop outlier 4', 2],
+  ])('of the transaction %s is %i MB', (lines, expected) => {
+    const args = encodeTransaction(bytes('l'), [], lines.split(', ').map(toCommand));
+    expect(estimateMb({ bucketId: 0, definition: command('quoin.exec'), args }, 30e6)).toBe(expected);
+  });
+
   test('of a transaction is that of all its writes and its largest read', () => {
     const commands = ['copy s a', 'copy s b', 'sunion s', 'sunion s'].map(toCommand);
     const args = encodeTransaction(bytes('s'), [], commands);
-    expect(estimateMb({ bucketId: 0, definition: command('quoin.exec'), args })).toBe(120);
+    expect(estimateMb({ bucketId: 0, definition: command('quoin.exec'), args }, 200e6)).toBe(120);
   });
 });

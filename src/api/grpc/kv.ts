@@ -32,6 +32,7 @@ import {
   toGrpcResult,
   toStoreCall,
 } from './operations.js';
+import { checkReplyBytes, countValueBytes } from './replies.js';
 import { SessionStream } from './session.js';
 import { streamWatch } from './watch.js';
 
@@ -66,7 +67,9 @@ function defineKeyMethod<Request, Response>(
     handle(gateway, { request }: ServerUnaryCall<Request, Response>, callback: sendUnaryData<Response>) {
       try {
         startCall(gateway, toSingleCall(gateway, toOperation(request)), (result) => {
-          if ('error' in result) callback(createServiceError(result.error));
+          const error = 'get' in result ? checkReplyBytes(result.get.value.length) : undefined;
+          if (error !== undefined) callback(toServiceError(error));
+          else if ('error' in result) callback(createServiceError(result.error));
           else callback(null, pick(result));
         });
       } catch (error) {
@@ -118,13 +121,15 @@ async function batch(gateway: GrpcGateway, request: BatchRequest): Promise<Batch
     return call;
   });
   if (calls.length === 0) return { results: [] };
-  return {
-    results: getReplication(bucket).linearizable
-      ? await runAtomically(gateway, bucket, calls, fencingToken)
-      : await Promise.all(
-          calls.map((call) => new Promise<Result>((resolve) => startCall(gateway, call, resolve))),
-        ),
-  };
+  const results = getReplication(bucket).linearizable
+    ? await runAtomically(gateway, bucket, calls, fencingToken)
+    : await Promise.all(
+        calls.map((call) => new Promise<Result>((resolve) => startCall(gateway, call, resolve))),
+      );
+  const hasWritten = calls.some(({ definition }) => definition.isWrite);
+  const error = checkReplyBytes(countValueBytes(results), hasWritten);
+  if (error !== undefined) throw toQuoinError(error);
+  return { results };
 }
 
 export const KV_METHODS: GrpcMethods = {

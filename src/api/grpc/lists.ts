@@ -5,27 +5,15 @@
 import type { ServerWritableStream } from '@grpc/grpc-js';
 import { QuoinError } from '../../base/errors.js';
 import { restOfRange, toKeyRange } from '../../base/key-range.js';
+import { toQuoinError } from '../operations/gateway.js';
 import { isListCursor, readKeyPage, readRangePage } from '../operations/listing.js';
 import type { GrpcGateway } from './gateway.js';
 import type { RangeReply, RangeRequest, ScanReply, ScanRequest } from './messages.js';
 import { fieldToBuffer, parseGrpcConsistency, resolveBucket, wholeNumber } from './operations.js';
+import { checkReplyBytes, sendReply } from './replies.js';
 
 /** Greatest number of keys in one reply; there are fewer when they are large (`LIMITS.maxKeyPageBytes`). */
 const PAGE_KEYS = 1000;
-
-/** Resolves when the client can take more, or has disconnected. */
-export function waitForDrain<Request, Reply>(call: ServerWritableStream<Request, Reply>): Promise<void> {
-  if (call.cancelled) return Promise.resolve();
-  return new Promise((resolve) => {
-    const done = (): void => {
-      call.off('drain', done);
-      call.off('cancelled', done);
-      resolve();
-    };
-    call.on('drain', done);
-    call.on('cancelled', done);
-  });
-}
 
 export async function streamScan(
   gateway: GrpcGateway,
@@ -44,7 +32,7 @@ export async function streamScan(
     guard.check();
     cursor = page.cursor;
     if (page.keys.length === 0 && cursor !== undefined) continue;
-    if (!call.write({ keys: page.keys, cursor: cursor ?? '' })) await waitForDrain(call);
+    await sendReply(call, { keys: page.keys, cursor: cursor ?? '' });
   } while (cursor !== undefined && !call.cancelled);
 }
 
@@ -72,10 +60,10 @@ export async function streamRange(
       authorize: (need) => gateway.check(need),
     });
     left -= entries.length;
-    const isWritable = entries.length === 0 || call.write({ entries });
+    const error = checkReplyBytes(entries.reduce((sum, { value }) => sum + (value?.length ?? 0), 0));
+    if (error !== undefined) throw toQuoinError(error);
+    if (entries.length > 0) await sendReply(call, { entries });
     if (next === undefined || left === 0 || call.cancelled) return;
     rest = restOfRange(rest, next, isReverse);
-    if (!isWritable) await waitForDrain(call);
-    if (call.cancelled) return;
   }
 }

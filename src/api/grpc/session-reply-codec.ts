@@ -4,6 +4,10 @@
  */
 import { ByteWriter, varintBytes } from '../../base/encoding/bytes.js';
 import type { ErrorMessage, GetReply, Result, SessionReply } from './messages.js';
+import { countValueBytes } from './replies.js';
+
+/** The most that a result other than an error takes, besides its value. */
+const RESULT_BYTES = 40;
 
 /** One-byte protobuf tags: the field number and the wire type (varint or length-delimited). */
 const integer = (field: number): number => field << 3;
@@ -60,7 +64,7 @@ function writeResult(writer: ByteWriter, result: Result): void {
 }
 
 export function encodeSessionReply({ firstSequence, results }: SessionReply): Buffer {
-  const writer = new ByteWriter(4096);
+  const writer = new ByteWriter(4096 + RESULT_BYTES * results.length + countValueBytes(results));
   writeInteger(writer, 1, firstSequence);
   for (const result of results) writeResult(writer, result);
   return writer.view();

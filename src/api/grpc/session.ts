@@ -27,6 +27,7 @@ import { toErrorMessage, toServiceError } from './errors.js';
 import type { GrpcGateway } from './gateway.js';
 import type { OperationMessage, Result, SessionReply, SessionRequest } from './messages.js';
 import { type GrpcStoreCall, toGrpcResult, toStoreCall, wholeNumber } from './operations.js';
+import { checkReplyBytes, countValueBytes } from './replies.js';
 
 type Call = ServerDuplexStream<SessionRequest, SessionReply>;
 
@@ -38,6 +39,16 @@ const BUFFER_FULL: Result = {
     new QuoinError('OVERLOADED', 'too many replies are waiting for this client to read them'),
   ),
 };
+
+/** Returns the results, with errors in place of their long values if the node has no memory to encode them. */
+function admitResults(results: Result[]): Result[] {
+  const rejection = checkReplyBytes(countValueBytes(results));
+  if (rejection === undefined) return results;
+  const failure = { error: toErrorMessage(rejection) };
+  return results.map((result) =>
+    'get' in result && result.get.value.length > LIMITS.maxShortResponseBytes ? failure : result,
+  );
+}
 
 /** A request that is still waiting for the results of some of its operations. */
 class PendingReply {
@@ -118,6 +129,7 @@ export class SessionStream {
   #answeredBelow = 0;
   #isPaused = false;
   #isWritable = true;
+  #isSendingLarge = false;
   /** No further request is read: the client has ended its side or sent an invalid request. */
   #hasEnded = false;
   #failure: unknown;
@@ -256,23 +268,30 @@ export class SessionStream {
     const call = this.#call;
     let sent = 0;
     for (const pending of this.#pending) {
-      if (pending.open > 0 || !this.#isWritable) break;
+      if (pending.open > 0 || !this.#isWritable || this.#isSendingLarge) break;
       sent++;
       const { firstSequence, results, requestBytes, sizeBytes } = pending;
       this.#operations -= results.length;
       this.#requestBytes -= requestBytes;
-      this.#isWritable = call.write({ firstSequence, results }, () => {
+      // The stream would encode a queued reply later, when the memory that was free for it may be taken.
+      const isLarge = sizeBytes > LIMITS.maxSmallRequestBytes;
+      if (isLarge) this.#isSendingLarge = true;
+      this.#isWritable = call.write({ firstSequence, results: admitResults(results) }, () => {
         this.#bufferedBytes -= sizeBytes;
+        if (!isLarge) return;
+        this.#isSendingLarge = false;
+        this.#send();
       });
     }
     if (sent > 0) this.#pending.splice(0, sent);
-    if (this.#hasEnded && this.#pending.length === 0) {
+    if (this.#hasEnded && this.#pending.length === 0 && !this.#isSendingLarge) {
       if (this.#failure === undefined) call.end();
       else call.emit('error', toServiceError(this.#failure));
       return;
     }
     this.#setPaused(
       !this.#isWritable ||
+        this.#isSendingLarge ||
         this.#operations >= LIMITS.maxConnectionInflight ||
         this.#requestBytes >= LIMITS.maxConnectionOutputBytes,
     );

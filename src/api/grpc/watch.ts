@@ -4,9 +4,9 @@ import { CHANGE_TYPES } from '../../keyspace/change.js';
 import type { WatchEvent } from '../../services/watch/watch.js';
 import { EventStream, listWatchNeeds } from '../operations/watch.js';
 import type { GrpcGateway } from './gateway.js';
-import { waitForDrain } from './lists.js';
 import type { ChangeMessage, WatchReply, WatchRequest } from './messages.js';
 import { fieldToBuffer, resolveBucket } from './operations.js';
+import { sendWhenItFits } from './replies.js';
 
 /** The interval at which an idle watch reports its position. */
 const PROGRESS_MS = 10_000;
@@ -41,7 +41,10 @@ export async function streamWatch(
       }));
       const { position } = stream;
       if (events.length === 0 && position !== undefined) replies.push({ changes: [], position });
-      for (const reply of replies) if (!call.cancelled && !call.write(reply)) await waitForDrain(call);
+      for (const reply of replies) {
+        const sizeBytes = reply.changes.reduce((sum, { value }) => sum + value.length, 0);
+        await sendWhenItFits(call, reply, sizeBytes);
+      }
     }
   } finally {
     stream.close();

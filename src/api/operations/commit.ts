@@ -8,7 +8,9 @@ import { quoinAtomic } from '../../commands/internal/quoin-atomic.js';
 import { encodeTransaction } from '../../commands/internal/transaction.js';
 import { EMPTY } from '../../keyspace/arguments.js';
 import { ErrorReply, isArrayReply, NullArray, type Reply } from '../../keyspace/reply.js';
+import { checkWriteBytes } from '../../keyspace/reply-admission.js';
 import type { BucketDescription } from '../../keyspace/types.js';
+import { sizeOfArguments } from '../../replication/request.js';
 import { checkFencingSupport } from './fencing.js';
 import {
   type Gateway,
@@ -58,6 +60,9 @@ export function encodeCommit(
   const commands = steps.flatMap((step) =>
     step.commands.map(({ definition, args }) => ({ bucketId, definition, args })),
   );
+  // Encoding copies the arguments, so their size is checked first.
+  const tooLarge = checkWriteBytes(commands.reduce((sum, { args }) => sum + sizeOfArguments(args), 0));
+  if (tooLarge !== undefined) return tooLarge;
   if (rollsBack === true) commands.unshift({ bucketId, definition: quoinAtomic, args: [routingKey] });
   return encodeTransaction(routingKey, watched, commands, fencingToken);
 }

@@ -49,6 +49,8 @@ interface MemoryDemand {
   /** What the caller is about to allocate as buffers, and as objects. */
   readonly bufferBytes?: number;
   readonly heapBytes?: number;
+  /** Buffers that become garbage at once. They only have to fit into the container or machine. */
+  readonly transientBytes?: number;
   /** What the caller holds, and releases if it is rejected. */
   readonly heldBytes?: number;
   readonly usesReserve?: boolean;
@@ -139,8 +141,9 @@ export class MemoryGuard {
   }
 
   #fits(probe: MemoryProbe, use: MemoryUse, demand: MemoryDemand, share: number): boolean {
-    const { bufferBytes = 0, heapBytes = 0, usesReserve = false } = demand;
-    if (bufferBytes >= MAPPED_BUFFER_BYTES && bufferBytes + MIN_UNUSED_BYTES > probe.measureUnusedBytes())
+    const { bufferBytes = 0, heapBytes = 0, transientBytes = 0, usesReserve = false } = demand;
+    const peakBytes = bufferBytes + transientBytes;
+    if (peakBytes >= MAPPED_BUFFER_BYTES && peakBytes + MIN_UNUSED_BYTES > probe.measureUnusedBytes())
       return false;
     const limitBytes = this.#limitBytes * (usesReserve ? RESERVE_FACTOR : 1);
     return (

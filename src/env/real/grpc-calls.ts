@@ -6,6 +6,7 @@
  * - graceful shutdown: clients get GOAWAY first, and the calls already accepted are answered;
  * - a bound on the bytes of all partly received messages. The library bounds each message separately, and a thousand clients may
  *   send one at a time;
+ * - admission of a large message by the length that it announces, so that those which are admitted can also be completed;
  * - windows (RFC 9113, 5.2) that let large values arrive in fewer round trips than the 64 KiB of the protocol's default.
  *
  * The library does not expose the HTTP/2 stream of a call, so it is read from a private field. Without that field there is
@@ -17,10 +18,15 @@ import { Duplex } from 'node:stream';
 import { Metadata, ServerInterceptingCall, type ServerInterceptor, status } from '@grpc/grpc-js';
 import type { ErrorCode } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import { MEMORY_GUARD } from '../../base/memory/guard.js';
+import { MEMORY_GUARD, MEMORY_SHORT_MESSAGE } from '../../base/memory/guard.js';
 
 const STREAM_WINDOW_BYTES = 1024 * 1024;
 const CONNECTION_WINDOW_BYTES = 4 * STREAM_WINDOW_BYTES;
+
+/** A message begins with a flag and its length. */
+const PREFIX_BYTES = 5;
+
+export const PEER_LINK_PATH = '/quoin.v1.Peer/Link';
 
 type EndOfCall = Parameters<ServerInterceptingCall['sendStatus']>[0];
 
@@ -35,6 +41,30 @@ export interface OpenCalls {
   sendGoAway(): boolean;
   /** Ends all calls because the node stops. Responses that were already sent still arrive. */
   end(): void;
+}
+
+/** Finds the lengths of the messages in the data of a stream. */
+class MessageLengths {
+  /** The bytes that the current message still lacks. */
+  missingBytes = 0;
+  #prefixBytes = 0;
+  #length = 0;
+
+  /** Returns the length of the last message whose prefix ends in this chunk, or 0 if there is none. */
+  read(chunk: Buffer): number {
+    let announcedBytes = 0;
+    let at = this.missingBytes;
+    while (at < chunk.length) {
+      this.#length = this.#prefixBytes === 0 ? 0 : this.#length * 256 + chunk[at]!;
+      at++;
+      if (++this.#prefixBytes < PREFIX_BYTES) continue;
+      this.#prefixBytes = 0;
+      announcedBytes = this.#length;
+      at += announcedBytes;
+    }
+    this.missingBytes = at - chunk.length;
+    return announcedBytes;
+  }
 }
 
 function rejection(code: status, quoinCode: ErrorCode, details: string): EndOfCall {
@@ -58,9 +88,10 @@ export function watchCalls(limitBytes: number = LIMITS.maxGrpcReceivedBytes): Op
   const unary = new Set<ServerInterceptingCall>();
   const sessions = new Set<Http2Session>();
   let totalBytes = 0;
+  let totalReservedBytes = 0;
   let hasSentGoAway = false;
 
-  const intercept: ServerInterceptor = ({ requestStream, responseStream }, call) => {
+  const intercept: ServerInterceptor = ({ path, requestStream, responseStream }, call) => {
     const stream: unknown = Reflect.get(call, 'stream');
     if (!(stream instanceof Duplex)) return new ServerInterceptingCall(call);
     const { session } = stream as ServerHttp2Stream;
@@ -73,22 +104,41 @@ export function watchCalls(limitBytes: number = LIMITS.maxGrpcReceivedBytes): Op
     }
     if (hasSentGoAway) return refuse(call, stream as ServerHttp2Stream);
     let partBytes = 0;
+    /** What an admitted large message still needs: the parts that have not arrived, and the copy in which the library joins them. */
+    let reservedBytes = 0;
     let isOver = false;
+    const reserve = (bytes: number): void => {
+      totalReservedBytes += bytes - reservedBytes;
+      reservedBytes = bytes;
+    };
     const release = (): void => {
       totalBytes -= partBytes;
       partBytes = 0;
     };
+    const lengths = new MessageLengths();
     stream.on('data', (chunk: Buffer) => {
       if (isOver) return;
       partBytes += chunk.length;
       totalBytes += chunk.length;
-      // The messages of peers are never rejected for lack of memory.
+      reserve(chunk.length < lengths.missingBytes ? Math.max(0, reservedBytes - chunk.length) : 0);
+      const announcedBytes = lengths.read(chunk);
+      // The messages of peers are never rejected for lack of memory, and the library rejects those past the limit.
+      const isLarge =
+        path !== PEER_LINK_PATH &&
+        announcedBytes > LIMITS.maxSmallRequestBytes &&
+        announcedBytes <= LIMITS.maxRequestBytes;
       const hasMemory =
-        partBytes <= LIMITS.maxPeerMessageBytes || MEMORY_GUARD.mayKeep(chunk.length, partBytes);
-      if (totalBytes <= limitBytes && hasMemory) return;
-      call.sendStatus(
-        rejection(status.RESOURCE_EXHAUSTED, 'OVERLOADED', 'too many large messages arrive at one time'),
-      );
+        !isLarge ||
+        MEMORY_GUARD.admits({
+          bufferBytes: totalReservedBytes + announcedBytes,
+          transientBytes: announcedBytes,
+        });
+      if (totalBytes <= limitBytes && hasMemory) {
+        if (isLarge) reserve(lengths.missingBytes + announcedBytes);
+        return;
+      }
+      const details = hasMemory ? 'too many large messages arrive at one time' : MEMORY_SHORT_MESSAGE;
+      call.sendStatus(rejection(status.RESOURCE_EXHAUSTED, 'OVERLOADED', details));
     });
     const watched = new ServerInterceptingCall(call, {
       start: (next) =>
@@ -102,6 +152,7 @@ export function watchCalls(limitBytes: number = LIMITS.maxGrpcReceivedBytes): Op
             isOver = true;
             open.delete(watched);
             unary.delete(watched);
+            reserve(0);
             release();
           },
         }),

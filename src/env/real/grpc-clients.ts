@@ -19,7 +19,7 @@ import { DecodeError } from '../../base/encoding/bytes.js';
 import { LIMITS } from '../../base/limits.js';
 import type { LinkCloseReason } from '../env.js';
 import { decodeFrame, encodeFrame } from './frame-codec.js';
-import { watchCalls } from './grpc-calls.js';
+import { PEER_LINK_PATH, watchCalls } from './grpc-calls.js';
 import type { FrameStream } from './grpc-link.js';
 import type { GrpcStreamEvents } from './grpc-stream.js';
 
@@ -36,7 +36,7 @@ function deserialize(message: Buffer): Buffer {
 }
 
 const LINK_METHOD = {
-  path: '/quoin.v1.Peer/Link',
+  path: PEER_LINK_PATH,
   requestStream: true,
   responseStream: true,
   requestSerialize: serialize,

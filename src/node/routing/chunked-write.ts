@@ -26,6 +26,7 @@ import type { Random } from '../../env/env.js';
 import { encodeInteger } from '../../keyspace/arguments.js';
 import { ID_BYTES, toChunksId } from '../../keyspace/element-keys.js';
 import { ErrorReply, type Reply } from '../../keyspace/reply.js';
+import { checkWriteBytes } from '../../keyspace/reply-admission.js';
 import { type Completion, type Request, sizeOfArguments } from '../../replication/request.js';
 import { isBounded } from '../../store/expiry/retention.js';
 import { encodeChunksMetadata } from '../../types/collections/stored-value.js';
@@ -72,6 +73,16 @@ export function needsChunking(request: Request): boolean {
   return keysWithLongValues(request).length > 0 || mayBePacked(request);
 }
 
+/** Returns the bytes of the arguments that replicas join and hold at once. Long values of strings stay in their chunks. */
+function countHeldBytes(request: Request): number {
+  const { definition, args } = request;
+  const valueBytes = keysWithLongValues(request).reduce(
+    (sum, number) => sum + args[keyIndex(definition, number) + (definition.valueAfterKey ?? 0)]!.length,
+    0,
+  );
+  return sizeOfArguments(args) - valueBytes;
+}
+
 export class ChunkedWrite implements Completion {
   /** True once the client has its reply. */
   isOver = false;
@@ -101,6 +112,11 @@ export class ChunkedWrite implements Completion {
   }
 
   *#run(): Generator<Request | undefined, undefined> {
+    const error = checkWriteBytes(countHeldBytes(this.#request));
+    if (error !== undefined) {
+      this.#end(error);
+      return undefined;
+    }
     // The group does not see a script's source inside packed arguments, so load it separately: later calls may send only its hash.
     const source = this.#request.definition === quoinEval ? getCallSource(this.#request.args) : undefined;
     if (source !== undefined) yield { ...this.#step(quoinLoadScript, []), args: [source] };

@@ -163,7 +163,7 @@ export class LargeRequests {
     held.write ??= new ChunkedWrite(request, this.#parts.env.random);
     const next = held.write.next();
     if (next !== undefined) this.#sendWithin(window, next, slot);
-    return next !== undefined;
+    return next !== undefined || held.write.isOver;
   }
 
   #release(queue: WaitQueue, held: HeldRequest): void {

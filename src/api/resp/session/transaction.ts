@@ -11,7 +11,7 @@ import { copyUnpooled } from '../../../base/memory/retained-bytes.js';
 import { computeCommandSlot, NO_KEYS, SEVERAL_SLOTS } from '../../../commands/command-keys.js';
 import type { WatchedKey } from '../../../commands/internal/transaction.js';
 import { ErrorReply, type Reply } from '../../../keyspace/reply.js';
-import { MEMORY_SHORT } from '../../../keyspace/reply-admission.js';
+import { checkWriteBytes, MEMORY_SHORT } from '../../../keyspace/reply-admission.js';
 import type { BucketDescription } from '../../../keyspace/types.js';
 import type { CommandEntry } from '../commands/command-entry.js';
 import { CROSS_SLOT } from '../wire/messages.js';
@@ -77,6 +77,8 @@ export class ClientTransaction {
         `a transaction holds at most ${LIMITS.maxTransactionCommands} commands and ${LIMITS.maxRequestBytes} bytes`,
       );
     }
+    const tooLarge = checkWriteBytes(this.#sizeBytes + sizeBytes);
+    if (tooLarge !== undefined) return tooLarge;
     if (this.#sizeBytes > LIMITS.maxSmallRequestBytes && !MEMORY_GUARD.mayKeep(sizeBytes, 0))
       return MEMORY_SHORT;
     this.#sizeBytes += sizeBytes;

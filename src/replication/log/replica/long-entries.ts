@@ -11,6 +11,7 @@ import { LIMITS } from '../../../base/limits.js';
 import { MEMORY_GUARD } from '../../../base/memory/guard.js';
 import type { NodeLevel } from '../../../base/node-level.js';
 import { ErrorReply } from '../../../keyspace/reply.js';
+import { checkWriteBytes } from '../../../keyspace/reply-admission.js';
 import type { GroupStateMachine } from '../../../store/machine/group-state-machine.js';
 import {
   type CommandCost,
@@ -24,7 +25,6 @@ import type { BusyNotices } from '../../busy-notices.js';
 import type { Driven, Driver } from '../../driver.js';
 import type { PendingRequest } from './pending.js';
 
-const MIB = 1024 * 1024;
 const NOTICE_LEVEL = 2;
 /** Effects of this size can be ten thousand records, which take about a tenth of a second. */
 const LONG_EFFECTS_BYTES = 256 * 1024;
@@ -61,17 +61,12 @@ function tooManyElements(elementCount: number, limit: number = LIMITS.maxCommand
 function checkCost(
   { elementCount, heldElements, heldBytes, isFinal }: CommandCost,
   isWrite: boolean,
-  maxBytes: number,
 ): ErrorReply | undefined {
   if (elementCount > LIMITS.maxCommandElements) return tooManyElements(elementCount);
   // A read can be stopped while it runs.
   if (!isWrite) return undefined;
   if (heldElements > LIMITS.maxLoggedElements) return tooManyElements(heldElements, LIMITS.maxLoggedElements);
-  if (!isFinal || heldBytes <= maxBytes) return undefined;
-  return ErrorReply.of(
-    'REQUEST_TOO_LARGE',
-    `the request would hold too much stored data, and the limit is ${Math.floor(maxBytes / MIB)} MiB with this node's limits.memory; divide it into smaller ones`,
-  );
+  return isFinal ? checkWriteBytes(heldBytes) : undefined;
 }
 
 export class LongWork {
@@ -121,7 +116,7 @@ export class LongWork {
     const { isWrite } = request.definition;
     const maxBytes = MEMORY_GUARD.maxWriteBytes || Number.POSITIVE_INFINITY;
     const cost = machine.beginEstimate().computeCost(request, { ...options, maxBytes });
-    const error = checkCost(cost, isWrite, maxBytes);
+    const error = checkCost(cost, isWrite);
     if (error === undefined) return cost;
     // A retry of a write that has already happened gets the original reply, even if that write has enlarged its own input.
     return isWrite && machine.hasOutcome(request.requestId) ? undefined : error;

@@ -1,0 +1,60 @@
+/**
+ * Keeps replies within the node's memory. A reply is copied when it is encoded, and again when it is framed. Readers of one value
+ * share its buffer until then, so what the store has admitted says little about these copies.
+ */
+import { setTimeout as delay } from 'node:timers/promises';
+import type { ServerWritableStream } from '@grpc/grpc-js';
+import { LIMITS } from '../../base/limits.js';
+import { MEMORY_GUARD } from '../../base/memory/guard.js';
+import { DroppedReply, type ErrorReply } from '../../keyspace/reply.js';
+import { rejectRead } from '../../keyspace/reply-admission.js';
+import type { Result } from './messages.js';
+
+const MEMORY_POLL_MS = 100;
+
+function admitsReply(sizeBytes: number): boolean {
+  if (sizeBytes <= LIMITS.maxShortResponseBytes) return true;
+  if (sizeBytes <= LIMITS.maxSmallRequestBytes) return MEMORY_GUARD.mayKeep(sizeBytes);
+  // The copy replaces the values once it is made, so a very large one may use the reserve meanwhile.
+  const usesReserve = MEMORY_GUARD.isTooLarge(2 * sizeBytes);
+  return MEMORY_GUARD.admits({ bufferBytes: sizeBytes, transientBytes: sizeBytes, usesReserve });
+}
+
+/** Returns the error if the node has no memory to encode values of this size now. `hasWritten` is true if the request has had effects. */
+export function checkReplyBytes(sizeBytes: number, hasWritten = false): ErrorReply | undefined {
+  if (admitsReply(sizeBytes)) return undefined;
+  return hasWritten ? new DroppedReply(sizeBytes) : rejectRead(sizeBytes);
+}
+
+export function countValueBytes(results: readonly Result[]): number {
+  return results.reduce((sum, result) => sum + ('get' in result ? result.get.value.length : 0), 0);
+}
+
+/**
+ * Resolves when the reply is on its way, or the client has disconnected. The stream's own backpressure counts messages, whatever
+ * their size, and would queue 16 of them.
+ */
+export function sendReply<Request, Reply>(
+  call: ServerWritableStream<Request, Reply>,
+  reply: Reply,
+): Promise<void> {
+  return new Promise((resolve) => {
+    const done = (): void => {
+      call.off('cancelled', done);
+      resolve();
+    };
+    call.on('cancelled', done);
+    if (call.cancelled) done();
+    else call.write(reply, done);
+  });
+}
+
+/** Like `sendReply`, but first waits until the node has the memory to encode values of this size. */
+export async function sendWhenItFits<Request, Reply>(
+  call: ServerWritableStream<Request, Reply>,
+  reply: Reply,
+  sizeBytes: number,
+): Promise<void> {
+  while (!call.cancelled && !admitsReply(sizeBytes)) await delay(MEMORY_POLL_MS);
+  await sendReply(call, reply);
+}
