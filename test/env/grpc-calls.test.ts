@@ -96,7 +96,7 @@ test('messages that arrive in part are bounded all together', async () => {
 test('a large message is admitted by its announced length, together with those that are still arriving', async () => {
   // This leaves less than 5 MiB for requests.
   onTestFinished(MEMORY_GUARD.attach(new FakeMemory(264 * 2 ** 20)));
-  const first = send(3_000_000, 0);
+  const first = send(1_500_000, 0);
   expect(await statusOf(send(10, 10).end())).toBe(status.OK);
   expect(await statusOf(send(3_000_000, 0))).toBe(status.RESOURCE_EXHAUSTED);
   expect(await statusOf(send(900_000, 900_000).end())).toBe(status.OK);

@@ -1,5 +1,5 @@
 /** Packed replies equal plain ones, and a replica without free memory keeps the state of the others. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { streamReplyAsJson } from '../../src/api/http/reply-json.js';
 import { formatReply } from '../../src/api/http/reply-text.js';
 import { toPlainReply } from '../../src/api/operations/collection-call.js';
@@ -113,6 +113,40 @@ describe('without free memory', () => {
       expect(full.machine.encodeMetadata()).toEqual(ample.machine.encodeMetadata());
     },
   );
+
+  test.each(['XCLAIM s g c 0 1-0 2-0', 'XAUTOCLAIM s g c 0 0'])(
+    '%s claims, and drops the entries',
+    (line) => {
+      const run = (memory: typeof withFullMemory) => {
+        const machine = createMachine();
+        for (const id of ['1-0', '2-0']) machine.run('XADD', 's', id, ...Array<Buffer>(8).fill(LONG));
+        machine.run('XGROUP', 'CREATE', 's', 'g', 0);
+        machine.run('XREADGROUP', 'GROUP', 'g', 'first', 'STREAMS', 's', '>');
+        const [name, ...args] = line.split(' ');
+        const admits = vi.spyOn(MEMORY_GUARD, 'admits');
+        const reply = memory(() => machine.run(name!, ...args));
+        const [{ heldBytes = 0 } = {}] = admits.mock.calls[0] ?? [];
+        admits.mockRestore();
+        return { reply, heldBytes, digests: machine.digests() };
+      };
+      const full = run(withFullMemory);
+      expect(full).toMatchObject({
+        reply: { code: 'ANSWER_TOO_LARGE' },
+        digests: run((work) => work()).digests,
+      });
+      // The node has noticed at the first entry.
+      expect(full.heldBytes).toBeLessThan(9 * LONG.length);
+    },
+  );
+
+  test('DUMP makes no copy of a value that has only just fitted', () => {
+    const machine = createMachine();
+    machine.run('RPUSH', 'long', Buffer.alloc(40 * 2 ** 20));
+    const memory = new FakeMemory();
+    memory.unusedBytes = 100 * 2 ** 20;
+    onTestFinished(MEMORY_GUARD.attach(memory));
+    expect(machine.run('DUMP', 'long') === MEMORY_SHORT).toBe(true);
+  });
 
   test('a pipeline does not delete what it could not read', () => {
     const submitted: Request[] = [];

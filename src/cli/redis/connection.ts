@@ -137,12 +137,21 @@ export class Connection {
   }
 
   /** Sends an idempotent pipeline, and retries until none of its replies is a transient error. Other error replies are returned. */
-  async retry(database: string, commands: readonly CommandArgv[]): Promise<RespValue[]> {
+  async retry(
+    database: string,
+    commands: readonly CommandArgv[],
+    returnsOverload = false,
+  ): Promise<RespValue[]> {
     let failingSinceMs: number | undefined;
     for (;;) {
       try {
         const replies = await this.send(database, commands);
-        const busy = replies.find((reply) => reply instanceof RespError && isTransient(this.toError(reply)));
+        const busy = replies.find(
+          (reply) =>
+            reply instanceof RespError &&
+            isTransient(this.toError(reply)) &&
+            !(returnsOverload && this.isOverload(reply)),
+        );
         if (!(busy instanceof RespError)) return replies;
         const error = this.toError(busy);
         this.#failOver();
@@ -153,6 +162,10 @@ export class Connection {
         await delay(RETRY_PAUSE_MS);
       }
     }
+  }
+
+  isOverload(reply: RespValue): boolean {
+    return reply instanceof RespError && this.toError(reply).code === 'OVERLOADED';
   }
 
   /** Runs one idempotent command with retries, and rejects if its reply is an error. */

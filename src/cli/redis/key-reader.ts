@@ -119,10 +119,18 @@ export class KeyReader {
   async *read(database: string, keys: readonly Buffer[]): AsyncGenerator<DumpedKey, void, undefined> {
     for (let at = 0; at < keys.length; ) {
       const batch = keys.slice(at, at + this.#batchKeys);
-      at += batch.length;
-      const replies = await this.connection.retry(database, await this.#buildReads(database, batch));
-      this.#resizeBatch(replies);
-      yield* this.#parseReads(batch, replies);
+      const replies = await this.connection.retry(
+        database,
+        await this.#buildReads(database, batch),
+        batch.length > 1,
+      );
+      // A small node may lack the memory for all these values at once, however often they are requested.
+      const rejectedAt = replies.findIndex((reply) => this.connection.isOverload(reply));
+      const answered = rejectedAt < 0 ? batch : batch.slice(0, Math.floor(rejectedAt / 2));
+      if (rejectedAt < 0) this.#resizeBatch(replies);
+      else this.#batchKeys = 1;
+      at += answered.length;
+      yield* this.#parseReads(answered, replies);
     }
   }
 

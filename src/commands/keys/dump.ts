@@ -1,10 +1,20 @@
 /** DUMP key */
 
 import { getLevel } from '../../base/levels.js';
-import { encodeDump, FULL_DUMPS_LEVEL, shiftFieldExpiries } from '../../types/dump/dump.js';
+import { MEMORY_GUARD } from '../../base/memory/guard.js';
+import { DroppedReply } from '../../keyspace/reply.js';
+import {
+  encodeDump,
+  estimateDumpBytes,
+  FULL_DUMPS_LEVEL,
+  shiftFieldExpiries,
+} from '../../types/dump/dump.js';
 import { type CommandDefinition, defineCommand } from '../definition.js';
 import { ONE_KEY } from '../shapes.js';
 import { loadValue } from './dump-values.js';
+
+/** However far the estimate is above the length of a dump, one of this size is too long for a session. */
+const MIN_DROPPED_BYTES = 8 * 1024 * 1024;
 
 export const dump: CommandDefinition = defineCommand({
   ...ONE_KEY,
@@ -27,6 +37,12 @@ export const dump: CommandDefinition = defineCommand({
   }),
   execute(context, args) {
     const value = loadValue(context.keyspace, args[0]!, getLevel(context) >= FULL_DUMPS_LEVEL);
-    return value === undefined ? null : encodeDump(value);
+    if (value === undefined) return null;
+    const sizeBytes = estimateDumpBytes(value);
+    // The dump is a second copy. A script acts on its replies, and a session remembers short ones, so these are never dropped.
+    const mayDrop = context.repliesToClient === true && sizeBytes >= MIN_DROPPED_BYTES;
+    const fits =
+      !mayDrop || MEMORY_GUARD.admits({ bufferBytes: sizeBytes, heldBytes: sizeBytes, usesReserve: true });
+    return fits ? encodeDump(value) : new DroppedReply(sizeBytes);
   },
 });

@@ -23,6 +23,9 @@ export const FULL_DUMPS_LEVEL = 2;
 
 const CHECKSUM_BYTES = 8;
 const FOOTER_BYTES = 2 + CHECKSUM_BYTES;
+/** The room for the header and the footer, and for the length and the score or expiry of an element. */
+const FRAME_BYTES = 64;
+const ITEM_BYTES = 16;
 
 const EXPIRING_HASH_TYPES: ReadonlySet<number | undefined> = new Set([
   RDB_TYPE.valkeyExpiringHash,
@@ -33,10 +36,24 @@ const EXPIRING_HASH_TYPES: ReadonlySet<number | undefined> = new Set([
 const WRONG_FOOTER = ErrorReply.of('WRONG_ARGUMENTS', 'DUMP payload version or checksum are wrong');
 const BAD_FORMAT = ErrorReply.of('WRONG_ARGUMENTS', 'Bad data format');
 
+function sumBytes<Item>(items: readonly Item[], countBytes: (item: Item) => number): number {
+  return items.reduce((sum, item) => sum + ITEM_BYTES + countBytes(item), FRAME_BYTES);
+}
+
+/** Returns about the length of a dump, and rather more, so that its buffer seldom has to grow. */
+export function estimateDumpBytes(value: DumpedValue): number {
+  if (value.type === 'string') return FRAME_BYTES + value.value.length;
+  if (value.type === 'hash') return sumBytes(value.fields, (each) => each.field.length + each.value.length);
+  if (value.type === 'zset') return sumBytes(value.scored, ({ member }) => member.length);
+  if (value.type === 'stream')
+    return sumBytes(value.stream.entries, ({ fields }) => sumBytes(fields, ({ length }) => length));
+  return sumBytes(value.type === 'set' ? value.members : value.elements, ({ length }) => length);
+}
+
 /** The dump names the lowest RDB version that its value needs, unless `version` is given. */
 export function encodeDump(value: DumpedValue, version?: number): Buffer {
   const encoding = chooseEncoding(value);
-  const writer = new ByteWriter(64 + (value.type === 'string' ? value.value.length : 0));
+  const writer = new ByteWriter(estimateDumpBytes(value));
   writer.u8(encoding.rdbType);
   writeValue(writer, value);
   writer.u16(version ?? encoding.version);
