@@ -8,7 +8,6 @@
 
 import { invariant } from '../../../../base/errors.js';
 import { getKeyMapping, toOwnerBucketId } from '../../../../base/key-mapping.js';
-import { LIMITS } from '../../../../base/limits.js';
 import { MEMORY_GUARD } from '../../../../base/memory/guard.js';
 import { findFirstKey } from '../../../../commands/command-keys.js';
 import type { CommandDefinition } from '../../../../commands/definition.js';
@@ -132,13 +131,7 @@ export class WritePath {
     if (cost !== undefined) this.#pending.add(request, cost.changes);
     if (cost?.isFinal === false && MEMORY_GUARD.maxWriteBytes > 0 && request.definition.isWrite)
       this.batches.addUnmeasured(request, () => this.#checkSizeAgain(request));
-    else
-      this.#addToLog(
-        request,
-        request.definition,
-        request.args,
-        cost?.isFinal === false ? LIMITS.maxEntryHeldBytes : cost?.heldBytes,
-      );
+    else this.#addToLog(request, request.definition, request.args, cost?.heldBytes);
   }
 
   #checkSizeAgain(request: PendingRequest): ErrorReply | 'later' | undefined {
