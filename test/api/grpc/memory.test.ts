@@ -75,7 +75,7 @@ test('a stream queues no page behind another', async () => {
     await call(kv, 'Batch', { operations: keys.map((each) => ({ insert: { key: each } })) });
   }
   const queueLengths: number[] = [];
-  const { write } = Writable.prototype;
+  const write = Reflect.get(Writable.prototype, 'write');
   vi.spyOn(Writable.prototype, 'write').mockImplementation(function (this: Writable, ...args) {
     if (this.writableObjectMode) queueLengths.push(this.writableLength);
     return write.apply(this, args);
