@@ -64,7 +64,7 @@ export class ReplyPacker {
 
   /** `size` is that of the whole reply. */
   finish({ valueCount, estimatedBytes }: ReplySize): PackedReply {
-    this.#closeChunk();
+    this.#chunks.push(this.#writer.take());
     return new PackedReply(this.#shape, this.#chunks, { count: this.#count, valueCount, estimatedBytes });
   }
 }

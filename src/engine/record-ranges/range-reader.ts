@@ -121,8 +121,8 @@ function toPackedValue({ value, expiresAtMs }: EngineRecord): Buffer | undefined
 /** Selects the requested records of a block, which has all records of [blockFrom, blockTo). */
 function toSlice(request: RangeRequest, blockFrom: Buffer, blockTo: Buffer, block: RecordBlock): BlockSlice {
   const { from, to, isReverse, limit } = request;
-  let first = block.findRank(from);
-  let end = block.findRank(to);
+  let first = compareBytes(from, blockFrom) <= 0 ? 0 : block.findRank(from);
+  let end = compareBytes(to, blockTo) >= 0 ? block.count : block.findRank(to);
   if (isReverse) first = Math.max(first, end - limit);
   else end = Math.min(end, first + limit);
   const rest: RangeRequest = {
