@@ -380,6 +380,11 @@ export class EngineHost {
     if (hasTooMany()) this.#writeOrders(() => pages.writeWhile(() => hasTooMany() && hasTime()));
   }
 
+  /** Makes space for other pages of the key orders, since reads do not evict any. */
+  trimOrders(): void {
+    if (this.#orderPages.isFull) this.#writeOrders(() => this.#orderPages.trim());
+  }
+
   /** Writing pages of the key orders reads the disk, so it may fail on damaged data. */
   #writeOrders(write: () => void): void {
     if (this.#failure !== undefined) return;

@@ -172,6 +172,7 @@ export class Checkpointer {
     const { failure } = this.#engines;
     if (failure !== undefined) this.#fail(failure);
     this.#engines.advanceRecount();
+    this.#engines.trimOrders();
     if (this.#running || this.#failed || this.#stopped) return;
     const progress = this.#measureProgress(nowMs) / this.#stagger;
     if (this.#waiting.length > 0 || progress >= 1) this.#start();
