@@ -6,6 +6,7 @@
  *
  * Every range, whether of ranks, scores or members, becomes a span of ranks first.
  */
+import { ByteSpan } from '../base/encoding/byte-span.js';
 import { concatBytes } from '../base/encoding/short-bytes.js';
 import type { KeySpace } from '../keyspace/key-space.js';
 import { ErrorReply } from '../keyspace/reply.js';
@@ -16,7 +17,7 @@ import {
   replaceCollection,
 } from './collections/collection.js';
 import { ELEMENTS_LOST } from './collections/command-rejection.js';
-import type { Section } from './collections/section.js';
+import type { Section, SectionRecord } from './collections/section.js';
 import { decodeMember, memberName, orderByName } from './members.js';
 import {
   bytesAfter,
@@ -228,17 +229,13 @@ export class SortedSet {
   }
 
   *iterateMembers(
-    { first, end }: Span,
+    span: Span,
     isReverse: boolean,
     limit = Number.POSITIVE_INFINITY,
   ): Generator<SortedSetMember> {
-    const count = Math.min(limit, end - first);
-    if (count <= 0) return;
-    const range = isReverse
-      ? { to: end >= this.size ? undefined : this.#order.nameAt(end), isReverse, areEmpty: true }
-      : { from: first === 0 ? NOTHING : this.#order.nameAt(first)!, areEmpty: true };
+    const count = Math.min(limit, span.end - span.first);
     const trustsOrder = count >= MIN_TRUSTING_MEMBERS && this.#hasAllScores();
-    for (const { name } of this.#order.iterateRecords(count, range)) {
+    for (const { name } of this.#iterateOrder(span, isReverse, count)) {
       const member = name.skip(SCORE_BYTES).toBuffer();
       const sorted = trustsOrder ? decodeSortableScore(name) : 0;
       // The order has -0 as 0.
@@ -246,6 +243,23 @@ export class SortedSet {
       if (score === undefined) throw ELEMENTS_LOST;
       yield { member, score };
     }
+  }
+
+  /** Like `iterateMembers`, without the scores. */
+  *iterateNames(span: Span, isReverse: boolean): Generator<ByteSpan> {
+    if (this.#collection.level < SCORES_FROM_ORDER_LEVEL)
+      for (const { member } of this.iterateMembers(span, isReverse)) yield new ByteSpan(member);
+    else
+      for (const { name } of this.#iterateOrder(span, isReverse, span.end - span.first))
+        yield name.skip(SCORE_BYTES);
+  }
+
+  #iterateOrder({ first, end }: Span, isReverse: boolean, count: number): Iterable<SectionRecord> {
+    if (count <= 0) return [];
+    const range = isReverse
+      ? { to: end >= this.size ? undefined : this.#order.nameAt(end), isReverse, areEmpty: true }
+      : { from: first === 0 ? NOTHING : this.#order.nameAt(first)!, areEmpty: true };
+    return this.#order.iterateRecords(count, range);
   }
 
   /** Returns whether the scores in the order may be used without a look at their records, which finds those that are lost. */

@@ -84,7 +84,7 @@ test('ZRANGE keeps the sign of a zero, and reports lost scores', () => {
   const values = pairs.map(([, score]) => (score as DoubleReply).value);
   expect(values).toEqual([-Infinity, -2.5, -0, 0, 1e-300, Infinity]);
   loseElements(store, (key) => key[SECTION_AT] === 1 && key.includes(NAMES[1]!));
-  expect(store.run('zrange', 'k', 0, 5)).toMatchObject({ code: 'VALUE_DAMAGED' });
+  expect(store.run('zrange', 'k', 0, 5, 'WITHSCORES')).toMatchObject({ code: 'VALUE_DAMAGED' });
 });
 
 test('a score is read back from its sortable bytes', () => {

@@ -10,7 +10,7 @@ import {
 import { DoubleReply, ErrorReply, type Reply } from '../../keyspace/reply.js';
 import { ReplyBuilder, type ReplyDestination } from '../../keyspace/reply-builder.js';
 import type { CollectionSizes } from '../../types/collections/collection-sizes.js';
-import { SortedSet, type SortedSetMember } from '../../types/sorted-set.js';
+import { SortedSet, type SortedSetMember, type Span } from '../../types/sorted-set.js';
 import { type CommandDefinition, defineCommand } from '../definition.js';
 import { ONE_KEY, TWO_KEYS } from '../shapes.js';
 import { estimateSpan, parseSpan, type RangeKind, type SpanFinder } from './spans.js';
@@ -79,12 +79,13 @@ function parse(args: readonly Buffer[], form: Form): Request | ErrorReply {
   return { kind, findSpan, isReverse, offset, limit, withScores };
 }
 
-function selectMembers(set: SortedSet | undefined, request: Request): Iterable<SortedSetMember> {
-  const { findSpan, isReverse, offset, limit } = request;
-  if (set === undefined || offset < 0) return [];
+/** Returns the ranks that remain after the request's offset and limit. */
+function selectSpan(set: SortedSet, { findSpan, isReverse, offset, limit }: Request): Span {
+  if (offset < 0) return { first: 0, end: 0 };
   const { first, end } = findSpan(set);
-  const span = isReverse ? { first, end: end - offset } : { first: first + offset, end };
-  return set.iterateMembers(span, isReverse, limit < 0 ? undefined : limit);
+  const count = Math.min(end - first - offset, limit < 0 ? Number.POSITIVE_INFINITY : limit);
+  const start = isReverse ? end - offset - count : first + offset;
+  return { first: start, end: start + count };
 }
 
 function estimateRange(sizes: CollectionSizes, args: readonly Buffer[], form: Form): number {
@@ -130,11 +131,12 @@ function defineRange(form: Form, details: Details): CommandDefinition {
       const { keyspace } = context;
       const request = parse(args, form);
       if (request instanceof ErrorReply) return request;
-      return membersReply(
-        selectMembers(SortedSet.find(keyspace, args[0]!), request),
-        request.withScores,
-        context,
-      );
+      const set = SortedSet.find(keyspace, args[0]!);
+      const { isReverse, withScores } = request;
+      if (set === undefined) return membersReply([], withScores);
+      const span = selectSpan(set, request);
+      if (withScores) return membersReply(set.iterateMembers(span, isReverse), true, context);
+      return new ReplyBuilder(context).build(set.iterateNames(span, isReverse), (member) => member);
     },
   });
 }
@@ -239,8 +241,8 @@ export const zrangestore = defineCommand({
   execute({ keyspace }, args) {
     const request = parse(args.slice(1), STORES);
     if (request instanceof ErrorReply) return request;
-    return SortedSet.store(keyspace, args[0]!, [
-      ...selectMembers(SortedSet.find(keyspace, args[1]!), request),
-    ]);
+    const source = SortedSet.find(keyspace, args[1]!);
+    const members = source?.members(selectSpan(source, request), request.isReverse) ?? [];
+    return SortedSet.store(keyspace, args[0]!, members);
   },
 });

@@ -23,6 +23,7 @@ const ID_TEXT = /^[\t-\r ]*\+?(\d+)(?:-[\t-\r ]*\+?(\d+))?$/;
 const EXCLUSIVE = 0x28;
 const DASH = 0x2d;
 const DIGIT_ZERO = 0x30;
+const LOW_DIGITS = 8;
 /** Scratch space for the text of an id whose halves have 48 bits. */
 const TEXT = new Uint8Array(32);
 const ZERO_BYTE = Buffer.alloc(1);
@@ -57,16 +58,17 @@ export function formatEncodedId(id: ByteSpan): Buffer {
   return sliceBytes(TEXT, writeDigits(bytes.readUIntBE(at + 2, 6), start));
 }
 
-/** Writes a number into `TEXT` before `end`, and returns where it begins. */
+/** Writes a number into `TEXT` before `end`, and returns where it begins. Small integers divide faster, so it is split in two. */
 function writeDigits(value: number, end: number): number {
+  const high = Math.floor(value / 10 ** LOW_DIGITS);
   let at = end;
-  let rest = value;
+  let rest = (value - high * 10 ** LOW_DIGITS) | 0;
   do {
-    const shorter = Math.floor(rest / 10);
-    TEXT[--at] = DIGIT_ZERO + (rest - shorter * 10);
+    const shorter = (rest / 10) | 0;
+    TEXT[--at] = DIGIT_ZERO + rest - shorter * 10;
     rest = shorter;
-  } while (rest > 0);
-  return at;
+  } while (rest > 0 || (high > 0 && at > end - LOW_DIGITS));
+  return high > 0 ? writeDigits(high, at) : at;
 }
 
 /** Bytes whose order is that of the ids. */

@@ -94,6 +94,14 @@ export class ReplyWriter {
   /** Finished segments of the current output. */
   #segments: Buffer[] = [];
   #segmentBytes = 0;
+  /** The part of a packed reply that is being written. One visitor serves all replies, so that V8 can inline it. */
+  #chunk: Buffer = NO_BYTES;
+  #protocol: ProtocolVersion = 2;
+  readonly #visitor: ReplyVisitor = {
+    visitBytes: (start, end) => this.#bulk(this.#chunk, TYPE.bulk, start, end),
+    visitArray: (count) => this.#line(TYPE.array, count),
+    visitOther: (member) => this.write(member, this.#protocol),
+  };
 
   /** Bytes written since the last `sendTo` or `take`. */
   get pendingBytes(): number {
@@ -199,17 +207,17 @@ export class ReplyWriter {
   #writePacked({ shape, count, chunks }: PackedReply, protocol: ProtocolVersion): void {
     const isFlattened = this.#writeHeader(shape, count, protocol);
     const isPaired = hasPairs(shape);
+    // A member may be packed too.
+    const outer = this.#chunk;
+    this.#protocol = protocol;
     for (const chunk of chunks) {
-      const visitor: ReplyVisitor = {
-        visitBytes: (start, end) => this.#bulk(chunk, TYPE.bulk, start, end),
-        visitArray: (memberCount) => this.#line(TYPE.array, memberCount),
-        visitOther: (member) => this.write(member, protocol),
-      };
+      this.#chunk = chunk;
       for (const reader = new ByteReader(chunk); reader.remainingBytes > 0; ) {
         if (isPaired && !isFlattened) this.#line(TYPE.array, 2);
-        visitReplies(reader, isPaired ? 2 : 1, visitor);
+        visitReplies(reader, isPaired ? 2 : 1, this.#visitor);
       }
     }
+    this.#chunk = outer;
   }
 
   #writeRare(reply: Reply, protocol: ProtocolVersion): void {
@@ -326,8 +334,9 @@ export class ReplyWriter {
     this.#reserve(24);
     const buffer = this.#buffer;
     buffer[this.#length++] = type;
-    if (value >= 0 && value < 10) {
-      buffer[this.#length++] = ZERO + value;
+    if (value >= 0 && value < 100) {
+      if (value >= 10) buffer[this.#length++] = ZERO + ((value / 10) | 0);
+      buffer[this.#length++] = ZERO + (value % 10);
     } else if (value >= 0 && value < 1_000_000_000) {
       let digits = 1;
       for (let power = 10; power <= value; power *= 10) digits++;
