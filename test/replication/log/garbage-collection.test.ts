@@ -1,5 +1,5 @@
-/** The elements of removed collections do not pile up in a bucket with a memory bound. */
-import { expect, test } from 'vitest';
+/** When a leader removes dead data: as soon as a write needs its memory, and not while clients wait for a replay. */
+import { expect, test, vi } from 'vitest';
 import { ReplicaWorld } from '../../support/nodes/replica-world.js';
 import { bucketOf } from '../../support/nodes/test-machine.js';
 
@@ -28,3 +28,21 @@ test.each(['noeviction', 'lru'] as const)(
     world.agree();
   },
 );
+
+test('a new leader applies the entries of its predecessor before it searches for expired keys', () => {
+  const world = new ReplicaWorld();
+  const former = world.leader();
+  const others = world.members.filter((member) => member !== former);
+  expect(world.run('SET', 'session', 1, 'PX', 60_000)).toBe('+OK');
+  world.agree();
+  for (const member of others) member.mayApply = false;
+  expect(world.run('SET', 'key', 1)).toBe('+OK');
+  former.crash();
+  const searches = others.map(({ replica }) => vi.spyOn(replica.machine, 'findExpired'));
+  const hasSearched = (): boolean => searches.some(({ mock }) => mock.calls.length > 0);
+  world.until('another member leads', () => others.some(({ replica }) => replica.leading));
+  world.pass(1000);
+  expect(hasSearched()).toBe(false);
+  for (const member of others) member.mayApply = true;
+  world.until('the leader searches', hasSearched);
+});

@@ -37,7 +37,8 @@ import { type KeyAtVersion, RetentionMaintenance } from './retention-maintenance
 
 const DENY = registeredCommand('quoin.deny');
 
-type WritingReplica = Pick<ReplicaView, 'host' | 'core' | 'accepts' | 'term'> & BatchingReplica;
+type WritingReplica = Pick<ReplicaView, 'host' | 'core' | 'accepts' | 'term' | 'appliedIndex' | 'groupLog'> &
+  BatchingReplica;
 
 interface WriteParts {
   readonly time: LogTime;
@@ -62,6 +63,8 @@ export class WritePath {
   /** The term in which this node was last seen to lead, and since when. */
   #ledTerm = -1;
   #leadsSinceMs = -1;
+  /** The end of the log when this node began to lead in a term. */
+  #inherited = { term: -1, index: 0 };
   #longTaskCount = 0;
 
   constructor(replica: WritingReplica, parts: WriteParts) {
@@ -233,7 +236,11 @@ export class WritePath {
   lead(nowMs: number): void {
     this.buckets.followMap();
     if (this.#maintenance.isNeeded) this.#maintenance.tick(this.#noteUseTime());
-    this.#expiry.tick(nowMs, this.#parts.time.at(nowMs));
+    const { term, appliedIndex, groupLog } = this.#replica;
+    if (this.#inherited.term !== term) this.#inherited = { term, index: groupLog.lastIndex() };
+    // Clients wait for these entries, and the first search of a node reads all its keys.
+    if (appliedIndex >= Math.min(this.#inherited.index, groupLog.lastIndex()))
+      this.#expiry.tick(nowMs, this.#parts.time.at(nowMs));
   }
 
   /** Called before commands run, because buckets with limits record when each key was used. */
