@@ -1,7 +1,10 @@
 import fc from 'fast-check';
-import { describe, expect, test, vi } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { SimulatedDiskContents, SimulatedDiskStore } from '../../sim/env/disk-store.js';
+import { changeLimits } from '../../sim/limits.js';
+import { getKeyMapping } from '../../src/base/key-mapping.js';
 import { computeKeyHash, KEY_HASH_END, keyHashToSlot } from '../../src/base/slots.js';
+import { formatOrderTableName } from '../../src/engine/disk/table-names.js';
 import { EngineHost } from '../../src/engine/engine-host.js';
 import { RecordDamaged } from '../../src/engine/repair/damage.js';
 import type { Engine, EngineKind } from '../../src/engine/types.js';
@@ -360,4 +363,23 @@ describe('a log replayed over a checkpoint', () => {
       { seed: 99, numRuns: 400 },
     );
   });
+});
+
+test('a load that only reads gets its pages of the key order into a full cache', async () => {
+  onTestFinished(changeLimits({ maxCachedOrderBytes: 200_000 }));
+  const machine = new Machine();
+  const bucket = { ...bucketOf(1), slot: 5 };
+  const engine = machine.host.open(bucket);
+  const toKey = (number: number): Buffer => Buffer.from(`${number}`.padStart(4, '0').padEnd(100));
+  for (let number = 0; number < 2000; number++)
+    engine.put(getKeyMapping(bucket).computeKeyHash(toKey(number)), toKey(number), Buffer.alloc(0), 1, 0);
+  await machine.checkpoint();
+  const readFrom = (number: number) =>
+    engine.keyOrder!.walk({ from: toKey(number), to: undefined }, false, () => true);
+  readFrom(0);
+  machine.host.trimOrders();
+  readFrom(1990);
+  const pageReads = vi.spyOn(machine.host.openInternal(formatOrderTableName(bucket.id)), 'get');
+  readFrom(1990);
+  expect(pageReads).not.toHaveBeenCalled();
 });
