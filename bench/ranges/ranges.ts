@@ -112,10 +112,7 @@ async function startStoredCluster(): ReturnType<Contender['start']> {
   try {
     const port = await filled.findLeaderPort();
     await fillAll(port, [...UNCHANGED, ...CHANGED]);
-    await waitUntilStored(
-      port,
-      filled.nodes.map(({ dir }) => dir),
-    );
+    await waitUntilStored(filled.respPorts());
   } finally {
     await filled.stop();
   }

@@ -27,6 +27,8 @@ export class CheckpointCycles {
   #start: WriteTotals | undefined;
 
   observe(totals: WriteTotals): void {
+    // Concurrent observers may report out of order.
+    if (totals.checkpoints < (this.#latest?.checkpoints ?? 0)) return;
     const hasEnded = this.#latest !== undefined && totals.checkpoints > this.#latest.checkpoints;
     this.#latest = totals;
     if (!hasEnded) return;

@@ -38,7 +38,11 @@ export interface RestartFigures {
 }
 
 /** Overwrites random keys until `isDone`, which gets the number of acknowledged writes. An overloaded node may reject some. */
-async function overwrite(port: number, keys: number, isDone: (writes: number) => boolean): Promise<void> {
+async function overwrite(
+  port: number,
+  keys: number,
+  isDone: (writes: number) => boolean | Promise<boolean>,
+): Promise<void> {
   const client = await RespClient.connect({ host: '127.0.0.1', port, timeoutMs: REPLY_TIMEOUT_MS });
   const deadlineMs = performance.now() + LOAD_TIMEOUT_MS;
   let writes = 0;
@@ -51,7 +55,7 @@ async function overwrite(port: number, keys: number, isDone: (writes: number) =>
       if (performance.now() > deadlineMs) throw new Error(`no end of the load within ${LOAD_TIMEOUT_MS} ms`);
       const replies = await Promise.allSettled(Array.from({ length: PIPELINE }, write));
       writes += replies.filter(({ status }) => status === 'fulfilled').length;
-      isOver ||= isDone(writes);
+      if (await isDone(writes)) isOver = true;
     }
   };
   await Promise.all(Array.from({ length: PIPELINES_IN_FLIGHT }, sendPipelines)).finally(() => client.close());
@@ -73,8 +77,8 @@ function limitRounds({ options }: Run): (rounds: number) => boolean {
 async function writeUntilKilled(run: Run, node: StoredNode, keys: number): Promise<CheckpointCycle[]> {
   const cycles = new CheckpointCycles();
   const needsMore = limitRounds(run);
-  await overwrite(node.port, keys, (writes) => {
-    const checkpoints = countCheckpoints(node.dataDirectory);
+  await overwrite(node.port, keys, async (writes) => {
+    const checkpoints = await countCheckpoints(node.port);
     cycles.observe({ checkpoints, writes, diskBytes: readDiskBytes(node.pid, 'write') });
     return cycles.isLate && !needsMore(cycles.all.length);
   });

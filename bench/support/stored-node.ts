@@ -1,10 +1,8 @@
-/** A single node that keeps its data over restarts, and the checkpoints of a node as its files show them. */
+/** A single node that keeps its data over restarts, and the checkpoints of a node. */
 import { join } from 'node:path';
-import { dataFilePath, readMetaPage } from '../../src/engine/lmdb/data-file.js';
-import { RealDisk } from '../../src/env/real/disk.js';
 import { freeBasePort, quoinPortOffsets } from './ports.js';
 import type { RunningProcess } from './processes.js';
-import { callOnce } from './redis-cli.js';
+import { infoField } from './redis-cli.js';
 import { type SingleNodeOptions, startSingleNode, waitUntilServing } from './single-node.js';
 import { type TemporaryDirectory, temporaryDirectory } from './temporary-directory.js';
 import { waitFor } from './wait.js';
@@ -16,26 +14,19 @@ const POLL_MS = 200;
 /** The settings of a node that is being filled: `waitUntilStored` then takes seconds, not minutes. */
 export const FILLING = { storage: { checkpointInterval: '2s' } } as const;
 
-/** Returns a number that grows by one whenever a checkpoint completes, because each is one transaction of LMDB. */
-export function countCheckpoints(dataDirectory: string): number {
-  const file = new RealDisk().open(dataFilePath(join(dataDirectory, 'store')), { create: false });
-  try {
-    return readMetaPage(file)?.transaction ?? 0;
-  } finally {
-    file.close();
-  }
+/** Returns the number of checkpoints that a node has completed since its start. */
+export async function countCheckpoints(port: number): Promise<number> {
+  const count = await infoField(port, 'persistence', 'quoin_checkpoints');
+  if (count === undefined) throw new Error(`the server on port ${port} does not count its checkpoints`);
+  return Number(count);
 }
 
 /** Resolves when checkpoints have stored all earlier writes. The first one to complete may have begun before the last write. */
-export async function waitUntilStored(port: number, dataDirectories: readonly string[]): Promise<void> {
-  const wanted = dataDirectories.map((directory) => countCheckpoints(directory) + 2);
-  const poll = async (): Promise<true | undefined> => {
-    if (dataDirectories.every((directory, index) => countCheckpoints(directory) >= wanted[index]!))
-      return true;
-    // A checkpoint that changes nothing need not write to the file.
-    await callOnce(port, 'INCR', 'checkpoint-probe');
-    return undefined;
-  };
+export async function waitUntilStored(ports: readonly number[]): Promise<void> {
+  const countAll = (): Promise<number[]> => Promise.all(ports.map(countCheckpoints));
+  const before = await countAll();
+  const poll = async (): Promise<true | undefined> =>
+    (await countAll()).every((count, index) => count >= before[index]! + 2) || undefined;
   await waitFor('two checkpoints', CHECKPOINT_TIMEOUT_MS, poll, POLL_MS);
 }
 
@@ -78,7 +69,7 @@ export class StoredNode {
   }
 
   waitUntilStored(): Promise<void> {
-    return waitUntilStored(this.port, [this.dataDirectory]);
+    return waitUntilStored([this.port]);
   }
 
   /** Resolves when the process has ended. A clean stop gets enough time for a large checkpoint. */

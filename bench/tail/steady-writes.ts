@@ -4,7 +4,6 @@ import { runLoad } from '../load/generator.js';
 import type { Latencies } from '../load/statistics.js';
 import { formatNumber, sendInBatches, VALUE } from '../support/elements.js';
 import { QuoinCluster } from '../support/quoin-cluster.js';
-import { countCheckpoints } from '../support/stored-node.js';
 import { CLIENTS } from '../types/commands.js';
 import type { Build } from './builds.js';
 
@@ -15,15 +14,11 @@ const LEAD_IN_INTERVALS = 1.5;
 export interface TailSample {
   readonly latencyMs: Latencies;
   readonly errors: number;
-  /** Checkpoints that the first node has completed during the round. */
-  readonly checkpoints: number;
 }
 
 function createSteadyLoad(cluster: QuoinCluster, keys: number, intervalSeconds: number): Load<TailSample> {
-  const { dir } = cluster.nodes[0]!;
   let seed = 0;
   const run = async (seconds: number): Promise<TailSample> => {
-    const before = countCheckpoints(dir);
     const { latencyMs, errors } = await runLoad({
       targets: [{ host: '127.0.0.1', port: await cluster.findLeaderPort() }],
       ...{ bucket: undefined, clients: CLIENTS, pipeline: 1, keys, valueBytes: VALUE.length, readRatio: 0 },
@@ -34,7 +29,7 @@ function createSteadyLoad(cluster: QuoinCluster, keys: number, intervalSeconds: 
         json: false,
       },
     });
-    return { latencyMs, errors, checkpoints: countCheckpoints(dir) - before };
+    return { latencyMs, errors };
   };
   return {
     name: 'SET',

@@ -134,6 +134,7 @@ export class StatusService implements StatusApi {
       framesReceived: this.#parts.peers.framesReceived,
       peerBytesSent: peers.bytesSent,
       peerBytesReceived: this.#parts.peers.bytesReceived,
+      checkpoints: this.#parts.checkpointer.completedCount,
       logBytes: log.sizeBytes,
       logWrittenBytes: log.bytesWritten,
       logSyncs: log.syncs,

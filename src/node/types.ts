@@ -53,6 +53,7 @@ export interface NodeCounters extends DamageCounters {
   readonly framesReceived: number;
   readonly peerBytesSent: number;
   readonly peerBytesReceived: number;
+  readonly checkpoints: number;
   /** Current size of the log, which shrinks after checkpoints. */
   readonly logBytes: number;
   readonly logWrittenBytes: number;

@@ -101,6 +101,8 @@ export class Checkpointer {
   /** Called in place of everything else when a checkpoint ends after the stop. */
   #afterStop: ((error: Error | undefined) => void) | undefined;
   readonly #stall = new StallWatch();
+  /** The number of checkpoints that have become durable since the start. */
+  completedCount = 0;
 
   constructor(options: {
     clock: Clock;
@@ -304,6 +306,7 @@ export class Checkpointer {
           this.#fail(error);
           return;
         }
+        this.completedCount++;
         for (const { replica, note } of taken) {
           const unneededTo = replica.checkpointed(note);
           const compactTo =

@@ -58,6 +58,7 @@ const FIXED_COUNTERS = {
   framesReceived: 0,
   peerBytesSent: 0,
   peerBytesReceived: 0,
+  checkpoints: 0,
   logBytes: 0,
   logWrittenBytes: 0,
   logSyncs: 0,

@@ -118,7 +118,7 @@ function memory(server: ServerState): InfoSection {
 
 function persistence(server: ServerState): InfoSection {
   const { node } = server;
-  const { logBytes, logSyncs, logSyncMs } = node.status.counters();
+  const { checkpoints, logBytes, logSyncs, logSyncMs } = node.status.counters();
   return {
     title: 'Persistence',
     rows: [
@@ -129,6 +129,7 @@ function persistence(server: ServerState): InfoSection {
       ['aof_last_write_status', node.status.state().phase === 'failed' ? 'err' : 'ok'],
       ['rdb_bgsave_in_progress', 0],
       ['rdb_last_bgsave_status', 'ok'],
+      ['quoin_checkpoints', checkpoints],
       ['quoin_log_syncs', logSyncs],
       ['quoin_log_sync_ms', logSyncMs],
     ],
