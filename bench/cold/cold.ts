@@ -11,12 +11,14 @@ import { dropFromFileCache } from '../support/file-cache.js';
 import { readDiskBytes } from '../support/single-node.js';
 import { percentile } from '../support/statistics.js';
 import { FILLING, StoredNode } from '../support/stored-node.js';
+import { waitFor } from '../support/wait.js';
 
 const VALUE_BYTES = 4000;
 /** A round reads this share of the keys, so that few are cached because the system has read ahead for another. */
 const READ_SHARE = 1 / 300;
 /** The warm-up reads the first keys again and again, so that V8 has compiled the code that reads stored values. */
 const WARM_UP_KEYS = 4;
+const QUIET_MS = 1000;
 const REPLY_TIMEOUT_MS = 60_000;
 
 interface ReadTimes {
@@ -32,8 +34,6 @@ interface Reads {
 }
 
 interface ColdSample {
-  /** What the start and the warm-up have read, and so brought back into the file cache. */
-  readonly earlierDiskBytes: number;
   readonly cold: Reads;
   /** The same keys again. */
   readonly cached: Reads;
@@ -75,6 +75,17 @@ async function measureReads({ port, pid }: StoredNode, keys: readonly number[]):
   return { diskBytesPerRead: (readDiskBytes(pid, 'read') - bytesBefore) / keys.length, reader, other };
 }
 
+/** A node checks the pages of its store after its start. */
+async function waitUntilNotReading({ pid }: StoredNode): Promise<void> {
+  let bytesBefore = -1;
+  const poll = (): true | undefined => {
+    const isSame = readDiskBytes(pid, 'read') === bytesBefore;
+    bytesBefore = readDiskBytes(pid, 'read');
+    return isSame || undefined;
+  };
+  await waitFor('a node that reads nothing', REPLY_TIMEOUT_MS, poll, QUIET_MS);
+}
+
 function createColdLoad(node: StoredNode, keyCount: number): Load<ColdSample> {
   return {
     name: 'GET',
@@ -89,20 +100,19 @@ function createColdLoad(node: StoredNode, keyCount: number): Load<ColdSample> {
       // The system keeps the pages that a process has mapped.
       await node.stop();
       await dropFromFileCache(node.dataDirectory);
-      await node.start();
+      // These two read all records in the background, which would bring them back and count as bytes of the reads.
+      await node.start({ storage: { scrubInterval: 'never' }, without: 'expiry' });
       const endMs = performance.now() + warmUpSeconds * 1000;
       await timeReads(node.port, (index) => (performance.now() < endMs ? index % WARM_UP_KEYS : undefined));
       const keys = Array.from({ length: Math.ceil(keyCount * READ_SHARE) }, () =>
         Math.floor(Math.random() * keyCount),
       );
-      const earlierDiskBytes = readDiskBytes(node.pid, 'read');
-      if (earlierDiskBytes === 0)
+      await waitUntilNotReading(node);
+      await dropFromFileCache(node.dataDirectory);
+      const cold = await measureReads(node, keys);
+      if (cold.diskBytesPerRead === 0)
         throw new Error(`no read has reached a disk: is ${node.dataDirectory} in memory?`);
-      return {
-        earlierDiskBytes,
-        cold: await measureReads(node, keys),
-        cached: await measureReads(node, keys),
-      };
+      return { cold, cached: await measureReads(node, keys) };
     },
   };
 }

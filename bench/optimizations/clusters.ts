@@ -1,12 +1,11 @@
 /** Starts the clusters of an experiment on this machine, with fault proxies between their nodes where links have latency. */
 import { join } from 'node:path';
-import { pathToFileURL } from 'node:url';
 import { formatAddress, splitAddress } from '../../src/base/network/address.js';
 import { FaultProxy } from '../../src/cli/faults/fault-proxy.js';
 import type { ClusterNode, MachineCluster, Settings } from '../load/machine-cluster.js';
 import { fetchRoutedTargets } from '../load/routes.js';
-import { ROOT } from '../support/checkout.js';
 import { withCluster } from '../support/local-machine.js';
+import { WITHOUT_FLAG } from '../support/single-node.js';
 import { SLOW_NODE_ENVIRONMENT } from '../support/slow-nodes.js';
 import { temporaryDirectory } from '../support/temporary-directory.js';
 import { waitFor } from '../support/wait.js';
@@ -28,7 +27,6 @@ interface SetupOptions {
 /** The environment variable that gives a temporary directory to the settings of a node. */
 export const MIRROR_VARIABLE = 'QUOIN_BENCH_MIRROR';
 
-const PRELOADED = pathToFileURL(join(ROOT, 'dist', 'bench', 'without.js')).href;
 /** A node listens for its peers on this loopback address, and its proxy takes the same port on the advertised one. */
 export const PROXIED_HOST = '127.0.0.2';
 const LEADERS_TIMEOUT_MS = 60_000;
@@ -52,7 +50,7 @@ async function withSetup<T>(
   const mirror = temporaryDirectory('quoin-bench-mirror-');
   const environment = {
     ...SLOW_NODE_ENVIRONMENT,
-    NODE_OPTIONS: `${SLOW_NODE_ENVIRONMENT.NODE_OPTIONS} --import=${PRELOADED}`,
+    NODE_OPTIONS: `${SLOW_NODE_ENVIRONMENT.NODE_OPTIONS} ${WITHOUT_FLAG}`,
     QUOIN_BENCH_WITHOUT: without ?? '',
     [MIRROR_VARIABLE]: join(mirror.path, 'log'),
   };

@@ -12,7 +12,7 @@ export async function syncFiles(directory: string): Promise<void> {
   await runProcess('sync', listFiles(directory));
 }
 
-/** No process may have the files mapped. */
+/** Pages that a process has touched through a map stay cached. */
 export async function dropFromFileCache(directory: string): Promise<void> {
   await syncFiles(directory);
   for (const path of listFiles(directory)) await runProcess('dd', [`if=${path}`, 'iflag=nocache', 'count=0']);

@@ -1,11 +1,12 @@
 /** Runs one node in a separate process with the settings that `quoin up` uses, and measures the resources of a process. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import { stringify } from 'yaml';
 import { buildNodeEnvironment, buildNodeFlags } from '../../src/cli/up/node-process.js';
 import { RespClient } from '../../src/client/transport/resp-client.js';
 import { formatSize } from '../../src/config/units.js';
-import { QUOIN } from './checkout.js';
+import { QUOIN, ROOT } from './checkout.js';
 import { type RunningProcess, startProcess } from './processes.js';
 import { waitFor } from './wait.js';
 
@@ -28,10 +29,15 @@ export interface SingleNodeOptions {
   readonly memoryBytes?: number;
   /** Additional flags for Node.js. */
   readonly flags?: readonly string[];
+  /** A switch of `bench/without.ts`. */
+  readonly without?: 'expiry';
 }
 
+export const WITHOUT_FLAG = `--import=${pathToFileURL(join(ROOT, 'dist', 'bench', 'without.js')).href}`;
+
 export function startSingleNode(options: SingleNodeOptions): Promise<RunningProcess> {
-  const { directory, port, buckets, storage = {}, memoryBytes, flags = [] } = options;
+  const { directory, port, buckets, storage = {}, memoryBytes, without } = options;
+  const flags = [...(options.flags ?? []), ...(without === undefined ? [] : [WITHOUT_FLAG])];
   const path = join(directory, 'n1.yaml');
   const address = (offset: number): string => `127.0.0.1:${port + offset}`;
   writeFileSync(
@@ -44,7 +50,10 @@ export function startSingleNode(options: SingleNodeOptions): Promise<RunningProc
       buckets,
     }),
   );
-  const environment = buildNodeEnvironment() as Record<string, string>;
+  const environment = {
+    ...(buildNodeEnvironment() as Record<string, string>),
+    QUOIN_BENCH_WITHOUT: without ?? '',
+  };
   return startProcess(
     process.execPath,
     [...buildNodeFlags(memoryBytes), COLLECT_FLAG, ...flags, QUOIN, 'start', '--config', path],

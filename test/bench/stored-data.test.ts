@@ -107,7 +107,7 @@ describe('tables', () => {
       render(
         cold.tables({
           keys: 1,
-          samples: [{ earlierDiskBytes: 1, cold: read(8200, 1), cached: read(0, 0.1) }],
+          samples: [{ cold: read(8200, 1), cached: read(0, 0.1) }],
         }),
       ),
     ).toContain(
