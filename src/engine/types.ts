@@ -11,7 +11,7 @@
 import type { KeyRange } from '../base/key-range.js';
 import type { EngineKind } from './engines.js';
 import type { EngineRecord, KeyHashRange } from './record.js';
-import type { RecordBlock } from './record-ranges/record-block.js';
+import type { PackedRecords } from './record-ranges/packed-records.js';
 import type { DamageTracker, RecordDamaged } from './repair/damage.js';
 
 export type { EngineKind } from './engines.js';
@@ -130,7 +130,7 @@ export interface Engine {
 }
 
 /** Asks for the first `limit` records from `from` up to, but excluding, `to`, or for the last ones. All belong to one collection. */
-export interface RangeRequest {
+export interface SliceRequest {
   readonly from: Buffer;
   readonly to: Buffer;
   readonly isReverse: boolean;
@@ -143,16 +143,16 @@ export interface RangeRequest {
 
 /** The records [first, end) of a block, which may be none. */
 export interface BlockSlice {
-  readonly block: RecordBlock;
+  readonly block: PackedRecords;
   readonly first: number;
   readonly end: number;
   /** The request for the records that follow. It is undefined if there are none. */
-  readonly rest: RangeRequest | undefined;
+  readonly rest: SliceRequest | undefined;
 }
 
 export interface RecordRanges {
   /** Returns the next records of a range that is not empty. Returns undefined if the collection must be read key by key. */
-  read(request: RangeRequest): BlockSlice | undefined;
+  read(request: SliceRequest): BlockSlice | undefined;
 }
 
 /** Called for each key of an ordered walk. Returns false to stop. The visitor must not write to the engine. */

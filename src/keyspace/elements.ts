@@ -1,7 +1,7 @@
 /** The contract between a collection and the key space that has its elements (`element-space.ts`). */
 import type { KeyRange } from '../base/key-range.js';
 import type { EngineRecord } from '../engine/record.js';
-import type { BlockSlice, OrderVisitor, RangeRequest } from '../engine/types.js';
+import type { BlockSlice, OrderVisitor, SliceRequest } from '../engine/types.js';
 import type { CollectionId } from './element-keys.js';
 import type { JoinedStrings } from './joined-strings.js';
 import type { ListIndex } from './list-index.js';
@@ -47,5 +47,5 @@ export interface Elements {
     visitor: OrderVisitor,
   ): void;
   /** Returns the next records of a range. Returns undefined if they must be read with `walkKeys` and `read`. */
-  readRange(slot: number, request: RangeRequest): BlockSlice | undefined;
+  readRange(slot: number, request: SliceRequest): BlockSlice | undefined;
 }

@@ -5,7 +5,7 @@ import { ElementOrder } from '../../src/engine/key-order/element-order.js';
 import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
 import { RangeCache } from '../../src/engine/record-ranges/range-cache.js';
 import { RangeReader } from '../../src/engine/record-ranges/range-reader.js';
-import type { Engine, RangeRequest, RecordRanges } from '../../src/engine/types.js';
+import type { Engine, RecordRanges, SliceRequest } from '../../src/engine/types.js';
 import { sectionPrefix } from '../../src/keyspace/element-keys.js';
 import { effort } from '../support/effort.js';
 import { seededRandom } from '../support/seeded-random.js';
@@ -39,7 +39,7 @@ function read(
 ): string[] {
   const bounds = { from: toKey(collection, from), to: toKey(collection, to) };
   const found: string[] = [];
-  let request: RangeRequest | undefined = { ...bounds, isReverse, limit, areEmpty: false, readCount: 0 };
+  let request: SliceRequest | undefined = { ...bounds, isReverse, limit, areEmpty: false, readCount: 0 };
   while (request !== undefined) {
     const { block, first, end, rest }: NonNullable<ReturnType<RecordRanges['read']>> = ranges.read(request)!;
     const records = Array.from({ length: end - first }, (_, n) => {

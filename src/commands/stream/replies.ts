@@ -1,14 +1,14 @@
 /** Replies that several commands on streams share. */
 import { quoteArg } from '../../keyspace/arguments.js';
 import { ErrorReply, type Reply, type ReplyMember } from '../../keyspace/reply.js';
-import type { RangeEntry, StoredStreamEntry } from '../../types/stream/stream.js';
+import type { EncodedEntry, StoredStreamEntry } from '../../types/stream/stream.js';
 import { formatEncodedId, formatStreamId } from '../../types/stream/stream-id.js';
 
 export function entryReply({ id, fields }: StoredStreamEntry): Reply {
   return [formatStreamId(id), fields];
 }
 
-export function rangeEntryReply({ encodedId, fields }: RangeEntry): ReplyMember {
+export function encodedEntryReply({ encodedId, fields }: EncodedEntry): ReplyMember {
   return [formatEncodedId(encodedId), fields];
 }
 

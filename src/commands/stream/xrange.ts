@@ -14,7 +14,7 @@ import { parseEnd, parseStart, type StreamId } from '../../types/stream/stream-i
 import { type CommandDefinition, defineCommand } from '../definition.js';
 import { ONE_KEY } from '../shapes.js';
 import { estimateRange } from './estimates.js';
-import { rangeEntryReply, toValidationError } from './replies.js';
+import { encodedEntryReply, toValidationError } from './replies.js';
 
 export const xlen = defineCommand({
   ...ONE_KEY,
@@ -81,7 +81,7 @@ function defineRange(
       if (range.count === 0) return NULL_ARRAY;
       return new ReplyBuilder(context).build(
         stream.iterateRange(range.start, range.end, range.count, isReverse),
-        rangeEntryReply,
+        encodedEntryReply,
       );
     },
   });

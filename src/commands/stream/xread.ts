@@ -9,7 +9,7 @@ import { MOVING_KEYS } from '../shapes.js';
 import { getBlockingRead } from './blocking-reads.js';
 import { estimateRead } from './estimates.js';
 import { getReadKeyShape, parseReadRequest } from './read-request.js';
-import { rangeEntryReply, toValidationError } from './replies.js';
+import { encodedEntryReply, toValidationError } from './replies.js';
 
 export const xread = defineCommand({
   ...MOVING_KEYS,
@@ -37,7 +37,7 @@ export const xread = defineCommand({
       if (stream === undefined || typeof id !== 'bigint') continue;
       const entries = new ReplyBuilder(context).build(
         stream.iterateRange(id + 1n, MAX_ID, request.count),
-        rangeEntryReply,
+        encodedEntryReply,
       );
       if (!isArrayReply(entries) || entries.length > 0) found.push([key, entries]);
     }

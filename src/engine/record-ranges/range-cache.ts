@@ -12,7 +12,7 @@ import { invariant } from '../../base/errors.js';
 import { hashCollectionPrefix } from '../../base/key-mapping.js';
 import { LIMITS } from '../../base/limits.js';
 import { copyUnpooled } from '../../base/memory/retained-bytes.js';
-import type { RecordBlock } from './record-block.js';
+import type { PackedRecords } from './packed-records.js';
 
 /** A range is removed when more of its keys are written between two reads, so that later writes cost nothing. */
 const MAX_CHANGED_KEYS = 16;
@@ -25,11 +25,11 @@ export class CachedRange {
   readonly from: Buffer;
   readonly to: Buffer;
   /** All records from `from` up to, but excluding, `to`, except for the changes of `changedKeys`. */
-  readonly block: RecordBlock;
+  readonly block: PackedRecords;
   /** The keys that were written or removed after the block was built, in Latin-1. */
   readonly changedKeys: string[] = [];
 
-  constructor(index: RangeIndex, from: Buffer, to: Buffer, block: RecordBlock) {
+  constructor(index: RangeIndex, from: Buffer, to: Buffer, block: PackedRecords) {
     this.index = index;
     this.from = from;
     this.to = to;
@@ -94,13 +94,13 @@ export class RangeIndex {
   }
 
   /** Adds a range where there is none. */
-  add(from: Buffer, to: Buffer, block: RecordBlock): void {
+  add(from: Buffer, to: Buffer, block: PackedRecords): void {
     const bounds = copyUnpooled(Buffer.concat([from, to]));
     this.#insert(new CachedRange(this, bounds.subarray(0, from.length), bounds.subarray(from.length), block));
   }
 
   /** Gives a range a block that has all its changes. */
-  update(range: CachedRange, block: RecordBlock): void {
+  update(range: CachedRange, block: PackedRecords): void {
     this.remove(range);
     this.#insert(new CachedRange(this, range.from, range.to, block));
   }

@@ -10,9 +10,9 @@
 import { compareBytes, encodeLatin1 } from '../../base/encoding/short-bytes.js';
 import type { KeyMapping } from '../../base/key-mapping.js';
 import type { EngineRecord } from '../record.js';
-import type { BlockSlice, Engine, KeyRanks, RangeRequest, RecordRanges } from '../types.js';
+import type { BlockSlice, Engine, KeyRanks, RecordRanges, SliceRequest } from '../types.js';
+import { BlockBuilder, type PackedRecords } from './packed-records.js';
 import { type CachedRange, type RangeCache, RangeIndex } from './range-cache.js';
-import { BlockBuilder, type RecordBlock } from './record-block.js';
 
 /** A change copies its block, and a reply keeps it alive, so blocks are small. One that has grown to twice this is not kept. */
 const MAX_BLOCK_RECORDS = 256;
@@ -40,7 +40,7 @@ export class RangeReader implements RecordRanges {
     this.index = new RangeIndex(cache);
   }
 
-  read(request: RangeRequest): BlockSlice {
+  read(request: SliceRequest): BlockSlice {
     const { from, to, isReverse } = request;
     const range = isReverse ? this.index.findBefore(to) : this.index.findFrom(from);
     if (range === undefined || compareBytes(range.from, to) >= 0 || compareBytes(range.to, from) <= 0)
@@ -50,7 +50,7 @@ export class RangeReader implements RecordRanges {
     return toSlice(request, range.from, range.to, this.#readBlock(range));
   }
 
-  #readBlock(range: CachedRange): RecordBlock {
+  #readBlock(range: CachedRange): PackedRecords {
     if (range.changedKeys.length === 0) {
       this.index.touch(range);
       return range.block;
@@ -62,7 +62,7 @@ export class RangeReader implements RecordRanges {
     return block;
   }
 
-  #applyChanges({ block, changedKeys }: CachedRange): RecordBlock {
+  #applyChanges({ block, changedKeys }: CachedRange): PackedRecords {
     builder.begin();
     let next = 0;
     for (const name of [...new Set(changedKeys)].sort()) {
@@ -78,7 +78,7 @@ export class RangeReader implements RecordRanges {
   }
 
   /** Reads the first block of [from, to), which has no cached range. */
-  #load(request: RangeRequest, from: Buffer, to: Buffer): BlockSlice {
+  #load(request: SliceRequest, from: Buffer, to: Buffer): BlockSlice {
     const { isReverse, areEmpty, readCount } = request;
     const limit = Math.min(request.limit, MAX_BLOCK_RECORDS);
     const keys: Buffer[] = [];
@@ -119,13 +119,18 @@ function toPackedValue({ value, expiresAtMs }: EngineRecord): Buffer | undefined
 }
 
 /** Selects the requested records of a block, which has all records of [blockFrom, blockTo). */
-function toSlice(request: RangeRequest, blockFrom: Buffer, blockTo: Buffer, block: RecordBlock): BlockSlice {
+function toSlice(
+  request: SliceRequest,
+  blockFrom: Buffer,
+  blockTo: Buffer,
+  block: PackedRecords,
+): BlockSlice {
   const { from, to, isReverse, limit } = request;
   let first = compareBytes(from, blockFrom) <= 0 ? 0 : block.findRank(from);
   let end = compareBytes(to, blockTo) >= 0 ? block.count : block.findRank(to);
   if (isReverse) first = Math.max(first, end - limit);
   else end = Math.min(end, first + limit);
-  const rest: RangeRequest = {
+  const rest: SliceRequest = {
     from: isReverse ? from : blockTo,
     to: isReverse ? blockFrom : to,
     isReverse,

@@ -17,7 +17,7 @@ import { keyHashToSlot, slotToFirstKeyHash } from '../../base/slots.js';
 import { quoinExpire } from '../../commands/internal/buckets/quoin-expire.js';
 import type { EngineRecord } from '../../engine/record.js';
 import { getIntactRecord } from '../../engine/repair/damage.js';
-import type { BlockSlice, KeyRanks, OrderVisitor, RangeRequest } from '../../engine/types.js';
+import type { BlockSlice, KeyRanks, OrderVisitor, SliceRequest } from '../../engine/types.js';
 import {
   type CollectionId,
   collectionPrefix,
@@ -168,7 +168,7 @@ export class ElementSpace extends BucketKeySpace implements ElementKeySpace {
     });
   }
 
-  readRange(slot: number, request: RangeRequest): BlockSlice | undefined {
+  readRange(slot: number, request: SliceRequest): BlockSlice | undefined {
     // All replicas must charge a logged script of level 1 for the same steps.
     if (this.isMetered && !this.readMeter.isActive) return undefined;
     this.#requireIntact(slot);

@@ -46,7 +46,7 @@ export interface StoredStreamEntry {
 }
 
 /** An entry as it is stored. */
-export interface RangeEntry {
+export interface EncodedEntry {
   readonly encodedId: ByteSpan;
   readonly fields: readonly ByteSpan[];
 }
@@ -162,7 +162,7 @@ export class Stream {
     }));
   }
 
-  *iterateRange(start: StreamId, end: StreamId, limit: number, isReverse = false): Generator<RangeEntry> {
+  *iterateRange(start: StreamId, end: StreamId, limit: number, isReverse = false): Generator<EncodedEntry> {
     const range = this.#findRange(start, end, isReverse);
     if (range === undefined) return;
     for (const { name, value } of this.#entries.iterateRecords(limit, range)) {

@@ -15,8 +15,8 @@ import type {
   Engine,
   EngineKind,
   OrderedKeys,
-  RangeRequest,
   RecordRanges,
+  SliceRequest,
   VersionVisitor,
 } from '../../../engine/types.js';
 import type { KeyChangeRecord } from '../../../keyspace/change.js';
@@ -145,7 +145,7 @@ export class OverlayEngine implements Engine {
   }
 
   /** The stored engine's ranges are right for each collection that the trial has not written. */
-  #readRange(request: RangeRequest): BlockSlice | undefined {
+  #readRange(request: SliceRequest): BlockSlice | undefined {
     const { ranges } = this.#stored;
     if (ranges === undefined) return undefined;
     this.#writtenCollections ??= new Set(Array.from(this.#written.keys(), toCollectionPrefix));

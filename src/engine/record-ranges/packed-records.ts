@@ -14,7 +14,7 @@ import { copyUnpooled } from '../../base/memory/retained-bytes.js';
 
 const OFFSET_BYTES = 8;
 
-export class RecordBlock {
+export class PackedRecords {
   readonly count: number;
   readonly #bytes: Buffer;
   /** Where each record begins and its key ends, and then where the last one ends. */
@@ -98,14 +98,14 @@ export class BlockBuilder {
   }
 
   /** Adds the records [first, end) of another block. */
-  addFrom(block: RecordBlock, first: number, end: number): void {
+  addFrom(block: PackedRecords, first: number, end: number): void {
     if (first < end) block.copyTo(this.#writer, this.#offsets, first, end);
   }
 
   /** A block that will be kept gets memory of its own, which is slower to allocate than that of the pool. */
-  finish(isKept: boolean): RecordBlock {
+  finish(isKept: boolean): PackedRecords {
     this.#offsets.push(this.#writer.lengthBytes);
     const bytes = this.#writer.view();
-    return new RecordBlock(isKept ? copyUnpooled(bytes) : sliceBytes(bytes), this.#offsets);
+    return new PackedRecords(isKept ? copyUnpooled(bytes) : sliceBytes(bytes), this.#offsets);
   }
 }
