@@ -209,3 +209,23 @@ test.each([PRIMARY, RAFT])(
     expect(tooOld.outcome).toEqual({ refused: 'not-leader' });
   },
 );
+
+test('a replica does not wait for a read index whose entry the next primary lacks', () => {
+  const world = worldOf('lost read index');
+  const primary = world.leader();
+  expect(world.run('SET', 'k', 'kept')).toBe('+OK');
+  world.agree();
+  const others = othersThan(world, primary);
+  world.filter = ({ body }) => !body.includes('lost');
+  expect(world.run('SET', 'k', 'lost')).toBe('+OK');
+  const reads = others.map(({ replica }) => {
+    const read = world.request(['GET', 'k']);
+    replica.reads.enqueueFollowerRead(read);
+    return read;
+  });
+  world.pass(50);
+  expect(reads.flatMap(({ outcomes }) => outcomes)).toEqual([]);
+  primary.crash();
+  world.leader();
+  world.until('both reads have ended', () => reads.every(({ outcomes }) => outcomes.length > 0), 5000);
+});

@@ -595,6 +595,9 @@ export abstract class Replica<Read>
     // Only members are trusted to know their leader.
     if (effects.leadershipChanged || this.#isMember !== wasMember) this.#noteLeadership();
     for (const { id, index } of effects.readsReady) this.#reads.settle(id, index);
+    // The next primary may lack the entries that these reads wait for, and its log need never grow that long.
+    if (effects.leadershipChanged && this.core.primary !== undefined)
+      this.#reads.refuseAfter(this.appliedIndex);
     if (effects.committed.length > 0) this.state.committed.add(effects.committed, this.appliedIndex);
     for (const member of effects.snapshotsNeeded) this.#outgoing.needed(member, this.#term);
     // A long backlog of committed entries is applied in portions.

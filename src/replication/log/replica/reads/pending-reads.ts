@@ -92,7 +92,18 @@ export class PendingReads<Read> {
       this.#ready.push({ index, reads, barrier, next: 0 }, ...behind);
       return;
     }
-    for (const batch of [waiting, ...behind]) for (const read of batch.reads) this.#server.refuseRead(read);
+    for (const batch of [waiting, ...behind]) this.#refuse(batch);
+  }
+
+  /** Rejects the reads that wait for a later entry than this one. */
+  refuseAfter(index: number): void {
+    const ready = this.#ready.splice(0);
+    for (const batch of ready) if (batch.index <= index || batch.next > 0) this.#ready.push(batch);
+    for (const batch of ready) if (batch.index > index && batch.next === 0) this.#refuse(batch);
+  }
+
+  #refuse({ reads, barrier }: ReadBatch<Read>): void {
+    for (const read of reads) this.#server.refuseRead(read);
     barrier?.refused();
   }
 
