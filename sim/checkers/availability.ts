@@ -112,12 +112,16 @@ export class Availability {
     };
     for (const { id, server } of nodes) if (server?.status.ready() === true) this.#readyAtMs.set(id, nowMs);
     const healthy = new Set(nodes.filter((node) => this.#isHealthy(node)).map(({ id }) => id));
+    const filled = new Set(
+      nodes.filter((node) => healthy.has(node.id) && !this.#awaitsPeer(node)).map(({ id }) => id),
+    );
     this.#targets = this.#targets.filter((target) => {
+      const serving = target.bucket === EVENTUAL_BUCKET ? filled : healthy;
       const quorums = this.#findQuorums(views, target);
-      const isDue = quorums?.every((quorum) => this.#reaches(target.node.id, quorum, healthy)) === true;
+      const isDue = quorums?.every((quorum) => this.#reaches(target.node.id, quorum, serving)) === true;
       if (this.#isHolding && (!isDue || target.servedAtMs > 0)) return false;
       if (!isDue || this.#isExcused(target, quorums)) target.excusedAtMs = nowMs;
-      if (isDue) this.#check(target, quorums, healthy);
+      if (isDue) this.#check(target, quorums, serving);
       return true;
     });
     this.#checkedAtMs = nowMs;
@@ -146,6 +150,12 @@ export class Availability {
       ...(status.furtherLogs ?? []),
     ]);
     return logs.every(({ local }) => local?.isInDoubt !== true);
+  }
+
+  /** A node that has lost power serves no eventual reads until it has heard from all others (`docs/develop/consistency.md`). */
+  #awaitsPeer({ id, server }: ClusterNode): boolean {
+    if (server?.status.eventual.statistics()?.filling !== true) return false;
+    return this.#cluster.nodes.some((peer) => peer.state === 'down' || !this.#areConnected(id, peer.id));
   }
 
   #areConnected(one: string, other: string): boolean {
