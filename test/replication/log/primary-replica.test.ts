@@ -217,7 +217,7 @@ test('a replica does not wait for a read index whose entry the next primary lack
   world.agree();
   const others = othersThan(world, primary);
   world.filter = ({ body }) => !body.includes('lost');
-  expect(world.run('SET', 'k', 'lost')).toBe('+OK');
+  for (let n = 0; n < 5; n++) expect(world.run('SET', 'k', 'lost')).toBe('+OK');
   const reads = others.map(({ replica }) => {
     const read = world.request(['GET', 'k']);
     replica.reads.enqueueFollowerRead(read);
