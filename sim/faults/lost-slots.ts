@@ -27,7 +27,8 @@ export class LostSlots {
   /** The replicas of running processes, by node and log. */
   readonly #replicas = new Map<string, DataReplica>();
   readonly #lostSlots = new Set<number>();
-  readonly #changed = new Set<number>();
+  /** The number of the log in which each slot was changed. Every log of a group holds the slot. */
+  readonly #changed = new Map<number, number>();
   #isStopped = false;
   lost = 0;
 
@@ -70,9 +71,10 @@ export class LostSlots {
   }
 
   /** Returns the replica on a running node that holds the slot with its state. */
-  #holderOn({ id }: ClusterNode, slot: number): DataReplica | undefined {
+  #holderOn({ id }: ClusterNode, slot: number, logNumber?: number): DataReplica | undefined {
     for (const [name, replica] of this.#replicas) {
       const { failed, stateMissing, isMember, machine } = replica;
+      if (logNumber !== undefined && replica.logNumber !== logNumber) continue;
       if (name.startsWith(`${id}/`) && !failed && !stateMissing && isMember && machine.slotTable.isHeld(slot))
         return replica;
     }
@@ -122,7 +124,7 @@ export class LostSlots {
       const follower = holders.find(({ leading }) => !leading);
       // With fewer than three replicas there is no majority that agrees.
       if (holders.length < 3 || follower === undefined || this.#changed.has(slot)) continue;
-      this.#changed.add(slot);
+      this.#changed.set(slot, follower.logNumber);
       this.#cluster.faults.record('damage', getReplicaNode(follower));
       follower.machine.installRecord(0, Buffer.from(key), Buffer.from('-1'), 1, 0);
     }
@@ -137,9 +139,9 @@ export class LostSlots {
     const running = this.#cluster.running().map(({ id }) => id);
     for (const [name, { machine, isMember }] of this.#replicas)
       if (isMember && running.includes(name.split('/')[0]!) && machine.missingSlots.size > 0) return false;
-    return [...this.#changed].every((slot) => {
-      const digests = this.#holders(slot).map(({ machine }) => machine.contents.getDigest(slot));
-      return new Set(digests).size === 1;
+    return [...this.#changed].every(([slot, logNumber]) => {
+      const holders = this.#cluster.running().flatMap((node) => this.#holderOn(node, slot, logNumber) ?? []);
+      return new Set(holders.map(({ machine }) => machine.contents.getDigest(slot))).size === 1;
     });
   }
 
@@ -147,7 +149,7 @@ export class LostSlots {
     return [...this.#replicas]
       .filter(([, { machine }]) => machine.missingSlots.size > 0)
       .map(([name, { machine }]) => `${name} lacks ${[...machine.missingSlots].join()}`)
-      .concat(`changed: ${[...this.#changed].join()}`)
+      .concat(`changed: ${[...this.#changed.keys()].join()}`)
       .join('; ');
   }
 }
