@@ -104,7 +104,7 @@ export const SECTIONS: readonly Section[] = [
     conclusion: [
       'An application that moves from such a Redis keeps a quarter to two fifths of its rate of plain writes.',
       'Scripts cost the most: the rate limiter and a single BullMQ worker run at a fifth.',
-      'In return, a failover loses no acknowledged write. Reads of collections are not measured here.',
+      'In return, a failover loses no acknowledged write.',
     ],
     writtenFor: 'dc6cca58',
   }),
@@ -138,10 +138,10 @@ export const SECTIONS: readonly Section[] = [
       'One generator in Node.js loads both, and overwrites 100,000 keys, fields or members.',
     ],
     conclusion: [
-      "For SET and HSET the difference is within noise: Quoin's rounds of SET range from 5,100 to 11,100, and all of Valkey's lie between them.",
-      'Valkey is faster at ZADD in every round, and Quoin reaches about 70 % of its rate.',
+      "Quoin reaches about four fifths of Valkey's rate of SET and HSET. The rounds of SET overlap, and Valkey wins each round of HSET narrowly.",
+      'At ZADD it reaches less than half: each of three nodes changes three records and an ordered index for one member.',
     ],
-    writtenFor: '4fcf9fa4',
+    writtenFor: 'xvalkey',
   }),
   describePart(minimal, {
     heading: 'The same durability in a minimal server',
@@ -150,7 +150,10 @@ export const SECTIONS: readonly Section[] = [
       'Like the bucket `default` on three nodes, it replies when the leader and a follower have synced. It has no elections, checkpoints or recovery.',
       'Both get SET of 100,000 keys with values of 64 bytes.',
     ],
-    conclusion: [],
+    conclusion: [
+      'Elections, sessions, checkpoints and all the rest cost a third of the rate with 50 clients, and half with one.',
+    ],
+    writtenFor: 'xminimal',
   }),
   describePart(deployed, {
     heading: 'Latency as deployed',
@@ -159,7 +162,11 @@ export const SECTIONS: readonly Section[] = [
       "The table's title has both delays as they were measured. The client reaches its node without a delay, and its reads are linearizable.",
       'For the last column the nodes are much farther apart, and the latency is divided by their round trip.',
     ],
-    conclusion: [],
+    conclusion: [
+      'A read takes one round trip at the leader and at a follower alike, so reads need no routing.',
+      'A write takes a round trip and a sync at the leader. Through a follower it takes a second round trip, which clients that route by key save.',
+    ],
+    writtenFor: 'xdeployed',
   }),
   describePart(tail, {
     heading: 'Checkpoints and rests',
@@ -169,12 +176,18 @@ export const SECTIONS: readonly Section[] = [
       'Each round lasts one interval between checkpoints, which is a minute by default.',
       'The script is a rate limiter. Its clients connect to a cluster that has had no requests, and the warm rate is measured a few seconds later.',
     ],
-    conclusion: [],
+    conclusion: [
+      'With checkpoints this frequent, neither build shows a long pause, and their difference at p99.9 is within noise.',
+      "The median is about a millisecond higher in this build. The two ran one after the other, so a change in the machine's speed may have a part in that.",
+      'After a rest, scripts start at two thirds of their warm rate, where release 0.4.0 starts at a third.',
+    ],
+    writtenFor: 'xtail',
   }),
   describePart(cold, {
     heading: 'Reads from the disk',
     method: [
       "A single node starts with its files out of the system's file cache, as most of them are when the data is larger than memory.",
+      'Its scrubbing and its first search for expired keys are switched off, because they read all records in the background.',
       'One client reads random keys, and then the same keys again. Another client keeps reading one cached key meanwhile.',
       "The bytes are those that Linux reports for the node's process. A virtual disk may answer from its host's cache.",
     ],
