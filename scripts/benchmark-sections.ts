@@ -117,7 +117,12 @@ export const SECTIONS: readonly Section[] = [
       "In the second table the node has the smallest memory budget. Its data exceeds its own cache, and fits into the system's file cache.",
       'The clients count the bytes of each reply instead of parsing it, which leaves the processors to the servers.',
     ],
-    conclusion: [],
+    conclusion: [
+      "Collections in [the node's cache](internals/decisions/storage/cached-ranges.md) are read at a fifth to three tenths of Redis's rate. Quoin's first round was much slower than the others.",
+      'A script passes through the log even if it only reads, and writes beside the reads take the same processors: both lower the ratio, to between a tenth and a fifth in most rows.',
+      "Beyond the cache each element is looked up in the store, and the rate is below a tenth of Redis's. A large union takes three times as long as in Redis.",
+    ],
+    writtenFor: '949fd8c2',
   }),
   describePart(sizes, {
     heading: 'Large collections',
@@ -141,7 +146,7 @@ export const SECTIONS: readonly Section[] = [
       "Quoin reaches about four fifths of Valkey's rate of SET and HSET. The rounds of SET overlap, and Valkey wins each round of HSET narrowly.",
       'At ZADD it reaches less than half: each of three nodes changes three records and an ordered index for one member.',
     ],
-    writtenFor: 'xvalkey',
+    writtenFor: 'f806f09f',
   }),
   describePart(minimal, {
     heading: 'The same durability in a minimal server',
@@ -153,7 +158,7 @@ export const SECTIONS: readonly Section[] = [
     conclusion: [
       'Elections, sessions, checkpoints and all the rest cost a third of the rate with 50 clients, and half with one.',
     ],
-    writtenFor: 'xminimal',
+    writtenFor: 'b815353f',
   }),
   describePart(deployed, {
     heading: 'Latency as deployed',
@@ -166,7 +171,7 @@ export const SECTIONS: readonly Section[] = [
       'A read takes one round trip at the leader and at a follower alike, so reads need no routing.',
       'A write takes a round trip and a sync at the leader. Through a follower it takes a second round trip, which clients that route by key save.',
     ],
-    writtenFor: 'xdeployed',
+    writtenFor: '73be30e3',
   }),
   describePart(tail, {
     heading: 'Checkpoints and rests',
@@ -181,7 +186,7 @@ export const SECTIONS: readonly Section[] = [
       "The median is about a millisecond higher in this build. The two ran one after the other, so a change in the machine's speed may have a part in that.",
       'After a rest, scripts start at two thirds of their warm rate, where release 0.4.0 starts at a third.',
     ],
-    writtenFor: 'xtail',
+    writtenFor: 'aeabbafd',
   }),
   describePart(cold, {
     heading: 'Reads from the disk',
@@ -191,7 +196,12 @@ export const SECTIONS: readonly Section[] = [
       'One client reads random keys, and then the same keys again. Another client keeps reading one cached key meanwhile.',
       "The bytes are those that Linux reports for the node's process. A virtual disk may answer from its host's cache.",
     ],
-    conclusion: [],
+    conclusion: [
+      'A read that misses the file cache takes two pages from the disk.',
+      'The node waits for them on its event loop, so the other client is delayed as much as the reader: here by a tenth of a millisecond.',
+      'On a disk that needs a millisecond, each such read costs all clients of the node about that much.',
+    ],
+    writtenFor: '9f608f30',
   }),
   describePart(restart, {
     heading: 'Disk writes and restarts',
@@ -201,7 +211,13 @@ export const SECTIONS: readonly Section[] = [
       'The node is killed shortly before a checkpoint would end, when it has the most log to replay. The clean stop follows a short burst of writes.',
       "A start lasts until the node answers a read. Its files are in the system's file cache.",
     ],
-    conclusion: [],
+    conclusion: [
+      'With ten times the keys a write costs the disk four times as much, since nearly every record of a checkpoint then changes a page of its own.',
+      'A start after a kill at the worst moment takes seconds, and longer in the larger store, whose replay finds fewer records in memory.',
+      'There, a stop after writes at full speed also uses up its five seconds, and the next start completes the checkpoint.',
+      'The disk bytes come from one cycle for each size, and the times of the larger store from one round.',
+    ],
+    writtenFor: 'e9da2460',
   }),
   describePart(footprint, {
     heading: 'Memory',
