@@ -118,8 +118,10 @@ export const SECTIONS: readonly Section[] = [
       'The clients count the bytes of each reply instead of parsing it, which leaves the processors to the servers.',
     ],
     conclusion: [
-      "Collections in [the node's cache](internals/decisions/storage/cached-ranges.md) are read at a fifth to three tenths of Redis's rate. Quoin's first round was much slower than the others.",
-      'A script passes through the log even if it only reads, and writes beside the reads take the same processors: both lower the ratio, to between a tenth and a fifth in most rows.',
+      "Collections in [the node's cache](internals/decisions/storage/cached-ranges.md) are read at a fifth to three tenths of Redis's rate.",
+      "Quoin's first round was much slower than the others.",
+      'A script passes through the log even if it only reads, and writes beside the reads take the same processors.',
+      'Both lower the ratio, to between a tenth and a fifth in most rows.',
       "Beyond the cache each element is looked up in the store, and the rate is below a tenth of Redis's. A large union takes three times as long as in Redis.",
     ],
     writtenFor: '949fd8c2',
