@@ -2,6 +2,7 @@
  * Redis keeps small sets of integers sorted by value, and small sorted sets by score, and scans both in one step. It promises no
  * order, but programs have come to rely on this one. The limits are Redis's defaults.
  */
+import type { ByteSpan } from '../base/encoding/byte-span.js';
 import { getLevel } from '../base/levels.js';
 import { parseInteger } from '../keyspace/arguments.js';
 import type { Section } from '../types/collections/section.js';
@@ -11,7 +12,7 @@ import type { SortedSet } from '../types/sorted-set.js';
 import type { ExecutionContext } from './definition.js';
 
 const ORDER_LEVEL = 3;
-export const MAX_ORDERED_INTEGERS = 512;
+const MAX_ORDERED_INTEGERS = 512;
 const MAX_SCORED_MEMBERS = 128;
 const MAX_SCORED_MEMBER_BYTES = 64;
 
@@ -41,6 +42,28 @@ export function orderSetMembers(context: ExecutionContext, members: Buffer[]): B
     .map((member) => ({ member, value: parseInteger(member)! }))
     .sort((left, right) => (left.value < right.value ? -1 : 1))
     .map(({ member }) => member);
+}
+
+/** Visits the members of a set in the order of `orderSetMembers`. */
+export function forEachInSetOrder(
+  context: ExecutionContext,
+  set: MemberSet,
+  visit: (member: ByteSpan | Buffer) => void,
+): void {
+  if (set.size > MAX_ORDERED_INTEGERS) {
+    set.forEachMember(visit);
+    return;
+  }
+  const spans: ByteSpan[] = [];
+  set.forEachMember((member) => spans.push(member));
+  const mayBeIntegers = spans.length > 0 && isInteger(spans[0]!.toBuffer());
+  const members = mayBeIntegers
+    ? orderSetMembers(
+        context,
+        spans.map((span) => span.toBuffer()),
+      )
+    : spans;
+  for (const member of members) visit(member);
 }
 
 /** Returns the members by value, or undefined unless this is a small set of integers. */

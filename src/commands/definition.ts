@@ -57,14 +57,14 @@ export interface ExecutionContext extends ReplyDestination {
   readonly keyspace: KeySpace;
   /** The group's time: the leader's clock as recorded in the log (writes), or the leader's current clock (reads). */
   readonly nowMs: number;
-  readonly bucketId?: number;
+  readonly bucketId?: number | undefined;
   /**
    * The level that selects between old and new behaviour: that of the command's log entry, or of the node outside a log. Absent:
    * the first.
    */
   readonly level?: number;
   /** Seed for commands with random results. It differs between reads, and is their only source of randomness. */
-  readonly seed?: number;
+  readonly seed?: number | undefined;
   /** Absent where commands run on a key space without a group. */
   readonly control?: GroupControl;
   /** Runs scripts; absent where none can run. */

@@ -69,6 +69,31 @@ export class ReplyPacker {
   }
 }
 
+/**
+ * A packed reply that is encoded only when its chunks are needed. Until then its strings are spans of the records that were read,
+ * from which the RESP writer and scripts copy directly.
+ */
+export class SpanReply extends PackedReply {
+  readonly members: readonly ReplyMember[];
+
+  constructor(shape: ReplyShape, members: readonly ReplyMember[], { valueCount, estimatedBytes }: ReplySize) {
+    super(shape, [], { count: members.length, valueCount, estimatedBytes });
+    this.members = members;
+  }
+
+  override get chunks(): readonly Buffer[] {
+    if (this.encoded.length === 0)
+      this.encoded = new ReplyPacker(this.shape, this.members).finish(this).chunks;
+    return this.encoded;
+  }
+}
+
+/** Replaces the spans of a member by buffers. */
+export function toMemberReply(member: ReplyMember): Reply {
+  if (member instanceof ByteSpan) return member.toBuffer();
+  return isMemberList(member) ? member.map(toMemberReply) : member;
+}
+
 /** Packs a reply that has many small values, and returns any other as it is. */
 export function packReply(reply: Reply): Reply {
   const aggregate = splitAggregate(reply);
@@ -101,6 +126,7 @@ function mapMembers(reply: Reply, convert: (member: Reply) => Reply): Reply {
 
 /** Returns the reply without any packed part. */
 export function unpackReply(reply: Reply): Reply {
+  if (reply instanceof SpanReply) return createAggregate(reply.shape, reply.members.map(toMemberReply));
   if (reply instanceof PackedReply)
     return createAggregate(reply.shape, [...readPackedMembers(reply, readReply)]);
   return hasPackedPart(reply) ? mapMembers(reply, unpackReply) : reply;

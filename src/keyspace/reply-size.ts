@@ -62,7 +62,11 @@ export function countReplyValues(reply: Reply): number {
 }
 
 export function isWorthPacking(valueCount: number, estimatedBytes: number): boolean {
-  return valueCount >= MIN_PACKED_VALUES && estimatedBytes < valueCount * MAX_PACKED_VALUE_BYTES;
+  return valueCount >= MIN_PACKED_VALUES && hasSmallValues(valueCount, estimatedBytes);
+}
+
+export function hasSmallValues(valueCount: number, estimatedBytes: number): boolean {
+  return estimatedBytes < valueCount * MAX_PACKED_VALUE_BYTES;
 }
 
 export function hasPackedPart(reply: Reply): boolean {

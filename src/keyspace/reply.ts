@@ -114,7 +114,7 @@ export type ReplyShape = 'array' | 'set' | 'map' | 'nestedMap' | 'pairs';
  */
 export class PackedReply {
   readonly shape: ReplyShape;
-  readonly chunks: readonly Buffer[];
+  protected encoded: readonly Buffer[];
   /** The number of members. A pair counts once. */
   readonly count: number;
   /** What `reply-size.ts` computes for the unpacked reply. */
@@ -122,10 +122,13 @@ export class PackedReply {
   readonly estimatedBytes: number;
   constructor(shape: ReplyShape, chunks: readonly Buffer[], size: Omit<PackedReply, 'shape' | 'chunks'>) {
     this.shape = shape;
-    this.chunks = chunks;
+    this.encoded = chunks;
     this.count = size.count;
     this.valueCount = size.valueCount;
     this.estimatedBytes = size.estimatedBytes;
+  }
+  get chunks(): readonly Buffer[] {
+    return this.encoded;
   }
 }
 

@@ -16,12 +16,6 @@ import { decodeMember, decodeMemberSpan, memberName } from './members.js';
 const FIELDS = 1;
 const EXPIRES = Buffer.from([1]);
 
-export interface HashEntry {
-  readonly field: ByteSpan;
-  readonly value: ByteSpan;
-  readonly expiresAtMs: number;
-}
-
 export class Hash {
   readonly #collection: Collection;
   readonly fields: Section;
@@ -85,21 +79,23 @@ export class Hash {
     return wasThere;
   }
 
-  /** Yields the live fields. */
-  *entries(): Generator<HashEntry> {
-    for (const { name, value, expiresAtMs } of this.fields.iterateRecords())
-      if (value !== undefined && this.#isLive(expiresAtMs))
-        yield { field: decodeMemberSpan(name), value, expiresAtMs };
+  /** Visits the live fields. */
+  forEachField(visit: (field: ByteSpan, value: ByteSpan, expiresAtMs: number) => void): void {
+    this.fields.forEachRecord((name, value, expiresAtMs) => {
+      if (value !== undefined && this.#isLive(expiresAtMs)) visit(decodeMemberSpan(name), value, expiresAtMs);
+    });
   }
 
   /** Returns the names of the live fields. */
   names(): Buffer[] {
-    return [...this.iterateNames()];
+    const names: Buffer[] = [];
+    this.forEachName((name) => names.push(name));
+    return names;
   }
 
-  *iterateNames(): Generator<Buffer> {
-    if (this.#mayExpire) for (const { field } of this.entries()) yield field.toBuffer();
-    else for (const name of this.fields.iterateNames()) yield decodeMember(name);
+  forEachName(visit: (field: Buffer) => void): void {
+    if (this.#mayExpire) this.forEachField((field) => visit(field.toBuffer()));
+    else for (const name of this.fields.iterateNames()) visit(decodeMember(name));
   }
 
   /** Runs work that adds up to `count` fields. */

@@ -159,15 +159,17 @@ export class List {
 
   /** Up to `count` elements from this rank on. */
   range(rank: number, count: number): Buffer[] {
-    return Array.from(this.iterateRange(rank, count), (value) => value.toBuffer());
+    const values: Buffer[] = [];
+    this.forEachInRange(rank, count, (value) => values.push(value.toBuffer()));
+    return values;
   }
 
-  *iterateRange(rank: number, count: number): Generator<ByteSpan> {
+  forEachInRange(rank: number, count: number, visit: (value: ByteSpan) => void): void {
     if (count <= 0 || rank >= this.length) return;
     // A range from the start includes the positions of later pushes, so it stays cached.
     const from = rank === 0 ? START : this.#elements.nameAt(rank);
     if (from === undefined) return;
-    for (const { value } of this.#elements.iterateRecords(count, { from })) yield requireValue(value);
+    this.#elements.forEachRecord((_name, value) => visit(requireValue(value)), count, { from });
   }
 
   all(): Buffer[] {

@@ -98,13 +98,12 @@ export class MemberSet {
 
   all(): Buffer[] {
     const members: Buffer[] = [];
-    for (const member of this.iterate()) members.push(member.toBuffer());
+    this.forEachMember((member) => members.push(member.toBuffer()));
     return members;
   }
 
-  *iterate(): Generator<ByteSpan> {
-    for (const { name } of this.members.iterateRecords(undefined, { areEmpty: true }))
-      yield decodeMemberSpan(name);
+  forEachMember(visit: (member: ByteSpan) => void): void {
+    this.members.forEachRecord((name) => visit(decodeMemberSpan(name)), undefined, { areEmpty: true });
   }
 
   /** To be called once, after all changes. */

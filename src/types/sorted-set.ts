@@ -6,7 +6,7 @@
  *
  * Every range, whether of ranks, scores or members, becomes a span of ranks first.
  */
-import { ByteSpan } from '../base/encoding/byte-span.js';
+import type { ByteSpan } from '../base/encoding/byte-span.js';
 import { concatBytes } from '../base/encoding/short-bytes.js';
 import type { KeySpace } from '../keyspace/key-space.js';
 import { ErrorReply } from '../keyspace/reply.js';
@@ -17,7 +17,7 @@ import {
   replaceCollection,
 } from './collections/collection.js';
 import { ELEMENTS_LOST } from './collections/command-rejection.js';
-import type { Section, SectionRecord } from './collections/section.js';
+import type { RecordVisitor, Section } from './collections/section.js';
 import { decodeMember, memberName, orderByName } from './members.js';
 import {
   bytesAfter,
@@ -225,41 +225,47 @@ export class SortedSet {
 
   /** Returns up to `limit` members of a span, the last one first if `isReverse`. */
   members(span: Span, isReverse = false, limit = Number.POSITIVE_INFINITY): SortedSetMember[] {
-    return [...this.iterateMembers(span, isReverse, limit)];
+    const members: SortedSetMember[] = [];
+    this.forEachMember(
+      span,
+      isReverse,
+      (member, score) => members.push({ member: member.toBuffer(), score }),
+      limit,
+    );
+    return members;
   }
 
-  *iterateMembers(
+  forEachMember(
     span: Span,
     isReverse: boolean,
+    visit: (member: ByteSpan, score: number) => void,
     limit = Number.POSITIVE_INFINITY,
-  ): Generator<SortedSetMember> {
+  ): void {
     const count = Math.min(limit, span.end - span.first);
     const trustsOrder = count >= MIN_TRUSTING_MEMBERS && this.#hasAllScores();
-    for (const { name } of this.#iterateOrder(span, isReverse, count)) {
-      const member = name.skip(SCORE_BYTES).toBuffer();
+    this.#forEachInOrder(span, isReverse, count, (name) => {
+      const member = name.skip(SCORE_BYTES);
       const sorted = trustsOrder ? decodeSortableScore(name) : 0;
       // The order has -0 as 0.
-      const score = sorted === 0 ? this.getScore(member) : sorted;
+      const score = sorted === 0 ? this.getScore(member.toBuffer()) : sorted;
       if (score === undefined) throw ELEMENTS_LOST;
-      yield { member, score };
-    }
+      visit(member, score);
+    });
   }
 
-  /** Like `iterateMembers`, without the scores. */
-  *iterateNames(span: Span, isReverse: boolean): Generator<ByteSpan> {
-    if (this.#collection.level < SCORES_FROM_ORDER_LEVEL)
-      for (const { member } of this.iterateMembers(span, isReverse)) yield new ByteSpan(member);
+  /** Like `forEachMember`, without the scores. */
+  forEachName(span: Span, isReverse: boolean, visit: (member: ByteSpan) => void): void {
+    if (this.#collection.level < SCORES_FROM_ORDER_LEVEL) this.forEachMember(span, isReverse, visit);
     else
-      for (const { name } of this.#iterateOrder(span, isReverse, span.end - span.first))
-        yield name.skip(SCORE_BYTES);
+      this.#forEachInOrder(span, isReverse, span.end - span.first, (name) => visit(name.skip(SCORE_BYTES)));
   }
 
-  #iterateOrder({ first, end }: Span, isReverse: boolean, count: number): Iterable<SectionRecord> {
-    if (count <= 0) return [];
+  #forEachInOrder({ first, end }: Span, isReverse: boolean, count: number, visit: RecordVisitor): void {
+    if (count <= 0) return;
     const range = isReverse
       ? { to: end >= this.size ? undefined : this.#order.nameAt(end), isReverse, areEmpty: true }
       : { from: first === 0 ? NOTHING : this.#order.nameAt(first)!, areEmpty: true };
-    return this.#order.iterateRecords(count, range);
+    this.#order.forEachRecord(visit, count, range);
   }
 
   /** Returns whether the scores in the order may be used without a look at their records, which finds those that are lost. */

@@ -102,7 +102,7 @@ test('a stream id has the same text, whether it is decoded first or not', () => 
     fc.property(half, half, (ms, sequence) => {
       const id = streamId(ms, sequence);
       const bytes = Buffer.concat([Buffer.of(1), encodeStreamId(id)]);
-      return formatEncodedId(new ByteSpan(bytes, 1)).equals(formatStreamId(id));
+      return formatEncodedId(new ByteSpan(bytes, 1)).toBuffer().equals(formatStreamId(id));
     }),
   );
 });

@@ -17,9 +17,9 @@ export const hgetall = defineCommand({
   syntax: 'key',
   complexity: 'O(N) for N fields',
   estimateElements: (sizes, args) => sizes.count(args[0]!),
-  execute: (context, args) =>
-    new ReplyBuilder(context, 'map').build(
-      Hash.find(context.keyspace, args[0]!)?.entries(),
-      ({ field, value }) => [field, value],
-    ),
+  execute(context, args) {
+    const reply = new ReplyBuilder(context, 'map');
+    Hash.find(context.keyspace, args[0]!)?.forEachField((field, value) => reply.add([field, value]));
+    return reply.finish();
+  },
 });

@@ -16,6 +16,9 @@ export const hvals = defineCommand({
   syntax: 'key',
   complexity: 'O(N) for N fields',
   estimateElements: (sizes, args) => sizes.count(args[0]!),
-  execute: (context, args) =>
-    new ReplyBuilder(context).build(Hash.find(context.keyspace, args[0]!)?.entries(), ({ value }) => value),
+  execute(context, args) {
+    const reply = new ReplyBuilder(context);
+    Hash.find(context.keyspace, args[0]!)?.forEachField((_field, value) => reply.add(value));
+    return reply.finish();
+  },
 });

@@ -26,9 +26,9 @@ export function loadValue(
     case 'string':
       return { type, value: readString(keyspace, key, record) };
     case 'hash': {
-      const fields = Array.from(
-        Hash.find(keyspace, key)?.entries() ?? [],
-        ({ field, value, expiresAtMs }) => ({
+      const fields: DumpedField[] = [];
+      Hash.find(keyspace, key)?.forEachField((field, value, expiresAtMs) =>
+        fields.push({
           field: field.toBuffer(),
           value: value.toBuffer(),
           expiresAtMs: withFieldExpiries ? expiresAtMs : 0,

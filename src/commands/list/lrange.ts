@@ -41,7 +41,9 @@ export const lrange = defineCommand({
     const list = List.find(keyspace, args[0]!);
     if (list === undefined) return [];
     const { first, end } = resolveRanks(list, args);
-    return new ReplyBuilder(context).build(list.iterateRange(first, end - first), (value) => value);
+    const reply = new ReplyBuilder(context);
+    list.forEachInRange(first, end - first, (value) => reply.add(value));
+    return reply.finish();
   },
 });
 

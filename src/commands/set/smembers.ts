@@ -1,9 +1,8 @@
 /** SMEMBERS key */
 
-import { SetReply } from '../../keyspace/reply.js';
 import { ReplyBuilder } from '../../keyspace/reply-builder.js';
 import { MemberSet } from '../../types/member-set.js';
-import { MAX_ORDERED_INTEGERS, orderSetMembers } from '../compact-order.js';
+import { forEachInSetOrder } from '../compact-order.js';
 import { defineCommand } from '../definition.js';
 import { ONE_KEY } from '../shapes.js';
 
@@ -21,8 +20,8 @@ export const smembers = defineCommand({
   estimateElements: (sizes, args) => sizes.count(args[0]!),
   execute(context, args) {
     const set = MemberSet.find(context.keyspace, args[0]!);
-    if (set === undefined || set.size <= MAX_ORDERED_INTEGERS)
-      return new SetReply(orderSetMembers(context, set?.all() ?? []));
-    return new ReplyBuilder(context, 'set').build(set.iterate(), (member) => member);
+    const reply = new ReplyBuilder(context, 'set');
+    if (set !== undefined) forEachInSetOrder(context, set, (member) => reply.add(member));
+    return reply.finish();
   },
 });

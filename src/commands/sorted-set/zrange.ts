@@ -7,8 +7,8 @@ import {
   parseInteger,
   SYNTAX_ERROR,
 } from '../../keyspace/arguments.js';
-import { DoubleReply, ErrorReply, type Reply } from '../../keyspace/reply.js';
-import { ReplyBuilder, type ReplyDestination } from '../../keyspace/reply-builder.js';
+import { DoubleReply, ErrorReply, PairsReply, type Reply } from '../../keyspace/reply.js';
+import { ReplyBuilder } from '../../keyspace/reply-builder.js';
 import type { CollectionSizes } from '../../types/collections/collection-sizes.js';
 import { SortedSet, type SortedSetMember, type Span } from '../../types/sorted-set.js';
 import { type CommandDefinition, defineCommand } from '../definition.js';
@@ -100,16 +100,9 @@ function estimateRange(sizes: CollectionSizes, args: readonly Buffer[], form: Fo
   return estimateSpan(sizes, args[0]!, findRest, limit < 0 ? undefined : limit);
 }
 
-export function membersReply(
-  members: Iterable<SortedSetMember>,
-  withScores: boolean,
-  destination: ReplyDestination = {},
-): Reply {
-  if (!withScores) return new ReplyBuilder(destination).build(members, ({ member }) => member);
-  return new ReplyBuilder(destination, 'pairs').build(members, ({ member, score }) => [
-    member,
-    new DoubleReply(score),
-  ]);
+export function membersReply(members: readonly SortedSetMember[], withScores: boolean): Reply {
+  if (!withScores) return members.map(({ member }) => member);
+  return new PairsReply(members.map(({ member, score }) => [member, new DoubleReply(score)]));
 }
 
 type Details = Pick<CommandDefinition, 'name' | 'id' | 'since' | 'summary' | 'syntax'>;
@@ -135,8 +128,11 @@ function defineRange(form: Form, details: Details): CommandDefinition {
       const { isReverse, withScores } = request;
       if (set === undefined) return membersReply([], withScores);
       const span = selectSpan(set, request);
-      if (withScores) return membersReply(set.iterateMembers(span, isReverse), true, context);
-      return new ReplyBuilder(context).build(set.iterateNames(span, isReverse), (member) => member);
+      const reply = new ReplyBuilder(context, withScores ? 'pairs' : 'array');
+      if (withScores)
+        set.forEachMember(span, isReverse, (member, score) => reply.add([member, new DoubleReply(score)]));
+      else set.forEachName(span, isReverse, (member) => reply.add(member));
+      return reply.finish();
     },
   });
 }

@@ -1,15 +1,32 @@
 /** Replies that several commands on streams share. */
 import { quoteArg } from '../../keyspace/arguments.js';
-import { ErrorReply, type Reply, type ReplyMember } from '../../keyspace/reply.js';
-import type { EncodedEntry, StoredStreamEntry } from '../../types/stream/stream.js';
-import { formatEncodedId, formatStreamId } from '../../types/stream/stream-id.js';
+import { ErrorReply, type Reply } from '../../keyspace/reply.js';
+import { ReplyBuilder, type ReplyDestination } from '../../keyspace/reply-builder.js';
+import type { StoredStreamEntry, Stream } from '../../types/stream/stream.js';
+import { formatEncodedId, formatStreamId, type StreamId } from '../../types/stream/stream-id.js';
 
 export function entryReply({ id, fields }: StoredStreamEntry): Reply {
   return [formatStreamId(id), fields];
 }
 
-export function encodedEntryReply({ encodedId, fields }: EncodedEntry): ReplyMember {
-  return [formatEncodedId(encodedId), fields];
+/** The ids from `start` to `end`, both included, and the greatest number of entries. */
+export interface EntryRange {
+  readonly start: StreamId;
+  readonly end: StreamId;
+  readonly count: number;
+}
+
+export function buildRangeReply(
+  destination: ReplyDestination,
+  stream: Stream,
+  { start, end, count }: EntryRange,
+  isReverse = false,
+): Reply {
+  const reply = new ReplyBuilder(destination);
+  stream.forEachInRange(start, end, count, isReverse, (id, fields) =>
+    reply.add([formatEncodedId(id), fields]),
+  );
+  return reply.finish();
 }
 
 export function invalid(message: string): ErrorReply {

@@ -8,13 +8,12 @@ import {
   SYNTAX_ERROR,
 } from '../../keyspace/arguments.js';
 import { ErrorReply, NULL_ARRAY } from '../../keyspace/reply.js';
-import { ReplyBuilder } from '../../keyspace/reply-builder.js';
 import { Stream } from '../../types/stream/stream.js';
-import { parseEnd, parseStart, type StreamId } from '../../types/stream/stream-id.js';
+import { parseEnd, parseStart } from '../../types/stream/stream-id.js';
 import { type CommandDefinition, defineCommand } from '../definition.js';
 import { ONE_KEY } from '../shapes.js';
 import { estimateRange } from './estimates.js';
-import { encodedEntryReply, toValidationError } from './replies.js';
+import { buildRangeReply, type EntryRange, toValidationError } from './replies.js';
 
 export const xlen = defineCommand({
   ...ONE_KEY,
@@ -31,13 +30,7 @@ export const xlen = defineCommand({
   execute: ({ keyspace }, args) => Stream.find(keyspace, args[0]!)?.length ?? 0,
 });
 
-interface Range {
-  readonly start: StreamId;
-  readonly end: StreamId;
-  readonly count: number;
-}
-
-function parse(args: readonly Buffer[], isReverse: boolean): Range | ErrorReply {
+function parse(args: readonly Buffer[], isReverse: boolean): EntryRange | ErrorReply {
   const start = parseStart(args[isReverse ? 2 : 1]!);
   if (start instanceof ErrorReply) return start;
   const end = parseEnd(args[isReverse ? 1 : 2]!);
@@ -79,10 +72,7 @@ function defineRange(
       const stream = Stream.find(keyspace, args[0]!);
       if (stream === undefined) return [];
       if (range.count === 0) return NULL_ARRAY;
-      return new ReplyBuilder(context).build(
-        stream.iterateRange(range.start, range.end, range.count, isReverse),
-        encodedEntryReply,
-      );
+      return buildRangeReply(context, stream, range, isReverse);
     },
   });
 }

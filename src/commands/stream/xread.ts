@@ -1,7 +1,6 @@
 /** XREAD [COUNT count] [BLOCK milliseconds] STREAMS key [key ...] id [id ...]. `execute` never waits. */
 
 import { ErrorReply, isArrayReply, NestedMapReply, NULL_ARRAY, type Reply } from '../../keyspace/reply.js';
-import { ReplyBuilder } from '../../keyspace/reply-builder.js';
 import { Stream } from '../../types/stream/stream.js';
 import { MAX_ID } from '../../types/stream/stream-id.js';
 import { defineCommand } from '../definition.js';
@@ -9,7 +8,7 @@ import { MOVING_KEYS } from '../shapes.js';
 import { getBlockingRead } from './blocking-reads.js';
 import { estimateRead } from './estimates.js';
 import { getReadKeyShape, parseReadRequest } from './read-request.js';
-import { encodedEntryReply, toValidationError } from './replies.js';
+import { buildRangeReply, toValidationError } from './replies.js';
 
 export const xread = defineCommand({
   ...MOVING_KEYS,
@@ -35,10 +34,7 @@ export const xread = defineCommand({
       const stream = Stream.find(keyspace, key);
       const id = request.ids[n];
       if (stream === undefined || typeof id !== 'bigint') continue;
-      const entries = new ReplyBuilder(context).build(
-        stream.iterateRange(id + 1n, MAX_ID, request.count),
-        encodedEntryReply,
-      );
+      const entries = buildRangeReply(context, stream, { start: id + 1n, end: MAX_ID, count: request.count });
       if (!isArrayReply(entries) || entries.length > 0) found.push([key, entries]);
     }
     return found.length === 0 ? NULL_ARRAY : new NestedMapReply(found);

@@ -1,20 +1,23 @@
 /** Converts replies of commands to values of scripts, and the results of scripts to replies, as Redis does. */
 
+import { ByteSpan } from '../../base/encoding/byte-span.js';
 import { encodeLatin1 } from '../../base/encoding/short-bytes.js';
 import { LIMITS } from '../../base/limits.js';
+import { SpanReply } from '../../keyspace/packed-replies.js';
 import {
   BigNumberReply,
   DoubleReply,
   ErrorReply,
   FormattedReply,
-  isArrayReply,
+  isMemberList,
   MapReply,
-  NestedMapReply,
   NullArray,
-  PairsReply,
   type Reply,
+  type ReplyMember,
+  type ReplyShape,
   SetReply,
   SimpleString,
+  splitAggregate,
   VerbatimReply,
 } from '../../keyspace/reply.js';
 import type { Spend } from '../../keyspace/undo-list.js';
@@ -23,66 +26,90 @@ import { NULL_POINTER } from '../../lua/pointer.js';
 import { LuaTable } from '../../lua/table.js';
 import type { LuaValue } from '../../lua/values.js';
 import { formatScore } from '../../types/scores.js';
+import { SpanDecoder } from './span-decoder.js';
 
 /** Deeper results are cut off: a table may contain itself. */
 const MAX_DEPTH = 100;
 const TOO_DEEP = ErrorReply.of('WRONG_ARGUMENTS', 'reached lua stack limit');
 /** What each member adds to the size of a reply, besides its bytes. */
 const BYTES_PER_MEMBER = 32;
+const BYTES_PER_TABLE = 64;
 
 function field(name: string, value: LuaValue): LuaTable {
   return new LuaTable([], 1).with(name, value);
 }
 
-/** Converts the reply of a command to a Lua value. `protocol` is the RESP version that the script has chosen. */
-export function toLuaValue(reply: Reply, protocol: 2 | 3, level: number, spend: Spend): LuaValue {
-  const isNew = protocol === 3;
-  if (Buffer.isBuffer(reply)) {
-    spend(reply.length + 32);
-    return reply.toString('latin1');
-  }
-  if (reply === null || reply instanceof NullArray) return isNew ? undefined : false;
-  if (typeof reply === 'number') return reply;
-  if (typeof reply === 'bigint') return Number(reply);
-  if (typeof reply === 'boolean') return isNew ? reply : Number(reply);
-  if (reply instanceof SimpleString) return field('ok', reply.text);
-  if (reply instanceof ErrorReply) return field('err', reply.text);
-  const convert = (member: Reply): LuaValue => toLuaValue(member, protocol, level, spend);
-  if (reply instanceof DoubleReply) {
-    if (isNew) return field('double', reply.value);
-    // Level 1 has JavaScript's `Infinity` instead of `inf`.
-    return level >= 2 ? formatScore(reply.value) : String(reply.value);
-  }
-  if (reply instanceof VerbatimReply) {
-    const text = Buffer.from(reply.text).toString('latin1');
-    return isNew ? field('verbatim_string', field('format', 'txt').with('string', text)) : text;
-  }
-  if (reply instanceof MapReply) {
-    if (!isNew) return (reply instanceof NestedMapReply ? toLuaList : toFlatLuaList)(reply.entries, convert);
-    const map = new LuaTable();
-    for (const [key, value] of reply.entries) map.set(convert(key) ?? NULL_POINTER, convert(value));
-    return field('map', map);
-  }
-  if (reply instanceof PairsReply) return (isNew ? toLuaList : toFlatLuaList)(reply.pairs, convert);
-  if (reply instanceof SetReply) {
-    if (!isNew) return toLuaList(reply.members, convert);
-    const set = new LuaTable();
-    for (const member of reply.members) set.set(convert(member) ?? NULL_POINTER, true);
-    return field('set', set);
-  }
-  spend(64);
-  return isArrayReply(reply) ? toLuaList(reply, convert) : undefined;
-}
+/** Converts the replies that one script gets from its commands to Lua values. */
+export class ReplyConverter {
+  readonly #level: number;
+  readonly #spend: Spend;
+  readonly #spans = new SpanDecoder();
+  #isResp3 = false;
 
-function toLuaList(members: readonly Reply[], convert: (member: Reply) => LuaValue): LuaTable {
-  return new LuaTable(members.map(convert));
-}
+  constructor(level: number, spend: Spend) {
+    this.#level = level;
+    this.#spend = spend;
+  }
 
-/** `Array.prototype.flat` takes longer than converting the members. */
-function toFlatLuaList(pairs: PairsReply['pairs'], convert: (member: Reply) => LuaValue): LuaTable {
-  const values: LuaValue[] = [];
-  for (const pair of pairs) values.push(convert(pair[0]), convert(pair[1]));
-  return new LuaTable(values);
+  /** `protocol` is the RESP version that the script has chosen. */
+  toLuaValue(reply: Reply, protocol: 2 | 3): LuaValue {
+    this.#isResp3 = protocol === 3;
+    this.#spans.reset();
+    return this.#convert(reply);
+  }
+
+  #convert(member: ReplyMember): LuaValue {
+    if (member instanceof ByteSpan) {
+      this.#spend(member.length + BYTES_PER_MEMBER);
+      return this.#spans.decode(member);
+    }
+    return isMemberList(member) ? this.#convertAggregate('array', member) : this.#convertOther(member);
+  }
+
+  #convertOther(reply: Reply): LuaValue {
+    const isResp3 = this.#isResp3;
+    if (Buffer.isBuffer(reply)) {
+      this.#spend(reply.length + BYTES_PER_MEMBER);
+      return reply.toString('latin1');
+    }
+    if (reply === null || reply instanceof NullArray) return isResp3 ? undefined : false;
+    if (typeof reply === 'number') return reply;
+    if (typeof reply === 'bigint') return Number(reply);
+    if (typeof reply === 'boolean') return isResp3 ? reply : Number(reply);
+    if (reply instanceof SimpleString) return field('ok', reply.text);
+    if (reply instanceof ErrorReply) return field('err', reply.text);
+    if (reply instanceof DoubleReply) {
+      if (isResp3) return field('double', reply.value);
+      // Level 1 has JavaScript's `Infinity` instead of `inf`.
+      return this.#level >= 2 ? formatScore(reply.value) : String(reply.value);
+    }
+    if (reply instanceof VerbatimReply) {
+      const text = Buffer.from(reply.text).toString('latin1');
+      return isResp3 ? field('verbatim_string', field('format', 'txt').with('string', text)) : text;
+    }
+    const aggregate = reply instanceof SpanReply ? reply : splitAggregate(reply);
+    if (aggregate !== undefined) return this.#convertAggregate(aggregate.shape, aggregate.members);
+    this.#spend(BYTES_PER_TABLE);
+    return undefined;
+  }
+
+  #convertAggregate(shape: ReplyShape, members: readonly ReplyMember[]): LuaTable {
+    const pairs = members as readonly (readonly [ReplyMember, ReplyMember])[];
+    if (shape === 'array') this.#spend(BYTES_PER_TABLE);
+    else if (this.#isResp3 && shape !== 'pairs') {
+      const table = new LuaTable();
+      if (shape === 'set')
+        for (const member of members) table.set(this.#convert(member) ?? NULL_POINTER, true);
+      else
+        for (const [key, value] of pairs) table.set(this.#convert(key) ?? NULL_POINTER, this.#convert(value));
+      return field(shape === 'set' ? 'set' : 'map', table);
+    }
+    if (this.#isResp3 || (shape !== 'map' && shape !== 'pairs'))
+      return new LuaTable(members.map((member) => this.#convert(member)));
+    const values: LuaValue[] = [];
+    for (const pair of pairs) values.push(this.#convert(pair[0]), this.#convert(pair[1]));
+    return new LuaTable(values);
+  }
 }
 
 /** Replaces CR and LF with spaces, since a status or error reply must be a single line. */
@@ -121,7 +148,7 @@ export function toReply(result: LuaValue, protocol: 2 | 3, meter: Meter): Reply 
     grow(BYTES_PER_MEMBER);
     meter.work(4);
     if (typeof value === 'string') {
-      meter.spendBytes(value.length + 32);
+      meter.spendBytes(value.length + BYTES_PER_MEMBER);
       grow(value.length);
       return encodeLatin1(value);
     }
@@ -129,7 +156,7 @@ export function toReply(result: LuaValue, protocol: 2 | 3, meter: Meter): Reply 
     if (typeof value === 'boolean') return protocol === 3 ? value : value ? 1 : null;
     if (!(value instanceof LuaTable)) return null;
     if (depth > MAX_DEPTH) return TOO_DEEP;
-    meter.spendBytes(64);
+    meter.spendBytes(BYTES_PER_TABLE);
     const special =
       toScalar(value, toLine) ??
       (meter.clusterLevel >= 2 ? toTypedString(value) : undefined) ??

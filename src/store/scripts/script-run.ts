@@ -24,7 +24,7 @@ import { deriveSeed } from '../../types/picks.js';
 import { checkArgumentSizes, checkKeySizes, checkNameSize } from './command-limits.js';
 import type { PublishedMessage } from './published.js';
 import { PUBSUB_SUBCOMMANDS, replyToPubSub, type ScriptNode, type SizeLimits } from './script-node.js';
-import { toLuaValue } from './script-replies.js';
+import { ReplyConverter } from './script-replies.js';
 import { ScriptRights } from './script-rights.js';
 
 const UNKNOWN = 'ERR Unknown Redis command called from script';
@@ -68,9 +68,9 @@ export function isCalledByScripts(name: string): boolean {
 
 export class ScriptRun implements ScriptHost {
   readonly #call: DecodedCall;
-  readonly #context: ExecutionContext & { seed?: number };
+  readonly #context: ExecutionContext & { seed: number | undefined };
   readonly #isReading: boolean;
-  readonly #spend: Spend;
+  readonly #converter: ReplyConverter;
   readonly #rights: ScriptRights;
   readonly #keyMapping: KeyMapping;
   readonly #slot: number;
@@ -96,7 +96,7 @@ export class ScriptRun implements ScriptHost {
     this.#level = getLevel(context);
     this.#node = node;
     this.#limits = this.#level >= 2 ? (node?.limits ?? LIMITS) : undefined;
-    this.#spend = spend;
+    this.#converter = new ReplyConverter(this.#level, spend);
     this.#call = call;
     this.#isReading = isReading;
     this.#rights = new ScriptRights(call.rights, getLevel(context));
@@ -108,13 +108,14 @@ export class ScriptRun implements ScriptHost {
       keyspace,
       nowMs,
       level: getLevel(context),
-      ...(bucketId === undefined ? {} : { bucketId }),
-      ...(seed === undefined ? {} : { seed }),
+      bucketId,
+      seed,
+      repliesToScript: true,
     };
   }
 
   call({ name, args }: HostCommand, protocol: 2 | 3): LuaValue {
-    return toLuaValue(this.#reply(name, args), protocol, this.#level, this.#spend);
+    return this.#converter.toLuaValue(this.#reply(name, args), protocol);
   }
 
   #reply(name: string, args: readonly Buffer[]): Reply {

@@ -246,7 +246,7 @@ const FIRST_KEY: ScriptHost = {
  * no key, or if its source is not known here.
  */
 export function findFirstScriptKey(
-  { hash, source, args }: Omit<ScriptCall, 'routingKey'>,
+  { hash, source, args }: Pick<ScriptCall, 'hash' | 'source' | 'args'>,
   level: number,
 ): Buffer | undefined {
   if (source === undefined && !engine.isPrepared(hash, level)) return undefined;

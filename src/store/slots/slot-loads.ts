@@ -8,6 +8,7 @@
 
 import { SLOT_COUNT } from '../../base/slots.js';
 import { isArrayReply, PackedReply, type Reply } from '../../keyspace/reply.js';
+import { REPLY_MEMBER_BYTES } from '../../keyspace/reply-size.js';
 
 export interface SlotLoad {
   readonly requestsPerSecond: number;
@@ -49,7 +50,7 @@ export class SlotLoads {
     this.#counts[at]!++;
     if (Buffer.isBuffer(reply)) this.#counts[at + 1]! += reply.length;
     else if (reply instanceof PackedReply)
-      for (const { length } of reply.chunks) this.#counts[at + 1]! += length;
+      this.#counts[at + 1]! += reply.estimatedBytes - (reply.valueCount - 1) * REPLY_MEMBER_BYTES;
     else if (reply !== undefined && isArrayReply(reply))
       for (const part of reply) if (Buffer.isBuffer(part)) this.#counts[at + 1]! += part.length;
   }

@@ -37,12 +37,8 @@ interface SectionOwner {
   spill(): CollectionId;
 }
 
-/** A record of a range. It has no value if the order names a record that is lost. */
-export interface SectionRecord {
-  readonly name: ByteSpan;
-  readonly value: ByteSpan | undefined;
-  readonly expiresAtMs: number;
-}
+/** Gets a record of a range, and must not change the collection. There is no value if the order names a record that is lost. */
+export type RecordVisitor = (name: ByteSpan, value: ByteSpan | undefined, expiresAtMs: number) => void;
 
 /** Names are in the order of their bytes, except in an inline hash, where they are in the order of their insertion. */
 export class Section {
@@ -187,24 +183,24 @@ export class Section {
     return isWhole ? this.names(limit, options) : this.#iteratePages(limit, options);
   }
 
-  /** Like `iterateNames`, with the values, and faster for a range that was read recently. Expired records are included. */
-  *iterateRecords(limit = Number.POSITIVE_INFINITY, options: RangeOptions = {}): Generator<SectionRecord> {
+  /** Visits up to `limit` records, expired ones too. A range that was read recently needs no look-ups. */
+  forEachRecord(visit: RecordVisitor, limit = Number.POSITIVE_INFINITY, options: RangeOptions = {}): void {
     const { isReverse = false, areEmpty = false } = options;
     const { elements, slot } = this.#owner;
     let slice = this.#readFirstSlice(limit, options);
     if (slice === undefined)
       for (const name of this.iterateNames(limit, options))
-        yield areEmpty
-          ? { name: new ByteSpan(name), value: NO_VALUE, expiresAtMs: 0 }
-          : this.#readRecord(name);
+        if (areEmpty) visit(new ByteSpan(name), NO_VALUE, 0);
+        else this.#visitRecord(name, visit);
     const prefixBytes = this.#prefix.length;
     for (; slice !== undefined; slice = slice.rest && elements.readRange(slot, slice.rest)) {
       const { block, first, end } = slice;
       for (let n = first; n < end; n++) {
         const index = isReverse ? first + end - 1 - n : n;
         const name = block.keyAt(index, prefixBytes);
-        const value = block.valueAt(index);
-        yield value === undefined ? this.#readRecord(name.toBuffer()) : { name, value, expiresAtMs: 0 };
+        const value = areEmpty ? NO_VALUE : block.valueAt(index);
+        if (value === undefined) this.#visitRecord(name.toBuffer(), visit);
+        else visit(name, value, 0);
       }
     }
   }
@@ -225,10 +221,9 @@ export class Section {
     return this.#owner.elements.readRange(this.#owner.slot, request);
   }
 
-  #readRecord(name: Buffer): SectionRecord {
+  #visitRecord(name: Buffer, visit: RecordVisitor): void {
     const record = this.get(name);
-    const value = record && new ByteSpan(record.value);
-    return { name: new ByteSpan(name), value, expiresAtMs: record?.expiresAtMs ?? 0 };
+    visit(new ByteSpan(name), record && new ByteSpan(record.value), record?.expiresAtMs ?? 0);
   }
 
   *#iteratePages(limit: number, options: WalkOptions): Generator<Buffer> {

@@ -1,5 +1,5 @@
 /** The ids of stream entries: milliseconds and a sequence number, each an unsigned 64-bit integer, held as one 128-bit integer. */
-import type { ByteSpan } from '../../base/encoding/byte-span.js';
+import { ByteSpan } from '../../base/encoding/byte-span.js';
 import { concatBytes, copyBytes, sliceBytes } from '../../base/encoding/short-bytes.js';
 import { ErrorReply } from '../../keyspace/reply.js';
 
@@ -24,8 +24,10 @@ const EXCLUSIVE = 0x28;
 const DASH = 0x2d;
 const DIGIT_ZERO = 0x30;
 const LOW_DIGITS = 8;
-/** Scratch space for the text of an id whose halves have 48 bits. */
-const TEXT = new Uint8Array(32);
+const LOW_END = 10 ** LOW_DIGITS;
+/** The longest text of an id whose halves have 48 bits. */
+const MAX_USUAL_TEXT_BYTES = 31;
+const TEXT_POOL_BYTES = 4000;
 const ZERO_BYTE = Buffer.alloc(1);
 /** Scratch space for converting ids: a `DataView` does in one step what the methods of `Buffer` do with several temporary bigints. */
 const HALVES_BYTES = new Uint8Array(STREAM_ID_BYTES);
@@ -48,27 +50,43 @@ export function formatStreamId(id: StreamId): Buffer {
   return Buffer.from(`${getIdMs(id)}-${getIdSequence(id)}`, 'latin1');
 }
 
+/** The texts of ids share a buffer, which is filled from its end down to `textStart`, and then replaced. */
+let texts = Buffer.alloc(0);
+let textStart = 0;
+
 /** Like `formatStreamId`, for an encoded id. Usual ids need no bigint, whose arithmetic would dominate a range's time. */
-export function formatEncodedId(id: ByteSpan): Buffer {
+export function formatEncodedId(id: ByteSpan): ByteSpan {
   const { bytes, start: at } = id;
-  if (bytes.readUInt16BE(at) !== 0 || bytes.readUInt16BE(at + 8) !== 0)
-    return formatStreamId(decodeStreamId(id.toBuffer()));
-  let start = writeDigits(bytes.readUIntBE(at + 10, 6), TEXT.length);
-  TEXT[--start] = DASH;
-  return sliceBytes(TEXT, writeDigits(bytes.readUIntBE(at + 2, 6), start));
+  if ((bytes[at]! | bytes[at + 1]! | bytes[at + 8]! | bytes[at + 9]!) !== 0)
+    return new ByteSpan(formatStreamId(decodeStreamId(id.toBuffer())));
+  if (textStart < MAX_USUAL_TEXT_BYTES) {
+    texts = Buffer.allocUnsafe(TEXT_POOL_BYTES);
+    textStart = TEXT_POOL_BYTES;
+  }
+  const end = textStart;
+  const dashAt = writeHalf(bytes, at + 10, end) - 1;
+  texts[dashAt] = DASH;
+  textStart = writeHalf(bytes, at + 2, dashAt);
+  return new ByteSpan(texts, textStart, end);
 }
 
-/** Writes a number into `TEXT` before `end`, and returns where it begins. Small integers divide faster, so it is split in two. */
-function writeDigits(value: number, end: number): number {
-  const high = Math.floor(value / 10 ** LOW_DIGITS);
+/** Writes the 48 bits at `at` as digits before `end`, and returns where they begin. Small integers divide faster, so it splits them. */
+function writeHalf(bytes: Buffer, at: number, end: number): number {
+  const value = bytes.readUIntBE(at, 6);
+  const high = (value / LOW_END) | 0;
+  const low = (value - high * LOW_END) | 0;
+  return high === 0 ? writeDigits(low, end, 1) : writeDigits(high, writeDigits(low, end, LOW_DIGITS), 1);
+}
+
+function writeDigits(value: number, end: number, minDigits: number): number {
+  const target = texts;
   let at = end;
-  let rest = (value - high * 10 ** LOW_DIGITS) | 0;
-  do {
+  for (let rest = value | 0; rest > 0 || at > end - minDigits; ) {
     const shorter = (rest / 10) | 0;
-    TEXT[--at] = DIGIT_ZERO + rest - shorter * 10;
+    target[--at] = DIGIT_ZERO + rest - shorter * 10;
     rest = shorter;
-  } while (rest > 0 || (high > 0 && at > end - LOW_DIGITS));
-  return high > 0 ? writeDigits(high, at) : at;
+  }
+  return at;
 }
 
 /** Bytes whose order is that of the ids. */

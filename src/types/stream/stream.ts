@@ -21,7 +21,7 @@ import { invariant } from '../../base/errors.js';
 import type { KeySpace } from '../../keyspace/key-space.js';
 import { type Collection, findCollection, openOrCreateCollection } from '../collections/collection.js';
 import { DEFAULT_LIMITS } from '../collections/encoding-limits.js';
-import type { Section, WalkOptions } from '../collections/section.js';
+import type { RecordVisitor, Section, WalkOptions } from '../collections/section.js';
 import { numberBytes, readCounter, StreamGroup, writeCounter } from './stream-group.js';
 import {
   bytesAfterId,
@@ -45,11 +45,8 @@ export interface StoredStreamEntry {
   readonly fields: readonly Buffer[];
 }
 
-/** An entry as it is stored. */
-export interface EncodedEntry {
-  readonly encodedId: ByteSpan;
-  readonly fields: readonly ByteSpan[];
-}
+/** Gets an entry as it is stored. */
+type EntryVisitor = (encodedId: ByteSpan, fields: readonly ByteSpan[]) => void;
 
 function decodeFields({ bytes, start, end }: ByteSpan): ByteSpan[] {
   const reader = new ByteReader(bytes, start, end);
@@ -156,19 +153,26 @@ export class Stream {
   }
 
   range(start: StreamId, end: StreamId, limit: number, isReverse = false): StoredStreamEntry[] {
-    return Array.from(this.iterateRange(start, end, limit, isReverse), ({ encodedId, fields }) => ({
-      id: decodeStreamId(encodedId.toBuffer()),
-      fields: toBuffers(fields),
-    }));
+    const entries: StoredStreamEntry[] = [];
+    this.forEachInRange(start, end, limit, isReverse, (encodedId, fields) =>
+      entries.push({ id: decodeStreamId(encodedId.toBuffer()), fields: toBuffers(fields) }),
+    );
+    return entries;
   }
 
-  *iterateRange(start: StreamId, end: StreamId, limit: number, isReverse = false): Generator<EncodedEntry> {
+  forEachInRange(
+    start: StreamId,
+    end: StreamId,
+    limit: number,
+    isReverse: boolean,
+    visit: EntryVisitor,
+  ): void {
     const range = this.#findRange(start, end, isReverse);
-    if (range === undefined) return;
-    for (const { name, value } of this.#entries.iterateRecords(limit, range)) {
+    const visitRecord: RecordVisitor = (name, value) => {
       invariant(value !== undefined, 'the order of a stream has an entry that is not there');
-      yield { encodedId: name, fields: decodeFields(value) };
-    }
+      visit(name, decodeFields(value));
+    };
+    if (range !== undefined) this.#entries.forEachRecord(visitRecord, limit, range);
   }
 
   /** The id of the first entry, or 0 if the stream is empty. */

@@ -9,9 +9,10 @@
  */
 
 import type { Socket } from 'node:net';
+import { ByteSpan } from '../../../base/encoding/byte-span.js';
 import { ByteReader } from '../../../base/encoding/bytes.js';
-import { copyBytes } from '../../../base/encoding/short-bytes.js';
-import { readPackedMembers } from '../../../keyspace/packed-replies.js';
+import { SpanCopier } from '../../../base/encoding/span-copier.js';
+import { readPackedMembers, SpanReply } from '../../../keyspace/packed-replies.js';
 import {
   BigNumberReply,
   DoubleReply,
@@ -19,10 +20,12 @@ import {
   FormattedReply,
   hasPairs,
   isArrayReply,
+  isMemberList,
   NullArray,
   PackedReply,
   PushReply,
   type Reply,
+  type ReplyMember,
   type ReplyShape,
   SimpleString,
   splitAggregate,
@@ -84,6 +87,7 @@ function* flattenPairs(pairs: Iterable<Reply>): Generator<Reply> {
 
 export class ReplyWriter {
   #buffer = Buffer.allocUnsafeSlow(BUFFER_BYTES);
+  #copier = new SpanCopier(this.#buffer);
   /** The last view of the buffer, reused when the next output has the same length. */
   #view = NO_BYTES;
   /** Start of the current segment. */
@@ -164,6 +168,7 @@ export class ReplyWriter {
 
   #renew(sizeBytes: number): void {
     this.#buffer = Buffer.allocUnsafeSlow(sizeBytes);
+    this.#copier = new SpanCopier(this.#buffer);
     this.#view = NO_BYTES;
     this.#pinned = false;
     this.#start = 0;
@@ -194,13 +199,29 @@ export class ReplyWriter {
     else if (reply instanceof SimpleString) this.#simple(reply.text);
     else if (reply instanceof ErrorReply) this.#text(TYPE.error, reply.text);
     else if (isArrayReply(reply)) this.#writeArray(reply, protocol);
+    else if (reply instanceof SpanReply) this.#writeSpans(reply, protocol);
     else if (reply instanceof PackedReply) this.#writePacked(reply, protocol);
     else this.#writeRare(reply, protocol);
   }
 
-  #writeArray(members: readonly Reply[], protocol: ProtocolVersion): void {
+  #writeArray(members: readonly ReplyMember[], protocol: ProtocolVersion): void {
     this.#line(TYPE.array, members.length);
-    for (const member of members) this.write(member, protocol);
+    this.#writeMembers(members, protocol);
+  }
+
+  #writeSpans({ shape, members }: SpanReply, protocol: ProtocolVersion): void {
+    if (this.#writeHeader(shape, members.length, protocol))
+      for (const pair of members) this.#writeMembers(pair as readonly ReplyMember[], protocol);
+    else this.#writeMembers(members, protocol);
+    this.#copier.release();
+  }
+
+  #writeMembers(members: readonly ReplyMember[], protocol: ProtocolVersion): void {
+    for (const member of members) {
+      if (member instanceof ByteSpan) this.#bulk(member.bytes, TYPE.bulk, member.start, member.end);
+      else if (isMemberList(member)) this.#writeArray(member, protocol);
+      else this.write(member, protocol);
+    }
   }
 
   /** Copies the strings of a packed reply straight into the buffer. */
@@ -218,6 +239,7 @@ export class ReplyWriter {
       }
     }
     this.#chunk = outer;
+    this.#copier.release();
   }
 
   #writeRare(reply: Reply, protocol: ProtocolVersion): void {
@@ -371,7 +393,7 @@ export class ReplyWriter {
       this.#reserve(2);
     } else {
       this.#reserve(size + 2);
-      copyBytes(bytes, start, end, this.#buffer, this.#length);
+      this.#copier.copy(bytes, start, end, this.#length);
       this.#length += size;
     }
     this.#lineEnd();

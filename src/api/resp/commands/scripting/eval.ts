@@ -73,21 +73,22 @@ function toStore(
   const wrong = source === undefined ? undefined : checkScriptSource(hash, source, level);
   if (wrong !== undefined) return wrong;
   const keys = args.slice(ARGS_BEFORE_KEYS, ARGS_BEFORE_KEYS + count);
-  const call = {
-    hash,
-    source,
-    keys,
-    args: args.slice(ARGS_BEFORE_KEYS + count),
-    rights: client.account.rights.forScripts(client.bucket.name),
-  };
+  const scriptArgs = args.slice(ARGS_BEFORE_KEYS + count);
+  const rights = client.account.rights.forScripts(client.bucket.name);
   // A script without keys can run anywhere, so it is routed by its hash.
-  const routingKey = keys[0] ?? sharedKey ?? findFirstScriptKey(call, level) ?? Buffer.from(hash);
-  return { definition: isReading ? quoinEvalRo : quoinEval, args: encodeCall({ ...call, routingKey }) };
+  const routingKey =
+    keys[0] ??
+    sharedKey ??
+    findFirstScriptKey({ hash, source, args: scriptArgs }, level) ??
+    Buffer.from(hash);
+  const call = encodeCall({ routingKey, hash, source, keys, args: scriptArgs, rights });
+  return { definition: isReading ? quoinEvalRo : quoinEval, args: call };
 }
 
 function evalLike(name: string, since: string, summary: string): ConnectionCommand {
   const isReading = name.endsWith('_ro');
   const isHash = name.startsWith('evalsha');
+  const nameBytes = Buffer.from(name);
   return {
     ...KEYLESS,
     name,
@@ -109,7 +110,7 @@ function evalLike(name: string, since: string, summary: string): ConnectionComma
     toStore: (client, args, sharedKey, server) =>
       toStore(client, args, sharedKey, server, { isHash, isReading }),
     run(client, args, server) {
-      const rejection = checkKeys(client, server.table.byName(Buffer.from(name))!, args, server);
+      const rejection = checkKeys(client, server.table.byName(nameBytes)!, args, server);
       if (rejection !== undefined) return rejection;
       const call = toStore(client, args, undefined, server, { isHash, isReading });
       if (call instanceof ErrorReply) return call;
