@@ -106,3 +106,14 @@ test('a stream id has the same text, whether it is decoded first or not', () => 
     }),
   );
 });
+
+test('a script gets the right ids from each of many ranges of a stream', () => {
+  const ids = NAMES.map((_name, n) => `${1_700_000_000_000 + n}-${n}`);
+  const { store } = createStore(ids.map((id) => ['xadd', 'k', id, 'field', id]));
+  const source = `local ids = {}
+    for round = 1, 6 do
+      for _, entry in ipairs(redis.call('xrange', 'k', '-', '+')) do ids[#ids + 1] = entry[1] end
+    end
+    return ids`;
+  expect(evaluate(store, source)).toEqual(Array.from({ length: 6 }, () => ids).flat());
+});
