@@ -46,7 +46,7 @@ class LatestSyncs {
   }
 
   firstQuartileMs(): number {
-    return this.#tookMs.toSorted((left, right) => left - right)[this.#tookMs.length >>> 2] ?? 0;
+    return new Float64Array(this.#tookMs).sort()[this.#tookMs.length >>> 2] ?? 0;
   }
 }
 

@@ -21,6 +21,7 @@
  * A note is its CRC-32 (u32) and its bytes.
  */
 import { createHash } from 'node:crypto';
+import type { ScratchBuffer } from '../../base/encoding/scratch-buffer.js';
 import { copyBytes } from '../../base/encoding/short-bytes.js';
 import { QuoinError } from '../../base/errors.js';
 import { type KeyMapping, SPREAD } from '../../base/key-mapping.js';
@@ -53,12 +54,13 @@ export function encodeKeyHash(keyHash: number): Buffer {
   return bytes;
 }
 
-export function diskKey(keyHash: number, key: Uint8Array): Buffer {
+export function diskKey(keyHash: number, key: Uint8Array, scratch?: ScratchBuffer): Buffer {
   if (key.length > MAX_PLAIN_KEY_BYTES) {
     const prefix = key.subarray(0, MAX_PLAIN_KEY_BYTES);
     return Buffer.concat([encodeKeyHash(keyHash), prefix, createHash('sha256').update(key).digest()]);
   }
-  const bytes = Buffer.allocUnsafe(KEY_HASH_BYTES + key.length);
+  const sizeBytes = KEY_HASH_BYTES + key.length;
+  const bytes = scratch?.take(sizeBytes) ?? Buffer.allocUnsafe(sizeBytes);
   bytes.writeUIntBE(keyHash, 0, KEY_HASH_BYTES);
   copyBytes(key, 0, key.length, bytes, KEY_HASH_BYTES);
   return bytes;
@@ -68,8 +70,8 @@ export function decodeKeyHash(bytes: Buffer): number {
   return bytes.readUIntBE(0, KEY_HASH_BYTES);
 }
 
-/** Encodes a record into the start of `target` if that is given, otherwise into a new buffer. */
-export function encodeRecord(write: DiskWrite, value: Buffer, target?: Buffer): Buffer {
+/** Encodes a record into `scratch` if that is given, otherwise into a new buffer. */
+export function encodeRecord(write: DiskWrite, value: Buffer, scratch?: ScratchBuffer): Buffer {
   const { key, version, expiresAtMs } = write;
   const checksum = write.checksum ?? recordChecksum(key, value);
   const longKeyBytes = key.length > MAX_PLAIN_KEY_BYTES ? key.length : 0;
@@ -78,7 +80,7 @@ export function encodeRecord(write: DiskWrite, value: Buffer, target?: Buffer): 
     (expiresAtMs > 0 ? EXPIRES : 0) +
     (longKeyBytes > 0 ? LONG_KEY : 0);
   const sizeBytes = computeHeaderBytes(flags) + longKeyBytes + value.length;
-  const bytes = target?.subarray(0, sizeBytes) ?? Buffer.allocUnsafe(sizeBytes);
+  const bytes = scratch?.take(sizeBytes) ?? Buffer.allocUnsafe(sizeBytes);
   bytes[0] = FORMAT + flags;
   bytes.writeUInt32LE(checksum, 1);
   bytes.writeUInt32LE(recordDigest(checksum, key.length, version, expiresAtMs), 5);
@@ -117,7 +119,8 @@ export interface DecodedRecord {
 
 /** Creates the error for a damaged record. `version` is known only if the header is intact. */
 function damaged(table: string, storedKey: Buffer, what: string, version = 0): RecordDamaged {
-  const key = storedKey.subarray(KEY_HASH_BYTES);
+  // The stored key may be in a scratch buffer.
+  const key = Buffer.from(storedKey.subarray(KEY_HASH_BYTES));
   return new RecordDamaged(`the value of key ${formatKey(key)} in table ${table} ${what}`, {
     keyHash: decodeKeyHash(storedKey),
     key,

@@ -3,6 +3,7 @@
  * and for walking along the keys.
  */
 
+import { ScratchBuffer } from '../../base/encoding/scratch-buffer.js';
 import { compareBytes } from '../../base/encoding/short-bytes.js';
 import { invariant } from '../../base/errors.js';
 import { KEY_HASH_END } from '../../base/slots.js';
@@ -20,6 +21,9 @@ import {
   MAX_RECORD_HEADER_BYTES,
 } from './record-codec.js';
 
+const KEY_SCRATCH = new ScratchBuffer();
+const HEADER_SCRATCH = new ScratchBuffer();
+
 /** Gets a stored key and its bytes, which then belong to the visitor; returns false to stop. */
 export type StoredVisitor = (storedKey: Buffer, bytes: Buffer) => boolean;
 
@@ -33,7 +37,7 @@ export abstract class StoredTable implements DiskTable {
     this.name = name;
   }
 
-  /** The returned bytes belong to the caller. */
+  /** The returned bytes belong to the caller. `storedKey` is valid only during the call. */
   protected abstract read(storedKey: Buffer): Buffer | undefined;
 
   /** `read` for bytes that are used only until the next read: large ones need not be copied. */
@@ -50,7 +54,7 @@ export abstract class StoredTable implements DiskTable {
   }
 
   get(keyHash: number, key: Buffer): EngineRecord | undefined {
-    const storedKey = diskKey(keyHash, key);
+    const storedKey = diskKey(keyHash, key, KEY_SCRATCH);
     const bytes = this.read(storedKey);
     if (bytes === undefined) return undefined;
     try {
@@ -63,14 +67,11 @@ export abstract class StoredTable implements DiskTable {
   }
 
   summary(keyHash: number, key: Buffer): RecordSummary | undefined {
-    const storedKey = diskKey(keyHash, key);
+    const storedKey = diskKey(keyHash, key, KEY_SCRATCH);
     const bytes = this.peek(storedKey);
     if (bytes === undefined) return undefined;
-    const header = Buffer.from(
-      bytes.buffer,
-      bytes.byteOffset,
-      Math.min(bytes.length, MAX_RECORD_HEADER_BYTES),
-    );
+    const header = HEADER_SCRATCH.take(Math.min(bytes.length, MAX_RECORD_HEADER_BYTES));
+    for (let i = 0; i < header.length; i++) header[i] = bytes[i]!;
     try {
       return decodeSummary(this.name, storedKey, header, bytes.length);
     } catch (error) {

@@ -16,19 +16,13 @@
  * Checksums protect records and notes; pages of the trees are checked before LMDB reads them (`page-guard.ts`).
  */
 import { type Database, open, type RootDatabase } from 'lmdb';
+import { ScratchBuffer } from '../../base/encoding/scratch-buffer.js';
 import { invariant, QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { KEY_HASH_END } from '../../base/slots.js';
 import type { Clock, Disk } from '../../env/env.js';
 import { isTransientDiskError } from '../../env/system-errors.js';
-import {
-  decodeNote,
-  diskKey,
-  encodeKeyHash,
-  encodeNote,
-  encodeRecord,
-  MAX_RECORD_HEADER_BYTES,
-} from '../disk/record-codec.js';
+import { decodeNote, diskKey, encodeKeyHash, encodeNote, encodeRecord } from '../disk/record-codec.js';
 import { SLICE_BYTES, WriteSlices } from '../disk/write-slices.js';
 import type { KeyHashRange } from '../record.js';
 import type { DiskBatch, DiskStore, DiskTable, EngineKind } from '../types.js';
@@ -287,20 +281,21 @@ export class LmdbDiskStore implements DiskStore {
       }
     }
     let written = 0;
-    const large = new LargeRecordBuffer();
+    // LMDB has copied a key and its record when `put` returns.
+    const keyScratch = new ScratchBuffer();
+    const recordScratch = new RecordScratch();
     for (const [name, writes] of batch.tables) {
       const database = getOrCreateDatabase(name);
       const databaseName = toDatabaseName(name);
       for (const write of writes) {
-        const key = diskKey(write.keyHash, write.key);
+        const key = diskKey(write.keyHash, write.key, keyScratch);
         const record =
-          write.value === undefined
-            ? undefined
-            : encodeRecord(write, write.value, large.for(write.key.length + write.value.length));
+          write.value === undefined ? undefined : encodeRecord(write, write.value, recordScratch);
         const sizeBytes = key.length + (record?.length ?? 0);
         // LMDB copies a large record to its own memory, which is enough work for a whole event loop iteration.
         if (sizeBytes >= SLICE_BYTES) await slices.pause();
-        guard?.beforeWrite(databaseName, key);
+        // A put changes only the key's own leaf, which the search checks.
+        if (record === undefined) guard?.beforeWrite(databaseName, key);
         this.#search.requireIntactPages(databaseName, key, record === undefined);
         if (record === undefined) database.removeSync(key);
         else database.putSync(key, record);
@@ -382,20 +377,15 @@ export class LmdbDiskStore implements DiskStore {
   }
 }
 
-/**
- * One buffer for all large records of a commit, since LMDB has copied each when its `put` returns: allocating fresh memory costs
- * more than the copy.
- */
-class LargeRecordBuffer {
-  #buffer: Buffer | undefined;
+/** Also keeps one buffer for all large records of a commit, because fresh memory costs more than the copy. */
+class RecordScratch extends ScratchBuffer {
+  #large: Buffer | undefined;
 
-  /** Returns a buffer for a record of this size, or undefined for a small record. */
-  for(dataBytes: number): Buffer | undefined {
-    if (dataBytes < SLICE_BYTES) return undefined;
-    const sizeBytes = MAX_RECORD_HEADER_BYTES + dataBytes;
-    if (this.#buffer === undefined || this.#buffer.length < sizeBytes)
-      this.#buffer = Buffer.allocUnsafeSlow(sizeBytes);
-    return this.#buffer;
+  override take(sizeBytes: number): Buffer {
+    if (sizeBytes < SLICE_BYTES) return super.take(sizeBytes);
+    if (this.#large === undefined || this.#large.length < sizeBytes)
+      this.#large = Buffer.allocUnsafeSlow(sizeBytes);
+    return this.#large.subarray(0, sizeBytes);
   }
 }
 
