@@ -11,8 +11,11 @@ import type { Build } from './builds.js';
 
 const FIRST_MS = 500;
 const KEYS = 1000;
-/** Lengths of the warm-up, and of the load between the first and the warm rate, as multiples of the load of the warm rate. */
-const WARM_UP_LOADS = 6;
+/**
+ * Lengths of the warm-up, and of the load between the first and the warm rate, as multiples of the load of the warm rate. By default the
+ * warm-up outlasts the first checkpoint and the first expiry. V8 compiles the write path again after each, with or without a rest.
+ */
+const WARM_UP_LOADS = 14;
 const RECOVERY_LOADS = 2;
 
 export interface RestSample {
@@ -21,13 +24,26 @@ export interface RestSample {
   readonly warmRate: number;
 }
 
-/** Keeps the clients busy through consecutive periods, and returns the rate of each. */
-async function measurePeriods(cluster: QuoinCluster, periodsMs: readonly number[]): Promise<number[]> {
+interface ScriptCalls {
+  readonly port: number;
+  readonly pipelines: Buffer[];
+}
+
+/** Like an application, the load finds its node and loads its script once. */
+async function prepareCalls(cluster: QuoinCluster): Promise<ScriptCalls> {
   const port = await cluster.findLeaderPort();
   const buildCall = await loadLimiterScript(port);
   const pipelines = Array.from({ length: KEYS }, (_, key) =>
     encodeRequest(buildCall(`limit:${formatNumber(key)}`)),
   );
+  return { port, pipelines };
+}
+
+/** Keeps new clients busy through consecutive periods, and returns the rate of each. */
+async function measurePeriods(
+  { port, pipelines }: ScriptCalls,
+  periodsMs: readonly number[],
+): Promise<number[]> {
   const clients = { bucket: 'default', connections: CLIENTS, pipeline: 1 };
   return await withPipelinedLoad(
     [{ target: { host: '127.0.0.1', port }, pipelines }],
@@ -46,8 +62,10 @@ async function measurePeriods(cluster: QuoinCluster, periodsMs: readonly number[
 
 function createRestedLoad(cluster: QuoinCluster, restMs: number, loadMs: number): Load<RestSample> {
   let restingSinceMs = 0;
+  let calls: ScriptCalls | undefined;
   const load = async (periodsMs: readonly number[]): Promise<number[]> => {
-    const rates = await measurePeriods(cluster, periodsMs);
+    calls ??= await prepareCalls(cluster);
+    const rates = await measurePeriods(calls, periodsMs);
     restingSinceMs = performance.now();
     return rates;
   };
