@@ -91,6 +91,7 @@ export class NodeStorage {
     const disk = this.#files.view(process);
     const redoFiles = new RedoFiles({ directory: '/redo', disk, clock });
     const stores = new DiskStores({
+      clock,
       home,
       openSide,
       existingSides: existingEngines,

@@ -2,18 +2,19 @@
  * Large checkpoints, which reach the home store in several commits, and checkpoints that run out of space after they have been
  * decided.
  */
-import { beforeEach, describe, expect, test } from 'vitest';
+import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { waitFor } from '../../bench/support/wait.js';
 import { SimulatedDiskContents, SimulatedDiskStore } from '../../sim/env/disk-store.js';
 import { SimulatedSideStore } from '../../sim/env/side-store.js';
 import { KEY_HASH_END } from '../../src/base/slots.js';
 import { DiskStores } from '../../src/engine/disk/disk-stores.js';
-import { RedoFiles } from '../../src/engine/disk/redo-files.js';
+import { REDO_SYNC_BYTES, RedoFiles } from '../../src/engine/disk/redo-files.js';
 import { RetryingSideStore } from '../../src/engine/disk/retrying-side-store.js';
 import { RetryingStore } from '../../src/engine/disk/retrying-store.js';
 import { noteName } from '../../src/engine/engine-host.js';
 import { DAMAGE_NOTE, RECOUNT_NOTE } from '../../src/engine/ledger/ledger-engine.js';
 import { DamageTracker } from '../../src/engine/repair/damage.js';
+import { PartWriter } from '../../src/engine/sequential/part.js';
 import { SequentialStore } from '../../src/engine/sequential/sequential-store.js';
 import type { DiskBatch, DiskWrite } from '../../src/engine/types.js';
 import type { Disk } from '../../src/env/env.js';
@@ -56,7 +57,7 @@ describe('a large checkpoint', () => {
     });
     const redoFiles = new RedoFiles({ directory: '/redo', disk: files, clock });
     const openSide = (): never => expect.fail('no other store');
-    const stores = new DiskStores({ home: store, openSide, redoFiles, transactionSize: PORTION });
+    const stores = new DiskStores({ clock, home: store, openSide, redoFiles, transactionSize: PORTION });
     await stores.recover();
     stores.openTable(TABLE);
     return { stores, died };
@@ -96,26 +97,60 @@ describe('a large checkpoint', () => {
     expect([next.note('value')?.toString(), contents(next.openTable(TABLE)).length]).toEqual(['new', 32]);
   });
 
-  test.each([
-    ['small transactions while it keeps to its schedule', 0, 512],
-    ['large transactions when it is late', 1, 8192],
-  ])('has %s', async (_name, dueShare, size) => {
+  /** Begins a commit of 9,000 writes. The first quarter of `dueShare` is the time of the redo. */
+  function beginPaced(dueShare: () => number) {
     const store = new SimulatedDiskStore(home, { clock });
     const own = store.commit.bind(store);
     const sizes: number[] = [];
     store.commit = ({ tables, notes }, onDurable) => {
       const writes = [...(tables.get(TABLE) ?? [])];
-      sizes.push(writes.length);
+      if (writes.length > 0) sizes.push(writes.length);
       own({ tables: new Map([[TABLE, writes]]), notes }, onDurable);
     };
     const redoFiles = new RedoFiles({ directory: '/redo', disk: files, clock });
-    const stores = new DiskStores({ home: store, openSide: () => expect.fail('no other store'), redoFiles });
+    const stores = new DiskStores({
+      clock,
+      home: store,
+      openSide: () => expect.fail('no other store'),
+      redoFiles,
+    });
     store.openTable(TABLE);
     const writes = Array.from({ length: 9000 }, (_, i) => writeOf(`key ${i}`, 'value'));
-    // The first quarter of the time is that of the redo.
-    const throttle = { writeCount: writes.length, dueShare: () => Math.max(1 / 4, dueShare) };
-    await commit(stores, { tables: new Map([[TABLE, writes]]), throttle });
-    expect(Math.max(...sizes)).toBe(size);
+    const throttle = { writeCount: writes.length, dueShare };
+    return { stores, sizes, committed: commit(stores, { tables: new Map([[TABLE, writes]]), throttle }) };
+  }
+
+  test('writes only what is due, and large transactions when it is late', async () => {
+    let dueWrites = 99.5;
+    const { sizes, committed } = beginPaced(() => 1 / 4 + ((3 / 4) * dueWrites) / 9000);
+    await waitFor('the first transaction', 10_000, () => sizes[0]);
+    dueWrites = 9000;
+    await committed;
+    expect(sizes).toEqual([100, 8192, 708]);
+  });
+
+  test('that is ahead of its schedule does not hold up the closing of the stores', async () => {
+    const { stores, sizes, committed } = beginPaced(() => 0.26);
+    await waitFor('the first transaction', 10_000, () => sizes[0]);
+    await Promise.all([stores.close(), committed]);
+    expect(sizes).toHaveLength(1);
+    expect(contents((await open()).stores.openTable(TABLE))).toHaveLength(9000);
+  });
+
+  test.each([
+    ['in steps while it has time', 0.99, 4],
+    ['once when it is late', 1, 1],
+  ])('syncs its redo %s', async (_name, dueShare, syncCount) => {
+    const sync = vi.spyOn(PartWriter.prototype, 'sync');
+    onTestFinished(() => sync.mockRestore());
+    const writes = Array.from({ length: 7 }, (_, i) => writeOf(`key ${i}`, 'x'.repeat(REDO_SYNC_BYTES / 2)));
+    const redoFiles = new RedoFiles({ directory: '/redo', disk: files, clock });
+    const { note } = await redoFiles.write(new Map([[TABLE, writes]]), {
+      writeCount: 100,
+      dueShare: () => dueShare,
+    });
+    expect(sync).toHaveBeenCalledTimes(syncCount);
+    expect([...redoFiles.open(note).get(TABLE)!.writes]).toHaveLength(writes.length);
   });
 
   test('whose redo is damaged leaves keys that are known to be damaged, and no wrong values', async () => {
@@ -170,6 +205,7 @@ describe('a disk that is full', () => {
   async function open(isFull: { home: boolean; side: boolean }): Promise<RetryingStore> {
     const store = new SimulatedDiskStore(home, { clock, isFull: () => isFull.home });
     const stores = new DiskStores({
+      clock,
       home: new RetryingStore({ store, clock }),
       openSide: (kind) =>
         new RetryingSideStore({

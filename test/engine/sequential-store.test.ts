@@ -99,7 +99,13 @@ test('a checkpoint that is decided keeps its files, though the home store finds 
     const home = new SimulatedDiskStore(disks, { clock, isFull });
     const redoFiles = new RedoFiles({ directory: '/redo', disk: files, clock });
     const openSide = (): never => expect.fail('no other store');
-    const stores = new DiskStores({ home, openSide, redoFiles, transactionSize: { writes: 2, bytes: 1000 } });
+    const stores = new DiskStores({
+      clock,
+      home,
+      openSide,
+      redoFiles,
+      transactionSize: { writes: 2, bytes: 1000 },
+    });
     const store = new SequentialStore(stores, { directory: '/memory', clock, disk: files });
     await store.recover();
     store.openTable('t', 'memory');
@@ -206,6 +212,7 @@ describe('the files of memory engines', () => {
     await start(
       () =>
         new DiskStores({
+          clock,
           home: new LmdbDiskStore({ directory, clock, disk }),
           openSide: () => expect.fail('no other store'),
           redoFiles: new RedoFiles({ directory: `${directory}/redo`, disk, clock }),

@@ -17,6 +17,7 @@
  */
 import { asError, QuoinError } from '../../base/errors.js';
 import { KEY_HASH_END } from '../../base/slots.js';
+import type { Clock } from '../../env/env.js';
 import { isTransientDiskError } from '../../env/system-errors.js';
 import { noteName } from '../engine-host.js';
 import { isSideEngine } from '../engines.js';
@@ -29,22 +30,25 @@ import type { BatchThrottle, DiskBatch, DiskStore, DiskTable, EngineKind } from 
 import { decodeRedoNote, encodeRedoNote, REDO, type RedoNote, type StoreRedo } from './redo-codec.js';
 import { REDO_FILES_NOTE, type RedoFiles, type TableRedo } from './redo-files.js';
 import type { SideStore, SideWrite } from './side-store.js';
-import { throttleForRemainder } from './write-slices.js';
+import { throttleForRemainder, WriteSlices } from './write-slices.js';
 import { type TransactionSize, WriteSplitter } from './write-splitter.js';
 
 /** Size of one transaction of the home store. A smaller batch needs no redo, unless it has time for smaller transactions. */
 const TRANSACTION_SIZE: TransactionSize = { writes: 8192, bytes: 16 << 20 };
 /**
- * Writes in one transaction of a commit that keeps to its schedule. The sync of a large one holds up those of the log, and its writes
- * stay on the heap for so long that collections of garbage must copy them.
+ * A commit that keeps to its schedule rests between transactions, and then writes what is due, but at least this many records. The
+ * sync of a large transaction holds up those of the log, and its writes stay on the heap until collections of garbage must copy them.
  */
-const UNHURRIED_WRITES = 512;
+const MIN_PACED_WRITES = 64;
+/** A larger batch is split if it has the time. */
+const MAX_UNHURRIED_WRITES = 1024;
 /** Share of a commit's time for writing the redo. */
 const REDO_SHARE = 1 / 4;
 const NO_REDO: RedoNote = { isApplied: true, stores: [] };
 
 export interface DiskStoresOptions {
   readonly home: DiskStore;
+  readonly clock: Clock;
   /** Begins to open a store for another engine than the home store's, or throws. */
   readonly openSide: (kind: EngineKind) => SideStore;
   /** Side stores that have files on disk. */
@@ -56,6 +60,7 @@ export interface DiskStoresOptions {
 export class DiskStores implements DiskStore {
   readonly kind: EngineKind;
   readonly #home: DiskStore;
+  readonly #clock: Clock;
   readonly #openSide: (kind: EngineKind) => SideStore;
   readonly #existingSides: readonly EngineKind[];
   readonly #redoFiles: RedoFiles;
@@ -69,11 +74,14 @@ export class DiskStores implements DiskStore {
   #redo: RedoNote | undefined;
   /** The commit in flight, if it needs redo. */
   #committing: Promise<void> = Promise.resolve();
+  /** Paces the transactions of the last such commit. */
+  #slices: WriteSlices | undefined;
   #failure: Error | undefined;
   #closed = false;
 
   constructor({
     home,
+    clock,
     openSide,
     existingSides = [],
     redoFiles,
@@ -81,6 +89,7 @@ export class DiskStores implements DiskStore {
   }: DiskStoresOptions) {
     this.kind = home.kind;
     this.#home = home;
+    this.#clock = clock;
     this.#openSide = openSide;
     this.#existingSides = existingSides;
     this.#redoFiles = redoFiles;
@@ -220,7 +229,7 @@ export class DiskStores implements DiskStore {
     const isUnhurried = (batch.throttle?.dueShare() ?? 1) < 1;
     const maxWrites = Math.min(
       this.#transactionSize.writes,
-      isUnhurried ? 2 * UNHURRIED_WRITES : Number.POSITIVE_INFINITY,
+      isUnhurried ? MAX_UNHURRIED_WRITES : Number.POSITIVE_INFINITY,
     );
     const isLarge = batch.tables.size > 0 && (batch.throttle?.writeCount ?? 0) > maxWrites;
     if (affectsSides || isLarge || this.#failure !== undefined)
@@ -283,9 +292,13 @@ export class DiskStores implements DiskStore {
     for (const table of own.keys()) this.#home.openTable(table);
     const rest = (): { readonly throttle?: BatchThrottle } =>
       throttle ? { throttle: throttleForRemainder(throttle, batches.written) } : {};
-    while (batches.hasMore && !this.#closed) {
+    this.#slices = new WriteSlices(this.#clock, throttle);
+    while (batches.hasMore) {
+      if (countDueWrites(rest().throttle) < this.#transactionSize.writes)
+        await this.#slices.rest(batches.written + MIN_PACED_WRITES);
+      if (this.#closed) return;
       const remainder = rest();
-      const maxWrites = Math.max(UNHURRIED_WRITES, countDueWrites(remainder.throttle));
+      const maxWrites = Math.max(MIN_PACED_WRITES, countDueWrites(remainder.throttle));
       await commitTo(this.#home, { tables: batches.next(maxWrites), notes: new Map(), ...remainder });
     }
     for (const { kind, number, dropped, cleared, tables: names } of stores) {
@@ -330,6 +343,7 @@ export class DiskStores implements DiskStore {
 
   async close(): Promise<void> {
     this.#closed = true;
+    this.#slices?.disableThrottle();
     this.stopWaiting();
     await this.#committing;
     await this.#home.close();

@@ -45,7 +45,7 @@ export function openStores(options: StoreOptions): DiskStore {
     return new RetryingSideStore({ store: openSideStore(kind, options), clock });
   };
   const redoFiles = new RedoFiles({ ...options, directory: `${options.directory}/redo` });
-  const stores = new DiskStores({ home, openSide, existingSides: existing, redoFiles });
+  const stores = new DiskStores({ clock, home, openSide, existingSides: existing, redoFiles });
   const all = new SequentialStore(stores, { ...options, directory: `${options.directory}/memory` });
   return new RetryingStore({ store: all, clock });
 }

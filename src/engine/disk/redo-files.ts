@@ -5,6 +5,7 @@
  * A note of the home store says which files are valid, in the same form as the note of memory engines (`engine/sequential/files-note.ts`);
  * it exists until all engines have applied the files.
  */
+import { sliceBytes } from '../../base/encoding/short-bytes.js';
 import { KEY_HASH_END, SLOT_COUNT } from '../../base/slots.js';
 import type { Clock, Disk } from '../../env/env.js';
 import { DamageTracker } from '../repair/damage.js';
@@ -17,6 +18,8 @@ import { copyFiles } from './copy-files.js';
 import { SLICE_BYTES, WriteSlices } from './write-slices.js';
 
 export const REDO_FILES_NOTE = 'stores/redo-files';
+/** A checkpoint that has time syncs its files in steps of this size, because the log's syncs wait behind a large one. */
+export const REDO_SYNC_BYTES = 256 * 1024;
 
 export interface RedoFilesOptions {
   /** Created when needed. */
@@ -60,10 +63,14 @@ export class RedoFiles {
         const slots = { fromSlot: 0, toSlot: SLOT_COUNT };
         const writer = new PartWriter(disk, createPart(disk, directory, table, this.#next++, slots, 0));
         writers.set(table, writer);
+        let syncedBytes = 0;
         for (const write of writes) {
           // A large value gets an event loop iteration to itself.
           if (write.value !== undefined && write.value.length >= SLICE_BYTES) await throttled.pause();
           if (throttled.isOver(writer.add(write))) await throttled.pause();
+          if (writer.sizeBytes - syncedBytes < REDO_SYNC_BYTES) continue;
+          syncedBytes = writer.sizeBytes;
+          if ((throttle?.dueShare() ?? 1) < 1) await writer.sync();
         }
         writer.flushBuffer();
         await unsynced.add(writer, 1);
@@ -147,12 +154,11 @@ function findPartDamage(part: Part): DamageTracker {
 function* readWrites(part: Part): Generator<DiskWrite> {
   let found: DiskWrite[] = [];
   const removal = (keyHash: number, key: Buffer): void => {
-    found.push({ keyHash, key: Buffer.from(key), value: undefined, version: 0, expiresAtMs: 0 });
+    found.push({ keyHash, key: sliceBytes(key), value: undefined, version: 0, expiresAtMs: 0 });
   };
   const sink: RecordSink = {
     put: (keyHash, key, value, version, expiresAtMs, checksum) => {
-      const copied = { key: Buffer.from(key), value: Buffer.from(value) };
-      found.push({ keyHash, ...copied, version, expiresAtMs, checksum });
+      found.push({ keyHash, key: sliceBytes(key), value: sliceBytes(value), version, expiresAtMs, checksum });
     },
     remove: removal,
     damaged: removal,

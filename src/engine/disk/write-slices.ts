@@ -57,6 +57,11 @@ export class WriteSlices {
     this.#bytes = 0;
   }
 
+  /** Sleeps at least once, and then until this number of writes is due. */
+  rest(dueWrites: number): Promise<void> {
+    return new Promise((resolve) => this.#rest(dueWrites, resolve));
+  }
+
   #isDue(written: number): boolean {
     if (this.#throttle === undefined || this.#isUnthrottled) return true;
     const { writeCount } = this.#throttle;

@@ -322,17 +322,25 @@ export class PartWriter {
     this.#buffer = undefined;
   }
 
-  /** Makes all appended data durable. */
-  finish(): Promise<void> {
-    this.flushBuffer();
+  /** Syncs the blocks that are in the file so far. */
+  sync(): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#file.sync((error) => {
-        this.close();
-        this.#isDurable = error === undefined;
         if (error === undefined) resolve();
-        else reject(error);
+        else {
+          this.close();
+          reject(error);
+        }
       });
     });
+  }
+
+  /** Makes all appended data durable. */
+  async finish(): Promise<void> {
+    this.flushBuffer();
+    await this.sync();
+    this.close();
+    this.#isDurable = true;
   }
 
   close(): void {

@@ -29,6 +29,7 @@ export function simulatedStores(disk = new SimulatedDiskContents()): StoreSource
   const open = (): DiskStore => {
     home = new SimulatedDiskStore(disk, { clock });
     return new DiskStores({
+      clock,
       home,
       openSide: (kind) => new SimulatedSideStore(sideDisk, { clock, kind }),
       redoFiles: new RedoFiles({ directory: '/redo', disk: files, clock }),

@@ -43,6 +43,7 @@ export class Machine {
       openDiskStore: () => {
         this.store = new SimulatedDiskStore(this.disk, { clock });
         return new DiskStores({
+          clock,
           home: this.store,
           openSide: (kind) => {
             this.#side = new SimulatedSideStore(this.sideDisk, { clock, kind });
