@@ -53,6 +53,16 @@ describe.each(READS)('%j', (read, fills) => {
     expect(get).toHaveBeenCalledTimes(0);
   });
 
+  test('needs no earlier write at the level of the cluster, which a restarted node lacks', () => {
+    const store = new TrialMachine();
+    for (const words of fills) store.run(...words);
+    store.apply(store.builder.take(store.nowMs, 3));
+    const first = encodeReply(store.run(...read));
+    const get = vi.spyOn(store.engines.engines.get(toElementsBucketId(0))!, 'get');
+    expect(encodeReply(store.run(...read))).toEqual(first);
+    expect(get).toHaveBeenCalledTimes(0);
+  });
+
   test('is left to another replica once its slot is known to be damaged', () => {
     const { store, engine } = createStore(fills);
     store.run(...read);

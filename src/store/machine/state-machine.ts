@@ -630,6 +630,7 @@ class StateMachine implements GroupStateMachine {
     this.#readSeed = (this.#readSeed + 1) | 0;
     context.seed = this.#readSeed;
     context.level = this.#nodeLevel.inUse;
+    keyspace.level = context.level;
     let reply: Reply;
     try {
       reply = keyspace.readMeter.run(definition, context, args);
