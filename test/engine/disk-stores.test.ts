@@ -98,7 +98,7 @@ describe('a large checkpoint', () => {
   });
 
   /** Begins a commit of 9,000 writes. The first quarter of `dueShare` is the time of the redo. */
-  function beginPaced(dueShare: () => number) {
+  function beginThrottled(dueShare: () => number) {
     const store = new SimulatedDiskStore(home, { clock });
     const own = store.commit.bind(store);
     const sizes: number[] = [];
@@ -122,7 +122,7 @@ describe('a large checkpoint', () => {
 
   test('writes only what is due, and large transactions when it is late', async () => {
     let dueWrites = 99.5;
-    const { sizes, committed } = beginPaced(() => 1 / 4 + ((3 / 4) * dueWrites) / 9000);
+    const { sizes, committed } = beginThrottled(() => 1 / 4 + ((3 / 4) * dueWrites) / 9000);
     await waitFor('the first transaction', 10_000, () => sizes[0]);
     dueWrites = 9000;
     await committed;
@@ -130,7 +130,7 @@ describe('a large checkpoint', () => {
   });
 
   test('that is ahead of its schedule does not hold up the closing of the stores', async () => {
-    const { stores, sizes, committed } = beginPaced(() => 0.26);
+    const { stores, sizes, committed } = beginThrottled(() => 0.26);
     await waitFor('the first transaction', 10_000, () => sizes[0]);
     await Promise.all([stores.close(), committed]);
     expect(sizes).toHaveLength(1);

@@ -39,7 +39,7 @@ const TRANSACTION_SIZE: TransactionSize = { writes: 8192, bytes: 16 << 20 };
  * A commit that keeps to its schedule rests between transactions, and then writes what is due, but at least this many records. The
  * sync of a large transaction holds up those of the log, and its writes stay on the heap until collections of garbage must copy them.
  */
-const MIN_PACED_WRITES = 64;
+const MIN_THROTTLED_WRITES = 64;
 /** A larger batch is split if it has the time. */
 const MAX_UNHURRIED_WRITES = 1024;
 /** Share of a commit's time for writing the redo. */
@@ -74,7 +74,7 @@ export class DiskStores implements DiskStore {
   #redo: RedoNote | undefined;
   /** The commit in flight, if it needs redo. */
   #committing: Promise<void> = Promise.resolve();
-  /** Paces the transactions of the last such commit. */
+  /** Throttles the transactions of the last such commit. */
   #slices: WriteSlices | undefined;
   #failure: Error | undefined;
   #closed = false;
@@ -295,10 +295,10 @@ export class DiskStores implements DiskStore {
     this.#slices = new WriteSlices(this.#clock, throttle);
     while (batches.hasMore) {
       if (countDueWrites(rest().throttle) < this.#transactionSize.writes)
-        await this.#slices.rest(batches.written + MIN_PACED_WRITES);
+        await this.#slices.rest(batches.written + MIN_THROTTLED_WRITES);
       if (this.#closed) return;
       const remainder = rest();
-      const maxWrites = Math.max(MIN_PACED_WRITES, countDueWrites(remainder.throttle));
+      const maxWrites = Math.max(MIN_THROTTLED_WRITES, countDueWrites(remainder.throttle));
       await commitTo(this.#home, { tables: batches.next(maxWrites), notes: new Map(), ...remainder });
     }
     for (const { kind, number, dropped, cleared, tables: names } of stores) {
