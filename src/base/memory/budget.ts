@@ -72,6 +72,9 @@ export function divideMemoryBudget(
   Reflect.set(LIMITS, 'maxLoggedElements', Math.min(LIMITS.maxLoggedElements, fittingElements));
 }
 
+/** From this budget on, the heap is set up for speed rather than for size. */
+export const FULL_HEAP_BUDGET_BYTES = 2 * GIB;
+
 export interface HeapSizes {
   readonly oldSpaceMb: number;
   readonly semiSpaceMb: number;
@@ -82,6 +85,6 @@ export function computeHeapSizes(budgetBytes: number): HeapSizes {
   const budgetMb = budgetBytes / MIB;
   return {
     oldSpaceMb: Math.floor(0.75 * budgetMb),
-    semiSpaceMb: budgetMb >= 2048 ? 64 : 2 ** Math.floor(Math.log2(budgetMb / 64)),
+    semiSpaceMb: budgetBytes >= FULL_HEAP_BUDGET_BYTES ? 64 : 2 ** Math.floor(Math.log2(budgetMb / 64)),
   };
 }

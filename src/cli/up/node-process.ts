@@ -7,7 +7,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { closeSync, existsSync, openSync, readFileSync, renameSync, statSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { ERRORS, type ErrorCode } from '../../base/errors.js';
-import { computeHeapSizes } from '../../base/memory/budget.js';
+import { computeHeapSizes, FULL_HEAP_BUDGET_BYTES } from '../../base/memory/budget.js';
 import { findHeapFlagMb, OLD_SPACE_BYTES } from '../../base/memory/heap.js';
 import { sourceUrl } from '../../base/source-folder.js';
 import { computeDefaultBudget, readLocalNodeCount } from '../../env/real/memory.js';
@@ -39,6 +39,9 @@ export function entryPath(): string {
  *
  * The third flag lets a node return memory when it is idle (`env/real/quiet-collection.ts`).
  *
+ * V8's memory reducer takes a light load for idleness. It then compacts the heap and discards compiled code, on all nodes at about
+ * the same time, which delays requests by a tenth of a second and more. Only a small node needs the memory that this saves.
+ *
  * The sizes follow from the node's memory budget, unless this process was started with sizes of its own.
  */
 export function buildNodeFlags(budgetBytes = computeDefaultBudget()): string[] {
@@ -50,6 +53,7 @@ export function buildNodeFlags(budgetBytes = computeDefaultBudget()): string[] {
     `--max-semi-space-size=${semiSpaceMb}`,
     `--initial-old-space-size=${findHeapFlagMb('initial-old-space-size') ?? Math.min(256, 8 * semiSpaceMb)}`,
     '--expose-gc',
+    ...(budgetBytes >= FULL_HEAP_BUDGET_BYTES ? ['--no-memory-reducer'] : []),
     ...(isHeapLowered ? [`--max-old-space-size=${sizes.oldSpaceMb}`] : []),
   ];
 }
