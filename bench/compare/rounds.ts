@@ -1,6 +1,6 @@
 /**
- * Measures a few systems side by side. Each is started and warmed up once. In every round each system then runs all its loads while
- * the others are idle, so a change of the machine's speed affects all of them.
+ * Measures a few systems side by side. Each is started and warmed up once. In every round the systems then run their loads in turn
+ * while the others are idle, so a change of the machine's speed affects all of them.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { median } from '../support/statistics.js';
@@ -72,7 +72,7 @@ async function warmUp<Sample>(
   return prepared;
 }
 
-async function measureRound<Sample>(
+async function measureTurn<Sample>(
   run: Run,
   { name, seconds, countsCheckpoints = false }: Contender<Sample>,
   loads: readonly Load<Sample>[],
@@ -95,26 +95,43 @@ function formatSample(sample: unknown): string {
   );
 }
 
+/**
+ * Says after how much the next contender runs. With `load`, the two figures of a ratio are measured closest together. It suits only
+ * reads, because the checkpoint that follows many writes would slow down the next contender.
+ */
+type Alternation = 'round' | 'load';
+
+type Turn<Sample> = readonly [Contender<Sample>, readonly Load<Sample>[]];
+
+function splitByLoad<Sample>(turns: readonly Turn<Sample>[]): Turn<Sample>[] {
+  const names = new Set(turns.flatMap(([, loads]) => loads.map(({ name }) => name)));
+  return [...names].flatMap((name) =>
+    turns.map(([contender, loads]): Turn<Sample> => [contender, loads.filter((load) => load.name === name)]),
+  );
+}
+
 /** A contender or load that fails is reported, and the others are still measured. */
 export async function measureInRounds<Sample = number>(
   run: Run,
   contenders: readonly Contender<Sample>[],
+  alternation: Alternation = 'round',
 ): Promise<Samples<Sample>> {
   const { rounds } = run.options;
   const samples: Samples<Sample> = {};
   const stops: (() => Promise<void>)[] = [];
-  const warm = new Map<Contender<Sample>, readonly Load<Sample>[]>();
+  const warm: Turn<Sample>[] = [];
   try {
     for (const contender of contenders)
       await run.attempt(contender.name, async () => {
         run.say(`${contender.name}: start ...`);
         const running = await contender.start();
         stops.push(() => running.stop());
-        warm.set(contender, await warmUp(run, contender, running.loads));
+        warm.push([contender, await warmUp(run, contender, running.loads)]);
       });
+    const turns = alternation === 'load' ? splitByLoad(warm) : warm;
     for (let round = 1; round <= rounds; round++)
-      for (const [contender, loads] of warm)
-        await measureRound(run, contender, loads, (load, sample) => {
+      for (const [contender, loads] of turns)
+        await measureTurn(run, contender, loads, (load, sample) => {
           const { name } = contender;
           samples[name] = { ...samples[name], [load]: [...(samples[name]?.[load] ?? []), sample] };
           run.say(

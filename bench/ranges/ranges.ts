@@ -194,14 +194,22 @@ export const ranges: Part<RangesFigures> = {
     const cacheBytes = computeSmallestCacheBytes();
     const count = Math.ceil((timesCache * cacheBytes) / (ELEMENTS * ELEMENT_BYTES));
     const large = listCollections('large', count);
-    const cached = await measureInRounds(run, [
-      { name: 'quoin', seconds, warmUpSeconds: 15 * seconds, start: startStoredCluster },
-      { name: 'redis', seconds, warmUpSeconds: 2 * seconds, start: startFilledReplicas },
-    ]);
-    const uncached = await measureInRounds(run, [
-      { name: 'quoin', seconds, warmUpSeconds: 15 * seconds, start: () => startSmallNodes(large) },
-      { name: 'redis', seconds, warmUpSeconds: seconds, start: () => startFilledRedis(large) },
-    ]);
+    const cached = await measureInRounds(
+      run,
+      [
+        { name: 'quoin', seconds, warmUpSeconds: 15 * seconds, start: startStoredCluster },
+        { name: 'redis', seconds, warmUpSeconds: 2 * seconds, start: startFilledReplicas },
+      ],
+      'load',
+    );
+    const uncached = await measureInRounds(
+      run,
+      [
+        { name: 'quoin', seconds, warmUpSeconds: 15 * seconds, start: () => startSmallNodes(large) },
+        { name: 'redis', seconds, warmUpSeconds: seconds, start: () => startFilledRedis(large) },
+      ],
+      'load',
+    );
     const union = await measureInRounds(run, listUnionContenders(unionMembers));
     return { cached, cacheBytes, dataBytes: count * ELEMENTS * ELEMENT_BYTES, uncached, unionMembers, union };
   },

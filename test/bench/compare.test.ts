@@ -394,6 +394,31 @@ describe('rounds', () => {
     expect(rates).toEqual({ a: { SET: [3, 5] }, b: { SET: [4, 6] } });
     expect(failures).toContain('broken on b');
   });
+
+  test.each([
+    ['round', ['a LRANGE', 'a ZRANGE', 'b LRANGE', 'b XRANGE']],
+    ['load', ['a LRANGE', 'b LRANGE', 'a ZRANGE', 'b XRANGE']],
+  ] as const)('contenders can alternate after each %s', async (alternation, round) => {
+    const events: string[] = [];
+    const contender = (name: string, commands: string[]): Contender => {
+      const loads = commands.map((command) => ({
+        name: command,
+        run: () => Promise.resolve(events.push(`${name} ${command}`)),
+      }));
+      return {
+        name,
+        seconds: 1,
+        warmUpSeconds: 0,
+        start: () => Promise.resolve({ loads, stop: () => Promise.resolve() }),
+      };
+    };
+    await measureInRounds(
+      { options: parseCompareOptions(['--rounds', '2'])!, say: () => {}, attempt: (_what, work) => work() },
+      [contender('a', ['LRANGE', 'ZRANGE']), contender('b', ['LRANGE', 'XRANGE'])],
+      alternation,
+    );
+    expect(events).toEqual([...round, ...round]);
+  });
 });
 
 describe('Valkey', () => {
