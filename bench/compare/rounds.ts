@@ -1,5 +1,5 @@
 /**
- * Measures a few systems side by side. Each is started and warmed up once. In every round the systems then run their loads in turn
+ * Measures a few systems side by side. Each is started and warmed up once. In every round the systems then run their loads one by one
  * while the others are idle, so a change of the machine's speed affects all of them.
  */
 import { setTimeout as delay } from 'node:timers/promises';
@@ -72,7 +72,7 @@ async function warmUp<Sample>(
   return prepared;
 }
 
-async function measureTurn<Sample>(
+async function measureLoads<Sample>(
   run: Run,
   { name, seconds, countsCheckpoints = false }: Contender<Sample>,
   loads: readonly Load<Sample>[],
@@ -101,12 +101,14 @@ function formatSample(sample: unknown): string {
  */
 type Alternation = 'round' | 'load';
 
-type Turn<Sample> = readonly [Contender<Sample>, readonly Load<Sample>[]];
+type ContenderLoads<Sample> = readonly [Contender<Sample>, readonly Load<Sample>[]];
 
-function splitByLoad<Sample>(turns: readonly Turn<Sample>[]): Turn<Sample>[] {
-  const names = new Set(turns.flatMap(([, loads]) => loads.map(({ name }) => name)));
+function splitByLoad<Sample>(schedule: readonly ContenderLoads<Sample>[]): ContenderLoads<Sample>[] {
+  const names = new Set(schedule.flatMap(([, loads]) => loads.map(({ name }) => name)));
   return [...names].flatMap((name) =>
-    turns.map(([contender, loads]): Turn<Sample> => [contender, loads.filter((load) => load.name === name)]),
+    schedule.map(
+      ([contender, loads]): ContenderLoads<Sample> => [contender, loads.filter((load) => load.name === name)],
+    ),
   );
 }
 
@@ -119,7 +121,7 @@ export async function measureInRounds<Sample = number>(
   const { rounds } = run.options;
   const samples: Samples<Sample> = {};
   const stops: (() => Promise<void>)[] = [];
-  const warm: Turn<Sample>[] = [];
+  const warm: ContenderLoads<Sample>[] = [];
   try {
     for (const contender of contenders)
       await run.attempt(contender.name, async () => {
@@ -128,10 +130,10 @@ export async function measureInRounds<Sample = number>(
         stops.push(() => running.stop());
         warm.push([contender, await warmUp(run, contender, running.loads)]);
       });
-    const turns = alternation === 'load' ? splitByLoad(warm) : warm;
+    const schedule = alternation === 'load' ? splitByLoad(warm) : warm;
     for (let round = 1; round <= rounds; round++)
-      for (const [contender, loads] of turns)
-        await measureTurn(run, contender, loads, (load, sample) => {
+      for (const [contender, loads] of schedule)
+        await measureLoads(run, contender, loads, (load, sample) => {
           const { name } = contender;
           samples[name] = { ...samples[name], [load]: [...(samples[name]?.[load] ?? []), sample] };
           run.say(
