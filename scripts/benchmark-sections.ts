@@ -116,7 +116,7 @@ export const SECTIONS: readonly Section[] = [
       'A script reads one collection and replies with its length. The writes change the collections that are being read.',
       "In the second table the node has the smallest memory budget. Its data exceeds its own cache, and fits into the system's file cache.",
       'The clients count the bytes of each reply instead of parsing it, which leaves the processors to the servers.',
-      'Quoin and Redis alternate after each load.',
+      "Quoin and Redis alternate after each load. A checkpoint of Quoin's writes can thus overlap a load of Redis, which raises that round's ratio.",
     ],
     conclusion: [
       "Collections in [the node's cache](internals/decisions/storage/cached-ranges.md) are read at about a third of Redis's rate, also between writes.",

@@ -97,7 +97,7 @@ function formatSample(sample: unknown): string {
 
 /**
  * Says after how much the next contender runs. With `load`, the two figures of a ratio are measured closest together. It suits only
- * reads, because the checkpoint that follows many writes would slow down the next contender.
+ * loads with few writes, because the checkpoint that follows many writes would slow down the next contender.
  */
 type Alternation = 'round' | 'load';
 
