@@ -7,6 +7,8 @@ x-node: &node
   image: quoin
   build: { context: ../.., dockerfile: deploy/docker/Dockerfile }
   restart: on-failure
+  # Nodes that have lost their volumes wait for the one that has the data, and form no second cluster.
+  environment: { QUOIN_FOUNDING: all }
   stop_grace_period: 60s
   ulimits: { nofile: 65536 }
   healthcheck:

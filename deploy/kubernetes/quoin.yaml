@@ -82,6 +82,9 @@ spec:
             # A pod that returns after scaling down finds the data of a removed node on its volume. It then joins as a new node.
             # This is `--rejoin` as a variable, because Quoin 0.3 refuses the option and must start when you go back.
             - { name: QUOIN_REJOIN, valueFrom: { fieldRef: { fieldPath: metadata.uid } } }
+            # Pods that have lost their volumes wait for the one that has the data, and form no second cluster.
+            # This is `cluster.founding` as a variable, because Quoin 0.5 refuses the key.
+            - { name: QUOIN_FOUNDING, value: all }
           args:
             - start
             - --restart

@@ -110,6 +110,7 @@ function fromDocument(
       name: cluster.name,
       topology,
       join: cluster.join,
+      founding: cluster.founding,
       ...(topology === 'static' ? { shards: cluster.shards, shardsFile: fileName } : {}),
       replicas: cluster.replicas,
       placement: topology === 'chord' ? 'ring' : placement,

@@ -15,7 +15,7 @@ import { SLOT_COUNT } from '../base/slots.js';
 import { DEFAULT_ENGINE, ENGINES } from '../engine/engines.js';
 import { REPLICATIONS } from '../keyspace/replication-kinds/index.js';
 import { PLACEMENT_NAMES } from '../placement/index.js';
-import { TOPOLOGY_NAMES } from '../topology/names.js';
+import { FOUNDING_RULES, TOPOLOGY_NAMES } from '../topology/names.js';
 import {
   DEFAULT_MOVE_BYTES_PER_SECOND,
   DEFAULT_QUORUM,
@@ -326,6 +326,7 @@ export const configurationSchema = z.strictObject({
       name: name('a cluster name', 64).default('quoin'),
       topology: enumSetting(TOPOLOGY_NAMES).default('managed'),
       join: listSetting(address).default([]),
+      founding: enumSetting(FOUNDING_RULES).default('majority'),
       shards: z.array(shardSchema, { error: () => 'must be a list of shards' }).default([]),
       replicas: integer(1, 16).default(3),
       placement: enumSetting(PLACEMENT_NAMES).default('balanced'),

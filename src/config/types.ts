@@ -10,7 +10,7 @@ import { FIRST_BUILT_IN_ID } from '../keyspace/types.js';
 import type { PlacementName } from '../placement/index.js';
 import type { QuorumConfiguration } from '../replication/quorum/settings.js';
 import type { TlsConfiguration } from '../security/node-tls.js';
-import type { TopologyName } from '../topology/names.js';
+import type { FoundingRule, TopologyName } from '../topology/names.js';
 import type { ShardDescription } from '../topology/static/shards.js';
 import type { SyncMode } from '../wal/types.js';
 
@@ -102,6 +102,8 @@ export interface NodeConfiguration {
      * running cluster, which this node joins.
      */
     readonly join: readonly string[];
+    /** Which of the nodes in `join` it takes to form a cluster. */
+    readonly founding: FoundingRule;
     /** Topology `static`: the members of the cluster. The other keys of this section that concern membership are derived from it. */
     readonly shards?: readonly ShardDescription[];
     /** The file that describes the shards, as messages name it. */
@@ -254,6 +256,7 @@ export function defaultConfiguration(changes: Partial<NodeConfiguration> = {}): 
       name: 'quoin',
       topology: 'managed',
       join: [],
+      founding: 'majority',
       replicas: 3,
       placement: 'balanced',
       leaseReads: false,

@@ -23,6 +23,7 @@ export interface NodeSettings {
     readonly name?: string | undefined;
     readonly topology?: 'managed' | 'static' | 'chord' | undefined;
     readonly join?: readonly string[] | undefined;
+    readonly founding?: 'majority' | 'all' | undefined;
     readonly shards?: readonly {
       readonly name: string;
       readonly address: string;

@@ -3,6 +3,11 @@ export const TOPOLOGY_NAMES = ['managed', 'static', 'chord'] as const;
 
 export type TopologyName = (typeof TOPOLOGY_NAMES)[number];
 
+/** The values of `cluster.founding`: which of the first nodes it takes to form a cluster. */
+export const FOUNDING_RULES = ['majority', 'all'] as const;
+
+export type FoundingRule = (typeof FOUNDING_RULES)[number];
+
 export function isTopology(name: string): name is TopologyName {
   return (TOPOLOGY_NAMES as readonly string[]).includes(name);
 }

@@ -3,6 +3,7 @@
  * depend on this uses the known map (`cluster/known-map.ts`). Another topology is a folder beside `managed/`, its name in
  * `names.ts` and a line in `index.ts`.
  */
+import type { FoundingRule } from './names.js';
 import type { UserDescription } from '../access/user.js';
 import type { Logger } from '../base/logger.js';
 import type { KnownMap } from '../cluster/known-map.js';
@@ -45,6 +46,7 @@ export interface TopologyHost {
   readonly cluster: {
     readonly name: string;
     readonly join: readonly string[];
+    readonly founding: FoundingRule;
     readonly shards?: readonly ShardDescription[];
     readonly shardsFile?: string;
     readonly hasShardsAlone?: boolean;

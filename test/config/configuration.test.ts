@@ -73,6 +73,7 @@ describe('a configuration', () => {
         leaseReads: false,
         replaceAfterMs: 0,
         raiseLevelAfterMs: 10_000,
+        founding: 'majority',
         rebalanceEveryMs: 0,
         moveBytesPerSecond: 16 * 2 ** 20,
         electionTimeoutMs: 1000,
@@ -528,6 +529,7 @@ test.each([
 });
 
 test.each([
+  ['founding: all', { founding: 'all' }],
   ['raiseLevelAfter: 1h', { raiseLevelAfterMs: 3_600_000 }],
   ['raiseLevelAfter: never', { raiseLevelAfterMs: Number.POSITIVE_INFINITY }],
   ['rebalanceEvery: 10m', { rebalanceEveryMs: 600_000 }],

@@ -73,6 +73,11 @@ describe('Kubernetes', () => {
 
 test('the services of the compose file are one cluster', () => expectCluster(composeCommands()));
 
+test('no node of a manifest forms a cluster without all first nodes', () => {
+  for (const { environment } of [...kubernetesCommands(), ...composeCommands(), unitCommand('n1')])
+    expect(environment.QUOIN_FOUNDING).toBe('all');
+});
+
 describe('systemd', () => {
   const unit = deployed('systemd/quoin@.service');
 
@@ -113,7 +118,7 @@ describe('the way back after an update', () => {
 
   beforeAll(() => {
     directory = mkdtempSync(join(tmpdir(), 'quoin-way-back-'));
-    earlier = unpackRelease('0.4.0', join(directory, 'earlier'));
+    earlier = unpackRelease('0.5.0', join(directory, 'earlier'));
   });
   afterAll(() => rmSync(directory, { recursive: true, force: true }));
 

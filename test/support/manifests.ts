@@ -93,10 +93,10 @@ function composeServices(): readonly (readonly [name: string, service: ComposeSe
 /** The services of the compose file. */
 export function composeCommands(): readonly NodeCommand[] {
   const configuration = deployed('docker/quoin.yaml');
-  return composeServices().map(([id, { command }]) => ({
+  return composeServices().map(([id, { command, environment }]) => ({
     id,
     words: command,
-    environment: {},
+    environment,
     configuration,
   }));
 }

@@ -5,6 +5,7 @@ import { QuoinError } from '../../base/errors.js';
 import { parseAddress } from '../../base/network/address.js';
 import type { NodeConfiguration, NodeSelection } from '../../config/index.js';
 import { toPeerAddress } from '../../embed/rejoin.js';
+import { FOUNDING_RULES } from '../../topology/names.js';
 import type { NodeServer } from '../../node/types.js';
 import { isRepairable } from '../../recovery/damaged-store.js';
 import { formatFailure } from '../failure.js';
@@ -86,6 +87,13 @@ function toConfigOverrides(options: StartOptions): string[] {
     ...(dbLocation === undefined ? [] : [`node.dataDir=${JSON.stringify(dbLocation)}`]),
     ...set,
   ];
+}
+
+/** Manifests set `cluster.founding` by a variable, because earlier releases reject the key and must start with the same files. */
+function readFoundingOverride(variable = ''): string[] {
+  if (variable === '') return [];
+  if (FOUNDING_RULES.some((rule) => rule === variable)) return [`cluster.founding=${variable}`];
+  throw new QuoinError('USAGE', `QUOIN_FOUNDING=${variable}: must be ${FOUNDING_RULES.join(' or ')}`);
 }
 
 /** `--replica=true` is accepted as another form of `--replica` without an address. */
@@ -194,7 +202,7 @@ export function addStartCommand(program: Command, context: CliContext): void {
       const count = parseProcessCount(options.processes ?? '1');
       const { configuration: configured, warnings } = loadConfiguration(
         await resolveConfigFile(options),
-        toConfigOverrides(options),
+        [...readFoundingOverride(io.environment.QUOIN_FOUNDING), ...toConfigOverrides(options)],
         toNodeChoice(options),
       );
       const isChild = options.processNumber !== undefined;

@@ -7,6 +7,8 @@
  * Invariants:
  * - nodes that would compute different first maps compute none: two maps with one epoch would give one group two majorities.
  *   `founding-votes.ts` explains why this also holds for a majority that begins without the others;
+ * - with `cluster.founding: all`, a node neither proposes nor votes before it has heard all first nodes without a map. So nodes
+ *   that have lost their disks form no second cluster while one first node keeps its data;
  * - a node whose own address is not in `cluster.join` joins an existing cluster, and never forms one itself;
  * - a node whose incarnation differs from the map takes no part until the cluster has recorded the new one: it has lost its
  *   promises, and all nodes must know (see `renew-node` in `cluster/map-change.ts`).
@@ -21,6 +23,7 @@ import { decodeMap } from '../../cluster/map-codec.js';
 import type { FoundingVote, Hello } from '../../peers/hello.js';
 import type { PeerHub } from '../../peers/peer-hub.js';
 import type { PlacementName } from '../../placement/index.js';
+import type { FoundingRule } from '../names.js';
 import { formatBucketSettings, formatUsers } from '../settings-text.js';
 import { FoundingVotes, type VoteFile } from './founding-votes.js';
 
@@ -41,6 +44,7 @@ export interface FormationHost {
     readonly name: string;
     /** Peer addresses of all first nodes. */
     readonly join: readonly string[];
+    readonly founding: FoundingRule;
     readonly replicas: number;
     readonly placement: PlacementName;
   };
@@ -133,6 +137,8 @@ export class Formation {
 
   /** A human-readable explanation of whether the cluster will form without the missing first nodes. */
   get outlook(): string {
+    if (!this.#mayVote)
+      return `a new cluster begins only with all ${this.#join.length} first nodes (cluster.founding), because a missing one may have the data of an existing cluster`;
     const { majority, doubted } = this.#votes;
     if (doubted.length > 0)
       return `${doubted.join(', ')} may have begun the cluster already: start it, or start all others with empty data directories if it never ran`;
@@ -156,9 +162,13 @@ export class Formation {
     return this.#votes.own;
   }
 
+  get #mayVote(): boolean {
+    return this.#host.cluster.founding === 'majority' || this.#heard.size === this.#join.length;
+  }
+
   /** Must be called regularly, because a majority waits only for a limited time. */
   tick(nowMs: number): void {
-    if (this.#done || this.#joinsOthers || this.#heard.size < this.#votes.majority) return;
+    if (this.#done || this.#joinsOthers || !this.#mayVote || this.#heard.size < this.#votes.majority) return;
     const rank = this.#join.filter((address) => this.#heard.has(address)).indexOf(this.#host.self.grpc);
     this.#proposeAtMs ??= nowMs + FOUNDING_TIMEOUT_MS + BALLOT_MS * rank;
     if (nowMs < this.#proposeAtMs) return;
@@ -241,7 +251,7 @@ export class Formation {
     if (!this.#heard.has(node.grpc)) this.#proposeAtMs = undefined;
     this.#heard.set(node.grpc, node);
     if (hello.vote === undefined) this.#withoutVote.add(node.grpc);
-    else this.#votes.hear(node, hello.vote, this.#unmet);
+    else if (this.#mayVote) this.#votes.hear(node, hello.vote, this.#unmet);
     this.#formIfComplete();
     return true;
   }
@@ -283,6 +293,8 @@ export class Formation {
     if (known === undefined) {
       // This node's hello asks for admission; a later response has the map that includes it.
       if (join.includes(self.grpc)) this.#joinsOthers = true;
+      // After `quoin recover` the map no longer has the node whose disk was lost.
+      this.#lostDisk = false;
       if (this.#joinsOthers) return;
       this.#fail(
         new QuoinError(

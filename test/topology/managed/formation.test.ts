@@ -35,7 +35,7 @@ class Fixture {
     this.formation = new Formation(
       {
         self: this.self,
-        cluster: { name, join, replicas, placement },
+        cluster: { name, join, founding: 'majority', replicas, placement },
         buckets: [{ name: 'default', replication: 'raft', engine: 'memory', ttlMs: 0 }],
         users: [],
         isFirstStart: true,

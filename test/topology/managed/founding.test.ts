@@ -9,6 +9,7 @@ import { encodeMap } from '../../../src/cluster/map-codec.js';
 import type { FoundingVote, Hello } from '../../../src/peers/hello.js';
 import { FOUNDING_TIMEOUT_MS, Formation } from '../../../src/topology/managed/formation.js';
 import type { VoteFile } from '../../../src/topology/managed/founding-votes.js';
+import type { FoundingRule } from '../../../src/topology/names.js';
 import { effort } from '../../support/effort.js';
 import { describeNode } from '../../support/fakes/fake-node.js';
 
@@ -23,13 +24,15 @@ interface Bugs {
 class FirstNode {
   readonly #join: readonly string[];
   readonly #bugs: Bugs;
+  readonly #founding: FoundingRule;
   readonly node;
   readonly reached = new Set<string>();
   formation!: Formation;
   map: ClusterMap | undefined;
   #vote: FoundingVote | undefined;
 
-  constructor(address: string, join: readonly string[], bugs: Bugs) {
+  constructor(address: string, join: readonly string[], bugs: Bugs, founding: FoundingRule) {
+    this.#founding = founding;
     this.node = { ...describeNode(address), grpc: address };
     this.#join = join;
     this.#bugs = bugs;
@@ -49,7 +52,7 @@ class FirstNode {
     this.formation = new Formation(
       {
         self: this.node,
-        cluster: { name: 'test', join: this.#join, replicas: 3, placement: 'modulo' },
+        cluster: { name: 'test', join: this.#join, founding: this.#founding, replicas: 3, placement: 'modulo' },
         buckets: [],
         users: [],
         isFirstStart: isFirstStart || this.#bugs.forgetsHellos === true,
@@ -91,9 +94,10 @@ class World {
   readonly #onTheWay: { readonly to: FirstNode; readonly from: FirstNode; readonly hello: Hello }[] = [];
   #nowMs = 0;
 
-  constructor(count: number, bugs: Bugs = {}) {
+  /** The first `strictCount` nodes have `cluster.founding: all`. */
+  constructor(count: number, bugs: Bugs = {}, strictCount = 0) {
     const join = Array.from({ length: count }, (_, index) => `n${index}`);
-    this.nodes = join.map((address) => new FirstNode(address, join, bugs));
+    this.nodes = join.map((address, index) => new FirstNode(address, join, bugs, index < strictCount ? 'all' : 'majority'));
   }
 
   get clusters(): number {
@@ -137,9 +141,9 @@ class World {
 }
 
 /** Returns the number of clusters after a random run, during parts of which some nodes are unreachable. */
-function clustersAfter(seed: number, bugs: Bugs): number {
+function clustersAfter(seed: number, bugs: Bugs, strictCount = 0): number {
   const random = new SeededRandom(`founding ${seed}`);
-  const world = new World(seed % 2 === 0 ? 3 : 5, bugs);
+  const world = new World(seed % 2 === 0 ? 3 : 5, bugs, strictCount);
   const { nodes } = world;
   const any = (among: readonly FirstNode[]): FirstNode => among[random.integer(among.length)]!;
   for (let phase = 0; phase < 8; phase++) {
@@ -178,6 +182,26 @@ describe('first nodes of which some are missing', () => {
     const late = world.nodes.at(-1)!;
     late.receive(up[0]!.hello(false));
     expect(late.formation.isOutside).toBe(true);
+  });
+
+  test.each([
+    { count: 3, strictCount: 3 },
+    { count: 3, strictCount: 1 },
+    { count: 5, strictCount: 5 },
+  ])('wait for the last of $count if $strictCount have `founding: all`', ({ count, strictCount }) => {
+    const random = new SeededRandom('all');
+    const world = new World(count, {}, strictCount);
+    world.settle(world.nodes.slice(0, -1), random);
+    expect(world.clusters).toBe(0);
+    expect(world.nodes[0]!.formation.vote).toBeUndefined();
+    expect(world.nodes[0]!.formation.outlook).toContain(`only with all ${count} first nodes`);
+    world.settle(world.nodes, random);
+    expect(world.clusters).toBe(1);
+  });
+
+  test('begin exactly one cluster when their `founding` differs', () => {
+    for (let seed = 0; seed < effort(18); seed++)
+      expect(clustersAfter(seed, {}, 1 + (seed % 3)), `seed ${seed}`).toBe(1);
   });
 
   test('never begin two clusters', () => {
