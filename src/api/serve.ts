@@ -19,8 +19,6 @@ import { realEnv } from '../env/real/index.js';
 import { computeOwnBudget, createMemoryProbe } from '../env/real/memory.js';
 import { countFreeClientDescriptors, descriptorBounds } from '../env/real/open-files.js';
 import { collectWhenQuiet } from '../env/real/quiet-collection.js';
-import { isDiskFull } from '../env/system-errors.js';
-import { createNode } from '../node/create-node.js';
 import type { NodeDependencies } from '../node/lifecycle.js';
 import type { Node } from '../node/node.js';
 import { ClientTraffic } from '../node/statistics/client-traffic.js';
@@ -33,6 +31,7 @@ import { ConnectionLimiter } from './connection-limiter.js';
 import { listExposureWarnings } from './exposure.js';
 import { startHttpServer } from './http/index.js';
 import { SAME_ORIGIN_ONLY } from './http/origins.js';
+import { createNodeOrWait, createNodeUnlessFull } from './full-disk-start.js';
 import { checkListenAddresses } from './listen-addresses.js';
 import { RespServer, startRespServer } from './resp/server.js';
 import { WaitingClients } from './resp/waiting-clients.js';
@@ -45,9 +44,6 @@ export interface NodeAddresses {
   readonly grpc: string;
 }
 
-/** First and longest wait between two attempts to start on a full disk. */
-const FIRST_WAIT_MS = 500;
-const MAX_WAIT_MS = 8000;
 const USERS_IGNORED =
   'security.users is ignored: it is for new clusters, and the users of this one differ; quoin user add NAME --admin --data-dir DIR makes an administrator';
 
@@ -125,27 +121,6 @@ function guardMemory({ status }: Node, budgetBytes: number): () => void {
   };
 }
 
-/** Waits while the disk has no space for the files that a start must write, as a running node does. */
-async function createNodeWhenSpaceIsFree(
-  configuration: NodeConfiguration,
-  dependencies: NodeDependencies,
-): Promise<Node> {
-  for (let waitMs = FIRST_WAIT_MS; ; waitMs = Math.min(2 * waitMs, MAX_WAIT_MS)) {
-    try {
-      return await createNode(configuration, dependencies);
-    } catch (error) {
-      if (!isDiskFull(error)) throw error;
-      if (waitMs === FIRST_WAIT_MS)
-        dependencies.logger.error(
-          { directory: configuration.node.dataDir, error: error.message },
-          'the disk is full: the node starts as soon as there is free space',
-        );
-      // The timers of the node's clock do not keep the process alive, so use a plain one.
-      await new Promise((resolve) => setTimeout(resolve, waitMs));
-    }
-  }
-}
-
 export interface ServeOptions
   extends Pick<NodeDependencies, 'acceptsCopy' | 'skippedCommands' | 'createdBuckets'> {
   /** Whether to wait on a full disk instead of rejecting with DISK_FULL. Meant for programs that only run the node. */
@@ -210,7 +185,7 @@ export async function serveNode(
   const env = realEnv(offer, security);
   let waiting: WaitingClients | undefined;
   const users = await configuredUsers(configuration);
-  const create = waitsForFreeSpace ? createNodeWhenSpaceIsFree : createNode;
+  const create = waitsForFreeSpace ? createNodeOrWait : createNodeUnlessFull;
   const node = await create(configuration, {
     env: opensPorts ? env : { ...env, network: createClosedNetwork(end) },
     logger,

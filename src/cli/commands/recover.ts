@@ -55,7 +55,12 @@ function inspect(env: Env, directory: string, options: RecoverOptions): ClusterR
     env,
     directory,
     readNote: (name) => readNote(disk, store.directory, name),
-    openDiskStore: () => openStores(store),
+    openDiskStore: () => {
+      const stores = openStores(store);
+      // On a full disk the command fails with that reason, and can be run again.
+      stores.stopWaiting?.();
+      return stores;
+    },
     rebuildDiskStore: isDamaged ? () => rebuildStores(store) : undefined,
     skippedCommands,
   });

@@ -78,6 +78,7 @@ export class DiskStores implements DiskStore {
   #slices: WriteSlices | undefined;
   #failure: Error | undefined;
   #closed = false;
+  #hasStoppedWaiting = false;
 
   constructor({
     home,
@@ -108,6 +109,7 @@ export class DiskStores implements DiskStore {
   }
 
   stopWaiting(): void {
+    this.#hasStoppedWaiting = true;
     this.#home.stopWaiting?.();
     for (const side of this.#sides.values()) side.stopWaiting?.();
   }
@@ -182,6 +184,7 @@ export class DiskStores implements DiskStore {
     let side = this.#sides.get(kind);
     if (side === undefined) {
       side = this.#openSide(kind);
+      if (this.#hasStoppedWaiting) side.stopWaiting?.();
       this.#sides.set(kind, side);
     }
     return side;

@@ -34,6 +34,10 @@ export class RepairStaging {
     return this.#arrived.length > 0;
   }
 
+  get lacksSpace(): boolean {
+    return this.#arriving?.lacksSpace === true;
+  }
+
   mayAdd(sizeBytes: number): boolean {
     return !this.isInstalling && this.#arriving?.mayAdd(sizeBytes) !== false;
   }

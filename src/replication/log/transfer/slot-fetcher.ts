@@ -39,6 +39,7 @@ import {
   type WantedSlot,
 } from './slot-transfer-codec.js';
 import type { SnapshotSlots } from './snapshot-slots.js';
+import { computeRetryTime } from './space-wait.js';
 
 type FetcherReplica = Pick<
   SlotReplica,
@@ -61,6 +62,8 @@ const LONGEST_RETRY_MS = 2000;
 /** The timeout for a member's first response. When it expires, it is doubled and the next member is asked. */
 const FIRST_TIMEOUT_MS = 1000;
 const LONGEST_TIMEOUT_MS = 8000;
+/** A repair waits this long for disk space, which spans several measurements of it. */
+const SPACE_TIMEOUT_MS = 3000;
 
 /** A leader hands over when slots have been missing for this long. */
 const LEADS_WITHOUT_MS = 500;
@@ -124,7 +127,10 @@ export class SlotFetcher implements SlotTarget {
   }
 
   #isRightAt(node: NodeId, slot: number): boolean {
-    return this.#sources.get(slot)?.includes(node) ?? true;
+    const sources = this.#sources.get(slot);
+    if (sources === undefined || sources.includes(node)) return true;
+    // When all sources have left the group, their successors have the slot.
+    return !this.#replica.otherMembers().some((member) => sources.includes(member));
   }
 
   /** Fetches the slots of this snapshot in place of missing slots. Without one it returns to those. */
@@ -210,11 +216,23 @@ export class SlotFetcher implements SlotTarget {
     else if (transfer !== undefined && this.#isSilent(transfer, nowMs)) {
       this.#transfer = undefined;
       this.#timeoutMs = Math.min(2 * this.#timeoutMs, LONGEST_TIMEOUT_MS);
-    }
+    } else if (transfer !== undefined && this.staging.lacksSpace) this.#waitForSpace(transfer, nowMs);
     if (this.#transfer !== undefined) return;
     this.staging.dropIncomplete();
     if (!this.staging.isInstalling && this.#wantedCount > 0 && nowMs >= this.#nextRequestMs)
       this.#requestSlots(nowMs);
+  }
+
+  /** Gives the transfer up after a while, because its spool fills the disk, and the slot may have shrunk since it began. */
+  #waitForSpace({ begunAtMs, lastInstalledMs }: SlotReceiver, nowMs: number): void {
+    if (nowMs - lastInstalledMs < SPACE_TIMEOUT_MS) return;
+    const { host, logNumber } = this.#replica;
+    host.logger.warn(
+      { log: logNumber },
+      'the copy of a slot does not fit on the disk: its repair waits until space is freed or the slot shrinks',
+    );
+    this.#transfer = undefined;
+    this.#nextRequestMs = computeRetryTime(begunAtMs, nowMs);
   }
 
   #isSilent({ from, hasJoined, lastHeardMs }: SlotReceiver, nowMs: number): boolean {

@@ -48,6 +48,8 @@ export class SlotReceiver {
   #acknowledged = 0;
   #nextKeepaliveMs = 0;
   lastHeardMs: number;
+  readonly begunAtMs: number;
+  lastInstalledMs: number;
   /** Slots of which the sender has sent content. */
   readonly received = new Set<number>();
   hasSentSalvage = false;
@@ -61,7 +63,9 @@ export class SlotReceiver {
     this.#target = target;
     this.from = from;
     this.transferId = host.env.random.integer(0x7fffffff) + 1;
-    this.lastHeardMs = host.env.clock.monotonicMs();
+    this.begunAtMs = host.env.clock.monotonicMs();
+    this.lastHeardMs = this.begunAtMs;
+    this.lastInstalledMs = this.begunAtMs;
   }
 
   /** Whether any chunk has arrived. */
@@ -90,7 +94,9 @@ export class SlotReceiver {
       this.isOver = chunk.isLast;
       this.#installChunk(chunk);
     }
-    if (this.#next > before) this.#acknowledge();
+    if (this.#next === before) return;
+    this.lastInstalledMs = this.#host.env.clock.monotonicMs();
+    this.#acknowledge();
   }
 
   tick(nowMs: number): void {

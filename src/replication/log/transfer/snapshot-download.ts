@@ -9,9 +9,11 @@
  */
 import { encode } from '../../../base/encoding/codec.js';
 import { invariant } from '../../../base/errors.js';
+import { isDiskFull } from '../../../env/system-errors.js';
 import { MESSAGE } from '../../../peers/frame.js';
 import type { NodeId } from '../../../protocol/log-core.js';
 import type { GroupStateMachine } from '../../../store/machine/group-state-machine.js';
+import { LARGE_WRITE_BYTES } from '../../disk-space-status.js';
 import type { DecidedSpool } from '../../group-note.js';
 import type { DataReplicaHost } from '../data-replica-host.js';
 import type { SlotFetcher } from './slot-fetcher.js';
@@ -26,6 +28,7 @@ import {
   type SlotChange,
 } from './snapshot-records.js';
 import { SnapshotSlots } from './snapshot-slots.js';
+import type { SpaceShortage } from './space-wait.js';
 import type { Spool } from './spool.js';
 
 /** The parts of a replica with data that a snapshot replaces or uses. */
@@ -64,8 +67,8 @@ export class SnapshotDownload {
   #entries: SnapshotEntries | undefined;
   #entriesPosition = 0;
   #verifiedBytes = 0;
-  /** The size at which the spool has run out of disk space, or 0. */
-  lackingBytes = 0;
+  /** Is set when the spool has run out of disk space. */
+  shortage: SpaceShortage | undefined;
 
   constructor(target: SnapshotTarget, options: SnapshotDownloadOptions) {
     this.#target = target;
@@ -120,8 +123,11 @@ export class SnapshotDownload {
     const spool = this.#spool;
     invariant(spool !== undefined, 'only a download with a spool appends to it');
     if (this.hasFailed) return;
+    const sizeBytes = spool.sizeBytes + payload.length;
     if (this.#target.host.spools.hasSpace(spool.sizeBytes, payload.length)) spool.append(payload);
-    else this.lackingBytes = spool.sizeBytes + payload.length;
+    else this.shortage = { sizeBytes, isMeasured: true };
+    // A small spool costs little, so it is tried again without a pause.
+    if (isDiskFull(spool.failure) && sizeBytes >= LARGE_WRITE_BYTES) this.shortage = { sizeBytes, isMeasured: false };
   }
 
   /** Handles the sender's response to a request for entries. */
@@ -178,7 +184,7 @@ export class SnapshotDownload {
   }
 
   get hasFailed(): boolean {
-    return this.lackingBytes > 0 || this.#spool?.failure !== undefined;
+    return this.shortage !== undefined || this.#spool?.failure !== undefined;
   }
 
   /** The result, once the download is ready. */

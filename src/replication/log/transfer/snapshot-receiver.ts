@@ -20,6 +20,7 @@ import type { ReplicaHost } from '../replica/replica-host.js';
 import type { ReplicaState } from '../replica/replica-state.js';
 import { PHASE, SNAPSHOT_ACKNOWLEDGEMENT, SNAPSHOT_MESSAGE, type SnapshotMessage } from './snapshot-codec.js';
 import { SnapshotDownload, type SnapshotTarget } from './snapshot-download.js';
+import { computeRetryTime, type SpaceShortage, SpaceWait } from './space-wait.js';
 import { SpoolReplay } from './spool-replay.js';
 
 /** Interval of reports to the leader, so that it does not give up. */
@@ -60,8 +61,9 @@ export class SnapshotReceiver {
   #nextKeepaliveMs = 0;
   #nextRequestMs = 0;
   #senderSeenMs = 0;
-  /** The size at which the last spool ran out of disk space, or 0. */
-  #lackingBytes = 0;
+  #begunAtMs = 0;
+  /** Outlasts the attempts after a pause, so that the status and the log do not change with each of them. */
+  #spaceWait: SpaceWait | undefined;
 
   constructor(options: SnapshotReceiverOptions) {
     this.#options = options;
@@ -79,9 +81,13 @@ export class SnapshotReceiver {
 
   /** Describes what keeps a snapshot from completing, if an operator can help. */
   get waitReason(): string | undefined {
-    if (this.#lackingBytes > 0) return 'waits for disk space for a snapshot';
     const awaited = this.#incoming?.download?.awaitedMembers ?? [];
-    return awaited.length === 0 ? undefined : `waits for keys that only ${awaited.join(' or ')} may have`;
+    if (awaited.length > 0) return `waits for keys that only ${awaited.join(' or ')} may have`;
+    return this.#waitsForSpace ? 'waits for disk space for a snapshot' : undefined;
+  }
+
+  get #waitsForSpace(): boolean {
+    return this.#spaceWait?.appliedIndex === this.#options.state.appliedIndex;
   }
 
   /** A snapshot must be as of a later entry than this one. */
@@ -149,11 +155,13 @@ export class SnapshotReceiver {
       return;
     }
     const target = findTarget();
+    const nowMs = host.env.clock.monotonicMs();
+    if (target === undefined || this.#spaceWait?.isSpaceFreed(target.host.spools) === true) this.#spaceWait = undefined;
     // Without an answer the sender gives up, and need not keep its log for this member.
-    if (target?.host.spools.hasSpace(0, this.#lackingBytes) === false) return;
+    if (this.#spaceWait?.isRetryDue(snapshot.snapshotId, nowMs) === false) return;
     this.cancel();
-    this.#lackingBytes = 0;
-    this.#senderSeenMs = host.env.clock.monotonicMs();
+    this.#begunAtMs = nowMs;
+    this.#senderSeenMs = nowMs;
     const keepsState = this.#keepsState;
     if (keepsState) state.beginSpooling();
     else state.replace();
@@ -188,6 +196,7 @@ export class SnapshotReceiver {
       'a snapshot is decided in its term, over a state that has not moved',
     );
     state.replace();
+    this.#spaceWait = undefined;
     incoming.step = 'decided';
     incoming.download = undefined;
     state.install(snapshot, download?.finish(), (isInstalled) => this.#end(isInstalled));
@@ -217,14 +226,20 @@ export class SnapshotReceiver {
   }
 
   #advanceDownload({ from, snapshot, download }: Incoming, nowMs: number): void {
-    const { host, core, logNumber, findTarget } = this.#options;
+    const { host, core } = this.#options;
     if (host.peers.connected(from)) this.#senderSeenMs = nowMs;
     download?.advance(nowMs);
-    this.#lackingBytes = download?.lackingBytes ?? 0;
-    if (this.#lackingBytes > 0) findTarget()?.host.spools.reportLackOfSpace(logNumber, this.#lackingBytes);
+    if (download?.shortage !== undefined) this.#waitForSpace(download.shortage, snapshot, nowMs);
     // The log of a later leader may begin after this snapshot.
     const isAbandoned = snapshot.term < core.status().term || nowMs - this.#senderSeenMs > SENDER_TIMEOUT_MS;
     if (isAbandoned || download?.hasFailed === true) this.cancel();
+  }
+
+  #waitForSpace(shortage: SpaceShortage, { snapshotId }: SnapshotHead, nowMs: number): void {
+    const { state, logNumber, findTarget } = this.#options;
+    if (!this.#waitsForSpace) findTarget()?.host.spools.reportLackOfSpace(logNumber, shortage.sizeBytes);
+    const retryAtMs = computeRetryTime(this.#begunAtMs, nowMs);
+    this.#spaceWait = new SpaceWait(shortage, { snapshotId, appliedIndex: state.appliedIndex, retryAtMs });
   }
 
   #advanceReplay(): void {

@@ -64,7 +64,7 @@ export class SpoolDirectory {
     const { logger, directory } = this.#options;
     logger.warn(
       { directory, log: logNumber, neededBytes },
-      'a snapshot does not fit on the disk beside the data that it replaces: this replica stays behind until space is freed',
+      'a snapshot does not fit on the disk beside the data that it replaces: this replica stays behind until space is freed or the data shrinks',
     );
   }
 

@@ -22,6 +22,8 @@ export class StagedSlot {
   #sizeBytes = 0;
   #spool: Spool | undefined;
   #position = 0;
+  /** Whether the disk had no space for the part that was last offered. */
+  lacksSpace = false;
 
   constructor(slot: number, options: StagedSlotOptions) {
     this.slot = slot;
@@ -32,7 +34,9 @@ export class StagedSlot {
   mayAdd(sizeBytes: number): boolean {
     const spool = this.#spool;
     if (spool === undefined || spool.failure !== undefined) return true;
-    return !spool.isBehind && this.#options.spools.hasSpace(spool.sizeBytes, sizeBytes);
+    if (spool.isBehind) return false;
+    this.lacksSpace = !this.#options.spools.hasSpace(spool.sizeBytes, sizeBytes);
+    return !this.lacksSpace;
   }
 
   add(part: Buffer): void {
