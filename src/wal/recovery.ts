@@ -256,10 +256,9 @@ export function recover(options: RecoveryOptions): Recovered {
   endMarker?.check(directory, segments, nextSequence);
 
   // Nothing on disk has been changed up to here.
-  if (unfinished !== undefined) {
-    disk.remove(unfinished);
-    disk.syncDirectory(directory);
-  }
+  if (unfinished !== undefined) disk.remove(unfinished);
+  // The last process may have been killed between creating a segment and syncing its name.
+  disk.syncDirectory(directory);
   if (last !== undefined) {
     const { segment, scan, bytes } = last;
     if (scan.torn) segment.zeroFrom(scan.tail);

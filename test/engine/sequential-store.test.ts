@@ -1,6 +1,7 @@
 import { cpSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import type { DiskView } from '../../sim/env/disk.js';
 import { SimulatedDiskContents, SimulatedDiskStore } from '../../sim/env/disk-store.js';
 import { KEY_HASH_END, SLOT_COUNT } from '../../src/base/slots.js';
 import { DiskStores } from '../../src/engine/disk/disk-stores.js';
@@ -68,6 +69,44 @@ test('a part whose checkpoint fails gives back the room of what was synced alrea
   expect(sizeBytes()).toBeGreaterThan(0);
   writer.abandon();
   expect(sizeBytes()).toBe(0);
+});
+
+test('a file that is created by a later checkpoint than its part survives a power loss', async () => {
+  const files = memoryDisk() as DiskView;
+  const home = new SimulatedDiskStore(new SimulatedDiskContents(), { clock });
+  const open = (): DiskStore => new SequentialStore(home, { directory: '/memory', clock, disk: files });
+  const store = open();
+  store.openTable('t', 'memory');
+  await commit(store, { tables: new Map([['t', []]]) });
+  await commit(store, { tables: new Map([['t', [writeOf('key', 'value')]]]) });
+  files.machine.crash('lose');
+  expect(contents(open().openTable('t', 'memory'))).toEqual([['key', 'value']]);
+});
+
+test('a copy has the files of a checkpoint that is decided and not yet complete', async () => {
+  const files = memoryDisk();
+  const home: DiskStore = new SimulatedDiskStore(new SimulatedDiskContents(), { clock });
+  const store = new SequentialStore(home, { directory: '/memory', clock, disk: files });
+  const commitHome = home.commit.bind(home);
+  home.copyTo = async () => {};
+  home.commit = (batch, onDurable) =>
+    commitHome(batch, () => void store.copyTo('/copy').then(() => onDurable(undefined), onDurable));
+  store.openTable('t', 'memory');
+  await commit(store, { tables: new Map([['t', [writeOf('key', 'value')]]]) });
+  const copy = new SequentialStore(home, { directory: '/copy/memory', clock, disk: files });
+  expect(contents(copy.openTable('t', 'memory'))).toEqual([['key', 'value']]);
+});
+
+test('the names of the data file and of its copy are synced', async () => {
+  const [directory, copy] = [temporaryDirectory(), temporaryDirectory()];
+  const synced: string[] = [];
+  const watched = new RealDisk();
+  watched.syncDirectory = (path) => void synced.push(...disk.list(path).map((name) => join(path, name)));
+  const store = new LmdbDiskStore({ directory, clock, disk: watched });
+  await store.copyTo(copy);
+  await store.close();
+  for (const path of [directory, copy]) removeDirectory(path);
+  expect(synced).toEqual(expect.arrayContaining([join(directory, 'data.mdb'), join(copy, 'data.mdb')]));
 });
 
 test('a checkpoint for which the home store has no room leaves nothing behind, and can be made again', async () => {

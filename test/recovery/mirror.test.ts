@@ -1,9 +1,14 @@
 /** A log that is written to two directories, one of which fails for a while. */
 import { expect, test } from 'vitest';
+import type { DiskView } from '../../sim/env/disk.js';
+import { sealJson } from '../../src/base/encoding/sealed-json.js';
 import { QuoinError } from '../../src/base/errors.js';
+import { SILENT_LOGGER } from '../../src/base/logger.js';
 import { MirrorCatchUp } from '../../src/recovery/mirror/catch-up.js';
 import { MirroredDisk, SIDES } from '../../src/recovery/mirror/mirrored-disk.js';
+import { reconcile } from '../../src/recovery/mirror/reconcile.js';
 import { openLog } from '../../src/wal/write-ahead-log.js';
+import { quietDisk } from '../support/fakes/manual-env.js';
 import { FaultyDisk } from '../wal/faulty-disk.js';
 import { ManualClock } from '../wal/manual-clock.js';
 
@@ -82,4 +87,39 @@ test('a directory that hangs holds writes up for a few seconds only', () => {
   clock.elapse(2000);
   expect(outcomes).toEqual([undefined]);
   expect(lost).toEqual(['mirror']);
+});
+
+const CONTENT = Buffer.alloc(10_000, 'x');
+const IDENTITY = sealJson({ incarnation: 'one' });
+
+/** Reconciles these files until the disk is full, and once more with free space. Then the machine loses power. */
+function reconcileTwice(files: Record<string, Uint8Array>, freeBytes: number): DiskView {
+  const disk = quietDisk() as DiskView;
+  for (const [path, bytes] of Object.entries(files)) {
+    disk.makeDirectory(path.slice(0, path.lastIndexOf('/')));
+    disk.replace(path, bytes);
+  }
+  const options = { disk, logger: SILENT_LOGGER, directories: DIRECTORIES };
+  disk.machine.freeBytes = freeBytes;
+  expect(() => reconcile(options)).toThrow(expect.objectContaining({ code: 'DISK_FULL' }));
+  disk.machine.empty();
+  reconcile(options);
+  disk.machine.crash('lose');
+  return disk;
+}
+
+test('a store is restored whole, with its redo, although the first attempt found the disk full', () => {
+  const names = ['memory/a', 'redo/b', 'data.mdb'];
+  const files = {
+    '/mirror/node.json': IDENTITY,
+    '/mirror/store-copy.json': sealJson({ format: 1, directory: 'store-1' }),
+    ...Object.fromEntries(names.map((name) => [`/mirror/store-1/${name}`, CONTENT])),
+  };
+  const disk = reconcileTwice(files, 2.5 * CONTENT.length);
+  for (const name of names) expect(disk.read(`/data/store/${name}`).equals(CONTENT), name).toBe(true);
+});
+
+test('the first copy to a mirror continues after an interruption', () => {
+  const disk = reconcileTwice({ '/data/node.json': IDENTITY, [`/data/${SEGMENT}`]: CONTENT }, 100);
+  expect(disk.read(`/mirror/${SEGMENT}`).equals(CONTENT)).toBe(true);
 });

@@ -1,11 +1,11 @@
 /** Copies files of a store while the store is in use, yielding to the event loop between steps. */
-import type { Disk } from '../../env/env.js';
+import type { Disk, DiskFile } from '../../env/env.js';
 import type { WriteSlices } from './write-slices.js';
 
 /** Bytes copied in one step. */
 const COPIED_BYTES = 1 << 20;
 
-/** Copies files to a directory, which is created when there are files. The caller makes sure that they are not removed meanwhile. */
+/** Copies files to a directory, which is created when there are files. The caller makes sure that no needed one is removed meanwhile. */
 export async function copyFiles(
   disk: Disk,
   paths: Iterable<string>,
@@ -13,6 +13,8 @@ export async function copyFiles(
   slices: WriteSlices,
 ): Promise<void> {
   for (const path of paths) {
+    // The removal of an obsolete file may have begun before the copy.
+    if (!disk.exists(path)) continue;
     if (!disk.exists(target)) disk.makeDirectory(target);
     await copyFile(disk, path, `${target}/${path.slice(path.lastIndexOf('/') + 1)}`, slices);
   }
@@ -28,11 +30,15 @@ async function copyFile(disk: Disk, from: string, to: string, slices: WriteSlice
       target.writeAt(at, source.readAt(at, Math.min(COPIED_BYTES, sizeBytes - at)));
       await slices.pause();
     }
-    await new Promise<void>((resolve, reject) => {
-      target.sync((error) => (error === undefined ? resolve() : reject(error)));
-    });
+    await syncFile(target);
   } finally {
     source.close();
     target.close();
   }
+}
+
+export function syncFile(file: DiskFile): Promise<void> {
+  return new Promise((resolve, reject) => {
+    file.sync((error) => (error === undefined ? resolve() : reject(error)));
+  });
 }

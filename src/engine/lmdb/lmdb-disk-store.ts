@@ -22,11 +22,12 @@ import { LIMITS } from '../../base/limits.js';
 import { KEY_HASH_END } from '../../base/slots.js';
 import type { Clock, Disk } from '../../env/env.js';
 import { isTransientDiskError } from '../../env/system-errors.js';
+import { syncFile } from '../disk/copy-files.js';
 import { decodeNote, diskKey, encodeKeyHash, encodeNote, encodeRecord } from '../disk/record-codec.js';
 import { SLICE_BYTES, WriteSlices } from '../disk/write-slices.js';
 import type { KeyHashRange } from '../record.js';
 import type { DiskBatch, DiskStore, DiskTable, EngineKind } from '../types.js';
-import { isBadPageNumberError, isOutOfSpace } from './data-file.js';
+import { dataFilePath, isBadPageNumberError, isOutOfSpace } from './data-file.js';
 import { lmdbError } from './lmdb-errors.js';
 import { LmdbTable, parseDatabaseName, toDatabaseName } from './lmdb-table.js';
 import { checkDataFile, type PageGuard } from './page-guard.js';
@@ -91,6 +92,7 @@ export class LmdbDiskStore implements DiskStore {
     this.#disk = options.disk;
     this.#directory = options.directory;
     const { directory } = options;
+    options.disk.makeDirectory(directory);
     this.#search = new PageSearch(options.disk, directory);
     this.#readAhead = new ReadAhead(options.disk, directory, this.#search);
     this.#guard = checkDataFile(options.disk, directory, options.clock);
@@ -109,6 +111,8 @@ export class LmdbDiskStore implements DiskStore {
     }
     try {
       this.#notes = this.#openAll(directory);
+      // LMDB syncs the content of its data file, but never its name.
+      options.disk.syncDirectory(directory);
     } catch (error) {
       this.#guard?.close();
       void this.#root.close();
@@ -355,6 +359,10 @@ export class LmdbDiskStore implements DiskStore {
     this.#readAhead.leadCopy(directory, this.#clock, () => isOver).catch(ignore);
     try {
       await this.#root.backup(directory, false);
+      // LMDB syncs nothing of a copy.
+      const copy = this.#disk.open(dataFilePath(directory), { create: false });
+      await syncFile(copy).finally(() => copy.close());
+      this.#disk.syncDirectory(directory);
     } catch (error) {
       throw lmdbError(error, `cannot copy the data to ${directory}`, 'DISK_FAILED');
     } finally {

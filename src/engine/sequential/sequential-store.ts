@@ -8,6 +8,7 @@
  *
  * Invariants:
  * - nothing within a file's committed length is ever changed;
+ * - a file's name is durable before a note gives it a length;
  * - a file is removed once neither of the last two notes names it, and no copy of the store is being made.
  */
 import { asError, invariant } from '../../base/errors.js';
@@ -192,7 +193,6 @@ export class SequentialStore implements DiskStore {
     const dropped = this.#pendingDrops;
     this.#pendingDrops = new Set();
     if (!this.#disk.exists(this.#directory)) this.#disk.makeDirectory(this.#directory);
-    const firstNew = this.#next;
     const changes = own.flatMap((table) =>
       dropped.has(table.name)
         ? []
@@ -220,7 +220,7 @@ export class SequentialStore implements DiskStore {
         await unsynced.add(change, change.parts.length);
       }
       await unsynced.sync();
-      if (this.#next > firstNew) this.#disk.syncDirectory(this.#directory);
+      if (changes.some(({ hasCreatedFile }) => hasCreatedFile)) this.#disk.syncDirectory(this.#directory);
       isDeciding = true;
       await this.#decide(
         batch,
@@ -301,22 +301,20 @@ export class SequentialStore implements DiskStore {
     invariant(this.#kept === undefined, 'a copy begins while another one is being made');
     this.#kept = [];
     try {
-      const before = this.#files();
+      const obsolete = new Set(this.#replaced);
       await this.#home.copyTo(directory);
       const target = `${directory}/${this.#directory.slice(this.#directory.lastIndexOf('/') + 1)}`;
-      const paths = new Set([...before, ...this.#files()]);
+      // The note of a commit in flight names files that the tables do not have yet.
+      const paths = this.#disk
+        .list(this.#directory)
+        .map((name) => `${this.#directory}/${name}`)
+        .filter((path) => !obsolete.has(path));
       await copyFiles(this.#disk, paths, target, new WriteSlices(this.#clock));
     } finally {
       const kept = this.#kept;
       this.#kept = undefined;
       this.#remove(kept);
     }
-  }
-
-  #files(): string[] {
-    this.#readNote();
-    const parts = [...this.#tables.values()].flatMap((table) => table.parts);
-    return parts.filter(({ sizeBytes }) => sizeBytes > 0).map(({ path }) => path);
   }
 
   async close(): Promise<void> {

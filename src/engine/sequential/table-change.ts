@@ -148,6 +148,11 @@ export class TableChange {
     await Promise.all(this.#parts.flatMap(({ writer }) => (writer === undefined ? [] : [writer.finish()])));
   }
 
+  /** A part gets its file with its first write, which may come many checkpoints after the part itself. */
+  get hasCreatedFile(): boolean {
+    return this.#parts.some(({ part, writer }) => writer !== undefined && part.sizeBytes === 0);
+  }
+
   abandon(): void {
     for (const { writer } of this.#parts) writer?.abandon();
   }

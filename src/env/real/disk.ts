@@ -271,6 +271,10 @@ export class RealDisk implements Disk {
       try {
         await file.writeFile(bytes);
         await file.datasync();
+      } catch (error) {
+        // On a full disk the partial file would keep the last free space.
+        await rm(temporary, { force: true });
+        throw error;
       } finally {
         await file.close();
       }

@@ -24,6 +24,8 @@ const RANKS: Readonly<Record<string, string>> = {
   'newest-map.json': 'epoch',
 };
 const SMALL_FILES = ['node.json', 'cluster.json', 'newest-map.json', 'log.json', 'starts.json'];
+/** The folders with files that the notes of a store refer to. */
+const STORE_FOLDERS = ['memory', 'redo'];
 
 type Contents = Readonly<Record<string, unknown>>;
 
@@ -50,7 +52,12 @@ export function reconcile({ disk, logger, directories }: ReconcileOptions): numb
     SMALL_FILES.some((name) => disk.exists(`${directory}/${name}`));
   const [hasPrimary, hasMirror] = [isThere(primary), isThere(mirror)];
   if (!hasMirror) {
-    const foreignFiles = disk.list(mirror).filter((name) => !name.startsWith('LOCK'));
+    // A first copy that was interrupted, by a crash or a full disk, has left some of the segments.
+    const isOwnLog = (name: string): boolean =>
+      name === 'log' &&
+      hasPrimary &&
+      disk.list(`${mirror}/log`).every((segment) => disk.exists(`${primary}/log/${segment}`));
+    const foreignFiles = disk.list(mirror).filter((name) => !name.startsWith('LOCK') && !isOwnLog(name));
     if (foreignFiles.length > 0)
       throw new QuoinError(
         'FOREIGN_DIRECTORY',
@@ -132,15 +139,17 @@ function restoreStore(disk: Disk, { primary, mirror }: Readonly<Record<Side, str
   const copy = newestCopy(disk, mirror);
   if (copy === undefined) return false;
   disk.makeDirectory(`${primary}/store`);
-  const files = disk.list(`${copy}/memory`);
-  if (files.length > 0) {
-    disk.makeDirectory(`${primary}/store/memory`);
-    for (const name of files) copyFile(disk, `${copy}/memory/${name}`, `${primary}/store/memory/${name}`);
-    disk.syncDirectory(`${primary}/store/memory`);
+  for (const folder of STORE_FOLDERS) {
+    const names = disk.list(`${copy}/${folder}`);
+    if (names.length === 0) continue;
+    const target = `${primary}/store/${folder}`;
+    disk.makeDirectory(target);
+    for (const name of names) copyFile(disk, `${copy}/${folder}/${name}`, `${target}/${name}`);
+    disk.syncDirectory(target);
   }
-  // This file is copied last, because a store that has it counts as complete.
-  copyFile(disk, `${copy}/data.mdb`, `${primary}/store/data.mdb`);
-  disk.syncDirectory(`${primary}/store`);
+  // This file gets its name last, because a store that has it counts as complete.
+  copyFile(disk, `${copy}/data.mdb`, `${primary}/store/data.mdb.new`);
+  disk.move(`${primary}/store/data.mdb.new`, `${primary}/store/data.mdb`);
   return true;
 }
 

@@ -15,7 +15,10 @@ export function memoryDisk(): Disk {
   const open = disk.open.bind(disk);
   disk.open = (path, options) => {
     const file = open(path, options);
-    file.sync = (callback) => void setImmediate(callback, undefined);
+    file.sync = (callback) => {
+      file.syncBlocking();
+      setImmediate(callback, undefined);
+    };
     return file;
   };
   return disk;
