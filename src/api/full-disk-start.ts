@@ -38,7 +38,10 @@ async function createWatchedNode(
 }
 
 /** Logs a lack of space once, and waits until it ends, as a running node does. */
-export async function createNodeOrWait(configuration: NodeConfiguration, dependencies: NodeDependencies): Promise<Node> {
+export async function createNodeOrWait(
+  configuration: NodeConfiguration,
+  dependencies: NodeDependencies,
+): Promise<Node> {
   let isReported = false;
   const report = (error: Error): void => {
     if (isReported) return;
@@ -60,7 +63,10 @@ export async function createNodeOrWait(configuration: NodeConfiguration, depende
 }
 
 /** Rejects with DISK_FULL if the start would have to wait for space. */
-export async function createNodeUnlessFull(configuration: NodeConfiguration, dependencies: NodeDependencies): Promise<Node> {
+export async function createNodeUnlessFull(
+  configuration: NodeConfiguration,
+  dependencies: NodeDependencies,
+): Promise<Node> {
   const blocked: { error?: Error } = {};
   const node = await createWatchedNode(configuration, dependencies, (error, store) => {
     blocked.error = error;

@@ -3,7 +3,7 @@
  * depend on this uses the known map (`cluster/known-map.ts`). Another topology is a folder beside `managed/`, its name in
  * `names.ts` and a line in `index.ts`.
  */
-import type { FoundingRule } from './names.js';
+
 import type { UserDescription } from '../access/user.js';
 import type { Logger } from '../base/logger.js';
 import type { KnownMap } from '../cluster/known-map.js';
@@ -29,6 +29,7 @@ import type { RecoverGroup } from '../replication/log/log-groups.js';
 import type { Replica } from '../replication/log/replica/replica.js';
 import type { ReplicaHost } from '../replication/log/replica/replica-host.js';
 import type { MessageReceiver } from '../replication/runtime.js';
+import type { FoundingRule } from './names.js';
 import type { ShardDescription } from './static/shards.js';
 
 /** The parts of a node that its topology uses. */

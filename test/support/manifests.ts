@@ -39,7 +39,8 @@ interface StatefulSet extends KubernetesObject {
           readonly args: readonly string[];
           readonly env: readonly {
             readonly name: string;
-            readonly valueFrom: { readonly fieldRef: { readonly fieldPath: string } };
+            readonly value?: string;
+            readonly valueFrom?: { readonly fieldRef: { readonly fieldPath: string } };
           }[];
         }[];
       };
@@ -70,7 +71,10 @@ export function kubernetesCommands(): readonly NodeCommand[] {
       ['metadata.namespace', 'default'],
     ]);
     const environment = new Map(
-      container?.env.map(({ name, valueFrom }) => [name, fields.get(valueFrom.fieldRef.fieldPath)]),
+      container?.env.map(({ name, value, valueFrom }) => [
+        name,
+        valueFrom === undefined ? value : fields.get(valueFrom.fieldRef.fieldPath),
+      ]),
     );
     const words = (container?.args ?? []).map((word) =>
       word.replace(/\$\((\w+)\)/g, (whole, name: string) => environment.get(name) ?? whole),
@@ -81,6 +85,7 @@ export function kubernetesCommands(): readonly NodeCommand[] {
 
 interface ComposeService {
   readonly command: readonly string[];
+  readonly environment: Readonly<Record<string, string>>;
 }
 
 function composeServices(): readonly (readonly [name: string, service: ComposeService])[] {

@@ -3,6 +3,11 @@ import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { waitFor } from '../../../bench/support/wait.js';
+import { REDO_FILES_NOTE, RedoFiles } from '../../../src/engine/disk/redo-files.js';
+import { LmdbDiskStore } from '../../../src/engine/lmdb/lmdb-disk-store.js';
+import { RealClock } from '../../../src/env/real/clock.js';
+import { RealDisk } from '../../../src/env/real/disk.js';
+import { commit, writeOf } from '../../engine/support/disk-writes.js';
 import { type Fleet, portOf, TIMEOUT_MS, withFleet } from '../../support/processes/fleet.js';
 import { connectRealClient } from '../../support/processes/real-clients.js';
 import { letFilesGrow, makeSmallDisk } from '../../support/processes/small-disk.js';
@@ -131,5 +136,32 @@ test('a node that cannot write the files of a start waits for room', async () =>
     await letFilesGrow(process.pid);
     await fleet.untilReady();
     await expect.poll(namesNow).toEqual(names);
+  });
+});
+
+/** Leaves a store as a kill does after the commit point of a checkpoint of 8 MB. */
+async function leaveRedo(directory: string): Promise<void> {
+  const options = { directory, clock: new RealClock(), disk: new RealDisk() };
+  const writes = Array.from({ length: 40 }, (_, number) => writeOf(`key-${number}`, VALUE));
+  const redo = new RedoFiles({ ...options, directory: join(directory, 'redo') });
+  const { note } = await redo.write(new Map([['ballast', writes]]), undefined);
+  const store = new LmdbDiskStore(options);
+  await commit(store, { notes: new Map([[REDO_FILES_NOTE, note]]) });
+  await store.close();
+}
+
+test('a node that cannot complete an interrupted checkpoint at its start waits for space', async () => {
+  await withFleet({ nodes: 1 }, async (fleet) => {
+    await fleet.kill('n1');
+    await leaveRedo(join(fleet.node('n1').dataDirectory, 'store'));
+    const process = fleet.startNode('n1', { wrapper: ['prlimit', '--fsize=4000000:unlimited'] });
+    await waitFor(
+      'the node to wait or exit',
+      TIMEOUT_MS,
+      () => process.stderr.includes('starts as soon as') || !process.alive || undefined,
+    );
+    expect(process.stderr).toContain('cannot commit');
+    await letFilesGrow(process.pid);
+    await fleet.untilReady();
   });
 });

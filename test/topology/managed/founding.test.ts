@@ -52,7 +52,13 @@ class FirstNode {
     this.formation = new Formation(
       {
         self: this.node,
-        cluster: { name: 'test', join: this.#join, founding: this.#founding, replicas: 3, placement: 'modulo' },
+        cluster: {
+          name: 'test',
+          join: this.#join,
+          founding: this.#founding,
+          replicas: 3,
+          placement: 'modulo',
+        },
         buckets: [],
         users: [],
         isFirstStart: isFirstStart || this.#bugs.forgetsHellos === true,
@@ -97,7 +103,9 @@ class World {
   /** The first `strictCount` nodes have `cluster.founding: all`. */
   constructor(count: number, bugs: Bugs = {}, strictCount = 0) {
     const join = Array.from({ length: count }, (_, index) => `n${index}`);
-    this.nodes = join.map((address, index) => new FirstNode(address, join, bugs, index < strictCount ? 'all' : 'majority'));
+    this.nodes = join.map(
+      (address, index) => new FirstNode(address, join, bugs, index < strictCount ? 'all' : 'majority'),
+    );
   }
 
   get clusters(): number {

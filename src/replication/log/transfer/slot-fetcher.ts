@@ -227,10 +227,7 @@ export class SlotFetcher implements SlotTarget {
   #waitForSpace({ begunAtMs, lastInstalledMs }: SlotReceiver, nowMs: number): void {
     if (nowMs - lastInstalledMs < SPACE_TIMEOUT_MS) return;
     const { host, logNumber } = this.#replica;
-    host.logger.warn(
-      { log: logNumber },
-      'the copy of a slot does not fit on the disk: its repair waits until space is freed or the slot shrinks',
-    );
+    host.spools.reportStalledRepair(logNumber);
     this.#transfer = undefined;
     this.#nextRequestMs = computeRetryTime(begunAtMs, nowMs);
   }

@@ -127,7 +127,8 @@ export class SnapshotDownload {
     if (this.#target.host.spools.hasSpace(spool.sizeBytes, payload.length)) spool.append(payload);
     else this.shortage = { sizeBytes, isMeasured: true };
     // A small spool costs little, so it is tried again without a pause.
-    if (isDiskFull(spool.failure) && sizeBytes >= LARGE_WRITE_BYTES) this.shortage = { sizeBytes, isMeasured: false };
+    if (isDiskFull(spool.failure) && sizeBytes >= LARGE_WRITE_BYTES)
+      this.shortage = { sizeBytes, isMeasured: false };
   }
 
   /** Handles the sender's response to a request for entries. */

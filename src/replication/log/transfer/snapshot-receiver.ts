@@ -156,7 +156,8 @@ export class SnapshotReceiver {
     }
     const target = findTarget();
     const nowMs = host.env.clock.monotonicMs();
-    if (target === undefined || this.#spaceWait?.isSpaceFreed(target.host.spools) === true) this.#spaceWait = undefined;
+    if (target === undefined || this.#spaceWait?.isSpaceFreed(target.host.spools) === true)
+      this.#spaceWait = undefined;
     // Without an answer the sender gives up, and need not keep its log for this member.
     if (this.#spaceWait?.isRetryDue(snapshot.snapshotId, nowMs) === false) return;
     this.cancel();

@@ -31,7 +31,10 @@ export class SpaceWait {
   /** A replica that has got beyond this entry does not wait any more. */
   readonly appliedIndex: number;
 
-  constructor(shortage: SpaceShortage, attempt: { snapshotId: number; appliedIndex: number; retryAtMs: number }) {
+  constructor(
+    shortage: SpaceShortage,
+    attempt: { snapshotId: number; appliedIndex: number; retryAtMs: number },
+  ) {
     this.#shortage = shortage;
     this.#snapshotId = attempt.snapshotId;
     this.#retryAtMs = attempt.retryAtMs;

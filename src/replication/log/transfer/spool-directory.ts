@@ -68,6 +68,14 @@ export class SpoolDirectory {
     );
   }
 
+  reportStalledRepair(logNumber: number): void {
+    const { logger, directory } = this.#options;
+    logger.warn(
+      { directory, log: logNumber },
+      'the copy of a slot does not fit on the disk: its repair waits until space is freed or the slot shrinks',
+    );
+  }
+
   close(): void {
     for (const spool of this.#open) spool.close();
   }

@@ -71,6 +71,16 @@ describe.each([RAFT, PRIMARY, MENCIUS])('in a $replication log', (protocol) => {
     expect([follower.spoolPaths, follower.digests()]).toEqual([[], oldDigests]);
   });
 
+  test('a snapshot that did not fit is tried again, and fits when keys were deleted', () => {
+    const { world, follower } = startBehind(protocol);
+    follower.hasDiskSpace = false;
+    world.until('it waits', () => follower.replica.shortfall === 'waits for disk space for a snapshot');
+    for (const key of KEYS) world.run('DEL', key);
+    world.pass(20_000);
+    expect(follower.replica.shortfall).toBeUndefined();
+    world.agree();
+  });
+
   test('a decided spool is installed without a peer, after a crash in its replay', () => {
     const { world, leader, follower, third } = startBehind(protocol);
     const newDigests = leader.digests();
@@ -121,6 +131,18 @@ test('without disk space a replica keeps its state, frees the spool and says wha
   world.agree();
 });
 
+test('attempts without disk space do not make the leader keep its log', () => {
+  const { world, leader, follower } = startBehind();
+  follower.hasDiskSpace = false;
+  world.pass(1000);
+  world.run('SET', 'filler', 'first');
+  const lastIndex = leader.replica.groupLog.lastIndex();
+  world.pass(20_000);
+  world.run('SET', 'filler', 'second');
+  world.pass(500);
+  expect(leader.replica.groupLog.firstIndex()).toBeGreaterThan(lastIndex);
+});
+
 test('a snapshot that lacks a slot waits for the member that may have it', () => {
   const { world, leader, follower, third, oldDigests } = startBehind();
   third.crash();
@@ -146,4 +168,20 @@ test('the repair of a large slot overwrites nothing before its last part has arr
   expect(follower.digests()).toEqual(digests);
   world.until('the slot is repaired', () => follower.replica.slots.isComplete);
   expect([follower.spoolPaths, follower.digests()]).toEqual([[], digests]);
+});
+
+test('a repair that does not fit frees its spool, and ends when the slot has shrunk', () => {
+  const world = new ReplicaWorld({ seed: 'repair' });
+  for (const key of KEYS) world.run('SET', `{t}${key}`, 'v'.repeat(VALUE_BYTES));
+  world.agree();
+  const follower = world.members.find((member) => member !== world.leader())!;
+  follower.hasDiskSpace = false;
+  follower.replica.slots.repair([computeSlot(bytes('t'))]);
+  untilHalfSpooled(world, follower);
+  world.until('the spool is freed', () => follower.spoolPaths.length === 0);
+  expect(follower.replica.slots.isComplete).toBe(false);
+  for (const key of KEYS.slice(1)) world.run('DEL', `{t}${key}`);
+  world.pass(15_000);
+  expect(follower.replica.slots.isComplete).toBe(true);
+  world.agree();
 });
