@@ -57,14 +57,15 @@ export class Probes {
     this.#buckets = buckets;
   }
 
-  /** `healthy` are the nodes whose copies of an eventual record count. */
-  start(nodes: readonly ClusterNode[], healthy: readonly ClusterNode[] = nodes): void {
+  /** `healthy` are the nodes whose copies of an eventual record count. A node with a `full` disk rejects eventual writes. */
+  start(nodes: readonly ClusterNode[], healthy: readonly ClusterNode[] = nodes, full?: ClusterNode): void {
     const keys = probeKeys(this.#cluster);
     const hasEventualBucket = this.#cluster.layout.buckets.some(({ name }) => name === EVENTUAL_BUCKET);
     for (const node of nodes)
       for (const key of selectKeys(node, keys)) {
         for (const bucket of this.#buckets) this.#probe(node, bucket, key);
-        if (hasEventualBucket && this.#hasQuorum(key, healthy)) this.#probe(node, EVENTUAL_BUCKET, key);
+        if (hasEventualBucket && node !== full && this.#hasQuorum(key, healthy))
+          this.#probe(node, EVENTUAL_BUCKET, key);
       }
   }
 

@@ -31,6 +31,7 @@ import { SeededRandom } from './env/random.js';
 import { Scheduler } from './env/scheduler.js';
 import { FaultInjectors } from './faults/injectors.js';
 import { LastingFaultTest, selectLastingFault } from './faults/lasting-fault.js';
+import { sendOversizedSnapshot } from './faults/oversized-snapshot.js';
 import { changeLimits } from './limits.js';
 import { CALM_NETWORK } from './network-faults.js';
 import { SECOND_BUCKET } from './node.js';
@@ -120,7 +121,7 @@ class Run {
   readonly #timeRules: TimeRules;
   readonly #workloads: Workloads;
   readonly #switches: readonly SwitchName[];
-  readonly #counters = { deadNodes: 0, lastingFaults: 0 };
+  readonly #counters = { deadNodes: 0, lastingFaults: 0, oversizedSnapshots: 0 };
   readonly #timeoutMs: number;
   readonly #injectors: FaultInjectors;
   readonly #verification: Verification;
@@ -356,7 +357,8 @@ class Run {
     testLastingFault.begin();
     this.#counters.lastingFaults++;
     const probes = this.#newProbes();
-    probes.start(nodes, testLastingFault.healthy);
+    const { healthy, full } = testLastingFault;
+    probes.start(nodes, healthy, full);
     const { waiting } = probes;
     const withinMs = Math.min(this.#timeoutMs, testLastingFault.withinMs);
     if (!(await this.#until(() => waiting.size === 0, withinMs)))
@@ -364,6 +366,15 @@ class Run {
         'liveness',
         `${testLastingFault.describe()}: no write of ${[...waiting].join(', ')} in ${withinMs} ms: ${describeNodes(this.#cluster)}`,
       );
+    if (full !== undefined) {
+      this.#workloads.slowDown(PLAIN_SLOW_THINK_MS);
+      if (
+        await sendOversizedSnapshot(this.#cluster, full, (condition, limitMs) =>
+          this.#until(condition, limitMs),
+        )
+      )
+        this.#counters.oversizedSnapshots++;
+    }
     testLastingFault.end();
   }
 

@@ -24,7 +24,7 @@ export interface QuorumSwarm extends QuorumConfiguration {
   readonly antiEntropy: boolean;
 }
 
-export type LastingFault = 'none' | 'hanging disk' | 'broken link';
+export type LastingFault = 'none' | 'hanging disk' | 'broken link' | 'full disk';
 
 /** The faults and clients of a run. Names that end in `EveryMs` are mean intervals in virtual milliseconds; 0: never. */
 export interface Swarm {

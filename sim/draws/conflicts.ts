@@ -17,6 +17,7 @@ const NEEDS: Partial<Record<SwitchName, SwitchName>> = {
   blackouts: 'deferred sync',
   'missed migrations': 'slot migrations',
   'mass crashes': 'crashes',
+  'disk stays full': 'lasting fault',
   'flipped bits': 'crashes',
   'suspended machines': 'pauses',
   'most stores lost': 'damaged stores',
@@ -136,6 +137,7 @@ const CONFLICTS: readonly Conflict[] = [
       'power losses',
       'blackouts',
       'full disks',
+      'disk stays full',
       'failed syncs',
       'damaged stores',
       'wrong clock',
@@ -163,21 +165,18 @@ const CONFLICTS: readonly Conflict[] = [
   ],
   [
     ['replaced nodes'],
-    [
-      ...DISK_LOSSES,
-      'slot migrations',
-      'member changes',
-      'replica changes',
-      'lost slots',
-      'lasting fault',
-      'node stays dead',
-    ],
+    [...DISK_LOSSES, 'member changes', 'replica changes', 'lost slots', 'lasting fault', 'node stays dead'],
     'the simulated operator waits for groups that have all their members',
   ],
   [
     ['log replicas'],
     ['member changes', 'replaced nodes', 'missed migrations'],
     'a cluster with log replicas has two data nodes here, and no third to take over',
+  ],
+  [
+    ['disk stays full'],
+    ['wiped disk', 'node stays dead'],
+    'a lasting fault is tested only when all nodes are whole',
   ],
   [['ring changes'], ['wiped disk', 'node stays dead'], 'a ring survives the loss of one disk at a time'],
 ];

@@ -1,5 +1,6 @@
 /** The faults and the actions of operators that a seed may inject. */
 import type { NetworkFaults } from '../network-faults.js';
+import type { Focus } from '../swarm.js';
 import { drawLogarithmic, type NumericSetting, numericSwitch, type Switch } from './switch.js';
 
 type Range = readonly [low: number, high: number];
@@ -23,6 +24,13 @@ function syncs(chance: number, setting: 'slowSyncRate' | 'syncFailureRate', rang
     off: { disk: { [setting]: 0 } },
   };
 }
+
+/** Logs are cut soon, so that the node with the full disk needs a snapshot. */
+export const DISK_STAYS_FULL: Focus = {
+  lastingFault: 'full disk',
+  checkpointIntervalMs: 500,
+  limits: { retainedLogEntries: 0 },
+};
 
 export const FAULTS = {
   'slow frames': frames('slowFrameRate', [0.0001, 0.005]),
@@ -89,6 +97,7 @@ export const FAULTS = {
     off: { lastingFault: 'none' },
     counters: ['lastingFaults'],
   },
+  'disk stays full': { chance: 0.05, on: () => DISK_STAYS_FULL, counters: ['oversizedSnapshots'] },
 } satisfies Record<string, Switch>;
 
 export type FaultName = keyof typeof FAULTS;

@@ -27,14 +27,14 @@ export function focusSwarm(swarm: Swarm, focus: Focus): Swarm {
   );
   if (focused.topology === 'chord') return withoutLogs(focused);
   if (focused.topology === 'static') return withFixedShards(focused);
-  return withReplacements({ ...focused, ringChangesEveryMs: 0 });
+  return withReplacements({ ...focused, ringChangesEveryMs: 0 }, focus);
 }
 
 /**
  * In runs with replacements, groups need all their members, and the replicas of eventual buckets change, while their checkers
  * expect fixed ones.
  */
-function withReplacements(swarm: Swarm): Swarm {
+function withReplacements(swarm: Swarm, focus: Focus): Swarm {
   if (swarm.replaceNodesEveryMs === 0) return swarm;
   return {
     ...swarm,
@@ -46,7 +46,7 @@ function withReplacements(swarm: Swarm): Swarm {
     rotEveryMs: 0,
     bitFlipRate: 0,
     exchangeEveryMs: 0,
-    moveSlotsEveryMs: 0,
+    moveSlotsEveryMs: focus.moveSlotsEveryMs ?? 0,
     loseSlotsEveryMs: 0,
     damageStoresEveryMs: 0,
     replicaChangesEveryMs: 0,

@@ -1,12 +1,14 @@
-/** A planted bug in nodes whose disks fill up (see `index.ts`). */
+/** Planted bugs in nodes whose disks fill up (see `index.ts`). */
 import { isTransientDiskError } from '../../src/env/system-errors.js';
 import { RetryingDisk } from '../../src/recovery/disk-space/retrying-disk.js';
+import { SpaceWait } from '../../src/replication/log/transfer/space-wait.js';
+import { DISK_STAYS_FULL } from '../draws/faults.js';
 import { patchMethod } from '../patch.js';
 import type { Scenario } from '../scenario.js';
 import type { Focus } from '../swarm.js';
 import { IDLE } from './focus.js';
 import type { Mutation } from './mutation.js';
-import { reach, restartAll, wait } from './scenarios.js';
+import { reach, restartAll, runFor, wait } from './scenarios.js';
 
 const FULL_DISKS: Focus = {
   ...IDLE,
@@ -42,5 +44,14 @@ export const FULL_DISK_MUTATIONS: readonly Mutation[] = [
         'retryInBackground',
         () => (work, callback) => work((error) => callback(isTransientDiskError(error) ? undefined : error)),
       ),
+  },
+  {
+    name: 'snapshot-waits-for-old-size',
+    sentence: 'A replica waits for the space that a snapshot once needed, although the data has shrunk.',
+    checker: 'liveness',
+    focus: { ...IDLE, ...DISK_STAYS_FULL, replication: 'raft' },
+    nodes: 3,
+    scenario: runFor(0),
+    apply: () => patchMethod(SpaceWait.prototype, 'isRetryDue', () => () => false),
   },
 ];

@@ -1,10 +1,11 @@
 /** Nodes that are replaced by a spare, and come back under their ids as the next one. */
 import { describe, expect, it } from 'vitest';
 import { SimulatedCluster } from '../../sim/cluster.js';
+import { IDLE } from '../../sim/mutations/focus.js';
 import { REPLACEMENT_MUTATIONS, REPLACEMENTS } from '../../sim/mutations/replacements.js';
 import { runSimulation } from '../../sim/run.js';
 import { variants } from '../support/effort.js';
-import { markCall, markSequence, runPast } from './marks.js';
+import { markCall, markSequence, runPast, SLOT_IMPORT } from './marks.js';
 import { describeCatching, TIMEOUT_MS } from './planted-bugs.js';
 
 const RETURN = markCall(SimulatedCluster.prototype, 'replace');
@@ -26,6 +27,13 @@ describe('a cluster whose nodes come back under their ids', () => {
     },
     TIMEOUT_MS,
   );
+
+  it('keeps its promises while slots migrate', async () => {
+    const focus = { ...IDLE, replaceNodesEveryMs: 50, moveSlotsEveryMs: 200, counterClients: 2 };
+    const scenario = runPast(markSequence(SLOT_IMPORT, RETURN, SLOT_IMPORT), 0);
+    const { violation } = await runSimulation({ seed: '1', steps: 0, nodes: 4, focus, scenario });
+    expect(violation).toBeUndefined();
+  });
 });
 
 describeCatching(variants(REPLACEMENT_MUTATIONS));
