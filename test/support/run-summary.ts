@@ -1,4 +1,8 @@
 /** Ends a test run with the times of its files, so that a test that becomes slow is noticed, and then with what has failed. */
+import { readFileSync, writeFileSync } from 'node:fs';
+import { TEST_FILES } from '../tiers.js';
+import { IS_CAMPAIGN } from './effort.js';
+import { formatBudgets, formatGrowth, type RecordedSeconds, updateRecord } from './time-budgets.js';
 import { basename } from 'node:path';
 import type { Reporter, SerializedError, TestModule } from 'vitest/node';
 import { MissingToolsError, type ToolName } from './tools.js';
@@ -6,6 +10,8 @@ import { MissingToolsError, type ToolName } from './tools.js';
 const FILES_SHOWN = process.env.CI === undefined ? 10 : Number.POSITIVE_INFINITY;
 
 const MESSAGE_LENGTH = 1000;
+
+const RECORD = new URL('../processor-seconds.json', import.meta.url);
 
 const formatSeconds = (seconds: number | undefined): string =>
   (seconds === undefined ? '-' : `${seconds.toFixed(1)} s`).padStart(10);
@@ -23,6 +29,21 @@ function formatTimes(modules: readonly TestModule[]): string {
         `${formatSeconds(seconds)} ${formatSeconds(module.meta().processorSeconds)}  ${module.relativeModuleId}`,
     );
   return lines.length === 0 ? '' : `Slowest files:\n   elapsed  processor\n${lines.join('\n')}\n\n`;
+}
+
+/** A campaign runs the files at other sizes, for which there is no budget. */
+function compareTimes(modules: readonly TestModule[]): string {
+  if (IS_CAMPAIGN) return '';
+  const files = modules.flatMap((module) => {
+    const seconds = module.meta().processorSeconds;
+    return seconds === undefined ? [] : [{ path: module.relativeModuleId, project: module.project.name, seconds }];
+  });
+  const recorded = JSON.parse(readFileSync(RECORD, 'utf8')) as RecordedSeconds;
+  if (process.env.QUOIN_RECORD_TIMES === '1') {
+    const paths = TEST_FILES.map(({ path }) => path);
+    writeFileSync(RECORD, `${JSON.stringify(updateRecord(files, recorded, paths), undefined, 2)}\n`);
+  }
+  return formatGrowth(files, recorded) + formatBudgets(files);
 }
 
 function formatMissingTools(modules: readonly TestModule[]): string {
@@ -62,7 +83,7 @@ function formatFailures(modules: readonly TestModule[], unhandled: readonly Seri
 export class RunSummary implements Reporter {
   onTestRunEnd(modules: readonly TestModule[], unhandled: readonly SerializedError[]): void {
     process.stdout.write(
-      formatTimes(modules) + formatFailures(modules, unhandled) + formatMissingTools(modules),
+      formatTimes(modules) + compareTimes(modules) + formatFailures(modules, unhandled) + formatMissingTools(modules),
     );
   }
 }
