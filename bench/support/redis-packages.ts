@@ -24,16 +24,20 @@ async function takeLock(): Promise<void> {
   }
 }
 
+const readLockFile = (): string => readFileSync(join(PACKAGES_FOLDER, 'package-lock.json'), 'utf8');
+
+export function hasInstalledPackages(): boolean {
+  return existsSync(INSTALLED) && readFileSync(INSTALLED, 'utf8') === readLockFile();
+}
+
 export async function installPackages(): Promise<void> {
-  const wanted = readFileSync(join(PACKAGES_FOLDER, 'package-lock.json'), 'utf8');
-  const isInstalled = (): boolean => existsSync(INSTALLED) && readFileSync(INSTALLED, 'utf8') === wanted;
-  if (isInstalled()) return;
+  if (hasInstalledPackages()) return;
   await takeLock();
   try {
-    if (isInstalled()) return;
+    if (hasInstalledPackages()) return;
     const options = ['--ignore-scripts', '--prefer-offline', '--no-audit', '--no-fund'];
     await runProcess('npm', ['ci', '--prefix', PACKAGES_FOLDER, ...options]);
-    writeFileSync(INSTALLED, wanted);
+    writeFileSync(INSTALLED, readLockFile());
   } finally {
     rmSync(LOCK, { recursive: true, force: true });
   }

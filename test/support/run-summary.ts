@@ -1,10 +1,10 @@
 /** Ends a test run with the times of its files, so that a test that becomes slow is noticed, and then with what has failed. */
 import { readFileSync, writeFileSync } from 'node:fs';
+import { basename } from 'node:path';
+import type { Reporter, SerializedError, TestModule } from 'vitest/node';
 import { TEST_FILES } from '../tiers.js';
 import { IS_CAMPAIGN } from './effort.js';
 import { formatBudgets, formatGrowth, type RecordedSeconds, updateRecord } from './time-budgets.js';
-import { basename } from 'node:path';
-import type { Reporter, SerializedError, TestModule } from 'vitest/node';
 import { MissingToolsError, type ToolName } from './tools.js';
 
 const FILES_SHOWN = process.env.CI === undefined ? 10 : Number.POSITIVE_INFINITY;
@@ -36,7 +36,9 @@ function compareTimes(modules: readonly TestModule[]): string {
   if (IS_CAMPAIGN) return '';
   const files = modules.flatMap((module) => {
     const seconds = module.meta().processorSeconds;
-    return seconds === undefined ? [] : [{ path: module.relativeModuleId, project: module.project.name, seconds }];
+    return seconds === undefined
+      ? []
+      : [{ path: module.relativeModuleId, project: module.project.name, seconds }];
   });
   const recorded = JSON.parse(readFileSync(RECORD, 'utf8')) as RecordedSeconds;
   if (process.env.QUOIN_RECORD_TIMES === '1') {
@@ -83,7 +85,10 @@ function formatFailures(modules: readonly TestModule[], unhandled: readonly Seri
 export class RunSummary implements Reporter {
   onTestRunEnd(modules: readonly TestModule[], unhandled: readonly SerializedError[]): void {
     process.stdout.write(
-      formatTimes(modules) + compareTimes(modules) + formatFailures(modules, unhandled) + formatMissingTools(modules),
+      formatTimes(modules) +
+        compareTimes(modules) +
+        formatFailures(modules, unhandled) +
+        formatMissingTools(modules),
     );
   }
 }

@@ -2,10 +2,12 @@
  * What tests may need besides Node.js. A file declares its tools with `requireTools`, which also puts it into the full tier
  * (`test/tiers.ts`). `npm run test:tools` installs the Debian packages of all tools.
  */
+
 import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { networkInterfaces } from 'node:os';
 import { delimiter, join } from 'node:path';
+import { hasInstalledPackages } from '../../bench/support/redis-packages.js';
 
 interface Tool {
   readonly isAvailable: () => boolean;
@@ -16,6 +18,9 @@ const PROBE_TIMEOUT_MS = 120_000;
 
 const isOnPath = (name: string): boolean =>
   (process.env.PATH ?? '').split(delimiter).some((folder) => existsSync(join(folder, name)));
+
+/** Mirrors need not implement `npm ping`. */
+const reachesRegistry = (): boolean => succeeds('npm', 'view', '--fetch-retries=0', 'lmdb', 'name');
 
 const succeeds = (command: string, ...args: readonly string[]): boolean =>
   spawnSync(command, args, { stdio: 'ignore', timeout: PROBE_TIMEOUT_MS }).status === 0;
@@ -53,8 +58,9 @@ const TOOLS = {
   /** Linux has `/proc`, and loopback addresses other than 127.0.0.1. */
   linux: { isAvailable: () => existsSync('/proc/self/stat') },
   namespaces: { isAvailable: () => succeeds('unshare', '--user', '--map-root-user', '--net', 'true') },
-  // Mirrors need not implement `npm ping`.
-  'npm-registry': { isAvailable: () => succeeds('npm', 'view', '--fetch-retries=0', 'lmdb', 'name') },
+  'npm-registry': { isAvailable: reachesRegistry },
+  /** The packages of `test/packages` need the registry only until they are installed. */
+  'redis-packages': { isAvailable: () => hasInstalledPackages() || reachesRegistry() },
 } satisfies Readonly<Record<string, Tool>>;
 
 export type ToolName = keyof typeof TOOLS;

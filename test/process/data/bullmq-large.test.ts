@@ -8,7 +8,7 @@ import { IS_CAMPAIGN, variants } from '../../support/effort.js';
 import { Fleet } from '../../support/processes/fleet.js';
 import { requireTools } from '../../support/tools.js';
 
-requireTools('npm-registry');
+requireTools('redis-packages');
 
 const TIMEOUT_MS = 1_800_000;
 

@@ -12,7 +12,7 @@ import { type ClusterNode, QuoinCluster, waitFor } from '../../support/processes
 import { installedVersions, listedPackages } from '../../support/processes/redis-packages.js';
 import { requireTools } from '../../support/tools.js';
 
-requireTools('npm-registry');
+requireTools('redis-packages');
 
 /** Longer than the deadline in `run.mjs`, which names the program that hangs. */
 const ROUND_TIMEOUT_MS = 330_000;

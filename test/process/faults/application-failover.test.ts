@@ -14,7 +14,7 @@ requireTools(
   'iproute2',
   'namespaces',
   'nftables',
-  'npm-registry',
+  'redis-packages',
   'python3-redis',
   'redis-cli',
   'util-linux',

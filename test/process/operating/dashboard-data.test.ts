@@ -11,7 +11,7 @@ import { launchBrowser } from '../../support/processes/browser.js';
 import { Fleet, TIMEOUT_MS } from '../../support/processes/fleet.js';
 import { requireTools } from '../../support/tools.js';
 
-requireTools('chromium', 'npm-registry');
+requireTools('chromium', 'redis-packages');
 
 const HTML = '<img src=x onerror=alert(1)>';
 

@@ -20,7 +20,7 @@ import {
 } from '../../support/processes/applications.js';
 import { requireTools } from '../../support/tools.js';
 
-requireTools('npm-registry');
+requireTools('redis-packages');
 
 const PACKAGES = ['@fastify/cookie', 'bullmq', 'fastify', 'ioredis'];
 const OWN_PACKAGES = ['@types', 'tsx', 'zod'];

@@ -32,7 +32,7 @@ import {
 } from '../../support/processes/steady-workloads.js';
 import { requireTools } from '../../support/tools.js';
 
-requireTools('haproxy', 'linux', 'npm-registry', 'tar');
+requireTools('haproxy', 'linux', 'redis-packages', 'tar');
 
 const BUCKETS = [
   { name: 'default', replication: 'raft', keys: 'together', history: '16mb' },
