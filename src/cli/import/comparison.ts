@@ -6,7 +6,7 @@ import type { RedisServer } from '../redis/servers.js';
 import type { Destination } from './destinations.js';
 import { type Difference, type Fingerprint, findDifference, takeFingerprint } from './fingerprint.js';
 import type { ImportJob } from './job.js';
-import { listSourceDatabases } from './scan-copy.js';
+import { listSourceDatabases } from './source-databases.js';
 
 export interface DifferingKey {
   readonly database: number;
@@ -99,7 +99,8 @@ export class LiveComparison {
   async listDatabases(): Promise<Set<number>> {
     const databases = new Set<number>();
     for (const master of this.masters)
-      for (const database of await listSourceDatabases(this.#job, master)) databases.add(database);
+      for (const database of await listSourceDatabases(this.#job, this.#source, master))
+        databases.add(database);
     return databases;
   }
 

@@ -12,6 +12,8 @@ export interface Destination {
   readonly name: string;
   /** Whether a transaction may span arbitrary keys of the bucket. */
   readonly hasTransactions: boolean;
+  /** Whether the user has the right to MULTI. */
+  readonly allowsMulti: boolean;
   /** False for eventual buckets, which hold only strings. */
   readonly hasCollections: boolean;
   /** Nodes of Quoin 0.4 and earlier do not report the versions of all keys. */
@@ -101,7 +103,7 @@ export class Destinations {
   async #probe(database: number, connection: Connection): Promise<Destination | undefined> {
     const name = this.findName(database);
     try {
-      const [, , , transaction, length, version] = await connection.retry(name, PROBE);
+      const [multi, , , transaction, length, version] = await connection.retry(name, PROBE);
       // Unlike the probe, DBSIZE needs no right to particular keys.
       await connection.call(name, 'DBSIZE');
       return {
@@ -110,6 +112,7 @@ export class Destinations {
         hasVersions: !(
           version instanceof RespError && connection.toError(version).code === 'UNKNOWN_COMMAND'
         ),
+        allowsMulti: !(multi instanceof RespError),
         hasTransactions: Array.isArray(transaction),
         hasCollections: !(length instanceof RespError && connection.toError(length).code === 'NOT_SUPPORTED'),
       };

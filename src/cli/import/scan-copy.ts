@@ -13,6 +13,7 @@ import type { RedisServer } from '../redis/servers.js';
 import { KeySummary } from '../redis/target-checks.js';
 import { checkImportableKey, checkKeyType, type Destination, describeMissingBucket } from './destinations.js';
 import { CopyResult, type ImportJob, type PreparedCopy } from './job.js';
+import { listSourceDatabases } from './source-databases.js';
 
 const KNOWN_TYPE = /^(string|hash|list|set|zset|stream|none)$/;
 
@@ -30,19 +31,6 @@ export function admitKey(
   }
   // The check has consumed the chunks, so a chunked value is decoded again.
   return key?.value.type === 'chunked' ? decodeKey(dumped) : key;
-}
-
-/** Returns the selected databases in which a master has keys. */
-export async function listSourceDatabases(
-  { destinations, warn }: ImportJob,
-  reader: KeyReader,
-): Promise<number[]> {
-  const { only } = destinations;
-  if (only === undefined) return await reader.listDatabases();
-  // A user that is given one database may lack the right to INFO.
-  for (const database of await reader.listDatabases().catch(() => []))
-    if (database !== only) warn(`database ${database} has keys, but the URL selects database ${only}`);
-  return [only];
 }
 
 async function warnOfFunctions(job: ImportJob, { connection }: KeyReader): Promise<void> {
@@ -64,7 +52,7 @@ export async function prepareScanCopy(job: ImportJob, source: RedisServer): Prom
   try {
     for (const reader of readers) {
       await warnOfFunctions(job, reader);
-      for (const database of await listSourceDatabases(job, reader)) {
+      for (const database of await listSourceDatabases(job, source, reader)) {
         const destination = await job.destinations.find(database, quoin);
         const part = destination && { reader, database, destination };
         const summary = databases.get(database) ?? new KeySummary();

@@ -14,6 +14,7 @@ import type { CommandArgv } from '../../client/transport/resp-transport.js';
 import { highestVersionAt } from '../../protocol/time/hybrid-clock.js';
 import { type Connection, isTransient } from '../redis/connection.js';
 import { KeyReader, quoteKey } from '../redis/key-reader.js';
+import { isStagingKey } from '../redis/staging-keys.js';
 import type { Destination } from './destinations.js';
 import type { MasterPosition } from './source-history.js';
 import type { RecordEntry, WriteRecord, WrittenKey } from './write-record.js';
@@ -139,11 +140,24 @@ export class TargetBucket {
     return replies;
   }
 
-  /** Deletes the import's own keys: all of them, or those that the current full copy has not written. */
-  async removeKeys(connection: Connection, which: 'all' | 'outdated'): Promise<void> {
-    invariant(this.#follows, 'only an import that checks versions deletes keys');
+  /** Returns whether the user may run a transaction, and rename the staging key if there is one. */
+  async mayReplaceAtomically(connection: Connection, stagingKey: Buffer | undefined): Promise<boolean> {
+    const { name, allowsMulti } = this.destination;
+    if (!allowsMulti || stagingKey === undefined) return allowsMulti;
+    // Renaming a key to itself changes nothing.
+    const [reply] = await connection.retry(name, [['RENAME', stagingKey, stagingKey]]);
+    return !(reply instanceof RespError && connection.toError(reply).code === 'NOT_PERMITTED');
+  }
+
+  /** Deletes the import's own keys: all of them, those that the current full copy has not written, or its staging keys. */
+  async removeKeys(connection: Connection, which: 'all' | 'outdated' | 'staging'): Promise<void> {
+    invariant(
+      this.#follows || which === 'staging',
+      'only an import that checks versions deletes copied keys',
+    );
     for (const page of this.record.list()) {
       const writes = page
+        .filter(([key]) => which !== 'staging' || isStagingKey(key))
         .filter(([, { generation }]) => which === 'all' || generation !== this.#generation)
         .map(([key]) => ({ argv: ['DEL', key], keys: [key] }));
       // Signals and replication links are served between pages.

@@ -11,6 +11,7 @@ import { formatKeyCount } from '../backup/progress.js';
 import type { Connection } from '../redis/connection.js';
 import { KeyReader, quoteKey } from '../redis/key-reader.js';
 import { KeyWriter } from '../redis/key-writer.js';
+import { isStagingKey } from '../redis/staging-keys.js';
 import { checkCapacity, checkRetention, checkWritable, type KeySummary } from '../redis/target-checks.js';
 import { LiveComparison } from './comparison.js';
 import { type Destination, ignoreMissingBucket } from './destinations.js';
@@ -107,19 +108,33 @@ export class ImportTargets {
 
   /** Returns a writer for the claimed buckets. */
   createWriter(connection: Connection): KeyWriter {
-    return new KeyWriter({
-      toError: (reply) => connection.toError(reply),
-      retry: async (selected, commands) => {
-        const bucket = [...this.claimed.values()].find(({ destination }) => destination.name === selected);
-        invariant(bucket !== undefined, 'only claimed buckets are written');
-        await this.#confirmSource();
-        const writes = commands.map((argv) => ({
-          argv,
-          keys: argv.slice(1, 2).filter((key) => Buffer.isBuffer(key)),
-        }));
-        return await bucket.write(connection, 'retry', commands, writes);
+    const mayReplaceAtomically = async (selected: string, stagingKey?: Buffer): Promise<boolean> => {
+      if (await this.#findClaimed(selected).mayReplaceAtomically(connection, stagingKey)) return true;
+      this.#round.job.warn(
+        `readers of the bucket ${selected} may see a part of a collection, because the user lacks the right to MULTI, RENAME or a staging key`,
+      );
+      return false;
+    };
+    return new KeyWriter(
+      {
+        toError: (reply) => connection.toError(reply),
+        retry: async (selected, commands) => {
+          await this.#confirmSource();
+          const writes = commands.map((argv) => ({
+            argv,
+            keys: argv.slice(1, argv[0] === 'RENAME' ? 3 : 2).filter((key) => Buffer.isBuffer(key)),
+          }));
+          return await this.#findClaimed(selected).write(connection, 'retry', commands, writes);
+        },
       },
-    });
+      { mayReplaceAtomically },
+    );
+  }
+
+  #findClaimed(name: string): TargetBucket {
+    const bucket = [...this.claimed.values()].find(({ destination }) => destination.name === name);
+    invariant(bucket !== undefined, 'only claimed buckets are written');
+    return bucket;
   }
 
   /** Throws if another client has written to one of the buckets. */
@@ -219,6 +234,8 @@ export class ImportTargets {
       for await (const keys of bucket.listForeignKeys(connection))
         if (keys.length > 0)
           await bucket.acquire(connection, keys, () => this.#checkForeignKeys(bucket, keys));
+    // An interrupted run may have left a part of a collection.
+    await bucket.removeKeys(connection, 'staging');
     this.claimed.set(bucket.database, bucket);
   }
 
@@ -235,7 +252,7 @@ export class ImportTargets {
     if (isDoubtful === undefined) return;
     const names = await this.#readNames(database);
     for await (const page of new KeyReader(connection).scan(destination.name)) {
-      const keys = page.filter(isDoubtful);
+      const keys = page.filter((key) => isDoubtful(key) && !isStagingKey(key));
       const missing = job.follows ? keys.find((key) => !names.has(key)) : undefined;
       const key = missing ?? (await this.#findAffectedKey(database, keys));
       if (key === undefined) continue;
@@ -258,7 +275,7 @@ export class ImportTargets {
     if (keys.length === 0) return undefined;
     const { job, comparison } = this.#round;
     const names = job.follows ? undefined : await this.#readNames(database);
-    const written = keys.filter((key) => names?.has(key) ?? true);
+    const written = keys.filter((key) => !isStagingKey(key) && (names?.has(key) ?? true));
     return comparison === undefined ? written[0] : (await comparison.compare(database, written))[0]?.key;
   }
 

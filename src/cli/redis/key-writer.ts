@@ -14,6 +14,7 @@ import { formatStreamId } from '../../types/stream/stream-id.js';
 import { listChunks, type RdbKey } from '../rdb/values.js';
 import { asArray, type Connection } from './connection.js';
 import { quoteKey } from './key-reader.js';
+import { toStagingKey } from './staging-keys.js';
 
 const PIPELINE_COMMANDS = 2000;
 /** Size limit of a pipeline. Each argument counts 32 bytes besides its length, which also bounds the number of elements. */
@@ -24,8 +25,8 @@ const COMMAND_ELEMENTS = 1000;
 /** Redis allows later expiry times than Quoin can store. They are capped at this one, which is after the year 250,000. */
 export const MAX_EXPIRY_MS = 8e15;
 const MAX_FIELD_EXPIRY_MS = 2 ** 48 - 1;
-/** The reply to an XADD that is repeated. */
-const ENTRY_EXISTS = /equal or smaller than the target stream top item/;
+/** The replies to an XADD and to a RENAME that are repeated. */
+const ALREADY_DONE = /equal or smaller than the target stream top item|no such key/;
 
 function* slice<Item>(items: readonly Item[]): Generator<readonly Item[], void, undefined> {
   for (let at = 0; at < items.length; at += COMMAND_ELEMENTS) yield items.slice(at, at + COMMAND_ELEMENTS);
@@ -38,18 +39,40 @@ function fitsOneRestore(value: DumpedValue): boolean {
   return (value.type === 'list' ? value.elements : listNames(value)).length <= COMMAND_ELEMENTS;
 }
 
+function fitsOneTransaction(value: RdbKey['value']): boolean {
+  return value.type === 'hash' && value.fields.length <= COMMAND_ELEMENTS;
+}
+
+/** Returns when the last element of a chunk expires. */
+function findLastExpiryMs(chunk: DumpedValue): number {
+  if (chunk.type !== 'hash') return Number.POSITIVE_INFINITY;
+  return chunk.fields.reduce(
+    (lastMs, { expiresAtMs }) => Math.max(lastMs, expiresAtMs || Number.POSITIVE_INFINITY),
+    0,
+  );
+}
+
+interface KeyWriterOptions {
+  /** This is for servers whose SET may lack PXAT. */
+  readonly restoresStrings?: boolean;
+  /**
+   * Resolves to whether the user may run a transaction, and rename `stagingKey` if one is given. Otherwise a value that takes
+   * several commands is written in place, where readers see it grow.
+   */
+  readonly mayReplaceAtomically?: (database: string, stagingKey?: Buffer) => Promise<boolean>;
+}
+
 type WriterConnection = Pick<Connection, 'retry' | 'toError'>;
 
 export class KeyWriter {
   readonly #connection: WriterConnection;
-  readonly #restoresStrings: boolean;
+  readonly #options: KeyWriterOptions;
   #database = '0';
   #commands: CommandArgv[] = [];
   #sizeBytes = 0;
 
-  /** `restoresStrings` is for servers whose SET may lack PXAT. */
-  constructor(connection: WriterConnection, { restoresStrings = false } = {}) {
-    this.#restoresStrings = restoresStrings;
+  constructor(connection: WriterConnection, options: KeyWriterOptions = {}) {
+    this.#options = options;
     this.#connection = connection;
   }
 
@@ -57,15 +80,43 @@ export class KeyWriter {
   async write(database: string, { key, value, expiresAtMs }: RdbKey): Promise<void> {
     if (database !== this.#database) await this.#select(database);
     const expiry = String(Math.min(expiresAtMs, MAX_EXPIRY_MS));
-    if (value.type === 'string' && (expiresAtMs === 0 || !this.#restoresStrings))
+    if (value.type === 'string' && (expiresAtMs === 0 || this.#options.restoresStrings !== true))
       this.#add(expiresAtMs === 0 ? ['SET', key, value.value] : ['SET', key, value.value, 'PXAT', expiry]);
     else if (value.type !== 'chunked' && value.type !== 'unsupported' && fitsOneRestore(value))
       this.#add(['RESTORE', key, expiry, encodeDump(value), 'REPLACE', 'ABSTTL']);
     else {
-      await this.#writeChunks(key, listChunks(value));
+      const isInTransaction = await this.#writeCollection(key, value);
       if (expiresAtMs !== 0) this.#add(['PEXPIREAT', key, expiry]);
+      if (isInTransaction) this.#add(['EXEC']);
+      // The next key may have the same staging key, which a repeated RENAME must not find.
+      if (!fitsOneTransaction(value)) await this.flush();
     }
     if (this.#isFull) await this.flush();
+  }
+
+  /** Resolves to whether the key is replaced in a transaction, which the caller must end. */
+  async #writeCollection(key: Buffer, value: RdbKey['value']): Promise<boolean> {
+    const stagingKey = fitsOneTransaction(value) ? undefined : toStagingKey(key);
+    if ((await this.#options.mayReplaceAtomically?.(this.#database, stagingKey)) !== true) {
+      await this.#writeChunks(key, listChunks(value));
+      return false;
+    }
+    if (stagingKey === undefined) {
+      this.#add(['MULTI']);
+      this.#add(['DEL', key]);
+      for (const chunk of listChunks(value)) this.#addMembers(key, chunk);
+      return true;
+    }
+    const lastExpiryMs = await this.#writeChunks(stagingKey, listChunks(value));
+    // The elements must have succeeded before the rename, and must not be repeated after it.
+    await this.flush();
+    this.#add(['MULTI']);
+    // If all fields have expired by now, there is nothing to rename, and the old value must go too.
+    const mayVanish = lastExpiryMs <= MAX_FIELD_EXPIRY_MS;
+    if (mayVanish) this.#add(['PEXPIREAT', key, String(lastExpiryMs)]);
+    this.#add(['RENAME', stagingKey, key]);
+    if (mayVanish) this.#add(['PERSIST', key]);
+    return true;
   }
 
   async remove(database: string, key: Buffer): Promise<void> {
@@ -104,11 +155,14 @@ export class KeyWriter {
     for (const { length } of argv) this.#sizeBytes += length + ARG_OVERHEAD_BYTES;
   }
 
-  async #writeChunks(key: Buffer, chunks: Iterable<DumpedValue>): Promise<void> {
+  /** Resolves to the time at which the last element expires. */
+  async #writeChunks(key: Buffer, chunks: Iterable<DumpedValue>): Promise<number> {
     this.#add(['DEL', key]);
     let listLength = 0;
     let metadata: DumpedStream | undefined;
+    let lastExpiryMs = 0;
     for (const chunk of chunks) {
+      lastExpiryMs = Math.max(lastExpiryMs, findLastExpiryMs(chunk));
       if (chunk.type === 'list')
         for (const elements of slice(chunk.elements)) {
           // LTRIM removes what an earlier attempt of this pipeline has pushed.
@@ -127,10 +181,11 @@ export class KeyWriter {
       } else await this.#writeEntries(key, chunk.stream);
       if (this.#isFull) await this.flush();
     }
-    if (metadata === undefined) return;
+    if (metadata === undefined) return lastExpiryMs;
     const { lastId, entriesAdded, maxDeletedId } = metadata;
     const counters = ['ENTRIESADDED', String(entriesAdded), 'MAXDELETEDID', formatStreamId(maxDeletedId)];
     this.#add(['XSETID', key, formatStreamId(lastId), ...(metadata.lacksCounters ? [] : counters)]);
+    return lastExpiryMs;
   }
 
   #addMembers(key: Buffer, chunk: DumpedValue): void {
@@ -167,5 +222,5 @@ export class KeyWriter {
 }
 
 function isFailure(reply: unknown): reply is RespError {
-  return reply instanceof RespError && !ENTRY_EXISTS.test(reply.message);
+  return reply instanceof RespError && !ALREADY_DONE.test(reply.message);
 }

@@ -1,0 +1,121 @@
+/** An import finds all databases whatever INFO says, and readers never see a part of a key. */
+import { afterEach, expect, test, vi } from 'vitest';
+import { LIMITS } from '../../../src/base/limits.js';
+import { computeSlot } from '../../../src/base/slots.js';
+import { Connection } from '../../../src/cli/redis/connection.js';
+import { isStagingKey, toStagingKey } from '../../../src/cli/redis/staging-keys.js';
+import { requireTools } from '../../support/tools.js';
+import { call, callAll } from '../redis-contents.js';
+import {
+  client,
+  command,
+  environment,
+  expectError,
+  expectSameContents,
+  Following,
+  redis,
+  source,
+  succeed,
+  useServers,
+} from './servers.js';
+
+requireTools('redis-server');
+useServers();
+afterEach(() => vi.restoreAllMocks());
+
+const COUNT = 1200;
+const NAMES = Array.from({ length: COUNT }, (_, at) => `element-${at}`);
+
+/** Replaces each pipeline that the import sends with retries. */
+function intercept(
+  handle: (names: string[], send: () => ReturnType<Connection['retry']>) => ReturnType<Connection['retry']>,
+): void {
+  vi.spyOn(Connection.prototype, 'retry').mockImplementation(function (this: Connection, database, commands) {
+    return handle(
+      commands.map(([name]) => String(name)),
+      () => this.send(database, commands),
+    );
+  });
+}
+
+function replaceKeyspaceSection(text: string): void {
+  intercept(async (names, send) => (names.join() === 'INFO' ? [Buffer.from(text)] : await send()));
+}
+
+test.each(['', '# Keyspace\r\n', '# Keyspace\r\ndb7:keys=1\r\n'])(
+  'all databases are found if INFO says %j',
+  async (text) => {
+    await callAll(redis.client, 'SELECT 7', 'SET b 2', 'SELECT 0', 'SET a 1');
+    replaceKeyspaceSection(text);
+    expect((await command('import', source, '--check')).code).toBe(1);
+    await succeed('import', source, '--scan');
+    await expectSameContents();
+    await succeed('import', source, '--check');
+  },
+);
+
+test('an import fails if neither INFO nor SELECT shows the other databases', async () => {
+  await callAll(redis.client, 'SET a 1', 'ACL SETUSER default -select');
+  replaceKeyspaceSection('');
+  expectError(await command('import', source, '--scan'), 'NOT_PERMITTED', 'Name one database');
+  await succeed('import', `${source}/0`, '--scan');
+});
+
+test('a staging key is in the slot of its key', () => {
+  for (const text of ['', 'a', '{a}b', 'a{', '{}a}', 'k'.repeat(LIMITS.maxKeyBytes)]) {
+    const key = Buffer.from(text);
+    const staging = toStagingKey(key);
+    expect([computeSlot(staging), isStagingKey(staging), isStagingKey(key)]).toEqual([
+      computeSlot(key),
+      true,
+      false,
+    ]);
+    expect(staging.length).toBeLessThanOrEqual(LIMITS.maxKeyBytes);
+  }
+});
+
+test('a key that is copied again stays whole, also when pipelines are repeated', async () => {
+  const value = 'v'.repeat(150);
+  await call(redis.client, 'CONFIG SET rdbcompression no');
+  await Promise.all(NAMES.map((name) => call(redis.client, `XADD orders * ${name} ${value}`)));
+  await callAll(redis.client, 'EXPIRE orders 9000', 'COPY orders orders DB 7');
+  const following = await new Following(source).copied();
+  const lengths = new Set<unknown>();
+  intercept(async (names, send) => {
+    if (names.includes('EXEC')) await send();
+    const replies = await send();
+    lengths.add(await call(client, 'XLEN orders'));
+    return replies;
+  });
+  await callAll(
+    redis.client,
+    'SELECT 7',
+    'XADD orders * last 1',
+    'COPY orders orders DB 0 REPLACE',
+    'SELECT 0',
+  );
+  await following.stop();
+  expect([...lengths]).toEqual([COUNT, COUNT + 1]);
+  await expectSameContents();
+});
+
+test('the next run removes the staging key of an interrupted one', async () => {
+  await call(redis.client, `SADD large ${NAMES.join(' ')}`);
+  intercept((names, send) =>
+    names.includes('MULTI') && names.includes('RENAME') ? Promise.reject(new Error('killed')) : send(),
+  );
+  expect((await command('import', source)).code).not.toBe(0);
+  expect([await call(client, 'DBSIZE'), await call(client, 'EXISTS large')]).toEqual([1, 0]);
+  vi.restoreAllMocks();
+  await call(redis.client, 'SET large small');
+  await succeed('import', source);
+  await expectSameContents();
+});
+
+test.each(['rename', 'multi'])('a user without %s writes in place, with a warning', async (right) => {
+  await call(redis.client, `SADD large ${NAMES.join(' ')}`);
+  await call(client, `ACL SETUSER mover reset on >secret ~* allbuckets +@all -${right}`);
+  const url = environment.QUOIN_URL!.replace('//', '//mover:secret@');
+  expect((await succeed('import', source, '--url', url)).err).toContain('may see a part');
+  await expectSameContents();
+});
