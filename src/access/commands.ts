@@ -38,7 +38,7 @@ const ALLOWED_BY_DEFAULT =
   /^(select|asking|readonly|readwrite|(command|sentinel)(\|.*)?|client\|set(info|name)|cluster\|(info|keyslot|myid|nodes|shards|slots))$/;
 
 /** These reveal the values of all keys. */
-const READS_ALL_KEYS: ReadonlySet<string> = new Set(['monitor', 'quoin.backup']);
+const READS_ALL_KEYS: ReadonlySet<string> = new Set(['monitor', 'quoin.backup', 'quoin.digest']);
 
 /** How commands that are not defined by the store access their keys. The default is read access. */
 const KEY_ACCESS: Readonly<Record<string, CommandDefinition['keyAccess']>> = {
@@ -52,7 +52,7 @@ const KEY_ACCESS: Readonly<Record<string, CommandDefinition['keyAccess']>> = {
 
 /** Commands that change the cluster, its users or this node, or that read all data. The audit log records these, and also flushes. */
 const AUDITED =
-  /^(acl\|(deluser|setuser)|client\|(kill|pause)|config\|set|monitor|shutdown|quoin\.(backup|(bucket|cluster)\|.*))$/;
+  /^(acl\|(deluser|setuser)|client\|(kill|pause)|config\|set|monitor|shutdown|quoin\.(backup|raiseversion|(bucket|cluster)\|.*))$/;
 
 /** The arguments of a command that are channels. */
 export interface ChannelArguments {

@@ -25,6 +25,8 @@ export interface GroupControl {
   isBucketOpen(bucketId: number): boolean;
   /** Removes every key of this group in every bucket. */
   clearAllBuckets(): void;
+  /** Makes the log continue above this version, from its next entry on. */
+  raiseVersion(version: number): void;
   /** Removes a key if it has expired according to the group's time and still has this version. */
   removeExpired(bucketId: number, key: Buffer, version: number): boolean;
   /** Removes a key if it still has this version. */

@@ -18,10 +18,12 @@ import type { CommandDefinition } from './definition.js';
 import { GEO_COMMANDS } from './geo/index.js';
 import { HASH_COMMANDS } from './hash/index.js';
 import { quoinDeny } from './internal/buckets/quoin-deny.js';
+import { quoinDigest } from './internal/buckets/quoin-digest.js';
 import { quoinDropBucket } from './internal/buckets/quoin-drop-bucket.js';
 import { quoinEvict } from './internal/buckets/quoin-evict.js';
 import { quoinExpire } from './internal/buckets/quoin-expire.js';
 import { quoinOpenBucket } from './internal/buckets/quoin-open-bucket.js';
+import { quoinRaiseVersion } from './internal/buckets/quoin-raise-version.js';
 import { quoinRecount } from './internal/buckets/quoin-recount.js';
 import { quoinRemoveAll } from './internal/buckets/quoin-remove-all.js';
 import { quoinUpdateBucket } from './internal/buckets/quoin-update-bucket.js';
@@ -190,6 +192,8 @@ export const ALL_COMMANDS: readonly CommandDefinition[] = [
   quoinEffects,
   quoinRemoveAll,
   quoinCountKeys,
+  quoinRaiseVersion,
+  quoinDigest,
   ...HASH_COMMANDS,
   ...SET_COMMANDS,
   ...LIST_COMMANDS,

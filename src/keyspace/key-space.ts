@@ -51,6 +51,8 @@ export interface KeySpace extends Undoable {
   /** Number of keys in this group, including expired ones that are not removed yet, as in Redis. */
   keyCount(): number;
   keyCountInSlot(slot: number): number;
+  /** Eventual buckets lack this method, because their replicas differ. */
+  computeTotals?(): KeySpaceTotals;
   /** Removes every key of this group. */
   clear(): void;
   /** Like `clear`, but each key is removed as by DEL, which takes longer and can be undone. */
@@ -72,4 +74,14 @@ export interface KeySpace extends Undoable {
   findRunEnd?(keyHash: number): number;
   /** The elements of collections; absent where there can be none. */
   openElements?(): Elements;
+}
+
+/** What a group holds of a bucket. */
+export interface KeySpaceTotals {
+  readonly keys: number;
+  /** The digest includes the elements of collections. */
+  readonly digest: number;
+  readonly damagedSlots: number;
+  /** Whether `keys` may include expired or idle keys, which readers do not see. */
+  readonly mayCountExpired: boolean;
 }

@@ -55,9 +55,9 @@ const EQUIVALENTS: readonly (readonly [ours: string, theirs: string])[] = [
   [`quoin.call default lpop ${KEY}`, `lpop ${KEY}`],
 ];
 
-/** Rights that every user has, and rights to what the Redis protocol does not offer. */
+/** Rights that every user has, and rights to what Redis does not offer. */
 const WITHOUT_EQUIVALENT =
-  /^(client\|(errors|node|quorum)|sentinel(\|.*)?|quoin\.(backup|supervisor|(bucket|cluster)(\|.*)?))$/;
+  /^(client\|(errors|node|quorum)|sentinel(\|.*)?|quoin\.(backup|digest|raiseversion|supervisor|(bucket|cluster)(\|.*)?))$/;
 
 interface Comparison {
   readonly ours: Example;

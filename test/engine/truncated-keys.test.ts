@@ -53,6 +53,7 @@ test('a backup has a truncated key at a length over the limit, and other keys as
     engine.put(computeKeyHash(key), key, VALUE, 1, 0);
   const slots = [computeSlot(Buffer.from('a'))];
   const copy = new GroupCopy({
+    logNumber: 1,
     slots,
     engines: new Map([[0, engine]]),
     throughVersion: 1,

@@ -179,6 +179,8 @@ export function createMakers(test: TestMachine, listNames: () => readonly string
     'quoin.slot-count': () => [TOGETHER_SLOT],
     'quoin.slot-keys': (pick) => [TOGETHER_SLOT, pick(20)],
     'quoin.count-keys': () => [],
+    'quoin.digest': () => [],
+    'quoin.raiseversion': (pick) => [findVersion(key(pick)) + pick(100_000)],
     'quoin.remove-all': oneKey,
     'quoin.recount': oneKey,
     'quoin.deny': oneKey,

@@ -227,9 +227,27 @@ describe('a backup', () => {
     expect((await backUpUnderLoad('moment', 2)).problems).not.toEqual([]);
   });
 
-  test('does not when what is overwritten is not kept', async () => {
+  test('fails when what is overwritten is not kept', async () => {
     undos.push(patchMethod(GroupCopy.prototype, 'changing', () => () => undefined));
-    expect((await backUpUnderLoad('moment', 2)).problems).not.toEqual([]);
+    expect(await backUpUnderLoad('moment', 2)).toEqual({ problems: [], finished: 0 });
+  });
+
+  test('fails when a block is lost between its source and its node', async () => {
+    const world = new NodeWorld('lost block', 1);
+    const [node] = await world.startAll();
+    await world.run(node!, ['SET', 'key', 'value']);
+    undos.push(
+      patchMethod(
+        BackupCalls.prototype,
+        'send',
+        (original) =>
+          async function (this: BackupCalls, to, request, timeoutMs) {
+            if (request.ask === 'next') await original.call(this, to, request, timeoutMs);
+            return await original.call(this, to, request, timeoutMs);
+          },
+      ),
+    );
+    await expect(backupOf(world, node!)).rejects.toThrow('but 0 have arrived');
   });
 
   test('is right or fails when leaders change and slots move', async () => {

@@ -13,7 +13,7 @@ import { syncDirectory } from '../../env/real/sync-directory.js';
 import { type BackupMoment, readBackup } from '../../services/backup/format.js';
 import type { CliIo } from '../io.js';
 import { OWNER_ONLY_MODE, toFileError } from './output-file.js';
-import { readFileBytes } from './reading.js';
+import { BackupCounter, type BackupSummary, readFileBytes } from './reading.js';
 import { type BackupQuery, requestBackup } from './writing.js';
 
 const SUFFIX = '.follow.quoin';
@@ -147,7 +147,7 @@ export interface ArchiveFileOptions {
   readonly query: BackupQuery;
   readonly signal: AbortSignal;
   /** Called when the file contains its first moment. From then on it can replace the previous file for later moments. */
-  readonly onFirstMoment: (atMs: number) => void;
+  readonly onFirstMoment: (atMs: number, summary: BackupSummary) => void;
 }
 
 /** Writes one file of an archive until `signal` is aborted. Rejects when the cluster can no longer be followed. */
@@ -164,6 +164,7 @@ export async function writeArchiveFile({
     throw toFileError(file, error);
   });
   let isWhole = false;
+  const counter = new BackupCounter();
   const source = requestBackup(query);
   async function* written(): AsyncGenerator<Buffer, void, undefined> {
     for await (const bytes of source) {
@@ -174,12 +175,13 @@ export async function writeArchiveFile({
   }
   try {
     for await (const chunk of readBackup(written())) {
+      if (!isWhole) counter.add(chunk);
       if (chunk.kind !== 'moment') continue;
       await handle.datasync();
       if (!isWhole) {
         await rename(partial, file);
         await syncDirectory(folder);
-        onFirstMoment(chunk.moment.atMs);
+        onFirstMoment(chunk.moment.atMs, counter.summary());
       }
       isWhole = true;
     }

@@ -6,7 +6,12 @@ import { asError, QuoinError } from '../../base/errors.js';
 import { isElementsBucket, toElementsBucketId } from '../../base/key-mapping.js';
 import { isChunkKey } from '../../keyspace/element-keys.js';
 import { getReplication } from '../../keyspace/replication-kinds/index.js';
-import { type BackupChunk, type BackupMetadata, readBackup } from '../../services/backup/format.js';
+import {
+  type BackupChunk,
+  type BackupMetadata,
+  readBackup,
+  type UnverifiedBucket,
+} from '../../services/backup/format.js';
 import { isInline } from '../../types/collections/stored-value.js';
 import type { CliIo } from '../io.js';
 import { explainPackedFile } from './packed-files.js';
@@ -41,17 +46,40 @@ export interface BackupSummary {
   readonly totalKeys: number;
   /** Size of all keys and values. */
   readonly dataBytes: number;
+  readonly unverified: readonly UnverifiedBucket[];
+}
+
+const UNVERIFIED_REASONS: Readonly<Record<UnverifiedBucket['reason'], string>> = {
+  eventual: 'an eventual bucket has no exact total',
+  damaged: 'it has damaged records, which the copy lacks',
+  level: 'the cluster was below level 4, where nodes do not report totals',
+};
+
+/** Returns the unverified buckets that deserve a warning. Most clusters have unused buckets, which do not. */
+export function listDoubtfulBuckets({ metadata, keys, unverified }: BackupSummary): UnverifiedBucket[] {
+  const unused = metadata.buckets.filter(({ id }) => !keys.has(id)).map(({ name }) => name);
+  return unverified.filter(
+    ({ name, reason }) =>
+      reason === 'damaged' || (keys.size === 0 && reason === 'level') || !unused.includes(name),
+  );
+}
+
+export function describeUnverified({ name, reason }: UnverifiedBucket): string {
+  return `the copy of bucket '${name}' is not verified: ${UNVERIFIED_REASONS[reason]}`;
 }
 
 /** Counts the content of a backup while it is read. */
 export class BackupCounter {
   #metadata: BackupMetadata | undefined;
   readonly #keys = new Map<number, number>();
+  #unverified: readonly UnverifiedBucket[] | undefined;
   totalKeys = 0;
   dataBytes = 0;
 
   add(chunk: BackupChunk): void {
     if (chunk.kind === 'head') this.#metadata = chunk.metadata;
+    if (chunk.kind === 'end') this.#unverified = chunk.end.unverified;
+    if (chunk.kind === 'moment') this.#unverified ??= chunk.moment.unverified;
     if (chunk.kind !== 'records') return;
     for (const { bucketId, key, value } of chunk.records) {
       if (!isElementsBucket(bucketId) || !isChunkKey(key)) this.#count(bucketId);
@@ -78,6 +106,7 @@ export class BackupCounter {
       keys: this.#keys,
       totalKeys: this.totalKeys,
       dataBytes: this.dataBytes,
+      unverified: this.#unverified ?? this.#metadata.buckets.map(({ name }) => ({ name, reason: 'level' })),
     };
   }
 }
@@ -107,10 +136,9 @@ export async function* readBackupChunks(
   io: CliIo,
 ): AsyncGenerator<BackupChunk, void, undefined> {
   for await (const chunk of readBackup(readBackupBytes(file, io))) {
-    if (moment === undefined || chunk.kind === 'head') yield chunk;
-    else if (chunk.kind === 'records')
-      yield { ...chunk, records: chunk.records.filter((record) => record.moment <= moment) };
-    else if (chunk.kind === 'moment' && chunk.moment.moment === moment) return;
+    if (moment === undefined || chunk.kind !== 'records') yield chunk;
+    else yield { ...chunk, records: chunk.records.filter((record) => record.moment <= moment) };
+    if (chunk.kind === 'moment' && chunk.moment.moment === moment) return;
   }
 }
 

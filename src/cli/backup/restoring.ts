@@ -13,10 +13,11 @@ import type { Commands } from '../clients/resp-commands.js';
 import type { CliIo } from '../io.js';
 import { findMoment } from './archive.js';
 import { formatKeyCount, TransferProgress } from './progress.js';
-import { BackupCounter, type BackupPart, readBackupChunks } from './reading.js';
+import { BackupCounter, type BackupPart, describeUnverified, readBackupChunks } from './reading.js';
 import { type RestoredKeys, RestoreRun } from './restore-run.js';
 import { Staging } from './staging.js';
 import { parseRenames, prepareTargets } from './targets.js';
+import { VersionFloor } from './version-floor.js';
 
 export interface RestoreOptions {
   readonly client: Pick<ClusterClient, 'map' | 'request'>;
@@ -37,7 +38,11 @@ export interface Restored extends RestoredKeys {
   readonly atMs: number;
 }
 
-type ChosenPart = BackupPart & Partial<BackupMoment>;
+type ChosenPart = BackupPart &
+  Partial<BackupMoment> & {
+    /** The last moment of the archive, if an earlier one may have been chosen. */
+    readonly latest?: BackupMoment;
+  };
 
 /** `keys` is the number of keys by bucket id, if they were counted. Buckets without keys are skipped unless they are named. */
 function selectBuckets(
@@ -74,7 +79,11 @@ async function choosePart(
       (found) => found.isDirectory(),
       () => false,
     ));
-  if (isFolder) return await findMoment(file, { atMs, takesNearest }, io);
+  if (isFolder) {
+    const chosen = await findMoment(file, { atMs, takesNearest }, io);
+    if (atMs === undefined) return chosen;
+    return { ...chosen, latest: await findMoment(file, { atMs: undefined, takesNearest }, io) };
+  }
   if (atMs !== undefined)
     throw new QuoinError('USAGE', `--at is for the folder of an archive; ${file} holds one moment only`);
   return { file };
@@ -88,6 +97,7 @@ class Restore {
   readonly #part: ChosenPart;
   readonly #io: CliIo;
   readonly #options: RestoreOptions;
+  readonly #floor: VersionFloor;
   #staging = new Staging([], false);
   #run: RestoreRun | undefined;
   #progress: TransferProgress | undefined;
@@ -103,6 +113,8 @@ class Restore {
     this.#part = part;
     this.#io = io;
     this.#options = options;
+    this.#floor = new VersionFloor(options);
+    if (part.latest !== undefined) this.#floor.observeCut(part.latest);
   }
 
   /** Returns the buckets with the policies that they had at the moment to restore. */
@@ -129,6 +141,7 @@ class Restore {
     const counter = new BackupCounter();
     for await (const chunk of readBackupChunks(this.#part, this.#io)) {
       counter.add(chunk);
+      this.#floor.observe(chunk);
       if (chunk.kind === 'head') this.#beginStaging(chunk.metadata);
       if (chunk.kind === 'records') this.#stage(chunk.records);
     }
@@ -140,11 +153,15 @@ class Restore {
     const isStaged = this.#keys !== undefined;
     let atMs = 0;
     for await (const chunk of readBackupChunks(this.#part, this.#io)) {
+      if (!isStaged) this.#floor.observe(chunk);
       if (chunk.kind === 'head') {
         atMs = this.#part.atMs ?? chunk.metadata.atMs;
         if (!isStaged) this.#beginStaging(chunk.metadata);
         await this.#beginRun(chunk.metadata);
       }
+      await this.#floor.raise();
+      if (chunk.kind === 'end') this.#warnOfDamage(chunk.end);
+      if (chunk.kind === 'moment') this.#warnOfDamage(chunk.moment);
       if (chunk.kind !== 'records') continue;
       if (!isStaged) this.#stage(chunk.records);
       for (const record of chunk.records) {
@@ -156,6 +173,11 @@ class Restore {
     }
     this.#totalBytes ??= this.#directBytes + this.#staging.pendingBytes;
     return { atMs, ...(await this.#run!.finish(this.#staging)) };
+  }
+
+  #warnOfDamage({ unverified = [] }: Pick<BackupMoment, 'unverified'>): void {
+    for (const bucket of unverified)
+      if (bucket.reason === 'damaged') this.#options.warn(describeUnverified(bucket));
   }
 
   async #beginRun(metadata: BackupMetadata): Promise<void> {
@@ -174,6 +196,11 @@ class Restore {
       emptyDatabases,
       warn,
     });
+    // A bucket without keys is not restored, but it may have issued fencing tokens if its replication had logs.
+    const logged = (this.#options.buckets === undefined ? metadata.buckets : []).filter(
+      ({ id, replication }) => id === 0 || metadata.versions?.[replication] !== undefined,
+    );
+    await this.#floor.begin(new Set([...wanted, ...logged].map(({ name }) => name)));
     this.#progress = new TransferProgress(this.#io, isQuiet, 'restoring');
     this.#run = new RestoreRun({ commands, targets, warn, onProgress: () => this.#showProgress() });
   }

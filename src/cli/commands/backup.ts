@@ -4,7 +4,12 @@ import type { Command } from 'commander';
 import { QuoinError } from '../../base/errors.js';
 import { OutputFile } from '../backup/output-file.js';
 import { formatByteCount, formatKeyCount, formatUtcTime } from '../backup/progress.js';
-import { type BackupSummary, checkBackup } from '../backup/reading.js';
+import {
+  type BackupSummary,
+  checkBackup,
+  describeUnverified,
+  listDoubtfulBuckets,
+} from '../backup/reading.js';
 import { writeBackup } from '../backup/writing.js';
 import { type NodeOptions, withCluster, withHttp } from '../connection.js';
 import { type CliContext, type CliIo, printLine } from '../io.js';
@@ -23,7 +28,10 @@ export function collect(text: string, before: readonly string[] = []): string[] 
   return [...before, text];
 }
 
-function toSummaryJson(file: string, { metadata, keys, totalKeys, dataBytes }: BackupSummary): object {
+function toSummaryJson(
+  file: string,
+  { metadata, keys, totalKeys, dataBytes, unverified }: BackupSummary,
+): object {
   return {
     file,
     id: metadata.id,
@@ -36,6 +44,7 @@ function toSummaryJson(file: string, { metadata, keys, totalKeys, dataBytes }: B
       replication,
       keys: keys.get(id) ?? 0,
     })),
+    unverified,
   };
 }
 
@@ -80,12 +89,16 @@ export function addBackupCommand(program: Command, { io }: CliContext): void {
       const target = options.check === true ? undefined : new OutputFile(file, io);
       const summary = await (target ? runBackup(target, options, io) : checkBackup({ file }, io));
       const output = target?.summaryOutput ?? io.stdout;
+      const doubtful = listDoubtfulBuckets(summary);
+      for (const bucket of doubtful) printLine(io.stderr, `warning: ${describeUnverified(bucket)}`);
       if (options.json === true) {
         printLine(output, JSON.stringify(toSummaryJson(file, summary)));
         return;
       }
       const { metadata, totalKeys, dataBytes } = summary;
-      const holds = `${formatKeyCount(totalKeys)}, ${formatByteCount(dataBytes)}, as of ${formatUtcTime(metadata.atMs)}`;
+      const doubts =
+        doubtful.length === 0 ? '' : `; not verified: ${doubtful.map(({ name }) => name).join(', ')}`;
+      const holds = `${formatKeyCount(totalKeys)}, ${formatByteCount(dataBytes)}, as of ${formatUtcTime(metadata.atMs)}${doubts}`;
       if (options.check === true) printLine(output, formatSummaryTable(summary));
       printLine(output, options.check === true ? `${file} is whole: ${holds}` : `wrote ${file}: ${holds}`);
     });

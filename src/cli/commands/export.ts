@@ -64,7 +64,7 @@ function printExport(
 ): void {
   const buckets = chosen
     .filter(({ isImplied }) => !isImplied)
-    .map(({ name, database, keys }) => ({ name, database, keys }));
+    .map(({ name, database, keys, isVerified }) => ({ name, database, keys, verified: isVerified }));
   const keys = buckets.reduce((sum, bucket) => sum + bucket.keys, 0);
   const names = buckets.length === 0 ? '' : ` of ${buckets.map(({ name }) => name).join(', ')}`;
   if (json === true) printJson(io, { target, keys, buckets });

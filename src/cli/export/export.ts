@@ -13,6 +13,7 @@ import { listChunks, readDumpValue } from '../rdb/values.js';
 import type { Connections } from '../redis/connection.js';
 import { KeyReader } from '../redis/key-reader.js';
 import type { QuoinCluster } from '../redis/servers.js';
+import { verifyExport } from './verification.js';
 
 const FIRST_VERSION_WITH_STREAM_COUNTERS = 10;
 const FIRST_VERSION_WITH_FIELD_TTLS = 12;
@@ -36,6 +37,7 @@ export interface ExportedBucket {
   readonly isImplied: boolean;
   /** The number of keys: the result of DBSIZE before the export, and the number of copied keys afterwards. */
   keys: number;
+  isVerified?: boolean;
 }
 
 /** `choices` are the values of `--bucket`: NAME or NAME=DATABASE. `only` is the database that the URL of Redis names. */
@@ -117,18 +119,24 @@ export async function copyBuckets(
   const reader = new KeyReader(job.connections.open(job.quoin));
   const expectedKeys = buckets.reduce((sum, { keys }) => sum + keys, 0);
   const amounts = new TransferProgress(job.io, job.isQuiet, verb);
+  const copyBucket = async (bucket: ExportedBucket): Promise<number> => {
+    bucket.keys = 0;
+    for await (const keys of reader.scan(bucket.name))
+      for await (const { key, dump, expiresAtMs } of reader.read(bucket.name, keys)) {
+        if (dump === undefined) continue;
+        copy(bucket.database, key, convertDump(job, dump), expiresAtMs);
+        bucket.keys++;
+        amounts.keys++;
+        amounts.sizeBytes += dump.length;
+        amounts.show(Math.min(1, amounts.keys / expectedKeys));
+      }
+    return bucket.keys;
+  };
   try {
     for (const bucket of buckets.filter(({ isImplied }) => !isImplied)) {
-      bucket.keys = 0;
-      for await (const keys of reader.scan(bucket.name))
-        for await (const { key, dump, expiresAtMs } of reader.read(bucket.name, keys)) {
-          if (dump === undefined) continue;
-          copy(bucket.database, key, convertDump(job, dump), expiresAtMs);
-          bucket.keys++;
-          amounts.keys++;
-          amounts.sizeBytes += dump.length;
-          amounts.show(Math.min(1, amounts.keys / expectedKeys));
-        }
+      const doubt = await verifyExport(reader.connection, bucket.name, () => copyBucket(bucket));
+      bucket.isVerified = doubt === undefined;
+      if (doubt !== undefined) job.warn(`the copy of bucket '${bucket.name}' is not verified: ${doubt}`);
     }
   } finally {
     amounts.end();

@@ -37,6 +37,14 @@ export interface BackupMetadata {
   readonly buckets: readonly BucketDescription[];
   /** For a backup that follows the cluster, the interval of its moments. Absent in older files. */
   readonly everyMs?: number;
+  /** The version that the logs of each replication had reached. It is absent below level 4. */
+  readonly versions?: Readonly<Record<string, number>> | undefined;
+}
+
+/** A bucket whose copy could not be compared with an exact count and digest. */
+export interface UnverifiedBucket {
+  readonly name: string;
+  readonly reason: 'eventual' | 'damaged' | 'level';
 }
 
 /** Records that the cluster's level was raised during the backup. */
@@ -49,14 +57,18 @@ export interface BackupEnd {
   readonly pieces: number;
   /** CRC-32 of the checksums of all earlier chunks, in order. */
   readonly checksum: number;
+  /** Quoin 0.5 and earlier verified nothing, and did not write this list. */
+  readonly unverified?: readonly UnverifiedBucket[] | undefined;
 }
 
 /** A restore point ("moment") of a backup that follows the cluster. Moment 0 is the start of the backup. */
-export interface BackupMoment {
+export interface BackupMoment extends Pick<BackupMetadata, 'versions'> {
   readonly moment: number;
   readonly atMs: number;
   /** The buckets whose policy differs from the one in the metadata. Absent if there are none. */
   readonly changedBuckets?: readonly BucketDescription[];
+  /** Only moment 0 has this list. */
+  readonly unverified?: BackupEnd['unverified'];
 }
 
 export interface BackupFailure {
@@ -124,8 +136,13 @@ export class BackupEncoder {
     return this.#json(CHUNK.moment, moment);
   }
 
-  end(): Buffer[] {
-    const end: BackupEnd = { records: this.#records, pieces: this.#chunks, checksum: this.#checksum };
+  end(unverified?: readonly UnverifiedBucket[]): Buffer[] {
+    const end: BackupEnd = {
+      records: this.#records,
+      pieces: this.#chunks,
+      checksum: this.#checksum,
+      unverified,
+    };
     return this.#json(CHUNK.end, end);
   }
 

@@ -12,8 +12,9 @@ import type { BucketDescription } from '../../keyspace/types.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import type { RecordBlock } from '../../store/machine/record-copies.js';
 import type { BackupCalls } from './calls.js';
+import type { UnverifiedBucket } from './format.js';
 import { nextBlock } from './source.js';
-import type { BackupCall, BackupParts } from './types.js';
+import type { BackupCall, BackupParts, CopyReport } from './types.js';
 
 /** All groups usually hold their writes within a few milliseconds. */
 const FIRST_HOLD_MS = 50;
@@ -25,8 +26,10 @@ const RESPONSE_TIMEOUT_MS = 15_000;
 /** How long the search for a common moment may take. */
 const SEARCH_TIMEOUT_MS = 30_000;
 const PAUSE_MS = 20;
+/** From this level on, every source verifies its copy and reports on it. */
+const REPORT_LEVEL = 4;
 
-type CopiesParts = Pick<BackupParts, 'env' | 'known' | 'leaders' | 'logs' | 'time'>;
+type CopiesParts = Pick<BackupParts, 'env' | 'known' | 'leaders' | 'level' | 'logs' | 'time'>;
 
 export interface GroupPart {
   /** The number of the group's log. */
@@ -36,6 +39,9 @@ export interface GroupPart {
   slotsLeft: number;
   /** All changes up to this moment have been read. */
   takenMoment: number;
+  receivedRecords: number;
+  /** The latest report of the source. There is none below `REPORT_LEVEL`. */
+  report?: CopyReport;
 }
 
 function toSlotsKey(slots: readonly number[]): string {
@@ -55,6 +61,7 @@ export class GroupCopies {
   /** The slots of each part at the start. */
   #tags: readonly string[] = [];
   #moment = 0;
+  #hasReports = false;
   /** The last common moment that was found. */
   atMs = 0;
 
@@ -75,6 +82,7 @@ export class GroupCopies {
     await this.#until(async (holdMs) => {
       this.end();
       this.#run = this.#node.env.random.hex(8);
+      this.#hasReports = this.#node.level.inUse >= REPORT_LEVEL;
       this.parts = this.#leaders(new Set(buckets.map(({ replication }) => replication)));
       const responses = await this.#cut(holdMs, ({ group }, pauseMs) => ({
         ask: 'cut',
@@ -86,6 +94,7 @@ export class GroupCopies {
       }));
       for (const [index, slots] of responses.entries()) this.parts[index]!.slotsLeft = slots.length;
       this.#tags = responses.map(toSlotsKey);
+      await Promise.all(this.parts.map((part) => this.verify(part)));
     }, 'no moment was found at which all groups of nodes agree');
   }
 
@@ -135,7 +144,8 @@ export class GroupCopies {
         if (id === 0) continue;
         const group = this.#node.logs.getLogNumber(id, replication);
         const node = this.#node.leaders.of(group);
-        if (node !== undefined) parts.push({ group, replication, node, slotsLeft: 0, takenMoment: 0 });
+        if (node !== undefined)
+          parts.push({ group, replication, node, slotsLeft: 0, takenMoment: 0, receivedRecords: 0 });
         else if (map?.slotOwners.includes(id) === true)
           throw new QuoinError('NO_LEADER', `group ${id} has no leader for ${replication} buckets`);
       }
@@ -194,7 +204,38 @@ export class GroupCopies {
     const { slotsLeft, takenMoment, ...block } = decode(nextBlock, response);
     part.slotsLeft = slotsLeft;
     part.takenMoment = takenMoment;
+    part.receivedRecords += block.records;
     return block;
+  }
+
+  /** Requests the report of a part, and rejects unless all that its source has sent has arrived. No `next` may be in flight. */
+  async verify(part: GroupPart): Promise<void> {
+    if (!this.#hasReports) return;
+    const request: BackupCall = { ask: 'report', run: this.#run, group: part.group };
+    const response = await this.#calls.send(part.node, request, RESPONSE_TIMEOUT_MS);
+    part.report = JSON.parse(response.toString('utf8')) as CopyReport;
+    if (part.report.records !== part.receivedRecords)
+      throw new QuoinError(
+        'BACKUP_FAILED',
+        `node ${part.node} has sent ${part.report.records} records, but ${part.receivedRecords} have arrived`,
+      );
+  }
+
+  /** The highest reported version for each replication, or undefined if the sources do not report. */
+  get versions(): Record<string, number> | undefined {
+    const versions: Record<string, number> = {};
+    for (const { replication, report } of this.parts) {
+      if (report === undefined) return undefined;
+      versions[replication] = Math.max(versions[replication] ?? 0, report.version);
+    }
+    return versions;
+  }
+
+  /** Returns those of the copied buckets that their sources have not verified. */
+  listUnverified(buckets: readonly BucketDescription[]): UnverifiedBucket[] {
+    if (!this.#hasReports) return buckets.map(({ name }) => ({ name, reason: 'level' }));
+    const damaged = new Set(this.parts.flatMap(({ report }) => report?.damagedBuckets ?? []));
+    return buckets.filter(({ id }) => damaged.has(id)).map(({ name }) => ({ name, reason: 'damaged' }));
   }
 
   end(): void {

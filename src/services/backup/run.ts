@@ -10,8 +10,7 @@
  * Invariants:
  * - missing data ends the stream with a failure, never with a regular end;
  * - at most one request per group is in flight;
- * - when a moment is written to the stream, everything that belongs to it has already been sent, or is a base record that will
- *   follow.
+ * - when a moment is written to the stream, everything that belongs to it has already been sent.
  */
 import { ByteWriter } from '../../base/encoding/bytes.js';
 import { asError, QuoinError } from '../../base/errors.js';
@@ -111,6 +110,7 @@ export class BackupRun {
       throw new QuoinError('NOT_SUPPORTED', 'only linearizable buckets that have been used can be followed');
     this.#copied = SLOT_COUNT * new Set(linearizable.map(({ replication }) => replication)).size;
     this.#total = SLOT_COUNT * eventual.length + this.#copied;
+    const loggedIds = this.#linearizableIds();
     const startedAtMs = Math.floor(this.#timeMs);
     try {
       if (linearizable.length > 0) await this.#copies.begin(linearizable);
@@ -119,12 +119,29 @@ export class BackupRun {
       const { everyMs } = this.#request;
       const quoin = this.#parts.level.release.version;
       const every = everyMs === undefined ? {} : { everyMs };
-      yield* this.#encoder.metadata({ id, cluster: map.clusterName, quoin, atMs, buckets, ...every });
+      const { versions } = this.#copies;
+      yield* this.#encoder.metadata({
+        id,
+        cluster: map.clusterName,
+        quoin,
+        atMs,
+        buckets,
+        versions,
+        ...every,
+      });
       try {
         yield* this.#copiedRecords();
-        for (const bucket of eventual) yield* this.#merged(bucket);
-        if (everyMs === undefined) yield* this.#encoder.end();
-        else yield* this.#changes(atMs, everyMs, buckets);
+        const unverified = this.#copies.listUnverified(linearizable);
+        if (!this.#follows) this.#copies.end();
+        for (const bucket of eventual) {
+          yield* this.#merged(bucket);
+          unverified.push({ name: bucket.name, reason: 'eventual' });
+        }
+        if (everyMs === undefined) yield* this.#encoder.end(unverified);
+        else {
+          yield* this.#encoder.moment({ moment: 0, atMs, versions, unverified });
+          yield* this.#changes(everyMs, buckets, loggedIds);
+        }
       } catch (error) {
         const { message } = asError(error);
         yield* this.#encoder.failure({
@@ -142,7 +159,7 @@ export class BackupRun {
   async *#copiedRecords(): AsyncGenerator<Buffer, void, undefined> {
     const copies = this.#copies;
     const next = (part: GroupPart): Promise<RecordBlock> => {
-      const block = copies.next(part);
+      const block = this.#readBase(part);
       // The client may stop reading before this response is awaited.
       block.catch(() => undefined);
       return block;
@@ -153,12 +170,26 @@ export class BackupRun {
       for (const [part, response] of pending) {
         const block = await response;
         this.#done = this.#copied - copies.slotsLeft;
-        if (block.records === 0 || (this.#follows && part.slotsLeft === 0)) pending.delete(part);
+        if (this.#isLastOfBase(part, block)) pending.delete(part);
         else pending.set(part, next(part));
         yield* this.#block(block);
       }
     }
-    if (!this.#follows) copies.end();
+  }
+
+  #isLastOfBase({ slotsLeft }: GroupPart, { records }: RecordBlock): boolean {
+    return slotsLeft === 0 && (records === 0 || this.#follows);
+  }
+
+  async #readBase(part: GroupPart): Promise<RecordBlock> {
+    const block = await this.#copies.next(part);
+    if (this.#isLastOfBase(part, block)) await this.#copies.verify(part);
+    else if (block.records === 0)
+      throw new QuoinError(
+        'BACKUP_FAILED',
+        `node ${part.node} has ended its copy with ${part.slotsLeft} slots left`,
+      );
+    return block;
   }
 
   #block({ moment, records, bytes }: RecordBlock): Buffer[] {
@@ -171,14 +202,12 @@ export class BackupRun {
 
   /** Ends only with an error, or when the client stops reading. */
   async *#changes(
-    firstAtMs: number,
     everyMs: number,
     firstBuckets: readonly BucketDescription[],
+    firstLoggedIds: string,
   ): AsyncGenerator<Buffer, void, undefined> {
     const { env } = this.#parts;
     const copies = this.#copies;
-    const buckets = this.#linearizableIds();
-    yield* this.#encoder.moment({ moment: 0, atMs: firstAtMs });
     let nextMs = env.clock.monotonicMs();
     /** A moment that was found but not yet written, because some of its changes still have to be read. */
     let found: number | undefined;
@@ -195,12 +224,13 @@ export class BackupRun {
         }
       const moment = found;
       if (moment !== undefined && copies.parts.every(({ takenMoment }) => takenMoment >= moment)) {
+        await Promise.all(copies.parts.map((part) => copies.verify(part)));
         const changedBuckets = this.#findChanged(firstBuckets);
         const changes = changedBuckets.length === 0 ? {} : { changedBuckets };
-        yield* this.#encoder.moment({ moment, atMs: copies.atMs, ...changes });
+        yield* this.#encoder.moment({ moment, atMs: copies.atMs, versions: copies.versions, ...changes });
         found = undefined;
       }
-      if (this.#linearizableIds() !== buckets)
+      if (this.#linearizableIds() !== firstLoggedIds)
         throw new QuoinError('BACKUP_FAILED', 'buckets were created or dropped');
       await copies.sleep(Math.min(FOLLOW_MS, everyMs));
     }

@@ -14,7 +14,7 @@ import type { NodeId } from '../../protocol/log-core.js';
 import { toGroupId } from '../../replication/log/log-protocol.js';
 import type { DataReplica } from '../../replication/log/replica/data-replica.js';
 import type { GroupCopy, RecordBlock } from '../../store/machine/record-copies.js';
-import type { BackupCall, BackupParts } from './types.js';
+import type { BackupCall, BackupParts, CopyReport } from './types.js';
 
 const COPY_IDLE_TIMEOUT_MS = 60_000;
 /** Maximum number of concurrent copies on one node, because each slows down writes. */
@@ -26,6 +26,10 @@ const BUSY_REQUESTS_PER_SECOND = 50;
 
 interface ActiveCopy {
   readonly copy: GroupCopy;
+  /** The copy does not follow these buckets, which the log had not opened at the first cut. */
+  readonly unopenedBuckets: readonly number[];
+  version: number;
+  sentRecords: number;
   lastRequestedMs: number;
 }
 
@@ -65,6 +69,8 @@ export class BackupSource {
         return await this.#mark(request);
       case 'end':
         return this.#end(request.run, request.group);
+      case 'report':
+        return this.#report(request.run, request.group);
       case 'next':
         return await this.#throttled(() => this.#next(request.run, request.group));
       case 'slots':
@@ -114,9 +120,13 @@ export class BackupSource {
           );
           return;
         }
-        const copy = replica.machine.beginCopy(new Set(buckets), aheadMs, follows);
+        const { machine } = replica;
+        const copy = machine.beginCopy(new Set(buckets), aheadMs, follows);
         this.#activeCopies.set(toCopyKey(run, group), {
           copy,
+          unopenedBuckets: buckets.filter((id) => !machine.buckets.has(id)),
+          version: machine.lastChange.version,
+          sentRecords: 0,
           lastRequestedMs: this.#parts.env.clock.monotonicMs(),
         });
         resolve(Buffer.from(JSON.stringify(copy.slots), 'utf8'));
@@ -129,8 +139,8 @@ export class BackupSource {
     const replica = this.#replica(group);
     return new Promise((resolve, reject) => {
       this.#cutLog(replica, { run, pauseMs }, (aheadMs) => {
-        const copy = this.#activeCopies.get(toCopyKey(run, group))?.copy;
-        if (aheadMs === undefined || copy === undefined) {
+        const active = this.#activeCopies.get(toCopyKey(run, group));
+        if (aheadMs === undefined || active === undefined) {
           reject(
             new QuoinError(
               'NOT_LEADER',
@@ -139,8 +149,14 @@ export class BackupSource {
           );
           return;
         }
-        copy.mark(moment);
-        resolve(Buffer.from(JSON.stringify(replica.machine.slotTable.ownedHere()), 'utf8'));
+        const { machine } = replica;
+        active.copy.mark(moment);
+        active.version = machine.lastChange.version;
+        if (active.unopenedBuckets.some((id) => machine.buckets.has(id)))
+          active.copy.fail('a bucket was created while the copy began');
+        // A missing slot lacks writes until it has caught up, so this cut is not a valid moment for it.
+        const slots = machine.slotTable.ownedHere().filter((slot) => !machine.missingSlots.has(slot));
+        resolve(Buffer.from(JSON.stringify(slots), 'utf8'));
       });
     });
   }
@@ -157,14 +173,30 @@ export class BackupSource {
     this.#activeCopies.delete(name);
   }
 
-  #next(run: string, group: number): Buffer {
+  #useCopy(run: string, group: number): ActiveCopy {
     const active = this.#activeCopies.get(toCopyKey(run, group));
     if (active === undefined)
       throw new QuoinError('BACKUP_FAILED', 'the node has restarted, or dropped the copy after an idle time');
     active.lastRequestedMs = this.#parts.env.clock.monotonicMs();
+    return active;
+  }
+
+  #report(run: string, group: number): Buffer {
+    const { copy, version, sentRecords } = this.#useCopy(run, group);
+    const report: CopyReport = {
+      version,
+      records: sentRecords,
+      damagedBuckets: copy.totals.listDamagedBuckets(),
+    };
+    return Buffer.from(JSON.stringify(report), 'utf8');
+  }
+
+  #next(run: string, group: number): Buffer {
+    const active = this.#useCopy(run, group);
     const { copy } = active;
     const block = copy.take();
     if (copy.failure !== undefined) throw new QuoinError('BACKUP_FAILED', copy.failure);
+    active.sentRecords += block?.records ?? 0;
     const { slotsLeft, takenMoment } = copy;
     return encode(nextBlock, { slotsLeft, takenMoment: Math.max(0, takenMoment), ...(block ?? NO_BLOCK) });
   }

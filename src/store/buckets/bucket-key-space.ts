@@ -21,11 +21,18 @@ import { FIRST_LEVEL } from '../../base/levels.js';
 import { KEY_HASH_END, keyHashToSlot, slotToFirstKeyHash } from '../../base/slots.js';
 import type { EngineRecord } from '../../engine/record.js';
 import { LOST_VERSION, RecordDamaged, startOfLostRange } from '../../engine/repair/damage.js';
+import { sumSlots } from '../../engine/repair/slot-totals.js';
 import type { Engine } from '../../engine/types.js';
 import type { ChangeType, KeyChangeRecord } from '../../keyspace/change.js';
 import type { CollectionId } from '../../keyspace/element-keys.js';
 import type { Elements } from '../../keyspace/elements.js';
-import type { DeadKeyVisitor, KeySpace, KeyUse, KeyVisitor } from '../../keyspace/key-space.js';
+import type {
+  DeadKeyVisitor,
+  KeySpace,
+  KeySpaceTotals,
+  KeyUse,
+  KeyVisitor,
+} from '../../keyspace/key-space.js';
 import type { BucketDescription, MovedRecord } from '../../keyspace/types.js';
 import type { UndoList } from '../../keyspace/undo-list.js';
 import { decodeMetadata, encodeString, isMarked } from '../../types/collections/stored-value.js';
@@ -514,6 +521,18 @@ export class BucketKeySpace implements KeySpace {
       count += this.engine.keyCountInSlot(slot);
     });
     return count;
+  }
+
+  computeTotals(nowMs = this.nowMs): KeySpaceTotals {
+    const { count, digest, damagedSlots } = sumSlots(this.engine, this.#slots.members);
+    const elements = this.#elements?.computeTotals(nowMs);
+    const mayHide = this.expiry.dueMs <= nowMs || (this.bucket.retention?.maxIdleMs ?? 0) > 0;
+    return {
+      keys: count,
+      digest: (digest + (elements?.digest ?? 0)) >>> 0,
+      damagedSlots: damagedSlots.size + (elements?.damagedSlots ?? 0),
+      mayCountExpired: count > 0 && (mayHide || elements?.mayCountExpired === true),
+    };
   }
 
   keyCountInSlot(slot: number): number {

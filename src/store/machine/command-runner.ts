@@ -57,6 +57,7 @@ export class GroupCommandRunner {
   readonly #host: CommandRunnerHost;
   #buckets!: OpenBuckets;
   #closedContext!: CommandContext;
+  #versionFloor = 0;
 
   constructor(host: CommandRunnerHost) {
     this.#host = host;
@@ -69,6 +70,16 @@ export class GroupCommandRunner {
     this.#closedContext = buckets.createContext(CLOSED_KEY_SPACE, 0);
   }
 
+  /**
+   * Returns the version that commands have requested since the last call, or 0. It takes effect after their entry, within which
+   * versions are consecutive.
+   */
+  takeVersionFloor(): number {
+    const floor = this.#versionFloor;
+    this.#versionFloor = 0;
+    return floor;
+  }
+
   #createControl(): GroupControl {
     return {
       openBucket: (bucket) => {
@@ -78,6 +89,9 @@ export class GroupCommandRunner {
       dropBucket: (bucketId) => this.#buckets.drop(bucketId),
       isBucketOpen: (bucketId) => this.#buckets.has(bucketId),
       clearAllBuckets: () => this.#buckets.clearKeys(),
+      raiseVersion: (version) => {
+        this.#versionFloor = Math.max(this.#versionFloor, version);
+      },
       removeExpired: (bucketId, key, version) => {
         const keyspace = this.#prepared(bucketId)?.keyspace;
         keyspace?.expiry.noteRemovalApplied();

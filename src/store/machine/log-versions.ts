@@ -28,13 +28,19 @@ const LAST_TIMED_MS = 2 ** 40 - 2 ** 36;
 /** Number of entries whose versions are remembered. It is more than the log retains before a checkpoint. */
 const MAX_REMEMBERED = 4096;
 
+/**
+ * A recovery skips the versions of an hour. They follow the time, so they then exceed those of the lost writes also when the clock
+ * of the machine is behind.
+ */
+export const SKIPPED_VERSIONS = 3_600_000 * VERSIONS_PER_MS;
+
 /** The position of a command in the log. */
 export interface CommandLogPosition {
   readonly index: number;
   readonly position: number;
 }
 
-function firstVersionAt(timeMs: number): number {
+export function firstVersionAt(timeMs: number): number {
   return Math.min(Math.max(0, timeMs - VERSION_EPOCH_MS), LAST_TIMED_MS) * VERSIONS_PER_MS;
 }
 
@@ -69,8 +75,8 @@ export class LogVersions {
   }
 
   /**
-   * Makes this log continue from `reached`, the version of a group from which slots were imported. Returns the version that this
-   * log has reached now.
+   * Makes this log continue from `reached`, the version of the source of a migration or a restore. Returns the version that
+   * this log has reached now.
    */
   raise(latest: number, reached: number): number {
     if (reached <= latest) return latest;

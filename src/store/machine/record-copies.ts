@@ -4,7 +4,7 @@
  * Slots are read one after the other, bucket by bucket, and each in the order of key hashes: a large one in many steps. A record
  * that a command replaces or removes where the copy has not read yet is added to the copy before it changes. So every record of
  * the copy is included exactly once: when it is replaced, or when the scan reaches it; newer records are recognized by their
- * version. No state is kept for single keys.
+ * version. Only a key that gets an older record back, as in a rollback, has to be remembered.
  *
  * The groups of a node share its engines, and their copies are informed of every change by any group: a slot that migrates to
  * another group while it waits to be read is not lost.
@@ -13,7 +13,7 @@
  * (*moments*). Base records and changes share one stream, so that an older record of a key never comes after a newer one.
  *
  * Invariants:
- * - a copy has no record newer than its entry, and each older one exactly once;
+ * - a copy has no record newer than its entry, and each older one exactly once, or else it fails (`copy-totals.ts`);
  * - the data that waits to be taken is bounded: a copy that cannot keep up with the writes fails, and the writes do not wait.
  */
 import { ByteWriter } from '../../base/encoding/bytes.js';
@@ -25,9 +25,12 @@ import { isTruncatedKey, padKey } from '../../engine/legacy/truncated-keys.js';
 import type { EngineRecord } from '../../engine/record.js';
 import type { Engine } from '../../engine/types.js';
 import { getStoredType } from '../../types/collections/stored-value.js';
+import { CopyTotals } from './copy-totals.js';
 
 /** A block is complete once it has grown past this. */
 const BLOCK_BYTES = 256 * 1024;
+/** A remembered key takes about this much memory besides its bytes. */
+const KEY_OVERHEAD_BYTES = 64;
 
 /** Some records of a copy, one after the other: bucketId varint | key bytes | value bytes | version varint | expiresAtMs varint. */
 export interface RecordBlock {
@@ -67,9 +70,12 @@ export interface RecordWatcher {
   clearing(bucketId: number, slot: number, engine: Engine): void;
   /** The bucket is dropped: all its slots were cleared before. */
   dropped(bucketId: number): void;
+  /** A replica is about to replace or discard its state, without reporting the records that change. */
+  replacing?(logNumber: number): void;
 }
 
 export interface GroupCopyOptions {
+  readonly logNumber: number;
   readonly slots: readonly number[];
   /** The engines by bucket id. */
   readonly engines: ReadonlyMap<number, Engine>;
@@ -91,7 +97,12 @@ function canBeLeftOut(bucketId: number, { value }: EngineRecord): boolean {
   return !isElementsBucket(bucketId) && getStoredType(value) === 'string';
 }
 
+function toRecordId(bucketId: number, key: Buffer): string {
+  return `${bucketId}:${key.toString('latin1')}`;
+}
+
 export class GroupCopy implements RecordWatcher {
+  readonly totals: CopyTotals;
   readonly #options: GroupCopyOptions;
   readonly #engines: Map<number, Engine>;
   /** For each slot, 1 if it must still be read, at least in part. */
@@ -105,6 +116,11 @@ export class GroupCopy implements RecordWatcher {
   #nextKeyHash = 0;
   readonly #blocks: RecordBlock[] = [];
   #blockedBytes = 0;
+  /** Once all slots have been read, this many of the first blocks may still contain base records. */
+  #baseBlocksLeft = 0;
+  /** The unread keys whose record has an old version, but was written after the cut. */
+  readonly #reinstalled = new Set<string>();
+  #reinstalledBytes = 0;
   readonly #writer = new ByteWriter(BLOCK_BYTES);
   #count = 0;
   /** The moment to which current changes belong. */
@@ -116,6 +132,7 @@ export class GroupCopy implements RecordWatcher {
   constructor(options: GroupCopyOptions) {
     this.#options = options;
     this.#engines = new Map(options.engines);
+    this.totals = new CopyTotals(options.engines, options.slots);
     this.#moment = options.follows ? 1 : 0;
     for (const slot of options.slots) {
       this.#waiting[slot] = 1;
@@ -128,8 +145,9 @@ export class GroupCopy implements RecordWatcher {
     return this.#options.slots;
   }
 
+  /** The last slot counts until its records have been taken. */
   get slotsLeft(): number {
-    return this.#slotsLeft;
+    return this.#baseBlocksLeft > 0 ? 1 : this.#slotsLeft;
   }
 
   /** Why the copy can no longer be used; undefined while it can. */
@@ -139,10 +157,12 @@ export class GroupCopy implements RecordWatcher {
 
   /** Returns the next block of records, or undefined if there are no more. */
   take(): RecordBlock | undefined {
+    if (this.#failure !== undefined) return undefined;
     while (this.#blocks.length === 0 && this.#slotsLeft > 0) this.#readNext();
     if (this.#blocks.length === 0) this.#endBlock();
     const block = this.#blocks.shift();
     if (block !== undefined) this.#blockedBytes -= block.bytes.length;
+    if (this.#baseBlocksLeft > 0) this.#baseBlocksLeft--;
     return block;
   }
 
@@ -164,7 +184,14 @@ export class GroupCopy implements RecordWatcher {
     if (this.#bucketsLeft.length > 0) return;
     this.#bucketsLeft = undefined;
     this.#waiting[slot] = 0;
-    this.#slotsLeft--;
+    if (--this.#slotsLeft === 0) this.#finishBase();
+  }
+
+  #finishBase(): void {
+    this.#endBlock();
+    this.#baseBlocksLeft = this.#blocks.length;
+    const mismatch = this.totals.findMismatch();
+    if (mismatch !== undefined) this.fail(mismatch);
   }
 
   /** Continues reading a bucket until a block is full. Returns whether it has reached the end of the slot. */
@@ -190,13 +217,17 @@ export class GroupCopy implements RecordWatcher {
   #add(bucketId: number, keyHash: number, key: Buffer, record: EngineRecord): void {
     const { throughVersion, logTimeMs, aheadMs } = this.#options;
     const { version, expiresAtMs } = record;
-    if (
-      version > throughVersion ||
-      (expiresAtMs !== 0 && expiresAtMs <= logTimeMs && canBeLeftOut(bucketId, record))
-    )
+    if (version > throughVersion) return;
+    if (this.#reinstalled.size > 0 && this.#reinstalled.delete(toRecordId(bucketId, key))) {
+      this.#reinstalledBytes -= key.length + KEY_OVERHEAD_BYTES;
       return;
+    }
+    const isTruncated = isTruncatedKey(bucketId, keyHash, key);
+    if (isTruncated) this.totals.noteTruncatedKey(bucketId);
+    this.totals.add(bucketId, keyHash, key, record);
+    if (expiresAtMs !== 0 && expiresAtMs <= logTimeMs && canBeLeftOut(bucketId, record)) return;
     // The padding keeps a restore from mistaking a truncated key for a valid one.
-    const copiedKey = isTruncatedKey(bucketId, keyHash, key) ? padKey(key) : key;
+    const copiedKey = isTruncated ? padKey(key) : key;
     this.#write(FOLLOWED.base, bucketId, copiedKey, record, aheadMs);
   }
 
@@ -231,6 +262,12 @@ export class GroupCopy implements RecordWatcher {
   }
 
   written(bucketId: number, keyHash: number, key: Buffer, record: EngineRecord): void {
+    // The copy already has the record that this key had at the cut, if there was one.
+    if (record.version <= this.#options.throughVersion && this.#mayTake(bucketId, keyHash))
+      this.#keep(() => {
+        this.#reinstalled.add(toRecordId(bucketId, key));
+        this.#reinstalledBytes += key.length + KEY_OVERHEAD_BYTES;
+      });
     if (this.#isFollowed(bucketId, keyHash))
       this.#keep(() => this.#write(FOLLOWED.written, bucketId, key, record, this.#options.aheadMs));
   }
@@ -291,20 +328,26 @@ export class GroupCopy implements RecordWatcher {
     try {
       read();
     } catch (error) {
-      this.#fail(asError(error).message);
+      this.fail(asError(error).message);
     }
-    if (this.#blockedBytes > this.#boundBytes)
-      this.#fail('keys were overwritten or removed faster than the backup was written');
+    if (this.#blockedBytes + this.#reinstalledBytes > this.#boundBytes)
+      this.fail('keys were overwritten or removed faster than the backup was written');
   }
 
-  #fail(reason: string): void {
-    this.#failure = reason;
+  fail(reason: string): void {
+    this.#failure ??= reason;
+    this.#reinstalled.clear();
     this.#blocks.length = 0;
     this.#blockedBytes = 0;
   }
 
   dropped(bucketId: number): void {
     this.#engines.delete(bucketId);
+  }
+
+  replacing(logNumber: number): void {
+    if (logNumber === this.#options.logNumber && (this.#slotsLeft > 0 || this.#options.follows))
+      this.fail('the replica that was being copied has replaced its state');
   }
 }
 
@@ -353,6 +396,10 @@ export class RecordCopies {
 
   clearing(bucketId: number, slot: number, engine: Engine): void {
     this.#forEach(slot, (copy) => copy.clearing(bucketId, slot, engine));
+  }
+
+  replacing(logNumber: number): void {
+    for (const copy of this.#copies) copy.replacing?.(logNumber);
   }
 
   /** The bucket is dropped, with the elements of its collections. */

@@ -374,6 +374,7 @@ class StateMachine implements GroupStateMachine {
       if (cursor.endsSubBatch) session?.acknowledge(cursor.acknowledgedBelow);
       this.#runner.version++;
     }
+    this.#runner.version = this.#versions.raise(this.#runner.version, this.#runner.takeVersionFloor());
     return replies;
   }
 
@@ -731,6 +732,7 @@ class StateMachine implements GroupStateMachine {
   }
 
   replaceState(metadata: Buffer): Fingerprints {
+    this.#copies.replacing(this.#logNumber);
     const openBefore = new Set(this.#buckets.ids());
     const enginesBefore = this.#buckets.engines();
     const heldBefore = this.slotTable.heldSlots();
@@ -778,6 +780,7 @@ class StateMachine implements GroupStateMachine {
     for (const [id, { keyspace }] of this.#buckets.entries())
       if (bucketIds.has(toOwnerBucketId(id))) engines.set(id, keyspace.engine);
     const copy = new GroupCopy({
+      logNumber: this.#logNumber,
       slots: this.slotTable.ownedHere().filter((slot) => !this.#missing.has(slot)),
       engines,
       throughVersion: this.#runner.version,
@@ -857,6 +860,7 @@ class StateMachine implements GroupStateMachine {
   }
 
   reset(): void {
+    this.#copies.replacing(this.#logNumber);
     this.#held.resetStates();
     this.#late.end();
     for (const { slot } of this.slotTable.leaving())

@@ -111,6 +111,9 @@ class ClusterCommands extends Commands {
   }
 
   override read(...words: CommandArgv): Promise<RespValue> {
+    const { nowMs } = this.#cluster.store;
+    if (words[0] === 'TIME')
+      return Promise.resolve([Math.floor(nowMs / 1000), (nowMs % 1000) * 1000].map(bytes));
     const reply = this.#run(words);
     return Promise.resolve(typeof reply === 'number' || Buffer.isBuffer(reply) ? reply : null);
   }

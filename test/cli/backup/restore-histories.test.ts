@@ -355,7 +355,7 @@ test('an existing bucket keeps its policy, with a warning', async () => {
 test('a large collection is invisible until it is complete, and an interruption leaves none of its elements', async () => {
   const members = Array.from({ length: 4500 }, (_, number) => number);
   const { cluster, path } = backUp((run) => run('sadd', 'large', ...members));
-  cluster.pipelinesLeft = 3;
+  cluster.pipelinesLeft = 4;
   await expect(restore(cluster, path, {})).rejects.toMatchObject({ code: 'UNREACHABLE' });
   const { id } = cluster.buckets.get('target')!;
   expect([cluster.run('target', 'exists', 'large'), elementCount(cluster.store, id)]).toEqual([0, 2048]);

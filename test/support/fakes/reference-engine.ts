@@ -2,6 +2,7 @@
 import { crc32 } from 'node:zlib';
 import { getKeyMapping, isElementsBucket } from '../../../src/base/key-mapping.js';
 import { keyHashToSlot, SLOT_COUNT, slotToFirstKeyHash } from '../../../src/base/slots.js';
+import { recordChecksum, recordDigest } from '../../../src/engine/checksum.js';
 import { ElementOrder } from '../../../src/engine/key-order/element-order.js';
 import { MemoryEngine } from '../../../src/engine/memory/memory-engine.js';
 import type { EngineRecord } from '../../../src/engine/record.js';
@@ -27,7 +28,7 @@ interface Entry {
 
 function digestOf(entry: Entry): number {
   const { value, version, expiresAtMs } = entry.record;
-  return crc32(`${entry.key.toString('hex')}/${value.toString('hex')}/${version}/${expiresAtMs}`);
+  return recordDigest(recordChecksum(entry.key, value), entry.key.length, version, expiresAtMs);
 }
 
 export class ReferenceEngine implements Engine {

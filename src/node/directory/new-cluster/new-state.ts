@@ -3,7 +3,6 @@
  * share its engines, so no record has to move.
  */
 
-import { VERSIONS_PER_MS } from '../../../base/eventual-version.js';
 import { FIRST_LEVEL } from '../../../base/levels.js';
 import { SLOT_COUNT } from '../../../base/slots.js';
 import { getArrangement } from '../../../cluster/arrangement.js';
@@ -19,18 +18,12 @@ import { toLogNumber } from '../../../replication/log/log-protocol.js';
 import { LOG_PROTOCOLS, listGroupLogs } from '../../../replication/log/protocols.js';
 import { encodeOpenBucketsEntry } from '../../../replication/log/replica/writes/log-buckets.js';
 import type { GroupStateMachine } from '../../../store/machine/group-state-machine.js';
-import { nextFirstVersion } from '../../../store/machine/log-versions.js';
+import { nextFirstVersion, SKIPPED_VERSIONS } from '../../../store/machine/log-versions.js';
 import { createStateMachine } from '../../../store/machine/state-machine.js';
 import { createScratchEngines } from './scratch-engines.js';
 
 /** The new logs begin after this entry, as if a snapshot had brought their state. So every new member gets a snapshot too. */
 export const RECOVERED_BASE: LastEntry = { index: 1, term: 1 };
-
-/**
- * Versions skip an hour. They follow the time, so they then exceed those of the lost writes also when the clock of this machine
- * is behind.
- */
-const SKIPPED_VERSIONS = 3_600_000 * VERSIONS_PER_MS;
 
 /** Adds the buckets that logs had opened before the node received a map with them. */
 export function withLoggedBuckets(map: ClusterMap, machines: readonly GroupStateMachine[]): ClusterMap {
