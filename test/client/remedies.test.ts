@@ -1,7 +1,9 @@
 /** The remedies that the client and the command line show when no node responds as expected. */
 import { createServer } from 'node:net';
 import { beforeEach, expect, onTestFinished, test } from 'vitest';
+import { readNodeUrls } from '../../src/client/discovery/node-urls.js';
 import { connect, type QuoinError } from '../../src/client/index.js';
+import { NoResponseError, unreachable } from '../../src/client/transport/http-exchange.js';
 import { quoin } from '../cli/memory-io.js';
 import { useLoopTime } from '../support/fakes/loop-time.js';
 
@@ -63,4 +65,13 @@ test('an HTTP port that is taken for a Redis port asks for http://', async () =>
   const { code, remedy } = await failureOfProgram(url);
   expect([code, remedy]).toEqual(['PROTOCOL_ERROR', expect.stringContaining('http://')]);
   expect(await failureOfCommand(url)).toMatch(/^quoin: PROTOCOL_ERROR: .*http:/);
+});
+
+test('a timeout, whose code is a number, is UNREACHABLE', () => {
+  const [node] = readNodeUrls('http://127.0.0.1:1', false);
+  const timeout = new NoResponseError('timed out', false, new DOMException('timed out', 'TimeoutError'));
+  expect(unreachable(node!, timeout)).toMatchObject({
+    code: 'UNREACHABLE',
+    remedy: expect.stringContaining('a node runs'),
+  });
 });

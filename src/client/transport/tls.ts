@@ -19,18 +19,23 @@ export function serverName(host: string): { readonly servername?: string } {
   return builtinModule('node:net')?.isIP(host) === 0 ? { servername: host } : {};
 }
 
+/** Returns the code of a system error. The `code` of a `DOMException`, such as a timeout, is a number. */
+function getSystemCode(error: Error): string | undefined {
+  return 'code' in error && typeof error.code === 'string' ? error.code : undefined;
+}
+
 /** Why a connection failed. */
 export function connectionProblem(error: Error): string {
   // A host with several addresses fails with an empty message and a list of reasons.
-  const { code = error.name } = error as NodeJS.ErrnoException;
-  if (error.message === '') return code;
+  if (error.message === '') return getSystemCode(error) ?? error.name;
   // OpenSSL: `0A00010B:SSL routines:ssl3_get_record:wrong version number:../deps/openssl/ssl/record/ssl3_record.c:350:`
   const [, reason] = /:SSL routines:[^:]*:([^:]+):/.exec(error.message) ?? [];
   return reason === undefined ? error.message : `the TLS handshake failed: ${reason}`;
 }
 
 /** Returns the remedy for a rejected certificate or a port without TLS, or undefined for other errors. */
-export function tlsRemedy({ code = '' }: NodeJS.ErrnoException): string | undefined {
+export function tlsRemedy(error: Error): string | undefined {
+  const code = getSystemCode(error) ?? '';
   if (/CERT|ISSUER|SIGNATURE/.test(code))
     return "Name the certificate of the nodes' authority with the option ca, and a host that their certificates name.";
   if (code === 'EPROTO' || code.startsWith('ERR_SSL'))
