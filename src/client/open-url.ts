@@ -20,7 +20,7 @@ const RETRY_MS = 200;
 const ADDRESS = /^\s*([a-z][a-z\d+.-]+:\/\/|([\w.-]{2,}|\[[\da-f:]+\]):\d+\s*(,|$))/i;
 
 export function isClusterAddress(location: string): boolean {
-  return ADDRESS.test(location) && !location.startsWith('file:');
+  return ADDRESS.test(location) && !/^file:/i.test(location);
 }
 
 /** Throws WRONG_ARGUMENTS, as for an environment variable that is not set. */

@@ -1,7 +1,6 @@
 /** `open`: a store in a directory, on a node inside this process, or the cluster at a URL. */
 
 import { realpath } from 'node:fs/promises';
-import { fileURLToPath } from 'node:url';
 import { QuoinError } from '../base/errors.js';
 import { CONNECT_OPTION_NAMES } from '../client/client.js';
 import { warn } from '../client/known-options.js';
@@ -17,6 +16,7 @@ import type { NodeConfiguration } from '../config/types.js';
 import { RealDisk } from '../env/real/disk.js';
 import { diskError } from '../env/real/disk-errors.js';
 import { readLayout } from './cluster-layout.js';
+import { parseDirectoryPath } from './directory-path.js';
 import { createDirectoryStore } from './directory-store.js';
 import { EmbeddedNode, type EmbeddedNodeOptions } from './embedded-node.js';
 import { referenceNode } from './shared-nodes.js';
@@ -129,6 +129,5 @@ export async function open(urlOrDirectory: string | URL, options: OpenOptions = 
   const location = parseStoreLocation(urlOrDirectory);
   if (isClusterAddress(location)) return await openUrl(location, omitOptions(options, NODE_OPTION_NAMES));
   const { nodes: _, ...clientOptions } = CONNECT_OPTION_NAMES;
-  const path = location.startsWith('file:') ? fileURLToPath(location) : location;
-  return await openDirectory(path, omitOptions(options, clientOptions));
+  return await openDirectory(parseDirectoryPath(location), omitOptions(options, clientOptions));
 }

@@ -15,6 +15,8 @@ describe('an address', () => {
     ['redis://db-1', { url: 'redis://db-1:7001', isHttp: false, isSecure: false, bucket: undefined }],
     ['rediss://db-1:7000/orders', { url: 'rediss://db-1:7000', isSecure: true, bucket: 'orders' }],
     ['redis://[::1]:7001', { url: 'redis://[::1]:7001', host: '::1' }],
+    ['redis://db_1?family=0&db=0&ssl=false', { url: 'redis://db_1:7001' }],
+    ['rediss://db-1?tls=true', { isSecure: true }],
     ['db-1:7001', { url: 'redis://db-1:7001' }],
     ['http://db-1:8001/', { url: 'http://db-1:8001', isHttp: true, isSecure: false }],
     ['https://db-1', { url: 'https://db-1', port: 443, isSecure: true }],
@@ -35,6 +37,12 @@ describe('an address', () => {
 
   test.each([
     'ftp://a',
+    'redis://me:secret',
+    'redis://a"',
+    'a:7001,password=secret',
+    'http://a:8001?password=secret',
+    'redis://a?db=2',
+    'redis://a?ssl=true',
     'http://a:8001/orders',
     'redis://a:99999',
     'redis://me:secret/1@a',

@@ -19,7 +19,7 @@ export const ANONYMOUS_LOGIN: Login = { username: '', password: '' };
 const REMEDY = 'Check the user name and the password.';
 
 /** Percent-decodes the text. Text with a `%` that starts no valid escape is taken literally. */
-function decoded(text: string): string {
+export function percentDecode(text: string): string {
   try {
     return decodeURIComponent(text);
   } catch {
@@ -29,7 +29,7 @@ function decoded(text: string): string {
 
 /** The login in a URL's `user:password@`. */
 export function parseUrlLogin({ username, password }: URL): Login {
-  return { username: decoded(username), password: decoded(password) };
+  return { username: percentDecode(username), password: percentDecode(password) };
 }
 
 /** The headers with which an HTTP request logs in (RFC 7617). */
