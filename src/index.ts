@@ -41,6 +41,7 @@ export type { BucketOptions } from './client/bucket/create-bucket.js';
 export type { ChannelEvent, SubscribeOptions, Subscription } from './client/channels/subscription.js';
 export type * from './client/collections/stream-types.js';
 export type * from './client/collections/types.js';
+export { InvalidValueError } from './client/json/invalid-value-error.js';
 export type * from './client/json/options.js';
 export type { StandardSchema } from './client/json/standard-schema.js';
 export type {

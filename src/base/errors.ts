@@ -528,13 +528,16 @@ export class QuoinError extends Error {
   readonly remedy: string;
   /** The key that the error concerns, if it is a single one. Bucket handles give it as text. */
   declare readonly key?: string | Uint8Array;
+  /** The stored text, if a JSON handle could not read it. The error is then an `InvalidValueError`. */
+  declare readonly raw?: string;
   constructor(
     code: ErrorCode,
     message: string,
-    options?: { cause?: unknown; remedy?: string | undefined; key?: string },
+    options?: { cause?: unknown; remedy?: string | undefined; key?: string; hasTakenEffect?: boolean },
   ) {
     super(message, options);
     this.code = code;
+    if (options?.hasTakenEffect === true) Object.defineProperty(this, 'definite', { value: false });
     this.remedy = options?.remedy ?? ERRORS[code].remedy;
     if (options?.key !== undefined) this.key = options.key;
   }

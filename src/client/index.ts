@@ -30,6 +30,7 @@ export type { ChannelEvent, SubscribeOptions, Subscription } from './channels/su
 export { type Client, type ConnectOptions, connect } from './client.js';
 export type * from './collections/stream-types.js';
 export type * from './collections/types.js';
+export { InvalidValueError } from './json/invalid-value-error.js';
 export type * from './json/options.js';
 export type { StandardSchema } from './json/standard-schema.js';
 export type {

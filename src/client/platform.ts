@@ -4,6 +4,7 @@
  */
 
 interface Modules {
+  readonly 'node:async_hooks': typeof import('node:async_hooks');
   readonly 'node:net': typeof import('node:net');
   readonly 'node:http': typeof import('node:http');
   readonly 'node:https': typeof import('node:https');

@@ -217,7 +217,8 @@ export class CallHost {
 
   async #joinLockQueue({ id, args }: EmbeddedCall, bucket: BucketDescription): Promise<CallResult> {
     const [fencingToken = 0, leaseMs = 0, waitMs = 0] = args.slice(1).map(Number);
-    const queueRequest = { bucket, name: Buffer.from(args[0]!), fencingToken, leaseMs, waitMs };
+    const name = Buffer.from(checkKeySize(this.#limits, args[0]!));
+    const queueRequest = { bucket, name, fencingToken, leaseMs, waitMs };
     const entry = await this.#waiting(id, (signal) => this.#locks.take(queueRequest, signal));
     return [entry.fencingToken, entry.isHeld ? 1 : 0];
   }

@@ -1,7 +1,7 @@
 /** A bucket handle that stays valid through resets. Work that takes several calls ends with the generation in which it began. */
 import type { Bytes, ChangeOptions, WriteOptions } from '../client/bucket/bucket.js';
 import { BucketHandle } from '../client/bucket/bucket-handle.js';
-import type { Changes, WatchOptions } from '../client/bucket/changes.js';
+import type { ChangeIterator, WatchOptions } from '../client/bucket/changes.js';
 import type { LockQueues } from '../client/locks/lock-queue.js';
 import type { JobOptions, ScheduledJob } from '../client/locks/options.js';
 import type { Job } from '../client/locks/schedule.js';
@@ -42,14 +42,18 @@ export class TestBucket extends BucketHandle {
     return this.#bound.transaction(work, options);
   }
 
+  override get storeIdentity(): object {
+    return this.#bound.storeIdentity;
+  }
+
   override get lockQueues(): LockQueues {
     return this.#bound.lockQueues;
   }
 
   /** A reset ends the loop without an error, since an error would fail whichever test runs next. */
-  override watch(options?: WatchOptions): Changes {
+  override watch(options?: WatchOptions): ChangeIterator {
     const changes = this.#bound.watch(options);
-    onAbort(this.#current().ended, () => void changes.return?.());
+    onAbort(this.#current().ended, () => void changes.return());
     return changes;
   }
 

@@ -1,10 +1,18 @@
 /** What a JSON handle accepts, it reads back. */
 import { randomUUID } from 'node:crypto';
 import { deserialize, serialize } from 'node:v8';
-import { beforeAll, beforeEach, expect, test } from 'vitest';
+import { runInNewContext } from 'node:vm';
+import { beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { z } from 'zod';
-import type { Bucket, StandardSchema, TextCodec } from '../../src/client/index.js';
+import { HIGHEST_LEVEL } from '../../src/base/levels.js';
+import {
+  type Bucket,
+  InvalidValueError,
+  type StandardSchema,
+  type TextCodec,
+} from '../../src/client/index.js';
 import { type OpenWay, openWay } from '../support/bucket-ways.js';
+import { MachineStore } from '../support/nodes/machine-store.js';
 
 const codec: TextCodec = {
   stringify: (value) => serialize(value).toString('base64'),
@@ -26,6 +34,8 @@ test.each<readonly [string, StandardSchema | undefined, unknown]>([
   ['a date that would become text', z.any(), { at: new Date(5) }],
   ['a set', z.set(z.string()), new Set(['a'])],
   ['a map without a schema', undefined, { tags: new Map([['a', 1]]) }],
+  ['an error', undefined, { error: new Error('lost') }],
+  ['a typed array', undefined, new Float32Array([1])],
   ['a big integer', z.bigint(), 5n],
   ['infinity', z.unknown(), [Number.POSITIVE_INFINITY]],
   ['undefined in a list', z.array(z.string().nullish()), [undefined]],
@@ -82,4 +92,186 @@ test('entries and watches skip collections, but no value that resembles one or a
     'delete c:computing',
     'put {lock}smith',
   ]);
+});
+
+class Money {
+  readonly #cents = 5;
+  get cents(): number {
+    return this.#cents;
+  }
+}
+
+test.each<readonly [string, unknown]>([
+  ['an instance with only private fields', new Money()],
+  ['such an instance without methods', runInNewContext('new (class { #cents = 5 })')],
+  ['an error with a code', Object.assign(new Error('lost'), { code: 'E' })],
+  ['a map with a field', Object.assign(new Map([[1, 2]]), { name: 'a' })],
+  ['inherited fields', Object.create({ a: 1 })],
+  ['headers', new Headers({ a: '1' })],
+  ['a query', new URLSearchParams('a=1')],
+  ['a weak map', new WeakMap()],
+  ['an iterator', [1].values()],
+  ['an invalid date', new Date(Number.NaN)],
+  ['a function in an array', [() => 1]],
+])('JSON would lose %s, so the write is refused', async (_, value) => {
+  for (const json of [bucket.json(), bucket.json(z.unknown())])
+    await expect(json.set('key', { value })).rejects.toMatchObject({ code: 'WRONG_ARGUMENTS' });
+  expect(await bucket.has('key')).toBe(false);
+});
+
+test('a codec that loses private fields does not get to store them', async () => {
+  await expect(bucket.json(undefined, { codec }).set('key', new Money())).rejects.toThrow('would change');
+});
+
+test.each<readonly [string, unknown, unknown]>([
+  ['public fields', Object.assign(new Money(), { a: 1 }), { a: 1 }],
+  ['a type tag', Object.assign(new Money(), { a: 1, [Symbol.toStringTag]: 'Money' }), { a: 1 }],
+  ['toJSON', Object.assign(new Error('kept'), { toJSON: () => 'kept' }), 'kept'],
+  ['no state', new (class {})(), {}],
+  ['no prototype', Object.create(null), {}],
+  ['another realm', runInNewContext('({ a: {}, b: [Object(1)], method() {} })'), { a: {}, b: [1] }],
+])('an object with %s is stored', async (_, value, stored) => {
+  await bucket.json().set('key', value);
+  expect(await bucket.json().get('key')).toEqual(stored);
+});
+
+describe('a value that misses its schema', () => {
+  const OLD = '"old"';
+  const STORED = Object.entries({ a: OLD, b: '1', c: OLD, d: '2' });
+  const Count = z.number();
+  const invalid = { code: 'WRONG_TYPE', raw: OLD };
+  const store = new MachineStore();
+  let way: OpenWay;
+  let data: Bucket;
+  let buckets = 0;
+  let reported: InvalidValueError[];
+  const onInvalid = (error: InvalidValueError): unknown => reported.push(error);
+
+  /** Returns the values of a loop, followed by its error. */
+  async function drain(loop: AsyncIterable<unknown>, limit = Number.POSITIVE_INFINITY): Promise<unknown[]> {
+    const seen: unknown[] = [];
+    try {
+      for await (const value of loop) if (seen.push(value) === limit) break;
+    } catch (error) {
+      seen.push(error);
+    }
+    return seen;
+  }
+
+  beforeAll(async () => {
+    store.machine.level = HIGHEST_LEVEL;
+    way = await openWay('an embedded node', {}, store);
+    return () => way.close();
+  });
+  beforeEach(async () => {
+    reported = [];
+    store.createTogether(`data${++buckets}`);
+    data = way.bucket(`data${buckets}`);
+    await bucket.setMany(STORED);
+    await data.hash('hash').setMany(STORED);
+    for (const [index, [, n]] of STORED.entries()) {
+      await data.list('list').push(n);
+      await data.stream('stream').add({ n }, { id: `${index + 1}` });
+    }
+  });
+
+  test('is on the error of a pop, which admits its effect, even if the schema throws', async () => {
+    const list = data.list('list').json(Count, { onInvalid });
+    await expect(list.at(0)).rejects.toMatchObject({ ...invalid, index: 0, definite: true });
+    await expect(list.slice()).rejects.toBeInstanceOf(InvalidValueError);
+    await expect(list.shift()).rejects.toMatchObject({ ...invalid, definite: false });
+    expect(await list.shift()).toBe(1);
+    await expect(list.json(z.string().transform(BigInt)).shift()).rejects.toMatchObject({
+      ...invalid,
+      cause: expect.any(SyntaxError),
+    });
+    await expect(data.json(Count).get('list')).rejects.not.toBeInstanceOf(InvalidValueError);
+    expect(reported).toEqual([]);
+  });
+
+  test.each<readonly [string, (options: { onInvalid?: typeof onInvalid }) => AsyncIterable<unknown>, object]>(
+    [
+      ['a bucket', (options) => bucket.json(Count, options).entries({ limit: 2 }), { key: 'a' }],
+      ['a list', (options) => data.list('list').json(Count, options).values({ pageSize: 1 }), { index: 0 }],
+      [
+        'a hash',
+        (options) => data.hash('hash').json(Count, options),
+        { field: expect.stringMatching(/a|c/) },
+      ],
+      [
+        'a stream',
+        (options) => data.stream('stream').json(Count, options).entries({ limit: 2 }),
+        { id: '1-0', field: 'n' },
+      ],
+    ],
+  )('holds back no other value of %s', async (_, loop, location) => {
+    const valid = await drain(loop({ onInvalid }));
+    expect([valid.length, reported]).toMatchObject([2, [{ ...invalid, ...location }, invalid]]);
+    expect(await drain(loop({}))).toMatchObject([...valid, { ...invalid, ...location, others: [invalid] }]);
+  });
+
+  test('is reported when a loop is left, but hides no other failure', async () => {
+    const list = data.list('list').json(Count);
+    expect(await drain(list, 1)).toMatchObject([1, invalid]);
+    const stopping = new AbortController();
+    const loop = list.values({ signal: stopping.signal })[Symbol.asyncIterator]();
+    await loop.next();
+    stopping.abort(new Error('stopped'));
+    await expect(loop.next()).rejects.toThrow('stopped');
+  });
+
+  test('is undefined in getMany only with onInvalid, and never in a transaction', async () => {
+    const hash = data.hash('hash');
+    for (const json of [bucket.json(Count, { onInvalid }), hash.json(Count, { onInvalid })])
+      expect(await json.getMany(['a', 'b'])).toEqual([undefined, 1]);
+    for (const json of [bucket.json(Count), hash.json(Count)])
+      await expect(json.getMany(['a', 'b'])).rejects.toMatchObject(invalid);
+    await expect(
+      bucket.json(Count, { onInvalid }).transaction((tx) => tx.getMany(['a'])),
+    ).rejects.toMatchObject(invalid);
+    expect(reported).toHaveLength(2);
+  });
+
+  test('stays pending in a group, whose reads and claims get the entries behind it', async () => {
+    const strict = data.stream('stream').json(Count).group('workers');
+    const lenient = data.stream('stream').json(Count, { onInvalid }).group('workers');
+    await strict.create();
+    await expect(strict.read('one', { limit: 2 })).rejects.toMatchObject({
+      ...invalid,
+      id: '1-0',
+      definite: false,
+      entries: [{ fields: { n: 1 } }],
+    });
+    expect(await lenient.read('one')).toEqual([{ id: '4-0', fields: { n: 2 } }]);
+    expect([await lenient.read('one'), await lenient.pendingCount()]).toEqual([[], 4]);
+    await expect(strict.claim('two', { minIdleMs: 0 })).rejects.toMatchObject({ id: '1-0' });
+    for (const group of [strict, lenient])
+      expect(await group.claim('two', { minIdleMs: 0 })).toMatchObject([{ id: '2-0' }]);
+    expect(reported.map(({ id }) => id)).toEqual(['3-0', '1-0']);
+  });
+
+  test('lets follow resume or go on', async () => {
+    const stream = data.stream('stream').json(Count);
+    expect(await drain(stream.follow({ after: '1-0' }))).toMatchObject([
+      { id: '2-0' },
+      { ...invalid, position: '3-0' },
+    ]);
+    expect(await drain(stream.json(Count, { onInvalid }).follow(), 2)).toMatchObject([
+      { id: '2-0' },
+      { id: '4-0' },
+    ]);
+  });
+
+  test('is converted by upgrade, which must leave new values alone', async () => {
+    const counts = bucket.json(Count, {
+      upgrade: async (stored: unknown) => (stored === 'old' ? 0 : stored),
+    });
+    expect([await counts.getMany(['a', 'b']), await counts.transaction((tx) => tx.get('a'))]).toEqual([
+      [0, 1],
+      0,
+    ]);
+    await expect(
+      bucket.json(Count, { upgrade: (stored) => Number(stored) * 100 }).set('a', 1),
+    ).rejects.toMatchObject({ remedy: expect.stringContaining('upgrade') });
+  });
 });

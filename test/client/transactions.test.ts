@@ -1,4 +1,6 @@
 /** Transactions over every transport, on a real state machine. */
+
+import { AsyncResource } from 'node:async_hooks';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { z } from 'zod';
 import { HIGHEST_LEVEL } from '../../src/base/levels.js';
@@ -23,6 +25,42 @@ describe.each(WAYS)('a transaction over %s', (way) => {
   beforeEach(() => {
     store.createTogether(`bank${++buckets}`);
     bucket = open.bucket(`bank${buckets}`);
+  });
+
+  test.each<readonly [string, () => unknown]>([
+    ['a write', () => bucket.increment('count')],
+    ['a write of a JSON handle', () => bucket.json().set('count', 1)],
+    ['a nested transaction', () => bucket.transaction((inner) => inner.increment('count'))],
+  ])('ends early when %s outside tx changes what it has read', async (_, write) => {
+    let runs = 0;
+    const outcome = bucket.transaction(async (tx) => {
+      runs++;
+      await tx.get('count');
+      await write();
+      tx.set('result', '1');
+    });
+    await expect(outcome).rejects.toMatchObject({
+      code: 'CONDITION_FAILED',
+      key: 'count',
+      message: expect.stringContaining('outer handle'),
+    });
+    expect(runs).toBeLessThanOrEqual(4);
+    expect(await bucket.has('result')).toBe(false);
+  });
+
+  test('is not blamed for concurrent writes, nor for outer writes that cannot conflict', async () => {
+    const writeConcurrently = AsyncResource.bind(() => bucket.increment('count'));
+    let runs = 0;
+    await bucket.transaction(async (tx) => {
+      await bucket.increment('written first');
+      await tx.getMany(['count', 'written first', 'absent']);
+      if (++runs < 6) await writeConcurrently();
+      await bucket.increment('not read');
+      await bucket.delete('absent');
+      await bucket.compareAndSet('count', 'absent', '0');
+      tx.set('result', '1');
+    });
+    expect([runs, await bucket.getText('result')]).toEqual([6, '1']);
   });
 
   test('runs again when it throws on a state that never existed, and only then', async () => {

@@ -5,10 +5,12 @@
 
 import { QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
+import { getTypeTag } from '../json/values.js';
 import { KnownOptions } from '../known-options.js';
 import type { TransactionSetOptions } from '../transactions/types.js';
 import {
   type Bytes,
+  type CallOptions,
   type ChangeOptions,
   type EntriesOptions,
   type ExpiryOptions,
@@ -18,6 +20,7 @@ import {
   type WriteOptions,
 } from './bucket.js';
 import type { WatchOptions } from './changes.js';
+import { quoteKeyText, toKeyText } from './key-errors.js';
 
 /** The options of all methods together. */
 const BUCKET_OPTIONS = new KnownOptions<
@@ -62,9 +65,30 @@ const METHOD_OPTIONS = {
   watch: [...CALL_OPTIONS, 'prefix', 'after'],
 } satisfies Record<string, readonly string[]>;
 
-/** Warns of options that the method ignores. Never throws. */
+/** Warns of options that the method ignores. Throws for a call such as `scan('user:')`, which would yield all keys. */
 export function checkBucketOptions(method: keyof typeof METHOD_OPTIONS, options: object | undefined): void {
-  if (options !== undefined) BUCKET_OPTIONS.checkFor(method, METHOD_OPTIONS[method], options);
+  if (options === undefined) return;
+  const known = METHOD_OPTIONS[method];
+  if (known.includes('prefix') && isKeyFilter(options))
+    throw new QuoinError(
+      'WRONG_ARGUMENTS',
+      `${method} takes an object with options, such as { prefix: 'user:' }`,
+    );
+  BUCKET_OPTIONS.checkFor(method, known, options);
+  // A watch has a signal of its own for the transport, and takes null for none.
+  if (method !== 'watch' || (options as CallOptions | null)?.signal !== null) checkSignal(options);
+}
+
+/** A transport could otherwise send a write first, and fail on the signal afterwards. */
+export function checkSignal(options: CallOptions | null): void {
+  const signal = options?.signal;
+  if (signal !== undefined && typeof signal?.addEventListener !== 'function')
+    throw new QuoinError('WRONG_ARGUMENTS', 'signal must be an AbortSignal, such as controller.signal');
+}
+
+/** Returns whether a prefix, a list or a pattern stands in the place of options. */
+function isKeyFilter(options: unknown): boolean {
+  return Boolean(options) && options !== '*' && getTypeTag(options) !== 'Object';
 }
 
 const BUCKET_NAME = /^[A-Za-z0-9][A-Za-z0-9._-]*$/;
@@ -100,7 +124,11 @@ export function parseWatchOptions(options: WatchOptions): {
 /** Returns the TTL in milliseconds, or undefined for the bucket's default. */
 export function parseTtl(options: ExpiryOptions | undefined): number | undefined {
   const ttlMs = options?.ttlMs;
-  if (ttlMs === undefined || (Number.isInteger(ttlMs) && ttlMs >= 0 && ttlMs <= MAX_TTL_MS)) return ttlMs;
+  return ttlMs === undefined ? undefined : checkTtl(ttlMs);
+}
+
+export function checkTtl(ttlMs: number): number {
+  if (Number.isInteger(ttlMs) && ttlMs >= 0 && ttlMs <= MAX_TTL_MS) return ttlMs;
   throw new QuoinError('WRONG_ARGUMENTS', 'ttlMs must be a whole number of milliseconds, 0 for none');
 }
 
@@ -118,6 +146,34 @@ export function checkIncrement(by: number): number {
   throw new QuoinError('WRONG_ARGUMENTS', 'an increment must be a whole number, below 2^53');
 }
 
+/** Rejects a sum that a number may have rounded: two increments could return the same one. */
+export function checkSum(sum: number, key: Bytes, state: 'written' | 'not written'): number {
+  if (Number.isSafeInteger(sum)) return sum;
+  throw new QuoinError(
+    'WRONG_ARGUMENTS',
+    `the sum is outside ±(2^53 - 1), where a number is not exact; it was ${state} (key ${quoteKeyText(key)})`,
+    {
+      key: toKeyText(key),
+      remedy: 'Read the counter as text, and change it with BigInt in a transaction or with a Redis client.',
+      hasTakenEffect: state === 'written',
+    },
+  );
+}
+
+const TRUE_VALUES: readonly unknown[] = [true, 1, 'true', '1'];
+const FALSE_VALUES: readonly unknown[] = [undefined, false, null, 0, 'false', '0', ''];
+
+/** Also accepts the forms that a boolean has in a query or an environment variable. */
+export function parseFlag(name: string, value: boolean | undefined): boolean {
+  if (FALSE_VALUES.includes(value)) return false;
+  if (TRUE_VALUES.includes(value)) return true;
+  throw new QuoinError('WRONG_ARGUMENTS', `${name} must be true or false`);
+}
+
+export function checkCallback(name: string, callback: unknown): void {
+  if (typeof callback !== 'function') throw new QuoinError('WRONG_ARGUMENTS', `${name} must be a function`);
+}
+
 /** Returns the quorum size for one call, or undefined for the bucket's default. The node checks it against the bucket's n. */
 export function parseQuorumSize(
   name: 'r' | 'w',
@@ -129,7 +185,8 @@ export function parseQuorumSize(
 }
 
 /** Returns the maximum staleness of a read, in milliseconds. */
-export function parseMaxStaleness({ maxStalenessMs }: ReadOptions = {}): number | undefined {
+export function parseMaxStaleness(options: ReadOptions | undefined): number | undefined {
+  const maxStalenessMs = options?.maxStalenessMs;
   if (maxStalenessMs === undefined || (Number.isSafeInteger(maxStalenessMs) && maxStalenessMs >= 0))
     return maxStalenessMs;
   throw new QuoinError('WRONG_ARGUMENTS', 'maxStalenessMs must be a whole number of milliseconds');
@@ -181,15 +238,15 @@ export interface EntriesRequest {
 export function toEntriesRequest(options: EntriesOptions = {}): EntriesRequest {
   checkBucketOptions('entries', options);
   const pageSize = checkPageSize(options.pageSize);
-  const { from = '', to = '', prefix = '', reverse = false, limit, keysOnly = false } = options;
+  const { from = '', to = '', prefix = '', reverse, limit, keysOnly } = options;
   const copyBytes = (bytes: Bytes): Buffer => Buffer.from(toBuffer(bytes));
   return {
     from: copyBytes(from),
     to: copyBytes(to),
     prefix: copyBytes(prefix),
-    isReverse: reverse,
+    isReverse: parseFlag('reverse', reverse),
     limit: checkLimit(limit),
-    keysOnly,
+    keysOnly: parseFlag('keysOnly', keysOnly),
     pageSize,
   };
 }

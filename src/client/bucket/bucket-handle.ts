@@ -8,6 +8,7 @@ import { QuoinError } from '../../base/errors.js';
 import { TEXT_CODEC } from '../collections/codecs.js';
 import { CollectionKey } from '../collections/collection-key.js';
 import type { CollectionCommand, CollectionCommandRunner, EncodedCommand } from '../collections/command.js';
+import { checkIterable, checkPair } from '../collections/command-arguments.js';
 import { BucketHash } from '../collections/hash.js';
 import { BucketList } from '../collections/list.js';
 import { BucketSet } from '../collections/set.js';
@@ -30,12 +31,15 @@ import type {
 import { type Job, Schedule, warnOfJobLock } from '../locks/schedule.js';
 import { untilAborted } from '../signals.js';
 import type { ApplicationClock } from '../timers.js';
+import { isAnyRunTracked, noteOuterWrite } from '../transactions/outer-writes.js';
 import { runTransaction, type TransactionalBucket, type TransactionWork } from '../transactions/run.js';
-import type { TransactionStep } from '../transactions/step.js';
+import { isWritingStep, type TransactionStep } from '../transactions/step.js';
 import {
   checkBucketOptions,
   checkExpectedVersion,
   checkIncrement,
+  checkSum,
+  checkTtl,
   parseFencingToken,
   parseMaxStaleness,
   parsePageSize,
@@ -67,7 +71,7 @@ import type {
   KeyCallOptions,
   KeyCallResult,
 } from './bucket-transport.js';
-import { ChangeIterator, type Changes, type WatchOptions } from './changes.js';
+import { ChangeIterator, type WatchOptions } from './changes.js';
 import { Computations } from './computations.js';
 import { addKeyToError } from './key-errors.js';
 
@@ -128,6 +132,10 @@ export class BucketHandle implements Bucket, TransactionalBucket, CollectionComm
     return this.transport.clock;
   }
 
+  get storeIdentity(): object {
+    return this.#computations;
+  }
+
   async get(key: Bytes, options?: ReadOptions): Promise<Buffer | undefined> {
     return await this.#call('get', key, parseReadOptions(options), options?.signal);
   }
@@ -161,12 +169,12 @@ export class BucketHandle implements Bucket, TransactionalBucket, CollectionComm
   async increment(key: Bytes, by = 1, options?: ExpiryOptions): Promise<number> {
     checkBucketOptions('increment', options);
     const args = { by: checkIncrement(by), ttlMs: parseTtl(options), token: parseFencingToken(options) };
-    return await this.write('increment', key, args, options?.signal);
+    return checkSum(await this.write('increment', key, args, options?.signal), key, 'written');
   }
 
   async touch(key: Bytes, ttlMs: number, options?: ChangeOptions): Promise<boolean> {
     checkBucketOptions('touch', options);
-    const args = { ttlMs: parseTtl({ ttlMs }), token: parseFencingToken(options) };
+    const args = { ttlMs: checkTtl(ttlMs), token: parseFencingToken(options) };
     const isChanged = await this.write('touch', key, args, options?.signal);
     // Removing the TTL reports no change for a key that has none, so check whether the key exists.
     return isChanged || (ttlMs === 0 && (await this.has(key, options)));
@@ -221,7 +229,9 @@ export class BucketHandle implements Bucket, TransactionalBucket, CollectionComm
     args: KeyCallArguments<Name>,
     signal: AbortSignal | undefined,
   ): Promise<KeyCallResult<Name>> {
-    return this.#call(name, key, args, signal);
+    const outcome = this.#call(name, key, args, signal);
+    if (isAnyRunTracked()) noteOuterWrite(this, key, outcome);
+    return outcome;
   }
 
   async #call<Name extends KeyCallName>(
@@ -238,17 +248,18 @@ export class BucketHandle implements Bucket, TransactionalBucket, CollectionComm
   }
 
   async commit(steps: readonly TransactionStep[], options: ChangeOptions): Promise<boolean> {
-    return (
-      (await unlessConditionFails(
-        this.transport.commit(steps, parseFencingToken(options), options.signal),
-      )) ?? false
-    );
+    const outcome = this.transport.commit(steps, parseFencingToken(options), options.signal);
+    if (isAnyRunTracked())
+      for (const { key } of steps.filter(isWritingStep)) noteOuterWrite(this, key, outcome);
+    return (await unlessConditionFails(outcome)) ?? false;
   }
 
   async runCommand(command: CollectionCommand, options: ChangeOptions | undefined): Promise<PlainReply> {
     const fencingToken = command.isWrite ? parseFencingToken(options) : undefined;
     try {
-      return await this.transport.runCommand(command, fencingToken, options?.signal);
+      const outcome = this.transport.runCommand(command, fencingToken, options?.signal);
+      if (command.isWrite && isAnyRunTracked()) noteOuterWrite(this, command.key, outcome);
+      return await outcome;
     } catch (error) {
       throw addKeyToError(error, command.key, options?.signal);
     }
@@ -282,7 +293,7 @@ export class BucketHandle implements Bucket, TransactionalBucket, CollectionComm
     } while (cursor !== undefined && left > 0);
   }
 
-  watch(options: WatchOptions = {}): Changes {
+  watch(options: WatchOptions = {}): ChangeIterator {
     const { prefix, after } = parseWatchOptions(options);
     return new ChangeIterator(
       (position, signal) => this.transport.readChanges(prefix, position, signal),
@@ -297,7 +308,7 @@ export class BucketHandle implements Bucket, TransactionalBucket, CollectionComm
 
   async getMany(keys: Iterable<Bytes>, options?: ReadOptions): Promise<(Buffer | undefined)[]> {
     options?.signal?.throwIfAborted();
-    return await forEach(Array.from(keys, copyToBuffer), (key) => this.get(key, options));
+    return await forEach(Array.from(checkIterable(keys), copyToBuffer), (key) => this.get(key, options));
   }
 
   async setMany(
@@ -305,7 +316,10 @@ export class BucketHandle implements Bucket, TransactionalBucket, CollectionComm
     options?: WriteOptions,
   ): Promise<number[]> {
     options?.signal?.throwIfAborted();
-    const own = Array.from(entries, ([key, value]) => [copyToBuffer(key), copyToBuffer(value)] as const);
+    const own = Array.from(checkIterable(entries), (entry) => {
+      const [key, value] = checkPair(entry);
+      return [copyToBuffer(key), copyToBuffer(value)] as const;
+    });
     return await forEach(own, ([key, value]) => this.set(key, value, options));
   }
 

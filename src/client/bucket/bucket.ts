@@ -110,9 +110,8 @@ export type JsonChange<Value> = Omit<Change, 'type' | 'value'> &
   );
 
 /**
- * A bucket whose values are JSON. Reads reject with WRONG_TYPE if a value is not JSON or does not match the schema. Writes of
- * such a value, or of one that could not be read back, reject with
- * WRONG_ARGUMENTS and write nothing.
+ * A bucket whose values are JSON. Reads reject with an `InvalidValueError` (WRONG_TYPE) if a value is not JSON or does not match
+ * the schema. Writes of such a value, or of one that could not be read back, reject with WRONG_ARGUMENTS and write nothing.
  */
 export interface JsonBucket<Input, Output = Input> {
   /** The underlying bucket, for operations that do not involve values. */
@@ -174,7 +173,7 @@ export interface Bucket {
   /**
    * Adds an integer to the one that the key holds as text, and returns the sum. A missing key counts as 0 and gets `ttlMs`; an
    * existing key keeps its time to live. Eventual buckets reject this with READ_MODIFY_WRITE, as they do `touch`, `getAndDelete`
-   * and `transaction`.
+   * and `transaction`. A sum outside ±(2^53 - 1) is written, but rejects with WRONG_ARGUMENTS.
    */
   increment(key: Bytes, by?: number, options?: ExpiryOptions): Promise<number>;
   /** Sets the key's time to live in milliseconds; 0 means that it never expires. Returns whether the key exists. */

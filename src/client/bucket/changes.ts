@@ -87,6 +87,12 @@ export class ChangeIterator implements Changes {
     this.begun.catch(() => {});
   }
 
+  /** Whether the next change has the position of the last one. A response never ends between two such changes. */
+  get hasMoreAtPosition(): boolean {
+    const next = this.#changes[this.#next];
+    return next !== undefined && next.position === this.#changes[this.#next - 1]?.position;
+  }
+
   [Symbol.dispose](): void {
     void this.return();
   }

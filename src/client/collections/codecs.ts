@@ -1,6 +1,7 @@
 /** How the values of a typed handle become bytes, and back. */
 import type { PlainReply } from '../../base/encoding/plain-reply.js';
 import { type Bytes, copyToBuffer } from '../bucket/bucket.js';
+import type { ValueOrigin } from '../json/invalid-values.js';
 import { JsonFormat } from '../json/json-format.js';
 import type { JsonOptions } from '../json/options.js';
 import type { StandardSchema } from '../json/standard-schema.js';
@@ -9,7 +10,8 @@ import { decodeBytesReply, decodeTextReply } from './command.js';
 /** `encode` captures the value before it returns, so the caller may modify it afterwards. */
 export interface ValueCodec<Value, Input> {
   encode(value: Input): Buffer | Promise<Buffer>;
-  decode(reply: PlainReply | undefined): Value | Promise<Value>;
+  decode(reply: PlainReply | undefined, origin?: ValueOrigin): Value | Promise<Value>;
+  readonly onInvalid?: JsonOptions['onInvalid'];
 }
 
 /** A codec for text or bytes. Set members support only these, since members are compared by their bytes. */
@@ -33,12 +35,16 @@ export class JsonCodec<Value, Input> implements ValueCodec<Value, Input> {
     this.#format = new JsonFormat(schema, options);
   }
 
+  get onInvalid(): JsonOptions['onInvalid'] {
+    return this.#format.onInvalid;
+  }
+
   async encode(value: Input): Promise<Buffer> {
     return Buffer.from(await this.#format.encode(this.#key, value));
   }
 
-  decode(reply: PlainReply | undefined): Promise<Value> {
-    return this.#format.decode(this.#key, decodeBytesReply(reply));
+  decode(reply: PlainReply | undefined, origin?: ValueOrigin): Promise<Value> {
+    return this.#format.decode(this.#key, decodeBytesReply(reply), origin);
   }
 }
 

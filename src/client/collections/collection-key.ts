@@ -2,6 +2,7 @@
 import type { PlainReply } from '../../base/encoding/plain-reply.js';
 import { checkPageSize, parseFencingToken } from '../bucket/arguments.js';
 import { type Bytes, type CallOptions, type ChangeOptions, copyToBuffer } from '../bucket/bucket.js';
+import type { ApplicationClock } from '../timers.js';
 import {
   type CollectionCommand,
   type CollectionCommandRunner,
@@ -43,6 +44,10 @@ export class CollectionKey {
   constructor(bucket: CollectionCommandRunner, key: Bytes) {
     this.#bucket = bucket;
     this.bytes = copyToBuffer(key);
+  }
+
+  get clock(): ApplicationClock {
+    return this.#bucket.clock;
   }
 
   /** `args` are the arguments after the key, here and in the next two methods. */
@@ -91,11 +96,12 @@ export class CollectionKey {
     taking: NamedCommand,
     blocking: NamedCommand,
     options: TakeOptions | undefined,
+    startedAtMs?: number,
   ): Promise<PlainReply> {
     const command = { name: taking.name, isWrite: true };
     const waitMs = parseWaitMs(options);
     if (waitMs === 0) return await this.run(command, taking.args, options);
-    const untilMs = this.#bucket.clock.monotonicMs() + waitMs;
+    const untilMs = (startedAtMs ?? this.clock.monotonicMs()) + waitMs;
     for (;;) {
       options?.signal?.throwIfAborted();
       // The signal is not passed on: a removed element must reach the application, even while it is shutting down.

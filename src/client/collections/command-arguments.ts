@@ -3,6 +3,7 @@
  * invalid input.
  */
 import { QuoinError } from '../../base/errors.js';
+import { checkSignal } from '../bucket/arguments.js';
 import { KnownOptions } from '../known-options.js';
 import type { AddOptions, ClaimOptions, FollowOptions, IdRange, TrimOptions } from './stream-types.js';
 import type { RangeOptions, ScoreRange, TakeOptions } from './types.js';
@@ -72,22 +73,30 @@ export function checkCollectionOptions(method: string, options: unknown): void {
       'the last argument must be an object with options; methods whose name ends in Many take several elements',
     );
   OPTIONS.checkFor(method, METHOD_OPTIONS[method] ?? CALL_OPTIONS, options);
+  checkSignal(options);
 }
 
 /**
- * Converts the argument of a multi-element method to an array. A string is iterable too, but is rejected, since the caller hardly
+ * Checks the argument of a multi-element method. A string is iterable too, but is rejected, since the caller hardly
  * means its characters.
  */
-export function toCheckedArray<Item>(items: Iterable<Item>): Item[] {
+export function checkIterable<Item>(items: Iterable<Item>): Iterable<Item> {
   if (typeof items === 'object' && items !== null && Symbol.iterator in items && !ArrayBuffer.isView(items))
-    return [...items];
+    return items;
   throw new QuoinError('WRONG_ARGUMENTS', 'several elements must be given as an array or another iterable');
+}
+
+export function toCheckedArray<Item>(items: Iterable<Item>): Item[] {
+  return [...checkIterable(items)];
 }
 
 /** Like `toCheckedArray`, but also checks that each element is a pair. */
 export function toCheckedPairs<Pair extends readonly [unknown, unknown]>(pairs: Iterable<Pair>): Pair[] {
-  const all = toCheckedArray(pairs);
-  if (all.every((pair) => Array.isArray(pair) && pair.length === 2)) return all;
+  return toCheckedArray(pairs).map(checkPair);
+}
+
+export function checkPair<Pair extends readonly [unknown, unknown]>(pair: Pair): Pair {
+  if (Array.isArray(pair) && pair.length === 2) return pair;
   throw new QuoinError('WRONG_ARGUMENTS', 'each element must be a pair: an array of two');
 }
 

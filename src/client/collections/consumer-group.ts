@@ -4,6 +4,7 @@ import type { PlainReply } from '../../base/encoding/plain-reply.js';
 import { QuoinError } from '../../base/errors.js';
 import { checkLimit } from '../bucket/arguments.js';
 import { type Bytes, type CallOptions, type ChangeOptions, copyToBuffer } from '../bucket/bucket.js';
+import { InvalidValues } from '../json/invalid-values.js';
 import type { ValueCodec } from './codecs.js';
 import type { CollectionKey } from './collection-key.js';
 import { decodeIntegerReply, decodeListReply, decodeTextReply } from './command.js';
@@ -25,6 +26,8 @@ export class BucketConsumerGroup<Value> implements ConsumerGroup<Value> {
   readonly #key: CollectionKey;
   readonly #name: Buffer;
   readonly #codec: ValueCodec<Value, never>;
+  /** A claim that has rejected leaves its cursor here, so that an invalid entry cannot hide the later ones from every claim. */
+  #claimCursor = FIRST_ID;
 
   constructor(key: CollectionKey, name: Buffer, codec: ValueCodec<Value, never>) {
     this.#key = key;
@@ -54,10 +57,16 @@ export class BucketConsumerGroup<Value> implements ConsumerGroup<Value> {
     ];
     const tail = ['STREAMS', this.#key.bytes, '>'];
     const waiting = { name, args: [...leadingArgs, 'BLOCK', '0', ...tail] };
-    const [stream = null] = decodeListReply(
-      await this.#key.take({ name, args: [...leadingArgs, ...tail] }, waiting, options),
-    );
-    return await this.#decodeEntries(decodeListReply(stream)[1] ?? null);
+    const startedAtMs = this.#key.clock.monotonicMs();
+    for (;;) {
+      const [stream = null] = decodeListReply(
+        await this.#key.take({ name, args: [...leadingArgs, ...tail] }, waiting, options, startedAtMs),
+      );
+      const delivered = decodeListReply(decodeListReply(stream)[1] ?? null);
+      const entries = await this.#decodeEntries(delivered);
+      // An empty result says that no entry is left, so the read goes on if `onInvalid` has taken them all.
+      if (entries.length > 0 || delivered.length === 0) return entries;
+    }
   }
 
   async acknowledge(id: string, options?: ChangeOptions): Promise<boolean> {
@@ -75,15 +84,23 @@ export class BucketConsumerGroup<Value> implements ConsumerGroup<Value> {
   async claim(consumer: Bytes, options: ClaimOptions): Promise<StreamEntry<Value>[]> {
     const leadingArgs = [this.#name, copyToBuffer(consumer), toIntegerArg('minIdleMs', options?.minIdleMs)];
     const count = String(checkLimit(options.limit ?? 1));
-    let cursor = FIRST_ID;
+    let cursor = this.#claimCursor;
+    let hasSeenStart = false;
+    this.#claimCursor = FIRST_ID;
     // One command looks at ten times as many pending entries as it may return.
     for (;;) {
+      hasSeenStart ||= cursor === FIRST_ID;
       const [next, claimed] = decodeListReply(
         await this.#key.write('XAUTOCLAIM', [...leadingArgs, cursor, 'COUNT', count], options),
       );
-      const entries = await this.#decodeEntries(claimed);
       cursor = decodeTextReply(next);
-      if (entries.length > 0 || cursor === FIRST_ID) return entries;
+      try {
+        const entries = await this.#decodeEntries(decodeListReply(claimed));
+        if (entries.length > 0 || (cursor === FIRST_ID && hasSeenStart)) return entries;
+      } catch (error) {
+        this.#claimCursor = cursor;
+        throw error;
+      }
     }
   }
 
@@ -95,9 +112,17 @@ export class BucketConsumerGroup<Value> implements ConsumerGroup<Value> {
     return (await this.#key.run(XGROUP, ['DESTROY', this.#key.bytes, this.#name], options)) === 1;
   }
 
-  async #decodeEntries(reply: PlainReply | undefined): Promise<StreamEntry<Value>[]> {
+  async #decodeEntries(replies: readonly PlainReply[]): Promise<StreamEntry<Value>[]> {
     const entries: StreamEntry<Value>[] = [];
-    for (const item of decodeListReply(reply)) entries.push(await decodeStreamEntry(item, this.#codec));
+    const invalid = new InvalidValues(this.#codec.onInvalid);
+    for (const reply of replies) {
+      try {
+        entries.push(await decodeStreamEntry(reply, this.#codec, { effect: 'pending' }));
+      } catch (error) {
+        await invalid.add(error);
+      }
+    }
+    invalid.throwIfAny({ entries });
     return entries;
   }
 }

@@ -1,6 +1,8 @@
 /** Fields with values, as hashes and the entries of streams have them. */
 import type { PlainReply } from '../../base/encoding/plain-reply.js';
 import { type Bytes, copyToBuffer } from '../bucket/bucket.js';
+import type { ValueOrigin } from '../json/invalid-values.js';
+import { hasOnlyHiddenState } from '../json/values.js';
 import type { ValueCodec } from './codecs.js';
 import type { CommandArg } from './collection-key.js';
 import { decodeListReply, decodePairsReply, decodeTextReply } from './command.js';
@@ -10,8 +12,14 @@ import type { StreamEntry } from './stream-types.js';
 type Pairs<Input> = Iterable<readonly [field: Bytes, value: Input]>;
 export type FieldsInput<Input> = Readonly<Record<string, Input>> | Pairs<Input>;
 
+/** A promise that lacks its `await` has no fields, and must not pass for an empty object. */
 function isObject<Input>(fields: FieldsInput<Input>): fields is Readonly<Record<string, Input>> {
-  return typeof fields === 'object' && fields !== null && !(Symbol.iterator in fields);
+  return (
+    typeof fields === 'object' &&
+    fields !== null &&
+    !(Symbol.iterator in fields) &&
+    !hasOnlyHiddenState(fields)
+  );
 }
 
 export function toFieldArgs<Input>(
@@ -28,10 +36,13 @@ export function toFieldArgs<Input>(
 export async function decodeFieldsObject<Value>(
   reply: PlainReply | undefined,
   codec: ValueCodec<Value, never>,
+  origin?: ValueOrigin,
 ): Promise<Record<string, Value>> {
   const entries: (readonly [string, Value])[] = [];
-  for (const [field, value] of decodePairsReply(reply))
-    entries.push([decodeTextReply(field), await codec.decode(value)]);
+  for (const [name, value] of decodePairsReply(reply)) {
+    const field = decodeTextReply(name);
+    entries.push([field, await codec.decode(value, { ...origin, field })]);
+  }
   return Object.fromEntries(entries);
 }
 
@@ -39,7 +50,12 @@ export async function decodeFieldsObject<Value>(
 export async function decodeStreamEntry<Value>(
   reply: PlainReply,
   codec: ValueCodec<Value, never>,
+  origin?: ValueOrigin,
 ): Promise<StreamEntry<Value>> {
-  const [id, fields] = decodeListReply(reply);
-  return { id: decodeTextReply(id), fields: await decodeFieldsObject(fields, codec) };
+  const id = decodeEntryId(reply);
+  return { id, fields: await decodeFieldsObject(decodeListReply(reply)[1], codec, { ...origin, id }) };
+}
+
+export function decodeEntryId(reply: PlainReply | undefined): string {
+  return decodeTextReply(decodeListReply(reply)[0]);
 }

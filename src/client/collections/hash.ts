@@ -1,7 +1,9 @@
 /** A hash of a bucket. Its methods are described in `types.ts`. */
 
-import { checkIncrement, parseTtl } from '../bucket/arguments.js';
+import { checkIncrement, checkSum, checkTtl } from '../bucket/arguments.js';
 import { type Bytes, type CallOptions, type ChangeOptions, copyToBuffer } from '../bucket/bucket.js';
+import { toKeyText } from '../bucket/key-errors.js';
+import { decodePages, reportInvalid } from '../json/invalid-values.js';
 import type { JsonOptions } from '../json/options.js';
 import type { StandardSchema } from '../json/standard-schema.js';
 import { untilAborted } from '../signals.js';
@@ -30,7 +32,7 @@ export class BucketHash<Value, Input> implements HashHandle<Value, Input> {
 
   async get(field: Bytes, options?: CallOptions): Promise<Value | undefined> {
     const reply = await this.#key.read('HGET', [copyToBuffer(field)], options);
-    return reply === null ? undefined : await this.#codec.decode(reply);
+    return reply === null ? undefined : await this.#codec.decode(reply, { field: toKeyText(field) });
   }
 
   async getMany(fields: Iterable<Bytes>, options?: CallOptions): Promise<(Value | undefined)[]> {
@@ -38,7 +40,15 @@ export class BucketHash<Value, Input> implements HashHandle<Value, Input> {
     options?.signal?.throwIfAborted();
     const replies = args.length === 0 ? [] : decodeListReply(await this.#key.read('HMGET', args, options));
     const values: (Value | undefined)[] = [];
-    for (const reply of replies) values.push(reply === null ? undefined : await this.#codec.decode(reply));
+    for (const [index, reply] of replies.entries()) {
+      try {
+        values.push(
+          reply === null ? undefined : await this.#codec.decode(reply, { field: args[index]!.toString() }),
+        );
+      } catch (error) {
+        values.push(await reportInvalid(error, this.#codec.onInvalid));
+      }
+    }
     return values;
   }
 
@@ -59,16 +69,19 @@ export class BucketHash<Value, Input> implements HashHandle<Value, Input> {
   }
 
   async increment(field: Bytes, by = 1, options?: ChangeOptions): Promise<number> {
-    return decodeIntegerReply(
-      await this.#key.write('HINCRBY', [copyToBuffer(field), String(checkIncrement(by))], options),
+    const reply = await this.#key.write(
+      'HINCRBY',
+      [copyToBuffer(field), String(checkIncrement(by))],
+      options,
     );
+    return checkSum(decodeIntegerReply(reply), this.#key.bytes, 'written');
   }
 
   async touch(field: Bytes, ttlMs: number, options?: ChangeOptions): Promise<boolean> {
     const fields = ['FIELDS', '1', copyToBuffer(field)];
     const reply = await (ttlMs === 0
       ? this.#key.write('HPERSIST', fields, options)
-      : this.#key.write('HPEXPIRE', [String(parseTtl({ ttlMs })), ...fields], options));
+      : this.#key.write('HPEXPIRE', [String(checkTtl(ttlMs)), ...fields], options));
     return decodeIntegerReply(decodeListReply(reply)[0]) !== NO_FIELD;
   }
 
@@ -97,10 +110,16 @@ export class BucketHash<Value, Input> implements HashHandle<Value, Input> {
     for await (const [, value] of this.entries(options)) yield value;
   }
 
-  async *entries(options?: PageOptions): AsyncGenerator<[field: string, value: Value]> {
-    for await (const page of this.#key.scan('HSCAN', options))
-      for (const [field, value] of untilAborted(decodePairsReply(page), options?.signal))
-        yield [decodeTextReply(field), await this.#codec.decode(value)];
+  entries(options?: PageOptions): AsyncGenerator<[field: string, value: Value]> {
+    const decode = async ([name, value]: readonly [Buffer, Buffer]): Promise<[string, Value]> => {
+      const field = decodeTextReply(name);
+      return [field, await this.#codec.decode(value, { field })];
+    };
+    return decodePages(this.#readPages(options), decode, this.#codec.onInvalid, options?.signal);
+  }
+
+  async *#readPages(options: PageOptions | undefined): AsyncIterable<(readonly [Buffer, Buffer])[]> {
+    for await (const page of this.#key.scan('HSCAN', options)) yield decodePairsReply(page);
   }
 
   [Symbol.asyncIterator](): AsyncIterator<[field: string, value: Value]> {

@@ -1,10 +1,11 @@
 /** A list of a bucket. Its methods are described in `types.ts`. */
 
+import type { PlainReply } from '../../base/encoding/plain-reply.js';
 import { checkPageSize } from '../bucket/arguments.js';
 import type { Bytes, CallOptions, ChangeOptions } from '../bucket/bucket.js';
+import { decodePages } from '../json/invalid-values.js';
 import type { JsonOptions } from '../json/options.js';
 import type { StandardSchema } from '../json/standard-schema.js';
-import { untilAborted } from '../signals.js';
 import { BYTES_CODEC, decodeAll, JsonCodec, type ValueCodec } from './codecs.js';
 import type { CollectionKey } from './collection-key.js';
 import { decodeIntegerReply, decodeListReply } from './command.js';
@@ -56,12 +57,12 @@ export class BucketList<Value, Input> implements ListHandle<Value, Input> {
 
   async #take(name: string, options: TakeOptions | undefined): Promise<Value | undefined> {
     const reply = await this.#key.pop(name, options);
-    return reply === null ? undefined : await this.#codec.decode(reply);
+    return reply === null ? undefined : await this.#codec.decode(reply, { effect: 'removed' });
   }
 
   async at(index: number, options?: CallOptions): Promise<Value | undefined> {
     const reply = await this.#key.read('LINDEX', [toIntegerArg('an index', index)], options);
-    return reply === null ? undefined : await this.#codec.decode(reply);
+    return reply === null ? undefined : await this.#codec.decode(reply, { index });
   }
 
   async set(index: number, value: Input, options?: ChangeOptions): Promise<void> {
@@ -93,14 +94,24 @@ export class BucketList<Value, Input> implements ListHandle<Value, Input> {
     return this.#key.clear('LLEN', options);
   }
 
-  async *values(options?: PageOptions): AsyncGenerator<Value> {
+  values(options?: PageOptions): AsyncGenerator<Value> {
+    let index = 0;
+    return decodePages(
+      this.#readPages(options),
+      (reply) => this.#codec.decode(reply, { index: index++ }),
+      this.#codec.onInvalid,
+      options?.signal,
+    );
+  }
+
+  async *#readPages(options: PageOptions | undefined): AsyncIterable<readonly PlainReply[]> {
     checkCollectionOptions('a loop over a hash, list or set', options);
     const pageSize = checkPageSize(options?.pageSize);
     for (let start = 0; ; start += pageSize) {
       const page = decodeListReply(
         await this.#key.readBulk('LRANGE', toSliceArgs(start, start + pageSize), options),
       );
-      for (const reply of untilAborted(page, options?.signal)) yield await this.#codec.decode(reply);
+      yield page;
       if (page.length < pageSize) return;
     }
   }

@@ -6,7 +6,7 @@
  * Invariant: a member that keeps its score throughout is returned once.
  */
 import type { PlainReply } from '../../base/encoding/plain-reply.js';
-import { checkLimit, checkPageSize } from '../bucket/arguments.js';
+import { checkLimit, checkPageSize, parseFlag } from '../bucket/arguments.js';
 import { untilAborted } from '../signals.js';
 import type { CollectionKey } from './collection-key.js';
 import { decodeFloatReply, decodePairsReply } from './command.js';
@@ -36,7 +36,7 @@ export class ScoreWalk {
   constructor(key: CollectionKey, options: ScoreRange & RangeOptions) {
     this.#key = key;
     this.#options = options;
-    this.#isReverse = options.reverse === true;
+    this.#isReverse = parseFlag('reverse', options.reverse);
   }
 
   async *members(): AsyncIterable<Scored> {

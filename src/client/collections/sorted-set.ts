@@ -1,5 +1,6 @@
 /** A sorted set of a bucket. Its methods are described in `types.ts`. */
 import { QuoinError } from '../../base/errors.js';
+import { parseFlag } from '../bucket/arguments.js';
 import { type Bytes, type CallOptions, type ChangeOptions, copyToBuffer } from '../bucket/bucket.js';
 import { BYTES_CODEC, type PlainCodec } from './codecs.js';
 import type { CollectionKey } from './collection-key.js';
@@ -48,7 +49,7 @@ export class BucketSortedSet<Value> implements SortedSetHandle<Value, Bytes> {
   }
 
   async rank(member: Bytes, options?: OrderOptions): Promise<number | undefined> {
-    const name = options?.reverse === true ? 'ZREVRANK' : 'ZRANK';
+    const name = parseFlag('reverse', options?.reverse) ? 'ZREVRANK' : 'ZRANK';
     const reply = await this.#key.read(name, [copyToBuffer(member)], options);
     return reply === null ? undefined : decodeIntegerReply(reply);
   }
@@ -107,7 +108,11 @@ export class BucketSortedSet<Value> implements SortedSetHandle<Value, Bytes> {
   }
 
   async slice(start?: number, end?: number, options?: OrderOptions): Promise<ScoredMember<Value>[]> {
-    const args = [...toSliceArgs(start, end), ...(options?.reverse === true ? ['REV'] : []), 'WITHSCORES'];
+    const args = [
+      ...toSliceArgs(start, end),
+      ...(parseFlag('reverse', options?.reverse) ? ['REV'] : []),
+      'WITHSCORES',
+    ];
     return decodeScoredMembers(await this.#key.read('ZRANGE', args, options)).map((one) => this.#decode(one));
   }
 

@@ -2,8 +2,9 @@
 
 import type { PlainReply } from '../../base/encoding/plain-reply.js';
 import { QuoinError } from '../../base/errors.js';
-import { checkLimit, checkPageSize } from '../bucket/arguments.js';
+import { checkLimit, checkPageSize, parseFlag } from '../bucket/arguments.js';
 import { type Bytes, type CallOptions, type ChangeOptions, copyToBuffer } from '../bucket/bucket.js';
+import { decodePages, reportInvalid } from '../json/invalid-values.js';
 import type { JsonOptions } from '../json/options.js';
 import type { StandardSchema } from '../json/standard-schema.js';
 import { untilAborted } from '../signals.js';
@@ -18,7 +19,7 @@ import {
   toStreamIdArg,
 } from './command-arguments.js';
 import { BucketConsumerGroup } from './consumer-group.js';
-import { decodeStreamEntry, type FieldsInput, toFieldArgs } from './fields.js';
+import { decodeEntryId, decodeStreamEntry, type FieldsInput, toFieldArgs } from './fields.js';
 import type {
   AddOptions,
   ConsumerGroup,
@@ -78,7 +79,7 @@ export class BucketStream<Value, Input> implements StreamHandle<Value, Input> {
 
   async lastId(options?: CallOptions): Promise<string> {
     const [reply] = decodeListReply(await this.#key.read('XREVRANGE', ['+', '-', 'COUNT', '1'], options));
-    return reply === undefined ? FIRST_ID : decodeTextReply(decodeListReply(reply)[0]);
+    return reply === undefined ? FIRST_ID : decodeEntryId(reply);
   }
 
   async delete(id: string, options?: ChangeOptions): Promise<boolean> {
@@ -98,22 +99,31 @@ export class BucketStream<Value, Input> implements StreamHandle<Value, Input> {
     return this.#key.clear('XLEN', options);
   }
 
-  async *entries(options: IdRange & RangeOptions = {}): AsyncGenerator<StreamEntry<Value>> {
+  entries(options: IdRange & RangeOptions = {}): AsyncGenerator<StreamEntry<Value>> {
+    return decodePages(
+      this.#readPages(options),
+      (reply) => decodeStreamEntry(reply, this.#codec),
+      this.#codec.onInvalid,
+      options.signal,
+      options.limit,
+    );
+  }
+
+  /** The pages go on beyond `limit`, because skipped entries do not count. */
+  async *#readPages(options: IdRange & RangeOptions): AsyncIterable<readonly PlainReply[]> {
     checkCollectionOptions('a loop over a stream', options);
-    const { from, to, reverse = false } = options;
+    const { from, to } = options;
+    const reverse = parseFlag('reverse', options.reverse);
     const first = from === undefined ? '-' : toStreamIdArg('from', from);
     const last = to === undefined ? '+' : `(${toStreamIdArg('to', to)}`;
-    const pageSize = checkPageSize(options.pageSize);
+    const pageSize = Math.min(checkPageSize(options.pageSize), checkLimit(options.limit));
     let start = reverse ? last : first;
-    for (let left = checkLimit(options.limit); left > 0; left -= pageSize) {
-      const args = [start, reverse ? first : last, 'COUNT', String(Math.min(left, pageSize))];
+    for (;;) {
+      const args = [start, reverse ? first : last, 'COUNT', String(pageSize)];
       const page = decodeListReply(await this.#key.readBulk(reverse ? 'XREVRANGE' : 'XRANGE', args, options));
-      for (const reply of untilAborted(page, options.signal)) {
-        const entry = await decodeStreamEntry(reply, this.#codec);
-        start = `(${entry.id}`;
-        yield entry;
-      }
+      yield page;
       if (page.length < pageSize) return;
+      start = `(${decodeEntryId(page.at(-1))}`;
     }
   }
 
@@ -124,9 +134,11 @@ export class BucketStream<Value, Input> implements StreamHandle<Value, Input> {
     for (;;) {
       const page = await this.#pageAfter(after, pageSize, options);
       for (const reply of untilAborted(page, options.signal)) {
-        const entry = await decodeStreamEntry(reply, this.#codec);
-        after = entry.id;
-        yield entry;
+        after = decodeEntryId(reply);
+        const entry = await decodeStreamEntry(reply, this.#codec, { position: after }).catch(
+          (error: unknown) => reportInvalid(error, this.#codec.onInvalid),
+        );
+        if (entry !== undefined) yield entry;
       }
       if (page.length === pageSize) continue;
       const args = ['BLOCK', '0', 'STREAMS', this.#key.bytes, after];

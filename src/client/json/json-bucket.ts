@@ -15,15 +15,18 @@ import {
   type JsonChange,
   type JsonEntry,
   type JsonKeyedEntry,
+  type KeyedEntry,
   type ReadOptions,
   type WriteOptions,
 } from '../bucket/bucket.js';
 import type { BucketTransport } from '../bucket/bucket-transport.js';
-import type { Change, Changes, WatchOptions } from '../bucket/changes.js';
+import type { Change, ChangeIterator, Changes, WatchOptions } from '../bucket/changes.js';
 import { isDerivedRecord, isLockKey } from '../bucket/derived-keys.js';
 import { hasErrorCode } from '../bucket/key-errors.js';
+import { toCheckedArray, toCheckedPairs } from '../collections/command-arguments.js';
 import { pauseAfter } from '../collections/waiting.js';
 import type { JsonTransaction } from '../transactions/types.js';
+import { decodePages, InvalidValues, reportInvalid } from './invalid-values.js';
 import { JsonFormat } from './json-format.js';
 import type { JsonOptions } from './options.js';
 import type { StandardSchema } from './standard-schema.js';
@@ -32,15 +35,19 @@ import { distinguishFromSummary, looksLikeSummary } from './summaries.js';
 /** Bounds the memory of a watch. Forgetting a skipped key costs one more read, or shows its deletion. */
 const MAX_SKIPPED_KEYS = 10_000;
 
+interface SourceBucket extends Bucket {
+  watch(options?: WatchOptions): ChangeIterator;
+}
+
 export class CheckedBucket<Input, Output = Input> implements JsonBucket<Input, Output> {
-  readonly bucket: Bucket;
+  readonly bucket: SourceBucket;
   readonly #transport: BucketTransport;
   readonly #schema: StandardSchema<Input, Output> | undefined;
   readonly #options: JsonOptions | undefined;
   readonly #format: JsonFormat<Input, Output>;
 
   constructor(
-    bucket: Bucket,
+    bucket: SourceBucket,
     transport: BucketTransport,
     schema: StandardSchema<Input, Output> | undefined,
     options: JsonOptions | undefined,
@@ -77,10 +84,11 @@ export class CheckedBucket<Input, Output = Input> implements JsonBucket<Input, O
   }
 
   async getMany(keys: Iterable<Bytes>, options?: ReadOptions): Promise<(Output | undefined)[]> {
-    const list = [...keys];
+    const list = toCheckedArray(keys);
     const values = await this.bucket.getMany(list, options);
+    const skip = (error: unknown): Promise<undefined> => reportInvalid(error, this.#format.onInvalid);
     return await Promise.all(
-      values.map(async (value, index) => value && (await this.#decode(list[index]!, value))),
+      values.map(async (value, index) => value && (await this.#decode(list[index]!, value).catch(skip))),
     );
   }
 
@@ -93,7 +101,7 @@ export class CheckedBucket<Input, Output = Input> implements JsonBucket<Input, O
     entries: Iterable<readonly [key: Bytes, value: Input]>,
     options?: WriteOptions,
   ): Promise<number[]> {
-    const encoded = [...entries].map(async ([key, value]) => {
+    const encoded = toCheckedPairs(entries).map(async ([key, value]) => {
       const own = copyToBuffer(key);
       return [own, await this.#encode(own, value)] as const;
     });
@@ -119,31 +127,48 @@ export class CheckedBucket<Input, Output = Input> implements JsonBucket<Input, O
   async *entries(options: Omit<EntriesOptions, 'keysOnly'> = {}): AsyncIterable<JsonKeyedEntry<Output>> {
     checkBucketOptions('json().entries', options);
     const { limit, ...range } = options;
-    let left = checkLimit(limit);
-    // The limit is applied here, because skipped internal entries must not count.
-    const pageSize = range.pageSize ?? Math.min(left, DEFAULT_PAGE_SIZE);
-    for await (const entry of this.bucket.entries({ ...range, pageSize, keysOnly: false })) {
+    const maxCount = checkLimit(limit);
+    // The limit is applied here, because skipped entries must not count.
+    const pageSize = range.pageSize ?? Math.min(maxCount, DEFAULT_PAGE_SIZE);
+    yield* decodePages(
+      this.#listValues({ ...range, pageSize, keysOnly: false }),
+      async (entry) => ({ ...entry, value: await this.#decode(entry.key, entry.value) }),
+      this.#format.onInvalid,
+      range.signal,
+      maxCount,
+    );
+  }
+
+  /** Yields each entry that is a value of the application, as a page of its own. */
+  async *#listValues(range: EntriesOptions): AsyncIterable<[KeyedEntry]> {
+    for await (const entry of this.bucket.entries(range)) {
       if (isDerivedRecord(entry.key, entry.value)) continue;
       const stored = looksLikeSummary(entry.value)
         ? await this.#readString(entry.keyBytes, range.signal)
         : entry;
-      if (stored === undefined) continue;
-      yield { ...entry, version: stored.version, value: await this.#decode(entry.key, stored.value) };
-      if (--left === 0) return;
+      if (stored !== undefined) yield [{ ...entry, version: stored.version, value: stored.value }];
     }
   }
 
   watch(options?: WatchOptions): Changes<JsonChange<Output>> {
     const changes = this.bucket.watch(options);
     const skipped = new Set<string>();
+    const invalid = new InvalidValues(this.#format.onInvalid);
     const take = async (): Promise<IteratorResult<JsonChange<Output>, undefined>> => {
       for (;;) {
+        // A resumed watch skips all changes of the error's position, so the valid ones among them come first.
+        if (!changes.hasMoreAtPosition) invalid.throwIfAny();
         const next = await changes.next();
         if (next.done === true) return { done: true, value: undefined };
         const { type, value, ...change } = next.value;
         if (await this.#skips(next.value, skipped, options?.signal)) continue;
         if (type !== 'put') return { value: { ...change, type, value: undefined }, done: false };
-        return { value: { ...change, type, value: await this.#decode(change.key, value!) }, done: false };
+        try {
+          const parsed = await this.#format.decode(change.key, value!, { position: change.position });
+          return { value: { ...change, type, value: parsed }, done: false };
+        } catch (error) {
+          await invalid.add(error);
+        }
       }
     };
     // A schema may be asynchronous, so concurrent calls of `next` wait for each other.
@@ -156,7 +181,8 @@ export class CheckedBucket<Input, Output = Input> implements JsonBucket<Input, O
         return result;
       },
       return: async () => {
-        await changes.return?.();
+        await changes.return();
+        invalid.throwIfAny();
         return { done: true, value: undefined };
       },
       [Symbol.dispose]: () => changes[Symbol.dispose](),

@@ -5,30 +5,27 @@
  * the value.
  */
 import { asError, QuoinError } from '../../base/errors.js';
+import { checkCallback } from '../bucket/arguments.js';
 import type { Bytes } from '../bucket/inputs.js';
 import { quoteKeyText, toKeyText } from '../bucket/key-errors.js';
 import { KnownOptions } from '../known-options.js';
+import { InvalidValueError } from './invalid-value-error.js';
+import type { ValueOrigin } from './invalid-values.js';
 import type { JsonOptions, TextCodec } from './options.js';
+import { PLAIN_JSON } from './plain-json.js';
 import { formatSchemaIssues, type SchemaOutcome, type StandardSchema } from './standard-schema.js';
-import { alignWithOutput, findDifferingPath, getTypeTag } from './values.js';
+import { alignWithOutput, findDifferingPath } from './values.js';
 
-const OPTIONS = new KnownOptions<JsonOptions>('json', { codec: true });
+const OPTIONS = new KnownOptions<JsonOptions>('json', { codec: true, upgrade: true, onInvalid: true });
 const CODEC_REMEDY =
   'Pass a codec such as superjson, as in json(schema, { codec }), or store a value that JSON can represent.';
-const OPAQUE_TYPES: ReadonlySet<string> = new Set(['Set', 'Map', 'RegExp', 'Promise', 'ArrayBuffer']);
-
-/** Throws for a value whose content JSON drops. */
-function rejectLoss(name: string, value: unknown): unknown {
-  const subject = name === '' ? '' : `${name}: `;
-  if (typeof value === 'number' && !Number.isFinite(value)) throw new Error(`${subject}JSON has no ${value}`);
-  if (typeof value === 'object' && OPAQUE_TYPES.has(getTypeTag(value)))
-    throw new Error(`${subject}JSON has no ${getTypeTag(value)}`);
-  return value;
-}
-
-const PLAIN_JSON: TextCodec = {
-  stringify: (value) => JSON.stringify(value, rejectLoss),
-  parse: (text): unknown => JSON.parse(text),
+const UPGRADE_REMEDY = `Check that upgrade leaves a value of today's form as it is. ${CODEC_REMEDY}`;
+const READ_REMEDIES = {
+  none: 'The error has the value in raw. Convert old values with json(schema, { upgrade }), or let loops skip them with onInvalid.',
+  removed:
+    'The value has been removed from the list, and the error has it in raw. Convert old values with json(schema, { upgrade }).',
+  pending:
+    'The entry stays pending until its id is acknowledged. Without onInvalid, the error has the valid ones in entries.',
 };
 
 /** Continues at once unless the schema is asynchronous, so that a value is encoded before its caller can modify it. */
@@ -46,7 +43,31 @@ function toWriteError(key: Bytes, reason: string, remedy?: string): QuoinError {
   });
 }
 
+function toReadError(
+  key: Bytes,
+  rawBytes: Buffer,
+  { effect, ...location }: ValueOrigin,
+  reason: string,
+  options?: ErrorOptions,
+): InvalidValueError {
+  const error = new InvalidValueError(
+    'WRONG_TYPE',
+    `the value of key ${quoteKeyText(key)} is not as expected: ${reason}`,
+    {
+      ...options,
+      key: toKeyText(key),
+      remedy: READ_REMEDIES[effect ?? 'none'],
+      hasTakenEffect: effect !== undefined,
+    },
+  );
+  // The bytes are not enumerable, so that a logger prints the value only once.
+  Object.defineProperty(error, 'rawBytes', { value: Buffer.from(rawBytes) });
+  return Object.assign(error, { raw: rawBytes.toString('utf8') }, location);
+}
+
 export class JsonFormat<Input, Output> {
+  readonly onInvalid: JsonOptions['onInvalid'];
+  readonly #upgrade: JsonOptions['upgrade'];
   readonly #schema: StandardSchema<Input, Output> | undefined;
   readonly #codec: TextCodec;
 
@@ -59,6 +80,10 @@ export class JsonFormat<Input, Output> {
         'json takes a Standard Schema; for a codec alone, call json(undefined, { codec })',
       );
     this.#schema = schema;
+    this.#upgrade = options?.upgrade;
+    this.onInvalid = options?.onInvalid;
+    if (this.#upgrade !== undefined) checkCallback('upgrade', this.#upgrade);
+    if (this.onInvalid !== undefined) checkCallback('onInvalid', this.onInvalid);
     this.#codec = options?.codec ?? PLAIN_JSON;
     if (typeof this.#codec.stringify !== 'function' || typeof this.#codec.parse !== 'function')
       throw new QuoinError('WRONG_ARGUMENTS', 'a codec has the methods stringify and parse');
@@ -86,18 +111,17 @@ export class JsonFormat<Input, Output> {
     });
   }
 
-  /** Rejects with WRONG_TYPE. */
-  async decode(key: Bytes, bytes: Buffer): Promise<Output> {
-    const outcome = await this.#read(bytes.toString('utf8'));
+  /** Rejects with `InvalidValueError`. */
+  async decode(key: Bytes, bytes: Buffer, origin: ValueOrigin = {}): Promise<Output> {
+    let outcome: SchemaOutcome<Output>;
+    try {
+      outcome = await this.#read(bytes.toString('utf8'));
+    } catch (cause) {
+      // A transform or an upgrade may throw on a value that it was not written for.
+      throw toReadError(key, bytes, origin, asError(cause).message, { cause });
+    }
     if (outcome.issues === undefined) return outcome.value;
-    throw new QuoinError(
-      'WRONG_TYPE',
-      `the value of key ${quoteKeyText(key)} is not as expected: ${formatSchemaIssues(outcome.issues)}`,
-      {
-        key: toKeyText(key),
-        remedy: 'Write the key again, or read it without the schema.',
-      },
-    );
+    throw toReadError(key, bytes, origin, formatSchemaIssues(outcome.issues));
   }
 
   /** Returns the text of the first candidate that reads back as `output`. */
@@ -108,7 +132,11 @@ export class JsonFormat<Input, Output> {
     firstProblem: string | undefined,
   ): string | Promise<string> {
     if (candidates.length === 0)
-      throw toWriteError(key, `it could not be read back: ${firstProblem}`, CODEC_REMEDY);
+      throw toWriteError(
+        key,
+        `it could not be read back: ${firstProblem}`,
+        this.#upgrade === undefined ? CODEC_REMEDY : UPGRADE_REMEDY,
+      );
     const tryNext = (problem: string): string | Promise<string> =>
       this.#encodeFirstReadable(key, candidates.slice(1), output, firstProblem ?? problem);
     let text: string;
@@ -144,7 +172,11 @@ export class JsonFormat<Input, Output> {
         issues: [{ message: this.#codec === PLAIN_JSON ? 'it is not JSON' : asError(error).message }],
       };
     }
-    return this.#validate(value);
+    if (this.#upgrade === undefined) return this.#validate(value);
+    const upgraded = this.#upgrade(value as Record<string, unknown>);
+    return upgraded instanceof Promise
+      ? upgraded.then((result) => this.#validate(result))
+      : this.#validate(upgraded);
   }
 
   #validate(value: unknown): SchemaOutcome<Output> | Promise<SchemaOutcome<Output>> {

@@ -7,6 +7,29 @@ export function getTypeTag(value: unknown): string {
   return Object.prototype.toString.call(value).slice('[object '.length, -1);
 }
 
+/** Returns the classes of an instance, except for `Object`. */
+export function listClasses(value: object): { readonly prototype: object; readonly source: string }[] {
+  const prototype = Reflect.getPrototypeOf(value);
+  if (prototype === null || Reflect.getPrototypeOf(prototype) === null) return [];
+  const creator = getOwnField(prototype, 'constructor');
+  const source = typeof creator === 'function' ? Function.prototype.toString.call(creator) : '';
+  return [{ prototype, source }, ...listClasses(prototype)];
+}
+
+/**
+ * Returns whether an instance has no public field, but may have other state. Private state cannot be inspected, so any member
+ * counts as a sign of it.
+ */
+export function hasOnlyHiddenState(value: object): boolean {
+  if (Object.values(value).some((field) => typeof field !== 'function')) return false;
+  return listClasses(value).some(
+    ({ prototype, source }) =>
+      Reflect.ownKeys(value).length > 0 ||
+      Reflect.ownKeys(prototype).some((name) => name !== 'constructor') ||
+      /#[\p{L}_$]/u.test(source),
+  );
+}
+
 function hasFields(value: unknown): value is Fields {
   return getTypeTag(value) === 'Object' && typeof (value as Fields).toJSON !== 'function';
 }
@@ -36,6 +59,8 @@ export function findDifferingPath(
   const tag = getTypeTag(left);
   if (typeof left !== 'object' || left === null || typeof right !== 'object' || tag !== getTypeTag(right))
     return [];
+  // A codec that does not know the class returns an empty object, which has the same fields.
+  if (hasFields(left) && hasOnlyHiddenState(left) && !hasOnlyHiddenState(right as object)) return [];
   // A codec may support cycles.
   if (compared.get(left) === right) return undefined;
   compared.set(left, right);

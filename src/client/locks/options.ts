@@ -88,5 +88,6 @@ export function parseLockOptions(
       `ttlMs must be a whole number of milliseconds from ${SHORTEST_TTL_MS} to ${LONGEST_TTL_MS}`,
     );
   if (!(waitMs >= 0)) throw new QuoinError('WRONG_ARGUMENTS', 'waitMs must be a number of milliseconds');
-  return { ttlMs, waitMs, signal: options.signal ?? new AbortController().signal };
+  // Text from an environment variable would be appended to the time instead of added to it.
+  return { ttlMs, waitMs: Number(waitMs), signal: options.signal ?? new AbortController().signal };
 }

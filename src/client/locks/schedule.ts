@@ -8,6 +8,7 @@
  */
 
 import { asError, QuoinError } from '../../base/errors.js';
+import { checkCallback } from '../bucket/arguments.js';
 import type { Bucket, Bytes } from '../bucket/bucket.js';
 import { LAST_RUN_SUFFIX } from '../bucket/derived-keys.js';
 import { quoteKeyText } from '../bucket/key-errors.js';
@@ -76,6 +77,11 @@ export class Schedule implements ScheduledJob {
     const { runs = 'at-least-once', timeZone = 'UTC', signal } = options;
     if (runs !== 'at-least-once' && runs !== 'at-most-once')
       throw new QuoinError('WRONG_ARGUMENTS', 'runs must be at-least-once or at-most-once');
+    // All jobs without a name would share one record, and only one of them would run.
+    if (name === undefined || name === null) throw new QuoinError('WRONG_ARGUMENTS', 'a job needs a name');
+    checkCallback('a job', job);
+    if (options.maxDelayMs === null || !((options.maxDelayMs ?? 0) >= 0))
+      throw new QuoinError('WRONG_ARGUMENTS', 'maxDelayMs must be a number of milliseconds');
     this.#locks = locks;
     this.#settledMs = this.#nowMs;
     this.#lastRun = new LastRun(bucket, name, (error) => this.#report(error));

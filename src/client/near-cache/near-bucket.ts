@@ -13,7 +13,7 @@ import {
 } from '../bucket/bucket.js';
 import { BucketHandle } from '../bucket/bucket-handle.js';
 import type { KeyCallArguments, KeyCallName, KeyCallResult } from '../bucket/bucket-transport.js';
-import type { Changes, WatchOptions } from '../bucket/changes.js';
+import type { ChangeIterator, WatchOptions } from '../bucket/changes.js';
 import type { CollectionCommand } from '../collections/command.js';
 import type { LockQueues } from '../locks/lock-queue.js';
 import type { JobOptions, ScheduledJob } from '../locks/options.js';
@@ -129,6 +129,7 @@ export class NearBucket extends BucketHandle {
   ): Promise<Result> {
     const bucket = {
       name: this.name,
+      storeIdentity: this.storeIdentity,
       clock: this.clock,
       getEntry: (key: Bytes, reading?: ReadOptions) => this.#source.getEntry(key, reading),
       commit: (steps: readonly TransactionStep[], choice: ChangeOptions) => this.commit(steps, choice),
@@ -147,8 +148,12 @@ export class NearBucket extends BucketHandle {
     return this.#invalidate(command.key, () => this.#source.runCommand(command, options));
   }
 
-  override watch(options?: WatchOptions): Changes {
+  override watch(options?: WatchOptions): ChangeIterator {
     return this.#source.watch(options);
+  }
+
+  override get storeIdentity(): object {
+    return this.#source.storeIdentity;
   }
 
   override get lockQueues(): LockQueues {

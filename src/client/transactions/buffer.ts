@@ -9,6 +9,7 @@
 import { QuoinError } from '../../base/errors.js';
 import { toExpiryDate } from '../../base/expiry-date.js';
 import { LIMITS } from '../../base/limits.js';
+import { checkSum } from '../bucket/arguments.js';
 import { type Bytes, copyToBuffer, type Entry } from '../bucket/bucket.js';
 import { quoteKeyText, toKeyText } from '../bucket/key-errors.js';
 import type { CommandArg } from '../collections/collection-key.js';
@@ -43,6 +44,11 @@ export class TransactionBuffer {
     return [...this.#keys.values()].filter((step) => step.expected !== undefined || isWritingStep(step));
   }
 
+  /** Returns whether the run has requested the key from the cluster, so that the commit checks its version. */
+  hasRead(key: Buffer): boolean {
+    return this.#keys.get(key.toString('latin1'))?.fetched !== undefined;
+  }
+
   read(key: Bytes): Promise<TransactionEntry | undefined> {
     return this.#enqueue(key, (step) => this.#readCurrent(step));
   }
@@ -71,6 +77,7 @@ export class TransactionBuffer {
           `value is not an integer or out of range (key ${quoteKeyText(step.key)})`,
           { key: toKeyText(step.key) },
         );
+      checkSum(Number(sum), step.key, 'not written');
       await this.#put(step, Buffer.from(String(sum)), entry === undefined ? ttlMs : 'keep');
       return Number(sum);
     });

@@ -6,28 +6,33 @@
  */
 import { QuoinError } from '../../base/errors.js';
 import { computeSlot } from '../../base/slots.js';
-import { checkBucketOptions } from '../bucket/arguments.js';
+import { checkBucketOptions, checkCallback } from '../bucket/arguments.js';
 import type { Bucket, ChangeOptions } from '../bucket/bucket.js';
-import { hasErrorCode, quoteKeyText } from '../bucket/key-errors.js';
+import { hasErrorCode, quoteKeyText, toKeyText } from '../bucket/key-errors.js';
 import { isTransientError } from '../locks/lease.js';
 import { abortableDelay, unlessAborted } from '../signals.js';
 import type { ApplicationClock } from '../timers.js';
 import { TransactionBuffer } from './buffer.js';
 import { ConflictQueue, type KeyReservation } from './conflict-queue.js';
 import { createTransactionHandle } from './handle.js';
+import { type BucketIdentity, isReadByEnclosingRun, TrackedRun } from './outer-writes.js';
 import { isWritingStep, type TransactionStep } from './step.js';
 import type { Transaction } from './types.js';
 
 const MAX_RUNS = 100;
+/** A callback may write through the outer handle once, as to create a missing key, and succeed at its next run. */
+const MAX_SELF_CONFLICTS = 3;
 const MAX_BACKOFF_MS = 100;
 const MAX_NAMED_KEYS = 3;
 const CONFLICT = Symbol('conflict');
 /** All clients and nodes of a process share the queue, since they usually reach the same cluster. */
 const QUEUE = new ConflictQueue();
+/** Tracking has a cost, so a process tracks only this many first runs, which shows a mistake in development, and all reruns. */
+let firstRunsToTrack = 100;
 
 export type TransactionWork<Result> = (tx: Transaction) => Result | Promise<Result>;
 
-export interface TransactionalBucket extends Pick<Bucket, 'name' | 'getEntry'> {
+export interface TransactionalBucket extends BucketIdentity, Pick<Bucket, 'getEntry'> {
   readonly clock: ApplicationClock;
   /** Applies all steps atomically. Resolves to false if a key does not have the expected version. */
   commit(steps: readonly TransactionStep[], options: ChangeOptions): Promise<boolean>;
@@ -45,6 +50,18 @@ function explainCrossSlot(steps: readonly TransactionStep[]): QuoinError {
   );
 }
 
+function explainSelfConflict(key: Buffer): QuoinError {
+  return new QuoinError(
+    'CONDITION_FAILED',
+    `the transaction conflicts with itself: its callback reads key ${quoteKeyText(key)}, and writes it through the outer handle or a nested transaction instead of tx; each run has applied that write`,
+    {
+      key: toKeyText(key),
+      remedy: 'Write through tx, and pass it to the functions that the callback calls.',
+      hasTakenEffect: true,
+    },
+  );
+}
+
 class TransactionRunner<Result> {
   readonly #bucket: TransactionalBucket;
   readonly #work: TransactionWork<Result>;
@@ -53,6 +70,8 @@ class TransactionRunner<Result> {
   /** The keys that the latest run has read. */
   #reads: readonly TransactionStep[] = [];
   #reservation: KeyReservation | undefined;
+  /** The latest run, if it was tracked. */
+  #tracked: TrackedRun | undefined;
 
   constructor(bucket: TransactionalBucket, work: TransactionWork<Result>, options: ChangeOptions) {
     this.#bucket = bucket;
@@ -62,11 +81,12 @@ class TransactionRunner<Result> {
   }
 
   async run(): Promise<Result> {
+    let selfConflicts = 0;
     for (let run = 0; run < MAX_RUNS; run++) {
       let isOutage = false;
       try {
         if (run > 0) await this.#waitForKeys(run);
-        const result = await this.#runOnce();
+        const result = await this.#runOnce(run > 0 || firstRunsToTrack-- > 0);
         if (result !== CONFLICT) return result;
       } catch (error) {
         isOutage = isTransientError(error);
@@ -74,6 +94,10 @@ class TransactionRunner<Result> {
       } finally {
         this.#reservation?.release(isOutage);
       }
+      const overwritten =
+        this.#tracked && (await unlessAborted(this.#tracked.findOverwrittenKey(), this.#signal));
+      if (overwritten === undefined) selfConflicts = 0;
+      else if (++selfConflicts === MAX_SELF_CONFLICTS) throw explainSelfConflict(overwritten);
     }
     const keys = this.#reads.slice(0, MAX_NAMED_KEYS).map(({ key }) => quoteKeyText(key));
     if (this.#reads.length > keys.length) keys.push('…');
@@ -81,7 +105,8 @@ class TransactionRunner<Result> {
       'CONDITION_FAILED',
       `others have changed what the transaction reads (${keys.join(', ')}), in each of ${MAX_RUNS} attempts`,
       {
-        remedy: 'Write these keys less often at the same time, or fewer of them in one transaction.',
+        remedy:
+          'Write these keys less often at the same time, or fewer of them in one transaction. The callback itself must write only through tx.',
       },
     );
   }
@@ -94,13 +119,14 @@ class TransactionRunner<Result> {
     await unlessAborted(this.#reservation.granted, this.#signal);
   }
 
-  async #runOnce(): Promise<Result | typeof CONFLICT> {
+  async #runOnce(isTracked: boolean): Promise<Result | typeof CONFLICT> {
     this.#signal.throwIfAborted();
     const { signal } = this.#options;
     const buffer = new TransactionBuffer((key) => this.#bucket.getEntry(key, { signal }), this.#bucket.clock);
+    this.#tracked = isTracked ? new TrackedRun(this.#bucket, buffer) : undefined;
     let result: Result;
     try {
-      result = await this.#callWork(buffer);
+      result = await (this.#tracked?.track(() => this.#callWork(buffer)) ?? this.#callWork(buffer));
     } catch (error) {
       if (this.#signal.aborted || isTransientError(error) || !(await this.#haveReadsChanged())) throw error;
       return CONFLICT;
@@ -155,7 +181,10 @@ class TransactionRunner<Result> {
   }
 
   #toQueueKeys(steps: readonly TransactionStep[]): string[] {
-    return steps.map(({ key }) => `${this.#bucket.name} ${key.toString('latin1')}`);
+    // A nested transaction must not queue behind the run that waits for it.
+    return steps
+      .filter(({ key }) => !isReadByEnclosingRun(this.#bucket, key))
+      .map(({ key }) => `${this.#bucket.name} ${key.toString('latin1')}`);
   }
 }
 
@@ -166,5 +195,6 @@ export function runTransaction<Result>(
   options: ChangeOptions,
 ): Promise<Result> {
   checkBucketOptions('transaction', options);
+  checkCallback('the work of a transaction', work);
   return new TransactionRunner(bucket, work, options).run();
 }

@@ -98,7 +98,7 @@ export class RequestWriter {
     const end = this.#length + countDigits(value);
     for (let at = end - 1; at >= this.#length; at--) {
       const shorter = Math.floor(rest / 10);
-      this.#buffer[at] = ZERO + rest - shorter * 10;
+      this.#buffer[at] = ZERO + (rest - shorter * 10);
       rest = shorter;
     }
     this.#length = end;

@@ -78,15 +78,18 @@ describe('the documentation', () => {
     }
   });
 
-  test('shows programs with collections that print what their comments say', async () => {
-    const codes = programsIn('docs/develop/collections.md', 'quoin');
-    expect(codes.length).toBeGreaterThan(0);
-    for (const code of codes) {
-      const printed = [...code.matchAll(/console\.log\(.*; \/\/ (.*\n)/g)].map(([, line]) => line).join('');
-      const program = await run(code);
-      expect([await end(program), program.output()]).toEqual([0, printed]);
-    }
-  });
+  test.each(['collections', 'json'])(
+    'shows programs in %s.md that print what their comments say',
+    async (name) => {
+      const codes = programsIn(`docs/develop/${name}.md`, 'quoin');
+      expect(codes.length).toBeGreaterThan(0);
+      for (const code of codes) {
+        const printed = [...code.matchAll(/console\.log\(.*; \/\/ (.*\n)/g)].map(([, line]) => line).join('');
+        const program = await run(code.replace("'./data'", JSON.stringify(directory)));
+        expect([await end(program), program.output()]).toEqual([0, printed]);
+      }
+    },
+  );
 });
 
 describe('a cluster in this process', () => {

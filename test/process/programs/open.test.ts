@@ -4,6 +4,7 @@ import { symlinkSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
+import { z } from 'zod';
 import { cleanUp, end, newDirectory, quoin, ROOT, run } from '../../support/processes/applications.js';
 import { runIn } from '../../support/processes/installation.js';
 import { requireTools } from '../../support/tools.js';
@@ -108,4 +109,34 @@ test('a wrong location or option is named', async () => {
   await expect(quoin.open(undefined as never)).rejects.toThrow('not undefined');
   await expect(quoin.open('postgres://127.0.0.1/db')).rejects.toThrow('redis://');
   await expect(quoin.open(newDirectory(), { bucket: [] } as object)).rejects.toThrow('buckets');
+});
+
+test('a typed watch resumes behind an invalid value, and misses no valid one of its snapshot or transaction', async () => {
+  await using store = await quoin.open(newDirectory());
+  const bucket = store.bucket();
+  const write = (prefix: string): Promise<unknown> =>
+    bucket.transaction((tx) => ['1', 'old', '2', 'older', '3'].map((value) => tx.set(prefix + value, value)));
+  await write('snapshot');
+  const [valid, invalid]: [string[], string[]] = [[], []];
+  let after = '0';
+  for (let resumes = 0; resumes < 5 && !valid.includes('end'); resumes++) {
+    try {
+      for await (const { type, key } of bucket.json(z.number()).watch({ after })) {
+        if (type === 'put' && valid.push(key) === 3) await write('commit').then(() => bucket.set('end', '0'));
+        if (key === 'end') break;
+      }
+    } catch (error) {
+      if (!(error instanceof quoin.InvalidValueError)) throw error;
+      invalid.push(...[error, ...error.others!].map(({ raw }) => raw));
+      after = error.position!;
+    }
+  }
+  expect(valid.sort().join()).toBe('commit1,commit2,commit3,end,snapshot1,snapshot2,snapshot3');
+  expect(invalid.sort()).toEqual(['old', 'old', 'older', 'older']);
+
+  using changes = bucket.json(z.number(), { onInvalid: ({ raw }) => invalid.push(raw) }).watch();
+  await changes.begun;
+  await bucket.set('key', 'oldest');
+  await bucket.set('key', '4');
+  expect([(await changes.next()).value.value, invalid.at(-1)]).toEqual([4, 'oldest']);
 });

@@ -1,0 +1,79 @@
+/**
+ * Lets loops and batches continue past values that miss their schema.
+ *
+ * Invariant: a value is skipped only if `onInvalid` has received it, or its loop or batch rejects.
+ */
+import { LIMITS } from '../../base/limits.js';
+import { untilAborted } from '../signals.js';
+import { InvalidValueError } from './invalid-value-error.js';
+import type { JsonOptions } from './options.js';
+
+/** Says where in its key a value is, and whether the read has changed the key. */
+export type ValueOrigin = Pick<InvalidValueError, 'field' | 'index' | 'id' | 'position'> & {
+  readonly effect?: 'removed' | 'pending';
+};
+
+type InvalidHandler = JsonOptions['onInvalid'];
+
+/** Passes the error of an invalid value to the handler. Rejects with any other error, and if there is no handler. */
+export async function reportInvalid(error: unknown, onInvalid: InvalidHandler): Promise<undefined> {
+  if (onInvalid === undefined || !(error instanceof InvalidValueError)) throw error;
+  await onInvalid(error);
+}
+
+/** Holds back the errors that no handler takes, until the valid values have been delivered. */
+export class InvalidValues {
+  readonly #onInvalid: InvalidHandler;
+  readonly #errors: InvalidValueError[] = [];
+
+  constructor(onInvalid: InvalidHandler) {
+    this.#onInvalid = onInvalid ?? ((error) => this.#keep(error));
+  }
+
+  /** Rejects with an error that is not about an invalid value. */
+  add(error: unknown): Promise<undefined> {
+    return reportInvalid(error, this.#onInvalid);
+  }
+
+  throwIfAny(details?: Pick<InvalidValueError, 'entries'>): void {
+    const first = this.#errors.shift();
+    if (first !== undefined) throw Object.assign(first, { others: this.#errors.splice(0) }, details);
+  }
+
+  #keep(error: InvalidValueError): void {
+    if (this.#errors.length <= LIMITS.maxOtherInvalidValues) this.#errors.push(error);
+  }
+}
+
+/** Yields the valid values of a finite loop, `limit` at most. Without a handler, the loop rejects when it ends or is left. */
+export async function* decodePages<Item, Value>(
+  pages: AsyncIterable<Iterable<Item>>,
+  decode: (item: Item) => Value | Promise<Value>,
+  onInvalid: InvalidHandler,
+  signal: AbortSignal | undefined,
+  limit = Number.POSITIVE_INFINITY,
+): AsyncGenerator<Value> {
+  const invalid = new InvalidValues(onInvalid);
+  let count = 0;
+  let hasFailed = false;
+  try {
+    for await (const page of pages)
+      for (const item of untilAborted(page, signal)) {
+        let value: Value;
+        try {
+          value = await decode(item);
+        } catch (error) {
+          await invalid.add(error);
+          continue;
+        }
+        yield value;
+        if (++count >= limit) return;
+      }
+  } catch (error) {
+    hasFailed = true;
+    throw error;
+  } finally {
+    // Another error comes first, because this one would say that all valid values were delivered.
+    if (!hasFailed) invalid.throwIfAny();
+  }
+}
