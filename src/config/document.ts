@@ -14,9 +14,9 @@ import {
   LineCounter,
   type Node,
   type Pair,
-  parse,
   parseAllDocuments,
   parseDocument,
+  visit,
   type YAMLMap,
 } from 'yaml';
 import { QuoinError } from '../base/errors.js';
@@ -35,7 +35,29 @@ export function formatPath(path: Path): string {
 
 const SEPARATE = 'Write --- on a line of its own between two documents.';
 
+const QUOTE_VARIABLE = `Between braces or brackets a variable needs quotes: "\${NAME}".`;
+
+/** These tags leave a scalar as it is written. Others, such as `!env` or `!vault`, ask for a conversion that would not happen. */
+const PLAIN_TAG = /^(!|tag:yaml\.org,2002:(str|int|float|bool|null|merge))$/;
+const UNKNOWN_TAG = `YAML tags are not supported; quote a value that begins with !, and write a variable as \${NAME}`;
+
 const FORBIDDEN_KEYS = new Set(['__proto__', 'constructor', 'prototype']);
+
+/** Parses a file for a command that writes it again. Its scalars stay text, so that a password such as 007 does not become 7. */
+export function parseAsWritten(text: string): Document {
+  return parseDocument(normalText(text), AS_WRITTEN);
+}
+
+/** Returns the offset of the first scalar with a tag that is not plain. */
+function findUnknownTag(document: Document): number | undefined {
+  let offset: number | undefined;
+  visit(document, {
+    Scalar(_key, { tag, range }) {
+      if (tag !== undefined && !PLAIN_TAG.test(tag)) offset ??= range?.[0];
+    },
+  });
+  return offset;
+}
 
 export class ConfigurationSource {
   readonly #fileName: string;
@@ -45,16 +67,27 @@ export class ConfigurationSource {
   #value: unknown;
 
   /** Throws CONFIG_INVALID with the line when the document is not valid YAML. */
-  private constructor(document: Document, lines: LineCounter, fileName: string, isOneOfMany = false) {
+  private constructor(
+    text: string,
+    document: Document,
+    lines: LineCounter,
+    fileName: string,
+    isOneOfMany = false,
+  ) {
     this.#fileName = fileName;
     this.#lines = lines;
     const error = document.errors[0];
     if (error !== undefined) {
       const line = this.#lines.linePos(error.pos[0]).line;
-      const remedy = isOneOfMany && error.code === 'DUPLICATE_KEY' ? SEPARATE : undefined;
+      const isVariable = normalText(text).startsWith('${', error.pos[0] - 1);
+      const isJoined = isOneOfMany && error.code === 'DUPLICATE_KEY';
+      const remedy = isVariable ? QUOTE_VARIABLE : isJoined ? SEPARATE : undefined;
       const message = `${fileName}:${line}: ${firstLine(error.message)}`;
       throw new QuoinError('CONFIG_INVALID', message, { remedy });
     }
+    const tagged = findUnknownTag(document);
+    if (tagged !== undefined)
+      throw new QuoinError('CONFIG_INVALID', `${fileName}:${lines.linePos(tagged).line}: ${UNKNOWN_TAG}`);
     this.#root = document.contents;
     try {
       this.#value = document.toJS() ?? {};
@@ -68,7 +101,7 @@ export class ConfigurationSource {
   static fromText(text: string, fileName: string): ConfigurationSource {
     const lineCounter = new LineCounter();
     const document = parseDocument(normalText(text), { lineCounter, ...AS_WRITTEN });
-    return new ConfigurationSource(document, lineCounter, fileName);
+    return new ConfigurationSource(text, document, lineCounter, fileName);
   }
 
   /** Parses a text with several documents, separated by `---` lines. Empty documents are skipped. Throws like `fromText`. */
@@ -76,7 +109,7 @@ export class ConfigurationSource {
     const lineCounter = new LineCounter();
     const parsed = parseAllDocuments(normalText(text), { lineCounter, ...AS_WRITTEN });
     return (Array.isArray(parsed) ? parsed : [])
-      .map((document) => new ConfigurationSource(document, lineCounter, fileName, true))
+      .map((document) => new ConfigurationSource(text, document, lineCounter, fileName, true))
       .filter(({ value }) => value !== '');
   }
 
@@ -108,9 +141,13 @@ export class ConfigurationSource {
         'CONFIG_INVALID',
         `--set ${assignment}: must be key=value, such as cluster.replicas=3`,
       );
+    const document = parseDocument(assignment.slice(separator + 1), { ...AS_WRITTEN, logLevel: 'error' });
+    if (findUnknownTag(document) !== undefined)
+      throw new QuoinError('CONFIG_INVALID', `--set ${key}: ${UNKNOWN_TAG}`);
     let value: unknown;
     try {
-      value = parse(assignment.slice(separator + 1), { ...AS_WRITTEN, logLevel: 'error' }) ?? '';
+      if (document.errors[0] !== undefined) throw document.errors[0];
+      value = document.toJS() ?? '';
     } catch (cause) {
       const reason = cause instanceof Error ? firstLine(cause.message) : String(cause);
       throw new QuoinError('CONFIG_INVALID', `--set ${assignment}: the value is no YAML: ${reason}`, {
@@ -169,6 +206,12 @@ function withValueAt(
   const part = path[depth];
   if (part === undefined) return value;
   if (typeof part === 'number') {
+    // The new list would drop the other items of the text.
+    if (typeof target === 'string' && /,|^\$\{/.test(target))
+      throw new QuoinError(
+        'CONFIG_INVALID',
+        `--set ${assignment}: ${formatPath(path.slice(0, depth))} is written as one text; set the whole list`,
+      );
     const list: unknown[] = Array.isArray(target) ? [...(target as readonly unknown[])] : [];
     if (part > list.length)
       throw new QuoinError(

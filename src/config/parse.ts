@@ -1,12 +1,12 @@
 /**
- * Turns text into a `NodeConfiguration`, in stages: YAML, the schema's rules, features that this version lacks, and the rules
+ * Turns text into a `NodeConfiguration`, in stages: YAML, variables, the schema's rules, features that this version lacks, and the rules
  * between keys. Every error names the location (file and line, or `--set`), the key, the rule and, where one is known, the
  * likely fix. All errors of a stage are reported together.
  */
 
 import { invariant, QuoinError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
-import { formatAddress, isLoopbackHost, isWildcardHost, parseAddress } from '../base/network/address.js';
+import { formatAddress, isDialableHost, isLoopbackHost, parseAddress } from '../base/network/address.js';
 import { DEFAULT_ENGINE, ENGINE_CHOICE, type EngineKind, isEngine } from '../engine/engines.js';
 import type { TlsConfiguration } from '../security/node-tls.js';
 import { holdsReplication, isTopology } from '../topology/names.js';
@@ -25,6 +25,7 @@ import {
 } from './types.js';
 import { formatDuration } from './units.js';
 import { unsupportedInConfiguration } from './unsupported.js';
+import { expandVariables } from './variables.js';
 
 /** A follower must miss at least this many heartbeats before it replaces the leader. */
 const MIN_HEARTBEATS = 3;
@@ -47,7 +48,9 @@ export function parseConfiguration(
       )
     : ConfigurationSource.fromText(text, fileName);
   for (const assignment of overrides) source.override(assignment);
-  const configuration = buildConfiguration(source, choice);
+  const { value, issues } = expandVariables(source.value);
+  if (issues.length > 0) throw invalid(source, issues);
+  const configuration = buildConfiguration(source, value, choice);
   return hasShardsAlone
     ? { ...configuration, cluster: { ...configuration.cluster, hasShardsAlone } }
     : configuration;
@@ -55,18 +58,22 @@ export function parseConfiguration(
 
 /**
  * Checks a configuration that is given as a value, with the keys and rules of the file. Errors name `origin` instead of the
- * file. Throws CONFIG_INVALID.
+ * file. Variables are not expanded. Throws CONFIG_INVALID.
  */
 export function checkConfiguration(value: unknown, origin: string): NodeConfiguration {
-  return buildConfiguration(ConfigurationSource.fromValue(value, origin));
+  return buildConfiguration(ConfigurationSource.fromValue(value, origin), value);
 }
 
-function buildConfiguration(source: ConfigurationSource, choice?: NodeSelection): NodeConfiguration {
-  const parsed = configurationSchema.safeParse(source.value);
-  if (!parsed.success) throw invalid(source, toIssues(parsed.error, configurationSchema, source.value));
+function buildConfiguration(
+  source: ConfigurationSource,
+  value: unknown,
+  choice?: NodeSelection,
+): NodeConfiguration {
+  const parsed = configurationSchema.safeParse(value);
+  if (!parsed.success) throw invalid(source, toIssues(parsed.error, configurationSchema, value));
   const unsupported = unsupportedInConfiguration(parsed.data);
   if (unsupported.length > 0) throw invalid(source, unsupported);
-  const { document, issues } = applyShards(parsed.data, source.value, choice, source.fileName);
+  const { document, issues } = applyShards(parsed.data, value, choice, source.fileName);
   if (issues.length > 0) throw invalid(source, issues);
   const configuration = fromDocument(document, source.fileName, choice?.engine);
   const relations = checkRelations(document, configuration);
@@ -82,7 +89,7 @@ function invalid(source: ConfigurationSource, issues: readonly ConfigIssue[]): Q
 function advertisedHost(document: ConfigurationDocument): string {
   if (document.advertise !== undefined) return document.advertise;
   const host = parseAddress(document.listen.grpc)?.host ?? '127.0.0.1';
-  return isWildcardHost(host) ? '127.0.0.1' : host;
+  return isDialableHost(host) ? host : '127.0.0.1';
 }
 
 function fromDocument(

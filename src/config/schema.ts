@@ -10,7 +10,7 @@ import { parseUser } from '../access/rules.js';
 import { DEFAULT_RULES, DEFAULT_USER, isUserName, PASSWORD_HASH } from '../access/user.js';
 import { KEY_MAPPINGS } from '../base/key-mapping.js';
 import { LIMITS } from '../base/limits.js';
-import { formatAddress, normalizeHost, parseAddress } from '../base/network/address.js';
+import { formatAddress, isDialableHost, normalizeHost, parseAddress } from '../base/network/address.js';
 import { SLOT_COUNT } from '../base/slots.js';
 import { DEFAULT_ENGINE, ENGINES } from '../engine/engines.js';
 import { REPLICATIONS } from '../keyspace/replication-kinds/index.js';
@@ -24,6 +24,11 @@ import {
   FIRST_BUCKETS,
 } from './types.js';
 import { formatDuration, formatSize, parseDurationMs, parseSizeBytes } from './units.js';
+
+/** In many languages `10.000` is ten thousand, so it is not read as the whole number 10. */
+function hasThousandsDot(value: unknown): boolean {
+  return typeof value === 'string' && /^[1-9]\d{0,2}\.000$/.test(value.trim());
+}
 
 function duration(range: { readonly minMs: number; readonly maxMs: number }) {
   return z
@@ -50,7 +55,7 @@ function duration(range: { readonly minMs: number; readonly maxMs: number }) {
 function size(range: { readonly minBytes: number; readonly maxBytes: number }) {
   return z.union([z.string(), z.number()]).transform((value, context) => {
     const sizeBytes = parseSizeBytes(String(coerceNumber(value)));
-    if (sizeBytes === undefined) {
+    if (sizeBytes === undefined || hasThousandsDot(value)) {
       context.addIssue({ code: 'custom', message: 'must be a size such as 100b, 64kb, 128mb or 1gb' });
       return z.NEVER;
     }
@@ -100,7 +105,7 @@ function text(wanted: string) {
 function integer(min: number, max: number) {
   const message = `must be a whole number from ${min} to ${max}`;
   return z.preprocess(
-    coerceNumber,
+    (value) => (max >= 1000 && hasThousandsDot(value) ? value : coerceNumber(value)),
     z
       .int({ error: () => message })
       .min(min, { error: message })
@@ -320,7 +325,12 @@ export const configurationSchema = z.strictObject({
       grpc: address.default('127.0.0.1:9001'),
     })
     .prefault({}),
-  advertise: host.optional(),
+  advertise: host
+    .refine(isDialableHost, {
+      error:
+        'must be a host by which others reach this node, such as 10.0.0.1; 0.0.0.0 and :: belong in listen',
+    })
+    .optional(),
   cluster: z
     .strictObject({
       name: name('a cluster name', 64).default('quoin'),
@@ -359,7 +369,7 @@ export const configurationSchema = z.strictObject({
   storage: z
     .strictObject({
       sync: enumSetting(['always', 'interval', 'never']).default('always'),
-      mirrorDir: text('a path').optional(),
+      mirrorDir: text('a path').min(1, { error: 'must not be empty' }).optional(),
       checkpointInterval: duration({ minMs: 100, maxMs: ONE_DAY_MS }).default(60_000),
       scrubInterval: z
         .preprocess(

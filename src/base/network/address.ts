@@ -65,6 +65,16 @@ export function isWildcardHost(host: string): boolean {
   return host === '0.0.0.0' || host === '::' || host === '0';
 }
 
+/**
+ * Returns whether a normalized host can name a machine. No spelling of a wildcard does, nor an IPv4 address with a part above 255,
+ * nor a lone port, which the resolver reads as an address in 0.0.0.0/8.
+ */
+export function isDialableHost(host: string): boolean {
+  if (host.includes(':')) return host !== '::' && host !== '::ffff:0:0';
+  const url = `http://${host}`;
+  return URL.canParse(url) ? !/^0(\.\d+){3}$/.test(new URL(url).hostname) : !/^\d+(\.\d*)+$/.test(host);
+}
+
 /** True for hosts that always mean the dialling machine itself. */
 export function isLoopbackHost(host: string): boolean {
   return host === 'localhost' || host === '::1' || /^127\.\d+\.\d+\.\d+$/.test(host);

@@ -165,6 +165,7 @@ export function addStartCommand(program: Command, context: CliContext): void {
     .option(
       '--join <addresses>',
       'add this node to the running cluster of these nodes: host:port where they listen for their peers',
+      (text: string, before?: string) => (before === undefined ? text : `${before},${text}`),
     )
     .option(
       '--token <token>',

@@ -4,7 +4,7 @@ import { resolve } from 'node:path';
 import type { Command } from 'commander';
 import { asError, QuoinError } from '../../base/errors.js';
 import { formatAddress, isLoopbackHost, parseAddress } from '../../base/network/address.js';
-import { parseConfiguration } from '../../config/index.js';
+import { decodeText, parseConfiguration } from '../../config/index.js';
 import { type CliContext, type CliIo, printJson, printLine } from '../io.js';
 
 const EXAMPLES = `
@@ -26,7 +26,7 @@ interface SupervisorOptions {
 
 function readConfiguration(path: string) {
   try {
-    return parseConfiguration(readFileSync(path, 'utf8'), path);
+    return parseConfiguration(decodeText(readFileSync(path), path), path);
   } catch (cause) {
     if (cause instanceof QuoinError) throw cause;
     throw new QuoinError('USAGE', `--config: cannot read ${path}: ${asError(cause).message}`, { cause });

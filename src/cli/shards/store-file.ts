@@ -5,10 +5,11 @@
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
-import { parse, parseDocument, stringify } from 'yaml';
+import { stringify } from 'yaml';
 import { asObject } from '../../base/encoding/json-values.js';
 import { asError, QuoinError } from '../../base/errors.js';
 import { splitAddress } from '../../base/network/address.js';
+import { parseAsWritten } from '../../config/document.js';
 import {
   decodeText,
   formatShardFile,
@@ -69,7 +70,7 @@ export class ShardedStoreFile {
   textWith(added: readonly ShardDescription[]): string {
     if (!this.isNodeConfiguration)
       return `${this.#text.replace(/(\s|---)*$/, '')}\n---\n${formatShardFile(added, this.shards.length)}`;
-    const document = parseDocument(this.#text);
+    const document = parseAsWritten(this.#text);
     for (const shard of added) document.addIn(['cluster', 'shards'], document.createNode(shard));
     return document.toString();
   }
@@ -82,7 +83,7 @@ export class ShardedStoreFile {
   /** Returns the text with only the first `count` shards, which keep their formatting. */
   textOfFirst(count: number): string {
     if (!this.isNodeConfiguration) return truncateShardFile(this.#text, this.path, count);
-    const document = parseDocument(this.#text);
+    const document = parseAsWritten(this.#text);
     for (let index = this.shards.length - 1; index >= count; index--)
       document.deleteIn(['cluster', 'shards', index]);
     return document.toString();
@@ -114,7 +115,7 @@ export class ShardedStoreFile {
     const directory = loadConfiguration(this.path, []).configuration.security?.tls?.authority;
     if (directory === undefined) return new Map();
     const authority = new Authority(directory);
-    const shared = asObject(parse(this.#text));
+    const shared = asObject(parseAsWritten(this.#text).toJS());
     const { tls, ...security } = asObject(shared.security);
     const { authority: _, key: __, ...common } = asObject(tls);
     const made = listShardNodes(shards).filter(({ id }) => ids.includes(id));

@@ -69,6 +69,23 @@ function findIneffectiveSettings({ node, cluster }: NodeConfiguration): readonly
     : [];
 }
 
+/** Other programs replace these: `$NAME`, `${NAME:-default}`, `$(NAME)`, `{{ name }}`, and YAML's words for no value. */
+const PLACEHOLDER = /^(\$[A-Z_][A-Z\d_]*|\$\(.+\)|\{\{.+\}\}|null|~)$|\$\{.+\}/;
+
+/** Such a text is a valid secret, so it gets only a warning. */
+function findPlaceholderSecrets({ security, slack }: NodeConfiguration): readonly string[] {
+  const passwords = (security?.users ?? []).map(({ password }, index) => ({
+    key: `security.users[${index}].password`,
+    secret: password,
+  }));
+  return [...passwords, { key: 'slack.signingSecret', secret: slack?.signingSecret }]
+    .filter(({ secret = '' }) => PLACEHOLDER.test(secret))
+    .map(
+      ({ key }) =>
+        `${key} looks like a placeholder, but is used as written: only a whole value \${NAME} is replaced`,
+    );
+}
+
 /** Throws CONFIG_INVALID. Without a file the defaults apply. */
 export function loadConfiguration(
   file: string | undefined,
@@ -89,6 +106,10 @@ export function loadConfiguration(
         : { storage: { ...storage, mirrorDir: paths.read('storage.mirrorDir', mirrorDir) } }),
       ...(security === undefined ? {} : { security: resolveSecurityPaths(file ?? '', security, paths) }),
     },
-    warnings: [...paths.warnings, ...findIneffectiveSettings(configuration)],
+    warnings: [
+      ...paths.warnings,
+      ...findIneffectiveSettings(configuration),
+      ...findPlaceholderSecrets(configuration),
+    ],
   };
 }

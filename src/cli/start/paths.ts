@@ -59,6 +59,10 @@ function expandPath(path: string, key: string): string {
   return user === '' ? named : join(getHomeDirectory(key), named.slice(1));
 }
 
+/** These values are meant as a switch, a stream or a URL, or have kept the quotes of an env file. */
+const MISTAKEN_PATH =
+  /^(null|undefined|none|never|true|false|yes|no|on|off|stdout|stderr|-)$|^[a-z][a-z\d+]+:\/\/|^["'\s]|[\r\n]/i;
+
 /** Escapes a path for a configuration file. */
 export function escapePath(path: string): string {
   return path.replaceAll('$', '$$$$');
@@ -70,6 +74,19 @@ export class ConfiguredPaths {
 
   /** Resolves the path that is the value of `key`. Relative paths start at `directory`. */
   read(key: string, path: string, directory = '.'): string {
+    const expanded = this.#expand(key, path, directory);
+    if (!MISTAKEN_PATH.test(expanded) || existsSync(resolve(directory, expanded))) return expanded;
+    // The message omits the value, because a URL may contain a password.
+    throw new QuoinError(
+      'CONFIG_INVALID',
+      `${key}: must be a path, not a word such as off or null, a URL, or text with stray quotes or blanks`,
+      {
+        remedy: 'Leave the key out for its default, or begin the path with ./ if it is one.',
+      },
+    );
+  }
+
+  #expand(key: string, path: string, directory: string): string {
     if (!/^~|\$/.test(path)) return path;
     if (!existsSync(resolve(directory, path))) return expandPath(path, key);
     const kept = escapePath(path.startsWith('~') ? `./${path}` : path);
