@@ -205,6 +205,8 @@ export interface CommandDefinition {
    * (`store/machine/chunked-run.ts`).
    */
   readonly valueAfterKey?: number;
+  /** Overrides the flag `denyoom` where it depends on the arguments or the level (`needsSpace`). The arguments may be invalid. */
+  readonly mayGrow?: (args: readonly Buffer[], level: number) => boolean;
   /** Returns the bytes that follow-up commands will write, for which there must already be free space. */
   readonly announcedBytes?: (args: readonly Buffer[]) => number;
   /**
@@ -301,6 +303,7 @@ const ALL_FIELDS: object = {
   peeks: undefined,
   internal: undefined,
   valueAfterKey: undefined,
+  mayGrow: undefined,
   announcedBytes: undefined,
   estimateElements: undefined,
   estimateBytes: undefined,
@@ -333,4 +336,12 @@ export function defineCommand(fields: CommandFields): CommandDefinition {
     internal: since === undefined,
     inEventualBuckets,
   };
+}
+
+/** From this level on, a full bucket or disk accepts field expiries, the cleanup of consumer groups and lease renewals. */
+export const FULL_BUCKET_CLEANUP_LEVEL = 4;
+
+/** Returns whether a full bucket or disk rejects the command. */
+export function needsSpace(definition: CommandDefinition, args: readonly Buffer[], level: number): boolean {
+  return definition.mayGrow?.(args, level) ?? definition.flags.includes('denyoom');
 }

@@ -24,6 +24,8 @@ export interface KeySpace extends Undoable {
   get(key: Buffer): EngineRecord | undefined;
   /** The live record of any type, with its value as it is stored (`types/collections/stored-value.ts`), or undefined. */
   find(key: Buffer): EngineRecord | undefined;
+  /** Returns whether the key's value has this element or chunk. It changes nothing, and does not count as a use. */
+  ownsElement?(key: Buffer, elementKey: Buffer): boolean;
   /** Writes a string; `expiresAtMs` 0 = never. The command itself applies the bucket's default TTL (`defaultExpiryMs`). */
   put(key: Buffer, value: Buffer, expiresAtMs: number): void;
   /** Writes a value in its stored form. If the key holds a collection, the value must describe that same collection. */

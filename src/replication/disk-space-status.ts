@@ -22,7 +22,7 @@ export const UNLIMITED_DISK_SPACE: DiskSpaceStatus = {
   hasSpaceFor: () => true,
 };
 
-/** Returns whether the command can make stored data grow. Redis makes the same distinction for its memory. */
+/** Returns whether a command of an eventual bucket can make stored data grow, which never depends on its arguments. */
 export function needsDiskSpace(definition: CommandDefinition): boolean {
   return definition.flags.includes('denyoom');
 }

@@ -1,5 +1,6 @@
 /** A bucket or a disk that is full rejects only writes that need space which no dead key can give. */
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { THIS_RELEASE } from '../../src/base/levels.js';
 import type { Node } from '../../src/node/node.js';
 import { ClusterDiskSpace } from '../../src/recovery/disk-space/cluster-disk-space.js';
 import { DEFAULT_BUCKET, NodeWorld } from '../support/nodes/nodes.js';
@@ -9,10 +10,11 @@ import { evalWords } from '../support/nodes/trial-machine.js';
 const VALUE = 'v'.repeat(200);
 const MEMBERS = Array.from({ length: 20 }, (_, number) => String(number).padEnd(200));
 
-async function startNode() {
+async function startNode(release = THIS_RELEASE) {
   const world = new NodeWorld('full buckets', 1);
   const retention = { maxIdleMs: 0, maxMemoryBytes: 2 ** 20, eviction: 'noeviction' } as const;
   const [node] = (await world.startAll({
+    release,
     buckets: [{ ...DEFAULT_BUCKET, keys: 'together', retention }],
   })) as [Node];
   const run = (words: Word[]) => world.run(node, words);
@@ -60,4 +62,46 @@ test('a node with a full disk runs scripts that only delete', async () => {
   expect(await run(evalWords("return redis.call('set', KEYS[1], 1)", 'new'))).toMatch(/disks .* are full/);
   expect(await run(evalWords("return redis.call('del', KEYS[1])", 'ready'))).toBe(1);
   expect(await run(['DBSIZE'])).toBe(0);
+});
+
+test.each([
+  ['bucket', 4],
+  ['disk', 4],
+  ['bucket', 3],
+])('a full %s takes cleanups and renewals from level 4 on (%i)', async (full, highestLevel) => {
+  const { run, fill } = await startNode({ ...THIS_RELEASE, highestLevel });
+  await run(['HSET', 'h', 'f', 1]);
+  await run(['XGROUP', 'CREATE', 's', 'g', '$', 'MKSTREAM']);
+  const [fencingToken] = (await run(['quoin.lock', 'lock', 0, 60_000])) as [number];
+  onTestFinished(() => void vi.restoreAllMocks());
+  if (full === 'bucket') {
+    await fill('k');
+    for (let key = 0; key < 2000 && (await run(['SET', key, ''])) === '+OK'; key++);
+  } else {
+    vi.spyOn(ClusterDiskSpace.prototype, 'isLowAnywhere', 'get').mockReturnValue(true);
+    vi.spyOn(ClusterDiskSpace.prototype, 'hasFreeSpace').mockReturnValue(false);
+  }
+  const rejected = /^-OOM|disks .* are full/;
+  for (const line of [
+    'HSET h g 1',
+    'XGROUP CREATE s other $',
+    'XGROUP CREATECONSUMER s g c',
+    'quoin.lock other 0 1000',
+  ])
+    expect(await run(line.split(' ')), line).toMatch(rejected);
+  const cleanups: [Word[], unknown][] = [
+    [evalWords("return redis.call('hpexpire', KEYS[1], 90000, 'FIELDS', 1, 'f')", 'h'), [1]],
+    [['HEXPIRE', 'h', 100, 'FIELDS', 1, 'f'], [1]],
+    [
+      ['quoin.lock', 'lock', fencingToken, 60_000],
+      [fencingToken, 0],
+    ],
+    [['XGROUP', 'delconsumer', 's', 'g', 'c'], 0],
+    [['XGROUP', 'SETID', 's', 'g', 0], '+OK'],
+    [['XGROUP', 'DESTROY', 's', 'g'], 1],
+  ];
+  for (const [words, reply] of cleanups)
+    expect(await run(words), words.join(' ')).toEqual(
+      highestLevel < 4 ? expect.stringMatching(rejected) : reply,
+    );
 });

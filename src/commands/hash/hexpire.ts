@@ -1,9 +1,12 @@
 /** The commands that set or remove the expiry of hash fields. */
 
-import { type CommandDefinition, defineCommand } from '../definition.js';
+import { type CommandDefinition, defineCommand, FULL_BUCKET_CLEANUP_LEVEL } from '../definition.js';
 import { EX, EXAT, expiryOnOtherClock, PX, PXAT } from '../expiry-arguments.js';
 import { ONE_KEY } from '../shapes.js';
 import { checkFieldList, fieldExpiryCommand, persistFields } from './field-expiry.js';
+
+/** An expiry takes some space, but it is how a full bucket gets space back. */
+const mayGrow = (_args: readonly Buffer[], level: number): boolean => level < FULL_BUCKET_CLEANUP_LEVEL;
 
 /** HEXPIRE key seconds [NX | XX | GT | LT] FIELDS count field [field ...] */
 export const hexpire = defineCommand({
@@ -12,7 +15,8 @@ export const hexpire = defineCommand({
   name: 'hexpire',
   id: 216,
   arity: -6,
-  flags: ['write', 'denyoom', 'fast'],
+  flags: ['write', 'fast'],
+  mayGrow,
   category: 'hash',
   since: '7.4.0',
   summary: 'Sets the time to live of fields in seconds.',
@@ -27,7 +31,8 @@ export const hpexpire = defineCommand({
   name: 'hpexpire',
   id: 217,
   arity: -6,
-  flags: ['write', 'denyoom', 'fast'],
+  flags: ['write', 'fast'],
+  mayGrow,
   category: 'hash',
   since: '7.4.0',
   summary: 'Sets the time to live of fields in milliseconds.',
@@ -42,7 +47,8 @@ export const hexpireat = defineCommand({
   name: 'hexpireat',
   id: 218,
   arity: -6,
-  flags: ['write', 'denyoom', 'fast'],
+  flags: ['write', 'fast'],
+  mayGrow,
   category: 'hash',
   since: '7.4.0',
   summary: 'Sets the second at which fields expire.',
@@ -61,7 +67,8 @@ export const hpexpireat: CommandDefinition = defineCommand({
   name: 'hpexpireat',
   id: 219,
   arity: -6,
-  flags: ['write', 'denyoom', 'fast'],
+  flags: ['write', 'fast'],
+  mayGrow,
   category: 'hash',
   since: '7.4.0',
   summary: 'Sets the millisecond at which fields expire.',

@@ -7,7 +7,7 @@
 import { getLevel } from '../../base/levels.js';
 import { parseCount, quoteArg } from '../../keyspace/arguments.js';
 import { ErrorReply } from '../../keyspace/reply.js';
-import { defineCommand } from '../definition.js';
+import { defineCommand, FULL_BUCKET_CLEANUP_LEVEL } from '../definition.js';
 import { ONE_KEY } from '../shapes.js';
 import { LOCK_LOST, Locks, MAX_LEASE_MS } from './locks.js';
 
@@ -20,6 +20,8 @@ export const quoinLock = defineCommand({
   id: 122,
   arity: 4,
   flags: ['write', 'denyoom', 'fast'],
+  // A renewal replaces its lease, and a holder must not lose its lock because others have filled the bucket.
+  mayGrow: (args, level) => level < FULL_BUCKET_CLEANUP_LEVEL || (parseCount(args[1]) ?? 0) === 0,
   category: 'generic',
   summary: 'Joins the queue of a lock, or renews a lease.',
   inEventualBuckets: 'read-modify-write',

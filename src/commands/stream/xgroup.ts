@@ -13,7 +13,7 @@ import {
   UNKNOWN,
 } from '../../types/stream/stream-group.js';
 import { INVALID_ID, isSign, parseId, parseIdOrSign } from '../../types/stream/stream-id.js';
-import { defineCommand, type ExecutionContext } from '../definition.js';
+import { defineCommand, type ExecutionContext, FULL_BUCKET_CLEANUP_LEVEL } from '../definition.js';
 import { estimatePending } from './estimates.js';
 import { STREAM_CHANGE } from './events.js';
 import { invalid, noGroup } from './replies.js';
@@ -160,6 +160,10 @@ export const xgroup = defineCommand({
   ...container,
   id: 388,
   flags: ['write', 'denyoom'],
+  mayGrow: ([name], level) =>
+    level < FULL_BUCKET_CLEANUP_LEVEL ||
+    name === undefined ||
+    !['DELCONSUMER', 'DESTROY', 'SETID'].some((keyword) => isKeyword(name, keyword)),
   category: 'stream',
   since: '5.0.0',
   summary: 'Creates, changes and removes the consumer groups of a stream, and their consumers.',

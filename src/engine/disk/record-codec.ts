@@ -118,9 +118,15 @@ export interface DecodedRecord {
 }
 
 /** Creates the error for a damaged record. `version` is known only if the header is intact. */
-function damaged(table: string, storedKey: Buffer, what: string, version = 0): RecordDamaged {
+function damaged(
+  table: string,
+  storedKey: Buffer,
+  what: string,
+  version = 0,
+  longKey?: Buffer,
+): RecordDamaged {
   // The stored key may be in a scratch buffer.
-  const key = Buffer.from(storedKey.subarray(KEY_HASH_BYTES));
+  const key = longKey ?? Buffer.from(storedKey.subarray(KEY_HASH_BYTES));
   return new RecordDamaged(`the value of key ${formatKey(key)} in table ${table} ${what}`, {
     keyHash: decodeKeyHash(storedKey),
     key,
@@ -130,13 +136,13 @@ function damaged(table: string, storedKey: Buffer, what: string, version = 0): R
 
 /**
  * Returns whether the key of a record that fails its checksum is intact, by checking it against its key hash. Returns false for a
- * long key, since the database key has only its prefix. `keyMapping` maps the table's keys to their key hashes.
+ * long key of which only the prefix is known. `keyMapping` maps the table's keys to their key hashes.
  */
 export function isKeyIntact(
   { keyHash, key }: Pick<RecordDamaged, 'keyHash' | 'key'>,
   keyMapping: KeyMapping = SPREAD,
 ): boolean {
-  return key.length <= MAX_PLAIN_KEY_BYTES && keyMapping.computeKeyHash(key) === keyHash;
+  return keyMapping.computeKeyHash(key) === keyHash;
 }
 
 /** Decodes and verifies a record. The result takes ownership of `bytes`: its value is a view of them. */
@@ -152,7 +158,15 @@ export function decodeRecord(table: string, storedKey: Buffer, bytes: Buffer): D
   const record = { value, version, expiresAtMs };
   if (recordChecksum(key, value) === bytes.readUInt32LE(1)) return { key, record };
   if (isTruncatedRecord(table, storedKey, key)) return { key, record, isTruncated: true };
-  throw damaged(table, storedKey, 'fails its checksum', version);
+  throw damaged(table, storedKey, 'fails its checksum', version, recoverLongKey(storedKey, key));
+}
+
+/** Returns the long key of a damaged record, if the SHA-256 in the database key confirms it. `copy` comes from the record. */
+function recoverLongKey(storedKey: Buffer, copy: Buffer): Buffer | undefined {
+  if (copy.length <= MAX_PLAIN_KEY_BYTES) return undefined;
+  const prefix = storedKey.subarray(KEY_HASH_BYTES, KEY_HASH_BYTES + MAX_PLAIN_KEY_BYTES);
+  const key = Buffer.concat([prefix, copy.subarray(MAX_PLAIN_KEY_BYTES)]);
+  return diskKey(decodeKeyHash(storedKey), key).equals(storedKey) ? key : undefined;
 }
 
 /** Returns whether a record fails its checksum only because an earlier version has truncated its key. */

@@ -8,6 +8,8 @@
  * - a damaged key is never reported as absent;
  * - the known damage becomes durable (`encode`) with the same checkpoint that removes the damaged data from the disk.
  */
+
+import { isUtf8 } from 'node:buffer';
 import { ByteReader, ByteWriter } from '../../base/encoding/bytes.js';
 import { QuoinError } from '../../base/errors.js';
 import type { EngineRecord, KeyHashRange } from '../record.js';
@@ -23,6 +25,7 @@ export interface DamagedPart extends KeyHashRange {
 
 /** Maximum number of key bytes shown in messages. */
 const SHOWN_BYTES = 64;
+const WHOLE_KEY_BYTES = 1024;
 const FORMAT = 1;
 const NO_KEY = Buffer.alloc(0);
 /** Marks a record that no replica can read any more, when it is sent to other replicas. */
@@ -32,9 +35,15 @@ export function formatKey(key: Uint8Array): string {
   return JSON.stringify(Buffer.from(key.subarray(0, SHOWN_BYTES)).toString('latin1'));
 }
 
+/** Formats a key that an operator must type: as UTF-8 if it is that, and cut only if it is very long. */
+export function formatWholeKey(key: Buffer): string {
+  const text = JSON.stringify(key.toString(isUtf8(key) ? 'utf8' : 'latin1', 0, WHOLE_KEY_BYTES));
+  return key.length > WHOLE_KEY_BYTES ? `${text}... (${key.length} bytes)` : text;
+}
+
 /** Returns a human-readable description of the damaged part. */
 export function describePart({ key, fromKeyHash, toKeyHash }: DamagedPart): string {
-  return key === undefined ? `from token ${fromKeyHash} to ${toKeyHash}` : formatKey(key);
+  return key === undefined ? `from token ${fromKeyHash} to ${toKeyHash}` : formatWholeKey(key);
 }
 
 /**

@@ -7,7 +7,7 @@
  * this node has acknowledged is on one of n - max(w, 2) + 1 other replicas, once writes that were in flight have ended. All
  * replicas that can be reached are asked, and absent ones are waited for until enough have answered.
  */
-import { formatKey } from '../../engine/repair/damage.js';
+import { formatWholeKey } from '../../engine/repair/damage.js';
 import type {
   NodeId,
   QuorumFailure,
@@ -112,7 +112,7 @@ export class DamageRepair implements DamageStatistics {
       return;
     }
     store.markLost(damaged);
-    onLost(damaged.bucketId, formatKey(damaged.part.key!));
+    onLost(damaged.bucketId, formatWholeKey(damaged.part.key!));
   }
 
   #readFrom(repair: Repair, node: NodeId, key: Buffer): void {

@@ -20,11 +20,16 @@ import type { KeyRange } from '../../base/key-range.js';
 import { FIRST_LEVEL } from '../../base/levels.js';
 import { KEY_HASH_END, keyHashToSlot, slotToFirstKeyHash } from '../../base/slots.js';
 import type { EngineRecord } from '../../engine/record.js';
-import { LOST_VERSION, RecordDamaged, startOfLostRange } from '../../engine/repair/damage.js';
+import {
+  getIntactRecord,
+  LOST_VERSION,
+  RecordDamaged,
+  startOfLostRange,
+} from '../../engine/repair/damage.js';
 import { sumSlots } from '../../engine/repair/slot-totals.js';
 import type { Engine } from '../../engine/types.js';
 import type { ChangeType, KeyChangeRecord } from '../../keyspace/change.js';
-import type { CollectionId } from '../../keyspace/element-keys.js';
+import { type CollectionId, getCollectionId } from '../../keyspace/element-keys.js';
 import type { Elements } from '../../keyspace/elements.js';
 import type {
   DeadKeyVisitor,
@@ -35,7 +40,12 @@ import type {
 } from '../../keyspace/key-space.js';
 import type { BucketDescription, MovedRecord } from '../../keyspace/types.js';
 import type { UndoList } from '../../keyspace/undo-list.js';
-import { decodeMetadata, encodeString, isMarked } from '../../types/collections/stored-value.js';
+import {
+  decodeMetadata,
+  encodeString,
+  findElementsId,
+  isMarked,
+} from '../../types/collections/stored-value.js';
 import type { ChunkingOptions } from '../../types/large-strings/chunked-call.js';
 import { ChunkedString, readDisplayValue, readString } from '../../types/large-strings/chunked-string.js';
 import { ExpirySearch } from '../expiry/expiry-search.js';
@@ -234,6 +244,11 @@ export class BucketKeySpace implements KeySpace {
     if (this.#reading) this.noteClock(record.expiresAtMs);
     else this.#remove(keyHash, key, record.version, 'expire');
     return undefined;
+  }
+
+  ownsElement(key: Buffer, elementKey: Buffer): boolean {
+    const record = getIntactRecord(this.engine, this.keyMapping.computeKeyHash(key), key);
+    return record !== undefined && findElementsId(record.value)?.equals(getCollectionId(elementKey)) === true;
   }
 
   /** Sets `clockBehind` if a read has encountered something that has expired at this time, which log time has not reached yet. */

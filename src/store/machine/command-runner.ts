@@ -24,6 +24,7 @@ import { NO_SLOT } from '../sessions/sessions.js';
 import type { LateCommand } from '../slots/late-slots.js';
 import type { Removal } from '../slots/removed-versions.js';
 import { runWithChunks } from './chunked-run.js';
+import { nameDamagedKey } from './damage-errors.js';
 import { NO_KEY_HASH } from './key-prefetcher.js';
 
 const NOT_IN_TRANSACTION = ErrorReply.of('NOT_SUPPORTED', 'this command cannot run inside a transaction');
@@ -169,7 +170,7 @@ export class GroupCommandRunner {
       // The command may hit a damaged record after it has changed others, so its writes must be undoable.
       return allOrNothing(open.keyspace, FREE, () => definition.execute(open.context, args));
     } catch (error) {
-      return this.replyToThrown(error);
+      return this.replyToThrown(nameDamagedKey(error, open.context, definition, args));
     }
   }
 

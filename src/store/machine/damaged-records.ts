@@ -25,6 +25,7 @@ import {
   recordsResponse,
 } from './damaged-records-codec.js';
 import type { CommandLogPosition } from './log-versions.js';
+import { LostKeys } from './lost-keys.js';
 import { valueWrittenBy } from './written-record.js';
 
 export interface DamagedRecordsHost {
@@ -64,9 +65,11 @@ export type RecordOutcome = 'repaired' | 'damaged' | 'unknown';
 
 export class DamagedRecords {
   readonly #host: DamagedRecordsHost;
+  readonly lostKeys: LostKeys;
 
   constructor(host: DamagedRecordsHost) {
     this.#host = host;
+    this.lostKeys = new LostKeys(host.buckets);
   }
 
   /** The damaged parts in the group's slots. */
@@ -90,6 +93,11 @@ export class DamagedRecords {
   /** Marks the record as lost: no replica has it. */
   markLost({ bucketId, part }: DamagedRecord): void {
     this.#host.buckets.get(bucketId)?.keyspace.engine.damage.markLost(part);
+  }
+
+  /** Has the keys of a lost record named in the node's log. */
+  reportLost({ bucketId, part }: DamagedRecord): void {
+    this.lostKeys.add(bucketId, part, this.listSlots(part));
   }
 
   encodeRequest(wanted: readonly DamagedRecord[], appliedIndex: number): Buffer {

@@ -74,6 +74,7 @@ import { SlotSummary } from '../slots/slot-summary.js';
 import { SlotTable } from '../slots/slot-table.js';
 import { BatchCursor, sessionToKey } from './batch.js';
 import { COUNTED, GroupCommandRunner, PEEKED, unknownBucket } from './command-runner.js';
+import { nameDamagedKey } from './damage-errors.js';
 import { DamagedRecords } from './damaged-records.js';
 import { CLOCK_BEHIND, type GroupStateMachine } from './group-state-machine.js';
 import { KeyPrefetcher, NO_KEY_HASH } from './key-prefetcher.js';
@@ -636,7 +637,8 @@ class StateMachine implements GroupStateMachine {
     try {
       reply = keyspace.readMeter.run(definition, context, args);
     } catch (error) {
-      return this.#readable(() => this.#runner.replyToThrown(error));
+      const named = nameDamagedKey(error, context, definition, args);
+      return this.#readable(() => this.#runner.replyToThrown(named));
     }
     this.#loads?.noteRead(slot, reply);
     this.idleKeysFound = keyspace.idleKeysFound;

@@ -10,6 +10,7 @@ import { LIMITS } from '../../base/limits.js';
 import { checkArity } from '../../commands/arity.js';
 import { computeCommandSlot, NO_KEYS } from '../../commands/command-keys.js';
 import type { CommandDefinition, ExecutionContext } from '../../commands/definition.js';
+import { needsSpace } from '../../commands/definition.js';
 import { quoinSize } from '../../commands/internal/quoin-size.js';
 import type { DecodedCall } from '../../commands/internal/scripts/script-call.js';
 import { WALKS } from '../../commands/internal/transaction.js';
@@ -21,6 +22,7 @@ import type { HostCommand, ScriptHost } from '../../lua/library/redis.js';
 import type { LuaValue } from '../../lua/values.js';
 import { CommandRejection } from '../../types/collections/command-rejection.js';
 import { deriveSeed } from '../../types/picks.js';
+import { nameDamagedKey } from '../machine/damage-errors.js';
 import { checkArgumentSizes, checkKeySizes, checkNameSize } from './command-limits.js';
 import type { PublishedMessage } from './published.js';
 import { PUBSUB_SUBCOMMANDS, replyToPubSub, type ScriptNode, type SizeLimits } from './script-node.js';
@@ -222,14 +224,14 @@ export class ScriptRun implements ScriptHost {
 
   #execute(definition: CommandDefinition, args: readonly Buffer[]): Reply {
     this.#context.keyspace.commandId = definition.id;
-    this.mayGrow ||= definition.flags.includes('denyoom');
+    this.mayGrow ||= needsSpace(definition, args, this.#level);
     // Without a new seed, each RANDOMKEY or SRANDMEMBER of the script would make the same choice.
     if (this.#level >= 2) this.#context.seed = deriveSeed(this.#context.seed ?? 0, this.#executedCount++);
     try {
       return definition.execute(this.#context, args);
     } catch (error) {
       if (error instanceof CommandRejection) return error.reply;
-      throw error;
+      throw nameDamagedKey(error, this.#context, definition, args);
     }
   }
 

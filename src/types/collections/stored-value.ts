@@ -140,6 +140,11 @@ export function decodeChunksMetadata(stored: Buffer): ChunksMetadata | undefined
   return metadata;
 }
 
+/** Returns the id in the keys of a value's elements or chunks, or undefined if the value is a single record. */
+export function findElementsId(stored: Buffer): CollectionId | undefined {
+  return (decodeMetadata(stored) ?? decodeChunksMetadata(stored))?.id;
+}
+
 export function encodeChunksMetadata({ id, length, chunkBytes }: ChunksMetadata): Buffer {
   const writer = new ByteWriter(40);
   writer.raw(MARK);

@@ -5,7 +5,6 @@
  * Invariant: a record counts as lost only when every other member has reported that it cannot read the record either, and the log
  * of this node does not contain it.
  */
-import { describePart } from '../../../engine/repair/damage.js';
 import { MESSAGE, type MessageKind } from '../../../peers/frame.js';
 import type { NodeId } from '../../../protocol/log-core.js';
 import type {
@@ -69,6 +68,8 @@ export class RecordRepair implements DamageStatistics {
     const copies = this.#copies;
     if (!this.#replica.isReady || nowMs < this.#nextCheckMs) return;
     this.#nextCheckMs = nowMs + CHECK_INTERVAL_MS;
+    for (const { bucketId, name } of copies.lostKeys.advance())
+      this.#replica.host.onRecordLost(bucketId, name);
     const records: DamagedRecord[] = [];
     const slots = new Set<number>();
     this.damagedParts = 0;
@@ -186,9 +187,8 @@ export class RecordRepair implements DamageStatistics {
   }
 
   #lose(damaged: DamagedRecord): void {
-    const { bucketId, part } = damaged;
     this.#copies.markLost(damaged);
-    this.#replica.host.onRecordLost(bucketId, describePart(part));
+    this.#copies.reportLost(damaged);
   }
 
   #addSlots({ part }: DamagedRecord, slots: Set<number>): void {

@@ -106,7 +106,7 @@ export class SlotFetcher implements SlotTarget {
       machine,
       onOverwrite: (slot) => this.#summaries.delete(slot),
     });
-    this.#salvager = new SlotSalvager(replica.machine, replica.host);
+    this.#salvager = new SlotSalvager(replica.machine);
   }
 
   /**

@@ -7,13 +7,11 @@
  * Invariant: a slot is complete only when every other member has sent what it can read, including members that are away for a
  * while.
  */
-import { describePart } from '../../../engine/repair/damage.js';
 import type { NodeId } from '../../../protocol/log-core.js';
 import type { DamagedRecord } from '../../../store/machine/damaged-records.js';
 import type { GroupStateMachine } from '../../../store/machine/group-state-machine.js';
 import { type SalvagePart, SURVEYED_BYTES } from '../../../store/slots/salvaged-records.js';
 import type { SlotSurvey } from '../../../store/slots/slot-survey.js';
-import type { ReplicaHost } from '../replica/replica-host.js';
 import type { SlotChunk } from './slot-transfer-codec.js';
 
 /** One part of the records that a member has salvaged from a slot. */
@@ -40,16 +38,14 @@ function joined(lost: readonly DamagedRecord[]): DamagedRecord[] {
 
 export class SlotSalvager {
   readonly #machine: GroupStateMachine;
-  readonly #host: ReplicaHost;
   readonly #surveys = new Map<number, SlotSurvey>();
   /** The members that have sent everything that they can still read of each slot. */
   readonly #sources = new Map<number, Set<NodeId>>();
   /** Slots of which the member that was asked last has sent some parts. */
   readonly #open = new Set<number>();
 
-  constructor(machine: GroupStateMachine, host: ReplicaHost) {
+  constructor(machine: GroupStateMachine) {
     this.#machine = machine;
-    this.#host = host;
   }
 
   isReceivedFrom(node: NodeId, slot: number): boolean {
@@ -104,7 +100,6 @@ export class SlotSalvager {
       this.#sources.set(slot, sources.add(from));
       if (others.every((node) => sources.has(node))) complete.push(slot);
     }
-    for (const { bucketId, part } of joined(slotRepairs.settle(complete)))
-      this.#host.onRecordLost(bucketId, describePart(part));
+    for (const lost of joined(slotRepairs.settle(complete))) this.#machine.damagedRecords.reportLost(lost);
   }
 }

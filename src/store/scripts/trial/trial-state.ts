@@ -1,6 +1,7 @@
 /** The parts of a state machine as a trial sees them: each reads through to the real one, and keeps its changes to itself. */
 import { isElementsBucket, type KeyMapping, toOwnerBucketId } from '../../../base/key-mapping.js';
 import type { ExecutionContext } from '../../../commands/definition.js';
+import { needsSpace } from '../../../commands/definition.js';
 import type { UsedScript } from '../../../commands/internal/scripts/quoin-effects.js';
 import { quoinEval } from '../../../commands/internal/scripts/quoin-eval.js';
 import { quoinExec } from '../../../commands/internal/scripts/quoin-exec.js';
@@ -119,9 +120,9 @@ export class TrialRunner extends GroupCommandRunner {
   mayGrow = false;
 
   override run(...call: Parameters<GroupCommandRunner['run']>): Reply {
-    const [, definition] = call;
+    const [, definition, args] = call;
     this.mayGrow ||=
-      definition !== quoinEval && definition !== quoinExec && definition.flags.includes('denyoom');
+      definition !== quoinEval && definition !== quoinExec && needsSpace(definition, args, this.level);
     return super.run(...call);
   }
 

@@ -30,6 +30,7 @@
 import { toElementsBucketId } from '../../../../base/key-mapping.js';
 import { keyCount, keyIndex, resolveKeyShape } from '../../../../commands/command-keys.js';
 import type { CommandDefinition } from '../../../../commands/definition.js';
+import { needsSpace } from '../../../../commands/definition.js';
 import { quoinWithChunks } from '../../../../commands/internal/chunks.js';
 import { parseTransaction } from '../../../../commands/internal/transaction.js';
 import { commandById, registeredCommand } from '../../../../commands/registry.js';
@@ -108,10 +109,14 @@ const RECLAIM_WORK = 1024;
 const MAX_EMPTY_SEARCHES = 32;
 
 /** Returns by how much commands may increase a bucket, from the size of their arguments, as if every key were new. */
-function growthByArguments({ access }: RetentionEnforcer, commands: readonly TriedCommand[]): number {
+function growthByArguments(
+  { access }: RetentionEnforcer,
+  commands: readonly TriedCommand[],
+  level: number,
+): number {
   let growthBytes = 0;
   for (const { definition, args } of commands) {
-    if (!definition.flags.includes('denyoom')) continue;
+    if (!needsSpace(definition, args, level)) continue;
     let dataBytes = definition.announcedBytes?.(args) ?? 0;
     for (const argument of args) dataBytes += argument.length;
     growthBytes +=
@@ -173,7 +178,9 @@ export class RetentionMaintenance {
     leadsForMs: number,
     isEvaluated: boolean,
   ): Admission {
-    const mayGrow = commands.some(({ definition }) => definition.flags.includes('denyoom'));
+    const mayGrow = commands.some(({ definition, args }) =>
+      needsSpace(definition, args, this.#machine.level),
+    );
     // The trial of a script shows whether it grows.
     const isScript = isEvaluated && commands[0]!.definition !== quoinWithChunks;
     if (mayGrow && !isScript && this.#machine.isFull(bucketId)) return 'denied';
@@ -185,7 +192,7 @@ export class RetentionMaintenance {
         this.#removeIfIdle(bucketId, retention, args[keyIndex(shape, n)]!, leadsForMs);
     }
     if (retention.policy.maxMemoryBytes === 0 || !mayGrow || isEvaluated) return 'admitted';
-    let growthBytes = growthByArguments(retention, commands);
+    let growthBytes = growthByArguments(retention, commands, this.#machine.level);
     let kept: ReadonlySet<string> = NO_KEYS;
     // A write that does not read stores exactly its arguments.
     if (commands.length > 1 || commands[0]!.definition.inEventualBuckets !== 'write') {

@@ -81,7 +81,7 @@ export class WritePath {
     };
     this.#maintenance = new RetentionMaintenance(remover);
     this.#expiry = new ExpiryMaintenance(machine, this.#maintenance, this.#clock);
-    this.#diskSpace = new GroupDiskSpace(host, core);
+    this.#diskSpace = new GroupDiskSpace(host, core, this.#machine);
     this.batches = new CommandBatches(replica, {
       time: parts.time,
       level: host.level,
