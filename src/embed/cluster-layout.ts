@@ -8,8 +8,10 @@ import { readFile, rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { NodeAddresses } from '../api/serve.js';
 import { QuoinError } from '../base/errors.js';
+import type { DirectoryLock } from '../env/env.js';
 import { RealDisk } from '../env/real/disk.js';
 import { diskError } from '../env/real/disk-errors.js';
+import { inheritOwner } from '../env/real/permissions.js';
 
 export interface ClusterLayout {
   readonly name: string;
@@ -62,12 +64,20 @@ export async function readLayout(directory: string): Promise<ClusterLayout | und
   throw new QuoinError('FOREIGN_DIRECTORY', `${path} is not the layout of an embedded cluster`);
 }
 
+/** Creates and locks the directory. Otherwise a second start could replace the layout of a cluster that is still forming. */
+export function lockLayout(directory: string): DirectoryLock {
+  const disk = new RealDisk();
+  disk.makeDirectory(directory);
+  return disk.lock(directory);
+}
+
 /** Writes the layout so that the file is complete or missing, never partial. */
 export async function writeLayout(directory: string, layout: ClusterLayout): Promise<void> {
   const path = join(directory, FILE);
   new RealDisk().makeDirectory(directory);
   try {
     await writeFile(`${path}.new`, `${JSON.stringify({ format: FORMAT, ...layout }, undefined, 2)}\n`);
+    inheritOwner(`${path}.new`, path);
     await rename(`${path}.new`, path);
   } catch (error) {
     throw diskError(error, 'write', path);

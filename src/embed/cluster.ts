@@ -26,6 +26,7 @@ import { EmbeddedChannelConnector } from './channel-connector.js';
 import {
   type ClusterLayout,
   hasFormed,
+  lockLayout,
   newClusterName,
   nodeDirectory,
   readLayout,
@@ -265,11 +266,12 @@ async function startOnce(options: StartClusterOptions, layout: ClusterLayout): P
   const [first] = configurations(dir ?? tmpdir());
   const temporary = dir === undefined ? new TemporaryDirectory('quoin-') : undefined;
   const directory = dir ?? temporary?.path ?? '';
-  // Written before the cluster can form: a formed cluster cannot be used without it.
-  if (dir !== undefined) await writeLayout(dir, layout);
+  const lock = dir === undefined ? undefined : lockLayout(dir);
   const nodes: EmbeddedNode[] = [];
   const cluster = new EmbeddedCluster(nodes, temporary, first?.security);
   try {
+    // Written before the cluster can form: a formed cluster cannot be used without it.
+    if (dir !== undefined) await writeLayout(dir, layout);
     const wantedBuckets = options.buckets?.map(({ name }) => name);
     const members = configurations(directory);
     for (const configuration of members)
@@ -285,5 +287,7 @@ async function startOnce(options: StartClusterOptions, layout: ClusterLayout): P
   } catch (error) {
     await cluster.stop();
     throw error;
+  } finally {
+    lock?.release();
   }
 }

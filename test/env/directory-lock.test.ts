@@ -67,7 +67,8 @@ describe('The lock of a data directory', () => {
     expect(() => lockDirectory(directory)).toThrow(
       expect.objectContaining({
         code: 'DIRECTORY_IN_USE',
-        message: expect.stringContaining(String(process.pid)),
+        message: expect.stringContaining(`this process (id ${process.pid})`),
+        remedy: expect.not.stringContaining('Another process'),
       }),
     );
     lock.release();
@@ -137,7 +138,7 @@ describe('The lock of a data directory', () => {
     expect(lines[3]).toBe('kernel');
     lock.release();
     writeFileSync(`${directory}/LOCK`, `${lines.slice(0, 3).join('\n')}\n`);
-    expect(() => lockDirectory(directory)).toThrow(`in use by the process with id ${process.pid}`);
+    expect(() => lockDirectory(directory)).toThrow(`in this process (id ${process.pid})`);
     writeFileSync(`${directory}/LOCK`, lines.join('\n'));
     lockDirectory(directory).release();
   });
@@ -194,7 +195,7 @@ describe('Without a lock of the kernel', () => {
     const data = onlyCommand(script);
     const lock = lockDirectory(data);
     expect(lock.weakness).toContain(reason);
-    expect(() => lockDirectory(data)).toThrow(`in use by the process with id ${process.pid}`);
+    expect(() => lockDirectory(data)).toThrow(`in this process (id ${process.pid})`);
     lock.release();
     lockDirectory(data);
     // The thread that held the lock has exited, but its process is still running.

@@ -17,21 +17,14 @@
  * Neither guard reaches beyond one machine: a directory shared over a network is not protected from other machines.
  */
 import { randomBytes } from 'node:crypto';
-import {
-  linkSync,
-  readdirSync,
-  readFileSync,
-  renameSync,
-  rmSync,
-  truncateSync,
-  writeFileSync,
-} from 'node:fs';
+import { linkSync, readdirSync, readFileSync, renameSync, rmSync, truncateSync } from 'node:fs';
 import { QuoinError } from '../../base/errors.js';
 import type { DirectoryLock } from '../env.js';
 import { isDiskFull } from '../system-errors.js';
 import { readBootId } from './boot-id.js';
 import { diskError, systemCode } from './disk-errors.js';
 import { lockByKernel } from './kernel-lock.js';
+import { writeOwnedFile } from './permissions.js';
 
 const LOCK_FILE = 'LOCK';
 const ATTEMPTS = 16;
@@ -124,7 +117,7 @@ function takeLockFile(directory: string, hasKernelLock: boolean): DirectoryLock 
   let text = `${process.pid}\n${readProcessStart(process.pid)}\n${own}\n${hasKernelLock ? `${KERNEL_MARK}\n` : ''}`;
   try {
     try {
-      writeFileSync(own, text, { flag: 'wx' });
+      writeOwnedFile(own, text, { flag: 'wx' });
     } catch (error) {
       const reason = diskError(error, 'lock', directory);
       if (!hasKernelLock || !isDiskFull(reason)) throw reason;
@@ -144,8 +137,7 @@ function takeLockFile(directory: string, hasKernelLock: boolean): DirectoryLock 
       if (found === undefined) continue;
       const isStale = hasKernelLock && found.split('\n')[3] === KERNEL_MARK;
       const holder = isStale ? undefined : liveHolder(found);
-      if (holder !== undefined)
-        throw new QuoinError('DIRECTORY_IN_USE', `${directory} is in use by the process with id ${holder}`);
+      if (holder !== undefined) throw createInUseError(directory, holder);
       removeStale(path, found, `${own}.stale`);
     }
     throw new QuoinError(
@@ -165,19 +157,23 @@ export function findLockHolder(directory: string): number | undefined {
   return liveHolder(readIfExists(`${directory}/${LOCK_FILE}`) ?? '');
 }
 
-/** Names the process that holds the kernel's lock. */
-function describeHolder(directory: string): string {
-  const holder = findLockHolder(directory);
-  return holder === undefined
-    ? 'another process, which may run in another container'
-    : `the process with id ${holder}`;
+/** `holder` is undefined if the process that holds the lock cannot be identified. */
+function createInUseError(directory: string, holder: number | undefined): QuoinError {
+  if (holder === process.pid)
+    return new QuoinError('DIRECTORY_IN_USE', `${directory} is already open in this process (id ${holder})`, {
+      remedy: 'Use the node or cluster that is running there, stop it first, or choose another directory.',
+    });
+  const name =
+    holder === undefined
+      ? 'another process, which may run in another container'
+      : `the process with id ${holder}`;
+  return new QuoinError('DIRECTORY_IN_USE', `${directory} is in use by ${name}`);
 }
 
 /** Locks `directory`: no other process, and no other thread of this one, gets it before `release`. */
 export function lockDirectory(directory: string): DirectoryLock {
   const kernelLock = lockByKernel(directory);
-  if (kernelLock.state === 'taken')
-    throw new QuoinError('DIRECTORY_IN_USE', `${directory} is in use by ${describeHolder(directory)}`);
+  if (kernelLock.state === 'taken') throw createInUseError(directory, findLockHolder(directory));
   if (kernelLock.state === 'unavailable')
     return { ...takeLockFile(directory, false), weakness: kernelLock.reason };
   try {

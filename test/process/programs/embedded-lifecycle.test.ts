@@ -93,7 +93,10 @@ describe('an application with data of its own', () => {
   });
 
   test('finds its data and its addresses again after a stop, and keeps its directory to itself', async () => {
-    const first = await quoin.startCluster({ dir: directory, nodes: 2 });
+    // Of two simultaneous starts one fails, and leaves the addresses of the other as they are.
+    const starts = [1, 2].map(() => quoin.startCluster({ dir: directory, nodes: 2 }));
+    await expect(Promise.all(starts)).rejects.toThrow('is already open in this process');
+    const first = await Promise.any(starts);
     const addresses = first.nodes.map((node) => node.addresses);
     await first.bucket().set('key', 'value');
     await expect(quoin.startCluster({ dir: directory })).rejects.toMatchObject({ code: 'DIRECTORY_IN_USE' });
