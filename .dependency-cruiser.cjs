@@ -51,7 +51,8 @@ module.exports = {
         'The real Env implements contracts and is chosen where a node is started: in api/serve.ts, the embedding layer and the command line.',
       severity: 'error',
       from: { path: '^(src|sim)/', pathNot: '^src/(env/real|embed|cli|testing)/|^src/api/serve\\.ts$' },
-      to: { path: '^src/env/real/' },
+      // Certificates and the audit log are real files too, and follow the same rule for their owner.
+      to: { path: '^src/env/real/', pathNot: '^src/env/real/permissions\\.ts$' },
     },
     {
       name: 'real-world-knows-only-contracts',

@@ -130,6 +130,11 @@ export interface Disk {
   bootId(): string;
   /** Returns how often the process has waited for the disk to read a page of a mapped file. */
   countMajorFaults?(): number;
+  /**
+   * Gives the files that a library has created in a directory the owner and the mode of all other files. Returns what has failed,
+   * and never throws. A disk without users lacks it.
+   */
+  protectFiles?(directory: string): readonly Error[];
   /** Makes creations and removals in a directory durable. */
   syncDirectory(path: string): void;
   /** Measures the space at this path off the event loop. The callback gets undefined if the system does not report it. */

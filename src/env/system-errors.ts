@@ -98,3 +98,9 @@ export function isTransientDiskError(error: unknown): error is QuoinError {
 export function isDiskFull(error: unknown): error is QuoinError {
   return error instanceof QuoinError && error.code === 'DISK_FULL';
 }
+
+/** Returns whether the system has rejected a read for a reason that says nothing about the file's bytes, such as its permissions. */
+export function isAccessError(error: unknown): boolean {
+  const found = error instanceof QuoinError ? findSystemError(error.cause) : undefined;
+  return found !== undefined && found.name !== 'EIO';
+}

@@ -14,6 +14,7 @@ import { LogAbandonedError, repairLog } from '../recovery/log-repair/log-repair.
 import { lacksRecords } from '../recovery/log-repair/lost-records.js';
 import { repairSmallFiles } from '../recovery/log-repair/small-files.js';
 import { DirectoryMirror } from '../recovery/mirror/mirror.js';
+import { listCopyDirectories } from '../recovery/mirror/store-copy.js';
 import { LOG_PROTOCOLS } from '../replication/log/protocols.js';
 import { settingsBeforeStart } from '../topology/index.js';
 import { holdsReplication } from '../topology/names.js';
@@ -175,6 +176,10 @@ async function openNode(
         mayBeMissing: identity.isOld === true || !env.disk.exists(`${directory}/${FIRST_MAP_FILE}`),
       });
     env.disk.makeDirectory(storeDirectory);
+    protectStores(dependencies, [
+      storeDirectory,
+      ...(mirrorDir === undefined ? [] : listCopyDirectories(mirrorDir)),
+    ]);
     let repairedLocations = mirror?.repairedLocations ?? 0;
     try {
       log = open();
@@ -261,6 +266,13 @@ async function openNode(
     );
     return await openNode(configuration, dependencies, undefined);
   }
+}
+
+/** Up to 0.5, all users could read the stores. A node that cannot change that still starts. */
+function protectStores({ env, logger }: NodeDependencies, directories: readonly string[]): void {
+  for (const directory of directories)
+    for (const { message } of env.disk.protectFiles?.(directory) ?? [])
+      logger.warn({ reason: message }, 'other users of this machine may be able to read the stored values');
 }
 
 function describe(configuration: NodeConfiguration, identity: Identity, release: Release): NodeDescription {

@@ -16,6 +16,7 @@ import { findSideDamage } from '../engine/repair/rebuild-side.js';
 import { FILES_NOTE } from '../engine/sequential/files-note.js';
 import { findFileDamage } from '../engine/sequential/find-damage.js';
 import type { Disk } from '../env/env.js';
+import { isAccessError } from '../env/system-errors.js';
 import { readNewestMarker } from '../wal/end-marker.js';
 import { ownerTag } from '../wal/format.js';
 import { Salvage } from '../wal/salvage.js';
@@ -72,6 +73,7 @@ function checkSmallFiles({ disk, directory }: StoppedNode): readonly DamageFindi
       if (unsealJson(file, disk.read(file), '') === undefined)
         found.push({ file, offset: undefined, concerns: concerns('cannot be read') });
     } catch (error) {
+      if (isAccessError(error)) throw error;
       found.push({
         file,
         offset: undefined,

@@ -8,9 +8,10 @@
  * - a token that names no node admits a new one, and never one that the cluster knows.
  */
 import { createHash, createPrivateKey, createPublicKey, type KeyObject, X509Certificate } from 'node:crypto';
-import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { QuoinError } from '../base/errors.js';
+import { inheritOwner, makeOwnedDirectory, writeOwnedFile } from '../env/real/permissions.js';
 import { type Issuer, issueCertificate, keyPem, newKey } from './issue.js';
 import { formatJoinToken, newJoinToken } from './join-token.js';
 import { checkNameForCertificates, nodeUri } from './node-names.js';
@@ -45,6 +46,7 @@ export function writeSecret(path: string, text: string): void {
   // The nodes of `quoin start --processes` share a certificate, and may renew it at the same time.
   const draft = `${path}.${process.pid}.new`;
   writeFileSync(draft, text, { mode: 0o600, flush: true });
+  inheritOwner(draft, path);
   renameSync(draft, path);
 }
 
@@ -84,9 +86,9 @@ export class Authority {
     const key = newKey();
     const name = `${AUTHORITY_NAME}${clusterName}`;
     const request = { name, publicKey: createPublicKey(key), validDays: AUTHORITY_DAYS };
-    mkdirSync(join(directory, 'tokens'), { recursive: true, mode: 0o700 });
+    makeOwnedDirectory(join(directory, 'tokens'), 0o700);
     writeSecret(join(directory, 'ca.key'), keyPem(key));
-    writeFileSync(join(directory, 'ca.crt'), issueCertificate(request, { name, key }));
+    writeOwnedFile(join(directory, 'ca.crt'), issueCertificate(request, { name, key }));
     return new Authority(directory);
   }
 
@@ -101,6 +103,11 @@ export class Authority {
     const joinToken = newJoinToken(this.certificate);
     this.#store(sha256Hex(joinToken.secret), { expiresAtMs: Date.now() + validMs, node });
     return formatJoinToken(joinToken);
+  }
+
+  /** Returns the only node that may use the token with this secret, if it names one. */
+  findTokenNode(secret: Buffer): string | undefined {
+    return this.#read(sha256Hex(secret))?.node;
   }
 
   /** Admits a new node, or throws an error with the reason for rejecting it. `known` lists the ids of the cluster's nodes. */

@@ -45,6 +45,8 @@ export interface Enrolled {
   readonly clusterName: string;
   /** Addresses at which nodes of the cluster listen for each other. */
   readonly nodes: readonly string[];
+  /** The addresses of the member that the machine replaces. Absent for a new node, and from a node of 0.5 or earlier. */
+  readonly predecessor?: Omit<ClusterNode, 'id'> | undefined;
 }
 
 interface Rejection {
@@ -60,6 +62,8 @@ type EnrolmentResponse = Enrolled | Rejection | Referral;
 
 export interface ClusterNode {
   readonly id: string;
+  readonly resp: string;
+  readonly http: string;
   readonly grpc: string;
 }
 
@@ -145,9 +149,12 @@ function handleRequest(request: Request, socket: TLSSocket, host: EnrolmentHost)
   }
   const secret = Buffer.from(String(request.secret), 'base64url');
   const hosts = (request.hosts ?? []).map((text) => parseHost(String(text)));
-  checkHosts(hosts, known, request.node, socket.remoteAddress ?? '');
+  checkHosts(hosts, known, request.node ?? authority.findTokenNode(secret), socket.remoteAddress ?? '');
   const ids = known.map(({ id }) => id);
-  return { ...authority.admit(secret, { node: request.node, hosts, publicKey }, ids), clusterName, nodes };
+  const admitted = authority.admit(secret, { node: request.node, hosts, publicKey }, ids);
+  const member = known.find(({ id }) => id === admitted.node);
+  const predecessor = member && { resp: member.resp, http: member.http, grpc: member.grpc };
+  return { ...admitted, clusterName, nodes, predecessor };
 }
 
 /** Serves one connection. */

@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { SILENT_LOGGER } from '../../src/base/logger.js';
+import { loadConfiguration } from '../../src/cli/start/configuration.js';
 import { joinCluster } from '../../src/cli/start/joining.js';
 import { certificateText } from '../../src/cli/start/secure-node.js';
 import { realEnv } from '../../src/env/real/index.js';
@@ -24,11 +25,16 @@ let authority: Authority;
 let signing: string;
 let other: string;
 
-const nodes = () => [
-  { id: 'n1', grpc: signing },
-  { id: 'n2', grpc: other },
-  { id: 'n3', grpc: '10.0.0.3:9001' },
-];
+const nodes = () =>
+  [
+    { id: 'n1', grpc: signing },
+    { id: 'n2', grpc: other },
+    { id: 'n3', grpc: '10.0.0.3:9001' },
+  ].map((node) => ({
+    ...node,
+    resp: node.grpc.replace(/\d+$/, '6379'),
+    http: node.grpc.replace(/\d+$/, '8080'),
+  }));
 
 /** A node of the cluster `quoin`, as far as machines that join see it. */
 async function openNode(id: string, changes: { readonly authority?: string } = {}): Promise<string> {
@@ -113,6 +119,36 @@ test('a machine that could not write all its files comes in with the same comman
   expect(await joinCluster(joining)).toBe(file);
   expect(readdirSync(folder).sort()).toEqual(['ca.crt', 'node.pem', 'quoin.yaml']);
 });
+
+test.each([
+  [
+    'its host takes its ports',
+    '10.0.0.3',
+    { resp: '0.0.0.0:6379', http: '0.0.0.0:8080', grpc: '0.0.0.0:9001' },
+  ],
+  ['another host takes the usual ports', '10.0.0.4', { resp: '0.0.0.0:7001' }],
+])(
+  'a machine that replaces a node on %s, and a mistake does not use its token up',
+  async (_name, host, listen) => {
+    const folder = mkdtempSync(join(tmpdir(), 'quoin-joining-'));
+    onTestFinished(() => rmSync(folder, { recursive: true }));
+    const joining = {
+      file: join(folder, 'quoin.yaml'),
+      contacts: [signing],
+      joinToken: authority.createJoinToken(HOUR_MS, 'n3'),
+    };
+    await expect(joinCluster({ ...joining, overrides: ['advertise=0.0.0.0'] })).rejects.toThrow(
+      'advertise: must be',
+    );
+    expect(readdirSync(folder)).toEqual([]);
+    const file = await joinCluster({ ...joining, overrides: [`advertise=${host}`] });
+    expect(loadConfiguration(file, []).configuration).toMatchObject({
+      node: { id: 'n3' },
+      listen,
+      cluster: { join: [signing, other] },
+    });
+  },
+);
 
 test('a token for a new machine does not make it one that is there, unless it was made for that', async () => {
   const token = authority.createJoinToken(HOUR_MS);

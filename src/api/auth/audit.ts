@@ -2,10 +2,10 @@
  * Writes a line for each administrative change or attempt: user, address, change and outcome. It goes to the node's log, or as
  * JSON to a file of its own. The file is opened for each line, so that it can be moved away at any time.
  */
-import { appendFileSync } from 'node:fs';
 import { asError, QuoinError } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import { visibleJson } from '../../base/visible-text.js';
+import { writeOwnedFile } from '../../env/real/permissions.js';
 
 export interface AuditedChange {
   /** The user's name. */
@@ -31,7 +31,7 @@ export class AuditLog {
     this.#file = target === 'log' ? undefined : target;
     if (this.#file === undefined) return;
     try {
-      appendFileSync(this.#file, '', { mode: 0o600 });
+      writeOwnedFile(this.#file, '', { flag: 'a', mode: 0o600 });
     } catch (cause) {
       throw new QuoinError('CONFIG_INVALID', `security.audit: ${asError(cause).message}`, { cause });
     }
@@ -49,7 +49,7 @@ export class AuditLog {
     }
     try {
       const text = visibleJson({ time: new Date().toISOString(), ...record });
-      appendFileSync(this.#file, `${text}\n`, { mode: 0o600 });
+      writeOwnedFile(this.#file, `${text}\n`, { flag: 'a', mode: 0o600 });
     } catch (error) {
       this.#logger.error({ ...record, reason: asError(error).message }, 'the audit log cannot be written');
     }

@@ -1,12 +1,19 @@
 /** `quoin init`: makes the files of a secure cluster, and tokens with which further machines can join. */
 import { randomBytes } from 'node:crypto';
-import { existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { type Command, Option } from 'commander';
 import { digestPassword, hashPassword } from '../../api/auth/passwords.js';
 import { QuoinError } from '../../base/errors.js';
-import { formatAddress, isLoopbackHost, normalizeHost, splitAddress } from '../../base/network/address.js';
+import {
+  formatAddress,
+  isDialableHost,
+  isLoopbackHost,
+  normalizeHost,
+  splitAddress,
+} from '../../base/network/address.js';
 import { formatDuration, parseConfiguration } from '../../config/index.js';
+import { makeOwnedDirectory, writeOwnedFile } from '../../env/real/permissions.js';
 import { Authority } from '../../security/authority.js';
 import { checkNameForCertificates } from '../../security/node-names.js';
 import { listShardNodes } from '../../topology/static/shards.js';
@@ -49,6 +56,8 @@ interface InitOptions extends Omit<JoinTokenOptions, 'node'> {
 function parseHosts(text: string): readonly string[] {
   return text.split(',').map((part) => {
     const host = normalizeHost(part.trim());
+    if (host !== undefined && !isDialableHost(host))
+      throw new QuoinError('USAGE', `--hosts: '${host}' must be a host by which others reach the node`);
     if (host !== undefined) return host;
     throw new QuoinError('USAGE', `--hosts: '${part.trim()}' must be a host name or address, without a port`);
   });
@@ -105,7 +114,7 @@ function makeDirectory(dir: string): void {
     throw new QuoinError('FOREIGN_DIRECTORY', `--dir ${dir} holds files already, and none is overwritten`, {
       remedy: 'Name another directory with --dir, or remove this one when its cluster is not needed.',
     });
-  mkdirSync(dir, { recursive: true, mode: 0o700 });
+  makeOwnedDirectory(dir, 0o700);
 }
 
 async function initialize(options: InitOptions, io: CliIo): Promise<void> {
@@ -128,7 +137,7 @@ async function initialize(options: InitOptions, io: CliIo): Promise<void> {
     writeNodeFiles(file, configurationText(node), certificate, authority.certificate);
   }
   const ca = join(dir, AUTHORITY_FILE);
-  writeFileSync(ca, authority.certificate);
+  writeOwnedFile(ca, authority.certificate);
   const url = `rediss://${ADMINISTRATOR}@${formatAddress(first!.host, splitAddress(first!.listen.resp).port)}`;
   // The file of a sharded store determines its nodes, so there is no token for further ones.
   const joinInfo =

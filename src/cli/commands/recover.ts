@@ -8,6 +8,7 @@ import { findDamage, readNote } from '../../engine/lmdb/find-damage.js';
 import { rebuildStores } from '../../engine/repair/rebuild-stores.js';
 import type { Env } from '../../env/env.js';
 import { realEnv } from '../../env/real/index.js';
+import { checkPathAccess } from '../../env/real/permissions.js';
 import { requireReadable } from '../../node/directory/identity.js';
 import { ClusterRecovery } from '../../node/directory/new-cluster/recovery.js';
 import type { RecoveredBucket, RecoveryReport } from '../../node/directory/new-cluster/report.js';
@@ -34,6 +35,7 @@ Examples:
   $ quoin recover .quoin/n1 --yes --json`;
 
 function checkDirectory(directory: string): void {
+  checkPathAccess(dataFilePath(`${directory}/store`));
   if (!existsSync(`${directory}/node.json`))
     throw new QuoinError('FOREIGN_DIRECTORY', `${directory} is not the data directory of a node`, {
       remedy: 'Name the directory that has node.json: node.dataDir, or .quoin/n1 in a local cluster.',

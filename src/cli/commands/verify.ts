@@ -5,9 +5,11 @@ import { join, resolve } from 'node:path';
 import type { Command } from 'commander';
 import { QuoinError } from '../../base/errors.js';
 import { TemporaryDirectory } from '../../embed/temporary-directory.js';
+import { dataFilePath } from '../../engine/lmdb/data-file.js';
 import { openUnlessDamaged } from '../../engine/repair/rebuild-stores.js';
 import { RealClock } from '../../env/real/clock.js';
 import { RealDisk } from '../../env/real/disk.js';
+import { checkPathAccess } from '../../env/real/permissions.js';
 import { requireReadable } from '../../node/directory/identity.js';
 import { type DamageFinding, verify } from '../../recovery/verification.js';
 import { type CliContext, printJson, printLine } from '../io.js';
@@ -55,6 +57,7 @@ export function addVerifyCommand(program: Command, context: CliContext): void {
       '\nA collection whose count disagrees with its elements is corrected in the running cluster: by scrubbing, or at once by\nQUOIN.RECOUNT KEY.\n\nExamples:\n  $ quoin verify .quoin/n1\n  $ quoin verify /var/lib/quoin --json',
     )
     .action(async (directory: string, { json }: VerifyOptions) => {
+      checkPathAccess(dataFilePath(`${directory}/store`));
       if (!existsSync(`${directory}/node.json`) && !existsSync(`${directory}/log`))
         throw new QuoinError('FOREIGN_DIRECTORY', `${directory} is not the data directory of a node`);
       const disk = new RealDisk();

@@ -2,11 +2,12 @@
  * Files that must change together with something else, such as the cluster that they describe. Each new file is first written
  * beside the one that it replaces, so that a full disk or a missing permission is found before anything has changed.
  */
-import { existsSync, realpathSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { chmodSync, existsSync, realpathSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { asError, QuoinError } from '../../base/errors.js';
 import { RealDisk } from '../../env/real/disk.js';
 import { diskError } from '../../env/real/disk-errors.js';
+import { inheritOwner } from '../../env/real/permissions.js';
 
 const toDraftPath = (path: string): string => `${path}.new`;
 
@@ -24,6 +25,10 @@ export class Drafts {
       rmSync(draft, { force: true });
       const existing = statSync(target, { throwIfNoEntry: false });
       writeFileSync(draft, text, { mode: mode ?? existing?.mode, flush: true });
+      // The umask must not take the file from the users who could read it.
+      if (mode === undefined && existing !== undefined && statSync(draft).mode !== existing.mode)
+        chmodSync(draft, existing.mode);
+      inheritOwner(draft, target);
       this.#disk.syncDirectory(dirname(draft));
     } catch (error) {
       this.#paths.push(target);

@@ -5,8 +5,9 @@
  * At each start the node checks all pages and rebuilds a damaged store. If it soon crashes again, it is told to rebuild the store
  * in any case.
  */
-import { existsSync, writeFileSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { writeOwnedFile } from '../../env/real/permissions.js';
 import { DAMAGED_STORE_FILE } from '../../recovery/damaged-store.js';
 
 /**
@@ -44,7 +45,7 @@ export class CrashCounter {
     this.#crashes = performance.now() - this.#startedAtMs < CRASH_WINDOW_MS ? this.#crashes + 1 : 1;
     if (this.#crashes >= MAX_CRASHES) return false;
     if (this.#crashes > 1 && existsSync(this.#dataDirectory))
-      writeFileSync(join(this.#dataDirectory, DAMAGED_STORE_FILE), `ended with ${signal}\n`);
+      writeOwnedFile(join(this.#dataDirectory, DAMAGED_STORE_FILE), `ended with ${signal}\n`);
     return true;
   }
 }

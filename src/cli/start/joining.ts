@@ -4,13 +4,14 @@
  * node, so it can be used in a service.
  */
 import { createPrivateKey, createPublicKey, type KeyObject } from 'node:crypto';
-import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { QuoinError } from '../../base/errors.js';
-import { splitAddress } from '../../base/network/address.js';
+import { formatAddress, splitAddress } from '../../base/network/address.js';
 import type { NodeConfiguration } from '../../config/index.js';
+import { makeOwnedDirectory, writeOwnedFile } from '../../env/real/permissions.js';
 import { writeSecret } from '../../security/authority.js';
-import { enrolWithJoinToken } from '../../security/enrolment.js';
+import { type Enrolled, enrolWithJoinToken } from '../../security/enrolment.js';
 import { keyPem, newKey, publicKeyPem } from '../../security/issue.js';
 import { parseJoinToken } from '../../security/join-token.js';
 import { loadConfiguration } from './configuration.js';
@@ -23,6 +24,7 @@ import {
   configurationText,
   DEFAULT_RESP_PORT,
   GRPC_OFFSET,
+  type SecureNode,
   writeNodeFiles,
 } from './secure-node.js';
 
@@ -77,7 +79,7 @@ async function completeCertificate(
     node: node.id,
     host: advertise,
   });
-  writeFileSync(tls.ca, ca);
+  writeOwnedFile(tls.ca, ca);
   const text = certificateText(key, certificate);
   if (tls.key !== tls.cert) writeSecret(tls.key, text);
   writeSecret(tls.cert, text);
@@ -96,30 +98,56 @@ function findNextRespPort(host: string, nodes: readonly string[]): number {
   return Math.max(DEFAULT_RESP_PORT - 1, ...taken) + 1;
 }
 
+/** A machine with the host of the node that it replaces takes that node's ports too, because clients and firewalls expect them. */
+function chooseListenAddresses(host: string, { nodes, predecessor }: Enrolled): SecureNode['listen'] {
+  const next = computeListenAddresses(host, findNextRespPort(host, nodes));
+  if (predecessor === undefined || splitAddress(predecessor.grpc).host !== host) return next;
+  const keepPort = (address: string): string =>
+    formatAddress(splitAddress(next.grpc).host, splitAddress(address).port);
+  return {
+    resp: keepPort(predecessor.resp),
+    http: keepPort(predecessor.http),
+    grpc: keepPort(predecessor.grpc),
+  };
+}
+
 /** Makes the configuration and the certificate of a machine that has no files yet. */
 async function makeNode(file: string, { contacts, joinToken, overrides }: JoinOptions): Promise<void> {
   const typed = (key: string): string | undefined =>
     overrides.findLast((text) => text.startsWith(`${key}=`))?.slice(key.length + 1);
+  // These two go into the certificate, so a mistake must be found before the token is used up.
+  const certified = overrides.filter((text) => /^(node\.id|advertise)=/.test(text));
+  const { node, advertise } = loadConfiguration(undefined, certified).configuration;
   const directory = dirname(resolve(file));
-  mkdirSync(directory, { recursive: true });
+  makeOwnedDirectory(directory);
   const certificateFile = join(directory, CERTIFICATE_FILE);
   const key = loadOrCreateKey(certificateFile);
   const enrolled = await enrolWithJoinToken({
     contacts,
     joinToken: parseJoinToken(joinToken),
     publicKey: publicKeyPem(createPublicKey(key)),
-    node: typed('node.id'),
-    host: typed('advertise'),
+    node: typed('node.id') && node.id,
+    host: typed('advertise') && advertise,
   });
   const { node: id, host, clusterName, nodes, certificate, ca } = enrolled;
-  const free = computeListenAddresses(host, findNextRespPort(host, nodes));
+  const free = chooseListenAddresses(host, enrolled);
   const listen = {
     resp: typed('listen.resp') ?? free.resp,
     http: typed('listen.http') ?? free.http,
     grpc: typed('listen.grpc') ?? free.grpc,
   };
   const dataDir = typed('node.dataDir') ?? escapePath(join(directory, 'data'));
-  const made = { id, host, listen, dataDir, clusterName, join: nodes, hasAuthority: false };
+  // A node that finds its own address in the list counts as a founder.
+  const others = nodes.filter((address) => address !== enrolled.predecessor?.grpc);
+  const made = {
+    id,
+    host,
+    listen,
+    dataDir,
+    clusterName,
+    join: others.length > 0 ? others : contacts,
+    hasAuthority: false,
+  };
   writeNodeFiles(file, configurationText(made), certificateText(key, certificate), ca);
   rmSync(toPendingKeyPath(certificateFile));
 }

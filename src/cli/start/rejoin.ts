@@ -4,12 +4,13 @@
  * Kubernetes keeps the volume of a pod after scaling down, and also restarts a container that has ended because its node was removed. The
  * pod's UID tells the two apart: only a new pod joins again, so a restart does not undo a removal.
  */
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { asError } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import type { NodeConfiguration } from '../../config/index.js';
 import { isRemoval, prepareRejoin } from '../../embed/rejoin.js';
+import { makeOwnedDirectory, writeOwnedFile } from '../../env/real/permissions.js';
 
 const READY_POLL_MS = 100;
 
@@ -31,8 +32,8 @@ export async function runWithRejoin(options: RejoinOptions): Promise<void> {
   let isMember = existsSync(path) && readFileSync(path, 'utf8') === instance;
   const recordMembership = (): void => {
     isMember = true;
-    mkdirSync(dirname(path), { recursive: true });
-    writeFileSync(path, instance, { flush: true });
+    makeOwnedDirectory(dirname(path));
+    writeOwnedFile(path, instance, { flush: true });
   };
   if (!existsSync(dataDir)) recordMembership();
   const polling = setInterval(() => {

@@ -3,10 +3,10 @@
  * certificate of the authority.
  */
 import { createPublicKey, type KeyObject } from 'node:crypto';
-import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { stringify } from 'yaml';
 import { formatAddress, isLoopbackHost } from '../../base/network/address.js';
+import { makeOwnedDirectory, writeOwnedFile } from '../../env/real/permissions.js';
 import { type Authority, writeSecret } from '../../security/authority.js';
 import { keyPem, newKey } from '../../security/issue.js';
 import type { ShardDescription } from '../../topology/static/shards.js';
@@ -94,8 +94,8 @@ export function certificateText(key: KeyObject, certificate: string): string {
  */
 export function writeNodeFiles(file: string, configuration: string, certificate: string, ca: string): void {
   const directory = dirname(file);
-  mkdirSync(directory, { recursive: true, mode: 0o700 });
+  makeOwnedDirectory(directory, 0o700);
   writeSecret(join(directory, CERTIFICATE_FILE), certificate);
-  writeFileSync(join(directory, AUTHORITY_FILE), ca);
-  writeFileSync(file, configuration, { mode: 0o600, flag: 'wx' });
+  writeOwnedFile(join(directory, AUTHORITY_FILE), ca);
+  writeOwnedFile(file, configuration, { mode: 0o600, flag: 'wx' });
 }

@@ -3,11 +3,12 @@
  * this process. The data of the nodes stays in its directory, and a node that is started again with the same id continues with
  * it.
  */
-import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { parse, stringify } from 'yaml';
 import { asError, QuoinError } from '../../base/errors.js';
 import { checkConfiguration } from '../../config/index.js';
+import { makeOwnedDirectory, writeOwnedFile } from '../../env/real/permissions.js';
 import type { NodeLayout } from '../up/layout.js';
 import { describeDeath, NodeProcess } from '../up/node-process.js';
 import { NodeProcessPool } from '../up/node-process-pool.js';
@@ -158,8 +159,8 @@ export class Supervisor {
     const dir = join(directory, 'data');
     const configurationPath = join(directory, 'quoin.yaml');
     const typed = document as { readonly node?: object };
-    mkdirSync(directory, { recursive: true, mode: 0o700 });
-    writeFileSync(configurationPath, stringify({ ...typed, node: { ...typed.node, dataDir: dir } }), {
+    makeOwnedDirectory(directory, 0o700);
+    writeOwnedFile(configurationPath, stringify({ ...typed, node: { ...typed.node, dataDir: dir } }), {
       mode: 0o600,
     });
     const { resp, http, grpc } = listen;

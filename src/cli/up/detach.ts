@@ -6,6 +6,7 @@ import { spawn } from 'node:child_process';
 import { closeSync, fstatSync, openSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { ERRORS, type ErrorCode, QuoinError } from '../../base/errors.js';
+import { inheritOwner } from '../../env/real/permissions.js';
 import type { CliIo } from '../io.js';
 import { warnOfEditedFile } from './generated-file.js';
 import { checkLayout, prepareCluster, UP_LOG } from './layout.js';
@@ -82,6 +83,7 @@ async function startDetached(
 ): Promise<ReadyLine | undefined> {
   const path = join(dir, UP_LOG);
   const log = openSync(path, 'a');
+  inheritOwner(path);
   const startBytes = fstatSync(log).size;
   const output = (): string => readFileSync(path).subarray(startBytes).toString('utf8');
   try {

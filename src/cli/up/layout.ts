@@ -16,7 +16,7 @@
  * proxy keeps no files.
  */
 
-import { existsSync, mkdtempSync, readdirSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, readdirSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { stringify } from 'yaml';
@@ -24,6 +24,7 @@ import { QuoinError } from '../../base/errors.js';
 import type { NodeRole } from '../../cluster/map.js';
 import { parseConfiguration } from '../../config/index.js';
 import { RealDisk } from '../../env/real/disk.js';
+import { writeOwnedFile } from '../../env/real/permissions.js';
 import { findSystemError } from '../../env/system-errors.js';
 import { listShardNodes, type ShardDescription } from '../../topology/static/shards.js';
 import { quoteForShell, shortPath } from '../io.js';
@@ -206,7 +207,7 @@ async function checkRoster(dir: string, wanted: Roster, overrides: readonly stri
         `--dir ${dir} holds other files (${otherFiles.slice(0, 3).join(', ')}) and was not made by quoin up`,
       );
     const roster = wanted.tls === undefined ? wanted : await addSecurity(dir, wanted, overrides);
-    writeFileSync(path, formatRoster(roster), { mode: modeOfRoster(roster) });
+    writeOwnedFile(path, formatRoster(roster), { mode: modeOfRoster(roster) });
     return roster;
   }
   let found: Roster;

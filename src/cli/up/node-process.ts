@@ -11,6 +11,7 @@ import { computeHeapSizes, FULL_HEAP_BUDGET_BYTES } from '../../base/memory/budg
 import { findHeapFlagMb, OLD_SPACE_BYTES } from '../../base/memory/heap.js';
 import { sourceUrl } from '../../base/source-folder.js';
 import { computeDefaultBudget, readLocalNodeCount } from '../../env/real/memory.js';
+import { inheritOwner } from '../../env/real/permissions.js';
 import { loadConfiguration } from '../start/configuration.js';
 import type { NodeLayout } from './layout.js';
 
@@ -103,7 +104,9 @@ export function buildNodeEnvironment(): NodeJS.ProcessEnv {
 
 function openLogFile(path: string): number {
   if (existsSync(path) && statSync(path).size > MAX_LOG_BYTES) renameSync(path, `${path}.1`);
-  return openSync(path, 'a');
+  const log = openSync(path, 'a');
+  inheritOwner(path);
+  return log;
 }
 
 export class SpawnedNode {

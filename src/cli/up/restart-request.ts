@@ -2,8 +2,9 @@
  * `DIR/n1.restart`: `quoin restart` creates this file empty to ask the `quoin up` that runs the cluster to start a node as soon
  * as it is down. `quoin up` responds by writing the pid of the new process into it.
  */
-import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { readFileSync, rmSync } from 'node:fs';
 import { diskError } from '../../env/real/disk-errors.js';
+import { writeOwnedFile } from '../../env/real/permissions.js';
 import type { NodeLayout } from './layout.js';
 
 export class RestartRequest {
@@ -45,7 +46,7 @@ export class RestartRequest {
 
   #write(text: string): void {
     try {
-      writeFileSync(this.#path, text);
+      writeOwnedFile(this.#path, text);
     } catch (error) {
       throw diskError(error, 'write', this.#path);
     }

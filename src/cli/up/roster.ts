@@ -7,6 +7,7 @@
 import { chmodSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { diskError, systemCode } from '../../env/real/disk-errors.js';
+import { inheritOwner } from '../../env/real/permissions.js';
 import type { ShardDescription } from '../../topology/static/shards.js';
 
 export interface AddedNode {
@@ -99,6 +100,7 @@ export async function changeRoster<Result>(
     const { roster, result, confirm } = await change(readRoster(dir));
     if (modeOfRoster(roster) === PRIVATE) chmodSync(next, PRIVATE);
     writeFileSync(next, formatRoster(roster), { flush: true });
+    inheritOwner(next, path);
     await confirm?.();
     renameSync(next, path);
     return result;

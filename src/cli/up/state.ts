@@ -3,9 +3,10 @@
  * reuse a process id, so the start time of the process is recorded too.
  */
 import { execFileSync } from 'node:child_process';
-import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { QuoinError } from '../../base/errors.js';
+import { writeOwnedFile } from '../../env/real/permissions.js';
 import { shortPath } from '../io.js';
 
 const getStatePath = (dir: string): string => join(dir, 'up.json');
@@ -31,7 +32,7 @@ export function isRunning(pid: number): boolean {
 
 /** Records that this process runs the cluster in `dir`. */
 export function recordSupervisor(dir: string): void {
-  writeFileSync(
+  writeOwnedFile(
     getStatePath(dir),
     `${JSON.stringify({ pid: process.pid, began: readStartTime(process.pid) })}\n`,
   );

@@ -43,6 +43,8 @@ const MAX_DATABASES = 4 * LIMITS.maxBuckets + 1024;
 const BINARY = { encoding: 'binary', keyEncoding: 'binary' } as const;
 /** The system would read hundreds of kilobytes around each page that a lookup needs (`read-ahead.ts`). LMDB's types lack the option. */
 const NO_READ_AHEAD = { noReadAhead: true };
+/** By default all users could read the files. LMDB's types lack this option too. */
+const FILE_MODE = { permissionsMode: 0o640 };
 export const NOTES = 'notes';
 /** A second copy of every note, on other pages: a group that lost its note would need a full snapshot. */
 export const NOTE_COPIES_TABLE = 'stores/notes';
@@ -100,6 +102,7 @@ export class LmdbDiskStore implements DiskStore {
       this.#root = open<Buffer, Buffer>({
         ...BINARY,
         ...NO_READ_AHEAD,
+        ...FILE_MODE,
         path: directory,
         noSubdir: false,
         overlappingSync: false,
@@ -109,6 +112,7 @@ export class LmdbDiskStore implements DiskStore {
       this.#guard?.close();
       throw lmdbError(error, `cannot open the data in ${directory}`, 'DISK_FAILED');
     }
+    options.disk.protectFiles?.(directory);
     try {
       this.#notes = this.#openAll(directory);
       // LMDB syncs the content of its data file, but never its name.
@@ -358,11 +362,14 @@ export class LmdbDiskStore implements DiskStore {
     // The copy is only slower if reading ahead fails.
     this.#readAhead.leadCopy(directory, this.#clock, () => isOver).catch(ignore);
     try {
+      // A copy ignores `FILE_MODE`, so its directory is closed to other users first.
+      this.#disk.protectFiles?.(directory);
       await this.#root.backup(directory, false);
       // LMDB syncs nothing of a copy.
       const copy = this.#disk.open(dataFilePath(directory), { create: false });
       await syncFile(copy).finally(() => copy.close());
       this.#disk.syncDirectory(directory);
+      this.#disk.protectFiles?.(directory);
     } catch (error) {
       throw lmdbError(error, `cannot copy the data to ${directory}`, 'DISK_FAILED');
     } finally {

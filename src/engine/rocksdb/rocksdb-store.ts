@@ -90,6 +90,7 @@ export class RocksDbStore implements SideStore {
   async #open(): Promise<void> {
     try {
       await this.#database.open(OPTIONS);
+      this.#disk.protectFiles?.(this.#directory);
       this.#isOpen = true;
       const number = this.read(NUMBER_KEY);
       if (number !== undefined) this.applied = new ByteReader(number).varint();
@@ -217,6 +218,7 @@ export class RocksDbStore implements SideStore {
     if (!this.#isOpen) return;
     this.#isOpen = false;
     await this.#database.close();
+    this.#disk.protectFiles?.(this.#directory);
   }
 }
 

@@ -33,6 +33,7 @@ import { readBootId } from './boot-id.js';
 import { lockDirectory } from './directory-lock.js';
 import { diskError, systemCode } from './disk-errors.js';
 import { DiskSpaceMeter } from './disk-space.js';
+import { DATA_FILE_MODE, inheritOwner, protectFiles } from './permissions.js';
 import { syncDirectory, syncDirectoryBlocking } from './sync-directory.js';
 
 class RealFile implements DiskFile {
@@ -197,6 +198,7 @@ export class RealDisk implements Disk {
     for (const one of missing.reverse()) {
       try {
         mkdirSync(one);
+        inheritOwner(one);
       } catch (error) {
         // Another process may have created it in the meantime.
         if (systemCode(error) !== 'EEXIST' || !isDirectory(one))
@@ -229,9 +231,13 @@ export class RealDisk implements Disk {
 
   open(path: string, options: { create: boolean }): DiskFile {
     const flags = fileConstants.O_RDWR | (options.create ? fileConstants.O_CREAT : 0);
+    let file: RealFile | undefined;
     try {
-      return new RealFile(path, openSync(path, flags, 0o640));
+      file = new RealFile(path, openSync(path, flags, DATA_FILE_MODE));
+      if (options.create) inheritOwner(path);
+      return file;
     } catch (error) {
+      file?.close();
       throw diskError(error, 'open', path);
     }
   }
@@ -247,8 +253,9 @@ export class RealDisk implements Disk {
   replace(path: string, bytes: Uint8Array): void {
     const temporary = `${path}.${process.pid}.${this.#replacements++}.tmp`;
     try {
-      const descriptor = openSync(temporary, 'w', 0o640);
+      const descriptor = openSync(temporary, 'w', DATA_FILE_MODE);
       try {
+        inheritOwner(temporary, path);
         let done = 0;
         while (done < bytes.length) done += writeSync(descriptor, bytes, done, bytes.length - done, done);
         fsyncSync(descriptor);
@@ -267,8 +274,9 @@ export class RealDisk implements Disk {
     // The temporary name is always the same for a path, so that the next write replaces a file left behind by a crash.
     const temporary = `${path}.new`;
     const work = async (): Promise<void> => {
-      const file = await open(temporary, 'w', 0o640);
+      const file = await open(temporary, 'w', DATA_FILE_MODE);
       try {
+        inheritOwner(temporary, path);
         await file.writeFile(bytes);
         await file.datasync();
       } catch (error) {
@@ -323,6 +331,10 @@ export class RealDisk implements Disk {
     } catch (error) {
       throw diskError(error, 'look at', path);
     }
+  }
+
+  protectFiles(directory: string): readonly Error[] {
+    return protectFiles(directory);
   }
 
   countMajorFaults(): number {

@@ -48,8 +48,10 @@ export function repairSmallFiles(options: SmallFilesOptions): void {
   const read = (name: string): Contents | 'damaged' | undefined => {
     const path = `${directory}/${name}`;
     if (!disk.exists(path)) return undefined;
+    // Only wrong content is damage. A file that cannot be read may be intact, so that error stops the start.
+    const bytes = disk.read(path);
     try {
-      return unsealJson(path, disk.read(path), '')?.value ?? 'damaged';
+      return unsealJson(path, bytes, '')?.value ?? 'damaged';
     } catch {
       return 'damaged';
     }

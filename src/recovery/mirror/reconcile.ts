@@ -9,6 +9,7 @@ import { unsealJson } from '../../base/encoding/sealed-json.js';
 import { QuoinError } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import type { Disk } from '../../env/env.js';
+import { isAccessError } from '../../env/system-errors.js';
 import { readNewestMarker } from '../../wal/end-marker.js';
 import { mergeSegments } from '../../wal/merge-segments.js';
 import { copySmallFiles } from './catch-up.js';
@@ -34,7 +35,8 @@ function readContents(disk: Disk, path: string): Contents | undefined {
   if (!disk.exists(path)) return undefined;
   try {
     return unsealJson(path, disk.read(path), '')?.value;
-  } catch {
+  } catch (error) {
+    if (isAccessError(error)) throw error;
     return undefined;
   }
 }

@@ -10,6 +10,7 @@
 import { sealJson, unsealJson } from '../../base/encoding/sealed-json.js';
 import { asError } from '../../base/errors.js';
 import type { Clock, Disk } from '../../env/env.js';
+import { isAccessError } from '../../env/system-errors.js';
 
 const NAME_FILE = 'store-copy.json';
 /** The pause after a copy lasts this many times as long as the copy took, so that copying takes a small fraction of the time. */
@@ -26,6 +27,11 @@ export interface StoreCopyOptions {
   readonly onOutcome: (error: Error | undefined) => void;
 }
 
+/** Returns the two directories to which copies are written alternately. */
+export function listCopyDirectories(mirror: string): readonly string[] {
+  return [`${mirror}/store-1`, `${mirror}/store-2`];
+}
+
 /** Returns the directory of the newest complete copy, or undefined when there is none. */
 export function newestCopy(disk: Disk, mirror: string): string | undefined {
   const path = `${mirror}/${NAME_FILE}`;
@@ -33,7 +39,8 @@ export function newestCopy(disk: Disk, mirror: string): string | undefined {
   try {
     const name = unsealJson(path, disk.read(path), '')?.value.directory;
     return typeof name === 'string' ? `${mirror}/${name}` : undefined;
-  } catch {
+  } catch (error) {
+    if (isAccessError(error)) throw error;
     return undefined;
   }
 }
