@@ -48,6 +48,7 @@ function getEndpoint(server: NodeServer, defer: (callback: () => void) => void):
       state: new ServerState(server, LIMITS, access, createCommandTable(), () => {}),
       loop: new IoLoop(server, defer, new IterationThrottle(idleHost)),
     };
+    endpoint.state.absences.defer = defer;
     ENDPOINTS.set(server, endpoint);
   }
   return endpoint;
@@ -57,10 +58,12 @@ function getEndpoint(server: NodeServer, defer: (callback: () => void) => void):
 class ServerSocket extends EventEmitter {
   readonly writableLength = 0;
   readonly write: (bytes: Buffer) => void;
+  readonly #defer: (callback: () => void) => void;
   destroyed = false;
 
-  constructor(write: (bytes: Buffer) => void) {
+  constructor(write: (bytes: Buffer) => void, defer: (callback: () => void) => void) {
     super();
+    this.#defer = defer;
     this.write = write;
   }
 
@@ -76,7 +79,7 @@ class ServerSocket extends EventEmitter {
 
   destroy(): void {
     this.destroyed = true;
-    this.emit('close');
+    this.#defer(() => this.emit('close'));
   }
 }
 
@@ -112,10 +115,13 @@ export class SimulatedConnection {
       else if (!this.#isClosed)
         throw new SimulationViolation('connections', `${node.id} sent a reply without a request`);
     });
-    this.#socket = new ServerSocket((bytes) => {
-      const copy = Buffer.from(bytes);
-      cluster.later(LATENCY_MS, () => reader.push(copy));
-    });
+    this.#socket = new ServerSocket(
+      (bytes) => {
+        const copy = Buffer.from(bytes);
+        cluster.later(LATENCY_MS, () => reader.push(copy));
+      },
+      (callback) => this.#atNode(callback),
+    );
     this.#atNode(() => {
       const { state, loop } = getEndpoint(server, (callback) => this.#atNode(callback));
       const socket: EventEmitter = this.#socket;

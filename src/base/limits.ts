@@ -180,6 +180,8 @@ export const LIMITS = {
   maxBytesBehindWait: 256 * KIB,
   /** Client connections of one node. */
   maxConnections: 10_000,
+  /** Connections that the kernel queues for the Redis port while the node accepts none. Further clients repeat their SYN. */
+  maxAcceptBacklog: 1024,
   /** Long arguments of partly received requests, over all connections; past it a request that needs more fails with OVERLOADED. */
   maxHalfReadBytes: 512 * MIB,
   /** Arguments of the pending requests of one connection before the node stops reading from it. */

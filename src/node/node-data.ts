@@ -95,9 +95,10 @@ export class DataService implements DataApi {
     return this.#parts.known.bucketsById.get(id);
   }
 
-  expireRequests(isChosen: (request: Request) => boolean): void {
+  recheckRequests(): void {
+    const nowMs = this.#parts.clock.monotonicMs();
     for (const { routes } of this.#parts.logs.runtimes)
-      for (const route of routes.values()) route.expire(isChosen);
+      for (const route of routes.values()) route.recheck(nowMs);
   }
 
   locate(slot: number, bucket?: BucketDescription): ReturnType<DataApi['locate']> {

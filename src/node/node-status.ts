@@ -6,6 +6,7 @@ import type { NodeConfiguration } from '../config/types.js';
 import type { NodeId } from '../protocol/log-core.js';
 import type { GroupStatus } from '../replication/log/group-status.js';
 import type { RingPosition } from '../topology/topology.js';
+import { LateWrites } from './failover/late-writes.js';
 import { IsolationMonitor } from './isolation.js';
 import type { NodeLifecycle } from './lifecycle.js';
 import type { NodeParts, NodeResources } from './parts.js';
@@ -25,6 +26,7 @@ export class StatusService implements StatusApi {
   readonly traffic: ClientTraffic;
   readonly rates: RateHistory;
   readonly isolation: IsolationMonitor;
+  readonly lateWrites: LateWrites;
   readonly #lifecycle: NodeLifecycle;
   readonly #parts: NodeParts;
   readonly #configuration: NodeConfiguration;
@@ -53,7 +55,11 @@ export class StatusService implements StatusApi {
     this.rates = new RateHistory(this);
     lifecycle.watchTicks(() => this.rates.tick());
     this.isolation = new IsolationMonitor(parts, configuration.cluster.electionTimeoutMs);
-    lifecycle.watchTicks((lateMs) => this.isolation.tick(lateMs, lifecycle.phase === 'serving'));
+    this.lateWrites = new LateWrites(parts, this.isolation, configuration.cluster);
+    lifecycle.watchTicks((lateMs, nowMs) => {
+      if (lifecycle.phase === 'serving') this.isolation.tick(lateMs, nowMs);
+      if (lifecycle.phase !== 'starting') this.lateWrites.tick(nowMs);
+    });
   }
 
   state(): NodeState {

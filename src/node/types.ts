@@ -135,8 +135,8 @@ export interface DataApi {
    * undefined to start now. `onEvents` is called when there are events to take. Throws `QuoinError`.
    */
   watch(bucket: BucketDescription, prefix: Buffer, after: string | undefined, onEvents: () => void): Watch;
-  /** Fails the chosen requests that wait for a log as if their deadlines had passed, so that they are not sent again. */
-  expireRequests(isChosen: (request: Request) => boolean): void;
+  /** Fails the requests that wait for a log and that their clients' gates no longer admit. */
+  recheckRequests(): void;
   bucketByName(name: string): BucketDescription | undefined;
   bucketById(id: number): BucketDescription | undefined;
   /**
@@ -210,10 +210,26 @@ export interface StatusApi {
   readonly isolation: {
     /** The time since the node was last cut off from a group. */
     readonly elapsedMs: number;
-    /** Returns whether this node is cut off from the logs that order the writes of a bucket. */
+    readonly hasLostLogs: boolean;
+    /** Returns the log that orders the writes of a bucket in a slot. */
+    getLogNumber(bucket: BucketDescription, slot: number): number;
+    /** Returns whether this node is cut off from all logs that order the writes of a bucket. */
     isCutOff(bucket: BucketDescription): boolean;
-    /** Calls the listener several times a second for as long as the node is cut off from any group. */
-    whileCutOff(listener: () => void): void;
+    /** Returns whether the clients of a bucket that need this log should try another node. */
+    isCutOffFromLog(bucket: BucketDescription, logNumber: number): boolean;
+  };
+  /** Recognizes writes whose clients may have gone on at another node (`failover/late-writes.ts`). */
+  readonly lateWrites: {
+    /** Calls the listener when connections have become outdated for all logs. A route may be sending requests at that moment. */
+    onAbsence(listener: (nowMs: number) => void): void;
+    /** Notices a stall that has just ended, and returns the node's monotonic time. */
+    checkClock(nowMs?: number): number;
+    /** Returns whether all writes to a log are late on a connection that was opened at this time. */
+    isOutdated(bucket: BucketDescription, logNumber: number, openedAtMs: number, nowMs: number): boolean;
+    /** Returns whether a write is late if its connection has ended. */
+    wasDelayed(logNumber: number, submittedAtMs: number): boolean;
+    /** Returns whether a write must wait, because the node cannot tell yet whether it is late. */
+    holdsWrite(logNumber: number, submittedAtMs: number, nowMs: number): boolean;
   };
   /** The level that the cluster uses, and the releases of its nodes. */
   readonly level: Omit<LevelStatus, 'raise'>;

@@ -1,7 +1,7 @@
 /** A request to a bucket, as the servers for clients pass it to the group that answers it. */
 
 import type { CommandDefinition } from '../commands/definition.js';
-import type { Reply } from '../keyspace/reply.js';
+import type { ErrorReply, Reply } from '../keyspace/reply.js';
 import { admitUnpacked } from '../keyspace/reply-admission.js';
 import type { BucketDescription, RequestId } from '../keyspace/types.js';
 
@@ -29,7 +29,16 @@ export interface QuorumChoice {
   readonly w?: number | undefined;
 }
 
+/** A request that is held waits in its route, with all later ones, until the next tick. An error completes it. */
+export type SendVerdict = 'send' | 'hold' | ErrorReply;
+
+/** Decides before each attempt whether a client's request may still go to a log. */
+export interface SendGate {
+  check(request: Request, logNumber: number, submittedAtMs: number, nowMs: number): SendVerdict;
+}
+
 export interface RequestClient {
+  readonly gate?: SendGate;
   /** Whether the client has closed its side of the connection. It may still read replies, as `nc` does. */
   readonly hasLeft?: boolean;
 }

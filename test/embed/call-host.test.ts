@@ -70,7 +70,7 @@ describe('calls of an application', () => {
 
   test('that are cancelled stop waiting', () => {
     const end = vi.fn();
-    node.data.wait = () => ({ end, endUnlessAvailable: end, isBlocked: true });
+    node.data.wait = () => ({ end, endUnlessAvailable: end, isBlocked: true, slot: 0 });
     send({ id: 1, bucket: 'default', command: WAIT_UNTIL_READY, args: ['10000', 'blpop', 'l', '0'] });
     host.cancel(2);
     expect(end).not.toHaveBeenCalled();

@@ -12,6 +12,7 @@ import type { NodeCounters, NodeServer } from '../../node/types.js';
 import type { SyncMode } from '../../wal/types.js';
 import { type AccessControl, USERS_UNKNOWN } from '../auth/access-control.js';
 import type { ConnectionLimiter } from '../connection-limiter.js';
+import { AbsenceSweeper } from './absences.js';
 import type { CommandEntry } from './commands/command-entry.js';
 import type { CommandTable } from './commands/command-table.js';
 import { MissingCommands } from './commands/missing-commands.js';
@@ -62,6 +63,7 @@ export class ServerState {
   readonly failedSelects: FailedSelectLog;
   readonly monitors = new Monitors(this);
   readonly sentinel = new Sentinel(this);
+  readonly absences: AbsenceSweeper;
   readonly remoteClients: RemoteClients;
   readonly keyCounter: KeyCounter;
   readonly traffic: ServerTraffic;
@@ -108,6 +110,7 @@ export class ServerState {
     this.keyCounter = new KeyCounter(node);
     this.remoteClients = new RemoteClients(node, this.sessions);
     this.node = node;
+    this.absences = new AbsenceSweeper(this);
     this.traffic = node.status.traffic.resp;
     this.tracking = new Tracking(node, access);
     this.limits = limits;

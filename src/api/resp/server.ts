@@ -19,7 +19,6 @@ import { renderInfo } from './commands/server/info.js';
 import type { SlowLog } from './info/slowlog.js';
 import { type RespLimits, ServerState } from './server-state.js';
 import { ClientConnection } from './session/connection.js';
-import { isBucketUnavailable, isStranded } from './session/cut-off.js';
 import { type LocalRequest, runLocally } from './session/local-connection.js';
 import { applyChangedRights } from './session/revocation.js';
 import { IoLoop } from './wire/io-loop.js';
@@ -105,23 +104,9 @@ export class RespServer {
     node.data.loop.addParticipant({ beginIteration: () => {}, endIteration: () => state.access.follow() });
     state.sentinel.configuration = options.sentinel ?? DEFAULT_SENTINEL;
     node.status.lifecycle.watchTicks((_lateMs, nowMs) => state.sentinel.tick(nowMs));
-    node.status.isolation.whileCutOff(() => this.#closeStranded());
     this.#loop = new IoLoop(node);
     this.#descriptorBound = descriptorBound;
     this.#sweeping = setInterval(() => this.#sweep(), SWEEP_MS).unref();
-  }
-
-  #closeStranded(): void {
-    const { state } = this;
-    for (const client of state.sessions.values()) if (isStranded(client, state)) client.link.destroy();
-    // The clients repeat their requests elsewhere. Sent after the partition, these would overwrite later writes or pop an element
-    // that no client receives.
-    state.node.data.expireRequests(
-      ({ client, bucket }) =>
-        client instanceof ClientConnection &&
-        !state.sessions.has(client.session.id) &&
-        isBucketUnavailable(state, bucket),
-    );
   }
 
   #sweep(): void {
@@ -190,7 +175,7 @@ export async function listen(create: () => Server, address: string): Promise<Lis
   const parsed = parseAddress(address);
   if (parsed === undefined) throw new QuoinError('CONFIG_INVALID', `'${address}' is not host:port`);
   try {
-    return await listenOnHost(parsed, create, { backlog: 1024 });
+    return await listenOnHost(parsed, create, { backlog: LIMITS.maxAcceptBacklog });
   } catch (cause) {
     const { code, message } = cause as NodeJS.ErrnoException;
     throw code === 'EADDRINUSE'

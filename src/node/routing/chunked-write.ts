@@ -183,6 +183,7 @@ export class ChunkedWrite implements Completion {
       completion,
       consistency: 'linearizable',
       ordered: false,
+      caller: this.#request.client,
       session: undefined,
     };
   }
@@ -233,7 +234,7 @@ export class ChunkedWrite implements Completion {
   /** Returns the request that removes unused chunks once the write is over. If that request fails, they expire. */
   cleanUp(): Request | undefined {
     return this.#mayLeaveChunks
-      ? this.#createRequest(quoinDropChunks, this.#allMetadata, IGNORED)
+      ? { ...this.#createRequest(quoinDropChunks, this.#allMetadata, IGNORED), caller: undefined }
       : undefined;
   }
 }

@@ -23,6 +23,7 @@ const RETRY_MS = 300;
 
 /** A blocked command, as the client servers see it. */
 export interface RunningWait {
+  readonly slot: number;
   /** True once the command is queued, or no leader is known. */
   readonly isBlocked: boolean;
   /** Ends the wait with this reply, unless an attempt in flight gets something. */

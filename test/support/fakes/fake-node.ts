@@ -136,7 +136,7 @@ function createData(node: FakeNode): DataApi {
       const group = node.slotOwners[slot] ?? 0;
       return { group, leader: node.leaders.get(group) };
     },
-    expireRequests: () => {},
+    recheckRequests: () => {},
     keysWritten: () => undefined,
     leadsKey: () => true,
     waitForReplicas: async () => 0,
@@ -248,7 +248,20 @@ function createStatus(node: FakeNode): StatusApi {
   let known: ClusterMap | undefined;
   return {
     lifecycle: { isLeaving: false, readinessReasons, watchTicks: () => {} },
-    isolation: { elapsedMs: 0, isCutOff: () => false, whileCutOff: () => {} },
+    isolation: {
+      elapsedMs: 0,
+      hasLostLogs: false,
+      getLogNumber: () => 1,
+      isCutOff: () => false,
+      isCutOffFromLog: () => false,
+    },
+    lateWrites: {
+      onAbsence: () => {},
+      checkClock: () => 0,
+      isOutdated: () => false,
+      wasDelayed: () => false,
+      holdsWrite: () => false,
+    },
     level: { inUse: 1, earlierReleases: { warnings: [] }, report: RELEASE, getRelease: () => RELEASE },
     membership: {
       states: () =>

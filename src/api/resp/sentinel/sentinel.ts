@@ -50,8 +50,9 @@ export class Sentinel {
   findMaster(): NodeDescription | undefined {
     const { data, status } = this.#server.node;
     const bucket = this.#server.defaultBucket();
-    if (bucket === undefined || status.state().phase !== 'serving' || status.isolation.isCutOff(bucket))
-      return undefined;
+    if (bucket === undefined || status.state().phase !== 'serving') return undefined;
+    const { isolation } = status;
+    if (isolation.isCutOffFromLog(bucket, isolation.getLogNumber(bucket, bucket.slot ?? 0))) return undefined;
     const { leader } = data.locate(bucket.slot ?? 0, bucket);
     if (leader === undefined || !status.peerConnected(leader)) return undefined;
     const nodes = this.listNodes();

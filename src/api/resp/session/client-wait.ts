@@ -47,6 +47,10 @@ export class ClientWait implements Completion, Route, WaitingCommand {
     return this.running?.isBlocked === true;
   }
 
+  get slot(): number | undefined {
+    return this.running?.slot;
+  }
+
   get hasCapacity(): boolean {
     return this.#bufferedBytes < LIMITS.maxBytesBehindWait;
   }

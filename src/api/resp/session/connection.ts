@@ -40,6 +40,7 @@ import type { IoLoop, LoopClient } from '../wire/io-loop.js';
 import { transactionDiscarded } from '../wire/messages.js';
 import { COMMAND, INCOMPLETE, MALFORMED, REFUSED, RequestParser } from '../wire/parser.js';
 import type { ReplyWriter } from '../wire/writer.js';
+import { ConnectionGate } from './abandonment.js';
 import { checkCall, isForeignProtocol, queueCommand } from './admission.js';
 import { ClientWait } from './client-wait.js';
 import type { Postponed } from './pause.js';
@@ -64,6 +65,7 @@ const NO_ARGS: readonly Buffer[] = [];
 
 export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Postponed {
   readonly session: ClientSession;
+  readonly gate: ConnectionGate;
   readonly remoteAddress: string;
   readonly localAddress: string;
   readonly #server: ServerState;
@@ -107,6 +109,7 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pos
     });
     const account = server.access.defaultAccount;
     this.session = new ClientSession(id, this, server.defaultBucket() ?? NO_BUCKET, account);
+    this.gate = new ConnectionGate(this.session, server);
     const socket = loop.reads.attach(accepted, (chunk) => loop.arrived(this, chunk));
     this.#socket = socket;
     socket.on('drain', () => this.#onDrain());

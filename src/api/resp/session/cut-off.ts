@@ -12,12 +12,12 @@ import type { CommandEntry } from '../commands/command-entry.js';
 import type { ServerState } from '../server-state.js';
 import type { ClientSession } from './session.js';
 
-const CUT_OFF = ErrorReply.of(
+export const CUT_OFF = ErrorReply.of(
   'NO_LEADER',
   'this node reaches no majority of the cluster; connect to another node',
 );
 
-export function isBucketUnavailable({ node }: ServerState, bucket: BucketDescription | undefined): boolean {
+function isBucketUnavailable({ node }: ServerState, bucket: BucketDescription | undefined): boolean {
   return (
     bucket !== undefined && node.status.isolation.isCutOff(bucket) && getReplication(bucket).linearizable
   );
@@ -29,11 +29,23 @@ function areChannelsUnavailable(server: ServerState): boolean {
 }
 
 /** `quoin/client` changes nodes by error codes, which also tell it whether a write may have happened. The console has only this node. */
-function mustReconnect(client: ClientSession, server: ServerState): boolean {
-  return isBucketUnavailable(server, client.bucket) && !client.showsErrorCodes && !client.isConsole;
+export function movesWhenClosed(client: ClientSession): boolean {
+  return !client.showsErrorCodes && !client.isConsole;
 }
 
-function allowsStaleReads({ readConsistency }: ClientSession): boolean {
+/**
+ * Load balancers take some seconds to notice, and clients resend a command that got no reply. A client that still comes back after
+ * the request timeout has no other node, and would retry for ever without an error.
+ */
+export function isCutOffRecent({ node }: ServerState): boolean {
+  return node.status.isolation.elapsedMs < LIMITS.requestTimeoutMs;
+}
+
+function mustReconnect(client: ClientSession, server: ServerState): boolean {
+  return isBucketUnavailable(server, client.bucket) && movesWhenClosed(client);
+}
+
+export function allowsStaleReads({ readConsistency }: ClientSession): boolean {
   return readConsistency !== 'linearizable' && readConsistency !== 'follower';
 }
 
@@ -54,10 +66,7 @@ export function checkMajority(
     if (entry.usesBucket) client.lastUsedBucket = client.bucket;
     return undefined;
   }
-  // Load balancers take some seconds to notice, and clients resend a command that got no reply. A client that still comes back
-  // after the request timeout has no other node, and would retry for ever without the error.
-  const isRecent = server.node.status.isolation.elapsedMs < LIMITS.requestTimeoutMs;
-  if (entry.subscribes || isRecent) client.closeWithoutReply();
+  if (entry.subscribes || isCutOffRecent(server)) client.closeWithoutReply();
   else client.link.closeAfterReply();
   return CUT_OFF;
 }

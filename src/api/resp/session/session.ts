@@ -33,6 +33,10 @@ export interface ClientLink {
   /** Requests whose reply has not been written. */
   readonly inflight: number;
   readonly pendingWrites: number;
+  /** Whether the client has closed its side of the connection. */
+  readonly hasLeft: boolean;
+  /** Closes the connection after a failover (`abandonment.ts`). */
+  readonly gate: { sweep(isAfterAbsence: boolean, nowMs: number): void };
   /** Submits a command to the node. Its reply is the next one that the client gets. */
   submit(
     entry: CommandEntry | undefined,
@@ -73,6 +77,7 @@ export type ReplyMode = 'on' | 'off' | 'skip-next' | 'skipping';
 
 /** A client's blocking command, such as BLPOP (`client-wait.ts`). */
 export interface WaitingCommand {
+  readonly slot: number | undefined;
   readonly isBlocked: boolean;
   /** Whether more bytes of later commands may be buffered. */
   readonly hasCapacity: boolean;

@@ -91,6 +91,11 @@ export class Leaders {
     this.#listeners.push(listener);
   }
 
+  /** Like `onChange`, for a listener that must know of a leader before any request is sent to it. */
+  prependListener(listener: LeaderListener): void {
+    this.#listeners.unshift(listener);
+  }
+
   of(logNumber: number): NodeId | undefined {
     const leader = this.#known.get(logNumber)?.leader;
     if (leader === undefined || this.#isMember(logNumber)) return leader;

@@ -90,6 +90,8 @@ export abstract class Replica<Read>
   readonly #heldMessages: HeldMessages;
   readonly #reads: PendingReads<Read>;
   readonly #catchUp: CatchUpTracker;
+  /** When this member last told another to take over its leadership. */
+  handedOverAtMs = Number.NEGATIVE_INFINITY;
   #isMember: boolean;
   /** Whether the group continues without this node, which is removing its data of the group. */
   #isRetired = false;
@@ -570,11 +572,18 @@ export abstract class Replica<Read>
     if (!this.#failed && this.core.hasEffects()) this.guard(() => this.#execute(awaiting));
   }
 
+  readonly #handsOver = ({ message }: OutgoingMessage): boolean => this.host.protocol.handsOver(message);
+
   /** Executes the effects of the core (see `LogEffects`), except those that must wait for the sync. */
   #execute(awaiting: Driven[]): void {
     const effects = this.core.takeEffects();
     for (const outgoing of effects.messages) sendLogMessage(this.host, this.logNumber, outgoing);
     const { entries, hardState, messagesAfterPersist } = effects;
+    if (
+      this.#leading &&
+      (effects.messages.some(this.#handsOver) || messagesAfterPersist.some(this.#handsOver))
+    )
+      this.handedOverAtMs = this.host.env.clock.monotonicMs();
     if (hardState !== undefined) this.host.log.saveHardState(this.logNumber, hardState);
     if (entries.length > 0) {
       this.host.log.append(this.logNumber, entries);

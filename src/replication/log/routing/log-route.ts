@@ -139,6 +139,10 @@ class RoutedRequest implements PendingRequest, RequestId {
     return this.request.definition;
   }
 
+  get submittedAtMs(): number {
+    return this.deadlineMs - LIMITS.requestTimeoutMs;
+  }
+
   get bucketId(): number {
     return this.request.bucket.id;
   }
@@ -480,10 +484,21 @@ export class LogRoute {
         routed.respond(routed.slotsTag === undefined ? this.#expired(routed) : SLOT_MOVED);
   }
 
-  /** Fails the chosen requests as if their deadlines had passed. */
-  expire(isChosen: (request: Request) => boolean): void {
+  /** Fails the requests that their clients' gates no longer admit, including those that wait for a reply. */
+  recheck(nowMs: number): void {
     for (const routed of this.#window.slice(this.#head))
-      if (!routed.isHandedOver && isChosen(routed.request)) routed.respond(this.#expired(routed));
+      if (!routed.done && !routed.isHandedOver) this.#passesGate(routed, nowMs);
+  }
+
+  /** Returns whether a request may be sent now. One that must never be sent is completed. */
+  #passesGate(routed: RoutedRequest, nowMs: number): boolean {
+    const { request, submittedAtMs } = routed;
+    const gate = (request.client ?? request.caller)?.gate;
+    const verdict = gate?.check(request, this.#logNumber, submittedAtMs, nowMs) ?? 'send';
+    if (verdict === 'send') return true;
+    if (verdict === 'hold') this.#waiting = true;
+    else routed.respond(routed.outcomeUnknown ? this.#expired(routed) : verdict);
+    return false;
   }
 
   /** Fails all requests in flight. No new ones may follow. */
@@ -643,6 +658,7 @@ export class LogRoute {
       'only a waiting request is sent',
     );
     invariant(routed.silentLeaders < MAX_SILENT_LEADERS, 'a script does not reach a third leader');
+    if (!this.#passesGate(routed, nowMs)) return;
     routed.sentAtMs = nowMs;
     routed.acknowledgedBelow = this.#window[this.#head]!.sequence;
     invariant(routed.acknowledgedBelow <= routed.sequence, 'an acknowledged request is never sent again');

@@ -1,0 +1,109 @@
+/**
+ * Recognizes writes whose clients may have given up this node. Such a client repeats its write at another node and goes on, so the
+ * copy that is still here would undo newer writes. That copy may be in a queue, in a socket, or in a packet that TCP sends again.
+ *
+ * A write is late if its connection was open while this node:
+ * - was replaced as the master without a handover (`master-role.ts`);
+ * - stalled without a notice;
+ * - was cut off from the write's log (`../isolation.ts`).
+ *
+ * After announced work or a shorter silence most clients are still waiting, so a write is late only if its connection has ended.
+ *
+ * Invariants:
+ * - a stall is noticed before the first write after it is sent, whether or not a tick comes first;
+ * - no write is late at the only node of a cluster.
+ */
+import type { BucketDescription } from '../../keyspace/types.js';
+import { computeMaxAbsenceMs, type IsolationMonitor } from '../isolation.js';
+import type { NodeParts } from '../parts.js';
+import { type FailoverTiming, MasterRole } from './master-role.js';
+
+/** The longest pause between two retransmissions of TCP on Linux. Bytes that arrive later were not sent during the absence. */
+const MAX_RETRANSMISSION_MS = 120_000;
+/** A socket's end is read one loop iteration after its data, and the sockets are read at least once between two ticks. */
+const READING_TICKS = 3;
+/** With a long election timeout, a stall can be too short to count as an absence, and yet long enough for clients to leave. */
+const LONG_STALL_MS = computeMaxAbsenceMs();
+
+export class LateWrites {
+  readonly #parts: NodeParts;
+  readonly #isolation: IsolationMonitor;
+  readonly #master: MasterRole;
+  readonly #minStallMs: number;
+  readonly #maxStallMs: number;
+  readonly #listeners: ((nowMs: number) => void)[] = [];
+  #awakeAtMs = Infinity;
+  #absentAtMs = -Infinity;
+  /** The times of the latest ticks, the oldest first. */
+  readonly #ticksAtMs = new Array<number>(READING_TICKS).fill(-Infinity);
+  /** When the last long stall ended, and until when the node was reading what had arrived during it. */
+  #stalledAtMs = -Infinity;
+  #readingUntilMs = -Infinity;
+
+  constructor(parts: NodeParts, isolation: IsolationMonitor, timing: FailoverTiming) {
+    this.#parts = parts;
+    this.#isolation = isolation;
+    this.#master = new MasterRole(parts, isolation, timing, () =>
+      this.noteAbsence('was replaced as the master'),
+    );
+    this.#minStallMs = Math.min(timing.leaderSilenceMs, LONG_STALL_MS);
+    this.#maxStallMs = computeMaxAbsenceMs(timing.electionTimeoutMs);
+  }
+
+  onAbsence(listener: (nowMs: number) => void): void {
+    this.#listeners.push(listener);
+  }
+
+  tick(nowMs: number): void {
+    this.checkClock(nowMs);
+    this.#awakeAtMs = nowMs;
+    this.#ticksAtMs.shift();
+    this.#ticksAtMs.push(nowMs);
+    if (this.#readingUntilMs === Infinity && this.#ticksAtMs[0]! > this.#stalledAtMs)
+      this.#readingUntilMs = nowMs;
+    this.#master.tick(nowMs);
+  }
+
+  checkClock(nowMs = this.#parts.clock.monotonicMs()): number {
+    const stalledMs = nowMs - this.#awakeAtMs;
+    if (stalledMs < this.#minStallMs) return nowMs;
+    this.#awakeAtMs = nowMs;
+    const { self, busy } = this.#parts;
+    if (this.#isAlone) return nowMs;
+    const isAnnounced = busy.isBusy(self, nowMs);
+    if (!isAnnounced) this.#master.doubt(nowMs);
+    if (!isAnnounced && stalledMs >= this.#maxStallMs)
+      this.noteAbsence(`stalled for ${Math.round(stalledMs)} ms`);
+    else if (stalledMs >= LONG_STALL_MS) {
+      this.#stalledAtMs = nowMs;
+      this.#readingUntilMs = Infinity;
+    }
+    return nowMs;
+  }
+
+  get #isAlone(): boolean {
+    return this.#parts.known.current?.nodes.length === 1;
+  }
+
+  noteAbsence(reason: string): void {
+    const { clock, logger, logs } = this.#parts;
+    if (this.#isAlone || logs.runtimes.length === 0) return;
+    this.#absentAtMs = clock.monotonicMs();
+    logger.info({ reason }, 'the node takes no more writes from the Redis connections that are open');
+    for (const listener of this.#listeners) listener(this.#absentAtMs);
+  }
+
+  isOutdated(bucket: BucketDescription, logNumber: number, openedAtMs: number, nowMs: number): boolean {
+    const absentAtMs = Math.max(this.#absentAtMs, this.#isolation.getCutOffAtMs(bucket, logNumber));
+    return openedAtMs <= absentAtMs && nowMs - absentAtMs <= MAX_RETRANSMISSION_MS;
+  }
+
+  wasDelayed(logNumber: number, submittedAtMs: number): boolean {
+    return submittedAtMs <= Math.max(this.#readingUntilMs, this.#isolation.getSilentAtMs(logNumber));
+  }
+
+  holdsWrite(logNumber: number, submittedAtMs: number, nowMs: number): boolean {
+    if (submittedAtMs <= this.#readingUntilMs && submittedAtMs >= this.#ticksAtMs[0]!) return true;
+    return this.#master.holdsWrite(logNumber, submittedAtMs, nowMs);
+  }
+}
