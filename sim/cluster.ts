@@ -24,6 +24,7 @@ import { withLostSegments, withRottenEntries } from './faults/rotten-log.js';
 import { NEWER_RELEASE, OLDER_RELEASE } from './faults/updates.js';
 import { CLIENT_LATENCY_MS, Gateway } from './gateway.js';
 import { eventualReplicas, startNode } from './node.js';
+import { ReplicaMonitor } from './replica-monitor.js';
 import { findShardNodeId } from './shards.js';
 import { type ClusterCounters, RESTART_MS, Supervisor } from './supervisor.js';
 import type { Swarm } from './swarm.js';
@@ -64,6 +65,7 @@ export class SimulatedCluster implements ClusterGateway {
   readonly #moves: SeededRandom;
   readonly #swarm: Swarm;
   readonly checkers: Checkers;
+  readonly monitor: ReplicaMonitor;
   readonly gateway: Gateway;
   readonly supervisor: Supervisor;
   readonly power: Power;
@@ -131,6 +133,7 @@ export class SimulatedCluster implements ClusterGateway {
     this.power = new Power(swarm, this.nodes);
     this.gateway = new Gateway(this, scheduler, swarm);
     this.supervisor = new Supervisor(this, swarm, this.checkers, this.#random);
+    this.monitor = new ReplicaMonitor(this.nodes);
   }
 
   get nowMs(): number {

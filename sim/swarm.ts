@@ -114,6 +114,8 @@ export interface Swarm {
   readonly transactionClients: number;
   readonly scriptClients: number;
   readonly sizeClients: number;
+  /** Redis clients that give up a write when another leader is elected, and go on there. */
+  readonly failoverClients: number;
   /** 1: an operator makes backups and restores them. */
   readonly backupClients: number;
   /** Clients of a bucket with `maxMemory` and this `eviction`. */

@@ -178,6 +178,7 @@ export function drawSwarm(random: SeededRandom): Swarm {
     transactionClients: 0,
     scriptClients: 0,
     sizeClients: 0,
+    failoverClients: 0,
     backupClients: 0,
     cacheClients: 0,
     eviction: 'noeviction',

@@ -52,6 +52,7 @@ const LOG_CLIENTS = [
   'writes as scripts',
   'MULTI',
   'multi-write scripts',
+  'clients that fail over',
 ] as const;
 const DISK_LOSSES = ['wiped disk', 'flipped bits', 'outdated disks', 'damaged logs'] as const;
 /** These lose a write that only its primary has. */

@@ -45,6 +45,7 @@ import { COPY_MUTATIONS } from './copies.js';
 import { DEFAULT_BUCKET_MUTATIONS } from './default-bucket.js';
 import { EVENTUAL_MUTATIONS } from './eventual.js';
 import { EXCUSE_MUTATIONS } from './excuses.js';
+import { FAILOVER_MUTATIONS } from './failovers.js';
 import { IDLE, withoutSlowFaults } from './focus.js';
 import { FULL_DISK_MUTATIONS } from './full-disk.js';
 import { migratePastLaggingReplica } from './lagging-import.js';
@@ -705,6 +706,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...EVENTUAL_MUTATIONS,
   ...REPLICA_MUTATIONS,
   ...MEMBER_MUTATIONS,
+  ...FAILOVER_MUTATIONS,
   ...FULL_DISK_MUTATIONS,
   ...STORE_MUTATIONS,
   ...PRIMARY_MUTATIONS,

@@ -99,6 +99,8 @@ export class SimulatedConnection {
   readonly #server: NodeServer;
   readonly #random: SeededRandom;
   readonly #socket: ServerSocket;
+  /** Whether the node closed the connection before the client did. */
+  wasClosedByNode = false;
   #isClosed = false;
   /** Set while a pipeline is in flight. */
   #onReply: ((reply: RespValue) => void) | undefined;
@@ -158,6 +160,7 @@ export class SimulatedConnection {
   }
 
   close(): void {
+    this.wasClosedByNode ||= !this.#isClosed && this.#socket.destroyed;
     this.#isClosed = true;
     this.#atNode(() => this.#socket.destroy());
   }

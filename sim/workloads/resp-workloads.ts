@@ -5,6 +5,7 @@ import { RespClients } from '../resp/clients.js';
 import type { Swarm } from '../swarm.js';
 import { AtomicWriteWorkload } from './atomic-writes.js';
 import { BACKUP_TAG, BackupWorkload } from './backups.js';
+import { FailoverWorkload } from './failovers.js';
 import { PIPELINE_TAG, PipelineWorkload } from './pipelines.js';
 import { SizeWorkload } from './sizes.js';
 import type { WorkloadClients } from './workload.js';
@@ -76,6 +77,7 @@ export function createRespWorkloads(
       clients: swarm.pipelineClients,
       key: PIPELINE_TAG,
     },
+    { workload: new FailoverWorkload(cluster, swarm), clients: swarm.failoverClients, key: 'failover:0' },
     { workload: sizes, clients: swarm.sizeClients, key: SIZE_TAG },
     { workload: backups, clients: swarm.backupClients, key: BACKUP_TAG },
   ].filter(({ clients }) => clients > 0);

@@ -99,7 +99,8 @@ export class IsolationMonitor {
 
   /** Contact that has returned since the last check counts at once, because the node may already report that it is ready. */
   #isLost(logNumber: number): boolean {
-    if (!this.#lostLogs.has(logNumber)) return false;
+    if (!this.#lostLogs.has(logNumber) || this.#parts.leaders.of(logNumber) === this.#parts.self)
+      return false;
     return this.#measureLogSilence(logNumber, this.#contacts.get(logNumber)!.voters) >= this.#maxSilentMs;
   }
 

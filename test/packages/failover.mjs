@@ -24,11 +24,18 @@ const client = createSentinel({
 const report = (event) => console.log(JSON.stringify({ ...event, atMs: Date.now() }));
 const logErrors = (name) => (error) => console.error(`${name}: ${error.message ?? error}`);
 
-/** `write` stores a job, and `describe` resolves to the reply to CLIENT INFO. */
-async function produce(name, write, describe) {
+/** Returns the fields that a job sets and deletes. The next job reverses each of these changes, so a late copy of them shows. */
+function listChanges(job) {
+  const begun = { [`overwritten:${job}`]: 'old', [`deleted:${job}`]: 'old' };
+  const ended = { [`overwritten:${job - 1}`]: 'new', [`created:${job - 1}`]: 'new' };
+  return [{ ...begun, ...ended }, [`created:${job}`, `deleted:${job - 1}`]];
+}
+
+/** `change` sets and deletes fields of a hash, `write` stores a job, and `describe` resolves to the reply to CLIENT INFO. */
+async function produce(name, change, write, describe) {
   for (let job = 1; ; job++) {
     try {
-      await write(String(job));
+      await Promise.all([...change(`${name}:fields`, ...listChanges(job)), write(String(job))]);
       report({ name, job });
       report({ name, info: String(await describe()) });
     } catch (error) {
@@ -47,6 +54,7 @@ function runBullMq(route, redis) {
   for (const emitter of [redis, queue, worker]) emitter.on('error', logErrors(name));
   return produce(
     name,
+    (key, fields, deleted) => [redis.hset(key, fields), redis.hdel(key, deleted)],
     (job) => queue.add('job', job),
     () => redis.client('INFO'),
   );
@@ -57,6 +65,7 @@ async function runNodeRedis(route, redis) {
   await redis.on('error', logErrors(name)).connect();
   return produce(
     name,
+    (key, fields, deleted) => [redis.hSet(key, fields), redis.hDel(key, deleted)],
     (job) => redis.rPush(name, job),
     async () => `laddr=${(await redis.clientInfo()).laddr}`,
   );

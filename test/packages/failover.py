@@ -29,7 +29,12 @@ def report(**event):
 def produce(name, redis):
     for job in itertools.count(1):
         try:
-            redis.rpush(name, job)
+            begun = {f"overwritten:{job}": "old", f"deleted:{job}": "old"}
+            ended = {f"overwritten:{job - 1}": "new", f"created:{job - 1}": "new"}
+            pipeline = redis.pipeline(transaction=False)
+            pipeline.hset(f"{name}:fields", mapping={**begun, **ended})
+            pipeline.hdel(f"{name}:fields", f"created:{job}", f"deleted:{job - 1}")
+            pipeline.rpush(name, job).execute()
             report(name=name, job=job)
             report(name=name, info=str(redis.execute_command("CLIENT", "INFO")))
         except RedisError as error:

@@ -9,7 +9,7 @@ import { LogRoute } from '../../../src/replication/log/routing/log-route.js';
 import { isSlotEntry, readSlotEntry, SLOT_ENTRY } from '../../../src/store/slots/slot-entries.js';
 import type { SimulatedCluster } from '../../cluster.js';
 import { type HiddenMethod, patchHidden, undoAll } from '../../patch.js';
-import { type CopyChange, ReplicaMonitor } from '../../replica-monitor.js';
+import type { CopyChange, ReplicaMonitor } from '../../replica-monitor.js';
 import type { Swarm } from '../../swarm.js';
 import { DiskLosses } from './disk-losses.js';
 import { RecoverableWrites } from './recoverable-writes.js';
@@ -24,7 +24,7 @@ export class CopyCheckers {
   readonly #hasFixedMembers: boolean;
 
   constructor(cluster: SimulatedCluster, swarm: Swarm, soughtChecker: string | undefined) {
-    this.#monitor = new ReplicaMonitor(cluster.nodes);
+    this.#monitor = cluster.monitor;
     this.#losses = new DiskLosses(cluster, this.#monitor);
     this.#writes = new RecoverableWrites(cluster, this.#monitor, this.#losses);
     this.#copies =

@@ -47,6 +47,7 @@ import { decodeForwardedReply, RemoteRequest, type RemoteRequestHost } from './r
 import { LogRoute } from './routing/log-route.js';
 import { ReplicaReads } from './routing/replica-reads.js';
 import { PeerRoutes } from './routing/route-session.js';
+import { SilentSenders } from './routing/silent-senders.js';
 import { respondToLogRequest } from './transfer/log-exchange.js';
 import { ReplicaSource } from './transfer/replica-source.js';
 
@@ -120,6 +121,7 @@ export class LogGroups implements ReplicationRuntime {
   replicasCreated = 0;
   readonly #logs: SharedLogState;
   readonly #localSlots = new LocalSlots();
+  readonly #silentSenders: SilentSenders;
   readonly #remoteRequests: RemoteRequestHost;
   #map: ClusterMap | undefined;
   #nextReconcileMs = 0;
@@ -164,6 +166,7 @@ export class LogGroups implements ReplicationRuntime {
       },
     };
     this.#stateReports = new StateReports(this.host);
+    this.#silentSenders = new SilentSenders(host);
     this.#remoteRequests = {
       peers: host.peers,
       replyKind: MESSAGE.forwardReplies,
@@ -258,6 +261,7 @@ export class LogGroups implements ReplicationRuntime {
 
   tick(nowMs: number): void {
     this.host.recentReplies.expire(nowMs);
+    if (this.replicas.size > 0) this.#silentSenders.tick(nowMs);
     for (const replica of this.replicas.values()) replica.tick(nowMs);
     this.#reconcileMembers(nowMs);
     this.#stateReports.tick(this.allData(), nowMs);
@@ -267,6 +271,7 @@ export class LogGroups implements ReplicationRuntime {
 
   /** Drives heartbeats and elections. */
   beat(nowMs: number): void {
+    if (this.replicas.size > 0) this.#silentSenders.tick(nowMs);
     for (const replica of this.replicas.values()) replica.beat(nowMs);
   }
 
@@ -432,7 +437,9 @@ export class LogGroups implements ReplicationRuntime {
   #receiveRequest(from: NodeId, group: number, body: Buffer): void {
     const request = new RemoteRequest(this.#remoteRequests, from, this.getLogNumber(group), body);
     const replica = this.data(group);
-    if (replica === undefined || !request.isAdmitted) request.refuse('not-leader');
+    const mayBeLate =
+      request.definition.isWrite && !request.isRepeat && !this.#silentSenders.admitsWrite(from, group);
+    if (replica === undefined || !request.isAdmitted || mayBeLate) request.refuse('not-leader');
     // This rejection makes the sender hold back only the requests of this slot.
     else if (request.isEarly) request.refuse('moved');
     else {

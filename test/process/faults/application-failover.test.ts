@@ -55,3 +55,7 @@ test.each(SERVER_FAULTS)(
 test('no acknowledged job is lost', { timeout }, async () => {
   expect(await drill.listLostJobs()).toEqual([]);
 });
+
+test('no node that has returned has undone an overwrite or a delete', { timeout }, async () => {
+  expect(await drill.listUndoneChanges()).toEqual([]);
+});

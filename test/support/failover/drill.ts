@@ -23,6 +23,8 @@ export class FailoverDrill {
   readonly #store: FailoverStore;
   readonly #proxySocket: string | undefined;
   #clients: readonly ClientRecord[] = [];
+  /** The jobs that were acknowledged while a server was away. Each has reversed the changes of the job before it. */
+  readonly #jobsInFaults = new Map<string, number[]>();
 
   constructor(site: Site, store: FailoverStore) {
     this.#site = site;
@@ -58,6 +60,7 @@ export class FailoverDrill {
   async run(fault: ServerFault, timeoutMs = DEADLINE_MS): Promise<Map<string, number>> {
     const victim = await this.#gatherClients();
     const startedAtMs = Date.now();
+    const jobsBefore = this.#clients.map(({ acknowledged }) => acknowledged.length);
     const repair = await this.#inject(fault, victim);
     const injectedAtMs = Date.now();
     const hasRecovered = (client: ClientRecord): boolean =>
@@ -69,6 +72,13 @@ export class FailoverDrill {
         hasRecovered(client) ? client.findLongestGapMs(startedAtMs) : Infinity,
       ]),
     );
+    // An update hands over, and nothing is promised about the writes that a client gives up then.
+    if (fault !== 'updated')
+      for (const [index, { name, acknowledged }] of this.#clients.entries())
+        this.#jobsInFaults.set(name, [
+          ...(this.#jobsInFaults.get(name) ?? []),
+          ...acknowledged.slice(jobsBefore[index]),
+        ]);
     await repair();
     return gaps;
   }
@@ -88,6 +98,27 @@ export class FailoverDrill {
       lost.push(...jobs.filter((job) => !kept.has(job)).map((job) => `${name} ${job}`));
     }
     return lost;
+  }
+
+  /** Returns the overwrites and deletes that a server has undone after its return. */
+  async listUndoneChanges(): Promise<string[]> {
+    const { dataPort } = this.#store;
+    const master = await this.#awaitReady();
+    // A server sends this write after those that it still had.
+    for (const host of SERVERS) await this.#site.call(host, dataPort, 'SET barrier 1');
+    const undone: string[] = [];
+    for (const [name, jobs] of this.#jobsInFaults) {
+      const fields = jobs.flatMap((job) =>
+        ['deleted', 'overwritten', 'created'].map((kind) => `${kind}:${job - 1}`),
+      );
+      const lines = await this.#site.call(master, dataPort, `HGETALL ${name}:fields`);
+      for (const field of fields) {
+        const value = lines.includes(field) ? lines[lines.indexOf(field) + 1] : 'absent';
+        if (value !== (field.startsWith('deleted') ? 'absent' : 'new'))
+          undone.push(`${name} ${field} is ${value}`);
+      }
+    }
+    return undone;
   }
 
   async #readList(name: string): Promise<Set<number> | undefined> {

@@ -1,0 +1,174 @@
+/** A node that returns sends no write that its client may have repeated elsewhere, and keeps the clients that it can serve. */
+import { once } from 'node:events';
+import { connect as dial } from 'node:net';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { listShards } from '../../../sim/shards.js';
+import { LIMITS } from '../../../src/base/limits.js';
+import { computeSlot } from '../../../src/base/slots.js';
+import { defaultConfiguration } from '../../../src/config/types.js';
+import type { Node } from '../../../src/node/node.js';
+import { BusyNotices } from '../../../src/replication/busy-notices.js';
+import { DEFAULT_BUCKET, type StartOptions } from '../../support/nodes/nodes.js';
+import type { RespSocket } from '../../support/resp-socket.js';
+import { openSimulatedCluster } from './simulated-cluster.js';
+
+const {
+  buckets,
+  cluster: { electionTimeoutMs },
+} = defaultConfiguration();
+/** The others elect a leader in this time, but it is too short to count as an absence. */
+const BRIEF_MS = 1200;
+const LONG_MS = 2000;
+
+async function open(options: StartOptions = {}, count = 3) {
+  const cluster = await openSimulatedCluster({ buckets, electionTimeoutMs, ...options }, count);
+  const { world, nodes, settle, findLeader } = cluster;
+  const master = findLeader();
+  const [follower, other] = nodes.filter((node) => node !== master) as [Node, Node];
+  /** Returns just before the node resumes, so that it reads its clients' sockets before its next tick and its peers' frames. */
+  const hang = (node: Node, forMs: number): Promise<void> => {
+    world.machines[nodes.indexOf(node)]!.process!.pauseUntil(world.scheduler.nowMs + forMs + 20);
+    return world.pass(forMs);
+  };
+  /** Resolves once the node has read a write. */
+  const write = async (socket: RespSocket, command: string): Promise<void> => {
+    socket.write(`PING\r\n${command}\r\n`);
+    await Promise.allSettled([socket.next()]);
+  };
+  const expectDropped = async (socket: RespSocket, key = 'k'): Promise<void> => {
+    await world.pass(700);
+    expect(await world.run(other, ['exists', key])).toBe(0);
+    await settle(socket.untilClosed());
+  };
+  return { ...cluster, master, follower, other, hang, write, expectDropped };
+}
+
+function findKey({ data }: Node, leader: Node): string {
+  const keys = Array.from({ length: 100 }, (_, number) => `k${number}`);
+  const bucket = data.bucketByName('default');
+  return keys.find((key) => data.locate(computeSlot(Buffer.from(key)), bucket).leader === leader.id)!;
+}
+
+test('a master that was replaced drops unread and retransmitted writes, and keeps its other clients', async () => {
+  const { master, connect, run, settle, hang, write, expectDropped } = await open();
+  const [unread, retransmitted, chunked] = [
+    await connect(master),
+    await connect(master),
+    await connect(master),
+  ];
+  const idle = await connect(master, 'SET other 1');
+  const reader = await connect(master, 'GET k');
+  const subscriber = await connect(master, 'SUBSCRIBE news');
+  const withSession = await connect(master, 'CLIENT ERRORS CODES', 'SET other 1');
+  await hang(master, BRIEF_MS);
+  await write(unread, 'GET k\r\nSET k old');
+  await expectDropped(unread);
+  await idle.untilClosed();
+
+  await write(retransmitted, 'MULTI\r\nSET k old\r\nEXEC');
+  chunked.send('SET', 'k', 'x'.repeat(LIMITS.maxWholeValueBytes + 1));
+  await settle(chunked.untilClosed());
+  await expectDropped(retransmitted);
+  expect(await run(reader, 'GET k')).toBe(null);
+  expect(await run(subscriber, 'PING')).toEqual(['pong', '']);
+  expect(await run(withSession, 'SET other 2')).toBe('OK');
+  expect(await run(await connect(master), 'SET k new')).toBe('OK');
+});
+
+test('a master forwards writes of other groups only once it knows that it is still the master', async () => {
+  const { world, nodes, master, other, connect, run, hang, write, expectDropped } = await open({
+    buckets: [DEFAULT_BUCKET],
+  });
+  const key = findKey(master, other);
+  const client = await connect(master);
+  await Promise.all(nodes.map((node) => hang(node, 600)));
+  expect(await run(client, `DEL ${key}`)).toBe(0);
+  await world.pass(100);
+  await hang(master, BRIEF_MS);
+  await write(client, `SET ${key} old`);
+  await expectDropped(client, key);
+});
+
+test.each(['raft', 'mencius', 'primary'] as const)(
+  'a node that has hung drops the writes to a %s bucket in its sockets and its accept queue',
+  async (replication) => {
+    const { follower, connect, settle, hang, write, expectDropped } = await open({
+      buckets: [{ ...buckets[0]!, replication }],
+    });
+    const client = await connect(follower);
+    await hang(follower, LONG_MS);
+    const queued = Array.from({ length: 20 }, () =>
+      dial(client.socket.remotePort!, '127.0.0.1').end('SET k old\r\n').resume(),
+    );
+    const closed = Promise.allSettled(queued.map((socket) => once(socket, 'close')));
+    await write(client, 'SET k old');
+    await settle(closed);
+    await expectDropped(client);
+  },
+);
+
+test('a write that a follower forwarded into a partition takes effect only if its client still waits', async () => {
+  const { world, follower, connect, settle, cutOff, write, expectDropped } = await open();
+  const [client, waiting] = [await connect(follower), await connect(follower, 'CLIENT ERRORS CODES')];
+  await world.pass(100);
+  cutOff(follower);
+  await write(client, 'SET k old');
+  await write(waiting, 'INCR counter');
+  await world.pass(2300);
+  world.fabric.healAll();
+  await expectDropped(client);
+  expect(await settle(waiting.next())).toBe(1);
+});
+
+test('after announced work only the writes of connections that have ended are dropped', async () => {
+  const { world, follower, connect, settle, hang, write, expectDropped } = await open();
+  const [gone, waiting] = [await connect(follower), await connect(follower, 'SET other 1')];
+  await hang(follower, LONG_MS);
+  const notice = vi.spyOn(BusyNotices.prototype, 'isBusy').mockReturnValue(true);
+  onTestFinished(() => notice.mockRestore());
+  gone.socket.end('SET k old\r\n');
+  await write(waiting, 'SET other 2');
+  notice.mockRestore();
+  expect(await settle(waiting.next())).toBe('OK');
+  await expectDropped(gone);
+
+  await world.pass(100);
+  waiting.socket.end('SET other 3\r\n');
+  expect(await settle(waiting.next())).toBe('OK');
+});
+
+test('a handover closes no connection', async () => {
+  const { world, master, other, connect, run, hang, findLeader } = await open();
+  await hang(master, BRIEF_MS);
+  const successor = findLeader(other);
+  const client = await connect(successor, 'SET k 1');
+  expect(findLeader(successor)).toBe(successor);
+  await world.until('the preferred node leads again', () => findLeader(successor) === master);
+  expect(await run(client, 'SET k 2')).toBe('OK');
+});
+
+test('the only node of a cluster serves its clients after a stall', async () => {
+  const { master, connect, run, hang } = await open({ replicas: 1 }, 1);
+  const client = await connect(master, 'SET k 1');
+  await hang(master, LONG_MS);
+  expect(await run(client, 'SET k 2')).toBe('OK');
+});
+
+test('a shard keeps its clients while a larger one is down', async () => {
+  const { world, nodes, connect, run, settle } = await open(
+    { shards: listShards(5), buckets: [{ ...DEFAULT_BUCKET, replication: 'primary', primary: { acks: 0 } }] },
+    5,
+  );
+  const node = nodes[3]!;
+  const [own, lost] = [findKey(node, node), findKey(node, nodes[0]!)];
+  const client = await connect(node, `SET ${own} 1`, `SET ${lost} 1`);
+  const subscriber = await connect(node, 'SUBSCRIBE news');
+  const worker = await connect(node, `DEL ${lost}`, `GET ${own}`);
+  worker.send('BLPOP', lost, '0');
+  for (const number of [0, 1, 2]) world.crash(number);
+  await world.pass(3500);
+  await settle(worker.untilClosed());
+  expect(await run(client, `SET ${own} 2`)).toBe('OK');
+  expect(await run(client, 'CLUSTER SLOTS')).toBeInstanceOf(Array);
+  expect(await run(subscriber, 'PING')).toEqual(['pong', '']);
+});
