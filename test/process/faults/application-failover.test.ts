@@ -17,6 +17,7 @@ requireTools(
   'redis-packages',
   'python3-redis',
   'redis-cli',
+  'redis-packages',
   'util-linux',
 );
 
