@@ -219,6 +219,11 @@ export class PeerHub {
     };
   }
 
+  /** The level of the messages that are written now. */
+  get level(): number {
+    return getLevel(this.#header);
+  }
+
   /** Sets the level for all further messages. Frames already begun carry the previous level, so they are sent first. */
   onLevelRaise(level: number): void {
     this.flush();

@@ -53,8 +53,15 @@ export interface LogCoreOptions {
    * be delayed behind large ones. If absent, only the member's own messages count.
    */
   readonly silentMs?: (member: NodeId) => number;
-  /** Whether a member has announced work that blocks it. Its silence then starts no election. Default: none has. */
-  readonly isBusy?: (member: NodeId) => boolean;
+  /**
+   * Returns whether announced work explains why a member has not sent the awaited message since `heardAtMs`. That is the time of
+   * its last real message in this role, never one that a stall or an excuse has moved. Default: no silence is excused.
+   */
+  readonly isSilenceExcused?: (
+    member: NodeId,
+    awaited: 'heartbeat' | 'response',
+    heardAtMs: number,
+  ) => boolean;
   /** Members that lead only when no other member can, and only briefly: log replicas. Default: none. */
   readonly isReserve?: (member: NodeId) => boolean;
   /**

@@ -10,7 +10,10 @@
  * From level 3 on a notice promises pulses (`peers/pulses.ts`), and holds only while they arrive. So a node that loses power or its
  * network during the work is replaced almost as soon as an idle one. A peer that pulses cannot reach waits for the announced time.
  *
- * Invariant: a notice only delays timeouts, by a bounded time. No safety property depends on it.
+ * Invariants:
+ * - a notice only delays timeouts, by a bounded time. No safety property depends on it;
+ * - a notice extends contact, and is not contact itself. It excuses a member only in a log in which that member was heard, in its
+ *   role, shortly before the latest few notices or since. So a node that stays busy keeps no role that it has lost.
  */
 import { type Codec, decode, encode, flag, fromLevel, variants, varint } from '../base/encoding/codec.js';
 import type { Clock, Timer } from '../env/env.js';
@@ -25,16 +28,24 @@ import type { MessageReceiver } from './runtime.js';
 const ACKNOWLEDGEMENT_MS = 50;
 /** After its work a node writes the result and collects its garbage. It counts as busy for as long again as it has worked, and at least this long. */
 const MIN_RECOVERY_MS = 1000;
-/** A late acknowledgement may still be unread when the next notice is sent, so one that is missing proves nothing. */
-const MAX_UNANSWERED = 3;
+/** A heartbeat that is due between two tasks may leave only after the second, so it may be missing for this many notices. */
+const NOTICES_PER_HEARTBEAT = 2;
+/** Its response may be read after one more task. */
+const NOTICES_PER_RESPONSE = 3;
 /** A notice that promises pulses lapses after this time without one. */
 const PULSE_TIMEOUT_MS = 1000;
 /** During a task of this length, peers that are cut off from this node may elect other leaders. */
 const LONG_TASK_MS = 500;
 
+const NO_STARTS: readonly number[] = [];
+
 interface BusyPeriod {
   readonly sinceMs: number;
   readonly untilMs: number;
+  /** When the latest notices began that have followed each other without a break, oldest first. */
+  readonly startsMs: readonly number[];
+  /** Since when this node had been busy itself when the notice arrived, so that the peer had nothing to respond to. */
+  readonly unaskedSinceMs: number;
   /** When the node last showed that it lives, or undefined if it has promised no pulses. */
   pulsedAtMs: number | undefined;
 }
@@ -73,12 +84,6 @@ export class BusyNotices implements MessageReceiver, IterationParticipant {
   #id = 0;
   #announcedMs = 0;
   readonly #awaitedPeers = new Set<NodeId>();
-  /** The notices that each peer has not responded to: their number, and when the first was sent. */
-  readonly #unanswered = new Map<NodeId, { readonly count: number; readonly sinceMs: number }>();
-  /** Until when this node's own work explains the silence of each peer. */
-  readonly #excusedUntilMs = new Map<NodeId, number>();
-  /** The peers that the current notice is likely to reach. */
-  #notifiedPeers: NodeId[] = [];
   #timer: Timer | undefined;
   readonly #waiting = new Set<Driven>();
   #tickedAtMs = 0;
@@ -131,13 +136,6 @@ export class BusyNotices implements MessageReceiver, IterationParticipant {
     for (const peer of peers.linkedIds())
       if (this.#send(peer, { ...notice, hasPulses: peers.pulses.reaches(peer) }))
         this.#awaitedPeers.add(peer);
-    const nowMs = clock.monotonicMs();
-    this.#notifiedPeers = [...this.#awaitedPeers].filter((peer) => {
-      const { count = 0, sinceMs = nowMs } = this.#unanswered.get(peer) ?? {};
-      this.#unanswered.set(peer, { count: count + 1, sinceMs });
-      return count < MAX_UNANSWERED || nowMs - sinceMs < MIN_RECOVERY_MS || this.isBusy(peer, nowMs);
-    });
-    this.#excuseNotifiedPeers();
     this.#state = this.#awaitedPeers.size === 0 ? 'ready' : 'sent';
     if (this.#state === 'sent') this.#timer = clock.setTimer(ACKNOWLEDGEMENT_MS, () => this.#acknowledged());
   }
@@ -174,7 +172,6 @@ export class BusyNotices implements MessageReceiver, IterationParticipant {
     this.#longTaskCount = this.longTaskCount;
     this.#state = 'idle';
     peers.pulses.stopAfter(this.#noteDone(self));
-    this.#excuseNotifiedPeers();
     for (const peer of peers.linkedIds()) this.#send(peer, { kind: 'done' });
     this.#wake();
   }
@@ -197,8 +194,6 @@ export class BusyNotices implements MessageReceiver, IterationParticipant {
     if (period?.pulsedAtMs !== undefined) period.pulsedAtMs = this.#host.clock.monotonicMs();
     if (kind === MESSAGE.pulse) return;
     const notice = decode(NOTICE, body);
-    this.#unanswered.delete(from);
-    if (!this.#notifiedPeers.includes(from)) this.#notifiedPeers.push(from);
     if (notice.kind === 'done') this.#noteDone(from);
     else if (notice.kind === 'busy') {
       this.#noteBusy(from, notice.durationMs, notice.hasPulses === true);
@@ -211,6 +206,8 @@ export class BusyNotices implements MessageReceiver, IterationParticipant {
     const sinceMs = this.#host.clock.monotonicMs();
     this.#busy.set(node, {
       sinceMs,
+      startsMs: [...this.#listStarts(node, sinceMs), sinceMs].slice(-NOTICES_PER_RESPONSE),
+      unaskedSinceMs: this.#listStarts(this.#host.self, sinceMs)[0] ?? sinceMs,
       untilMs: sinceMs + durationMs + MIN_RECOVERY_MS,
       pulsedAtMs: hasPulses ? sinceMs : undefined,
     });
@@ -219,11 +216,24 @@ export class BusyNotices implements MessageReceiver, IterationParticipant {
   /** Returns how long the node still counts as busy. */
   #noteDone(node: NodeId): number {
     const nowMs = this.#host.clock.monotonicMs();
-    const { sinceMs = nowMs, untilMs = nowMs, pulsedAtMs } = this.#busy.get(node) ?? {};
+    const {
+      sinceMs = nowMs,
+      untilMs = nowMs,
+      unaskedSinceMs = nowMs,
+      pulsedAtMs,
+    } = this.#busy.get(node) ?? {};
     // A notice that has run out, or was lost, says nothing about how long the work took.
     const workedMs = nowMs < untilMs ? nowMs - sinceMs : 0;
     const recoveryMs = Math.max(MIN_RECOVERY_MS, workedMs);
-    this.#busy.set(node, { sinceMs: nowMs, untilMs: nowMs + recoveryMs, pulsedAtMs });
+    const startsMs = this.#listStarts(node, nowMs);
+    this.#busy.set(node, {
+      sinceMs: nowMs,
+      untilMs: nowMs + recoveryMs,
+      pulsedAtMs,
+      ...(startsMs.at(-1) === sinceMs
+        ? { startsMs, unaskedSinceMs }
+        : { startsMs: [nowMs], unaskedSinceMs: nowMs }),
+    });
     return recoveryMs;
   }
 
@@ -234,22 +244,25 @@ export class BusyNotices implements MessageReceiver, IterationParticipant {
     return period.pulsedAtMs === undefined || this.#polledAtMs - period.pulsedAtMs < PULSE_TIMEOUT_MS;
   }
 
-  #excuseNotifiedPeers(): void {
-    const { untilMs } = this.#busy.get(this.#host.self)!;
-    for (const peer of this.#notifiedPeers) this.#excusedUntilMs.set(peer, untilMs);
+  #listStarts(node: NodeId, nowMs: number): readonly number[] {
+    return this.isBusy(node, nowMs) ? this.#busy.get(node)!.startsMs : NO_STARTS;
   }
 
-  /**
-   * Returns whether work explains a peer's silence. Followers answer heartbeats, so they are silent while their leader is busy. A
-   * peer that acknowledges no notices is not excused, or a leader that is cut off would lead for as long as it stays busy.
-   */
-  isSilenceExcused(peer: NodeId, nowMs: number): boolean {
-    return this.isBusy(peer, nowMs) || (this.#excusedUntilMs.get(peer) ?? 0) > nowMs;
+  /** Returns since when a peer's work explains that it sends no heartbeats, or infinity. */
+  getHeartbeatsExcusedSinceMs(peer: NodeId, nowMs: number): number {
+    const startsMs = this.#listStarts(peer, nowMs);
+    return startsMs.at(-NOTICES_PER_HEARTBEAT) ?? startsMs[0] ?? Number.POSITIVE_INFINITY;
+  }
+
+  /** Returns since when work explains that a follower does not respond, or infinity. It is also silent while its leader is busy. */
+  getResponsesExcusedSinceMs(peer: NodeId, nowMs: number): number {
+    const ownMs = this.#listStarts(this.#host.self, nowMs)[0] ?? Number.POSITIVE_INFINITY;
+    if (!this.isBusy(peer, nowMs)) return ownMs;
+    const { startsMs, unaskedSinceMs } = this.#busy.get(peer)!;
+    return Math.min(ownMs, startsMs[0]!, unaskedSinceMs);
   }
 
   peerDead(node: NodeId): void {
-    this.#unanswered.delete(node);
-    this.#excusedUntilMs.delete(node);
     this.#busy.delete(node);
   }
 }

@@ -4,11 +4,12 @@ import type { CommandDefinition } from '../commands/definition.js';
 import type { ErrorReply, Reply } from '../keyspace/reply.js';
 import { admitUnpacked } from '../keyspace/reply-admission.js';
 import type { BucketDescription, RequestId } from '../keyspace/types.js';
+import type { ReadPosition } from './read-position.js';
 
 /** Receives the reply to a request. */
 export interface Completion {
-  /** Called exactly once, possibly during `submit`. Errors are `ErrorReply`. */
-  complete(reply: Reply): void;
+  /** Called exactly once, possibly during `submit`. Errors are `ErrorReply`. A read of a log's state has its position, if known. */
+  complete(reply: Reply, position?: ReadPosition): void;
 }
 
 /** A read from the local replica, if that shows everything that was acknowledged `maxStalenessMs` ago. */
@@ -56,7 +57,7 @@ export interface Request {
   readonly consistency: ReadConsistency;
   /**
    * True when the same client still waits for an earlier write, after which this request must take effect (pipelining).
-   * Otherwise, requests of one client to one group keep their order only among writes, and among reads.
+   * Otherwise, requests of one client to one group keep their order only among writes, and among reads of the same key.
    */
   readonly ordered: boolean;
   /**
@@ -79,11 +80,15 @@ export interface Request {
 }
 
 /** Completes a request with the reply of a state machine, in a form that it understands. */
-export function completeRequest({ definition, completion, takesPackedReply }: Request, reply: Reply): void {
+export function completeRequest(
+  { definition, completion, takesPackedReply }: Request,
+  reply: Reply,
+  position?: ReadPosition,
+): void {
   // The router reads the replies that it merges.
   const staysPacked =
     takesPackedReply === true && definition.scope === 'keys' && definition.split === undefined;
-  completion.complete(staysPacked ? reply : admitUnpacked(reply, definition.isWrite));
+  completion.complete(staysPacked ? reply : admitUnpacked(reply, definition.isWrite), position);
 }
 
 /** The overhead that is counted for each argument, so that a request with very many short ones counts as large. */

@@ -1,5 +1,6 @@
 /**
- * Submits the pipelined requests of one connection so that no read sees a later write of that connection.
+ * Submits the pipelined requests of one connection so that no read sees a later write of that connection. The router keeps
+ * the reads in order among themselves (`node/routing/read-order.ts`).
  *
  * Until a read has its reply it can run again: after an election, a broken link or a slot migration, when it meets an expired key,
  * or at another replica of an eventual bucket. So a write waits for the pending reads of its keys.
@@ -10,6 +11,7 @@
  * Invariants:
  * - requests are submitted in the order in which they were added;
  * - no write is submitted while a read of one of its keys is pending, unless that read is logged;
+ * - nor is a logged read or a read of all groups, because the router cannot repeat them;
  * - if a read fails for lack of memory, so do the writes that wait for it: they may destroy what the client has not seen.
  *
  * The connection bounds the number and the size of its requests, and with them the queue.
@@ -57,6 +59,8 @@ export class Pipeline {
   #loggedReadCount = 0;
   /** Whether the last read before a write had a reply that sessions remember. A larger one may not survive its leader. */
   #areRepliesSmall = false;
+  /** Whether a pending read has kept another from being logged. Then all queued reads are logged. */
+  #logsAllReads = false;
   #isFlushing = false;
 
   constructor(host: PipelineHost) {
@@ -80,10 +84,11 @@ export class Pipeline {
     if (isWrite && scope === 'keys') this.#queuedWrites.add(request);
   }
 
-  /** Returns whether a pending read could see this write. */
-  #mustWait(write: Request): boolean {
+  /** Returns whether a pending read could run after this request. */
+  #mustWait(request: Request): boolean {
     return (
-      this.#pendingReads.overlaps(write) || (this.#loggedReadCount > 0 && write.definition.scope !== 'keys')
+      this.#pendingReads.overlaps(request) ||
+      (this.#loggedReadCount > 0 && request.definition.scope !== 'keys')
     );
   }
 
@@ -97,14 +102,15 @@ export class Pipeline {
     this.#rejected.reads.add(read);
   }
 
-  /** Submits the queued requests, up to the first write that must wait. */
+  /** Submits the queued requests, up to the first that must wait. */
   flush(): void {
     if (this.#isFlushing || !this.hasQueued) return;
     this.#isFlushing = true;
     let submitted = 0;
     for (const request of this.#queue) {
-      if (!request.definition.isWrite) this.#submitRead(request);
-      else if (this.#mustWait(request)) break;
+      const { isWrite, scope } = request.definition;
+      if ((isWrite || scope === 'all-groups') && this.#mustWait(request)) break;
+      if (!isWrite) this.#submitRead(request);
       else {
         this.#queuedWrites.delete(request);
         if (this.#rejected?.reads.overlaps(request) === true) request.completion.complete(READ_REJECTED);
@@ -114,16 +120,20 @@ export class Pipeline {
       submitted++;
     }
     this.#queue.splice(0, submitted);
+    if (this.#queuedWrites.isEmpty) this.#logsAllReads = false;
     this.#isFlushing = false;
   }
 
   #submitRead(read: Request): void {
-    if (this.#queuedWrites.overlaps(read) && this.#mayLog(read)) {
-      this.#submitLogged(read);
-      return;
+    if ((this.#logsAllReads || this.#queuedWrites.overlaps(read)) && this.#mayLog(read)) {
+      if (!this.#pendingReads.overlaps(read)) {
+        this.#submitLogged(read);
+        return;
+      }
+      this.#logsAllReads = true;
     }
     this.#pendingReads.add(read);
-    // Reads keep their order among themselves, so this one follows a logged one through the log.
+    // A logged read is a write to the router, so this one follows it through the log.
     this.#host.submit(this.#loggedReadCount > 0 && !read.ordered ? { ...read, ordered: true } : read);
   }
 

@@ -32,6 +32,7 @@ import { KeyWalk } from './key-walk.js';
 import { type LargeRequestParts, LargeRequests, type Sender } from './large-requests.js';
 import { LogsWait, type LogsWaitParts } from './logs-wait.js';
 import { RangeWalk } from './range-walk.js';
+import { ReadOrder } from './read-order.js';
 
 /** Maximum number of attempts, one per tick, of a command on all groups that runs into migrating slots. */
 const MAX_ATTEMPTS = 500;
@@ -58,6 +59,7 @@ export class Router implements Sender {
   readonly #routes: ReadonlyMap<ReplicationName, ReadonlyMap<number, Route>>;
   readonly #waits: LogsWait;
   readonly #large: LargeRequests;
+  readonly #reads: ReadOrder;
   /** Caches the tag of each group's slots, for this table of slot owners. */
   #tags: { readonly owners: Uint16Array; readonly ofGroups: Map<number, number> } | undefined;
 
@@ -66,6 +68,7 @@ export class Router implements Sender {
     this.#routes = new Map(parts.runtimes.map(({ replication, routes }) => [replication, routes]));
     this.#waits = new LogsWait(parts, this);
     this.#large = new LargeRequests(parts, this);
+    this.#reads = new ReadOrder(parts.clock, (read, slot) => this.#sendToRoute(read, slot));
   }
 
   get requests(): number {
@@ -177,13 +180,18 @@ export class Router implements Sender {
   /** Fails the requests that wait here. */
   stop(): void {
     this.#large.stop();
+    this.#reads.stop();
   }
 
   #sendToSlot(request: Request, slot: number): void {
+    this.#sendToRoute(this.#reads.track(request, slot), slot);
+  }
+
+  #sendToRoute(request: Request, slot: number): void {
     const group = this.#slotOwners?.[slot];
     const routes = this.getRoutes(request.bucket);
     if (group !== undefined && this.#waits.isWaitingFor(request.bucket, routes)) {
-      this.#waits.hold(request, () => this.#sendToSlot(request, slot));
+      this.#waits.hold(request, () => this.#sendToRoute(request, slot));
       return;
     }
     const route = group === undefined ? undefined : routes.get(group);

@@ -309,8 +309,8 @@ export class MenciusCore implements LogCore, SharedLog {
     this.#lastTickMs = this.#nowMs;
     const beatMs =
       schedule?.latest(this.#nowMs) ?? Math.floor(this.#nowMs / heartbeatIntervalMs) * heartbeatIntervalMs;
-    const { isBusy } = this.#options;
-    if (isBusy !== undefined) this.#liveness.excuse(isBusy, this.#nowMs);
+    const { isSilenceExcused } = this.#options;
+    if (isSilenceExcused !== undefined) this.#liveness.excuse(isSilenceExcused, this.#nowMs);
     const hasTakenOver = this.#liveness.tick(
       this.#nowMs,
       this.isVoter && !this.#isStuck && !this.#lacksState,

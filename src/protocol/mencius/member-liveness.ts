@@ -5,7 +5,9 @@
  *
  * Members take over leadership in the order of the configuration. The new leader uses a higher term than any known.
  */
+
 import type { NodeId } from '../log-core.js';
+import type { LogCoreOptions } from '../log-core-options.js';
 import { AdaptiveTimeout } from '../raft/adaptive-timeout.js';
 
 export interface MemberLivenessOptions {
@@ -23,6 +25,8 @@ export class MemberLiveness {
   readonly #heardMs = new Map<NodeId, number>();
   /** When each member with the same order of members was last heard from. Nothing can be decided with the other members. */
   readonly #peersMs = new Map<NodeId, number>();
+  /** The last message of each member. Stalls and excuses do not move its time. */
+  readonly #contacts = new Map<NodeId, { readonly atMs: number; readonly sharesOrder: boolean }>();
   /** Members that have reported that they have no state. */
   readonly #unable = new Set<NodeId>();
   #members: readonly NodeId[] = [];
@@ -53,6 +57,7 @@ export class MemberLiveness {
 
   heard(member: NodeId, sharesOrder: boolean, nowMs: number): void {
     this.#nowMs = Math.max(this.#nowMs, nowMs);
+    this.#contacts.set(member, { atMs: nowMs, sharesOrder });
     if (sharesOrder) this.#peersMs.set(member, nowMs);
     const beforeMs = this.#heardMs.get(member);
     if (beforeMs !== undefined) this.#silenceTimeout.ended(nowMs - beforeMs, nowMs);
@@ -88,10 +93,13 @@ export class MemberLiveness {
       for (const [member, heardMs] of heard) heard.set(member, heardMs + durationMs);
   }
 
-  /** Members that have announced that they are busy count as heard. */
-  excuse(isBusy: (member: NodeId) => boolean, nowMs: number): void {
-    for (const heard of [this.#heardMs, this.#peersMs])
-      for (const member of heard.keys()) if (isBusy(member)) heard.set(member, nowMs);
+  /** Members whose announced work explains their silence count as heard. */
+  excuse(isExcused: NonNullable<LogCoreOptions['isSilenceExcused']>, nowMs: number): void {
+    for (const [member, { atMs, sharesOrder }] of this.#contacts) {
+      if (!isExcused(member, 'heartbeat', atMs)) continue;
+      this.#heardMs.set(member, nowMs);
+      if (sharesOrder && this.#peersMs.has(member)) this.#peersMs.set(member, nowMs);
+    }
   }
 
   isAlive(member: NodeId): boolean {

@@ -57,6 +57,10 @@ export class PrimaryCore extends RaftCore implements PrimaryLog {
     return member === this.state.id ? this.#appointment.begin() : this.#appointment.resignTo(member);
   }
 
+  isFollowerExcused(member: NodeId): boolean {
+    return this.state.isFollowerExcused(member);
+  }
+
   get settledIndex(): number {
     return this.state.settledIndex;
   }

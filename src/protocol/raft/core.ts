@@ -74,6 +74,7 @@ export class RaftCore implements LogCore {
   #stalled = false;
   #wasStalled = false;
   #graceUntilMs = Number.NEGATIVE_INFINITY;
+  #lastCheckMs = Number.NEGATIVE_INFINITY;
   // State as of the last effects
   #reportedRole: Role = 'follower';
   #reportedTerm: number;
@@ -252,18 +253,23 @@ export class RaftCore implements LogCore {
     if (state.options.schedule === undefined)
       this.#noteDelay(this.#lastTickMs + Math.min(electionTimeoutMs / 2, LONGEST_TICK_MS));
     // The grace period is not renewed on consecutive stalls: an event loop that is always this slow must still act on timeouts.
-    if (this.#stalled && !this.#wasStalled) this.#graceUntilMs = state.nowMs + heartbeatIntervalMs;
+    const isFirstStall = this.#stalled && !this.#wasStalled;
+    // Nor is it renewed before timeouts were checked, or stalls with short breaks between them would suspend all timeouts.
+    if (isFirstStall && this.#lastCheckMs >= this.#graceUntilMs)
+      this.#graceUntilMs = state.nowMs + heartbeatIntervalMs;
     this.#wasStalled = this.#stalled;
     this.#stalled = false;
     this.#lastTickMs = state.nowMs;
-    const mayTimeOut = state.nowMs >= this.#graceUntilMs;
+    const mayTimeOut = !isFirstStall && state.nowMs >= this.#graceUntilMs;
+    if (mayTimeOut) this.#lastCheckMs = state.nowMs;
     const beatMs = state.options.schedule?.latest(state.nowMs);
     if (beatMs !== this.#beatMs) state.outbox.flushDeferred();
     this.#beatMs = beatMs;
     if (state.role === 'leader') this.#replication.tick(mayTimeOut);
     else {
       this.#forwarded.expire();
-      if (state.leader !== undefined && state.options.isBusy?.(state.leader) === true)
+      const { leader, leaderHeardAtMs, options } = state;
+      if (leader !== undefined && options.isSilenceExcused?.(leader, 'heartbeat', leaderHeardAtMs) === true)
         state.discountStall(Math.max(0, state.nowMs - state.lastLeaderContactMs));
       if (mayTimeOut) this.#election.tick();
     }

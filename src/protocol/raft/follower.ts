@@ -35,6 +35,7 @@ export class RaftFollower {
     if (state.role !== 'follower' || state.leader !== from) this.#roles.becomeFollower(state.term, from);
     else state.leaderTimeout.ended(state.nowMs - state.lastLeaderContactMs, state.nowMs);
     state.lastLeaderContactMs = state.nowMs;
+    state.leaderHeardAtMs = state.nowMs;
     state.awaitLeader();
   }
 

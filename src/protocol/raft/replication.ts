@@ -41,7 +41,8 @@ export class Replication {
     const { progress, nowMs, followerTimeout, options } = this.state;
     const silentMs = nowMs - (progress.get(id)?.lastHeardMs ?? Number.NEGATIVE_INFINITY);
     const { limitMs } = followerTimeout;
-    return silentMs < limitMs || (options.silentMs !== undefined && options.silentMs(id) < limitMs);
+    if (silentMs < limitMs || this.state.isFollowerExcused(id)) return true;
+    return options.silentMs !== undefined && options.silentMs(id) < limitMs;
   };
 
   constructor(

@@ -70,6 +70,8 @@ export class RaftState {
   electionDeadlineMs = 0;
   /** When a leader of the current or an earlier term was last heard from. Leader stickiness is based on it. */
   lastLeaderContactMs: number;
+  /** The same moment, which `discountStall` does not move. */
+  leaderHeardAtMs = Number.NEGATIVE_INFINITY;
   /** The highest index up to which this log is known to agree with the current term's leader. */
   verifiedIndex: number;
   /** This log is durable up to here. */
@@ -415,6 +417,12 @@ export class RaftState {
   heard(progress: Progress): void {
     this.followerTimeout.ended(this.nowMs - progress.lastHeardMs, this.nowMs);
     progress.lastHeardMs = this.nowMs;
+  }
+
+  /** On the leader, returns whether announced work explains a follower's silence. */
+  isFollowerExcused(member: NodeId): boolean {
+    const heardAtMs = this.progress.get(member)?.lastHeardMs;
+    return heardAtMs !== undefined && this.options.isSilenceExcused?.(member, 'response', heardAtMs) === true;
   }
 
   isActive(progress: Progress): boolean {

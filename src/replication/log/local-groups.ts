@@ -7,6 +7,7 @@ import type { NodeId } from '../../protocol/log-core.js';
 import type { BusyNotices } from '../busy-notices.js';
 import type { ClientClock } from '../client-clock.js';
 import type { Driver } from '../driver.js';
+import type { Leaders } from './leadership/leaders.js';
 import type { DataReplica } from './replica/data-replica.js';
 
 export interface LocalGroups {
@@ -17,6 +18,7 @@ export interface LocalGroups {
     readonly peers: PeerHub;
     readonly driver: Pick<Driver, 'schedule'>;
     readonly busy: Pick<BusyNotices, 'isBusy' | 'abandoned'>;
+    readonly leaders: Pick<Leaders, 'of'>;
     readonly level: Pick<NodeLevel, 'inUse'>;
     readonly known: Pick<KnownMap, 'bucketsById'>;
   };

@@ -453,9 +453,9 @@ export class LogGroups implements ReplicationRuntime {
   #receiveReply(from: NodeId, group: number, body: Buffer): void {
     const response = decodeForwardedReply(body, this.host.peers.boot);
     if (response === undefined) return;
-    const { sequence, rejection, reply, backlogBytes } = response;
+    const { sequence, rejection, reply, position, backlogBytes } = response;
     const route = this.routes.get(group);
-    if (backlogBytes === undefined) route?.replied(from, sequence, rejection, reply);
+    if (backlogBytes === undefined) route?.replied(from, sequence, rejection, reply, position);
     else route?.waits(sequence, backlogBytes);
   }
 

@@ -193,6 +193,28 @@ describe('a write of a key in a linearizable bucket', () => {
     expect(await client.replies(3)).toEqual(['one', null, 1]);
   });
 
+  it('logs no read behind a pending one of its keys, which costs a pipeline one round trip', async () => {
+    const { client, node } = await openDefault(3);
+    const commands = Array.from({ length: 20 }, () => ['GET a', 'MGET a col', 'DEL col']).flat();
+    pipeline(client, ...commands);
+    await until(() => node.held.length > 0, 'the reads');
+    expect(listHeld(node)).toEqual(['get', 'mget']);
+    node.release();
+    await until(() => node.held.length === commands.length - 2, 'the rest at once');
+    node.release();
+    expect((await client.replies(commands.length)).slice(0, 3)).toEqual([null, [null, 'one'], 1]);
+  });
+
+  it('counts the keys only after the earlier reads', async () => {
+    const { client, node } = await openDefault(3);
+    pipeline(client, 'GET col', 'DBSIZE');
+    await until(() => node.held.length > 0, 'the read');
+    expect(listHeld(node)).toEqual(['get']);
+    node.holding = false;
+    node.release();
+    expect(await client.replies(2)).toEqual(['one', 1]);
+  });
+
   it.each([
     ['while nodes of level 2 may lead', 2, 'small', 'get col'],
     ['after a reply that sessions would not remember', 3, 'x'.repeat(70_000), 'get col'],

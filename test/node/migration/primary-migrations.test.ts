@@ -295,6 +295,7 @@ describe('an elected primary', () => {
   test('waits for the first entry of its own term before it announces an inherited freeze', () => {
     const primary = {
       appoint: () => false,
+      isFollowerExcused: () => false,
       storedIndex: () => 7,
       settledIndex: 0,
       setReflectedIndex() {},

@@ -26,6 +26,7 @@ export function routeGroups(
       peers,
       driver: { schedule: () => {} },
       busy: { isBusy: () => false, abandoned: new AbandonedRequests('', { sendMessage: () => false }) },
+      leaders: { of: () => undefined },
       level: { inUse: 1 },
       known: { bucketsById: buckets },
     },

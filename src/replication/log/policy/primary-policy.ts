@@ -55,9 +55,9 @@ export class PrimaryReplicaPolicy extends RaftReplicaPolicy {
     this.#log.waitsForMajority = isRequired;
   }
 
-  override createReplies({ replicasAwaited, isSilenceExcused }: ReplySources): Replies {
+  override createReplies({ replicasAwaited }: ReplySources): Replies {
     // An operator who appoints a primary accepts that it lacks entries that only the previous one had.
     const replicasToRead = this.#isElected ? 1 : 0;
-    return new ReplyGate({ log: this.#log, replicasToRead, replicasAwaited, isSilenceExcused });
+    return new ReplyGate({ log: this.#log, replicasToRead, replicasAwaited });
   }
 }

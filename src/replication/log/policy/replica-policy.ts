@@ -18,7 +18,7 @@ export interface PolicyOptions {
 }
 
 /** What a policy may need to decide when replies are sent. */
-export interface ReplySources extends Pick<ReplyGateOptions, 'replicasAwaited' | 'isSilenceExcused'> {
+export interface ReplySources extends Pick<ReplyGateOptions, 'replicasAwaited'> {
   readonly openCuts: Pick<OpenCuts, 'respond'>;
 }
 

@@ -22,10 +22,6 @@ export function buildCoreOptions(host: ReplicaHost, start: ReplicaStart, groupLo
   const { group, appliedIndex, snapshotIndex = 0, founders, isNewcomer, hasManualFailover = false } = start;
   const member = memberIds.getMemberId(host.self);
   const isReserve = (candidate: MemberId): boolean => group !== MAP_GROUP && memberIds.isLogMember(candidate);
-  const isBusy = (candidate: MemberId): boolean => {
-    const node = memberIds.getNodeId(candidate);
-    return node !== undefined && host.busy.isBusy(node, env.clock.monotonicMs());
-  };
   const mayForget = (log.syncsLater || isInDoubt) && group !== MAP_GROUP;
   return {
     id: member,
@@ -40,11 +36,19 @@ export function buildCoreOptions(host: ReplicaHost, start: ReplicaStart, groupLo
     electionTimeoutMs: timing.electionTimeoutMs,
     ...(isReserve(member) ? {} : { firstElectionWaitMs: firstElectionWaitMs(host, start) }),
     isReserve,
-    isBusy,
+    isSilenceExcused: (candidate, awaited, heardAtMs) => {
+      const node = memberIds.getNodeId(candidate);
+      if (node === undefined || (awaited === 'response' && !host.peers.connected(node))) return false;
+      const nowMs = env.clock.monotonicMs();
+      const sinceMs =
+        awaited === 'heartbeat'
+          ? host.busy.getHeartbeatsExcusedSinceMs(node, nowMs)
+          : host.busy.getResponsesExcusedSinceMs(node, nowMs);
+      return sinceMs - heardAtMs < timing.electionTimeoutMs;
+    },
     silentMs: (candidate) => {
       const node = memberIds.getNodeId(candidate);
-      if (node === undefined) return Number.POSITIVE_INFINITY;
-      return host.busy.isSilenceExcused(node, env.clock.monotonicMs()) ? 0 : host.peers.undeliveredMs(node);
+      return node === undefined ? Number.POSITIVE_INFINITY : host.peers.undeliveredMs(node);
     },
     leaderSilenceMs: timing.leaderSilenceMs,
     heartbeatIntervalMs: timing.heartbeatIntervalMs,

@@ -60,10 +60,6 @@ export class DataReplica extends Replica<PendingRequest> implements ReplicaView 
     const longWork = this.#longWork;
     const replies = this.policy.createReplies({
       openCuts,
-      isSilenceExcused: (member, nowMs) => {
-        const node = host.memberIds.getNodeId(member);
-        return node !== undefined && host.busy.isSilenceExcused(node, nowMs);
-      },
       replicasAwaited: (bucketId) =>
         replicasAwaited(
           host.known.bucketsByReplication(host.protocol.replication).get(bucketId) ??

@@ -14,6 +14,7 @@ import type { Clock } from '../../../env/env.js';
 import type { Reply } from '../../../keyspace/reply.js';
 import type { LogEntry, ProposeOutcome } from '../../../protocol/log-core.js';
 import { encodeCut, readCutPause } from '../../../store/slots/slot-entries.js';
+import type { ReadPosition } from '../../read-position.js';
 import type { PendingRequest } from './pending.js';
 
 interface AwaitedCut {
@@ -26,7 +27,11 @@ export class OpenCuts {
   readonly #clock: Pick<Clock, 'monotonicMs' | 'setTimer'>;
   #awaited: AwaitedCut | undefined;
   #untilMs = 0;
-  readonly #held: { readonly request: PendingRequest; readonly reply: Reply }[] = [];
+  readonly #held: {
+    readonly request: PendingRequest;
+    readonly reply: Reply;
+    readonly position: ReadPosition | undefined;
+  }[] = [];
 
   constructor(clock: Pick<Clock, 'monotonicMs' | 'setTimer'>) {
     this.#clock = clock;
@@ -62,15 +67,15 @@ export class OpenCuts {
     awaited?.done(false);
   }
 
-  respond(request: PendingRequest, reply: Reply): void {
+  respond(request: PendingRequest, reply: Reply, position?: ReadPosition): void {
     invariant(this.#untilMs !== 0 || this.#held.length === 0, 'no reply overtakes a held one');
-    if (this.#untilMs === 0) request.respond(reply);
-    else this.#held.push({ request, reply });
+    if (this.#untilMs === 0) request.respond(reply, position);
+    else this.#held.push({ request, reply, position });
   }
 
   #release(): void {
     if (this.#clock.monotonicMs() < this.#untilMs) return;
     this.#untilMs = 0;
-    for (const { request, reply } of this.#held.splice(0)) request.respond(reply);
+    for (const { request, reply, position } of this.#held.splice(0)) request.respond(reply, position);
   }
 }

@@ -2,10 +2,12 @@
  * A request that a replica holds until its reply is known. Each operation needs one plain object, whether it comes from this
  * node or from a peer.
  */
+
 import type { CommandDefinition, TranslatedCommand } from '../../../commands/definition.js';
 import type { Reply } from '../../../keyspace/reply.js';
 import type { RequestId } from '../../../keyspace/types.js';
 import type { NodeId } from '../../../protocol/log-core.js';
+import type { ReadPosition } from '../../read-position.js';
 
 /**
  * Why a replica rejects a request. None of these is itself a reply to the client. The route turns `overloaded`, `no-room` and
@@ -47,7 +49,7 @@ export interface PendingRequest {
   /** True once no client waits for the outcome, as far as this node knows. */
   readonly done?: boolean;
   /** Exactly one of `respond` and `refuse` is called, once. */
-  respond(reply: Reply): void;
+  respond(reply: Reply, position?: ReadPosition): void;
   refuse(rejection: Rejection): void;
 }
 
@@ -84,8 +86,8 @@ export class TranslatedRequest implements PendingRequest {
     return this.#request.done === true;
   }
 
-  respond(reply: Reply): void {
-    this.#request.respond(this.#restore === undefined ? reply : this.#restore(reply));
+  respond(reply: Reply, position?: ReadPosition): void {
+    this.#request.respond(this.#restore === undefined ? reply : this.#restore(reply), position);
   }
 
   refuse(rejection: Rejection): void {

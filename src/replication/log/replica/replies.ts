@@ -2,6 +2,7 @@
 
 import type { Reply } from '../../../keyspace/reply.js';
 import type { LogStatus } from '../../../protocol/log-core.js';
+import type { ReadPosition } from '../../read-position.js';
 import type { OpenCuts } from './open-cuts.js';
 import type { PendingRequest } from './pending.js';
 
@@ -16,10 +17,15 @@ export interface Replies {
   /** Records that an entry has changed these buckets. */
   applied(index: number, bucketIds: Iterable<number>): void;
   /** Answers a request that was in the entry at this index. */
-  respond(request: PendingRequest, reply: Reply, index: number): void;
+  respond(request: PendingRequest, reply: Reply, index: number, position?: ReadPosition): void;
   /** Answers a read of the leader's state. */
-  respondToRead(request: PendingRequest, reply: Reply): void;
-  respondAsFollower(request: PendingRequest, reply: Reply, appliedIndex: number): void;
+  respondToRead(request: PendingRequest, reply: Reply, position?: ReadPosition): void;
+  respondAsFollower(
+    request: PendingRequest,
+    reply: Reply,
+    appliedIndex: number,
+    position?: ReadPosition,
+  ): void;
   /** Sends the replies that no longer wait for replicas. */
   release(): void;
   /** Rejects the requests whose replies wait for replicas. */
@@ -38,16 +44,16 @@ export class DirectReplies implements Replies {
     return false;
   }
 
-  respond(request: PendingRequest, reply: Reply): void {
-    this.#openCuts.respond(request, reply);
+  respond(request: PendingRequest, reply: Reply, _index: number, position?: ReadPosition): void {
+    this.#openCuts.respond(request, reply, position);
   }
 
-  respondToRead(request: PendingRequest, reply: Reply): void {
-    this.#openCuts.respond(request, reply);
+  respondToRead(request: PendingRequest, reply: Reply, position?: ReadPosition): void {
+    this.#openCuts.respond(request, reply, position);
   }
 
-  respondAsFollower(request: PendingRequest, reply: Reply): void {
-    this.#openCuts.respond(request, reply);
+  respondAsFollower(request: PendingRequest, reply: Reply, _index: number, position?: ReadPosition): void {
+    this.#openCuts.respond(request, reply, position);
   }
 
   begin(): void {}

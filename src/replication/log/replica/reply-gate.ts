@@ -13,19 +13,18 @@
 
 import { invariant } from '../../../base/errors.js';
 import type { Reply } from '../../../keyspace/reply.js';
-import type { LogStatus, NodeId, PrimaryLog } from '../../../protocol/log-core.js';
+import type { LogStatus, PrimaryLog } from '../../../protocol/log-core.js';
 import { countWitnesses } from '../../../protocol/primary/state.js';
+import type { ReadPosition } from '../../read-position.js';
 import type { PendingRequest } from './pending.js';
 import type { Replies } from './replies.js';
 
 export interface ReplyGateOptions {
-  readonly log: Pick<PrimaryLog, 'storedIndex'>;
+  readonly log: Pick<PrimaryLog, 'storedIndex' | 'isFollowerExcused'>;
   /** Returns the number of replicas for which a write to this bucket waits. */
   readonly replicasAwaited: (bucketId: number) => number;
   /** Number of replicas that must have the data that a read returns. */
   readonly replicasToRead: 0 | 1;
-  /** Returns whether announced work explains a member's silence, so that it still counts as reachable. */
-  readonly isSilenceExcused: (member: NodeId, nowMs: number) => boolean;
 }
 
 /** Once the required replicas have been unreachable for this long, new writes are rejected instead of waiting for them. */
@@ -35,6 +34,7 @@ interface HeldReply {
   readonly index: number;
   readonly request: PendingRequest;
   readonly reply: Reply;
+  readonly position: ReadPosition | undefined;
 }
 
 export class ReplyGate implements Replies {
@@ -69,7 +69,7 @@ export class ReplyGate implements Replies {
     this.#nowMs = nowMs;
     const others = configuration.voters.filter((voter) => voter !== leader);
     const active = others.filter(
-      (voter) => activePeers.has(voter) || this.#options.isSilenceExcused(voter, nowMs),
+      (voter) => activePeers.has(voter) || this.#options.log.isFollowerExcused(voter),
     ).length;
     const before = this.#fewerSinceMs;
     this.#fewerSinceMs = others.map((_, fewer) => (active > fewer ? undefined : (before[fewer] ?? nowMs)));
@@ -92,7 +92,7 @@ export class ReplyGate implements Replies {
   }
 
   /** Answers a request that was in the log, as soon as enough replicas have its entry. */
-  respond(request: PendingRequest, reply: Reply, index: number): void {
+  respond(request: PendingRequest, reply: Reply, index: number, position?: ReadPosition): void {
     const awaited = this.#options.replicasAwaited(request.bucketId);
     this.#hold(
       request,
@@ -101,6 +101,7 @@ export class ReplyGate implements Replies {
       request.definition.isWrite
         ? Math.max(awaited, this.#mayBeDeposed() ? 1 : 0)
         : Math.min(awaited, this.#options.replicasToRead),
+      position,
     );
   }
 
@@ -117,25 +118,37 @@ export class ReplyGate implements Replies {
   }
 
   /** Answers a read of the current state, as soon as enough replicas have that state. */
-  respondToRead(request: PendingRequest, reply: Reply): void {
+  respondToRead(request: PendingRequest, reply: Reply, position?: ReadPosition): void {
     const index = Math.max(this.#inheritedIndex, this.#changed.get(request.bucketId) ?? 0);
     const { replicasAwaited, replicasToRead } = this.#options;
-    this.#hold(request, reply, index, Math.min(replicasAwaited(request.bucketId), replicasToRead));
+    this.#hold(request, reply, index, Math.min(replicasAwaited(request.bucketId), replicasToRead), position);
   }
 
   /** Answers a read by a replica that does not lead. It may have led before, and then have entries that no other member has. */
-  respondAsFollower(request: PendingRequest, reply: Reply, appliedIndex: number): void {
+  respondAsFollower(
+    request: PendingRequest,
+    reply: Reply,
+    appliedIndex: number,
+    position?: ReadPosition,
+  ): void {
     const { replicasAwaited, log } = this.#options;
-    if (replicasAwaited(request.bucketId) === 0 || log.storedIndex(1) >= appliedIndex) request.respond(reply);
+    if (replicasAwaited(request.bucketId) === 0 || log.storedIndex(1) >= appliedIndex)
+      request.respond(reply, position);
     else request.refuse('not-leader');
   }
 
-  #hold(request: PendingRequest, reply: Reply, index: number, replicas: number): void {
+  #hold(
+    request: PendingRequest,
+    reply: Reply,
+    index: number,
+    replicas: number,
+    position?: ReadPosition,
+  ): void {
     const held = this.#held.get(replicas);
     if (replicas === 0 || (held === undefined && this.#options.log.storedIndex(replicas) >= index))
-      request.respond(reply);
-    else if (held === undefined) this.#held.set(replicas, [{ index, request, reply }]);
-    else held.push({ index, request, reply });
+      request.respond(reply, position);
+    else if (held === undefined) this.#held.set(replicas, [{ index, request, reply, position }]);
+    else held.push({ index, request, reply, position });
   }
 
   /** Sends the replies whose data enough replicas have by now. */
@@ -146,7 +159,8 @@ export class ReplyGate implements Replies {
       if (waiting.length === held.length) continue;
       if (waiting.length === 0) this.#held.delete(replicas);
       else this.#held.set(replicas, waiting);
-      for (const { index, request, reply } of held) if (index <= storedIndex) request.respond(reply);
+      for (const { index, request, reply, position } of held)
+        if (index <= storedIndex) request.respond(reply, position);
     }
   }
 

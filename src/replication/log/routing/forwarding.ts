@@ -3,7 +3,7 @@
  *
  *   request = routeSequence | acknowledgedBelow | flags u8 | [session text | sequence | acknowledgedBelow] | [slotsTag u32]
  *             | [clientBehindMs f64] | [predecessor] | [followedTerm] | bucketId | commandId | argc | args
- *   reply   = bootTag u32 | routeSequence | status u8 | [reply, or backlogBytes]
+ *   reply   = bootTag u32 | routeSequence | status u8 | [logNumber | term | index | offset] | [reply, or backlogBytes]
  *
  * Integers are varints. Without a session of the client, the request belongs to the session of the sending process and this group
  * (`route-session.ts`), and the route sequence is the sequence number in that session.
@@ -11,6 +11,7 @@
  * Invariant: only the process that sent a request accepts its reply. A new process of the same node counts its requests from 1
  * again, and the replying node may not know of it yet. So every reply names the process for which it is intended (`bootTag`).
  */
+
 import { ByteReader, ByteWriter, DecodeError } from '../../../base/encoding/bytes.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { CommandDefinition } from '../../../commands/definition.js';
@@ -22,6 +23,7 @@ import type { RequestId } from '../../../keyspace/types.js';
 import type { MessageKind } from '../../../peers/frame.js';
 import type { PeerHub } from '../../../peers/peer-hub.js';
 import type { NodeId } from '../../../protocol/log-core.js';
+import type { ReadPosition } from '../../read-position.js';
 import type { PendingRequest, Rejection } from '../replica/pending.js';
 import type { ForwardGate } from './forward-gate.js';
 import type { ExpectedRequests } from './predecessors.js';
@@ -51,6 +53,9 @@ const STATUS_BY_REJECTION: Readonly<Record<Rejection, number>> = {
 };
 /** The status of an interim reply: the final one has to wait until a number of bytes has been written or sent. */
 const STATUS_WAITS = 9;
+/** The status of a read's reply that begins with its position. @level 4 */
+const STATUS_READ = 10;
+export const READ_POSITION_LEVEL = 4;
 const REJECTION_BY_STATUS: readonly (Rejection | undefined)[] = [
   undefined,
   'not-leader',
@@ -207,7 +212,7 @@ export class RemoteRequest implements PendingRequest {
       this.isRepeat || gate.admits(from, this.#boot, logNumber, this.#sequence, acknowledgedBelow);
   }
 
-  respond(reply: Reply): void {
+  respond(reply: Reply, position?: ReadPosition): void {
     if (this.#inProgressKey !== '') this.#largeInProgress.delete(this.#inProgressKey);
     // A long reply to a read is not added to a full queue: if the queue dropped it, the read would be retried and the queue would
     // grow further. Short replies are always accepted.
@@ -220,20 +225,20 @@ export class RemoteRequest implements PendingRequest {
       return;
     }
     if (isLongerThan(reply, LIMITS.maxFrameBytes)) {
-      this.#respondInParts(reply);
+      this.#respondInParts(reply, position);
       return;
     }
-    const writer = this.#begin(0);
+    const writer = this.#begin(0, position);
     if (writer === undefined) return;
     writeReply(writer, reply);
     // Each reply identifies its request, so small ones need not wait for large ones.
     this.#peers.endMessage(this.sender, false);
   }
 
-  #respondInParts(reply: Reply): void {
+  #respondInParts(reply: Reply, position?: ReadPosition): void {
     if (!this.#isAwaited) return;
     const header = new ByteWriter(64);
-    this.#writeHeader(header, 0);
+    this.#writeHeader(header, 0, position);
     const parts = encodeInParts(header, reply, LIMITS.maxForwardedResponseBytes, this.#knowsRepeats);
     if (parts === undefined) {
       this.respond(ANSWER_TOO_LARGE);
@@ -263,10 +268,10 @@ export class RemoteRequest implements PendingRequest {
     if (this.#begin(STATUS_BY_REJECTION[rejection]) !== undefined) this.#peers.endMessage(this.sender, false);
   }
 
-  #begin(status: number): ByteWriter | undefined {
+  #begin(status: number, position?: ReadPosition): ByteWriter | undefined {
     if (!this.#isAwaited) return undefined;
     const writer = this.#peers.beginMessage(this.sender, this.#replyKind, this.#logNumber);
-    if (writer !== undefined) this.#writeHeader(writer, status);
+    if (writer !== undefined) this.#writeHeader(writer, status, position);
     return writer;
   }
 
@@ -275,10 +280,18 @@ export class RemoteRequest implements PendingRequest {
     return this.#peers.getBootId(this.sender) === this.#boot;
   }
 
-  #writeHeader(writer: ByteWriter, status: number): void {
+  #writeHeader(writer: ByteWriter, status: number, position?: ReadPosition): void {
     writer.u32(toBootTag(this.#boot));
     writer.varint(this.#sequence);
-    writer.u8(status);
+    if (position === undefined || this.#peers.level < READ_POSITION_LEVEL) {
+      writer.u8(status);
+      return;
+    }
+    writer.u8(STATUS_READ);
+    writer.varint(position.logNumber);
+    writer.varint(position.term);
+    writer.varint(position.index);
+    writer.varint(position.offset);
   }
 }
 
@@ -287,6 +300,8 @@ export interface ForwardedReply {
   readonly rejection: Rejection | undefined;
   /** Null if the request was rejected. */
   readonly reply: Reply;
+  /** @level 4 */
+  readonly position?: ReadPosition;
   /** Set in an interim reply: the number of bytes that have to be written or sent before the final one. */
   readonly backlogBytes?: number;
 }
@@ -298,6 +313,15 @@ export function decodeForwardedReply(body: Buffer, boot: string): ForwardedReply
   const sequence = reader.varint();
   const status = reader.u8();
   if (status === 0) return { sequence, rejection: undefined, reply: readCompactReply(reader) };
+  if (status === STATUS_READ) {
+    const position = {
+      logNumber: reader.varint(),
+      term: reader.varint(),
+      index: reader.varint(),
+      offset: reader.varint(),
+    };
+    return { sequence, rejection: undefined, position, reply: readCompactReply(reader) };
+  }
   if (status === STATUS_WAITS)
     return { sequence, rejection: undefined, reply: null, backlogBytes: reader.varint() };
   const rejection = REJECTION_BY_STATUS[status];

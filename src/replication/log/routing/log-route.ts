@@ -22,6 +22,7 @@ import { computeCommandSlot } from '../../../commands/command-keys.js';
 import type { CommandDefinition } from '../../../commands/definition.js';
 import { ErrorReply, type Reply } from '../../../keyspace/reply.js';
 import { admitReply } from '../../../keyspace/reply-admission.js';
+import { isLongerThan } from '../../../keyspace/reply-parts.js';
 import type { RequestId } from '../../../keyspace/types.js';
 import { MESSAGE } from '../../../peers/frame.js';
 import type { NodeId } from '../../../protocol/log-core.js';
@@ -29,11 +30,12 @@ import { isBounded } from '../../../store/expiry/retention.js';
 import { SLOT_MOVED } from '../../../store/machine/state-machine.js';
 import { needsEstimate } from '../../../store/machine/work-estimate.js';
 import { EFFECTS_LEVEL, mayRunScript } from '../../../store/scripts/trial/runs-script.js';
+import type { ReadPosition } from '../../read-position.js';
 import { completeRequest, type Request } from '../../request.js';
 import type { LocalGroups } from '../local-groups.js';
 import { toGroupId } from '../log-protocol.js';
 import type { PendingRequest, Rejection } from '../replica/pending.js';
-import { encodeForwardedRequest, type ForwardedRequest } from './forwarding.js';
+import { encodeForwardedRequest, type ForwardedRequest, READ_POSITION_LEVEL } from './forwarding.js';
 import { Predecessors } from './predecessors.js';
 import type { ReplicaReads } from './replica-reads.js';
 import { routeSession } from './route-session.js';
@@ -182,11 +184,11 @@ class RoutedRequest implements PendingRequest, RequestId {
     if (transferMs > this.transferMs) this.transferMs = transferMs;
   }
 
-  respond(reply: Reply): void {
+  respond(reply: Reply, position?: ReadPosition): void {
     if (this.done) return;
     this.done = true;
     this.#route.completed();
-    completeRequest(this.request, reply);
+    completeRequest(this.request, reply, position);
   }
 
   refuse(rejection: Rejection): void {
@@ -217,6 +219,7 @@ export class LogRoute {
   /** Size of the arguments of the requests in the window. */
   #windowBytes = 0;
   #nextSequence = 1;
+  #inferredIndex = 0;
   readonly #predecessors = new Predecessors();
   /** Whether some request in the window is not sent. All later ones wait behind it. */
   #waiting = false;
@@ -325,7 +328,7 @@ export class LogRoute {
       {
         ...routed.request,
         session: requestId === routed ? { session, sequence, acknowledgedBelow } : requestId,
-        completion: { complete: (reply) => routed.respond(reply) },
+        completion: { complete: (reply, position) => routed.respond(reply, position) },
       },
       this.#host.env.clock.monotonicMs(),
       deadlineMs + postponedMs,
@@ -387,12 +390,33 @@ export class LogRoute {
   }
 
   /** Handles a peer's reply to, or rejection of, a request that was sent to it. */
-  replied(from: NodeId, sequence: number, rejection: Rejection | undefined, reply: Reply): void {
+  replied(
+    from: NodeId,
+    sequence: number,
+    rejection: Rejection | undefined,
+    reply: Reply,
+    position?: ReadPosition,
+  ): void {
     const routed = this.#find(sequence);
     if (routed === undefined || routed.done) return;
-    if (rejection === undefined) routed.respond(admitReply(reply, routed.definition.isWrite));
+    if (rejection === undefined)
+      routed.respond(
+        admitReply(reply, routed.definition.isWrite),
+        position ?? this.#inferPosition(from, routed, reply),
+      );
     // A former leader rejects requests that may already be on their way to the next one.
     else if (routed.sentTo === from || !routed.isLarge) routed.refuse(rejection);
+  }
+
+  /**
+   * Below level 4 a reply has no position. One link delivers short replies in the order in which the leader has read, so their
+   * arrival stands in for it. The negative term keeps such positions apart from real ones.
+   */
+  #inferPosition(from: NodeId, routed: RoutedRequest, reply: Reply): ReadPosition | undefined {
+    if (routed.definition.isWrite || this.#host.level.inUse >= READ_POSITION_LEVEL) return undefined;
+    if (from !== this.#leader || routed.isRepeat || isLongerThan(reply, LIMITS.maxFrameBytes / 2))
+      return undefined;
+    return { logNumber: this.#logNumber, term: -this.#transfers, index: ++this.#inferredIndex, offset: 0 };
   }
 
   /** Called when the leader has the request, but the reply waits for this number of bytes to be written or sent. */
@@ -403,8 +427,11 @@ export class LogRoute {
   tick(nowMs: number): void {
     if (this.#movingSlots.size > 0 && nowMs >= this.#nextTryMs) this.followSlots();
     if (this.#leader !== undefined) this.#ledAtMs = nowMs;
-    const { busy, self } = this.#host;
-    if (busy.isBusy(this.#leader ?? self, nowMs) || busy.isBusy(self, nowMs)) this.#postpone(nowMs);
+    const { busy, leaders, self } = this.#host;
+    // `#leader` outlasts the contact with it, and no work explains the wait for a log without a leader.
+    const leader = leaders.of(this.#logNumber);
+    if (leader !== undefined && (busy.isBusy(leader, nowMs) || busy.isBusy(self, nowMs)))
+      this.#postpone(nowMs);
     this.#tickedAtMs = nowMs;
     // Under a steady load the window is never empty, and would keep finished requests with their values.
     this.#window.splice(0, this.#head);

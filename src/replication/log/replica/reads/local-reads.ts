@@ -15,6 +15,7 @@ import { ErrorReply, type Reply } from '../../../../keyspace/reply.js';
 import type { NodeId } from '../../../../protocol/log-core.js';
 import { CLOCK_BEHIND, type GroupStateMachine } from '../../../../store/machine/group-state-machine.js';
 import { EFFECTS_LEVEL } from '../../../../store/scripts/trial/runs-script.js';
+import { getReadPosition } from '../../../read-position.js';
 import { readWithScript } from '../../scripts/script-reads.js';
 import type { LongWork } from '../long-entries.js';
 import { isMoved } from '../moved-slots.js';
@@ -28,6 +29,8 @@ import type { WritePath } from '../writes/write-path.js';
 type ReadReplica = Pick<
   ReplicaView,
   | 'host'
+  | 'logNumber'
+  | 'term'
   | 'core'
   | 'machine'
   | 'failed'
@@ -190,9 +193,10 @@ export class LocalReads {
     const nowMs = this.#parts.time.at(this.#clock.monotonicMs());
     const reply = this.#read(request, nowMs);
     if (reply !== CLOCK_BEHIND) {
+      const position = getReadPosition(this.#replica);
       if (isMoved(this.#machine, request, reply)) request.refuse('moved');
-      else if (this.#replica.leading) this.#parts.replies.respondToRead(request, reply);
-      else this.#parts.replies.respondAsFollower(request, reply, this.#replica.appliedIndex);
+      else if (this.#replica.leading) this.#parts.replies.respondToRead(request, reply, position);
+      else this.#parts.replies.respondAsFollower(request, reply, this.#replica.appliedIndex, position);
       return;
     }
     if (!this.#replica.accepts) {

@@ -21,6 +21,7 @@ import { expiryArguments } from '../../../../store/machine/batch.js';
 import type { GroupStateMachine } from '../../../../store/machine/group-state-machine.js';
 import { SLOT_MISSING } from '../../../../store/machine/state-machine.js';
 import { SOURCE_FORGOTTEN } from '../../../../store/scripts/scripts.js';
+import { getReadPosition } from '../../../read-position.js';
 import { type BatchingReplica, CommandBatches } from '../command-batches.js';
 import type { LongWork } from '../long-entries.js';
 import { isMoved } from '../moved-slots.js';
@@ -37,7 +38,10 @@ import { type KeyAtVersion, RetentionMaintenance } from './retention-maintenance
 
 const DENY = registeredCommand('quoin.deny');
 
-type WritingReplica = Pick<ReplicaView, 'host' | 'core' | 'accepts' | 'term' | 'appliedIndex' | 'groupLog'> &
+type WritingReplica = Pick<
+  ReplicaView,
+  'host' | 'logNumber' | 'core' | 'accepts' | 'term' | 'appliedIndex' | 'groupLog'
+> &
   BatchingReplica;
 
 interface WriteParts {
@@ -195,7 +199,10 @@ export class WritePath {
       if (isMoved(this.#machine, request, replies[i]!))
         request.refuse(replies[i] === SLOT_MISSING && request.definition.isWrite ? 'missing' : 'moved');
       else if (replies[i] === SOURCE_FORGOTTEN) this.#requeue(request);
-      else this.#parts.replies.respond(request, replies[i]!, entry.index);
+      else {
+        const position = request.definition.isWrite ? undefined : getReadPosition(this.#replica, i);
+        this.#parts.replies.respond(request, replies[i]!, entry.index, position);
+      }
     }
     this.buckets.applied();
   }

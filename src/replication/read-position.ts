@@ -1,0 +1,31 @@
+/** The state that a read has seen, by which the reads of a connection are kept in order (`node/routing/read-order.ts`). */
+
+export interface ReadPosition {
+  readonly logNumber: number;
+  /** Indexes of two terms do not compare, because a primary's successor may give them to other entries. */
+  readonly term: number;
+  /** The last entry that was applied completely. */
+  readonly index: number;
+  /** The number of commands of the next entry that were applied too. */
+  readonly offset: number;
+}
+
+/** Returns whether `position` is certain to show all that `other` shows. An undefined position is unknown. */
+export function hasReached(position: ReadPosition | undefined, other: ReadPosition | undefined): boolean {
+  if (position === undefined || other === undefined) return false;
+  if (position.logNumber !== other.logNumber || position.term !== other.term) return false;
+  return position.index === other.index ? position.offset >= other.offset : position.index > other.index;
+}
+
+interface ReadState {
+  readonly logNumber: number;
+  readonly term: number;
+  readonly appliedIndex: number;
+  readonly machine: { reflectedThrough(appliedIndex: number): number };
+}
+
+/** Returns the position of a replica, or undefined while slots from a snapshot are ahead of its applied index. */
+export function getReadPosition(replica: ReadState, offset = 0): ReadPosition | undefined {
+  const { logNumber, term, appliedIndex: index, machine } = replica;
+  return machine.reflectedThrough(index) === index ? { logNumber, term, index, offset } : undefined;
+}
