@@ -70,6 +70,8 @@ export interface Swarm {
   readonly diskStallMeanMs: number;
   /** One disk or most disks fill up for a while. */
   readonly fullDiskEveryMs: number;
+  /** The share of the nodes that keep announcing work, whether they lead or not. */
+  readonly busyNodeRate: number;
   readonly partitionEveryMs: number;
   readonly partitionMeanMs: number;
   readonly oneWayRate: number;

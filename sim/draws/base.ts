@@ -175,6 +175,7 @@ export function drawSwarm(random: SeededRandom): Swarm {
     queueClients: 0,
     largeStringClients: 0,
     pipelineClients: 0,
+    busyNodeRate: 0,
     transactionClients: 0,
     scriptClients: 0,
     sizeClients: 0,

@@ -41,6 +41,7 @@ export const FAULTS = {
   'broken links': fault(0.3, 'brokenLinkEveryMs', [2000, 10_000], 'brokenLinks'),
   partitions: fault(0.6, 'partitionEveryMs', [300, 6000], 'partitions'),
   pauses: fault(0.45, 'pauseEveryMs', [300, 6000], 'pauses'),
+  'busy nodes': fault(0.12, 'busyNodeRate', [0.3, 1], 'busyTasks'),
   'suspended machines': { chance: 0.05, on: () => ({ suspendsMachines: true }), counters: ['suspensions'] },
   crashes: fault(0.45, 'crashEveryMs', [300, 6000], 'crashes'),
   'mass crashes': fault(0.25, 'massCrashRate', [0.05, 0.3], 'massCrashes'),

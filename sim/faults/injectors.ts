@@ -6,6 +6,7 @@ import type { SeededRandom } from '../env/random.js';
 import { undoAll } from '../patch.js';
 import type { Swarm } from '../swarm.js';
 import type { Workloads } from '../workloads/workloads.js';
+import { BusyNodes } from './busy-nodes.js';
 import { DamagedStores } from './damaged-stores.js';
 import { FailoverOperator } from './failovers.js';
 import { LostSlots } from './lost-slots.js';
@@ -19,6 +20,7 @@ import { Updates } from './updates.js';
 
 export class FaultInjectors {
   readonly nemesis: Nemesis;
+  readonly busyNodes: BusyNodes;
   readonly memberChanges: MemberChanges;
   readonly slotMoves: SlotMigrationOperator;
   readonly lostSlots: LostSlots;
@@ -40,6 +42,7 @@ export class FaultInjectors {
       random.fork('replica changes'),
       swarm.replicaChangesEveryMs,
     );
+    this.busyNodes = new BusyNodes(cluster, random.fork('busy nodes'), swarm.busyNodeRate);
     this.ringMembers = new RingMembers(cluster, random.fork('ring members'), swarm.ringChangesEveryMs);
     this.replacements = new Replacements(cluster, random.fork('replacements'), swarm.replaceNodesEveryMs);
     this.updates = new Updates(cluster, random.fork('updates'), swarm.updateEveryMs);
@@ -62,6 +65,7 @@ export class FaultInjectors {
     return undoAll([
       this.memberChanges.observe(),
       this.lostSlots.observe(),
+      this.busyNodes.observe(),
       this.replicaChanges.observe(),
       this.updates.observe(),
       this.transfers.slow.observe(),
@@ -70,6 +74,7 @@ export class FaultInjectors {
 
   start(): void {
     this.nemesis.start();
+    this.busyNodes.start();
     this.transfers.start();
     this.memberChanges.start();
     this.slotMoves.start();
@@ -99,6 +104,7 @@ export class FaultInjectors {
     return {
       ...this.nemesis.counters,
       ...this.transfers.counters,
+      busyTasks: this.busyNodes.tasks,
       exchangedMembers: this.memberChanges.exchanged,
       movedSlots: this.slotMoves.movedSlots,
       migrations: this.slotMoves.migrations,

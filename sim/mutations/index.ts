@@ -55,9 +55,11 @@ import { LOCK_MUTATIONS } from './locks.js';
 import { LOG_REPLICA_MUTATIONS } from './log-replicas.js';
 import { MENCIUS_MUTATIONS } from './mencius.js';
 import type { Mutation } from './mutation.js';
+import { NOTICE_MUTATIONS } from './notices.js';
 import { PAIR_READ_MUTATIONS } from './pair-reads.js';
 import { PRIMARY_MUTATIONS } from './primary.js';
 import { QUEUE_MUTATIONS } from './queues.js';
+import { READ_ORDER_MUTATIONS } from './read-order.js';
 import { REPLACEMENT_MUTATIONS } from './replacements.js';
 import { REPLICA_MUTATIONS } from './replicas.js';
 import { campaignBehind, isolateEach, restartAll, restartEach, runFor } from './scenarios.js';
@@ -718,6 +720,8 @@ export const MUTATIONS: readonly Mutation[] = [
   ...LEVEL_MUTATIONS,
   ...COLLECTION_MUTATIONS,
   ...DEFAULT_BUCKET_MUTATIONS,
+  ...NOTICE_MUTATIONS,
+  ...READ_ORDER_MUTATIONS,
   ...QUEUE_MUTATIONS,
   ...SCRIPT_MUTATIONS,
   ...CHUNK_MUTATIONS,

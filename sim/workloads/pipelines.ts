@@ -1,6 +1,7 @@
 /**
  * Pipelines of reads and writes over Redis connections. Each client has its own keys, so every reply is known: a read sees all
- * earlier writes of its connection and no later one, also when they are transactions or scripts.
+ * earlier writes of its connection and no later one, also when they are transactions or scripts. Some pipelines use a counter that
+ * all clients share instead, which must never go back within a pipeline.
  *
  * After a write without a successful reply the state of its key is unknown, so the client continues with new keys.
  */
@@ -8,7 +9,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { SimulationViolation } from '../checkers/violation.js';
 import type { SimulatedClient } from '../client.js';
 import type { SeededRandom } from '../env/random.js';
-import { formatBriefly, isSuccess, type RespClients, type TextReply } from '../resp/clients.js';
+import { formatBriefly, isSuccess, type RespClients, type TextReply, toItems } from '../resp/clients.js';
 import { type ModelledCommand, PipelineModel } from './pipeline-model.js';
 import type { FinalRead, Workload } from './workload.js';
 
@@ -16,6 +17,19 @@ import type { FinalRead, Workload } from './workload.js';
 export const PIPELINE_TAG = '{pipelines}';
 
 const SCRIPT = 'return redis.call(ARGV[1], KEYS[1], unpack(ARGV, 2))';
+
+const COUNTER = `${PIPELINE_TAG}counter`;
+const EXPIRING = `${PIPELINE_TAG}expiring`;
+/** All except the first return the counter. A read that meets the expired key takes the log. */
+const COUNTER_COMMANDS = [
+  ['SET', EXPIRING, '1', 'PX', '10'],
+  ['INCR', COUNTER],
+  ['GET', COUNTER],
+  ['GET', COUNTER],
+  ['MGET', COUNTER, EXPIRING],
+  ['MGET', COUNTER, EXPIRING],
+  ['EVAL_RO', SCRIPT, '1', COUNTER, 'GET'],
+];
 
 type SentCommand = Omit<ModelledCommand, 'argv'> & { readonly argv: readonly string[] };
 
@@ -50,6 +64,10 @@ export class PipelineWorkload implements Workload {
   operate(client: SimulatedClient, done: () => void): void {
     this.operations++;
     const { random } = client;
+    if (this.#isExact && random.chance(0.4)) {
+      this.#useCounter(client, done);
+      return;
+    }
     const model =
       this.#models.get(client) ??
       new PipelineModel(`${PIPELINE_TAG}${this.operations}`, random, this.#isExact);
@@ -65,6 +83,22 @@ export class PipelineWorkload implements Workload {
         done();
       },
     );
+  }
+
+  #useCounter(client: SimulatedClient, done: () => void): void {
+    const { random } = client;
+    const commands = Array.from({ length: 2 + random.integer(4) }, () => random.pick(COUNTER_COMMANDS));
+    this.#connections.send(client, commands, (replies) => {
+      const counts = replies.flatMap((reply) =>
+        isSuccess(reply) && reply !== 'OK' ? [Number(toItems(reply)[0])] : [],
+      );
+      if (counts.some((count, index) => count < (counts[index - 1] ?? 0)))
+        throw new SimulationViolation(
+          this.name,
+          `the counter goes back: ${formatBriefly(commands)} got ${formatBriefly(replies)}`,
+        );
+      done();
+    });
   }
 
   /** Checks the replies up to the first write that did not succeed. Returns whether all writes did. */
