@@ -24,6 +24,8 @@ const MIN_PAGE_BYTES = 512;
 const MAX_PAGE_BYTES = 65536;
 /** Far more than any store needs, and more than any usual limit on the size of files. */
 const FAR_BYTES = 2 ** 40;
+/** Enough for the lock file and the first two transactions. */
+const NEW_STORE_BYTES = 256 * 1024;
 
 export function dataFilePath(directory: string): string {
   return `${directory}/data.mdb`;
@@ -112,25 +114,35 @@ function truncatedError(path: string, sizeBytes: number): QuoinError {
   return new QuoinError('CHECKPOINT_DAMAGED', `${path} has been cut short: it holds ${sizeBytes} bytes`);
 }
 
+function writeProbe(disk: Disk, directory: string, position: number, sizeBytes: number): void {
+  const path = `${directory}/probe`;
+  const probe = disk.open(path, { create: true });
+  try {
+    probe.writeAt(position, Buffer.alloc(sizeBytes));
+  } finally {
+    probe.close();
+    disk.remove(path);
+  }
+}
+
+/** Throws DISK_FULL if LMDB has to create a file and lacks the space for it, in which case it would end the process. */
+export function checkSpaceToOpen(disk: Disk, directory: string): void {
+  if (!disk.exists(dataFilePath(directory)) || !disk.exists(`${directory}/lock.mdb`))
+    writeProbe(disk, directory, 0, NEW_STORE_BYTES);
+}
+
 /**
  * True when the disk has no space for the writes of a commit. LMDB reports an incomplete write as an input or output error,
  * whatever the reason; so this writes a test file of the same length beside the data file.
  */
 export function isOutOfSpace(disk: Disk, directory: string, furtherBytes = 0): boolean {
-  const path = `${directory}/probe`;
   try {
     const data = disk.open(dataFilePath(directory), { create: false });
     const sizeBytes = data.sizeBytes();
     data.close();
-    const probe = disk.open(path, { create: true });
-    try {
-      // Everything but the last bytes is a hole, which takes no space.
-      probe.writeAt(sizeBytes + furtherBytes, Buffer.alloc(MAX_PAGE_BYTES));
-      return false;
-    } finally {
-      probe.close();
-      disk.remove(path);
-    }
+    // Everything but the last bytes is a hole, which takes no space.
+    writeProbe(disk, directory, sizeBytes + furtherBytes, MAX_PAGE_BYTES);
+    return false;
   } catch (error) {
     return isDiskFull(error);
   }

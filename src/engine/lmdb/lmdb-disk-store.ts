@@ -27,7 +27,7 @@ import { decodeNote, diskKey, encodeKeyHash, encodeNote, encodeRecord } from '..
 import { SLICE_BYTES, WriteSlices } from '../disk/write-slices.js';
 import type { KeyHashRange } from '../record.js';
 import type { DiskBatch, DiskStore, DiskTable, EngineKind } from '../types.js';
-import { dataFilePath, isBadPageNumberError, isOutOfSpace } from './data-file.js';
+import { checkSpaceToOpen, dataFilePath, isBadPageNumberError, isOutOfSpace } from './data-file.js';
 import { lmdbError } from './lmdb-errors.js';
 import { LmdbTable, parseDatabaseName, toDatabaseName } from './lmdb-table.js';
 import { checkDataFile, type PageGuard } from './page-guard.js';
@@ -95,6 +95,7 @@ export class LmdbDiskStore implements DiskStore {
     this.#directory = options.directory;
     const { directory } = options;
     options.disk.makeDirectory(directory);
+    checkSpaceToOpen(options.disk, directory);
     this.#search = new PageSearch(options.disk, directory);
     this.#readAhead = new ReadAhead(options.disk, directory, this.#search);
     this.#guard = checkDataFile(options.disk, directory, options.clock);
@@ -132,7 +133,9 @@ export class LmdbDiskStore implements DiskStore {
     const notes = this.#root.openDB<Buffer, Buffer>(NOTES, BINARY);
     this.#guard?.beforeGet(NOTES, FORMAT_KEY);
     const format = notes.getBinary(FORMAT_KEY)?.toString();
-    if (format === undefined && names.length === 0) notes.putSync(FORMAT_KEY, Buffer.from(FORMAT));
+    // A crash during the first start may have left the table of notes empty.
+    const isNew = format === undefined && names.length <= 1 && notes.getKeysCount({ start: FIRST_KEY }) === 0;
+    if (isNew) notes.putSync(FORMAT_KEY, Buffer.from(FORMAT));
     else if (format === undefined)
       throw new QuoinError('FOREIGN_DIRECTORY', `${directory} holds the data of another program`);
     else if (format !== FORMAT)
