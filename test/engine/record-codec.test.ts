@@ -28,7 +28,7 @@ test.each([
     const changed = Buffer.from(bytes);
     changed[at % bytes.length]! ^= 1 + ((at * 37) % 255);
     expect(() => decodeRecord('t', diskKey(keyHash, key), changed)).toThrow(
-      expect.objectContaining({ code: 'VALUE_DAMAGED', key: diskKey(keyHash, key).subarray(6), version }),
+      expect.objectContaining({ code: 'VALUE_DAMAGED', key, version }),
     );
   }
 });

@@ -165,10 +165,7 @@ test.each([
   // A node leaves this file when it finds a record whose name it cannot read.
   if (isNameLost) writeFileSync(toPath('store.damaged'), '');
   await start();
-  const script = evalWords(
-    `return redis.call('hget', KEYS[1], '${field}')`,
-    Buffer.from(key),
-  );
+  const script = evalWords(`return redis.call('hget', KEYS[1], '${field}')`, Buffer.from(key));
   for (const words of [['HGET', key, field], ['HINCRBY', key, field, 1], script])
     expect(await run(words)).toContain(`a part of key "${key}" ${isNameLost ? 'may be' : 'is'} damaged`);
   await expect.poll(() => logged).toContainEqual({ bucket: 'default', key: `"${key}"` });

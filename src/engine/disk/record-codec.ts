@@ -246,15 +246,15 @@ interface RecordHeader {
 function decodeHeader(table: string, storedKey: Buffer, bytes: Buffer, sizeBytes: number): RecordHeader {
   const header = readRecordHeader(storedKey, bytes, sizeBytes);
   if (typeof header !== 'string') return header;
-  const version = sizeBytes === bytes.length ? recoverVersion(storedKey, bytes) : 0;
-  throw damaged(table, storedKey, header, version);
+  const found = sizeBytes === bytes.length ? recoverHeader(storedKey, bytes) : undefined;
+  throw damaged(table, storedKey, header, found?.version, found && recoverLongKey(storedKey, found.key));
 }
 
 /**
- * Recovers the version of a record whose header has one corrupted byte, because another replica may have the same record. The two
- * checksums together identify the byte. Returns 0 if more than one byte is corrupted.
+ * Recovers version and key of a record whose header has one corrupted byte, because another replica may have the same record. The two
+ * checksums together identify the byte. Returns undefined if more than one byte is corrupted.
  */
-function recoverVersion(storedKey: Buffer, bytes: Buffer): number {
+function recoverHeader(storedKey: Buffer, bytes: Buffer): { version: number; key: Buffer } | undefined {
   const tried = Buffer.from(bytes);
   for (let at = 0; at < Math.min(MAX_RECORD_HEADER_BYTES, bytes.length); at++) {
     for (let change = 1; change < 256; change++) {
@@ -264,11 +264,11 @@ function recoverVersion(storedKey: Buffer, bytes: Buffer): number {
       const { version, headerBytes, longKeyBytes } = header;
       const key = extractKey(storedKey, tried, headerBytes, longKeyBytes);
       const value = tried.subarray(headerBytes + longKeyBytes);
-      if (recordChecksum(key, value) === tried.readUInt32LE(1)) return version;
+      if (recordChecksum(key, value) === tried.readUInt32LE(1)) return { version, key };
     }
     tried[at] = bytes[at]!;
   }
-  return 0;
+  return undefined;
 }
 
 /** Returns the record header, or a message that says what is wrong with it. */
