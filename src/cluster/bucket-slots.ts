@@ -27,7 +27,9 @@ export function withAssignedSlot(
 function chooseSlot(map: Slots, { id }: BucketDescription, emptiest: ReadonlySet<number>): number {
   const taken = new Set(map.buckets.flatMap(({ slot }) => slot ?? []));
   const groups = new Map<number, { readonly group: number; buckets: number; readonly free: number[] }>();
-  for (const [slot, group] of plannedOwners(map).entries()) {
+  const owners = plannedOwners(map);
+  for (let slot = 0; slot < owners.length; slot++) {
+    const group = owners[slot]!;
     let found = groups.get(group);
     if (found === undefined) {
       found = { group, buckets: 0, free: [] };

@@ -347,6 +347,11 @@ export class OrderedIndex {
 
   /** A cursor at the first entry of `fromKeyHash` or later. Valid until the next write. */
   cursor(fromKeyHash: number): IndexCursor {
-    return new IndexCursor(this.#roots, this.#records, fromKeyHash);
+    // A cursor would otherwise search all roots of an empty index for an entry.
+    return new IndexCursor(
+      this.#roots,
+      this.#records,
+      this.#count === 0 ? Number.POSITIVE_INFINITY : fromKeyHash,
+    );
   }
 }

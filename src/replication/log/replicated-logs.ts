@@ -186,13 +186,13 @@ export class ReplicatedLogs implements MessageReceiver, CheckpointParticipant {
   /** Returns the reasons why this node is not ready, for the logs that requests need. */
   readinessReasons(map: ClusterMap): ReadinessReason[] {
     const further = this.#furtherReplications(map);
-    return map.groups.flatMap((group) => {
-      const logs = [this.getLogNumber(group.id)];
-      if (group.id !== 0)
-        logs.push(...further.map((replication) => this.getLogNumber(group.id, replication)));
-      const found = logs.flatMap((logNumber) => this.#findReadinessReason(map, group, logNumber) ?? []);
-      return found.length === 0 || isNeeded(map, group.id) ? found : [];
-    });
+    const reasons: ReadinessReason[] = [];
+    for (const group of map.groups)
+      for (const replication of group.id === 0 ? [undefined] : [undefined, ...further]) {
+        const reason = this.#findReadinessReason(map, group, this.getLogNumber(group.id, replication));
+        if (reason !== undefined && isNeeded(map, group.id)) reasons.push(reason);
+      }
+    return reasons;
   }
 
   #findReadinessReason(
@@ -202,13 +202,19 @@ export class ReplicatedLogs implements MessageReceiver, CheckpointParticipant {
   ): ReadinessReason | undefined {
     const logs = this.#findLogGroups(logNumber);
     const replica = logs?.replicas.get(group.id);
-    const at = { group: group.id, replication: logs?.replication };
+    const replication = logs?.replication;
     if (this.#findServingNode(logNumber) === undefined)
-      return { ...at, isLeaderless: true, text: 'no leader known', advice: replica?.memberLookup.quorumLoss };
+      return {
+        group: group.id,
+        replication,
+        isLeaderless: true,
+        text: 'no leader known',
+        advice: replica?.memberLookup.quorumLoss,
+      };
     if (!getVoters(group).includes(this.#host.self)) return undefined;
     const isVoter = replica?.isVoter === true;
     const text = isVoter ? replica.shortfall : this.#vacancy(map, group);
-    return text === undefined ? undefined : { ...at, text, isCovered: !isVoter };
+    return text === undefined ? undefined : { group: group.id, replication, text, isCovered: !isVoter };
   }
 
   /**

@@ -31,10 +31,14 @@ export interface SlotHolder {
   onTransition(slot: number, before: SlotCopy, after: SlotCopy): void;
 }
 
+/** Copying these is many times faster than filling a new array. */
+const NO_HOLDERS = new Array<SlotHolder | undefined>(SLOT_COUNT).fill(undefined);
+const EMPTY_COPIES = new Array<SlotCopy>(SLOT_COUNT).fill(EMPTY_COPY);
+
 export class LocalSlots {
-  readonly #holders = new Array<SlotHolder | undefined>(SLOT_COUNT).fill(undefined);
+  readonly #holders = NO_HOLDERS.slice();
   readonly #moves = new Float64Array(SLOT_COUNT);
-  readonly #copies = new Array<SlotCopy>(SLOT_COUNT).fill(EMPTY_COPY);
+  readonly #copies = EMPTY_COPIES.slice();
 
   getHolder(slot: number): SlotHolder | undefined {
     return this.#holders[slot];

@@ -17,6 +17,7 @@ import { KEY_HASHES_PER_SLOT, SLOT_COUNT } from '../../base/slots.js';
 
 /** The number of parts in the slot of a `together` bucket. They take 32 KiB per slot. */
 const PARTS = 4096;
+const PAGE_BITS = 6;
 /** Written before the versions of a slot with parts; no version is as high. */
 const WITH_PARTS = Number.MAX_SAFE_INTEGER;
 
@@ -95,6 +96,8 @@ export class RemovedVersions {
   readonly #newest = new Float64Array(SLOT_COUNT);
   /** The versions of the parts, by slot. Only slots of `together` buckets from which single keys were removed have them. */
   readonly #parts = new Map<number, Float64Array>();
+  /** Has a 1 for each page of slots that has ever had a version, so that checkpoints skip the others. */
+  readonly #usedPages = new Uint8Array(SLOT_COUNT >>> PAGE_BITS);
   readonly #currentVersion: () => number;
 
   /** `currentVersion` returns the version of the running command. */
@@ -104,7 +107,10 @@ export class RemovedVersions {
 
   /** Notes that a record of the slot, or several, have been removed. */
   note(slot: number, version: number): void {
-    if (version > this.#newest[slot]!) this.#newest[slot] = version;
+    if (version > this.#newest[slot]!) {
+      this.#newest[slot] = version;
+      this.#usedPages[slot >>> PAGE_BITS] = 1;
+    }
   }
 
   /** Notes that records of any version up to the current one have been removed. */
@@ -131,6 +137,7 @@ export class RemovedVersions {
     if (parts === undefined) {
       parts = new Float64Array(PARTS);
       this.#parts.set(slot, parts);
+      this.#usedPages[slot >>> PAGE_BITS] = 1;
     }
     if (version > parts[part]!) parts[part] = version;
   }
@@ -183,8 +190,11 @@ export class RemovedVersions {
 
   write(writer: ByteWriter): void {
     const slots: number[] = [];
-    for (let slot = 0; slot < SLOT_COUNT; slot++)
-      if (this.#newest[slot] !== 0 || this.#parts.has(slot)) slots.push(slot);
+    for (let page = 0; page < this.#usedPages.length; page++) {
+      if (this.#usedPages[page] === 0) continue;
+      for (let slot = page << PAGE_BITS; slot >>> PAGE_BITS === page; slot++)
+        if (this.#newest[slot] !== 0 || this.#parts.has(slot)) slots.push(slot);
+    }
     writer.varint(slots.length);
     for (const slot of slots) {
       writer.u16(slot);

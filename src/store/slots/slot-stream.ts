@@ -77,10 +77,10 @@ export interface SlotStreamOptions {
 /** The first key hash of each section of a slot, and the end of the slot. */
 export function computeSectionBounds(slot: number, count: number): number[] {
   const [from, to] = [slotToFirstKeyHash(slot), slotToFirstKeyHash(slot + 1)];
-  return Array.from(
-    { length: count + 1 },
-    (_, section) => from + Math.floor((section * (to - from)) / count),
-  );
+  const bounds: number[] = [];
+  for (let section = 0; section <= count; section++)
+    bounds.push(from + Math.floor((section * (to - from)) / count));
+  return bounds;
 }
 
 type AddRecord = (bucketId: number, key: Buffer, record: EngineRecord) => void;

@@ -99,12 +99,13 @@ export class SlotTable {
   #changed(): void {
     const owned = new Uint8Array(SLOT_COUNT);
     this.#leavingCount = 0;
+    this.#hasImported = false;
     for (let slot = 0; slot < SLOT_COUNT; slot++) {
       const state = this.#states[slot];
       if (state === SLOT_STATE.owned) owned[slot] = 1;
       else if (state === SLOT_STATE.frozen) this.#leavingCount++;
+      if (this.#arrivals[slot]! > 0) this.#hasImported = true;
     }
-    this.#hasImported = this.#arrivals.some((arrival) => arrival > 0);
     this.slots.replace(owned);
     this.#tag = undefined;
     this.#written = undefined;

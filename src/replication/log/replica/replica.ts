@@ -383,12 +383,14 @@ export abstract class Replica<Read>
    */
   otherMembers(configuration = this.core.status().configuration): NodeId[] {
     const { voters, outgoing, learners } = configuration;
-    const members = new Set([...voters, ...outgoing, ...learners]);
-    members.delete(this.member);
     const { memberIds } = this.host;
-    return [...members].flatMap((member) =>
-      memberIds.isLogMember(member) ? [] : (memberIds.getNodeId(member) ?? []),
-    );
+    const others: NodeId[] = [];
+    for (const member of [...voters, ...outgoing, ...learners]) {
+      if (member === this.member || memberIds.isLogMember(member)) continue;
+      const node = memberIds.getNodeId(member);
+      if (node !== undefined && !others.includes(node)) others.push(node);
+    }
+    return others;
   }
 
   receive(from: NodeId, body: Buffer): void {
