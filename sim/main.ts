@@ -13,11 +13,13 @@ import { UPDATED } from './mutations/levels.js';
 import type { Mutation } from './mutations/mutation.js';
 import { type RunResult, runSimulation } from './run.js';
 import type { Focus, Swarm } from './swarm.js';
+import { Throughput } from './throughput.js';
 
 const USAGE = `Usage: quoin sim [options]
 
 Runs a cluster of real nodes under virtual time, injects faults, and checks every guarantee.
-Several seeds end with a table of how often each feature met each fault.
+Several seeds end with a table of how often each feature met each fault,
+and with the seeds, faults and operations per minute of processor time.
 
   --seed S          seed of the run, or of the first run of a campaign (default 1)
   --seeds COUNT     number of seeds to run, counting up from --seed
@@ -178,6 +180,7 @@ async function runSeeds(settings: Settings, planted: Mutation | undefined): Prom
   const reached = new Map(['migrations', 'snapshots', 'spools', 'transferFaults'].map((name) => [name, 0]));
   const deadlineMs = performance.now() + settings.minutes * 60_000;
   const table = new PairTable(settings);
+  const throughput = new Throughput();
   const replays: string[] = [];
   let runs = 0;
   do {
@@ -189,6 +192,7 @@ async function runSeeds(settings: Settings, planted: Mutation | undefined): Prom
     for (const [name, sum] of reached) reached.set(name, sum + (result.faults[name] ?? 0));
     const replay = replayCommand(seed, settings);
     print(json ? jsonLine(result, replay) : textLines(result, replay));
+    throughput.add(result);
     table.add(result.switches, result.faults);
     if (!result.ok) replays.push(replay);
     // A run never leaves the microtask queue, so output and signals are handled here.
@@ -197,6 +201,7 @@ async function runSeeds(settings: Settings, planted: Mutation | undefined): Prom
   if (settings.seeds > 1 && !json) {
     if (snapshots) print(`\nreached: ${[...reached].map((pair) => pair.join('=')).join(' ')}`);
     else if (Object.keys(focus).length === 0) print(`\n${table.format()}`);
+    print(throughput.format());
     print(`${runs - replays.length} of ${runs} seeds held`);
     for (const replay of replays) print(`  replay: ${replay}`);
   }

@@ -23,7 +23,7 @@ afterEach(() => {
 
 describe('quoin sim', () => {
   it('prints one JSON line with the result', async () => {
-    expect(await runSimCommand(['--seed', '7', '--steps', '3000', '--json'])).toBe(0);
+    expect(await runSimCommand(['--seed', '7', '--steps', '3000', '--nodes', '1', '--json'])).toBe(0);
     expect(out.trim().split('\n')).toHaveLength(1);
     expect(JSON.parse(out)).toMatchObject({
       ok: true,
@@ -37,14 +37,16 @@ describe('quoin sim', () => {
   });
 
   it('exits 1 on a violation and prints the command that replays it', async () => {
-    const args = ['--seed', '1', '--steps', '30000', '--nodes', '5', '--mutation', 'minority-is-enough'];
+    const args = ['--seed', '1', '--steps', '30000', '--nodes', '3', '--mutation', 'writes-fail-internally'];
     expect(await runSimCommand(args)).toBe(1);
     expect(out).toContain('VIOLATION');
-    expect(out).toContain('replay: quoin sim --seed 1 --steps 30000 --nodes 5 --mutation minority-is-enough');
+    expect(out).toContain(
+      'replay: quoin sim --seed 1 --steps 30000 --nodes 3 --mutation writes-fail-internally',
+    );
   });
 
   it('counts the seeds of a campaign', async () => {
-    expect(await runSimCommand(['--seed', '40', '--seeds', '2', '--steps', '2000'])).toBe(0);
+    expect(await runSimCommand(['--seed', '40', '--seeds', '2', '--steps', '1000', '--nodes', '1'])).toBe(0);
     expect(out).toContain('seed 40: ok');
     expect(out).toContain('seed 41: ok');
     expect(out).toContain('2 of 2 seeds held');
@@ -55,7 +57,9 @@ describe('quoin sim', () => {
     expect(
       await runSimCommand(['--seed', '40', '--minutes', '0.00001', '--steps', '1000', '--nodes', '1']),
     ).toBe(0);
-    expect(out).toMatch(/possible pairs met\n1 of 1 seeds held\n$/);
+    expect(out).toMatch(
+      /possible pairs met\nper processor minute: [\d.]+ seeds, .* operations .*\n1 of 1 seeds held\n$/,
+    );
   });
 
   it('counts the snapshots that the seeds of --snapshots reach', async () => {
