@@ -46,8 +46,8 @@ export function observeReplicas(
   return undoAll([
     checkers.histories.observe(),
     patchHidden(replicas, 'collect', (receiver, args, next) => {
-      collecting = receiver instanceof Replica ? receiver : undefined;
-      node = getReplicaNode(receiver);
+      collecting = receiver as AnyReplica;
+      node = collecting.host.self;
       if (receiver instanceof DataReplica)
         checkers.histories.register(receiver.machine.feed, node, receiver.group);
       try {
@@ -95,19 +95,21 @@ export function observeReplicas(
         },
     ),
     // `guard` is where a replica stops itself.
-    patchHidden(replicas, 'guard', (receiver, args, next) => {
-      const [work] = args;
-      if (typeof work !== 'function' || !(receiver instanceof Replica)) return next(args);
-      const watched = (): void => {
-        try {
-          Reflect.apply(work, undefined, []);
-        } catch (error) {
-          onFatal(getReplicaNode(receiver), receiver.logNumber, error);
-          throw error;
-        }
-      };
-      return next([watched]);
-    }),
+    patchMethod(
+      replicas,
+      'guard',
+      (original) =>
+        function (this: AnyReplica, work) {
+          original.call(this, () => {
+            try {
+              work();
+            } catch (error) {
+              onFatal(this.host.self, this.logNumber, error);
+              throw error;
+            }
+          });
+        },
+    ),
   ]);
 }
 

@@ -10,7 +10,7 @@ import { DataReplica } from '../src/replication/log/replica/data-replica.js';
 import { Replica } from '../src/replication/log/replica/replica.js';
 import type { ClusterNode } from './cluster-node.js';
 import type { AnyReplica } from './observe.js';
-import { patchHidden, undoAll } from './patch.js';
+import { patchHidden, patchMethod, undoAll } from './patch.js';
 
 /** The stages of a snapshot, in their order. A replica is `suspended` if it keeps a state meanwhile, and `missing` otherwise. */
 type CopyStage = 'suspended' | 'missing' | 'deciding' | 'replaying' | 'whole' | 'stopped';
@@ -68,7 +68,7 @@ export class ReplicaMonitor {
   readonly #nodes: readonly ClusterNode[];
   readonly #monitored = new Map<AnyReplica, MonitoredReplica>();
   /** The replicas that have run in this step. */
-  readonly #active = new Set<AnyReplica>();
+  readonly #active: AnyReplica[] = [];
   readonly #retired = new WeakSet<object>();
 
   constructor(nodes: readonly ClusterNode[]) {
@@ -77,13 +77,24 @@ export class ReplicaMonitor {
 
   /** Starts observing, and returns a function that stops it. */
   observe(): () => void {
+    const active = this.#active;
+    const noteActive = (replica: AnyReplica): void => {
+      if (replica.group !== 0 && !active.includes(replica)) active.push(replica);
+    };
     return undoAll([
-      ...['guard', 'checkpointed'].map((name) =>
-        patchHidden(Replica.prototype, name, (replica, args, next) => {
-          if (replica instanceof Replica && replica.group !== 0) this.#active.add(replica);
-          return next(args);
-        }),
+      patchMethod(
+        Replica.prototype as AnyReplica,
+        'guard',
+        (original) =>
+          function (this: AnyReplica, work) {
+            noteActive(this);
+            original.call(this, work);
+          },
       ),
+      patchHidden(Replica.prototype, 'checkpointed', (replica, args, next) => {
+        noteActive(replica as AnyReplica);
+        return next(args);
+      }),
       patchHidden(Replica.prototype, 'retire', (replica, args, next) => {
         this.#retired.add(replica);
         return next(args);
@@ -98,8 +109,7 @@ export class ReplicaMonitor {
   /** Called after each step. */
   takeChanges(): CopyChange[] {
     const changes: CopyChange[] = [];
-    if (this.#active.size === 0) return changes;
-    for (const replica of this.#active) {
+    for (let replica = this.#active.shift(); replica !== undefined; replica = this.#active.shift()) {
       const known = this.#monitored.get(replica);
       const monitored = known ?? this.#add(replica);
       if (monitored === undefined) continue;
@@ -108,7 +118,6 @@ export class ReplicaMonitor {
       if (known === undefined || !areEqual(before, monitored.summary)) changes.push({ ...monitored, before });
       if (this.#retired.has(replica)) this.forget(replica.host.self, replica.logNumber);
     }
-    this.#active.clear();
     return changes;
   }
 

@@ -79,6 +79,8 @@ export interface RunResult {
 
 /** In clusters of up to this size, conditions are checked after each event. */
 const SMALL_CLUSTER_NODES = 12;
+/** Once faults have ended, no condition needs its exact step, and most cost more than a step. */
+const HEALING_POLL_STEPS = 16;
 /** The fraction of the steps that the safety phase may use. */
 const SAFETY_SHARE = 0.75;
 /** The fraction that the first migrations may use, and the mean pause of a client meanwhile. */
@@ -92,6 +94,8 @@ const LIVENESS_EXTRA_MS = 20_000;
 /** The mean pause of a client when the steps are used up. A plain run has more clients. */
 const SLOW_THINK_MS = 100;
 const PLAIN_SLOW_THINK_MS = 1000;
+/** After this time the clients of an aimed run are as slow as those of a plain one. */
+const AIMED_WIND_DOWN_MS = 2000;
 const TIMEOUT_MS = 60_000;
 
 function drawRun(
@@ -126,6 +130,7 @@ class Run {
   readonly #injectors: FaultInjectors;
   readonly #verification: Verification;
   #isHealing = false;
+  #quietFromMs: number | undefined;
 
   constructor(options: RunOptions) {
     this.#options = options;
@@ -217,9 +222,12 @@ class Run {
    */
   async #until(condition: () => boolean, withinMs = Number.POSITIVE_INFINITY): Promise<boolean> {
     const deadlineMs = this.#scheduler.nowMs + withinMs;
-    const stepsBetween = Math.ceil((this.#options.nodes / SMALL_CLUSTER_NODES) ** 2);
+    const stepsBetween = Math.max(
+      this.#isHealing ? HEALING_POLL_STEPS : 1,
+      Math.ceil((this.#options.nodes / SMALL_CLUSTER_NODES) ** 2),
+    );
     for (let step = 0; step % stepsBetween !== 0 || !condition(); step++) {
-      if (this.#scheduler.nowMs > deadlineMs) return false;
+      if (this.#scheduler.nowMs > deadlineMs) return condition();
       if (!this.#scheduler.step()) throw new SimulationViolation('simulator', 'nothing is left to happen');
       // Promises that the event resolved continue before the next event, as between two iterations of a real event loop.
       await Promise.resolve();
@@ -234,7 +242,10 @@ class Run {
 
   /** Healing may outlast the steps by many virtual seconds, in which busy clients would multiply the cost of the run. */
   #windDown(): void {
-    const isCostly = this.#switches.length > 0 || this.#swarm.transferFaultRate > 0;
+    const { nowMs } = this.#scheduler;
+    this.#quietFromMs ??= nowMs + AIMED_WIND_DOWN_MS;
+    const isCostly =
+      this.#switches.length > 0 || this.#swarm.transferFaultRate > 0 || nowMs > this.#quietFromMs;
     this.#workloads.slowDown(isCostly ? PLAIN_SLOW_THINK_MS : SLOW_THINK_MS);
     if (isCostly) this.#injectors.slotMoves.stop();
   }

@@ -51,6 +51,18 @@ interface Target {
   lastError: string;
 }
 
+/** A node that has started at another address also needs a change of the map. */
+function addMapQuorum(
+  views: GroupViews,
+  quorums: Quorum[] | undefined,
+  node: ClusterNode,
+  moved: readonly ClusterNode[],
+): Quorum[] | undefined {
+  if (quorums === undefined) return undefined;
+  const isNeeded = moved.some(({ id }) => id === node.id || quorums.some(({ nodes }) => nodes.includes(id)));
+  return isNeeded ? [...quorums, findGroupQuorum(views, 0)] : quorums;
+}
+
 export class Availability {
   readonly #cluster: SimulatedCluster;
   readonly #recoveryMs: number;
@@ -106,18 +118,28 @@ export class Availability {
   tick(): void {
     const { nodes, nowMs } = this.#cluster;
     if (this.#targets.length === 0 || nowMs < this.#checkedAtMs + CHECK_EVERY_MS) return;
+    const statuses = nodes.map(({ server }) => server?.status.groupStatus() ?? []);
     const views: GroupViews = {
       maps: nodes.flatMap(({ server }) => server?.status.map() ?? []),
-      statuses: nodes.flatMap(({ server }) => server?.status.groupStatus() ?? []),
+      statuses: statuses.flat(),
+      quorums: new Map(),
     };
     for (const { id, server } of nodes) if (server?.status.ready() === true) this.#readyAtMs.set(id, nowMs);
-    const healthy = new Set(nodes.filter((node) => this.#isHealthy(node)).map(({ id }) => id));
+    const healthy = new Set(
+      nodes.filter((node, position) => this.#isHealthy(node, statuses[position]!)).map(({ id }) => id),
+    );
     const filled = new Set(
       nodes.filter((node) => healthy.has(node.id) && !this.#awaitsPeer(node)).map(({ id }) => id),
     );
+    const moved = nodes.filter(({ id, machine: { address } }) =>
+      views.maps.some((map) => map.nodes.find((known) => known.id === id)?.grpc !== address),
+    );
+    const quorumsByKey = new Map<string, Quorum[] | undefined>();
     this.#targets = this.#targets.filter((target) => {
       const serving = target.bucket === EVENTUAL_BUCKET ? filled : healthy;
-      const quorums = this.#findQuorums(views, target);
+      const name = `${target.bucket}/${target.key}`;
+      if (!quorumsByKey.has(name)) quorumsByKey.set(name, findQuorums(views, target.bucket, target.key));
+      const quorums = addMapQuorum(views, quorumsByKey.get(name), target.node, moved);
       const isDue = quorums?.every((quorum) => this.#reaches(target.node.id, quorum, serving)) === true;
       if (this.#isHolding && (!isDue || target.servedAtMs > 0)) return false;
       if (!isDue || this.#isExcused(target, quorums)) target.excusedAtMs = nowMs;
@@ -127,29 +149,16 @@ export class Availability {
     this.#checkedAtMs = nowMs;
   }
 
-  /** A node that has started at another address also needs a change of the map. */
-  #findQuorums(views: GroupViews, { node, bucket, key }: Target): Quorum[] | undefined {
-    const quorums = findQuorums(views, bucket, key);
-    const hasMoved = ({ id, machine }: ClusterNode): boolean =>
-      (id === node.id || quorums?.some(({ nodes }) => nodes.includes(id)) === true) &&
-      views.maps.some((map) => map.nodes.find((known) => known.id === id)?.grpc !== machine.address);
-    return quorums !== undefined && this.#cluster.nodes.some(hasMoved)
-      ? [...quorums, findGroupQuorum(views, 0)]
-      : quorums;
-  }
-
-  #isHealthy({ id, state, server, failure, isLeaving }: ClusterNode): boolean {
+  #isHealthy({ id, state, failure, isLeaving }: ClusterNode, statuses: GroupViews['statuses']): boolean {
     const { faults, nowMs } = this.#cluster;
     if (state === 'down' || failure !== undefined || isLeaving || faults.has(id, ['pause', 'disk'], nowMs))
       return false;
     // A node that has lost data, or has never had any, may need more than a majority to get it.
     const readyAtMs = this.#readyAtMs.get(id);
     if (readyAtMs === undefined || faults.has(id, ['damage'], readyAtMs)) return false;
-    const logs = (server?.status.groupStatus() ?? []).flatMap((status) => [
-      status,
-      ...(status.furtherLogs ?? []),
-    ]);
-    return logs.every(({ local }) => local?.isInDoubt !== true);
+    return statuses.every((status) =>
+      [status, ...(status.furtherLogs ?? [])].every(({ local }) => local?.isInDoubt !== true),
+    );
   }
 
   /** A node that has lost power serves no eventual reads until it has heard from all others (`docs/develop/consistency.md`). */

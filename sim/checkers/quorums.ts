@@ -14,9 +14,17 @@ export interface Quorum {
 export interface GroupViews {
   readonly maps: readonly ClusterMap[];
   readonly statuses: readonly GroupStatus[];
+  /** The quorums that have been computed from these views, by group. */
+  readonly quorums: Map<number, Quorum>;
 }
 
-export function findGroupQuorum({ maps, statuses }: GroupViews, id: number): Quorum {
+export function findGroupQuorum(views: GroupViews, id: number): Quorum {
+  const quorum = views.quorums.get(id) ?? computeGroupQuorum(views, id);
+  views.quorums.set(id, quorum);
+  return quorum;
+}
+
+function computeGroupQuorum({ maps, statuses }: GroupViews, id: number): Quorum {
   const groups = maps.flatMap(({ groups }) => groups.filter((group) => group.id === id));
   const logs = statuses.flatMap((status) =>
     status.group === id ? [status, ...(status.furtherLogs ?? [])] : [],

@@ -45,6 +45,7 @@ export class LostSlots {
   }
 
   observe(): () => void {
+    if (this.#everyMs === 0) return () => {};
     const replicas = this.#replicas;
     return patchMethod(
       DataReplica.prototype,

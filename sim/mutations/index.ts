@@ -218,6 +218,8 @@ const PINNED_CLIENTS: Focus = {
   heartbeatIntervalMs: 50,
 };
 
+const ISOLATED_LEADERS = { focus: PINNED_CLIENTS, nodes: 3, scenario: isolateEach(600) };
+
 const WRITERS: Focus = { ...IDLE, writeOnceClients: 4, thinkMeanMs: 20, checkpointIntervalMs: 200 };
 
 /** A node that was down needs a snapshot. */
@@ -333,9 +335,7 @@ export const RAFT_MUTATIONS: readonly Mutation[] = [
     name: 'minority-is-enough',
     sentence: 'One member less than a majority elects, confirms reads and keeps a leader in office.',
     checker: 'one leader per term',
-    focus: PINNED_CLIENTS,
-    nodes: 3,
-    scenario: isolateEach(600),
+    ...ISOLATED_LEADERS,
     apply: () =>
       patchMethod(
         VoterSet.prototype,
@@ -350,9 +350,7 @@ export const RAFT_MUTATIONS: readonly Mutation[] = [
     name: 'commit-without-majority',
     sentence: 'An entry counts as committed when one member has it.',
     checker: 'log agreement',
-    focus: PINNED_CLIENTS,
-    nodes: 3,
-    scenario: isolateEach(600),
+    ...ISOLATED_LEADERS,
     apply: () =>
       patchMethod(
         VoterSet.prototype,
@@ -637,9 +635,7 @@ export const RAFT_MUTATIONS: readonly Mutation[] = [
     name: 'follower-reads-without-barrier',
     sentence: 'A follower answers reads from its own state without asking the leader how far it must be.',
     checker: 'linearizability',
-    focus: PINNED_CLIENTS,
-    nodes: 3,
-    scenario: isolateEach(600),
+    ...ISOLATED_LEADERS,
     apply: () =>
       patchHidden(Replica.prototype, 'registerReads', (receiver, args, next) => {
         const [reads] = args;

@@ -2,12 +2,15 @@
 import type { SimulatedCluster } from '../../cluster.js';
 import type { ReplicaMonitor } from '../../replica-monitor.js';
 
+const READINESS_EVERY_MS = 10;
+
 export class DiskLosses {
   readonly #cluster: SimulatedCluster;
   readonly #monitor: ReplicaMonitor;
   /** When each node whose disk was replaced was ready again, or infinity. */
   readonly #refilledAtMs = new Map<string, number>();
   #knownCount = 0;
+  #polledAtMs = 0;
 
   constructor(cluster: SimulatedCluster, monitor: ReplicaMonitor) {
     this.#cluster = cluster;
@@ -22,6 +25,8 @@ export class DiskLosses {
       this.#monitor.forget(node);
       this.#refilledAtMs.set(node, Number.POSITIVE_INFINITY);
     }
+    if (nowMs < this.#polledAtMs + READINESS_EVERY_MS) return;
+    this.#polledAtMs = nowMs;
     for (const [node, atMs] of this.#refilledAtMs)
       if (atMs > nowMs && nodes.find(({ id }) => id === node)?.server?.status.ready() === true)
         this.#refilledAtMs.set(node, nowMs);
