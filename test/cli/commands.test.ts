@@ -6,6 +6,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } fr
 import { freeBasePort, quoinPortOffsets } from '../../bench/support/ports.js';
 import { type HttpServer, startHttpServer } from '../../src/api/http/index.js';
 import { type RunningRespServer, startRespServer } from '../../src/api/resp/server.js';
+import { FakeStore } from '../support/fake-store.js';
 import { createFakeCluster, FakeNode, setAddresses } from '../support/fakes/fake-node.js';
 import { expectFailure, type Outcome, quoin } from './memory-io.js';
 
@@ -299,7 +300,7 @@ describe('the status of a cluster', () => {
   let url: string;
 
   beforeAll(async () => {
-    cluster = createFakeCluster(3);
+    cluster = createFakeCluster(3, new FakeStore({ keys: 'spread' }));
     const resp: string[] = [];
     const http: string[] = [];
     for (const node of cluster) {

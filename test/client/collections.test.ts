@@ -55,7 +55,7 @@ function usesOf(bucket: Bucket, key: string, options?: ChangeOptions) {
 }
 
 describe.each(WAYS)('collections over %s', (way) => {
-  const store = new MachineStore();
+  const store = new MachineStore({ keys: 'spread' });
   let open: OpenWay;
   let bucket: Bucket;
   const requests = (): Request[] => open.nodes.flatMap((node) => node.requests);

@@ -1,6 +1,5 @@
 /** Applications that use a key which `once`, `getOrSet` or `lock` derives. */
 import { beforeEach, describe, expect, test, vi } from 'vitest';
-import { HIGHEST_LEVEL } from '../../src/base/levels.js';
 import type { Bucket } from '../../src/client/index.js';
 import { openWay, type Way } from '../support/bucket-ways.js';
 
@@ -11,7 +10,6 @@ let warnings: unknown[];
 function useBucket(way: Way): void {
   beforeEach(async () => {
     const open = await openWay(way);
-    open.nodes[0]!.store.level = HIGHEST_LEVEL;
     bucket = open.bucket();
     warnings = [];
     const spy = vi.spyOn(process, 'emitWarning').mockImplementation((warning) => void warnings.push(warning));

@@ -3,7 +3,6 @@
 import { AsyncResource } from 'node:async_hooks';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { z } from 'zod';
-import { HIGHEST_LEVEL } from '../../src/base/levels.js';
 import type { Bucket, Transaction } from '../../src/client/index.js';
 import { ConflictQueue } from '../../src/client/transactions/conflict-queue.js';
 import { type OpenWay, openWay, WAYS } from '../support/bucket-ways.js';
@@ -12,13 +11,12 @@ import { MachineStore } from '../support/nodes/machine-store.js';
 const Account = z.object({ balance: z.number().min(0) });
 
 describe.each(WAYS)('a transaction over %s', (way) => {
-  const store = new MachineStore();
+  const store = new MachineStore({ keys: 'spread' });
   let open: OpenWay;
   let bucket: Bucket;
   let buckets = 0;
 
   beforeAll(async () => {
-    store.machine.level = HIGHEST_LEVEL;
     open = await openWay(way, {}, store);
   });
   afterAll(() => open.close());

@@ -129,7 +129,7 @@ describe('the internal commands', () => {
   });
 
   test('count and name the keys of a slot', () => {
-    const machine = new TestMachine();
+    const machine = new TestMachine({ keys: 'spread' });
     for (const key of ['{a}1', '{a}2', '{a}3', 'b']) machine.run('SET', key, 'v');
     const slot = computeSlot(bytes('a'));
     play(machine, [
@@ -172,8 +172,8 @@ describe('limits', () => {
     ]);
   });
 
-  test('refuse an expiry beyond the range of safe integers', () => {
-    play(new TestMachine(), [
+  test('refuse an expiry beyond the range of safe integers at level 1', () => {
+    play(new TestMachine({ level: 1 }), [
       [['SET', 'k', 'v', 'PXAT', '9007199254740992'], "-ERR invalid expire time in 'set' command"],
       [['PSETEX', 'k', '9007199254740991', 'v'], "-ERR invalid expire time in 'psetex' command"],
       [['EXISTS', 'k'], 0],
@@ -275,7 +275,7 @@ describe('SCAN', () => {
 
   test('ends where the run of slots ends, with the cursor of what follows', () => {
     const slot = computeSlot(bytes('foo'));
-    const machine = new TestMachine({ slots: [{ first: slot, last: slot }] });
+    const machine = new TestMachine({ keys: 'spread', slots: [{ first: slot, last: slot }] });
     machine.run('SET', 'foo', 'v');
     const cursor = Math.floor(computeKeyHash(bytes('foo')) / 4);
     expect(plain(machine.run('SCAN', cursor, 'COUNT', 10))).toEqual([String((slot + 1) * 2 ** 32), ['foo']]);
@@ -383,7 +383,7 @@ describe('a transaction', () => {
   });
 
   test('refuses keys of other slots, and commands that concern every group', () => {
-    const machine = new TestMachine();
+    const machine = new TestMachine({ keys: 'spread' });
     const crossing = "-CROSSSLOT Keys in request don't hash to the same slot";
     const refused = '-ERR this command cannot run inside a transaction';
     expect(

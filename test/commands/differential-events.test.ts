@@ -79,7 +79,6 @@ async function compareEvents(calls: readonly Call[]): Promise<void> {
   const expected = await listRedisEvents(calls);
   const [direct, scripted] = [new TrialMachine(), new TrialMachine()];
   const [takeDirect, takeScripted] = [collectEvents(direct), collectEvents(scripted)];
-  direct.level = 2;
   direct.nowMs = scripted.nowMs = Date.now();
   const differences: string[] = [];
   for (const [step, call] of calls.entries()) {

@@ -3,9 +3,10 @@
  * or far from each other, so that a slow machine changes nothing; replies that tell a time to live may differ by the time
  * that has passed.
  */
+
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { changeLimits } from '../../sim/limits.js';
-import { FIRST_LEVEL, getLevel } from '../../src/base/levels.js';
+import { FIRST_LEVEL, getLevel, HIGHEST_LEVEL } from '../../src/base/levels.js';
 import type { CommandDefinition } from '../../src/commands/definition.js';
 import { ALL_COMMANDS } from '../../src/commands/registry.js';
 import { LCS_TOO_LONG } from '../../src/commands/string/lcs.js';
@@ -20,8 +21,8 @@ import {
   SetReply,
   SimpleString,
 } from '../../src/keyspace/reply.js';
-import { effort } from '../support/effort.js';
-import { bucketOf, bytes, command, TestMachine, type Word } from '../support/nodes/test-machine.js';
+import { effort, variants } from '../support/effort.js';
+import { bytes, command, TestMachine, type Word } from '../support/nodes/test-machine.js';
 import { type RedisServer, startRedisServer } from '../support/processes/redis-server.js';
 import { RespError, RespSimple, type RespValue } from '../support/resp-client.js';
 import { requireTools } from '../support/tools.js';
@@ -144,10 +145,6 @@ const ALL_MAKERS: Makers = {
   ...GEO_MAKERS,
   ...WAITING_MAKERS,
 };
-/** From this level on small collections are inline. Below it all elements are records. */
-const INLINE_LEVEL = 2;
-/** Any keys can be used together. */
-const LIKE_ONE_REDIS = { ...bucketOf(0), slot: 5 };
 /** Commands for keys of any type. */
 const GENERIC = new Set([
   ...[
@@ -194,12 +191,11 @@ async function callRedis(name: string, words: readonly Word[]): Promise<RespValu
 async function compareRun(
   seed: number,
   steps: number,
-  commands = FIRST_LEVEL_COMMANDS,
-  level = FIRST_LEVEL,
+  commands = DATA_COMMANDS,
+  level = HIGHEST_LEVEL,
 ): Promise<number> {
   const pick = generator(seed);
-  const machine = new TestMachine({ buckets: [LIKE_ONE_REDIS] });
-  machine.level = Math.max(level, ...commands.map(getLevel));
+  const machine = new TestMachine({ level: Math.max(level, ...commands.map(getLevel)) });
   await redis.client.call('FLUSHALL');
   machine.nowMs = Date.now();
   await fill(machine);
@@ -248,8 +244,12 @@ async function compareRun(
 }
 
 describe('a real redis-server and the state machine', () => {
-  test.each([1, 2, 3, 4, 5, 6])('answer alike whatever they are asked (seed %i)', async (seed) => {
+  test.each(variants([1, 2, 3, 4, 5], 3))('answer alike whatever they are asked (seed %i)', async (seed) => {
     expect(await compareRun(seed, 1500)).toBeGreaterThan(1000);
+  });
+
+  test('answer alike at level 1', async () => {
+    expect(await compareRun(6, 1500, FIRST_LEVEL_COMMANDS, FIRST_LEVEL)).toBeGreaterThan(1000);
   });
 
   test.each([
@@ -259,10 +259,12 @@ describe('a real redis-server and the state machine', () => {
     ['sorted sets', SORTED_SET_MAKERS],
   ])('answer alike about %s', async (_type, makers) => {
     const commands = DATA_COMMANDS.filter(({ name }) => Object.hasOwn(makers, name) || GENERIC.has(name));
-    for (const seed of [1, 2, 3]) expect(await compareRun(seed, 1500, commands)).toBeGreaterThan(1000);
+    for (const seed of variants([1, 2])) expect(await compareRun(seed, 1500, commands)).toBe(1500);
+    // At level 1 all elements are records.
+    expect(await compareRun(3, 1500, commands, FIRST_LEVEL)).toBe(1500);
     // Collections spill after a few elements, so that commands meet both forms and the change between them.
     onTestFinished(changeLimits({ maxInlineBytes: 128, maxInlineHashBytes: 64 }));
-    expect(await compareRun(4, 1000, commands, INLINE_LEVEL)).toBe(1000);
+    expect(await compareRun(4, 1000, commands)).toBe(1000);
   });
 
   test.each([
@@ -274,13 +276,12 @@ describe('a real redis-server and the state machine', () => {
   ])('answer alike about %s', async (_subject, makers, frequent, others) => {
     const commands = [...Object.keys(makers), ...frequent, ...others].map(command);
     for (let seed = 1; seed <= effort(1); seed++) expect(await compareRun(seed, 800, commands)).toBe(800);
-    expect(await compareRun(7, 400, commands, INLINE_LEVEL)).toBe(400);
+    expect(await compareRun(7, 400, commands, FIRST_LEVEL)).toBe(400);
   });
 
   test('keep the fields of a small hash in the same order, and scan it whole', async () => {
     const pick = generator(5);
-    const machine = new TestMachine({ buckets: [LIKE_ONE_REDIS] });
-    machine.level = INLINE_LEVEL;
+    const machine = new TestMachine();
     const compare = async (name: string, ...words: Word[]): Promise<void> =>
       expect(fromOurs(machine.run(name, ...words)), name).toEqual(fromRedis(await callRedis(name, words)));
     await redis.client.call('FLUSHALL');
@@ -302,8 +303,7 @@ describe('a real redis-server and the state machine', () => {
     'order %i integers of a set, and scan as many members of a sorted set, alike',
     async (count) => {
       const pick = generator(6);
-      const machine = new TestMachine({ buckets: [LIKE_ONE_REDIS] });
-      machine.level = 3;
+      const machine = new TestMachine();
       const compare = async (name: string, ...words: Word[]): Promise<void> =>
         expect(fromOurs(machine.run(name, ...words)), name).toEqual(fromRedis(await callRedis(name, words)));
       await redis.client.call('FLUSHALL');
@@ -319,8 +319,7 @@ describe('a real redis-server and the state machine', () => {
   );
 
   test('answer alike when most of a collection is removed', async () => {
-    const machine = new TestMachine({ buckets: [LIKE_ONE_REDIS] });
-    machine.level = 2;
+    const machine = new TestMachine();
     const compare = async (name: string, ...words: Word[]): Promise<void> =>
       expectSame(name, words, fromOurs(machine.run(name, ...words)), fromRedis(await callRedis(name, words)));
     const members = Array.from({ length: 600 }, (_, number) => `m${number}`);
@@ -372,11 +371,10 @@ describe('a real redis-server and the state machine', () => {
     expect(estimate).toBe(name === 'ZADD' ? 2 * count : count);
   });
 
-  test.each([FIRST_LEVEL, INLINE_LEVEL])(
+  test.each([FIRST_LEVEL, HIGHEST_LEVEL])(
     'name the encodings of collections alike at level %i',
     async (level) => {
-      const machine = new TestMachine();
-      machine.level = level;
+      const machine = new TestMachine({ level });
       const many = Array.from({ length: 600 }, (_, number) => String(number));
       await redis.client.call('FLUSHALL');
       for (const words of [

@@ -1,8 +1,8 @@
 /** Behaviour of level 2 that Debian's Redis 7.0 cannot show. Replies and events are those of Redis 8.8. */
+
 import { describe, expect, test } from 'vitest';
 import { toExpiryDate } from '../../src/base/expiry-date.js';
-import { THIS_RELEASE } from '../../src/base/levels.js';
-import { NodeLevel } from '../../src/base/node-level.js';
+import { HIGHEST_LEVEL } from '../../src/base/levels.js';
 import { encodeTransaction } from '../../src/commands/internal/transaction.js';
 import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
 import { DoubleReply, type MapReply, type Reply } from '../../src/keyspace/reply.js';
@@ -11,15 +11,9 @@ import { collectEvents } from '../support/key-events.js';
 import { bucketOf, bytes, command, plain, START_MS, TestMachine } from '../support/nodes/test-machine.js';
 import { evalWords } from '../support/nodes/trial-machine.js';
 
-function createStore(level = 2, areTogether = true): TestMachine {
+function createStore(level = HIGHEST_LEVEL, areTogether = true): TestMachine {
   const buckets = [areTogether ? { ...bucketOf(0), slot: 5 } : bucketOf(0)];
-  const store = new TestMachine({
-    buckets,
-    engine: () => new MemoryEngine(),
-    nodeLevel: new NodeLevel(THIS_RELEASE, level),
-  });
-  store.level = level;
-  return store;
+  return new TestMachine({ buckets, engine: () => new MemoryEngine(), level });
 }
 
 function run(store: TestMachine, line: string): unknown {

@@ -136,7 +136,7 @@ test.each(ENGINES)(
 
 test('only collections that are created at level 2 are clustered, and older ones stay usable', () => {
   const values = Array.from({ length: 1600 }, (_, number) => `value ${number}`);
-  const store = new TestMachine({ buckets: [{ ...bucketOf(0), slot: 5 }] });
+  const store = new TestMachine({ level: 1, buckets: [{ ...bucketOf(0), slot: 5 }] });
   store.run('rpush', 'old', ...values);
   const engine = store.engines.engines.get(ELEMENTS_ID)!;
   const oldJumps = countJumps(engine);
@@ -157,7 +157,6 @@ test.each([
   ['stream', ['xadd', 'key', '*', 'field', VALUE]],
 ] as const)('a %s that grows one element at a time is clustered', (_type, [name, ...args]) => {
   const store = new TestMachine();
-  store.level = 2;
   for (let count = 0; count < 320; count++) {
     if (count % 16 === 0) store.nowMs++;
     store.run(name, ...args);

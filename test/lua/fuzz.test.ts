@@ -2,8 +2,10 @@
  * Generated scripts that cannot be compared with Redis. Each must end with a reply, and a counted run must give the same reply
  * every time.
  */
+
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
+import { HIGHEST_LEVEL } from '../../src/base/levels.js';
 import { effort } from '../support/effort.js';
 import { bucketOf } from '../support/nodes/test-machine.js';
 import { seededRandom } from '../support/seeded-random.js';
@@ -53,7 +55,7 @@ test.each([
   const runCounted = (script: string): string => counted.show(script);
   expect([...scripts].reverse().map(runCounted).reverse()).toEqual(scripts.map(runCounted));
   let checks = 0;
-  const world = new ScriptWorld(bucketOf(0), 2, { isExpired: () => ++checks > 50 });
+  const world = new ScriptWorld(bucketOf(0), HIGHEST_LEVEL, { isExpired: () => ++checks > 50 });
   const crashing = scripts.filter((script) => {
     checks = 0;
     return /runtime has failed|(Type|Range|Syntax)Error/.test(world.show(script));

@@ -1,6 +1,8 @@
 /** What scripts get at level 2: the language and commands of Redis 7, and the limits of a client's commands. */
+
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { ReplyWriter } from '../../src/api/resp/wire/writer.js';
+import { HIGHEST_LEVEL } from '../../src/base/levels.js';
 import { encodeCall } from '../../src/commands/internal/scripts/script-call.js';
 import { computeScriptHash } from '../../src/commands/internal/scripts/sources.js';
 import { VerbatimReply } from '../../src/keyspace/reply.js';
@@ -14,7 +16,7 @@ import { ScriptWorld, shown, shownByRedis } from './script-world.js';
 requireTools('redis-server');
 
 function timedWorld(): ScriptWorld {
-  const world = new ScriptWorld(bucketOf(0), 2, { isExpired: () => false });
+  const world = new ScriptWorld(bucketOf(0), HIGHEST_LEVEL, { isExpired: () => false });
   world.store.machine.scripts.node = {
     limits: { maxKeyBytes: 100, maxValueBytes: 1000 },
     subscriptions: () => ({
@@ -100,7 +102,7 @@ test('EVAL_RO runs a script with a shebang only if it has the flag no-writes', (
 
 test('a script with the flag no-cluster needs a bucket whose keys live together', () => {
   const script = '#!lua flags=no-cluster\nreturn 1';
-  expect(new ScriptWorld().show(script)).toContain("'no-cluster' flag is set");
+  expect(new ScriptWorld(bucketOf(0)).show(script)).toContain("'no-cluster' flag is set");
   expect(new ScriptWorld({ ...bucketOf(0), slot: 5 }).show(script)).toBe('1');
 });
 
@@ -136,7 +138,7 @@ describe('INFO, PUBSUB and MEMORY USAGE', () => {
 
   test('do not show the node to a script that other replicas run too', () => {
     const world = timedWorld();
-    world.store.machine.scripts.timeLimit = undefined;
+    world.store.hasTrials = false;
     for (const command of ['"INFO"', '"PUBSUB","NUMPAT"'])
       expect(world.show(`return redis.call(${command})`)).toContain('not allowed from script');
   });

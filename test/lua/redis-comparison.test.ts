@@ -1,6 +1,8 @@
 /** The same scripts to a real redis-server and to the engine: every reply must be the same, and every error. */
+
 import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { HIGHEST_LEVEL } from '../../src/base/levels.js';
 import { effort } from '../support/effort.js';
 import { bucketOf } from '../support/nodes/test-machine.js';
 import { type RedisServer, startRedisServer } from '../support/processes/redis-server.js';
@@ -23,7 +25,7 @@ afterAll(async () => {
   await redis?.stop();
 });
 
-const timedWorld = (): ScriptWorld => new ScriptWorld(bucketOf(0), 2, { isExpired: () => false });
+const timedWorld = (): ScriptWorld => new ScriptWorld(bucketOf(0), HIGHEST_LEVEL, { isExpired: () => false });
 
 async function expectSame(programs: readonly string[], world = new ScriptWorld()): Promise<void> {
   const replies = await Promise.all(programs.map((program) => redis.client.call('EVAL', program, 0)));

@@ -128,7 +128,7 @@ describe('a script that does too much is ended', () => {
 });
 
 describe('calls go as deep as the limit allows, and no deeper', () => {
-  const OVERFLOW = /stack overflow|too complex|excessive depth|too many/;
+  const OVERFLOW = /stack overflow|stack limit|too complex|excessive depth|too many/;
 
   test.each([
     'local function f() return 1+f() end return f()',

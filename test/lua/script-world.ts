@@ -15,17 +15,15 @@ import {
 } from '../../src/keyspace/reply.js';
 import type { TimeLimit } from '../../src/lua/meter.js';
 import { checkSource } from '../../src/store/scripts/scripts.js';
-import { bucketOf, bytes, TestMachine, type Word } from '../support/nodes/test-machine.js';
+import { bytes, SHIPPED_BUCKET, TestMachine, type Word } from '../support/nodes/test-machine.js';
 import { RespError, RespSimple, type RespValue } from '../support/resp-client.js';
 
 export class ScriptWorld {
   readonly store: TestMachine;
-  readonly #level: number;
 
-  constructor(bucket = bucketOf(0), level = HIGHEST_LEVEL, timeLimit?: TimeLimit) {
-    this.store = new TestMachine({ buckets: [bucket] });
-    this.store.machine.scripts.timeLimit = timeLimit;
-    this.#level = level;
+  constructor(bucket = SHIPPED_BUCKET, level = HIGHEST_LEVEL, timeLimit?: TimeLimit) {
+    this.store = new TestMachine({ buckets: [bucket], level });
+    this.store.timeLimit = timeLimit;
   }
 
   run(
@@ -36,7 +34,7 @@ export class ScriptWorld {
   ): Reply {
     const source = Buffer.from(script, 'latin1');
     const hash = computeScriptHash(source);
-    const wrong = checkSource(hash, source, this.#level);
+    const wrong = checkSource(hash, source, this.store.level);
     if (wrong !== undefined) return wrong;
     const call = encodeCall({
       routingKey: bytes(keys[0] ?? 'a'),
@@ -51,11 +49,7 @@ export class ScriptWorld {
 
   /** Applies one command in an entry of this world's level. */
   write(name: string, args: readonly Buffer[]): Reply {
-    const { store } = this;
-    const sequence = ++store.sequence;
-    const stamp = { session: '0123456789abcdef', sequence, acknowledgedBelow: sequence };
-    store.builder.add(stamp, store.bucketId, commandByName(name)!, args);
-    return store.apply(store.builder.take(store.nowMs, this.#level))[0]!;
+    return this.store.write(commandByName(name)!, args);
   }
 
   /** What a script returns, as text. */

@@ -1,5 +1,7 @@
 /** Runs with a time limit. The limits here count how often they are checked, so that no test depends on the machine's speed. */
+
 import { describe, expect, test } from 'vitest';
+import { HIGHEST_LEVEL } from '../../src/base/levels.js';
 import { computeScriptHash } from '../../src/commands/internal/scripts/sources.js';
 import { ScriptEngine } from '../../src/lua/engine.js';
 import { FULL_BUDGET, type TimeLimit } from '../../src/lua/meter.js';
@@ -15,7 +17,7 @@ function expiringAfter(checks: number): TimeLimit {
   return { isExpired: () => --left < 0 };
 }
 
-const timedWorld = (limit = NEVER): ScriptWorld => new ScriptWorld(bucketOf(0), 2, limit);
+const timedWorld = (limit = NEVER): ScriptWorld => new ScriptWorld(bucketOf(0), HIGHEST_LEVEL, limit);
 
 describe('a script is ended when its time is over', () => {
   test.each([
@@ -93,7 +95,7 @@ test('an error of the store passes through pcall and the engine', () => {
     host: { call: fail, allows: fail },
     seed: 0,
   };
-  const options = { level: 2, budget: FULL_BUDGET, timeLimit: NEVER };
+  const options = { level: HIGHEST_LEVEL, budget: FULL_BUDGET, timeLimit: NEVER };
   expect(() => new ScriptEngine().run({ ...call, ...options }, () => 0)).toThrow(failure);
 });
 

@@ -7,7 +7,7 @@ import { loseElements } from '../support/elements.js';
 import { bytes, TestMachine } from '../support/nodes/test-machine.js';
 
 test('a wrong count is only reported at level 1 and during a restore, and corrected otherwise', () => {
-  const store = new TestMachine();
+  const store = new TestMachine({ level: 1 });
   store.run('sadd', 'sound', 'kept');
   store.run('sadd', 'wrong', 'kept', 'lost');
   loseElements(store, (key) => key.includes('lost'));

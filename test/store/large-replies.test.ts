@@ -70,7 +70,6 @@ function withFullMemory<Result>(run: () => Result): Result {
 
 function createMachine(): TestMachine {
   const machine = new TestMachine();
-  machine.level = 2;
   machine.run('RPUSH', '{a}list', ...new Array<Buffer>(10).fill(LONG));
   machine.run('SET', '{a}expired', 1, 'PX', 1);
   machine.nowMs += 10;
@@ -95,7 +94,7 @@ describe('without free memory', () => {
     });
   });
 
-  test.each([[[]], [['quoin.atomic']]])(
+  test.each([[[]], [['quoin.atomic {a}']]])(
     'a transaction %j has the same effects and session state',
     (first) => {
       const lines = [...first, 'LRANGE {a}list 0 -1', 'LINDEX {a}list 0', 'GET {a}expired', 'INCR {a}n'];

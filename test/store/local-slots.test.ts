@@ -12,7 +12,7 @@ const SLOT = computeSlot(bytes('k'));
 const MOVE = { slot: SLOT, move: 300 };
 
 function createOwner(value = 'v'): TestMachine {
-  const owner = new TestMachine();
+  const owner = new TestMachine({ keys: 'spread' });
   owner.run('SET', 'k', value);
   return owner;
 }
@@ -21,7 +21,7 @@ function createOwner(value = 'v'): TestMachine {
 function createNode(): { readonly source: TestMachine; readonly target: TestMachine } {
   const source = createOwner();
   source.apply(encodeFreeze([MOVE]));
-  return { source, target: new TestMachine({ slots: [], beside: source }) };
+  return { source, target: new TestMachine({ keys: 'spread', slots: [], beside: source }) };
 }
 
 function importSlot(source: TestMachine, target: TestMachine, moved = MOVE): void {
@@ -135,7 +135,7 @@ describe('an assertion stops', () => {
   });
 
   test('the hand-over of a slot that is not frozen', () => {
-    const { machine } = new TestMachine({ slots: [], beside: createOwner() });
+    const { machine } = new TestMachine({ keys: 'spread', slots: [], beside: createOwner() });
     expect(() => machine.incomingSlots.takeOver(MOVE)).toThrow('only a whole, frozen slot');
   });
 

@@ -12,7 +12,7 @@ const NOW_MS = 1_750_000_000_000;
 const versionAt = (timeMs: number): number => (timeMs - VERSION_EPOCH_MS) * VERSIONS_PER_MS;
 
 function machineAt(nowMs: number): TestMachine {
-  const machine = new TestMachine();
+  const machine = new TestMachine({ keys: 'spread' });
   machine.nowMs = nowMs;
   return machine;
 }
@@ -78,7 +78,7 @@ describe('versions in a log', () => {
   test('go on above the versions of a group that gives slots and whose time was ahead', () => {
     const move = { slot: computeSlot(bytes('k')), move: 7 };
     const source = machineAt(NOW_MS + 60_000);
-    const taker = new TestMachine({ slots: [] });
+    const taker = new TestMachine({ keys: 'spread', slots: [] });
     taker.nowMs = NOW_MS;
     taker.sequence = 1;
     source.run('SET', 'k', 'v');

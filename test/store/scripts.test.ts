@@ -45,8 +45,8 @@ describe('the source of a script', () => {
     expect(store.write(quoinEval, callOf(INCREMENT, { source: undefined }))).toBe(3);
   });
 
-  test('must be sent again when the group has forgotten it', () => {
-    const store = new TestMachine();
+  test('must be sent again when the group has forgotten it, at level 1', () => {
+    const store = new TestMachine({ level: 1 });
     expect(store.write(quoinEval, callOf(INCREMENT, { source: undefined }))).toBe(NO_SCRIPT);
     // The entry was made while the group still knew it.
     expect(store.write(quoinEval, withoutSource(callOf(INCREMENT)))).toBe(SOURCE_FORGOTTEN);
@@ -71,7 +71,10 @@ describe('the source of a script', () => {
   });
 
   test('comes with slots from another group, unless it is known there', () => {
-    const [source, taker] = [new TestMachine(), new TestMachine({ slots: [] })];
+    const [source, taker] = [
+      new TestMachine({ keys: 'spread' }),
+      new TestMachine({ keys: 'spread', slots: [] }),
+    ];
     const moved = { slot: computeSlot(bytes('a')), move: 300 };
     source.write(quoinEval, callOf(INCREMENT));
     source.apply(encodeFreeze([moved]));
@@ -98,8 +101,8 @@ describe('a transaction', () => {
     return plain(store.write(command('quoin.exec'), encodeTransaction(bytes('a'), [], commands)));
   }
 
-  test('bounds the sum of its read-only scripts, while single reads have a budget each', () => {
-    const store = new TestMachine();
+  test('bounds the sum of its read-only scripts, while single reads have a budget each, at level 1', () => {
+    const store = new TestMachine({ level: 1 });
     const call = callOf('return #("x"):rep(3e7)');
     const reads = Array.from({ length: 40 }, (): Step => ['quoin.eval-ro', call]);
     expect(execute(store, ...reads.slice(0, 3))).toEqual([3e7, 3e7, 3e7]);
@@ -114,8 +117,8 @@ describe('a transaction', () => {
     expect(execute(store, byHash)).toEqual([3]);
   });
 
-  test('has changed nothing when its scripts together do too much', () => {
-    const store = new TestMachine();
+  test('has changed nothing when its scripts together do too much, at level 1', () => {
+    const store = new TestMachine({ level: 1 });
     const long = script('redis.call("RPUSH", "{a}list", #string.rep("x", 2e7))');
     expect(execute(store, ['set', ['a', '1'].map(bytes)], long)).toEqual(['+OK', null]);
     const steps: Step[] = [
@@ -139,7 +142,7 @@ describe('a transaction', () => {
       1,
     ]);
     const refused: unknown = expect.stringContaining('cannot run inside a transaction');
-    expect(execute(new TestMachine(), ...steps)).toEqual([1, refused, refused]);
+    expect(execute(new TestMachine({ keys: 'spread' }), ...steps)).toEqual([1, refused, refused]);
   });
 });
 
@@ -182,7 +185,7 @@ describe('a script can do what its user may', () => {
 });
 
 test('keys of other slots are refused, and the error names the way out', () => {
-  expect(new ScriptWorld().show('return redis.call("GET","b")', ['a'])).toContain(
+  expect(new ScriptWorld(bucketOf(0)).show('return redis.call("GET","b")', ['a'])).toContain(
     'use a bucket whose keys live together',
   );
 });

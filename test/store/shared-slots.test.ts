@@ -12,7 +12,7 @@ const SLOT = computeSlot(bytes('k'));
 const MOVE = { slot: SLOT, move: 300 };
 
 function createFrozenSource(): TestMachine {
-  const source = new TestMachine();
+  const source = new TestMachine({ keys: 'spread' });
   source.run('SET', 'k', 'v');
   source.apply(encodeFreeze([MOVE]));
   return source;
@@ -21,7 +21,7 @@ function createFrozenSource(): TestMachine {
 /** Creates the replicas of a node that is in both groups, after the target has taken the frozen slot over. */
 function createSharingNode(): { readonly source: TestMachine; readonly target: TestMachine } {
   const source = createFrozenSource();
-  const target = new TestMachine({ slots: [], beside: source });
+  const target = new TestMachine({ keys: 'spread', slots: [], beside: source });
   target.machine.incomingSlots.takeOver(MOVE);
   return { source, target };
 }
@@ -43,7 +43,7 @@ describe('a frozen slot that the target has taken over on a node', () => {
   });
 
   test('is still taken over after a restart of that node', () => {
-    const restarted = new TestMachine();
+    const restarted = new TestMachine({ keys: 'spread' });
     restarted.machine.restoreMetadata(createSharingNode().source.machine.encodeMetadata());
     expect(restarted.machine.slotTable.isHeld(SLOT)).toBe(false);
   });
@@ -76,7 +76,7 @@ describe('a frozen slot that the target has taken over on a node', () => {
 
 describe('a migration that a replica has not seen the end of', () => {
   const isSuperseded = (beside: TestMachine, move: number): boolean =>
-    new TestMachine({ slots: [], beside }).machine.incomingSlots.isSuperseded({ slot: SLOT, move });
+    new TestMachine({ keys: 'spread', slots: [], beside }).machine.incomingSlots.isSuperseded({ slot: SLOT, move });
 
   test('is superseded when the node owns the slot through a later one', () => {
     const { source, target } = createSharingNode();
@@ -85,7 +85,7 @@ describe('a migration that a replica has not seen the end of', () => {
   });
 
   test('is superseded when the node fetches the slot for a later one', () => {
-    const target = new TestMachine({ slots: [] });
+    const target = new TestMachine({ keys: 'spread', slots: [] });
     target.machine.incomingSlots.begin(MOVE);
     expect([MOVE.move - 1, MOVE.move].map((move) => isSuperseded(target, move))).toEqual([true, false]);
   });
@@ -96,7 +96,7 @@ describe('elements that another group of the node has written first', () => {
 
   /** The node's replica of the first owner has missed that half of the set was removed. */
   function createLaggingNode(buckets = [bucketOf(0)]) {
-    const [lagging, owner] = [new TestMachine(), new TestMachine()];
+    const [lagging, owner] = [new TestMachine({ keys: 'spread' }), new TestMachine({ keys: 'spread' })];
     const target = new TestMachine({ slots: [], beside: lagging, buckets });
     target.machine.installBucket(bucketOf(0));
     for (const replica of [lagging, owner]) replica.run('SADD', 'k', ...members);

@@ -17,7 +17,7 @@ const MOVE = { slot: SLOT, move: 300 };
 
 describe('a slot that moves', () => {
   test('is written into logs as it always was', () => {
-    const source = new TestMachine();
+    const source = new TestMachine({ keys: 'spread' });
     source.run('SET', 'k', 'v');
     expect(encodeFreeze([MOVE]).toString('hex')).toBe('020101000000cd1dac02');
     expect(encodeForget([MOVE]).toString('hex')).toBe('020301000000cd1dac02');
@@ -28,8 +28,8 @@ describe('a slot that moves', () => {
   });
 
   test('lets no late attempt of an acknowledged command happen in the new group', () => {
-    const source = new TestMachine();
-    const taker = new TestMachine({ slots: [] });
+    const source = new TestMachine({ keys: 'spread' });
+    const taker = new TestMachine({ keys: 'spread', slots: [] });
     source.run('INCR', 'k');
     // The client has acknowledged the first command's reply, so only that fact is remembered.
     source.run('SET', 'elsewhere', 'v');
@@ -40,8 +40,8 @@ describe('a slot that moves', () => {
   });
 
   test('is refused by its old group, and goes on in the new one with versions and time above the old ones', () => {
-    const source = new TestMachine();
-    const taker = new TestMachine({ slots: [] });
+    const source = new TestMachine({ keys: 'spread' });
+    const taker = new TestMachine({ keys: 'spread', slots: [] });
     for (let i = 0; i < 10; i++) source.run('INCR', 'k');
     source.nowMs += 60_000;
     source.run('SET', '{k}short', 'v', 'PX', 1000);

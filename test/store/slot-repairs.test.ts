@@ -40,8 +40,8 @@ class Content {
 
 /** Two replicas of a group, which get the same entries. */
 class Pair {
-  readonly whole = new TestMachine();
-  readonly other = new TestMachine();
+  readonly whole = new TestMachine({ keys: 'spread' });
+  readonly other = new TestMachine({ keys: 'spread' });
 
   run(name: string, ...words: (string | number)[]): readonly [unknown, unknown] {
     return [plain(this.whole.run(name, ...words)), plain(this.other.run(name, ...words))];
@@ -102,11 +102,11 @@ describe('a slot that is missing', () => {
   });
 
   test('is still missing after a restart', () => {
-    const machine = new TestMachine();
+    const machine = new TestMachine({ keys: 'spread' });
     machine.run('SET', 'k', 'v');
     const before = machine.machine.encodeMetadata();
     machine.machine.declareMissing([SLOT]);
-    const restarted = new TestMachine();
+    const restarted = new TestMachine({ keys: 'spread' });
     restarted.machine.restoreMetadata(machine.machine.encodeMetadata());
     expect([...restarted.machine.missingSlots]).toEqual([SLOT]);
     restarted.machine.restoreMetadata(before);
@@ -114,7 +114,7 @@ describe('a slot that is missing', () => {
   });
 
   test('is not missing any more once it has left the group', () => {
-    const machine = new TestMachine();
+    const machine = new TestMachine({ keys: 'spread' });
     machine.run('SET', 'k', 'v');
     machine.machine.declareMissing([SLOT]);
     machine.apply(encodeFreeze([{ slot: SLOT, move: 300 }]));
@@ -181,13 +181,13 @@ describe('slots that replicas lose and get from others', () => {
 });
 
 test('what no replica can read of a slot is lost for every replica that gets the slot: with a state, alone, or in another group', () => {
-  const source = new TestMachine();
+  const source = new TestMachine({ keys: 'spread' });
   source.run('SET', 'k', 'v');
   const { damage } = source.engines.open(bucketOf(0));
   for (const key of ['{k}1', '{k}2'])
     damage.addRange(computeKeyHash(bytes(key)), computeKeyHash(bytes(key)) + 1);
   for (const part of damage.listParts(0, Number.POSITIVE_INFINITY)) damage.markLost(part);
-  const [follower, lacking, group] = [new TestMachine(), new TestMachine(), new TestMachine({ slots: [] })];
+  const [follower, lacking, group] = [new TestMachine({ keys: 'spread' }), new TestMachine({ keys: 'spread' }), new TestMachine({ keys: 'spread', slots: [] })];
   copySlot(source.machine, follower.machine, SLOT);
   lacking.run('SET', 'k', 'v');
   lacking.machine.declareMissing([SLOT]);

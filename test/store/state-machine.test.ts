@@ -104,8 +104,8 @@ describe('applying a log', () => {
   test('gives equal replies, heads and digests with equal engines', () => {
     fc.assert(
       fc.property(anyLog, (log) => {
-        const one = new TestMachine();
-        const other = new TestMachine();
+        const one = new TestMachine({ keys: 'spread' });
+        const other = new TestMachine({ keys: 'spread' });
         for (const { payload } of log) {
           const replies = one.apply(Buffer.from(payload)).map(plain);
           expect(other.apply(Buffer.from(payload)).map(plain)).toEqual(replies);
@@ -119,9 +119,9 @@ describe('applying a log', () => {
   test('gives equal state whether replies are collected or not, and equal content in other engines', () => {
     fc.assert(
       fc.property(anyLog, (log) => {
-        const leader = new TestMachine({ engine: () => new MemoryEngine() });
-        const follower = new TestMachine({ engine: () => new MemoryEngine() });
-        const reference = new TestMachine({ engine: () => new ReferenceEngine() });
+        const leader = new TestMachine({ keys: 'spread', engine: () => new MemoryEngine() });
+        const follower = new TestMachine({ keys: 'spread', engine: () => new MemoryEngine() });
+        const reference = new TestMachine({ keys: 'spread', engine: () => new ReferenceEngine() });
         for (const { payload } of log) {
           const replies = leader.apply(payload).map(plain);
           expect(follower.machine.apply(++follower.index, payload, false)).toEqual([]);
@@ -141,7 +141,7 @@ describe('applying a log', () => {
         fc.array(fc.tuple(fc.nat(30), fc.nat(4)), { minLength: 1, maxLength: 120 }),
         fc.nat(30),
         (arrivals, acknowledged) => {
-          const machine = new TestMachine();
+          const machine = new TestMachine({ keys: 'spread' });
           const first = new Map<number, unknown>();
           let executed = 0;
           const builder = new BatchBuilder();
@@ -185,7 +185,7 @@ describe('applying a log', () => {
   });
 
   test('answers a repeat from the table although the state has moved on', () => {
-    const machine = new TestMachine();
+    const machine = new TestMachine({ keys: 'spread' });
     const builder = new BatchBuilder();
     const stamp = { session: SESSIONS[1]!, sequence: 4, acknowledgedBelow: 4 };
     builder.add(stamp, 0, command('GETSET'), [bytes('k'), bytes('mine')]);
@@ -198,7 +198,7 @@ describe('applying a log', () => {
   });
 
   test('does not let an acknowledgement gathered later drop a repeat in the same batch', () => {
-    const machine = new TestMachine();
+    const machine = new TestMachine({ keys: 'spread' });
     const builder = new BatchBuilder();
     const add = (sequence: number, acknowledgedBelow: number): void =>
       builder.add({ session: SESSIONS[0]!, sequence, acknowledgedBelow }, 0, command('INCR'), [bytes('n')]);
@@ -210,14 +210,14 @@ describe('applying a log', () => {
   });
 
   test('applies nothing for the no-op of a new leader', () => {
-    const machine = new TestMachine();
+    const machine = new TestMachine({ keys: 'spread' });
     const before = stateOf(machine);
     expect(machine.apply(Buffer.alloc(0))).toEqual([]);
     expect(stateOf(machine)).toEqual(before);
   });
 
   test('stops at bytes it does not understand and at an entry out of order', () => {
-    const machine = new TestMachine();
+    const machine = new TestMachine({ keys: 'spread' });
     expect(() => machine.apply(Buffer.from('nonsense!'))).toThrow(DecodeError);
     const builder = new BatchBuilder();
     builder.addControl(0, { ...command('SET'), id: 99 }, [bytes('k'), bytes('v')]);
@@ -227,7 +227,7 @@ describe('applying a log', () => {
   });
 
   test('answers a wrong number of arguments, should one reach the log', () => {
-    const machine = new TestMachine();
+    const machine = new TestMachine({ keys: 'spread' });
     expect(plain(machine.control('SET', 'k'))).toBe("-ERR wrong number of arguments for 'set' command");
   });
 });
@@ -247,7 +247,7 @@ describe('buckets', () => {
   });
 
   test('are unknown until the log opens them and after it drops them', () => {
-    const machine = new TestMachine();
+    const machine = new TestMachine({ keys: 'spread' });
     machine.bucketId = 5;
     const unknown = '-ERR bucket 5 is not open in this group';
     expect(plain(machine.run('GET', 'k'))).toBe(unknown);
@@ -266,7 +266,7 @@ describe('buckets', () => {
 
   test('touch only the slots of their group when engines are shared', () => {
     const slot = computeSlot(bytes('mine'));
-    const machine = new TestMachine({ slots: [{ first: slot, last: slot }] });
+    const machine = new TestMachine({ keys: 'spread', slots: [{ first: slot, last: slot }] });
     machine.run('SET', 'mine', 'v');
     const engine = machine.engines.engines.get(0)!;
     const others = (slot + 1) * 2 ** 34;
@@ -282,7 +282,7 @@ describe('buckets', () => {
 
 describe('expiry', () => {
   test('makes a read wait for the log when only the clock has come so far', () => {
-    const machine = new TestMachine();
+    const machine = new TestMachine({ keys: 'spread' });
     machine.run('SET', 'k', 'v', 'PX', 100);
     const read = (name: string, nowMs: number, ...words: Word[]): unknown => {
       const reply = machine.machine.read(command(name), 0, words.map(bytes), nowMs);
@@ -305,7 +305,7 @@ describe('expiry', () => {
   });
 
   test('is decided for writes by the time of the log, which never goes back', () => {
-    const machine = new TestMachine();
+    const machine = new TestMachine({ keys: 'spread' });
     machine.run('SET', 'k', '5', 'PX', 100);
     machine.nowMs = START_MS + 100;
     expect(machine.run('INCR', 'k')).toBe(1);
@@ -316,7 +316,7 @@ describe('expiry', () => {
   });
 
   test('does not make a read in the log remove anything', () => {
-    const machine = new TestMachine();
+    const machine = new TestMachine({ keys: 'spread' });
     machine.run('SET', 'k', 'v', 'PX', 10);
     machine.nowMs += 10;
     const builder = new BatchBuilder();
@@ -354,7 +354,7 @@ describe('expiry', () => {
   });
 
   test('by a proposal waits until the log itself has come so far', () => {
-    const machine = new TestMachine();
+    const machine = new TestMachine({ keys: 'spread' });
     machine.run('SET', 'k', 'v', 'PX', 100);
     const version = machine.run('quoin.version', 'k') as number;
     expect(machine.control('quoin.expire', 'k', version)).toBe(0);
@@ -457,7 +457,7 @@ describe('a snapshot', () => {
   });
 
   test('does not make a command happen again that its slot reflects', () => {
-    const machine = new TestMachine();
+    const machine = new TestMachine({ keys: 'spread' });
     const builder = new BatchBuilder();
     builder.add({ session: SESSIONS[0]!, sequence: 1, acknowledgedBelow: 1 }, 0, command('INCR'), [
       bytes('n'),
@@ -470,7 +470,7 @@ describe('a snapshot', () => {
   });
 
   test('may bring keys of a bucket that the log opens only later', () => {
-    const source = new TestMachine();
+    const source = new TestMachine({ keys: 'spread' });
     const target = new TestMachine({ buckets: [] });
     target.machine.reset();
     target.machine.restoreMetadata(source.machine.encodeMetadata());
@@ -496,7 +496,7 @@ describe('a snapshot', () => {
   });
 
   test('clears away what a broken off one left in the engine', () => {
-    const source = new TestMachine();
+    const source = new TestMachine({ keys: 'spread' });
     const target = new TestMachine({ buckets: [] });
     const leftover = new ReferenceEngine();
     target.engines.engines.set(0, leftover);
@@ -507,14 +507,14 @@ describe('a snapshot', () => {
   });
 
   test('keeps keys when a node recovers its own head', () => {
-    const machine = new TestMachine();
+    const machine = new TestMachine({ keys: 'spread' });
     machine.run('SET', 'k', 'v');
     machine.machine.restoreMetadata(machine.machine.encodeMetadata());
     expect(plain(machine.run('GET', 'k'))).toBe('v');
   });
 
   test('does not restore a cut or foreign head', () => {
-    const machine = new TestMachine();
+    const machine = new TestMachine({ keys: 'spread' });
     machine.run('SET', 'k', 'v');
     const head = machine.machine.encodeMetadata();
     for (let length = 0; length < head.length; length++)
@@ -526,7 +526,7 @@ describe('a snapshot', () => {
   });
 
   test('drops keys, buckets and sessions on reset', () => {
-    const machine = new TestMachine();
+    const machine = new TestMachine({ keys: 'spread' });
     machine.run('SET', 'k', 'v');
     machine.machine.reset();
     expect(machine.machine.buckets.size).toBe(0);
@@ -550,7 +550,7 @@ describe('the slots of a group', () => {
       { first: 30, last: 30 },
       { first: SLOT_COUNT - 1, last: SLOT_COUNT - 1 },
     ]);
-    const machine = new TestMachine({ slots: ranges });
+    const machine = new TestMachine({ keys: 'spread', slots: ranges });
     expect(machine.machine.slots.size).toBe(12);
   });
 });

@@ -107,14 +107,14 @@ describe('a transaction over a key that was absent', () => {
   });
 
   test('fails when the key is there', () => {
-    const machine = new TestMachine();
+    const machine = new TestMachine({ keys: 'spread' });
     const position = watch(machine);
     machine.run('SET', KEY, 'v');
     expect(passes(machine, position)).toBe(false);
   });
 
   test('does not mind that it had expired already and is removed only now', () => {
-    const machine = new TestMachine();
+    const machine = new TestMachine({ keys: 'spread' });
     machine.run('SET', KEY, 'v', 'PX', 10);
     machine.nowMs += 10;
     const position = watch(machine);
@@ -122,7 +122,7 @@ describe('a transaction over a key that was absent', () => {
   });
 
   test('does not mind older keys of its slot that go, nor younger ones of others', () => {
-    const machine = new TestMachine();
+    const machine = new TestMachine({ keys: 'spread' });
     machine.run('SET', '{t}older', 'v');
     const position = watch(machine);
     machine.run('DEL', '{t}older');
@@ -148,7 +148,7 @@ describe('a transaction over a key that was absent', () => {
   });
 
   test('in a log of the first format demands that the key is absent, whatever was before', () => {
-    const machine = new TestMachine();
+    const machine = new TestMachine({ keys: 'spread' });
     machine.run('SET', KEY, 'v');
     machine.run('DEL', KEY);
     const [routingKey, current] = encodeTransaction(KEY, [{ bucketId: 0, key: KEY, version: 0 }], []);

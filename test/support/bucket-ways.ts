@@ -18,7 +18,7 @@ import type { HandleOptions } from '../../src/client/near-cache/options.js';
 import { CallHost } from '../../src/embed/call-host.js';
 import { type CallResult, CallWriter, readResponses } from '../../src/embed/packet.js';
 import { type CallSender, WorkerTransport } from '../../src/embed/worker-transport.js';
-import type { FakeStore } from './fake-store.js';
+import { FakeStore } from './fake-store.js';
 import { createFakeCluster, type FakeNode, setAddresses } from './fakes/fake-node.js';
 
 export const WAYS = ['HTTP', 'the Redis protocol', 'a proxy', 'an embedded node'] as const;
@@ -81,7 +81,9 @@ async function untilPipelined(
   call: (key: string) => Promise<unknown>,
 ): Promise<void> {
   for (const node of nodes) node.recording = true;
-  const arrived = (): boolean => nodes.every(({ requests }) => requests.at(-1) instanceof StoreRequest);
+  const { slot } = nodes[0]!.store.bucket('default');
+  const leaders = nodes.filter(({ id, data }) => slot === undefined || data.locate(slot).leader === id);
+  const arrived = (): boolean => leaders.every(({ requests }) => requests.at(-1) instanceof StoreRequest);
   // Some tests give their client a timeout that is too short for opening its connections on a busy machine.
   await waitFor(
     'calls over the Redis protocol',
@@ -96,8 +98,8 @@ async function untilPipelined(
   for (const node of nodes) node.requests.length = 0;
 }
 
-/** `resp`: false where the nodes' Redis ports cannot be reached. */
-async function openNodes(resp: boolean, store: FakeStore | undefined) {
+/** `resp`: false where the nodes' Redis ports cannot be reached. By default each node leads some keys, so that clients must route. */
+async function openNodes(resp: boolean, store = new FakeStore({ keys: 'spread' })) {
   const nodes = createFakeCluster(3, store);
   const http = await Promise.all(nodes.map((node) => startHttpServer({ node, address: '127.0.0.1:0' })));
   const redis = await Promise.all(

@@ -33,6 +33,6 @@ export function removeLeftOvers(store: TestMachine): number {
       builder.addControl(bucketId, command('quoin.expire'), [key, bytes(version)]);
     });
     if (found === 0) return entries;
-    store.apply(builder.take(store.nowMs));
+    store.apply(builder.take(store.nowMs, store.level));
   }
 }

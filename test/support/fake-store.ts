@@ -6,12 +6,14 @@
 import type { UserDescription } from '../../src/access/user.js';
 import { invariant, QuoinError } from '../../src/base/errors.js';
 import { getKeyMapping, isElementsBucket } from '../../src/base/key-mapping.js';
-import { FIRST_LEVEL } from '../../src/base/levels.js';
+import { HIGHEST_LEVEL } from '../../src/base/levels.js';
 import { KEY_HASH_END, SLOT_COUNT } from '../../src/base/slots.js';
 import { applyBucketChanges, buildBucket, isRejection } from '../../src/cluster/bucket-policy.js';
+import { withAssignedSlot } from '../../src/cluster/bucket-slots.js';
 import type { BucketChanges, BucketSpecification } from '../../src/cluster/map.js';
 import { computeCommandSlot } from '../../src/commands/command-keys.js';
 import { ScriptSources } from '../../src/commands/internal/scripts/sources.js';
+import { FIRST_BUCKETS } from '../../src/config/types.js';
 import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
 import type { Engine } from '../../src/engine/types.js';
 import type { KeyChangeRecord } from '../../src/keyspace/change.js';
@@ -35,6 +37,7 @@ import { TestEngines } from './fakes/reference-engine.js';
 
 /** The number of members of each group, against which the policies of buckets are checked. */
 const GROUP_SIZE = 3;
+const ONE_OWNER = new Uint16Array(SLOT_COUNT).fill(1);
 const EVERY_SLOT = new Uint8Array(SLOT_COUNT).fill(1);
 
 /** Returns whether a request is a read-modify-write, which eventual buckets reject. */
@@ -66,7 +69,7 @@ export class FakeStore {
   /** The version of the last write. */
   version = 0;
   /** The level at which commands run. */
-  level = FIRST_LEVEL;
+  level = HIGHEST_LEVEL;
   epoch = 1;
   nextBucketId = 0;
   users: readonly UserDescription[] | undefined;
@@ -93,15 +96,19 @@ export class FakeStore {
     heldSlots: () => [],
   });
 
-  constructor() {
+  /** `default` is that of a new cluster, unless its keys are to be spread over all slots. */
+  constructor({ keys }: { readonly keys?: 'spread' } = {}) {
     this.#runner.setBuckets(this.#open);
-    this.create({ name: 'default', replication: 'raft', engine: 'memory', ttlMs: 0 });
+    this.create(keys === 'spread' ? { name: 'default', replication: 'raft', engine: 'memory', ttlMs: 0 } : FIRST_BUCKETS[0]!);
   }
 
   create(specification: BucketSpecification): BucketDescription {
     if (this.buckets.some((bucket) => bucket.name === specification.name))
       throw new QuoinError('BUCKET_EXISTS', `bucket '${specification.name}' exists`);
-    return this.add(allowed(buildBucket(this.nextBucketId++, specification, GROUP_SIZE)));
+    const bucket = allowed(buildBucket(this.nextBucketId++, specification, GROUP_SIZE));
+    return this.add(
+      withAssignedSlot({ slotOwners: ONE_OWNER, buckets: this.buckets }, bucket, specification),
+    );
   }
 
   /** Adds a bucket without checking its description. */

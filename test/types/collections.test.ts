@@ -1,6 +1,9 @@
 /** The basis of all collections: metadata under the users' keys, and elements in a hidden bucket. */
-import { describe, expect, test } from 'vitest';
+
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { changeLimits } from '../../sim/limits.js';
 import { toElementsBucketId } from '../../src/base/key-mapping.js';
+import { LIMITS } from '../../src/base/limits.js';
 import { computeSlot, KEY_HASH_END, SLOT_COUNT } from '../../src/base/slots.js';
 import { encodeTransaction } from '../../src/commands/internal/transaction.js';
 import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
@@ -18,6 +21,9 @@ import {
   TestMachine,
   type Word,
 } from '../support/nodes/test-machine.js';
+
+/** A collection with this element is not inline. */
+const LONG = 'x'.repeat(LIMITS.maxInlineBytes);
 
 const WRONG_TYPE = '-WRONGTYPE Operation against a key holding the wrong kind of value';
 const MANY = Array.from({ length: 2500 }, (_, number) => `member ${number}`);
@@ -108,10 +114,10 @@ describe('a collection that is', () => {
     store.run(...(words as [string, ...string[]]));
     expect(elementCount(store)).toBe(MANY.length + 1);
     store.run('del', '{a}many');
-    expect(store.run('sadd', '{a}many', 'new')).toBe(1);
+    expect(store.run('sadd', '{a}many', LONG)).toBe(1);
     expect(removeLeftOvers(store)).toBeGreaterThan(1);
     expect(elementCount(store)).toBe(1);
-    expect(store.run('sismember', '{a}many', 'new')).toBe(1);
+    expect(store.run('sismember', '{a}many', LONG)).toBe(1);
   });
 
   test('expired is gone at once, and its elements soon', () => {
@@ -151,18 +157,19 @@ describe('a collection that is', () => {
 test('collections that two groups create at the same moment stay apart when a restore puts them into one slot', () => {
   const together = new TestMachine({ buckets: [{ ...bucketOf(0), slot: 1 }] });
   for (const name of ['a', 'b']) {
-    const group = new TestMachine();
-    group.run('rpush', name, `element of ${name}`);
+    const group = new TestMachine({ keys: 'spread' });
+    group.run('rpush', name, `element of ${name}`, LONG);
     for (const { bucketId, key, value } of recordsOf(group.machine, computeSlot(bytes(name))))
       together.run('quoin.place', name, bucketId === 0 ? '' : key.subarray(2), value, 0);
   }
-  expect(['a', 'b'].map((name) => plain(together.run('lrange', name, 0, -1)))).toEqual([
+  expect(['a', 'b'].map((name) => plain(together.run('lrange', name, 0, 0)))).toEqual([
     ['element of a'],
     ['element of b'],
   ]);
 });
 
 test('collections that one transaction creates share no elements', () => {
+  onTestFinished(changeLimits({ maxInlineBytes: 0, maxInlineHashBytes: 0 }));
   const store = new TestMachine();
   const replies = inTransaction(
     store,
@@ -228,7 +235,7 @@ describe('replicas', () => {
   });
 
   test('get collections with their slots, also where there were none', () => {
-    const [one, other] = [new TestMachine(), new TestMachine()];
+    const [one, other] = [new TestMachine({ keys: 'spread' }), new TestMachine({ keys: 'spread' })];
     for (const [name, ...words] of STEPS) one.run(name, ...words);
     for (const key of ['h', 's']) copySlot(one.machine, other.machine, computeSlot(bytes(key)));
     expect(other.digests()).toEqual(one.digests());
@@ -328,6 +335,7 @@ describe('an element that is damaged', () => {
   }
 
   test('has its slot repaired before a command answers', () => {
+    onTestFinished(changeLimits({ maxInlineBytes: 0, maxInlineHashBytes: 0 }));
     const [store, other] = [new TestMachine(), new TestMachine()];
     store.run('sadd', 's', 'a', 'b');
     for (const payload of store.log.slice(1)) other.apply(payload);
@@ -344,6 +352,7 @@ describe('an element that is damaged', () => {
   });
 
   test('on every replica makes a command fail as a whole, and can be removed with its set', () => {
+    onTestFinished(changeLimits({ maxInlineBytes: 0, maxInlineHashBytes: 0 }));
     const store = new TestMachine();
     store.run('sadd', 's', 'a', 'b');
     damageMember(store, 'b', true);

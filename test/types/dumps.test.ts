@@ -1,9 +1,9 @@
 /** DUMP and RESTORE against the dumps of real servers, and against Debian's Redis as the judge of malformed ones. */
+
 import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { THIS_RELEASE } from '../../src/base/levels.js';
+import { HIGHEST_LEVEL } from '../../src/base/levels.js';
 import { LIMITS } from '../../src/base/limits.js';
-import { NodeLevel } from '../../src/base/node-level.js';
 import { ErrorReply, SetReply } from '../../src/keyspace/reply.js';
 import { translateTimes } from '../../src/store/expiry/times-of-day.js';
 import { crc64 } from '../../src/types/dump/crc64.js';
@@ -31,10 +31,8 @@ beforeAll(async () => {
 
 afterAll(() => redis.stop());
 
-function createStore(level = 2): TestMachine {
-  const store = new TestMachine({ nodeLevel: new NodeLevel(THIS_RELEASE, level) });
-  store.level = level;
-  return store;
+function createStore(level = HIGHEST_LEVEL): TestMachine {
+  return new TestMachine({ level });
 }
 
 function run(store: TestMachine, line: string): unknown {

@@ -18,7 +18,6 @@ afterAll(() => redis.stop());
 
 function createStore(): TrialMachine {
   const store = new TrialMachine();
-  store.level = 2;
   return store;
 }
 

@@ -1,6 +1,8 @@
 /** Small collections are inline at level 2. A machine at level 1, where all elements are records, is the model for them. */
+
 import { expect, test } from 'vitest';
 import { SeededRandom } from '../../sim/env/random.js';
+import { HIGHEST_LEVEL } from '../../src/base/levels.js';
 import type { CommandDefinition } from '../../src/commands/definition.js';
 import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
 import { isInline } from '../../src/types/collections/stored-value.js';
@@ -21,10 +23,8 @@ type Words = readonly [string, ...Word[]];
 const SLOT = 5;
 const TOGETHER = { ...bucketOf(0), slot: SLOT };
 
-function createMachine(level = 2): TestMachine {
-  const store = new TestMachine({ buckets: [TOGETHER] });
-  store.level = level;
-  return store;
+function createMachine(level = HIGHEST_LEVEL): TestMachine {
+  return new TestMachine({ buckets: [TOGETHER], level });
 }
 
 function readStored(store: TestMachine, key: string): Buffer | undefined {
@@ -259,7 +259,6 @@ test('a client cannot store the inline form by itself', () => {
 test('evicting an inline collection frees its record alone, which its size reports', () => {
   const retention = { maxIdleMs: 0, maxMemoryBytes: 100 * 2 ** 20, eviction: 'lru' } as const;
   const store = new TestMachine({ buckets: [{ ...TOGETHER, retention }], engine: () => new MemoryEngine() });
-  store.level = 2;
   store.run('sadd', 'large', ...numbered(200));
   store.run('hset', 'small', 'f', 'v'.repeat(100));
   const keeper = store.machine.retention.get(0)!;

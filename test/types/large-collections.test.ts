@@ -2,6 +2,7 @@
 
 import { describe, expect, test, vi } from 'vitest';
 import { toElementsBucketId } from '../../src/base/key-mapping.js';
+import { HIGHEST_LEVEL } from '../../src/base/levels.js';
 import { LIMITS } from '../../src/base/limits.js';
 import type { BucketCommand } from '../../src/commands/definition.js';
 import { encodeTransaction } from '../../src/commands/internal/transaction.js';
@@ -22,7 +23,6 @@ const FILLS: Record<'l' | 's' | 'z', Words> = {
 
 function createStore(...commands: readonly Words[]): TestMachine {
   const store = new TestMachine({ buckets: [{ ...bucketOf(0), slot: 5 }] });
-  store.level = 2;
   for (const words of commands) store.run(...words);
   return store;
 }
@@ -99,7 +99,7 @@ test('COPY has its own limit at level 1 only', () => {
   store.level = 1;
   store.write(command('rpush'), ['l', ...Array<Word>(LIMITS.maxCopiedElements + 1).fill('x')].map(bytes));
   expect(plain(store.run('copy', 'l', 'm'))).toMatch(/COPY copies up to/);
-  store.level = 2;
+  store.level = HIGHEST_LEVEL;
   expect([store.run('copy', 'l', 'm'), store.run('llen', 'm')]).toEqual([1, LIMITS.maxCopiedElements + 1]);
 });
 

@@ -1,10 +1,10 @@
 /** Chunked strings in the state machine: commands cannot tell them from whole ones, and no chunk is leaked. */
+
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../sim/env/random.js';
 import { changeLimits } from '../../sim/limits.js';
 import { getKeyMapping, toElementsBucketId } from '../../src/base/key-mapping.js';
 import { LIMITS } from '../../src/base/limits.js';
-import { computeSlot } from '../../src/base/slots.js';
 import { encodeCall } from '../../src/commands/internal/scripts/script-call.js';
 import { computeScriptHash } from '../../src/commands/internal/scripts/sources.js';
 import { encodeTransaction } from '../../src/commands/internal/transaction.js';
@@ -21,13 +21,14 @@ import {
   command,
   plain,
   recordsOf,
+  SHIPPED_BUCKET,
   TestMachine,
   type Word,
 } from '../support/nodes/test-machine.js';
 
 const CHUNK_BYTES = 16;
 const KEYS = ['{k}a', '{k}b', '{k}c'];
-const SLOT = computeSlot(Buffer.from('k'));
+const SLOT = SHIPPED_BUCKET.slot!;
 const LONG = 'abcdefghijklmnopqrstuvwxyz'.repeat(4);
 
 let restoreLimits: () => void;
@@ -87,7 +88,7 @@ class ChunkedMachine extends TestMachine {
     });
     if (found.length === 0) return;
     this.builder.addControl(id, command('quoin.expire'), expiryArguments(found, getKeyMapping({ id })));
-    this.apply(this.builder.take(this.nowMs));
+    this.apply(this.builder.take(this.nowMs, this.level));
   }
 }
 

@@ -31,7 +31,6 @@ const READS: readonly (readonly [read: Words, fills: readonly Words[]])[] = [
 
 function createStore(fills: readonly Words[]) {
   const store = new TrialMachine();
-  store.level = 3;
   for (const words of fills) store.run(...words);
   return { store, engine: store.engines.engines.get(toElementsBucketId(0))! };
 }

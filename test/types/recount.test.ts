@@ -1,6 +1,8 @@
 /** Collections whose count and elements disagree, as restores of earlier versions left them. */
-import { expect, test } from 'vitest';
+
+import { expect, onTestFinished, test } from 'vitest';
 import { SeededRandom } from '../../sim/env/random.js';
+import { changeLimits } from '../../sim/limits.js';
 import { KEY_HASH_END } from '../../src/base/slots.js';
 import { ErrorReply, type Reply } from '../../src/keyspace/reply.js';
 import { encodeReply } from '../../src/keyspace/reply-codec.js';
@@ -123,6 +125,7 @@ test('QUOIN.RECOUNT changes nothing in a sound bucket', () => {
 });
 
 test('a list without elements gives none, wakes no client, and goes when it is recounted', () => {
+  onTestFinished(changeLimits({ maxInlineBytes: 0, maxInlineHashBytes: 0 }));
   const store = new TestMachine();
   store.run('rpush', '{a}list', 'tea', 'milk');
   loseElements(store, () => true);
@@ -149,7 +152,7 @@ test('a wrong count of an inline collection is found and corrected', () => {
 });
 
 test('a count that fell below zero in an earlier version can be read and corrected', () => {
-  const store = new TestMachine();
+  const store = new TestMachine({ level: 1 });
   store.run('sadd', 'set', 'a', 'b');
   setCount(store, 'set', -1);
   expect(store.run('scard', 'set')).toBe(0);

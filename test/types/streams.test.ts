@@ -1,7 +1,7 @@
 /** What the comparison with Redis (`differential.test.ts`) cannot show about streams: their clock, their costs, and their dumps. */
+
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { SPREAD } from '../../src/base/key-mapping.js';
-import { computeSlot } from '../../src/base/slots.js';
 import { ErrorReply, MapReply, type Reply } from '../../src/keyspace/reply.js';
 import { translateTimes } from '../../src/store/expiry/times-of-day.js';
 import { crc64 } from '../../src/types/dump/crc64.js';
@@ -15,6 +15,7 @@ import {
   copySlot,
   plain,
   recordsOf,
+  SHIPPED_BUCKET,
   START_MS,
   TestMachine,
   type Word,
@@ -143,7 +144,7 @@ describe('a trim of many entries', () => {
   test('is finished by a replica that has got the slot meanwhile', () => {
     const [store, other] = [storeWith(400), new TestMachine()];
     run(store, 'xtrim s MAXLEN 20');
-    copySlot(store.machine, other.machine, computeSlot(bytes('s')));
+    copySlot(store.machine, other.machine, SHIPPED_BUCKET.slot!);
     expect(idsIn(run(other, 'xrange s - + COUNT 1'))).toEqual(['381-0']);
     removeLeftOvers(other);
     expect(elementCount(other)).toBe(20);
@@ -152,7 +153,7 @@ describe('a trim of many entries', () => {
   test('is finished in a bucket where a restore has put the records into another slot', () => {
     const [store, other] = [storeWith(400), new TestMachine({ buckets: [{ ...bucketOf(0), slot: 1 }] })];
     run(store, 'xtrim s MAXLEN 20');
-    for (const { bucketId, key, value, expiresAtMs } of recordsOf(store.machine, computeSlot(bytes('s'))))
+    for (const { bucketId, key, value, expiresAtMs } of recordsOf(store.machine, SHIPPED_BUCKET.slot!))
       other.run('quoin.place', 's', bucketId === 0 ? '' : key.subarray(2), value, expiresAtMs);
     removeLeftOvers(other);
     expect(elementCount(other)).toBe(20);
@@ -204,6 +205,7 @@ describe('a group', () => {
   test('reads and acknowledges without a new version of the key, and changes nothing when there is nothing to read', () => {
     const store = storeWith(1);
     run(store, 'xgroup create s g 0');
+    run(store, 'xgroup createconsumer s g ada');
     const { version } = store.engines.engines.get(0)!.get(...tokenAndKey('s'))!;
     for (const line of ['xreadgroup group g ada streams s >', 'xack s g 1']) run(store, line);
     expect(store.engines.engines.get(0)!.get(...tokenAndKey('s'))!.version).toBe(version);

@@ -1,3 +1,4 @@
+import { FakeStore } from '../../support/fake-store.js';
 import { once } from 'node:events';
 import { connect } from 'node:http2';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -10,6 +11,7 @@ import {
 } from '@grpc/grpc-js';
 import { loadFileDescriptorSetFromBuffer } from '@grpc/proto-loader';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
+import { HIGHEST_LEVEL } from '../../../src/base/levels.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import { until } from '../../env/until.js';
 import { describeNode, FakeNode } from '../../support/fakes/fake-node.js';
@@ -42,7 +44,7 @@ let server: GrpcServer;
 let kv: StockClient;
 
 beforeEach(async () => {
-  node = new FakeNode();
+  node = new FakeNode({ store: new FakeStore({ keys: 'spread' }) });
   isRecovering = false;
   server = await startGrpcServer(() => (isRecovering ? undefined : node), {
     maxKeyBytes: 1000,
@@ -451,7 +453,10 @@ describe('Cluster', () => {
       ]);
       expect(await call(cluster, 'PauseMoves', { paused: true })).toEqual({});
       expect((await call(cluster, 'Status', {})).progress).toMatchObject({ paused: true });
-      expect(await call(cluster, 'RaiseLevel', {})).toEqual({ level: 1, levelBefore: 1 });
+      expect(await call(cluster, 'RaiseLevel', {})).toEqual({
+        level: HIGHEST_LEVEL,
+        levelBefore: HIGHEST_LEVEL,
+      });
       const failover = vi.spyOn(node.admin.failovers, 'order').mockResolvedValue('n2');
       expect(await call(cluster, 'Failover', { group: 1 })).toEqual({ primary: 'n2' });
       await call(cluster, 'Failover', { group: 1, to: 'n2' });

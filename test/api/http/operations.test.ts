@@ -106,6 +106,9 @@ describe('a posted list of operations', () => {
   });
 
   test('is refused when its keys lie in different slots', async () => {
+    const { slot: _slot, ...spread } = node.store.bucket('default');
+    node.store.drop('default');
+    node.store.add(spread);
     const { status, json } = await post([
       { op: 'put', key: '{a}1', value: 'v' },
       { op: 'put', key: '{b}1', value: 'v' },

@@ -35,7 +35,7 @@ afterAll(() => redis.stop());
 
 /** A connection to an empty bucket whose keys live together, and one to an empty Redis. */
 async function openBoth(): Promise<readonly [ours: RespSocket, theirs: RespSocket]> {
-  const store = new MachineStore();
+  const store = new MachineStore({ keys: 'spread' });
   store.machine.nowMs = Date.now();
   store.createTogether('together');
   const ours = await (await openServer({}, new FakeNode({ store }))).connect();
@@ -57,7 +57,11 @@ async function expectSameReplies(lines: readonly string[]): Promise<void> {
 function shapeOf(reply: Decoded): unknown {
   if (reply instanceof RespError) return 'error';
   if (reply === null || typeof reply !== 'object') return reply === null ? null : typeof reply;
-  if (Array.isArray(reply)) return reply.map(shapeOf);
+  if (Array.isArray(reply)) {
+    // Redis 7.0 lacks the active time of a consumer.
+    const isActiveTime = (item: unknown): boolean => item === 'inactive' || item === 'active-time';
+    return reply.filter((item, at) => !isActiveTime(item) && !isActiveTime(reply[at - 1])).map(shapeOf);
+  }
   return Object.entries(reply).map(([kind, inner]) => [kind, shapeOf(inner as Decoded)]);
 }
 

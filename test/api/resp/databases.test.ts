@@ -1,5 +1,7 @@
 /** Applications that select databases by number, in clusters that were not made with Redis's databases. */
+
 import { expect, it } from 'vitest';
+import { HIGHEST_LEVEL } from '../../../src/base/levels.js';
 import { SILENT_LOGGER } from '../../../src/base/logger.js';
 import { type Decoded, RespError } from '../../support/resp-socket.js';
 import { openServer } from './test-server.js';
@@ -81,8 +83,9 @@ it('lets transactions and scripts select the current database, and no other', as
   expect(await client.replies(5)).toEqual(['OK', 'QUEUED', 'QUEUED', ['OK', 'OK'], 'OK']);
   const select = (index: string) =>
     client.command('EVAL', "return redis.call('SELECT', ARGV[1])", '1', 'a', index);
+  node.store.level = 2;
   expect(errorText(await select('1'))).toContain('not allowed');
-  node.store.level = 3;
+  node.store.level = HIGHEST_LEVEL;
   expect(await select('1')).toBe('OK');
   expect(errorText(await select('0'))).toContain('only its own database');
   await client.command('MULTI');

@@ -6,7 +6,6 @@ test('XINFO CONSUMERS tells when a consumer last got an entry', async () => {
   const { node, connect } = await openServer();
   let nowMs = Date.now();
   node.store.nowMs = () => nowMs;
-  node.store.level = 3;
   const client = await connect();
   const expectAfter = async (command: string, idle: number, inactive: number): Promise<void> => {
     await client.command(...command.split(' '));

@@ -1,9 +1,10 @@
 /** EVAL and SCRIPT, as clients use them. */
+
 import { createHash } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
 import { LIMITS } from '../../../src/base/limits.js';
 import { RespError } from '../../support/resp-socket.js';
-import { openServer } from './test-server.js';
+import { openServer, openSpreadServer } from './test-server.js';
 
 const error = (text: string): RespError => new RespError(text);
 const ADD = "return redis.call('INCRBY',KEYS[1],ARGV[1])";
@@ -83,7 +84,7 @@ describe('scripts', () => {
       'ERR the script was ended because it does too much; it has changed nothing',
     ],
   ])('%j answers %s', async (words, text) => {
-    const client = await (await openServer()).connect();
+    const client = await (await openSpreadServer()).connect();
     expect(await client.command(...words)).toEqual(error(text));
   });
 

@@ -1,11 +1,13 @@
 /** Server features that Redis tools use: MONITOR, INFO, redirected tracking, and rules that name Redis's commands. */
+
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { changeLimits } from '../../../sim/limits.js';
+import { HIGHEST_LEVEL } from '../../../src/base/levels.js';
 import { computeScriptHash } from '../../../src/commands/internal/scripts/sources.js';
 import { startRedisServer } from '../../support/processes/redis-server.js';
 import { type Decoded, encodeCommand, RespError, RespSocket, textOf } from '../../support/resp-socket.js';
 import { requireTools } from '../../support/tools.js';
-import { openServer } from './test-server.js';
+import { openServer, openSpreadServer } from './test-server.js';
 
 requireTools('redis-server');
 
@@ -27,8 +29,7 @@ async function openRedis(): Promise<Connect> {
 
 /** Runs a scenario on Quoin and on a real Redis, and expects the same result. */
 async function compare(scenario: (connect: Connect) => Promise<unknown>): Promise<void> {
-  const { node, connect } = await openServer();
-  Object.assign(node.status.level, { inUse: 2 });
+  const { connect } = await openServer();
   expect(await scenario(connect)).toEqual(await scenario(await openRedis()));
 }
 
@@ -211,17 +212,17 @@ it('a transaction loads a script and runs it, and so does the command behind it'
 });
 
 it('a transaction flushes a bucket whose keys live together, and no other', async () => {
-  const { node, connect } = await openServer();
+  const { node, connect } = await openSpreadServer();
   const client = await connect();
   expect((await run(client, 'MULTI', 'FLUSHDB', 'DISCARD'))[1]).toBeInstanceOf(RespError);
   const together = { ...node.data.bucketById(0)!, slot: 0 };
   node.store.drop('default');
   node.store.add(together);
+  node.store.level = 1;
   expect((await run(client, 'MULTI', 'FLUSHDB', 'DISCARD'))[1]).toMatchObject({
     message: expect.stringContaining('needs level 2'),
   });
-  Object.assign(node.status.level, { inUse: 2 });
-  node.store.level = 2;
+  node.store.level = HIGHEST_LEVEL;
   await run(client, 'SET a 1', 'MULTI', 'SET b 1', 'FLUSHDB', 'SET c 1');
   expect(await run(client, 'EXEC', 'KEYS *')).toEqual([['OK', 'OK', 'OK'], ['c']]);
 });

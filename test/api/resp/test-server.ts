@@ -1,4 +1,5 @@
 /** Opens Redis-protocol servers over fake nodes for one test, and closes everything after it. */
+
 import { onTestFinished } from 'vitest';
 import {
   type RespServerOptions,
@@ -6,6 +7,7 @@ import {
   startRespServer,
 } from '../../../src/api/resp/server.js';
 import { formatAddress } from '../../../src/base/network/address.js';
+import { FakeStore } from '../../support/fake-store.js';
 import { createFakeCluster, FakeNode, setAddresses } from '../../support/fakes/fake-node.js';
 import { RespSocket } from '../../support/resp-socket.js';
 
@@ -38,9 +40,14 @@ export async function openServer(
   };
 }
 
-/** Three nodes, each with its own server, each leading a third of the slots. */
+/** Opens a server whose bucket `default` spreads its keys over all slots. */
+export function openSpreadServer(): Promise<TestServer> {
+  return openServer({}, new FakeNode({ store: new FakeStore({ keys: 'spread' }) }));
+}
+
+/** Three nodes, each with its own server, each leading a third of the slots. The keys of `default` are spread over them. */
 export async function openCluster(host = '127.0.0.1'): Promise<TestServer[]> {
-  const nodes = createFakeCluster(3);
+  const nodes = createFakeCluster(3, new FakeStore({ keys: 'spread' }));
   const servers: TestServer[] = [];
   for (const node of nodes) servers.push(await openServer({ address: formatAddress(host, 0) }, node));
   setAddresses(

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { encodeCommand, RespError } from '../../support/resp-socket.js';
-import { openServer, until } from './test-server.js';
+import { openServer, openSpreadServer, until } from './test-server.js';
 
 const error = (text: string): RespError => new RespError(text);
 
@@ -70,7 +70,7 @@ describe('MULTI and EXEC', () => {
     [['MGET', 'a', 'b'], /CROSSSLOT/],
     [['SET', 'k'.repeat(70_000), 'x'], /over the limit/],
   ])('abort after %j', async (words, message) => {
-    const { connect } = await openServer();
+    const { connect } = await openSpreadServer();
     const client = await connect();
     await client.command('MULTI');
     expect(await client.command('SET', 'a', '1')).toBe('QUEUED');
@@ -84,7 +84,7 @@ describe('MULTI and EXEC', () => {
   });
 
   it('refuse keys of several slots', async () => {
-    const { connect } = await openServer();
+    const { connect } = await openSpreadServer();
     const client = await connect();
     await client.command('MULTI');
     await client.command('SET', 'a', '1');
@@ -140,7 +140,7 @@ describe('MULTI and EXEC', () => {
 
 describe('a transaction whose first command does not begin with its key', () => {
   it('goes where the keys are', async () => {
-    const { node, connect } = await openServer();
+    const { node, connect } = await openSpreadServer();
     const client = await connect();
     node.recording = true;
     await client.command('MULTI');

@@ -131,7 +131,7 @@ describe('a write of a key in an eventual bucket', () => {
 /** Opens a client in a bucket whose keys live together. It has had one small reply before a write. */
 async function openDefault(level: number): Promise<TestServer & { client: RespSocket }> {
   const node = new FakeNode();
-  Object.assign(node.status.level, { inUse: level });
+  node.store.level = level;
   node.store.add({ id: 9, name: 'main', replication: 'raft', engine: 'memory', ttlMs: 0, slot: 1 });
   const server = await openServer({}, node);
   const client = await server.connect();

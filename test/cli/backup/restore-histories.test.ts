@@ -10,6 +10,7 @@ import { SeededRandom } from '../../../sim/env/random.js';
 import { changeLimits } from '../../../sim/limits.js';
 import { bucketJson } from '../../../src/api/http/routes/buckets.js';
 import type { JsonObject } from '../../../src/base/encoding/json-values.js';
+import { HIGHEST_LEVEL } from '../../../src/base/levels.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import { findPolicyDifferences, toNewBucket } from '../../../src/cli/backup/policies.js';
 import { TransferProgress } from '../../../src/cli/backup/progress.js';
@@ -106,8 +107,8 @@ function toPolicy(bucket: BucketDescription): object {
 const LINEARIZABLE = ['raft', 'mencius', 'primary'];
 const SEEDS = Array.from({ length: effort(12) }, (_, seed) => seed);
 
-/** At level 2 small collections are inline. */
-const HISTORIES = [1, 2].flatMap((level) => SEEDS.map((seed) => [level, seed] as const));
+/** At level 1 no collection is inline. */
+const HISTORIES = [1, HIGHEST_LEVEL].flatMap((level) => SEEDS.map((seed) => [level, seed] as const));
 
 test.each(HISTORIES)('a restored bucket reads as its source did: level %i, seed %i', async (level, seed) => {
   const cluster = startCluster(`history ${seed}`);
@@ -207,8 +208,6 @@ test.each(['a backup', 'an archive'])(
   '%s restores the keys and collections that scripts wrote',
   async (kind) => {
     const cluster = startCluster(kind);
-    // Small hashes keep the order of their fields only from level 2 on.
-    cluster.store.level = 2;
     const source = describeBucket(0, { name: 'source', replication: 'raft', keys: 'together' });
     const store = new TrialMachine({ buckets: [source] });
     const evaluate = (...call: Parameters<typeof evalWords>): void => {
@@ -257,8 +256,7 @@ function backUp(fill: (run: Run, store: TestMachine) => void): { cluster: Restor
 }
 
 /** The sizes lie on both sides of the one from which disk engines hash a key, and at the limit. */
-function fillLongNames(run: Run, store: TestMachine): void {
-  store.level = 2;
+function fillLongNames(run: Run): void {
   for (const length of [1879, 1880, 1887, 1888, 2500, LIMITS.maxKeyBytes])
     for (const name of [Buffer.alloc(length, 'm'), Buffer.alloc(length)]) {
       run('zadd', 'zset', length, name);
@@ -298,6 +296,8 @@ test('a padded name is rejected when the command line of Quoin 0.4 restores it',
 
 test('an element that an earlier restore has destroyed is left out with a warning', async () => {
   const { cluster, path } = backUp((run, store) => {
+    // At level 1 the elements of small collections are records too.
+    store.level = 1;
     run('hset', 'hash', 'kept', 1, 'lost', 2);
     const { bucketId, key, value, version } = recordsOf(
       store.machine,
@@ -312,8 +312,7 @@ test('an element that an earlier restore has destroyed is left out with a warnin
   expect(plain(cluster.run('target', 'hkeys', 'hash'))).toEqual(['kept']);
 });
 
-function fillInline(run: Run, store: TestMachine): void {
-  store.level = 2;
+function fillInline(run: Run): void {
   run('hset', 'hash', 'c', 1, 'a', 2, 'b', 3);
   run('pexpire', 'hash', 3_600_000);
   run('rpush', 'list', 'b', 'a', 'b');
@@ -382,6 +381,7 @@ test('keys over the limit are left out with a warning, and the others are restor
 
 test('collections that had lost elements before the backup are restored with those that are left', async () => {
   const { cluster, path } = backUp((run, store) => {
+    store.level = 1;
     run('rpush', 'list', 'lost');
     run('zadd', 'zset', 1, 'lost', 2, 'kept');
     loseElements(store, (key, value) => key.includes('lost') || value.includes('lost'));
@@ -401,7 +401,7 @@ test('collections that had lost elements before the backup are restored with tho
 
 test('the progress rises steadily, also when all keys are in one slot', async () => {
   const { cluster, path } = backUp((run) => {
-    for (let number = 0; number < 100; number++) run('hset', `hash:${number}`, 'field', 'value');
+    for (let number = 0; number < 100; number++) run('hset', `hash:${number}`, 'field', 'v'.repeat(LIMITS.maxInlineHashBytes));
   });
   const show = vi.spyOn(TransferProgress.prototype, 'show');
   await restore(cluster, path, {});

@@ -171,6 +171,9 @@ export function comparableInfo(reply: unknown, nowMs: number): unknown {
   if (!Array.isArray(reply)) return reply;
   const hours = (ms: number): number => Math.round(ms / 3_600_000) + 0;
   const isPendingEntry = typeof reply[0] === 'string' && /^\$\d+-\d+$/.test(reply[0]) && reply.length > 2;
+  // Redis 7.0 lacks the active time of a consumer.
+  const activeAt = reply.findIndex((item) => item === '$inactive' || item === '$active-time');
+  if (activeAt >= 0) return comparableInfo(reply.toSpliced(activeAt, 2), nowMs);
   return reply.map((item: unknown, index) => {
     const name: unknown = reply[index - 1];
     if (typeof item !== 'number') return comparableInfo(item, nowMs);

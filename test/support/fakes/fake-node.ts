@@ -9,6 +9,7 @@
 
 import type { KnownUsers } from '../../../src/access/user.js';
 import { QuoinError } from '../../../src/base/errors.js';
+import { THIS_RELEASE } from '../../../src/base/levels.js';
 import { SLOT_COUNT } from '../../../src/base/slots.js';
 import {
   type ClusterMap,
@@ -38,7 +39,7 @@ import type { TopologyName } from '../../../src/topology/names.js';
 import { FakeStore } from '../fake-store.js';
 
 const VERSION = '0.0.0-fake';
-const RELEASE = { version: VERSION, lowestLevel: 1, highestLevel: 1, keepsLevelMs: 0 };
+const RELEASE = { ...THIS_RELEASE, version: VERSION, keepsLevelMs: 0 };
 const PHASE_ERRORS = { starting: 'STARTING', stopping: 'SHUTTING_DOWN', failed: 'SYNC_FAILED' } as const;
 
 const FIXED_COUNTERS = {
@@ -203,7 +204,7 @@ function createAdmin(node: FakeNode): AdminApi {
         return meter.progress;
       },
     },
-    level: { raise: async () => ({ level: 1, levelBefore: 1 }) },
+    level: { raise: async () => ({ level: store.level, levelBefore: store.level }) },
     shards: { reshard: async () => throwNotSupported() },
     failovers: { getPrimary: () => undefined, order: async () => throwNotSupported() },
     backups: { make: throwNotSupported, running: [] },
@@ -262,7 +263,14 @@ function createStatus(node: FakeNode): StatusApi {
       wasDelayed: () => false,
       holdsWrite: () => false,
     },
-    level: { inUse: 1, earlierReleases: { warnings: [] }, report: RELEASE, getRelease: () => RELEASE },
+    level: {
+      get inUse() {
+        return store.level;
+      },
+      earlierReleases: { warnings: [] },
+      report: RELEASE,
+      getRelease: () => RELEASE,
+    },
     membership: {
       states: () =>
         (node.status.map()?.nodes ?? []).map(({ id }) => {
@@ -281,10 +289,10 @@ function createStatus(node: FakeNode): StatusApi {
     ready: () => node.phase.phase === 'serving' && readinessReasons().length === 0,
     self: () => node.nodes.find(({ id }) => id === node.id) ?? describeNode(node.id),
     map(wanted = store.epoch) {
-      const { epoch, buckets, nextBucketId, users } = store;
+      const { epoch, buckets, nextBucketId, users, level } = store;
       if (node.phase.phase === 'starting' || wanted !== epoch) return undefined;
       const { clusterId, nodes, groups, slotOwners, moves, movesPausedSince } = node;
-      const fields = { epoch, clusterId, nodes, groups, slotOwners, moves, movesPausedSince, users };
+      const fields = { epoch, clusterId, nodes, groups, slotOwners, moves, movesPausedSince, users, level };
       // The servers compare maps by identity, so the map stays the same object until a field changes.
       if (Object.entries(fields).some(([name, value]) => known?.[name as keyof ClusterMap] !== value))
         known = { ...fields, clusterName: 'fake', buckets, nextBucketId };

@@ -13,10 +13,7 @@ export class MachineStore extends FakeStore {
 
   /** A bucket whose keys live together. */
   createTogether(name: string): void {
-    const created = this.create({ name, replication: 'raft', engine: 'memory', ttlMs: 0, keys: 'together' });
-    this.buckets = this.buckets.map((bucket) =>
-      bucket === created ? { ...created, slot: created.id } : bucket,
-    );
+    this.create({ name, replication: 'raft', engine: 'memory', ttlMs: 0, keys: 'together' });
   }
 
   override execute(request: Request, slotOwners: Uint16Array): Reply {
@@ -27,8 +24,6 @@ export class MachineStore extends FakeStore {
     if (!this.#opened.has(bucket.id)) machine.control('quoin.open-bucket', encodeBucket(bucket));
     this.#opened.add(bucket.id);
     if (!definition.isWrite) return machine.read(definition, args);
-    if (session === undefined) return machine.write(definition, args);
-    machine.builder.add(session, bucket.id, definition, args);
-    return machine.apply(machine.builder.take(machine.nowMs, machine.level))[0]!;
+    return machine.write(definition, args, session);
   }
 }

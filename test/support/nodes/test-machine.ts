@@ -3,20 +3,32 @@
 import { ByteReader } from '../../../src/base/encoding/bytes.js';
 import { PartsWriter } from '../../../src/base/encoding/parts-writer.js';
 import { invariant } from '../../../src/base/errors.js';
-import { FIRST_LEVEL } from '../../../src/base/levels.js';
+import { HIGHEST_LEVEL, THIS_RELEASE } from '../../../src/base/levels.js';
 import { NodeLevel } from '../../../src/base/node-level.js';
 import { SLOT_COUNT } from '../../../src/base/slots.js';
+import { buildBucket, isRejection } from '../../../src/cluster/bucket-policy.js';
+import { withAssignedSlot } from '../../../src/cluster/bucket-slots.js';
+import type { BucketSpecification } from '../../../src/cluster/map.js';
 import { checkArity } from '../../../src/commands/arity.js';
 import type { CommandDefinition } from '../../../src/commands/definition.js';
+import {
+  quoinEffects,
+  quoinGuard,
+  REPLY_NOT_LOGGED,
+} from '../../../src/commands/internal/scripts/quoin-effects.js';
 import { commandByName } from '../../../src/commands/registry.js';
+import { FIRST_BUCKETS } from '../../../src/config/types.js';
 import type { Engine } from '../../../src/engine/types.js';
+import { encodeInteger } from '../../../src/keyspace/arguments.js';
 import { encodeBucket } from '../../../src/keyspace/bucket-codec.js';
 import { unpackReply } from '../../../src/keyspace/packed-replies.js';
 import type { Reply } from '../../../src/keyspace/reply.js';
-import type { BucketDescription, MovedRecord } from '../../../src/keyspace/types.js';
+import type { BucketDescription, MovedRecord, RequestId } from '../../../src/keyspace/types.js';
+import type { TimeLimit } from '../../../src/lua/meter.js';
 import { BatchBuilder } from '../../../src/store/machine/batch.js';
 import { CLOCK_BEHIND, type GroupStateMachine } from '../../../src/store/machine/group-state-machine.js';
 import { createStateMachine } from '../../../src/store/machine/state-machine.js';
+import { EFFECTS_LEVEL, mayRunScript } from '../../../src/store/scripts/trial/runs-script.js';
 import { LocalSlots } from '../../../src/store/slots/local-slots.js';
 import type { SlotRange } from '../../../src/store/slots/slot-ranges.js';
 import { readSlotPart } from '../../../src/store/slots/slot-stream.js';
@@ -24,8 +36,24 @@ import { TestEngines } from '../fakes/reference-engine.js';
 
 const ALL_SLOTS: readonly SlotRange[] = [{ first: 0, last: SLOT_COUNT - 1 }];
 const SESSION = '0123456789abcdef';
+/** Endless scripts end after this many checks of their time limit, however fast the machine is. */
+const MAX_TIME_CHECKS = 2000;
 export const START_MS = 1_700_000_000_000;
 
+/** `default` as a new cluster has it. Its keys live together. */
+export const SHIPPED_BUCKET = describeBucket(0, FIRST_BUCKETS[0]!);
+
+function describeBucket(id: number, specification: BucketSpecification): BucketDescription {
+  const bucket = buildBucket(id, specification, 1);
+  invariant(!isRejection(bucket), 'the bucket is valid');
+  return withAssignedSlot(
+    { slotOwners: new Uint16Array(SLOT_COUNT).fill(1), buckets: [] },
+    bucket,
+    specification,
+  );
+}
+
+/** Returns a bucket in memory whose keys are spread over all slots. */
 export function bucketOf(id: number, ttlMs = 0): BucketDescription {
   return { id, name: id === 0 ? 'default' : `bucket-${id}`, replication: 'raft', engine: 'memory', ttlMs };
 }
@@ -53,19 +81,27 @@ export class TestMachine {
   sequence = 0;
   nowMs = START_MS;
   bucketId = 0;
-  /** The level of the entries that `write` builds. */
-  level = FIRST_LEVEL;
+  /** The level of the entries that this class builds. */
+  level: number;
+  /** While false, `write` logs scripts themselves, as it does at level 1. */
+  hasTrials = true;
+  /** The time limit of the scripts that `write` runs in a trial. By default it expires after `MAX_TIME_CHECKS`. */
+  timeLimit: TimeLimit | undefined;
 
   constructor(
     options: {
       slots?: readonly SlotRange[];
       engine?: () => Engine;
       buckets?: readonly BucketDescription[];
-      nodeLevel?: NodeLevel;
+      /** Spreads the keys of `default` over all slots. */
+      keys?: 'spread';
+      /** Default: the level of a new cluster. */
+      level?: number;
       /** A replica of another group on the same node, whose engines this one shares. */
       beside?: TestMachine;
     } = {},
   ) {
+    this.level = options.level ?? HIGHEST_LEVEL;
     this.engines = options.beside?.engines ?? new TestEngines(options.engine);
     this.#localSlots = options.beside === undefined ? new LocalSlots() : options.beside.#localSlots;
     this.machine = createStateMachine({
@@ -73,16 +109,16 @@ export class TestMachine {
       localSlots: this.#localSlots,
       slots: options.slots ?? ALL_SLOTS,
       engines: this.engines,
-      nodeLevel: options.nodeLevel ?? new NodeLevel(),
+      nodeLevel: new NodeLevel(THIS_RELEASE, this.level),
     });
-    for (const bucket of options.buckets ?? [bucketOf(0)])
+    for (const bucket of options.buckets ?? [options.keys === 'spread' ? bucketOf(0) : SHIPPED_BUCKET])
       this.control('quoin.open-bucket', encodeBucket(bucket));
   }
 
   /** Applies a command of the node itself. */
   control(name: string, ...words: Word[]): Reply {
     this.builder.addControl(this.bucketId, command(name), words.map(bytes));
-    return this.apply(this.builder.take(this.nowMs))[0]!;
+    return this.apply(this.builder.take(this.nowMs, this.level))[0]!;
   }
 
   apply(payload: Buffer): Reply[] {
@@ -99,21 +135,36 @@ export class TestMachine {
     return definition.isWrite ? this.write(definition, args) : this.read(definition, args);
   }
 
-  write(definition: CommandDefinition, args: readonly Buffer[]): Reply {
+  /** As on a leader, a command with scripts runs in a trial, and its entry carries the effects. */
+  write(definition: CommandDefinition, args: readonly Buffer[], requestId = this.#createRequestId()): Reply {
+    if (!this.hasTrials || this.level < EFFECTS_LEVEL || !mayRunScript(definition, args))
+      return this.#append(requestId, definition, args);
+    let checks = 0;
+    const { timeLimit = { isExpired: () => ++checks > MAX_TIME_CHECKS } } = this;
+    const limits = { timeLimit, countRecord: () => {}, checkScript: () => undefined };
+    const trial = this.machine.beginTrial(this.nowMs, limits);
+    const evaluation = trial.evaluate({ bucketId: this.bucketId, definition, args }, 1);
+    trial.finish();
+    invariant(evaluation !== undefined, 'the machine serves the slot of the script');
+    this.builder.addControl(0, quoinGuard, [encodeInteger(this.machine.lastChange.version)]);
+    const reply = this.#append(requestId, quoinEffects, evaluation.args);
+    return reply === REPLY_NOT_LOGGED ? unpackReply(evaluation.reply) : reply;
+  }
+
+  #createRequestId(): RequestId {
     const sequence = ++this.sequence;
-    this.builder.add(
-      { session: SESSION, sequence, acknowledgedBelow: sequence },
-      this.bucketId,
-      definition,
-      args,
-    );
-    return this.apply(this.builder.take(this.nowMs, this.level))[0]!;
+    return { session: SESSION, sequence, acknowledgedBelow: sequence };
+  }
+
+  #append(requestId: RequestId, definition: CommandDefinition, args: readonly Buffer[]): Reply {
+    this.builder.add(requestId, this.bucketId, definition, args);
+    return this.apply(this.builder.take(this.nowMs, this.level)).at(-1)!;
   }
 
   read(definition: CommandDefinition, args: readonly Buffer[]): Reply {
     const reply = this.machine.read(definition, this.bucketId, args, this.nowMs);
     if (reply !== CLOCK_BEHIND) return unpackReply(reply);
-    this.apply(this.builder.take(this.nowMs));
+    this.apply(this.builder.take(this.nowMs, this.level));
     const again = this.machine.read(definition, this.bucketId, args, this.nowMs);
     invariant(again !== CLOCK_BEHIND, 'a tick brings the log up to the clock');
     return unpackReply(again);

@@ -1,8 +1,6 @@
 /** Builds entries from trials as a leader does, on a state machine under test. */
 import { createHash } from 'node:crypto';
-import { THIS_RELEASE } from '../../../src/base/levels.js';
 import { SILENT_LOGGER } from '../../../src/base/logger.js';
-import { NodeLevel } from '../../../src/base/node-level.js';
 import { quoinGuard } from '../../../src/commands/internal/scripts/quoin-effects.js';
 import { encodeCall } from '../../../src/commands/internal/scripts/script-call.js';
 import { MemoryEngine } from '../../../src/engine/memory/memory-engine.js';
@@ -16,7 +14,7 @@ import {
 } from '../../../src/replication/log/scripts/entry-trial.js';
 import { type ScriptTier, ScriptWatch } from '../../../src/replication/script-watch.js';
 import { BatchBuilder } from '../../../src/store/machine/batch.js';
-import { EFFECTS_LEVEL, mayRunScript } from '../../../src/store/scripts/trial/runs-script.js';
+import { mayRunScript } from '../../../src/store/scripts/trial/runs-script.js';
 import { ManualClock, TIMELESS } from '../fakes/manual-env.js';
 import { bucketOf, bytes, command, TestMachine, type Word } from './test-machine.js';
 
@@ -45,7 +43,6 @@ export class TrialMachine extends TestMachine {
     super({
       buckets,
       engine: () => new MemoryEngine(),
-      nodeLevel: new NodeLevel(THIS_RELEASE, EFFECTS_LEVEL),
     });
     this.watch = new ScriptWatch({ clock: new ManualClock(), watchdog }, SILENT_LOGGER, timeoutMs);
   }
@@ -86,7 +83,7 @@ export class TrialMachine extends TestMachine {
   }
 
   /** Returns an entry whose guard names the current state. */
-  encode(commands: readonly TrialCommand[], level = EFFECTS_LEVEL): Buffer {
+  encode(commands: readonly TrialCommand[], level = this.level): Buffer {
     const builder = new BatchBuilder();
     builder.addControl(0, quoinGuard, [encodeInteger(this.machine.lastChange.version)]);
     for (const { queued, definition, args } of commands) {
