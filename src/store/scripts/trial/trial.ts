@@ -79,7 +79,7 @@ export interface Evaluation {
   readonly reply: Reply;
   /** The memory that the effects add to each bucket; 0 without a memory bound. It is empty if the command only reads and deletes. */
   readonly growthBytes: ReadonlyMap<number, number>;
-  /** False when the command was ended. It then has no effects, and the trial is over. */
+  /** False when the command was ended or rolled back. It then has no effects, and the trial is over. */
   readonly isComplete: boolean;
 }
 
@@ -171,8 +171,7 @@ export class Trial implements OverlayHost {
     if (!isTriable(command)) return false;
     try {
       const reply = this.#run(command, position);
-      // A transaction that fails as a whole may have rolled back, which an overlay cannot do.
-      return command.definition !== quoinExec || !(reply instanceof ErrorReply);
+      return !mayHaveRolledBack(command, reply);
     } catch {
       // The command runs again when its entry is applied, and hits the same error there.
       return false;
@@ -183,7 +182,9 @@ export class Trial implements OverlayHost {
   evaluate(command: BucketCommand, position: number): Evaluation | undefined {
     try {
       const reply = this.#run(command, position);
-      return wasEnded(reply) ? this.fail(command, reply) : this.#complete(command, reply);
+      return wasEnded(reply) || mayHaveRolledBack(command, reply)
+        ? this.fail(command, reply)
+        : this.#complete(command, reply);
     } catch (error) {
       if (error instanceof RecordDamaged)
         return error.isLost || this.#base.isAlone ? this.fail(command, ErrorReply.from(error)) : undefined;
@@ -242,6 +243,11 @@ export class Trial implements OverlayHost {
   finish(): void {
     for (const overlay of this.#overlays.values()) overlay.touchUsedKeys();
   }
+}
+
+/** A transaction that fails as a whole may have rolled back, which an overlay cannot do. */
+function mayHaveRolledBack({ definition }: BucketCommand, reply: Reply): boolean {
+  return definition === quoinExec && reply instanceof ErrorReply;
 }
 
 function isNewMarker({ key, record }: Effect): boolean {
