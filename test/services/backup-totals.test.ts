@@ -12,7 +12,7 @@ const HASH = computeKeyHash(KEY);
 function prepare() {
   const engine = new MemoryEngine();
   const unused = [engine];
-  const store = new TestMachine({ engine: () => unused.pop() ?? new MemoryEngine() });
+  const store = new TestMachine({ keys: 'spread', engine: () => unused.pop() ?? new MemoryEngine() });
   for (const key of ['a', 'b', 'c']) store.run('set', key, 'old');
   return { store, engine, begin: (follows = false) => store.machine.beginCopy(new Set([0]), 0, follows) };
 }

@@ -76,7 +76,10 @@ describe('a frozen slot that the target has taken over on a node', () => {
 
 describe('a migration that a replica has not seen the end of', () => {
   const isSuperseded = (beside: TestMachine, move: number): boolean =>
-    new TestMachine({ keys: 'spread', slots: [], beside }).machine.incomingSlots.isSuperseded({ slot: SLOT, move });
+    new TestMachine({ keys: 'spread', slots: [], beside }).machine.incomingSlots.isSuperseded({
+      slot: SLOT,
+      move,
+    });
 
   test('is superseded when the node owns the slot through a later one', () => {
     const { source, target } = createSharingNode();

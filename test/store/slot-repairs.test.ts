@@ -187,7 +187,11 @@ test('what no replica can read of a slot is lost for every replica that gets the
   for (const key of ['{k}1', '{k}2'])
     damage.addRange(computeKeyHash(bytes(key)), computeKeyHash(bytes(key)) + 1);
   for (const part of damage.listParts(0, Number.POSITIVE_INFINITY)) damage.markLost(part);
-  const [follower, lacking, group] = [new TestMachine({ keys: 'spread' }), new TestMachine({ keys: 'spread' }), new TestMachine({ keys: 'spread', slots: [] })];
+  const [follower, lacking, group] = [
+    new TestMachine({ keys: 'spread' }),
+    new TestMachine({ keys: 'spread' }),
+    new TestMachine({ keys: 'spread', slots: [] }),
+  ];
   copySlot(source.machine, follower.machine, SLOT);
   lacking.run('SET', 'k', 'v');
   lacking.machine.declareMissing([SLOT]);

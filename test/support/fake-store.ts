@@ -99,7 +99,11 @@ export class FakeStore {
   /** `default` is that of a new cluster, unless its keys are to be spread over all slots. */
   constructor({ keys }: { readonly keys?: 'spread' } = {}) {
     this.#runner.setBuckets(this.#open);
-    this.create(keys === 'spread' ? { name: 'default', replication: 'raft', engine: 'memory', ttlMs: 0 } : FIRST_BUCKETS[0]!);
+    this.create(
+      keys === 'spread'
+        ? { name: 'default', replication: 'raft', engine: 'memory', ttlMs: 0 }
+        : FIRST_BUCKETS[0]!,
+    );
   }
 
   create(specification: BucketSpecification): BucketDescription {

@@ -1,4 +1,3 @@
-import { FakeStore } from '../../support/fake-store.js';
 import { once } from 'node:events';
 import { connect } from 'node:http2';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -14,6 +13,7 @@ import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { HIGHEST_LEVEL } from '../../../src/base/levels.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import { until } from '../../env/until.js';
+import { FakeStore } from '../../support/fake-store.js';
 import { describeNode, FakeNode } from '../../support/fakes/fake-node.js';
 import {
   call,

@@ -401,7 +401,8 @@ test('collections that had lost elements before the backup are restored with tho
 
 test('the progress rises steadily, also when all keys are in one slot', async () => {
   const { cluster, path } = backUp((run) => {
-    for (let number = 0; number < 100; number++) run('hset', `hash:${number}`, 'field', 'v'.repeat(LIMITS.maxInlineHashBytes));
+    for (let number = 0; number < 100; number++)
+      run('hset', `hash:${number}`, 'field', 'v'.repeat(LIMITS.maxInlineHashBytes));
   });
   const show = vi.spyOn(TransferProgress.prototype, 'show');
   await restore(cluster, path, {});
