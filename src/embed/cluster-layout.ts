@@ -4,14 +4,14 @@
  */
 import { randomBytes } from 'node:crypto';
 import { existsSync } from 'node:fs';
-import { readFile, rename, writeFile } from 'node:fs/promises';
+import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { NodeAddresses } from '../api/serve.js';
 import { QuoinError } from '../base/errors.js';
 import type { DirectoryLock } from '../env/env.js';
 import { RealDisk } from '../env/real/disk.js';
 import { diskError } from '../env/real/disk-errors.js';
-import { inheritOwner } from '../env/real/permissions.js';
+import { replaceWithDraft } from '../env/real/permissions.js';
 
 export interface ClusterLayout {
   readonly name: string;
@@ -76,9 +76,10 @@ export async function writeLayout(directory: string, layout: ClusterLayout): Pro
   const path = join(directory, FILE);
   new RealDisk().makeDirectory(directory);
   try {
-    await writeFile(`${path}.new`, `${JSON.stringify({ format: FORMAT, ...layout }, undefined, 2)}\n`);
-    inheritOwner(`${path}.new`, path);
-    await rename(`${path}.new`, path);
+    await writeFile(`${path}.new`, `${JSON.stringify({ format: FORMAT, ...layout }, undefined, 2)}\n`, {
+      flush: true,
+    });
+    replaceWithDraft(path, `${path}.new`);
   } catch (error) {
     throw diskError(error, 'write', path);
   }

@@ -8,10 +8,10 @@
  * - a token that names no node admits a new one, and never one that the cluster knows.
  */
 import { createHash, createPrivateKey, createPublicKey, type KeyObject, X509Certificate } from 'node:crypto';
-import { existsSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { QuoinError } from '../base/errors.js';
-import { inheritOwner, makeOwnedDirectory, writeOwnedFile } from '../env/real/permissions.js';
+import { makeOwnedDirectory, replaceWithDraft, writeDurableFile } from '../env/real/permissions.js';
 import { type Issuer, issueCertificate, keyPem, newKey } from './issue.js';
 import { formatJoinToken, newJoinToken } from './join-token.js';
 import { checkNameForCertificates, nodeUri } from './node-names.js';
@@ -46,8 +46,7 @@ export function writeSecret(path: string, text: string): void {
   // The nodes of `quoin start --processes` share a certificate, and may renew it at the same time.
   const draft = `${path}.${process.pid}.new`;
   writeFileSync(draft, text, { mode: 0o600, flush: true });
-  inheritOwner(draft, path);
-  renameSync(draft, path);
+  replaceWithDraft(path, draft);
 }
 
 function joinTokenError(message: string): QuoinError {
@@ -88,7 +87,7 @@ export class Authority {
     const request = { name, publicKey: createPublicKey(key), validDays: AUTHORITY_DAYS };
     makeOwnedDirectory(join(directory, 'tokens'), 0o700);
     writeSecret(join(directory, 'ca.key'), keyPem(key));
-    writeOwnedFile(join(directory, 'ca.crt'), issueCertificate(request, { name, key }));
+    writeDurableFile(join(directory, 'ca.crt'), issueCertificate(request, { name, key }));
     return new Authority(directory);
   }
 

@@ -6,9 +6,10 @@
  * Invariant: a file is removed only when a later one has all moments that are to be kept.
  */
 
-import { mkdir, open, readdir, rename, rm } from 'node:fs/promises';
+import { open, readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { QuoinError } from '../../base/errors.js';
+import { makeOwnedDirectory } from '../../env/real/permissions.js';
 import { syncDirectory } from '../../env/real/sync-directory.js';
 import { type BackupMoment, readBackup } from '../../services/backup/format.js';
 import type { CliIo } from '../io.js';
@@ -157,7 +158,7 @@ export async function writeArchiveFile({
   signal,
   onFirstMoment,
 }: ArchiveFileOptions): Promise<void> {
-  await mkdir(folder, { recursive: true });
+  makeOwnedDirectory(folder);
   const file = toArchivePath(folder, Date.now());
   const partial = `${file}.part`;
   const handle = await open(partial, 'wx', OWNER_ONLY_MODE).catch((error: unknown) => {

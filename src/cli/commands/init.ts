@@ -13,7 +13,7 @@ import {
   splitAddress,
 } from '../../base/network/address.js';
 import { formatDuration, parseConfiguration } from '../../config/index.js';
-import { makeOwnedDirectory, writeOwnedFile } from '../../env/real/permissions.js';
+import { makeOwnedDirectory, writeDurableFile } from '../../env/real/permissions.js';
 import { Authority } from '../../security/authority.js';
 import { checkNameForCertificates } from '../../security/node-names.js';
 import { listShardNodes } from '../../topology/static/shards.js';
@@ -137,7 +137,7 @@ async function initialize(options: InitOptions, io: CliIo): Promise<void> {
     writeNodeFiles(file, configurationText(node), certificate, authority.certificate);
   }
   const ca = join(dir, AUTHORITY_FILE);
-  writeOwnedFile(ca, authority.certificate);
+  writeDurableFile(ca, authority.certificate);
   const url = `rediss://${ADMINISTRATOR}@${formatAddress(first!.host, splitAddress(first!.listen.resp).port)}`;
   // The file of a sharded store determines its nodes, so there is no token for further ones.
   const joinInfo =

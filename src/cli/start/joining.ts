@@ -9,7 +9,7 @@ import { dirname, join, resolve } from 'node:path';
 import { QuoinError } from '../../base/errors.js';
 import { formatAddress, splitAddress } from '../../base/network/address.js';
 import type { NodeConfiguration } from '../../config/index.js';
-import { makeOwnedDirectory, writeOwnedFile } from '../../env/real/permissions.js';
+import { makeOwnedDirectory, writeDurableFile } from '../../env/real/permissions.js';
 import { writeSecret } from '../../security/authority.js';
 import { type Enrolled, enrolWithJoinToken } from '../../security/enrolment.js';
 import { keyPem, newKey, publicKeyPem } from '../../security/issue.js';
@@ -79,7 +79,7 @@ async function completeCertificate(
     node: node.id,
     host: advertise,
   });
-  writeOwnedFile(tls.ca, ca);
+  writeDurableFile(tls.ca, ca);
   const text = certificateText(key, certificate);
   if (tls.key !== tls.cert) writeSecret(tls.key, text);
   writeSecret(tls.cert, text);

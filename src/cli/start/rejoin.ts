@@ -10,7 +10,7 @@ import { asError } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import type { NodeConfiguration } from '../../config/index.js';
 import { isRemoval, prepareRejoin } from '../../embed/rejoin.js';
-import { makeOwnedDirectory, writeOwnedFile } from '../../env/real/permissions.js';
+import { makeOwnedDirectory, writeDurableFile } from '../../env/real/permissions.js';
 
 const READY_POLL_MS = 100;
 
@@ -33,7 +33,7 @@ export async function runWithRejoin(options: RejoinOptions): Promise<void> {
   const recordMembership = (): void => {
     isMember = true;
     makeOwnedDirectory(dirname(path));
-    writeOwnedFile(path, instance, { flush: true });
+    writeDurableFile(path, instance);
   };
   if (!existsSync(dataDir)) recordMembership();
   const polling = setInterval(() => {

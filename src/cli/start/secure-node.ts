@@ -6,7 +6,7 @@ import { createPublicKey, type KeyObject } from 'node:crypto';
 import { dirname, join, resolve } from 'node:path';
 import { stringify } from 'yaml';
 import { formatAddress, isLoopbackHost } from '../../base/network/address.js';
-import { makeOwnedDirectory, writeOwnedFile } from '../../env/real/permissions.js';
+import { makeOwnedDirectory, writeDurableFile } from '../../env/real/permissions.js';
 import { type Authority, writeSecret } from '../../security/authority.js';
 import { keyPem, newKey } from '../../security/issue.js';
 import type { ShardDescription } from '../../topology/static/shards.js';
@@ -96,6 +96,6 @@ export function writeNodeFiles(file: string, configuration: string, certificate:
   const directory = dirname(file);
   makeOwnedDirectory(directory, 0o700);
   writeSecret(join(directory, CERTIFICATE_FILE), certificate);
-  writeOwnedFile(join(directory, AUTHORITY_FILE), ca);
-  writeOwnedFile(file, configuration, { mode: 0o600, flag: 'wx' });
+  writeDurableFile(join(directory, AUTHORITY_FILE), ca);
+  writeDurableFile(file, configuration, { mode: 0o600, flag: 'wx' });
 }

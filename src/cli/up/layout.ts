@@ -24,7 +24,7 @@ import { QuoinError } from '../../base/errors.js';
 import type { NodeRole } from '../../cluster/map.js';
 import { parseConfiguration } from '../../config/index.js';
 import { RealDisk } from '../../env/real/disk.js';
-import { writeOwnedFile } from '../../env/real/permissions.js';
+import { writeDurableFile } from '../../env/real/permissions.js';
 import { findSystemError } from '../../env/system-errors.js';
 import { listShardNodes, type ShardDescription } from '../../topology/static/shards.js';
 import { quoteForShell, shortPath } from '../io.js';
@@ -207,7 +207,7 @@ async function checkRoster(dir: string, wanted: Roster, overrides: readonly stri
         `--dir ${dir} holds other files (${otherFiles.slice(0, 3).join(', ')}) and was not made by quoin up`,
       );
     const roster = wanted.tls === undefined ? wanted : await addSecurity(dir, wanted, overrides);
-    writeOwnedFile(path, formatRoster(roster), { mode: modeOfRoster(roster) });
+    writeDurableFile(path, formatRoster(roster), { mode: modeOfRoster(roster) });
     return roster;
   }
   let found: Roster;

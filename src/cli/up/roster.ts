@@ -8,6 +8,7 @@ import { chmodSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } 
 import { join } from 'node:path';
 import { diskError, systemCode } from '../../env/real/disk-errors.js';
 import { inheritOwner } from '../../env/real/permissions.js';
+import { syncDirectoryBlocking } from '../../env/real/sync-directory.js';
 import type { ShardDescription } from '../../topology/static/shards.js';
 
 export interface AddedNode {
@@ -103,6 +104,7 @@ export async function changeRoster<Result>(
     inheritOwner(next, path);
     await confirm?.();
     renameSync(next, path);
+    syncDirectoryBlocking(dir);
     return result;
   } catch (error) {
     rmSync(next, { force: true });

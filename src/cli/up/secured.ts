@@ -13,7 +13,7 @@ import { join, resolve } from 'node:path';
 import { digestPassword, hashPassword } from '../../api/auth/passwords.js';
 import { SILENT_LOGGER } from '../../base/logger.js';
 import type { Login } from '../../client/transport/login.js';
-import { writeOwnedFile } from '../../env/real/permissions.js';
+import { writeDurableFile } from '../../env/real/permissions.js';
 import { Authority, writeSecret } from '../../security/authority.js';
 import { quoteForShell } from '../io.js';
 import type { ProxyCertificate } from '../open-proxy.js';
@@ -41,7 +41,7 @@ export async function makeSecurity(
   const passwordHash = await hashPassword(digestPassword(password));
   const authority = Authority.create(join(dir, AUTHORITY_DIRECTORY), clusterName);
   const ca = resolve(dir, AUTHORITY_FILE);
-  writeOwnedFile(ca, authority.certificate);
+  writeDurableFile(ca, authority.certificate);
   const urls = addresses.map((address) => `rediss://${ADMINISTRATOR}@${address}`).join(',');
   writeSecret(
     join(dir, CLIENT_ENVIRONMENT),

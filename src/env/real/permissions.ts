@@ -19,6 +19,7 @@ import {
   mkdirSync,
   openSync,
   readdirSync,
+  renameSync,
   type Stats,
   statSync,
   type WriteFileOptions,
@@ -26,6 +27,7 @@ import {
 } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { diskError, systemCode } from './disk-errors.js';
+import { syncDirectoryBlocking } from './sync-directory.js';
 
 export const DATA_FILE_MODE = 0o640;
 const ROOT = 0;
@@ -68,13 +70,31 @@ export function writeOwnedFile(path: string, text: string, options?: WriteFileOp
   if (isNew) inheritOwner(path);
 }
 
-/** Creates a directory and its missing parents, each of which inherits its owner. */
+/** Like `writeOwnedFile`, but the content and the name survive a power failure once this returns. */
+export function writeDurableFile(
+  path: string,
+  text: string,
+  options?: { mode?: number; flag?: string },
+): void {
+  writeOwnedFile(path, text, { ...options, flush: true });
+  syncDirectoryBlocking(dirname(path));
+}
+
+/** Puts a synced draft in the place of a file, whose owner it inherits. A power failure cannot bring the old file back. */
+export function replaceWithDraft(path: string, draft: string): void {
+  inheritOwner(draft, path);
+  renameSync(draft, path);
+  syncDirectoryBlocking(dirname(path));
+}
+
+/** Durably creates a directory and its missing parents, each of which inherits its owner. */
 export function makeOwnedDirectory(path: string, mode = 0o777): void {
   const whole = resolve(path);
   if (existsSync(whole)) return;
   makeOwnedDirectory(dirname(whole), mode);
   mkdirSync(whole, { recursive: true, mode });
   inheritOwner(whole);
+  syncDirectoryBlocking(dirname(whole));
 }
 
 /** Implements `Disk.protectFiles`. The directory is closed to other users too, which covers the files that a library adds later. */
