@@ -2,8 +2,8 @@
 import { SLOT_COUNT } from '../../base/slots.js';
 import type { RecordStore } from './record-store.js';
 import {
-  computeHome,
   computeTag,
+  findPosition,
   getFirstKeyHash,
   ROOT_DEPTH,
   ROOT_SLOTS,
@@ -29,10 +29,8 @@ export class IndexCursor {
     this.#nextSlot = Math.min(SLOT_COUNT, Math.floor(Math.max(0, fromKeyHash) * SLOT_SCALE));
     this.#enterNextSegment();
     const segment = this.#segment;
-    if (segment !== undefined && fromKeyHash > getFirstKeyHash(segment)) {
-      // Entries are at their home position or right of it: none before this one can have the key hash or a later one.
-      this.#at = (computeHome(computeTag(segment, fromKeyHash), segment.capacity) << 1) - 2;
-    }
+    if (segment !== undefined && fromKeyHash > getFirstKeyHash(segment))
+      this.#at = (findPosition(segment, computeTag(segment, fromKeyHash)) << 1) - 2;
     this.next();
     while (this.reference !== 0 && this.keyHash < fromKeyHash) this.next();
   }

@@ -8,7 +8,7 @@
  * Key hashes are spread over segments, each with its own array for an aligned range of 2^depth slots (as in Fagin et al.,
  * "Extendible hashing", 1979, with slots as the hash prefix). A segment that has grown large, or whose keys crowd in a few of its
  * slots, splits in two; a segment of a single slot grows in steps. So every pause is short. The hash within a slot is uniform, so
- * probing stays short even when all keys are in one slot.
+ * probing stays short even when all keys are in one slot. A part of a slot forms one long run, which `findPosition` bisects.
  *
  * The key hash's bits below an entry's tag are in the record; `segment.ts` has the invariants of a segment.
  */
@@ -21,6 +21,7 @@ import {
   computeTag,
   EMPTY_TAGS,
   FULL_ARRAY_LENGTH,
+  findPosition,
   getSegmentBytes,
   layOut,
   MIN_CAPACITY,
@@ -83,18 +84,11 @@ export class OrderedIndex {
     if (segment === undefined) return 0;
     const entries = segment.entries;
     const tag = computeTag(segment, keyHash);
-    let at = computeHome(tag, segment.capacity) << 1;
-    for (;;) {
+    for (let at = findPosition(segment, tag) << 1; ; at += 2) {
       const reference = entries[at + 1]!;
-      if (reference === 0) return 0;
-      const entryTag = entries[at]!;
-      if (entryTag >= tag) {
-        if (entryTag > tag) return 0;
-        const order = this.#records.compare(reference, keyHash, key);
-        if (order === 0) return reference;
-        if (order > 0) return 0;
-      }
-      at += 2;
+      if (reference === 0 || entries[at] !== tag) return 0;
+      const order = this.#records.compare(reference, keyHash, key);
+      if (order >= 0) return order === 0 ? reference : 0;
     }
   }
 
@@ -114,8 +108,7 @@ export class OrderedIndex {
       if (segment === undefined) continue;
       const entries = segment.entries;
       const tag = computeTag(segment, keyHash);
-      let at = computeHome(tag, segment.capacity) << 1;
-      while (entries[at]! < tag && entries[at + 1] !== 0) at += 2;
+      const at = findPosition(segment, tag) << 1;
       const reference = entries[at + 1]!;
       if (reference !== 0 && entries[at] === tag) read ^= this.#records.touch(reference);
     }
@@ -132,23 +125,13 @@ export class OrderedIndex {
     if (segment === undefined) return 0;
     const entries = segment.entries;
     const tag = computeTag(segment, keyHash);
-    let at = computeHome(tag, segment.capacity) << 1;
-    for (;;) {
+    for (let at = findPosition(segment, tag) << 1; ; at += 2) {
+      this.#position = at >>> 1;
       const reference = entries[at + 1]!;
-      const entryTag = entries[at]!;
-      if (reference === 0 || entryTag > tag) break;
-      if (entryTag === tag) {
-        const order = this.#records.compare(reference, keyHash, key);
-        if (order === 0) {
-          this.#position = at >>> 1;
-          return reference;
-        }
-        if (order > 0) break;
-      }
-      at += 2;
+      if (reference === 0 || entries[at] !== tag) return 0;
+      const order = this.#records.compare(reference, keyHash, key);
+      if (order >= 0) return order === 0 ? reference : 0;
     }
-    this.#position = at >>> 1;
-    return 0;
   }
 
   /** Puts another reference into the entry that `seek` found. */

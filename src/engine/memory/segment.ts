@@ -25,6 +25,8 @@ export const MIN_CAPACITY = 10;
 const FULL_CAPACITY = 2560;
 /** Greatest load of a new layout, so that a segment does not grow again at once. */
 const LAYOUT_LOAD = 0.64;
+/** With uniform hashes nearly all searches end within this many positions, which fill one cache line. */
+const LINEAR_PROBES = 8;
 /** Memory counted for each segment beside its entries: the JavaScript objects. */
 const SEGMENT_OBJECT_BYTES = 400;
 
@@ -59,6 +61,32 @@ export function computeTag(segment: Segment, keyHash: number): number {
 /** The home position of a tag in a segment with this capacity. */
 export function computeHome(tag: number, capacity: number): number {
   return (tag * capacity * HOME_SCALE) >>> 0;
+}
+
+/**
+ * Returns the first position from the tag's home on that is empty, or has this tag or a higher one. Keys that arrive in hash order,
+ * as in a restore or a snapshot, form one run as long as their number, so the search takes doubling steps and then bisects.
+ */
+export function findPosition({ entries, capacity }: Segment, tag: number): number {
+  let low = computeHome(tag, capacity);
+  for (const end = low + LINEAR_PROBES; low < end; low++) if (!hasLowerTag(entries, low, tag)) return low;
+  const last = (entries.length >>> 1) - 1;
+  let high = low;
+  for (let step = LINEAR_PROBES; hasLowerTag(entries, high, tag); step *= 2) {
+    low = high + 1;
+    high = Math.min(high + step, last);
+  }
+  // An entry behind a gap has its home behind that gap, and so a higher tag. The lower tags are therefore contiguous.
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if (hasLowerTag(entries, middle, tag)) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}
+
+function hasLowerTag(entries: Uint32Array, position: number, tag: number): boolean {
+  return entries[position * 2]! < tag && entries[position * 2 + 1] !== 0;
 }
 
 /** The segments of one root range: a directory of 2^(ROOT_DEPTH - shift) entries. */
