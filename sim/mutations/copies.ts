@@ -1,11 +1,15 @@
-/** Planted bugs that give up a copy too early. The random faults of `--snapshots` find them, without a scenario. */
+/** Planted bugs that give up a copy too early. The random faults of `--snapshots` find most of them. */
 import { ImportWait } from '../../src/replication/log/migration/import-wait.js';
 import { SlotExporter } from '../../src/replication/log/migration/slot-exporter.js';
 import { ReplicaState } from '../../src/replication/log/replica/replica-state.js';
 import { SnapshotEntries } from '../../src/replication/log/transfer/snapshot-entries.js';
 import { SpoolDirectory } from '../../src/replication/log/transfer/spool-directory.js';
+import { CopyTotals } from '../../src/store/machine/copy-totals.js';
+import { GroupCopy } from '../../src/store/machine/record-copies.js';
 import { SHARD_WITH_SNAPSHOTS, WITH_SNAPSHOTS } from '../draws/snapshots.js';
 import { patchGetter, patchMethod, undoAll } from '../patch.js';
+import { stallBackupPastSnapshot } from '../scenarios/stalled-backup.js';
+import { IDLE } from './focus.js';
 import type { Mutation } from './mutation.js';
 
 const SHARD = { nodes: 2, focus: SHARD_WITH_SNAPSHOTS };
@@ -81,5 +85,18 @@ export const COPY_MUTATIONS: readonly Mutation[] = [
     checker: 'whole copies',
     ...RAFT_GROUPS,
     apply: forgetAtOnce,
+  },
+  {
+    name: 'backup-is-not-verified',
+    sentence: 'A backup ends as whole although a snapshot has removed the keys that it had yet to read.',
+    checker: 'backups',
+    nodes: 4,
+    focus: { ...IDLE, keysTogether: true, limits: { retainedLogEntries: 0 }, checkpointIntervalMs: 300 },
+    scenario: stallBackupPastSnapshot,
+    apply: () =>
+      undoAll([
+        patchMethod(CopyTotals.prototype, 'findMismatch', () => () => undefined),
+        patchMethod(GroupCopy.prototype, 'replacing', () => () => {}),
+      ]),
   },
 ];

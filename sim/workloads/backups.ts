@@ -24,6 +24,9 @@ const MAX_WRITES = 40;
 const BUDGET_BYTES = 48 * 1024;
 const PAUSE_MS = 1500;
 const BACKUP_TIMEOUT_MS = 15_000;
+/** This share of the backups is read slowly, so that snapshots and migrations fall between the cut and the scan. */
+const SLOW_READER_RATE = 0.5;
+const MAX_STALL_MS = 4000;
 
 export interface BackupOptions extends Pick<SizeOptions, 'connections' | 'history' | 'hasCollections'> {
   readonly cluster: SimulatedCluster;
@@ -39,10 +42,14 @@ interface Backup {
   readonly startedMs: number;
 }
 
+function drawStallMs({ random }: SimulatedClient): number {
+  return random.chance(SLOW_READER_RATE) ? random.between(0, MAX_STALL_MS) : 0;
+}
+
 export class BackupWorkload implements Workload {
   readonly name = 'backups';
   operations = 0;
-  readonly counters = { backups: 0, checkedRestores: 0 };
+  readonly counters = { backups: 0, stalledBackups: 0, checkedRestores: 0 };
   readonly #options: BackupOptions;
   readonly #items: SizeWorkload;
   readonly #targets: string[];
@@ -58,20 +65,22 @@ export class BackupWorkload implements Workload {
     const pause = (): void => client.later(client.random.between(0, 2 * PAUSE_MS), done);
     if (isWrite) this.#items.write(client, done);
     else
-      this.#backUp(client, (backup) => {
+      this.#backUp(client, drawStallMs(client), (backup) => {
         if (backup === undefined || this.#targets.length === 1) pause();
         else this.#restore(client, backup, this.#targets.shift()!, pause);
       });
   }
 
-  #backUp(client: SimulatedClient, done: (backup: Backup | undefined) => void): void {
+  #backUp(client: SimulatedClient, stallMs: number, done: (backup: Backup | undefined) => void): void {
     const { cluster, bucket } = this.#options;
     const startedMs = client.nowMs;
     const chunks: BackupChunk[] = [];
     const download = async (server: NodeServer): Promise<void> => {
       try {
-        for await (const chunk of readBackup(server.admin.backups.make({ buckets: [bucket] })))
+        for await (const chunk of readBackup(server.admin.backups.make({ buckets: [bucket] }))) {
           chunks.push(chunk);
+          if (chunk.kind === 'head' && stallMs > 0) await this.#stall(server, stallMs);
+        }
       } catch (error) {
         this.#noteFailure(client, error);
         throw error;
@@ -86,6 +95,18 @@ export class BackupWorkload implements Workload {
       },
       BACKUP_TIMEOUT_MS,
     );
+  }
+
+  /** Never resolves if the node ends meanwhile, because its backup ends with it. */
+  #stall(server: NodeServer, forMs: number): Promise<void> {
+    const { cluster } = this.#options;
+    this.counters.stalledBackups++;
+    return new Promise((resolve) => {
+      cluster.later(forMs, () => {
+        const node = cluster.running().find((candidate) => candidate.server === server);
+        if (node !== undefined) cluster.within(node.id, resolve);
+      });
+    });
   }
 
   #restore(
@@ -131,7 +152,7 @@ export class BackupWorkload implements Workload {
     if (this.operations === 0) return [];
     return [
       (client, done) =>
-        this.#backUp(client, (backup) => {
+        this.#backUp(client, 0, (backup) => {
           if (backup === undefined) done(false);
           else this.#restore(client, backup, this.#targets[0]!, done);
         }),

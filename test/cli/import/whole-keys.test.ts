@@ -2,13 +2,15 @@
 import { afterEach, expect, test, vi } from 'vitest';
 import { LIMITS } from '../../../src/base/limits.js';
 import { computeSlot } from '../../../src/base/slots.js';
-import { Connection } from '../../../src/cli/redis/connection.js';
+import { Connection, withConnections } from '../../../src/cli/redis/connection.js';
+import { KeyWriter } from '../../../src/cli/redis/key-writer.js';
 import { isStagingKey, toStagingKey } from '../../../src/cli/redis/staging-keys.js';
 import { requireTools } from '../../support/tools.js';
-import { call, callAll } from '../redis-contents.js';
+import { call, callAll, YEAR_2100_MS } from '../redis-contents.js';
 import {
   client,
   command,
+  DEADLINE_MS,
   environment,
   expectError,
   expectSameContents,
@@ -118,4 +120,28 @@ test.each(['rename', 'multi'])('a user without %s writes in place, with a warnin
   const url = environment.QUOIN_URL!.replace('//', '//mover:secret@');
   expect((await succeed('import', source, '--url', url)).err).toContain('may see a part');
   await expectSameContents();
+});
+
+test.each([
+  [YEAR_2100_MS, COUNT, -1],
+  [1000, 0, -2],
+])('a large hash whose fields all expire at %i replaces the old value', async (expiresAtMs, length, ttl) => {
+  await call(client, 'HSET hash old 1');
+  const fields = NAMES.map((name) => ({ field: Buffer.from(name), value: Buffer.from('v'), expiresAtMs }));
+  const seed = {
+    host: '127.0.0.1',
+    port: Number(new URL(environment.QUOIN_URL!).port),
+    username: '',
+    password: '',
+  };
+  await withConnections(DEADLINE_MS, async (connections) => {
+    const connection = connections.open({ seeds: [seed], isQuoin: true });
+    const writer = new KeyWriter(connection, { mayReplaceAtomically: async () => true });
+    await writer.write('default', {
+      key: Buffer.from('hash'),
+      expiresAtMs: 0,
+      value: { type: 'hash', fields },
+    });
+  });
+  expect([await call(client, 'HLEN hash'), await call(client, 'TTL hash')]).toEqual([length, ttl]);
 });
