@@ -8,6 +8,7 @@ import { MemoryGuard } from '../../src/base/memory/guard.js';
 import { collectGarbage } from '../../src/base/memory/heap.js';
 import { WeakSlot } from '../../src/base/memory/weak-slot.js';
 import { parseConfiguration } from '../../src/config/index.js';
+import { OWN_CGROUP } from '../../src/env/real/cgroup.js';
 import { computeDefaultBudget, computeEmbeddedBudget, computeOwnBudget } from '../../src/env/real/memory.js';
 import { ChangeHistory } from '../../src/store/feed/change-history.js';
 import { FakeMemory } from '../support/fakes/fake-memory.js';
@@ -24,7 +25,7 @@ describe('limits.memory', () => {
   });
 
   test("divides the container's limit by default, and leaves most of it to an application", () => {
-    const limit = vi.spyOn(process, 'constrainedMemory').mockReturnValue(1536 * MIB);
+    const limit = vi.spyOn(OWN_CGROUP, 'readLimit').mockReturnValue(1536 * MIB);
     onTestFinished(() => limit.mockRestore());
     expect([1, 3, 100].map((count) => computeDefaultBudget(count) / MIB)).toEqual([1536, 512, 256]);
     expect(computeEmbeddedBudget()).toBe(384 * MIB);

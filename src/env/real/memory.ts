@@ -1,10 +1,12 @@
 /** The memory of the real machine: the default of `limits.memory`, and the measurements of the guard (`base/memory/guard.ts`). */
+
 import { readFileSync } from 'node:fs';
 import { totalmem } from 'node:os';
 import { getHeapStatistics } from 'node:v8';
 import { LIMITS } from '../../base/limits.js';
 import type { MemoryProbe, MemoryUse } from '../../base/memory/guard.js';
 import { collectGarbage, USABLE_HEAP_BYTES } from '../../base/memory/heap.js';
+import { OWN_CGROUP } from './cgroup.js';
 
 const MIB = 1024 * 1024;
 /** The application needs the rest. */
@@ -12,9 +14,8 @@ const EMBEDDED_SHARE = 1 / 4;
 const UNTUNED_SHARE = 3 / 4;
 const MAX_EMBEDDED_BYTES = 1024 * MIB;
 
-/** Node.js reads the limit of cgroup v1 or v2. Without one it reports nothing, 0 or a huge number, depending on its version. */
 function readMachineBytes(): number {
-  return Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY);
+  return Math.min(totalmem(), OWN_CGROUP.readLimit());
 }
 
 /** Returns the memory of this process without mapped files, or 0 where the system does not tell. */
