@@ -134,7 +134,7 @@ export interface Demand {
   readonly maxCount: number;
   /** The arguments of the same command for this key alone. */
   readonly args: readonly Buffer[];
-  /** Number of elements that the command could get now. Throws `Refusal` when the key has another type. */
+  /** Number of elements that the command could get now. Throws `CommandRejection` when the key has another type. */
   countAvailable(keyspace: KeySpace): number;
 }
 

@@ -20,7 +20,7 @@ export type DeadKeyVisitor = (keyHash: number) => boolean;
 
 /** One bucket's keys from a command's point of view: expired keys are absent. The state machine assigns versions. */
 export interface KeySpace extends Undoable {
-  /** The live record of a string, or undefined. Throws `Refusal` when the key has a collection. */
+  /** The live record of a string, or undefined. Throws `CommandRejection` when the key has a collection. */
   get(key: Buffer): EngineRecord | undefined;
   /** The live record of any type, with its value as it is stored (`types/collections/stored-value.ts`), or undefined. */
   find(key: Buffer): EngineRecord | undefined;

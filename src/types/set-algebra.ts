@@ -3,7 +3,7 @@
 import type { KeySpace } from '../keyspace/key-space.js';
 import { MemberSet } from './member-set.js';
 
-/** Throws `Refusal` when any of the keys has another type. */
+/** Throws `CommandRejection` when any of the keys has another type. */
 function findSets(keyspace: KeySpace, keys: readonly Buffer[]): (MemberSet | undefined)[] {
   return keys.map((key) => MemberSet.find(keyspace, key));
 }

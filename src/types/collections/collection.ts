@@ -56,7 +56,7 @@ export function checkNameLengths(members: readonly Buffer[]): ErrorReply | undef
   return members.some(({ length }) => length > LIMITS.maxKeyBytes) ? NAME_TOO_LONG.reply : undefined;
 }
 
-/** Returns undefined if the key does not exist. Throws `Refusal` if it holds a value of another type. */
+/** Returns undefined if the key does not exist. Throws `CommandRejection` if it holds a value of another type. */
 export function findCollection(
   keyspace: KeySpace,
   key: Buffer,

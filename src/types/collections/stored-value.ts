@@ -169,7 +169,7 @@ export function encodeString(value: Buffer): Buffer {
     : value;
 }
 
-/** Decodes a stored string. Throws `Refusal` if the value is a collection. For a string that may be chunked, see `readString`. */
+/** Decodes a stored string. Throws `CommandRejection` if the value is a collection. For a string that may be chunked, see `readString`. */
 export function decodeString(stored: Buffer): Buffer {
   if (!isMarked(stored)) return stored;
   if (getStoredType(stored) !== 'string') throw WRONG_TYPE;

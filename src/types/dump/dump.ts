@@ -61,7 +61,7 @@ export function encodeDump(value: DumpedValue, version?: number): Buffer {
   return writer.take();
 }
 
-/** Returns the value, or the error that RESTORE replies. Throws `Refusal` for a stream that is too large. */
+/** Returns the value, or the error that RESTORE replies. Throws `CommandRejection` for a stream that is too large. */
 export function decodeDump(dump: Buffer, level = FULL_DUMPS_LEVEL): DumpedValue | ErrorReply {
   if (dump.length < FOOTER_BYTES) return WRONG_FOOTER;
   const isStrict = level >= FULL_DUMPS_LEVEL;

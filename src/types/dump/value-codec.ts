@@ -94,7 +94,7 @@ export function isKnownVersion(version: number): boolean {
 
 /**
  * Reads the value that follows the byte `rdbType`, and leaves the reader at its end. `version` is the RDB version of the dump or file.
- * The value's buffers may be views of the reader's bytes. Throws `DecodeError`, or `Refusal` for a stream that is too large.
+ * The value's buffers may be views of the reader's bytes. Throws `DecodeError`, or `CommandRejection` for a stream that is too large.
  */
 export function readDumpedValue(reader: DumpReader, rdbType: number, version: number): DumpedValue {
   const value = readUnchecked(reader, rdbType, version);
