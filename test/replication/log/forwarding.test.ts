@@ -211,6 +211,22 @@ describe('a forwarded request', () => {
     );
   });
 
+  test.each([5, 300_000])('gets the position of a reply of %i bytes from level 4 on', (sizeBytes) => {
+    const fixture = new Fixture();
+    const position = { logNumber: 1, term: 2, index: 3, offset: 4 };
+    const [before, after] = [3, 4].map((level) => {
+      fixture.hub.onLevelRaise(level);
+      new RemoteRequest(shared(fixture.hub), 'n2', 1, encode(REQUEST)).respond(
+        Buffer.alloc(sizeBytes),
+        position,
+      );
+      return fixture.replies().at(-1)!;
+    });
+    expect(decodeForwardedReply(before!, BOOT)?.position).toBeUndefined();
+    expect(decodeForwardedReply(after!, BOOT)?.position).toEqual(position);
+    expect(after!.toString('hex', 0, 16)).toContain('0a01020304');
+  });
+
   test('and its replies are pinned to their bytes', () => {
     const golden = readFileSync(new URL('./golden/forwarding-1.hex', import.meta.url), 'utf8');
     const fixture = new Fixture();
