@@ -11,7 +11,7 @@ export interface ReadPosition {
 }
 
 /** Returns whether `position` is certain to show all that `other` shows. An undefined position is unknown. */
-export function hasReached(position: ReadPosition | undefined, other: ReadPosition | undefined): boolean {
+export function isAtOrAfter(position: ReadPosition | undefined, other: ReadPosition | undefined): boolean {
   if (position === undefined || other === undefined) return false;
   if (position.logNumber !== other.logNumber || position.term !== other.term) return false;
   return position.index === other.index ? position.offset >= other.offset : position.index > other.index;

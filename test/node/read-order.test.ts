@@ -84,6 +84,17 @@ test('a pipeline takes three round trips, although its reads overtake each other
   expect([rounds, replies.includes(null)]).toEqual([3, false]);
 });
 
+test('a reply that arrives in order is still compared with the completed reads before it', () => {
+  const { sent, replies, read, endIteration } = createClient();
+  for (const key of 'aba') read([key]);
+  const [first, second, third] = sent.splice(0);
+  first!.completion.complete(2, at(2));
+  third!.completion.complete(1, at(1));
+  second!.completion.complete(2, at(2));
+  endIteration();
+  expect([replies, sent.length]).toEqual([[2, 2, null], 1]);
+});
+
 test('a read that would run again fails when the node stops', () => {
   const { order, sent, replies, read, endIteration } = createClient();
   read(['a']);

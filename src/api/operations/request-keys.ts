@@ -4,7 +4,7 @@
  * Keys are hashed only when that is asked, so a connection that only reads or only writes hashes none. Two keys with the same
  * hash count as one, and so do equal keys of different buckets: the answer errs only towards an overlap.
  */
-import { ALL_KEYS, hashKeys } from '../../node/routing/key-hashes.js';
+import { ANY_KEY_HASH, hashKeys } from '../../node/routing/key-hashes.js';
 import type { Request } from '../../replication/request.js';
 
 export class RequestKeys {
@@ -35,7 +35,9 @@ export class RequestKeys {
       this.#count(hashes, 1);
     }
     const counts = this.#countByHash;
-    return counts.has(ALL_KEYS) || hashKeys(request).some((hash) => hash === ALL_KEYS || counts.has(hash));
+    return (
+      counts.has(ANY_KEY_HASH) || hashKeys(request).some((hash) => hash === ANY_KEY_HASH || counts.has(hash))
+    );
   }
 
   #count(hashes: readonly number[], change: 1 | -1): void {

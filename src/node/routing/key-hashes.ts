@@ -9,16 +9,17 @@ import type { Request } from '../../replication/request.js';
 /** A request with more keys counts as touching all, which bounds the cost of checking it again and again. */
 const MAX_HASHED_KEYS = 1024;
 /** No key has this hash. */
-export const ALL_KEYS = 2 ** 32;
+export const ANY_KEY_HASH = 2 ** 32;
 
-/** Returns only `ALL_KEYS` for a request that may touch any key. */
+/** Returns only `ANY_KEY_HASH` for a request that may touch any key. */
 export function hashKeys({ definition, args }: Request): readonly number[] {
   // Transactions and scripts name only the key that routes them.
-  if (definition === quoinExec || definition === quoinEval || definition === quoinEvalRo) return [ALL_KEYS];
-  if (definition.scope !== 'keys' || definition.readsAnyKey?.(args) !== undefined) return [ALL_KEYS];
+  if (definition === quoinExec || definition === quoinEval || definition === quoinEvalRo)
+    return [ANY_KEY_HASH];
+  if (definition.scope !== 'keys' || definition.readsAnyKey?.(args) !== undefined) return [ANY_KEY_HASH];
   const shape = resolveKeyShape(definition, args);
   const count = keyCount(shape, args.length);
-  if (count > MAX_HASHED_KEYS) return [ALL_KEYS];
+  if (count > MAX_HASHED_KEYS) return [ANY_KEY_HASH];
   const hashes: number[] = [];
   for (let n = 0; n < count; n++) hashes.push(hash32(args[keyIndex(shape, n)]!) | 0);
   return hashes;

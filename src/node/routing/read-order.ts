@@ -21,30 +21,76 @@ import { getReplication } from '../../keyspace/replication-kinds/index.js';
 import { ErrorReply, type Reply } from '../../keyspace/reply.js';
 import { estimateReplyBytes } from '../../keyspace/reply-size.js';
 import type { BucketDescription, RequestId } from '../../keyspace/types.js';
-import { hasReached, type ReadPosition } from '../../replication/read-position.js';
+import { isAtOrAfter, type ReadPosition } from '../../replication/read-position.js';
 import type { Completion, ReadConsistency, Request, RequestClient } from '../../replication/request.js';
 import { STOPPING } from './chunked-write.js';
-import { ALL_KEYS, hashKeys } from './key-hashes.js';
+import { ANY_KEY_HASH, hashKeys } from './key-hashes.js';
 
 /** This repeat takes the log, where reads keep their order. Otherwise each read that always needs the log would cost a round. */
 const LOGGED_REPEAT = 2;
 /** No reply reaches this position. */
 const UNREACHABLE: ReadPosition = { logNumber: -1, term: 0, index: 0, offset: 0 };
 
-/** The open reads of one client in one bucket. */
+const NO_KEYS: readonly number[] = [];
+
+/**
+ * The open reads of one client in one bucket. The replies of one log nearly always come in order, so reads only form a queue until
+ * one does not. Then they are indexed by their keys, until all are complete.
+ */
 class OpenReads {
+  #head: TrackedRead | undefined;
+  #tail: TrackedRead | undefined;
   readonly #lastByKey = new Map<number, TrackedRead>();
   /** The last read that may touch any key. The reads in `#lastByKey` are later. */
   #lastOfAll: TrackedRead | undefined;
   /** The size of the replies that wait for earlier ones. */
   heldBytes = 0;
 
+  get #isIndexed(): boolean {
+    return this.#lastByKey.size > 0 || this.#lastOfAll !== undefined;
+  }
+
   get isEmpty(): boolean {
-    return this.#lastByKey.size === 0 && this.#lastOfAll === undefined;
+    return this.#head === undefined && !this.#isIndexed;
   }
 
   add(read: TrackedRead): void {
-    if (read.keys[0] === ALL_KEYS) {
+    if (!getKeyMapping(read.bucket).areTogether) this.#index(read, [read.slot]);
+    else if (this.#isIndexed) this.#index(read, hashKeys(read));
+    else {
+      if (this.#tail === undefined) this.#head = read;
+      else this.#tail.next = read;
+      this.#tail = read;
+    }
+  }
+
+  /** Removes an answered read from the queue if it is in order. Otherwise indexes the queue, and returns false. */
+  dequeue(read: TrackedRead): boolean {
+    if (read === this.#head && read.position !== undefined && !read.isBehind) {
+      read.next?.raiseFloor(read.position);
+      this.#shift();
+      return true;
+    }
+    const floor = this.#head?.floor;
+    for (let queued = this.#shift(); queued !== undefined; queued = this.#shift()) {
+      queued.raiseFloor(floor);
+      this.#index(queued, hashKeys(queued));
+    }
+    return false;
+  }
+
+  #shift(): TrackedRead | undefined {
+    const read = this.#head;
+    if (read === undefined) return undefined;
+    this.#head = read.next;
+    if (read.next === undefined) this.#tail = undefined;
+    read.next = undefined;
+    return read;
+  }
+
+  #index(read: TrackedRead, keys: readonly number[]): void {
+    read.keys = keys;
+    if (read.keys[0] === ANY_KEY_HASH) {
       read.follow(this.#lastOfAll);
       for (const earlier of this.#lastByKey.values()) read.follow(earlier);
       this.#lastByKey.clear();
@@ -79,8 +125,9 @@ class TrackedRead implements Request, Completion {
   readonly open: OpenReads;
   readonly slot: number;
   readonly sequence: number;
-  /** The hashes of the keys. In a spread bucket the slot stands for them. */
-  readonly keys: readonly number[];
+  /** The hashes of the keys, once the read is indexed. In a spread bucket the slot stands for them. */
+  keys = NO_KEYS;
+  next: TrackedRead | undefined;
   readonly #order: ReadOrder;
   /** The number of open reads that this one follows directly. */
   earlierCount = 0;
@@ -107,7 +154,6 @@ class TrackedRead implements Request, Completion {
     this.open = open;
     this.slot = slot;
     this.sequence = sequence;
-    this.keys = getKeyMapping(request.bucket).areTogether ? hashKeys(request) : [slot];
     this.#order = order;
   }
 
@@ -117,7 +163,7 @@ class TrackedRead implements Request, Completion {
   }
 
   get isBehind(): boolean {
-    return this.floor !== undefined && !this.hasFailed && !hasReached(this.position, this.floor);
+    return this.floor !== undefined && !this.hasFailed && !isAtOrAfter(this.position, this.floor);
   }
 
   /** The position that later reads must reach. A failed read passes on its own floor, unless a repeat has reset that. */
@@ -133,8 +179,8 @@ class TrackedRead implements Request, Completion {
   }
 
   raiseFloor(floor: ReadPosition | undefined): void {
-    if (floor === undefined || hasReached(this.floor, floor)) return;
-    this.floor = this.floor === undefined || hasReached(floor, this.floor) ? floor : UNREACHABLE;
+    if (floor === undefined || isAtOrAfter(this.floor, floor)) return;
+    this.floor = this.floor === undefined || isAtOrAfter(floor, this.floor) ? floor : UNREACHABLE;
   }
 
   /** Returns the request for another attempt. Replies to earlier attempts are ignored from now on. */
@@ -158,10 +204,12 @@ class TrackedRead implements Request, Completion {
     invariant(this.reply === undefined, 'each attempt of a read has one reply');
     this.reply = reply;
     this.position = position;
-    if (this.earlierCount === 0) {
-      this.#order.settle(this);
-      return;
-    }
+    if (this.open.dequeue(this)) this.original.complete(this.takeReply());
+    else if (this.earlierCount === 0) this.#order.settle(this);
+    else this.#hold(reply);
+  }
+
+  #hold(reply: Reply): void {
     const sizeBytes = estimateReplyBytes(reply);
     if (this.hasFailed || this.open.heldBytes + sizeBytes <= LIMITS.maxConnectionHeldBytes) {
       this.heldBytes = sizeBytes;
