@@ -8,6 +8,7 @@ import { computeSlot } from '../../../src/base/slots.js';
 import { defaultConfiguration } from '../../../src/config/types.js';
 import type { Node } from '../../../src/node/node.js';
 import { BusyNotices } from '../../../src/replication/busy-notices.js';
+import { SilentSenders } from '../../../src/replication/log/routing/silent-senders.js';
 import { DEFAULT_BUCKET, type StartOptions } from '../../support/nodes/nodes.js';
 import type { RespSocket } from '../../support/resp-socket.js';
 import { openSimulatedCluster } from './simulated-cluster.js';
@@ -124,11 +125,14 @@ test('after announced work only the writes of connections that have ended are dr
   const { world, follower, connect, settle, hang, write, expectDropped } = await open();
   const [gone, waiting] = [await connect(follower), await connect(follower, 'SET other 1')];
   await hang(follower, LONG_MS);
+  // With a notice, the node knows why it has stalled, and the leader does not take that for a silence.
   const notice = vi.spyOn(BusyNotices.prototype, 'isBusy').mockReturnValue(true);
-  onTestFinished(() => notice.mockRestore());
+  follower.status.lateWrites.checkClock();
+  notice.mockRestore();
+  const admission = vi.spyOn(SilentSenders.prototype, 'admitsWrite').mockReturnValue(true);
+  onTestFinished(() => admission.mockRestore());
   gone.socket.end('SET k old\r\n');
   await write(waiting, 'SET other 2');
-  notice.mockRestore();
   expect(await settle(waiting.next())).toBe('OK');
   await expectDropped(gone);
 

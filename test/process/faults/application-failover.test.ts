@@ -14,7 +14,6 @@ requireTools(
   'iproute2',
   'namespaces',
   'nftables',
-  'redis-packages',
   'python3-redis',
   'redis-cli',
   'redis-packages',
