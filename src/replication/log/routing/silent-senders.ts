@@ -3,7 +3,7 @@
  * elsewhere. So the first write to each log after a peer's silence is rejected, and `ForwardGate` rejects those behind it. The peer
  * sends again what a client still waits for.
  *
- * Invariant: neither a stall of this node nor announced work of the peer counts as silence, so long work cannot starve a write.
+ * Invariant: neither a stall of this node nor announced work of the peer counts as silence, so such work cannot starve a write.
  */
 import type { PeerHub } from '../../../peers/peer-hub.js';
 import type { NodeId } from '../../../protocol/log-core.js';
