@@ -1,10 +1,10 @@
 /** Planted bugs in the notices of long work. */
-import { BusyNotices } from '../../src/replication/busy-notices.js';
-import { patchMethod } from '../patch.js';
-import { COUNTER_KEYS } from '../workloads/counters.js';
-import { IDLE } from './focus.js';
-import type { Mutation } from './mutation.js';
-import { findLeader, wait } from './scenarios.js';
+import { BusyNotices } from '../../../src/replication/busy-notices.js';
+import { patchMethod } from '../../patch.js';
+import { COUNTER_KEYS } from '../../workloads/counters.js';
+import { IDLE } from '../focus.js';
+import type { Mutation } from '../mutation.js';
+import { findLeader, wait } from '../scenarios.js';
 
 /** The leader steps down within this time. */
 const STALL_MS = 4000;

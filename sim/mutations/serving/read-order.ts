@@ -1,9 +1,9 @@
 /** Planted bugs in the order of a connection's reads. */
-import { ReadOrder } from '../../src/node/routing/read-order.js';
-import { patchMethod } from '../patch.js';
-import { IDLE } from './focus.js';
-import type { Mutation } from './mutation.js';
-import { runFor } from './scenarios.js';
+import { ReadOrder } from '../../../src/node/routing/read-order.js';
+import { patchMethod } from '../../patch.js';
+import { IDLE } from '../focus.js';
+import type { Mutation } from '../mutation.js';
+import { runFor } from '../scenarios.js';
 
 export const READ_ORDER_MUTATIONS: readonly Mutation[] = [
   {
