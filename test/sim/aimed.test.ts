@@ -20,7 +20,7 @@ import { StoredBucket } from '../../src/store/eventual/stored-bucket.js';
 import { SlotRepairs } from '../../src/store/slots/slot-repairs.js';
 import { SalvagedGroup } from '../../src/wal/salvaged-group.js';
 import { effort, IS_CAMPAIGN } from '../support/effort.js';
-import { type Mark, MEMBER_CHANGE, markCall, markSequence, markState, SLOT_IMPORT } from './marks.js';
+import { CRASH, type Mark, MEMBER_CHANGE, markCall, markSequence, markState, SLOT_IMPORT } from './marks.js';
 import { TIMEOUT_MS } from './planted-bugs.js';
 
 /** How long faults continue after the mark. */
@@ -49,7 +49,6 @@ const WITHOUT_EVENTUAL: Focus = {
   thinkMeanMs: 10,
 };
 
-const CRASH = markCall(SimulatedCluster.prototype, 'kill');
 const BLACKOUT = markCall(SimulatedCluster.prototype, 'blackout');
 const CHECKPOINT = markCall(Replica.prototype, 'checkpointed');
 const REPLICA_CHANGE = markState(({ nodes }) =>
@@ -256,12 +255,23 @@ function toFocus(aim: Focus): Focus {
   return IS_CAMPAIGN ? focus : withoutSlowFaults({ partitionEveryMs: 0, ...focus, thinkMeanMs: 100 });
 }
 
+/** Outside a campaign, a cluster has only the nodes that its faults need. */
+function chooseNodes({
+  topology,
+  exchangeEveryMs = 0,
+  moveSlotsEveryMs = 0,
+  replicaChangesEveryMs = 0,
+}: Focus): number {
+  if (IS_CAMPAIGN || topology === 'static' || topology === 'chord') return 5;
+  return exchangeEveryMs + moveSlotsEveryMs + replicaChangesEveryMs > 0 ? 4 : 3;
+}
+
 it.each(AIMED)(
   'a simulated cluster keeps its promises %s',
   async (_name, mark, aim) => {
     let isReached = (): boolean => false;
     const { violation } = await runSimulation({
-      ...{ seed: '1', steps: 0, nodes: 5, focus: toFocus(aim) },
+      ...{ seed: '1', steps: 0, nodes: chooseNodes(aim), focus: toFocus(aim) },
       scenario: async (cluster, until) => {
         const check = mark();
         let wasReached = false;

@@ -1,9 +1,8 @@
 /** The keys of the bucket that most workloads use live together, while their slot moves, is lost on nodes, and these crash. */
-import { expect, it } from 'vitest';
-import { runSimulation } from '../../sim/run.js';
+import { it } from 'vitest';
 import type { Focus } from '../../sim/swarm.js';
-import { variants } from '../support/effort.js';
-import { runPast, SLOT_IMPORT } from './marks.js';
+import { effort, variants } from '../support/effort.js';
+import { expectPromisesKept } from './feature-runs.js';
 import { TIMEOUT_MS } from './planted-bugs.js';
 
 const KEYS_TOGETHER: Focus = {
@@ -25,15 +24,7 @@ const KEYS_TOGETHER: Focus = {
 it.each(variants(['raft', 'mencius', 'primary'] as const))(
   'a %s bucket whose keys live together keeps its promises',
   async (replication) => {
-    const focus = { ...KEYS_TOGETHER, replication };
-    const result = await runSimulation({
-      seed: '2',
-      steps: 0,
-      nodes: 4,
-      focus,
-      scenario: runPast(SLOT_IMPORT, 500),
-    });
-    expect(result.violation).toBeUndefined();
+    await expectPromisesKept({ ...KEYS_TOGETHER, replication });
   },
-  TIMEOUT_MS,
+  effort(TIMEOUT_MS),
 );

@@ -3,16 +3,19 @@ import { describe, expect, it } from 'vitest';
 import { LOG_REPLICA_MUTATIONS, LOG_REPLICAS } from '../../sim/mutations/log-replicas.js';
 import { runSimulation } from '../../sim/run.js';
 import type { Focus } from '../../sim/swarm.js';
+import { variants } from '../support/effort.js';
 import { describeCatching, TIMEOUT_MS } from './planted-bugs.js';
 
 const run = (seed: string, focus: Focus) =>
   runSimulation({ seed, steps: 12_000, nodes: 3, focus: { ...focus, logNodes: 1 } });
 
 describe('two data nodes and a log replica', () => {
-  it.each([
-    ['when any of them dies or loses its disk', '2', LOG_REPLICAS],
-    ['whatever happens', '3', {}],
-  ])(
+  it.each(
+    variants<[string, string, Focus]>([
+      ['when any of them dies or loses its disk', '2', LOG_REPLICAS],
+      ['whatever happens', '3', {}],
+    ]),
+  )(
     'keep their promises %s (seed %s)',
     async (_what, seed, focus) => {
       expect((await run(seed, focus)).violation).toBeUndefined();

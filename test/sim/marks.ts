@@ -1,6 +1,6 @@
 /** A mark says which state or branch a run must reach. Without one, a run whose fault never occurs would pass. */
 import { onTestFinished } from 'vitest';
-import type { SimulatedCluster } from '../../sim/cluster.js';
+import { SimulatedCluster } from '../../sim/cluster.js';
 import { reach, wait } from '../../sim/mutations/scenarios.js';
 import { patchHidden } from '../../sim/patch.js';
 import type { Scenario } from '../../sim/scenario.js';
@@ -42,6 +42,17 @@ export function markSequence(...marks: readonly Mark[]): Mark {
   };
 }
 
+/** The marks must all be reached, in any order. */
+export function markAll(...marks: readonly Mark[]): Mark {
+  return () => {
+    let remaining = marks.map((mark) => mark());
+    return (cluster) => {
+      remaining = remaining.filter((isReached) => !isReached(cluster));
+      return remaining.length === 0;
+    };
+  };
+}
+
 /** Lets the faults of a run continue until the mark, and then for `furtherMs`. */
 export function runPast(mark: Mark, furtherMs: number): Scenario {
   return async (cluster, until) => {
@@ -51,5 +62,6 @@ export function runPast(mark: Mark, furtherMs: number): Scenario {
   };
 }
 
+export const CRASH = markCall(SimulatedCluster.prototype, 'kill');
 export const MEMBER_CHANGE = markCall(MembershipChanger.prototype, 'computeOutgoing');
 export const SLOT_IMPORT = markCall(ChangeFeed.prototype, 'slotsImported');

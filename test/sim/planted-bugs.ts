@@ -1,12 +1,14 @@
 /**
  * Tests that the simulator finds planted bugs, each with the checker that it names. The run that has found one is repeated without
- * it, and must pass. A campaign seeks all of them, and `npm run test:full` those that short runs find from the first seed on.
+ * it, and must pass. A campaign seeks all of them, and `npm run test:full` those that have a scripted run or a narrow focus.
+ * The first seed nearly always finds these. Any change of the code shifts the timing of a seed, so further ones are tried if it does not.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { describe, expect, it } from 'vitest';
 import type { Mutation } from '../../sim/mutations/mutation.js';
 import { type RunOptions, runSimulation } from '../../sim/run.js';
 import { IS_CAMPAIGN } from '../support/effort.js';
+import { SCRIPTED_RUNS } from './scripted-runs.js';
 
 /** Most bugs show in short runs. */
 const STEPS = 8000;
@@ -24,6 +26,12 @@ const passedControls: RunOptions[] = [];
 
 function isSought({ firstSeed, steps }: Mutation): boolean {
   return IS_CAMPAIGN || (firstSeed === undefined && steps === undefined);
+}
+
+function withScriptedRun(mutation: Mutation): Mutation {
+  const { name, sentence, checker } = mutation;
+  const run = IS_CAMPAIGN ? undefined : SCRIPTED_RUNS[name];
+  return run === undefined ? mutation : { name, sentence, checker, apply: () => mutation.apply(), ...run };
 }
 
 function toRunOptions(
@@ -56,7 +64,8 @@ async function findCatchingRun(mutation: Mutation): Promise<RunOptions> {
   );
 }
 
-export function describeCatching(mutations: readonly Mutation[]): void {
+export function describeCatching(planted: readonly Mutation[]): void {
+  const mutations = planted.map(withScriptedRun);
   describe('the simulator catches', () => {
     const sought = mutations.some(isSought) ? mutations.filter(isSought) : mutations.slice(0, 1);
     it.each(sought.map((mutation) => [mutation.name, mutation.checker, mutation] as const))(

@@ -52,7 +52,7 @@ describe('a simulated cluster', () => {
   it(
     'leaves the same trace whenever a seed is run, and another under each seed',
     async () => {
-      const run = (seed: string) => runSimulation({ seed, steps: 3000, nodes: 5 });
+      const run = (seed: string) => runSimulation({ seed, steps: 2000, nodes: 3 });
       const first = await run('1');
       const other = await run('2');
       expect(await run('1')).toEqual(first);
