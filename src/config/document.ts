@@ -137,10 +137,7 @@ export class ConfigurationSource {
       .split('.')
       .map((part) => (/^\d+$/.test(part) ? Number(part) : part));
     if (separator < 1 || path.some((part) => part === '' || FORBIDDEN_KEYS.has(String(part))))
-      throw new QuoinError(
-        'CONFIG_INVALID',
-        `--set ${assignment}: must be key=value, such as cluster.replicas=3`,
-      );
+      throw new QuoinError('CONFIG_INVALID', `--set ${key}: must be key=value, such as cluster.replicas=3`);
     const document = parseDocument(assignment.slice(separator + 1), { ...AS_WRITTEN, logLevel: 'error' });
     if (findUnknownTag(document) !== undefined)
       throw new QuoinError('CONFIG_INVALID', `--set ${key}: ${UNKNOWN_TAG}`);
@@ -150,11 +147,11 @@ export class ConfigurationSource {
       value = document.toJS() ?? '';
     } catch (cause) {
       const reason = cause instanceof Error ? firstLine(cause.message) : String(cause);
-      throw new QuoinError('CONFIG_INVALID', `--set ${assignment}: the value is no YAML: ${reason}`, {
+      throw new QuoinError('CONFIG_INVALID', `--set ${key}: the value is no YAML: ${reason}`, {
         cause,
       });
     }
-    this.#value = withValueAt(this.#value, path, 0, value, assignment);
+    this.#value = withValueAt(this.#value, path, 0, value, key);
     this.#overridden.push(path);
   }
 
@@ -192,17 +189,12 @@ function findPair({ items }: YAMLMap, key: string): Pair | undefined {
   return named((name) => name === key) ?? named((name) => name.toLowerCase() === key.toLowerCase());
 }
 
+/** Omits the text that the parser quotes, which may be a password that begins with a sign such as `*` or `|`. */
 function firstLine(message: string): string {
-  return message.split('\n')[0]!.replace(/:$/, '');
+  return message.split('\n')[0]!.replace(/(?<! ):( .*)?$/, '');
 }
 
-function withValueAt(
-  target: unknown,
-  path: Path,
-  depth: number,
-  value: unknown,
-  assignment: string,
-): unknown {
+function withValueAt(target: unknown, path: Path, depth: number, value: unknown, key: string): unknown {
   const part = path[depth];
   if (part === undefined) return value;
   if (typeof part === 'number') {
@@ -210,21 +202,21 @@ function withValueAt(
     if (typeof target === 'string' && /,|^\$\{/.test(target))
       throw new QuoinError(
         'CONFIG_INVALID',
-        `--set ${assignment}: ${formatPath(path.slice(0, depth))} is written as one text; set the whole list`,
+        `--set ${key}: ${formatPath(path.slice(0, depth))} is written as one text; set the whole list`,
       );
     const list: unknown[] = Array.isArray(target) ? [...(target as readonly unknown[])] : [];
     if (part > list.length)
       throw new QuoinError(
         'CONFIG_INVALID',
-        `--set ${assignment}: ${formatPath(path.slice(0, depth + 1))} leaves a gap; the list has ${list.length} items`,
+        `--set ${key}: ${formatPath(path.slice(0, depth + 1))} leaves a gap; the list has ${list.length} items`,
       );
-    list[part] = withValueAt(list[part], path, depth + 1, value, assignment);
+    list[part] = withValueAt(list[part], path, depth + 1, value, key);
     return list;
   }
   const record: Record<string, unknown> =
     typeof target === 'object' && target !== null && !Array.isArray(target)
       ? { ...(target as Readonly<Record<string, unknown>>) }
       : {};
-  record[part] = withValueAt(record[part], path, depth + 1, value, assignment);
+  record[part] = withValueAt(record[part], path, depth + 1, value, key);
   return record;
 }

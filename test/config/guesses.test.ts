@@ -148,3 +148,13 @@ test.each(['007', '1e3', VARIABLE])('resharding keeps the password %s as written
   expect(text).toContain(`password: ${password}\n`);
   expect(parse(text).cluster.shards).toHaveLength(2);
 });
+
+test.each(['*secret', '|secret', '@secret', '"a"secret', ']secret', '!a!secret'])(
+  'the error for the password %s omits it',
+  (text) => {
+    const withoutSecret = /^(?!.*secret)/s;
+    expect(() => readPassword(text)).toThrow(withoutSecret);
+    expect(() => readPassword('x', `security.users[0].password=${text}`)).toThrow(withoutSecret);
+    expect(() => readPassword('x', `security.users[5].password='${text}'`)).toThrow(withoutSecret);
+  },
+);
