@@ -104,6 +104,10 @@ class Money {
 test.each<readonly [string, unknown]>([
   ['an instance with only private fields', new Money()],
   ['such an instance without methods', runInNewContext('new (class { #cents = 5 })')],
+  [
+    'compiled private fields',
+    runInNewContext('const a = new WeakMap(); new (class { constructor() { a.set(this, 5) } b() {} })'),
+  ],
   ['an error with a code', Object.assign(new Error('lost'), { code: 'E' })],
   ['a map with a field', Object.assign(new Map([[1, 2]]), { name: 'a' })],
   ['inherited fields', Object.create({ a: 1 })],
@@ -128,6 +132,7 @@ test.each<readonly [string, unknown, unknown]>([
   ['a type tag', Object.assign(new Money(), { a: 1, [Symbol.toStringTag]: 'Money' }), { a: 1 }],
   ['toJSON', Object.assign(new Error('kept'), { toJSON: () => 'kept' }), 'kept'],
   ['no state', new (class {})(), {}],
+  ['methods, and no field set', runInNewContext('new (class { isDark() { return this.dark } })'), {}],
   ['no prototype', Object.create(null), {}],
   ['another realm', runInNewContext('({ a: {}, b: [Object(1)], method() {} })'), { a: {}, b: [1] }],
 ])('an object with %s is stored', async (_, value, stored) => {

@@ -7,6 +7,10 @@ export function getTypeTag(value: unknown): string {
   return Object.prototype.toString.call(value).slice('[object '.length, -1);
 }
 
+const PRIVATE_STATE = /#[\p{L}_$]/u;
+/** Matches all but a class, and a class that passes `this` on: compilers turn private fields into weak maps. */
+const MAY_HIDE_STATE = /^(?!class\b)|[(,]\s*this\s*[,)]/;
+
 /** Returns the classes of an instance, except for `Object`. */
 export function listClasses(value: object): { readonly prototype: object; readonly source: string }[] {
   const prototype = Reflect.getPrototypeOf(value);
@@ -17,16 +21,16 @@ export function listClasses(value: object): { readonly prototype: object; readon
 }
 
 /**
- * Returns whether an instance has no public field, but may have other state. Private state cannot be inspected, so any member
- * counts as a sign of it.
+ * Returns whether an instance has no public field, but may have other state. Private state cannot be inspected, so the source of
+ * a class must show that it has none. Without such a source, any member counts as a sign of it.
  */
 export function hasOnlyHiddenState(value: object): boolean {
   if (Object.values(value).some((field) => typeof field !== 'function')) return false;
   return listClasses(value).some(
     ({ prototype, source }) =>
       Reflect.ownKeys(value).length > 0 ||
-      Reflect.ownKeys(prototype).some((name) => name !== 'constructor') ||
-      /#[\p{L}_$]/u.test(source),
+      PRIVATE_STATE.test(source) ||
+      (MAY_HIDE_STATE.test(source) && Reflect.ownKeys(prototype).some((name) => name !== 'constructor')),
   );
 }
 
