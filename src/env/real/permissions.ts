@@ -97,6 +97,13 @@ export function makeOwnedDirectory(path: string, mode = 0o777): void {
   syncDirectoryBlocking(dirname(whole));
 }
 
+/** Throws for a user's link to the directory of somebody else, such as `/etc`, whose modes root must not change for that user. */
+function checkLinkOwner(path: string): void {
+  const { uid } = lstatSync(path);
+  if (uid !== ROOT && uid !== statSync(path).uid)
+    throw new Error('it is a link to the directory of another user');
+}
+
 /** Implements `Disk.protectFiles`. The directory is closed to other users too, which covers the files that a library adds later. */
 export function protectFiles(directory: string): Error[] {
   const failures: Error[] = [];
@@ -113,8 +120,9 @@ export function protectFiles(directory: string): Error[] {
     const { mode } = statSync(path);
     if ((mode & OTHERS) !== 0) chmodSync(path, mode & (path === directory ? 0o7770 : DATA_FILE_MODE));
   };
-  attempt(directory, protect);
   attempt(directory, () => {
+    checkLinkOwner(directory);
+    attempt(directory, protect);
     for (const entry of readdirSync(directory, { withFileTypes: true }))
       if (entry.isFile()) attempt(join(directory, entry.name), protect);
   });
