@@ -15,6 +15,10 @@ export interface Elements {
   readonly isMetered: boolean;
   /** The bytes of the keys and values of all elements of the bucket on this node. */
   readonly storedBytes: number;
+  /** Whether the current command is a read that only this replica runs, for a client or in the trial of a script. */
+  readonly isLocalRead: boolean;
+  /** Returns whether elements of the slot are damaged on every replica. */
+  hasLoss(slot: number): boolean;
   newId(slot: number): CollectionId;
   read(key: Buffer): EngineRecord | undefined;
   /** Returns the length of an element's value, if possible without reading it. */

@@ -11,12 +11,12 @@ import type { NodeLevel } from '../base/node-level.js';
 import { RESTORE_MARK_KEY } from '../base/restore-mark.js';
 import type { CommandDefinition } from '../commands/definition.js';
 import { registeredCommand } from '../commands/registry.js';
-import { formatKey } from '../engine/repair/damage.js';
+import { formatWholeKey } from '../engine/repair/damage.js';
 import type { Reply } from '../keyspace/reply.js';
 import type { BucketDescription } from '../keyspace/types.js';
 import type { Route } from '../replication/request.js';
 import type { GroupStateMachine } from '../store/machine/group-state-machine.js';
-import { findMiscount, type Miscount } from '../types/collections/recount.js';
+import { findMiscount, type Miscount, mayHaveLostElements } from '../types/collections/recount.js';
 
 const RECOUNT = registeredCommand('quoin.recount');
 const EXISTS = registeredCommand('exists');
@@ -28,6 +28,10 @@ export interface CollectionScrubberParts {
   readonly router: Route;
   readonly level: Pick<NodeLevel, 'inUse'>;
   readonly logger: Logger;
+}
+
+interface Finding extends Miscount {
+  readonly isDamaged: boolean;
 }
 
 export class CollectionScrubber {
@@ -51,9 +55,17 @@ export class CollectionScrubber {
     }
   }
 
-  #correct(bucket: BucketDescription, key: Buffer, miscount: Miscount): void {
+  #correct(bucket: BucketDescription, key: Buffer, { isDamaged, ...miscount }: Finding): void {
     const { level, logger } = this.#parts;
-    const fields = { bucket: bucket.name, key: formatKey(key), ...miscount };
+    const fields = { bucket: bucket.name, key: formatWholeKey(key), ...miscount };
+    // A correction would end the errors that tell readers of the loss, so it is left to the operator.
+    if (isDamaged) {
+      logger.warn(
+        fields,
+        'a collection has lost elements; delete or restore it, or keep the rest with QUOIN.RECOUNT',
+      );
+      return;
+    }
     if (level.inUse < getLevel(RECOUNT)) {
       logger.warn(
         fields,
@@ -94,16 +106,17 @@ export class CollectionScrubber {
 }
 
 /** Runs as a read of the state machine, which skips slots that are missing, migrating or damaged here. */
-function readMiscount(machine: GroupStateMachine, bucketId: number, key: Buffer): Miscount | undefined {
-  let miscount: Miscount | undefined;
+function readMiscount(machine: GroupStateMachine, bucketId: number, key: Buffer): Finding | undefined {
+  let finding: Finding | undefined;
   const probe: CommandDefinition = {
     ...EXISTS,
     peeks: true,
     execute: ({ keyspace }) => {
-      miscount = findMiscount(keyspace, key);
+      const miscount = findMiscount(keyspace, key);
+      finding = miscount && { ...miscount, isDamaged: mayHaveLostElements(keyspace, key) };
       return null;
     },
   };
   machine.read(probe, bucketId, [key], machine.logTimeMs);
-  return miscount;
+  return finding;
 }

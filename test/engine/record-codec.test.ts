@@ -43,3 +43,14 @@ test('records keep the format that is described, and those of earlier versions c
   const earlier = Buffer.from('01fd2ab5c77dd4b34f01100000000000000000000000000000000000626c7565', 'hex');
   expect(decodeRecord('t', storedKey, earlier)).toEqual({ key, record });
 });
+
+test('a scan of summaries never yields a long key that damage has changed', () => {
+  const key = Buffer.alloc(3000, 'k');
+  const decodeWithDamage = (offset: number): Buffer => {
+    const bytes = encodeRecord({ keyHash: 4, key, value: VALUE, version: 1, expiresAtMs: 0 }, VALUE);
+    bytes[bytes.length - VALUE.length - key.length + offset]! ^= 1;
+    return decodeKeyAndSummary('t', diskKey(4, key), bytes).key;
+  };
+  expect(decodeWithDamage(5)).toEqual(key);
+  expect(() => decodeWithDamage(2999)).toThrow('checksum of its key');
+});

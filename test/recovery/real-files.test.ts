@@ -2,6 +2,7 @@
 import {
   chmodSync,
   chownSync,
+  lchownSync,
   mkdirSync,
   mkdtempSync,
   readdirSync,
@@ -145,8 +146,27 @@ test('a file keeps its owner when it is replaced, or when a link in the store le
   expect(statSync(outside)).toMatchObject({ uid, mode });
 });
 
+test('a linked store is closed only if the owner of the link owns it', () => {
+  const link = join(folder, 'link');
+  mkdirSync(toPath());
+  symlinkSync(toPath(), link);
+  // Only root can make a link for another user.
+  for (const uid of process.geteuid?.() === 0 ? [65534, 0] : [statSync(folder).uid]) {
+    chmodSync(toPath(), 0o755);
+    lchownSync(link, uid, -1);
+    new RealDisk().protectFiles(link);
+    expect(readMode('')).toBe(uid === statSync(folder).uid ? 0o750 : 0o755);
+  }
+});
+
 const MARK = 'to-be-damaged';
 const LONG = 'n'.repeat(3000);
+
+function damageMarks(): void {
+  const bytes = readFileSync(toPath('store/data.mdb'));
+  for (let at = bytes.indexOf(MARK); at >= 0; at = bytes.indexOf(MARK, at)) bytes[at]! ^= 1;
+  writeFileSync(toPath('store/data.mdb'), bytes);
+}
 
 test.each([
   ['the value of a field', 'field', MARK + LONG],
@@ -159,9 +179,7 @@ test.each([
   await run(['HSET', '{größe}:sound', `${LONG}x`, LONG]);
   await run(['HSET', key, field, value, 'other', 'value']);
   await stop();
-  const bytes = readFileSync(toPath('store/data.mdb'));
-  for (let at = bytes.indexOf(MARK); at >= 0; at = bytes.indexOf(MARK, at)) bytes[at]! ^= 1;
-  writeFileSync(toPath('store/data.mdb'), bytes);
+  damageMarks();
   // A node leaves this file when it finds a record whose name it cannot read.
   if (isNameLost) writeFileSync(toPath('store.damaged'), '');
   await start();
@@ -172,4 +190,42 @@ test.each([
   expect(JSON.stringify(logged)).not.toContain('sound');
   expect(await run(['DEL', key])).toBe(1);
   expect(await run(['HGET', key, field])).toBe(null);
+});
+
+test('a collection that has lost an element is not read in part, until the operator keeps the rest', async () => {
+  await start();
+  await run(['HSET', 'hash', 'lost', MARK + LONG, 'other', 'value']);
+  await run(['RPUSH', 'list', 'a', MARK + LONG.repeat(3), 'c']);
+  await run(['XADD', 'stream', '1-1', 'field', MARK]);
+  await run(['SADD', 'set', LONG + MARK, 'other']);
+  await run(['ZADD', 'zset', 1, LONG + MARK, 2, 'other']);
+  await run(['SADD', '{hash}:sound', LONG]);
+  await stop();
+  damageMarks();
+  const { out } = await quoin(['verify', toPath()]);
+  expect(out).toContain('a part of a collection');
+  writeFileSync(toPath('store.damaged'), '');
+  await start({ scrubInterval: '1s' });
+  await expect
+    .poll(() => logged, { timeout: 20_000 })
+    .toContainEqual(expect.objectContaining({ key: '"list"', foundCount: 2 }));
+  for (const line of [
+    'HGETALL hash',
+    'HKEYS hash',
+    'HSCAN hash 0',
+    'DUMP hash',
+    'LRANGE list 0 -1',
+    'LINDEX list 1',
+    'XRANGE stream - +',
+    'SMEMBERS set',
+    'ZRANGE zset 0 -1',
+  ]) {
+    const words = line.split(' ');
+    expect(String(await run(words)), line).toContain(`a part of key "${words[1]}"`);
+  }
+  const script = evalWords("return redis.call('hgetall', KEYS[1])", Buffer.from('hash'));
+  expect(await run(script)).toContain('a part of key "hash"');
+  expect(await run(['SSCAN', '{hash}:sound', 0])).toEqual(['0', [LONG]]);
+  expect(await run(['QUOIN.RECOUNT', 'hash'])).toBe(1);
+  expect(await run(['HKEYS', 'hash'])).toEqual(['other']);
 });

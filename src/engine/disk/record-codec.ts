@@ -24,11 +24,11 @@ import { createHash } from 'node:crypto';
 import type { ScratchBuffer } from '../../base/encoding/scratch-buffer.js';
 import { copyBytes } from '../../base/encoding/short-bytes.js';
 import { QuoinError } from '../../base/errors.js';
-import { type KeyMapping, SPREAD } from '../../base/key-mapping.js';
+import { isElementsBucket, type KeyMapping, SPREAD } from '../../base/key-mapping.js';
 import { computeCrc32, recordChecksum, recordDigest } from '../checksum.js';
 import { isTruncatedKey, KEY_LENGTH_END } from '../legacy/truncated-keys.js';
 import type { EngineRecord } from '../record.js';
-import { formatKey, RecordDamaged } from '../repair/damage.js';
+import { formatKey, formatWholeKey, RecordDamaged } from '../repair/damage.js';
 import type { DiskWrite, RecordSummary } from '../types.js';
 import { parseBucketId } from './table-names.js';
 
@@ -115,6 +115,13 @@ export interface DecodedRecord {
   readonly record: EngineRecord;
   /** The key hash and the checksum are those of a longer key (`engine/legacy/truncated-keys.ts`). */
   readonly isTruncated?: true;
+}
+
+/** Names the key of a record for `quoin verify`. The key of an element is internal, and would mean nothing to an operator. */
+export function describeStoredKey(table: string, key: Buffer): string {
+  return isElementsBucket(parseBucketId(table) ?? 0)
+    ? 'a part of a collection or large string'
+    : `key ${formatWholeKey(key)}`;
 }
 
 /** Creates the error for a damaged record. `version` is known only if the header is intact. */
@@ -230,7 +237,10 @@ export function decodeKeyAndSummary(
   sizeBytes = bytes.length,
 ): { readonly key: Buffer; readonly summary: RecordSummary } {
   const header = decodeHeader(table, storedKey, bytes, sizeBytes);
-  const key = extractKey(storedKey, bytes, header.headerBytes, header.longKeyBytes);
+  const found = extractKey(storedKey, bytes, header.headerBytes, header.longKeyBytes);
+  // A lookup cannot verify a changed long key later, because it would search for another SHA-256.
+  const key = header.longKeyBytes === 0 ? found : recoverLongKey(storedKey, found);
+  if (key === undefined) throw damaged(table, storedKey, 'fails the checksum of its key', header.version);
   return { key, summary: toSummary(storedKey, bytes, sizeBytes, header) };
 }
 

@@ -1,7 +1,7 @@
 /** Reads the whole of a store that is not open, and names the damage. Nothing is changed. */
 import { keyHashToSlot } from '../../base/slots.js';
 import type { Disk } from '../../env/env.js';
-import { formatKey } from '../repair/damage.js';
+import { describeStoredKey } from '../disk/record-codec.js';
 import { dataFilePath } from './data-file.js';
 import { NOTE_COPIES_TABLE, NOTES } from './lmdb-disk-store.js';
 import { toDatabaseName } from './lmdb-table.js';
@@ -29,7 +29,7 @@ export function findDamage(disk: Disk, directory: string): string[] {
     for (const table of file.tables()) {
       if (table === NOTE_COPIES_TABLE) continue;
       const records = file.records(table, toDatabaseName(table), {
-        onRecord: ({ key }) => found.push(`table ${table}: the record of key ${formatKey(key)}`),
+        onRecord: ({ key }) => found.push(`table ${table}: the record of ${describeStoredKey(table, key)}`),
         onRange: ({ fromKeyHash, toKeyHash }) =>
           found.push(
             `table ${table}: records of slots ${keyHashToSlot(fromKeyHash)} to ${keyHashToSlot(toKeyHash - 1)}`,

@@ -6,14 +6,14 @@
  */
 import { QuoinError } from '../../base/errors.js';
 import { KEY_HASH_END, keyHashToSlot, SLOT_COUNT, slotToFirstKeyHash } from '../../base/slots.js';
-import { isKeyIntact } from '../disk/record-codec.js';
+import { describeStoredKey, isKeyIntact } from '../disk/record-codec.js';
 import { decodeRedoNote, REDO } from '../disk/redo-codec.js';
 import type { SideStore, SideWrite } from '../disk/side-store.js';
 import { getTableKeyMapping, parseBucketId } from '../disk/table-names.js';
 import { noteName } from '../engine-host.js';
 import { DAMAGE_NOTE, RECOUNT_NOTE } from '../ledger/ledger-engine.js';
 import type { DiskStore, DiskTable, EngineKind } from '../types.js';
-import { DamageTracker, formatKey } from './damage.js';
+import { DamageTracker } from './damage.js';
 import { commitTo } from './salvaged-store.js';
 
 /** Slots read in one step, as long as they are readable. */
@@ -227,7 +227,7 @@ export function findSideDamage(home: Notes, kind: EngineKind, side: SideStore | 
   while (writes.next().done !== true);
   return [...damages].flatMap(([table, damage]) =>
     [...damage.listParts(0, KEY_HASH_END)].map(({ key, fromKeyHash, toKeyHash }) => {
-      if (key !== undefined) return `table ${table}: the record of key ${formatKey(key)}`;
+      if (key !== undefined) return `table ${table}: the record of ${describeStoredKey(table, key)}`;
       const [from, to] = [keyHashToSlot(fromKeyHash), keyHashToSlot(toKeyHash - 1)];
       return `table ${table}: records of slots ${from} to ${to}`;
     }),

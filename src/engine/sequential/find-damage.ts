@@ -1,7 +1,7 @@
 /** Reads all files of memory engines that are not open, and names the damage. Nothing is changed. */
 import { KEY_HASH_END, keyHashToSlot } from '../../base/slots.js';
 import type { Disk } from '../../env/env.js';
-import { formatKey } from '../repair/damage.js';
+import { describeStoredKey } from '../disk/record-codec.js';
 import { decodeFilesNote } from './files-note.js';
 import { SequentialTable } from './sequential-table.js';
 
@@ -19,7 +19,7 @@ export function findFileDamage(
       for (const { damage } of table.collect(0, KEY_HASH_END))
         for (const { fromKeyHash, toKeyHash, key } of damage.listParts(0, KEY_HASH_END)) {
           const slots = `records of slots ${keyHashToSlot(fromKeyHash)} to ${keyHashToSlot(toKeyHash - 1)}`;
-          const what = key === undefined ? slots : `the record of key ${formatKey(key)}`;
+          const what = key === undefined ? slots : `the record of ${describeStoredKey(name, key)}`;
           found.push({ path: part.path, concerns: `table ${name}: ${what}` });
         }
     }

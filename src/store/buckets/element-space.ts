@@ -15,6 +15,7 @@ import { invariant } from '../../base/errors.js';
 import { type KeyRange, toKeyRange } from '../../base/key-range.js';
 import { keyHashToSlot, slotToFirstKeyHash } from '../../base/slots.js';
 import { quoinExpire } from '../../commands/internal/buckets/quoin-expire.js';
+import { commandById } from '../../commands/registry.js';
 import type { EngineRecord } from '../../engine/record.js';
 import { getIntactRecord } from '../../engine/repair/damage.js';
 import type { BlockSlice, KeyRanks, OrderVisitor, SliceRequest } from '../../engine/types.js';
@@ -51,6 +52,7 @@ const FEW_OF_RANGE = 256;
 
 export class ElementSpace extends BucketKeySpace implements ElementKeySpace {
   readonly #owner: BucketKeySpace;
+  readonly #isTrial: boolean;
   readonly garbage: Garbage;
   /** The number of collections that the current command has created. */
   #created = { version: 0, count: 0 };
@@ -60,7 +62,8 @@ export class ElementSpace extends BucketKeySpace implements ElementKeySpace {
   constructor(bucket: BucketDescription, owner: BucketKeySpace, parts: KeySpaceParts) {
     super(bucket, parts, owner.readMeter);
     this.#owner = owner;
-    this.listIndex = parts.isTrial === true ? new ListIndex() : undefined;
+    this.#isTrial = parts.isTrial === true;
+    this.listIndex = this.#isTrial ? new ListIndex() : undefined;
     this.garbage = Garbage.open(this.engine);
   }
 
@@ -70,6 +73,17 @@ export class ElementSpace extends BucketKeySpace implements ElementKeySpace {
 
   get storedBytes(): number {
     return this.engine.dataBytes();
+  }
+
+  get isLocalRead(): boolean {
+    return this.#isTrial ? commandById(this.#owner.commandId)?.isWrite === false : this.readMeter.isActive;
+  }
+
+  hasLoss(slot: number): boolean {
+    const { damage } = this.engine;
+    if (damage.size === 0) return false;
+    const parts = damage.listParts(slotToFirstKeyHash(slot), slotToFirstKeyHash(slot + 1));
+    return [...parts].some(({ isLost }) => isLost);
   }
 
   newId(slot: number): CollectionId {

@@ -19,11 +19,12 @@ import { concatBytes } from '../../base/encoding/short-bytes.js';
 import { SPREAD } from '../../base/key-mapping.js';
 import { getLevel } from '../../base/levels.js';
 import { LIMITS } from '../../base/limits.js';
+import { formatWholeKey } from '../../engine/repair/damage.js';
 import { type CollectionId, collectionPrefix, ownerKey, sectionPrefix } from '../../keyspace/element-keys.js';
 import type { Elements } from '../../keyspace/elements.js';
 import type { KeySpace } from '../../keyspace/key-space.js';
-import type { ErrorReply } from '../../keyspace/reply.js';
-import { NAME_TOO_LONG, NO_COLLECTIONS, WRONG_TYPE } from './command-rejection.js';
+import { ErrorReply } from '../../keyspace/reply.js';
+import { CommandRejection, NAME_TOO_LONG, NO_COLLECTIONS, WRONG_TYPE } from './command-rejection.js';
 import { ELEMENTS, findCountedRange } from './element-count.js';
 import { InlineRecords } from './inline-records.js';
 import { Section } from './section.js';
@@ -167,6 +168,26 @@ export class Collection {
     return (
       this.elements.findRank(Buffer.concat([prefix, to])) -
       this.elements.findRank(Buffer.concat([prefix, from]))
+    );
+  }
+
+  /**
+   * Rejects a read by order or rank if damage has destroyed elements, because it would pass the rest off as the whole collection.
+   * Writes go on: a node that replays its log must repeat those that it has acknowledged.
+   */
+  requireComplete(section: number): void {
+    const { elements, slot, id } = this;
+    if (id === undefined || !elements.hasLoss(slot) || !elements.isLocalRead) return;
+    const findStart = (number: number): number => elements.findRank(sectionPrefix(slot, id, number));
+    // Each section of a sorted set has one record for each member.
+    const foundCount =
+      this.type === 'zset' ? findStart(section + 1) - findStart(section) : this.countElements();
+    if (foundCount >= this.count) return;
+    throw new CommandRejection(
+      ErrorReply.of(
+        'VALUE_DAMAGED',
+        `a part of key ${formatWholeKey(this.#key)} is damaged on every replica; delete the key, or keep the rest with QUOIN.RECOUNT`,
+      ),
     );
   }
 

@@ -43,6 +43,12 @@ export function findMiscount(keyspace: KeySpace, key: Buffer): Miscount | undefi
     : undefined;
 }
 
+/** Returns whether damage has destroyed elements in the slot of a collection. */
+export function mayHaveLostElements(keyspace: KeySpace, key: Buffer): boolean {
+  const collection = findAnyCollection(keyspace, key);
+  return collection?.id !== undefined && collection.elements.hasLoss(collection.slot);
+}
+
 /** Compares the records that exist in pairs one by one. Returns whether any was wrong. */
 function repairPairs(keyspace: KeySpace, key: Buffer, type: StoredCollectionType): boolean {
   if (type === 'zset') return SortedSet.find(keyspace, key)?.rebuildOrder() === true;

@@ -35,6 +35,7 @@ interface SectionOwner {
   readonly id: CollectionId | undefined;
   readonly inline: InlineRecords | undefined;
   spill(): CollectionId;
+  requireComplete(section: number): void;
 }
 
 /** Gets a record of a range, and must not change the collection. There is no value if the order names a record that is lost. */
@@ -136,16 +137,19 @@ export class Section {
 
   /** Number of records. */
   get size(): number {
+    this.#owner.requireComplete(this.#number);
     return this.#records.findRank(this.#end) - this.#records.findRank(this.#prefix);
   }
 
   /** Returns the number of names that sort before this one, which need not exist. */
   findRank(name: Buffer): number {
+    this.#owner.requireComplete(this.#number);
     return this.#records.findRank(this.#toKey(name)) - this.#records.findRank(this.#prefix);
   }
 
   /** Returns the name at `rank`, counted from `from`, or undefined if there are fewer names. */
   nameAt(rank: number, from: Buffer = NOTHING): Buffer | undefined {
+    this.#owner.requireComplete(this.#number);
     const key = this.#records.keyAt(this.#owner.slot, this.#records.findRank(this.#toKey(from)) + rank);
     return key !== undefined && countSharedBytes(key, this.#prefix) === this.#prefix.length
       ? this.#toName(key)
@@ -164,6 +168,7 @@ export class Section {
     visitor: (name: Buffer) => boolean,
     { from = NOTHING, to, isReverse = false }: WalkOptions = {},
   ): void {
+    this.#owner.requireComplete(this.#number);
     this.#records.walkKeys(this.#owner.slot, this.#toKey(from), this.#toEndKey(to), isReverse, (key) =>
       visitor(this.#toName(key)),
     );
@@ -218,6 +223,7 @@ export class Section {
       readCount: 0,
     };
     if (compareBytes(request.from, request.to) >= 0) return undefined;
+    this.#owner.requireComplete(this.#number);
     return this.#owner.elements.readRange(this.#owner.slot, request);
   }
 
