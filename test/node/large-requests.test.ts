@@ -138,7 +138,7 @@ describe('on the way to a group', () => {
 
 describe('in a cluster', () => {
   test('a pipeline with long values is carried out in its order, and watchers get them whole', async () => {
-    const world = new NodeWorld('pipeline', 3);
+    const world = new NodeWorld('pipeline', 3, { keys: 'spread' });
     const nodes = await world.startAll({ buckets: [DEFAULT_BUCKET, EVENTUAL_BUCKET] });
     const values: string[] = [];
     const take = (): void => {
@@ -167,7 +167,7 @@ describe('in a cluster', () => {
   });
 
   test('a write happens once when its leader dies among the pieces, and when the client sends it again', async () => {
-    const world = new NodeWorld('failover', 3);
+    const world = new NodeWorld('failover', 3, { keys: 'spread' });
     const nodes = await world.startAll();
     await world.run(nodes[0]!, ['SET', 'a', '>']);
     const { leader } = nodes[0]!.data.locate(computeSlot(bytes('a')));
@@ -186,7 +186,7 @@ describe('in a cluster', () => {
   });
 
   test('pieces count against maxMemory, and a value that cannot fit evicts nothing', async () => {
-    const world = new NodeWorld('bounded', 1);
+    const world = new NodeWorld('bounded', 1, { keys: 'spread' });
     const retention = { maxIdleMs: 0, maxMemoryBytes: 1000 * KIB, eviction: 'lru' } as const;
     const restore = changeLimits({ valueChunkBytes: 40 * KIB });
     try {

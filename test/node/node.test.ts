@@ -7,7 +7,7 @@ const failure = (code: string) => expect.objectContaining({ code });
 
 describe('a cluster', () => {
   test('forms once all first nodes are up, and takes writes at every node', async () => {
-    const world = new NodeWorld('form', 3);
+    const world = new NodeWorld('form', 3, { keys: 'spread' });
     const first = await world.start(0);
     const second = await world.start(1);
     await world.pass(3000);
@@ -30,7 +30,7 @@ describe('a cluster', () => {
   });
 
   test('has each request answered as soon as it is carried out, whichever node is asked', async () => {
-    const world = new NodeWorld('latency', 3);
+    const world = new NodeWorld('latency', 3, { keys: 'spread' });
     const nodes = await world.startAll({ buckets: [DEFAULT_BUCKET, EVENTUAL_BUCKET] });
     await world.pass(1000);
     const slowestMs: Record<string, number> = {};
@@ -52,7 +52,7 @@ describe('a cluster', () => {
   });
 
   test('is not formed by nodes that would make different maps of it', async () => {
-    const world = new NodeWorld('settings', 2);
+    const world = new NodeWorld('settings', 2, { keys: 'spread' });
     await world.start(0, { replicas: 1 });
     await world.start(1, { replicas: 3 });
     await world.until('one of them says so', () => world.failures.size > 0);
@@ -63,7 +63,7 @@ describe('a cluster', () => {
   });
 
   test('goes on after all its nodes have crashed at once', async () => {
-    const world = new NodeWorld('crash', 3);
+    const world = new NodeWorld('crash', 3, { keys: 'spread' });
     const [first] = await world.startAll();
     for (let i = 0; i < 30; i++) expect(await world.run(first!, ['SET', `k${i}`, i])).toBe('+OK');
     for (const number of [0, 1, 2]) world.crash(number);
@@ -72,7 +72,7 @@ describe('a cluster', () => {
   });
 
   test('keeps the leader and the term of each group in which only a follower dies and returns', async () => {
-    const world = new NodeWorld('death of a follower', 3);
+    const world = new NodeWorld('death of a follower', 3, { keys: 'spread' });
     const [first] = await world.startAll();
     await world.pass(2000);
     const listLeaders = () =>
@@ -90,7 +90,7 @@ describe('a cluster', () => {
   });
 
   test('waits out no election time-out when all start at once, for the first time or after a crash', async () => {
-    const world = new NodeWorld('quick start', 3);
+    const world = new NodeWorld('quick start', 3, { keys: 'spread' });
     const startMs = async (): Promise<number> => {
       const beganAtMs = world.scheduler.nowMs;
       await world.startAll();
@@ -102,7 +102,7 @@ describe('a cluster', () => {
   });
 
   test('lets a node that comes back without its disk in again, and gives it back all that it had', async () => {
-    const world = new NodeWorld('lost', 3);
+    const world = new NodeWorld('lost', 3, { keys: 'spread' });
     const [first] = await world.startAll({ buckets: [DEFAULT_BUCKET, EVENTUAL_BUCKET] });
     const keys = Array.from({ length: 30 }, (_, number) => `k${number}`);
     for (const key of keys) {
@@ -161,7 +161,7 @@ describe('a cluster', () => {
   });
 
   test('does not take a second process for a node that lives', async () => {
-    const world = new NodeWorld('twin', 3);
+    const world = new NodeWorld('twin', 3, { keys: 'spread' });
     const [first] = await world.startAll();
     const incarnation = first!.status.map()?.nodes[1]?.incarnation;
     // The same id and address list, a data directory of its own.
@@ -174,7 +174,7 @@ describe('a cluster', () => {
   });
 
   test('shows a new bucket at every node before its creation is confirmed, and none that was dropped', async () => {
-    const world = new NodeWorld('bucket', 3);
+    const world = new NodeWorld('bucket', 3, { keys: 'spread' });
     const nodes = await world.startAll();
     const bucket = await world.settled(
       nodes[1]!.admin.buckets.create({ name: 'sessions', replication: 'raft', engine: 'memory', ttlMs: 0 }),
@@ -190,7 +190,7 @@ describe('a cluster', () => {
   });
 
   test('decides a change once, however often it is repeated on a slow network', async () => {
-    const world = new NodeWorld('slow decisions', 3);
+    const world = new NodeWorld('slow decisions', 3, { keys: 'spread' });
     const nodes = await world.startAll();
     await world.pass(1000);
     const lastIndex = (): number =>
@@ -210,7 +210,7 @@ describe('a cluster', () => {
   });
 
   test('knows a bucket made while a node was down', async () => {
-    const world = new NodeWorld('away', 3);
+    const world = new NodeWorld('away', 3, { keys: 'spread' });
     const nodes = await world.startAll();
     world.crash(2);
     await world.settled(
@@ -226,7 +226,7 @@ describe('a node', () => {
   test('stops while a checkpoint is under way, and has everything when it starts again', async () => {
     const restore = changeLimits({ retainedLogEntries: 0 });
     try {
-      const world = new NodeWorld('stop', 1);
+      const world = new NodeWorld('stop', 1, { keys: 'spread' });
       const [node] = await world.startAll({ checkpointIntervalMs: 100 });
       world.commitLatencyMs = 400;
       await world.pass(200);
@@ -244,7 +244,7 @@ describe('a node', () => {
   });
 
   test('has all its writes in the store when it has stopped', async () => {
-    const world = new NodeWorld('last-checkpoint', 3);
+    const world = new NodeWorld('last-checkpoint', 3, { keys: 'spread' });
     const buckets = [DEFAULT_BUCKET, EVENTUAL_BUCKET];
     const [node] = await world.startAll({ buckets, checkpointIntervalMs: 60_000 });
     for (const { name } of buckets)
@@ -255,7 +255,7 @@ describe('a node', () => {
   });
 
   test('stops before its cluster has formed, and can take part in forming it later', async () => {
-    const world = new NodeWorld('stop-early', 2);
+    const world = new NodeWorld('stop-early', 2, { keys: 'spread' });
     const node = await world.start(0);
     await world.settled(node.stop());
     expect(world.failures.size).toBe(0);
@@ -264,7 +264,7 @@ describe('a node', () => {
   });
 
   test('takes nothing any more once it stops, and hands its leadership over first', async () => {
-    const world = new NodeWorld('hand-over', 3);
+    const world = new NodeWorld('hand-over', 3, { keys: 'spread' });
     const nodes = await world.startAll();
     await world.until('the first leads its group', () => nodes[0]!.data.locate(0).leader === 'n1');
     const stopped = nodes[0]!.stop();
@@ -277,7 +277,7 @@ describe('a node', () => {
   });
 
   test('leaves its port and its directory to others when it cannot start', async () => {
-    const world = new NodeWorld('damaged', 1);
+    const world = new NodeWorld('damaged', 1, { keys: 'spread' });
     await world.startAll();
     world.crash(0, 'keep');
     const { env } = world.machines[0]!.start();
@@ -288,7 +288,7 @@ describe('a node', () => {
   });
 
   test('counts what it does', async () => {
-    const world = new NodeWorld('counters', 3);
+    const world = new NodeWorld('counters', 3, { keys: 'spread' });
     const nodes = await world.startAll();
     for (let i = 0; i < 12; i++) await world.run(nodes[0]!, ['SET', `k${i}`, i]);
     await world.run(nodes[0]!, ['GET', 'k1']);
@@ -299,7 +299,7 @@ describe('a node', () => {
   });
 
   test('confirms replicas that have what it has written', async () => {
-    const world = new NodeWorld('wait', 3);
+    const world = new NodeWorld('wait', 3, { keys: 'spread' });
     const nodes = await world.startAll();
     await world.until('the first leads its group', () => nodes[0]!.data.locate(0).leader === 'n1');
     await world.run(nodes[0]!, ['SET', 'a', 'x']);

@@ -28,7 +28,7 @@ const leads = (node: Node): boolean =>
 
 describe('a cluster of three', () => {
   test('goes on when one disk is full: others lead its groups until there is room', async () => {
-    const world = new NodeWorld('one full disk', 3);
+    const world = new NodeWorld('one full disk', 3, { keys: 'spread' });
     const [first, second, third] = await world.startAll();
     await world.until('the second leads', () => leads(second!));
     const { disk } = world.machines[1]!;
@@ -44,7 +44,7 @@ describe('a cluster of three', () => {
   });
 
   test('refuses writes that need room when most disks are full, and reads and deletes on', async () => {
-    const world = new NodeWorld('full disks', 3);
+    const world = new NodeWorld('full disks', 3, { keys: 'spread' });
     const nodes = await world.startAll();
     const [first, second, third] = nodes;
     for (const key of ['a', 'b', 'c', 'd']) expect(await world.run(first!, ['SET', key, 'x'])).toBe('+OK');
@@ -76,7 +76,7 @@ describe('a cluster of three', () => {
   });
 
   test('writes to eventual buckets while w replicas have room, and the others get it later', async () => {
-    const world = new NodeWorld('full disk of a replica', 3);
+    const world = new NodeWorld('full disk of a replica', 3, { keys: 'spread' });
     const [first, second, third] = await world.startAll();
     await world.settled(first!.admin.buckets.create(EVENTUAL_BUCKET));
     await world.until('all know the bucket', () =>
@@ -100,7 +100,7 @@ describe('a cluster of three', () => {
 
 describe('a node with an empty directory', () => {
   test('joins although its disk has filled up since its start', async () => {
-    const world = new NodeWorld('full while joining', 2);
+    const world = new NodeWorld('full while joining', 2, { keys: 'spread' });
     const join = [world.machines[0]!.address];
     const first = await world.start(0, { join });
     const second = await world.start(1, { join });
@@ -115,7 +115,7 @@ describe('a node with an empty directory', () => {
   });
 
   test('does not start without space for its reserve', async () => {
-    const world = new NodeWorld('no space for a reserve', 1);
+    const world = new NodeWorld('no space for a reserve', 1, { keys: 'spread' });
     world.machines[0]!.disk.freeBytes = LIMITS.smallDiskReserveBytes - 1;
     await expect(world.start(0)).rejects.toMatchObject({ code: 'DISK_FULL' });
   });

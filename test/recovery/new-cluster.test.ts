@@ -85,7 +85,7 @@ const listIncomplete = ({ buckets }: RecoveryReport) =>
 
 /** Returns a stopped cluster whose keys have the value `1` in the checkpoints, and `12` in the logs. */
 async function loseCluster(seed: string, buckets = BUCKETS): Promise<NodeWorld> {
-  const world = new NodeWorld(seed, 3);
+  const world = new NodeWorld(seed, 3, { keys: 'spread' });
   const [, second] = await world.startAll({ buckets });
   await write(world, second!, '1', buckets);
   await world.pass(2000);
@@ -127,7 +127,7 @@ test('keeps all kinds of bucket, ignores former members, and grows to three node
 });
 
 test('restarts although a former member remembers what the node promised in the old cluster', async () => {
-  const world = new NodeWorld('former witness', 3);
+  const world = new NodeWorld('former witness', 3, { keys: 'spread' });
   const join = world.machines.slice(0, 2).map(({ address }) => address);
   await world.start(1, { join });
   await startReady(world, 0, { join });
@@ -149,7 +149,7 @@ test('restarts although a former member remembers what the node promised in the 
 
 test('assigns versions above those of lost writes, also with a clock that is behind', async () => {
   const buckets: BucketSpecification[] = [{ ...DEFAULT_BUCKET, replication: 'mencius' }];
-  const world = new NodeWorld('versions', 3);
+  const world = new NodeWorld('versions', 3, { keys: 'spread' });
   const writeVersion = async (node: Node): Promise<number> => {
     expect(await world.run(node, ['SET', 'a', 'x'])).toBe('+OK');
     return Number(((await world.run(node, ['quoin.get', 'a'])) as unknown[])[1]);
@@ -205,7 +205,7 @@ test('continues after a power failure at any step, and no node starts in between
 });
 
 test('keeps a slot at each stage of its migration', async () => {
-  const world = new NodeWorld('migration', 3);
+  const world = new NodeWorld('migration', 3, { keys: 'spread' });
   const [first] = (await world.startAll(NO_CHECKPOINTS)) as [Node];
   const slot = computeSlot(bytes('a'));
   const images: MachineImage[] = [];
@@ -245,7 +245,7 @@ test('keeps a slot at each stage of its migration', async () => {
 });
 
 test('installs a snapshot that the node had only spooled, and reports one that is lost', async () => {
-  const world = new NodeWorld('snapshot', 3);
+  const world = new NodeWorld('snapshot', 3, { keys: 'spread' });
   const buckets: BucketSpecification[] = [
     DEFAULT_BUCKET,
     { ...DEFAULT_BUCKET, name: 'primary', replication: 'primary' },
@@ -278,7 +278,7 @@ test('installs a snapshot that the node had only spooled, and reports one that i
 });
 
 test('reports the slots that only other nodes had, and serves them empty', async () => {
-  const world = new NodeWorld('five nodes', 5);
+  const world = new NodeWorld('five nodes', 5, { keys: 'spread' });
   const buckets = [DEFAULT_BUCKET, EVENTUAL_BUCKET];
   const [old] = (await world.startAll({ buckets })) as [Node];
   await write(world, old, '1', buckets);
@@ -298,7 +298,7 @@ test('reports the slots that only other nodes had, and serves them empty', async
 });
 
 test('keeps a damaged log up to the damage, and says so', async () => {
-  const world = new NodeWorld('damaged log', 3);
+  const world = new NodeWorld('damaged log', 3, { keys: 'spread' });
   const [old] = (await world.startAll(NO_CHECKPOINTS)) as [Node];
   for (const part of ['kept', 'damaged', 'later']) await world.run(old, ['APPEND', 'b', part]);
   await world.pass(50);
@@ -314,7 +314,7 @@ test('keeps a damaged log up to the damage, and says so', async () => {
 });
 
 test('makes a managed cluster of a shard that elects its primary', async () => {
-  const world = new NodeWorld('shard', 3);
+  const world = new NodeWorld('shard', 3, { keys: 'spread' });
   const buckets: BucketSpecification[] = [{ ...DEFAULT_BUCKET, replication: 'primary' }];
   const options = { shards: shardsOn([1, 0, 2]), buckets };
   const [old] = (await world.startAll(options)) as [Node];
@@ -331,7 +331,7 @@ test.each<[string, StartOptions, StartOptions]>([
   ['belongs to a ring', { topology: 'chord', buckets: [{ ...EVENTUAL_BUCKET, name: 'default' }] }, {}],
   ['belongs to a shard with manual failover', { shards: shardsOn([0, 1, 2]), buckets: MANUAL_FAILOVER }, {}],
 ])('refuses a node that %s, and changes nothing', async (reason, all, own) => {
-  const world = new NodeWorld(reason, 3);
+  const world = new NodeWorld(reason, 3, { keys: 'spread' });
   for (const number of [1, 2]) await world.start(number, all);
   await startReady(world, 0, { ...all, ...own });
   crashAll(world);

@@ -161,7 +161,7 @@ async function backUpUnderLoad(
   between: (world: NodeWorld, backup: number) => Promise<void> = async () => undefined,
   bucket: BucketSpecification = DEFAULT_BUCKET,
 ): Promise<Outcome> {
-  const world = new NodeWorld(seed, 3);
+  const world = new NodeWorld(seed, 3, { keys: 'spread' });
   await world.startAll({ buckets: [bucket] });
   undos.push(delayCuts(world));
   const chains = Array.from({ length: 4 }, (_, i) => new Chain(world, `${seed}/${i}`).start());
@@ -233,7 +233,7 @@ describe('a backup', () => {
   });
 
   test('fails when a block is lost between its source and its node', async () => {
-    const world = new NodeWorld('lost block', 1);
+    const world = new NodeWorld('lost block', 1, { keys: 'spread' });
     const [node] = await world.startAll();
     await world.run(node!, ['SET', 'key', 'value']);
     undos.push(
@@ -261,7 +261,7 @@ describe('a backup', () => {
   });
 
   test('that follows the cluster holds one moment of it each time', async () => {
-    const world = new NodeWorld('follow', 3);
+    const world = new NodeWorld('follow', 3, { keys: 'spread' });
     await world.startAll();
     undos.push(delayCuts(world));
     const chains = Array.from({ length: 3 }, (_, i) => new Chain(world, `follow/${i}`).start());
@@ -276,7 +276,7 @@ describe('a backup', () => {
   });
 
   test('has eventual buckets with every acknowledged write, and without what was deleted', async () => {
-    const world = new NodeWorld('eventual', 3);
+    const world = new NodeWorld('eventual', 3, { keys: 'spread' });
     const nodes = await world.startAll({ buckets: [DEFAULT_BUCKET, EVENTUAL_BUCKET] });
     for (let i = 0; i < 30; i++)
       await world.run(nodes[i % 3]!, ['SET', `key:${i}`, String(i)], { bucket: 'eventual' });
@@ -294,7 +294,7 @@ describe('a backup', () => {
 });
 
 test('a quiet node runs its event loop between the blocks of a backup', async () => {
-  const world = new NodeWorld('quiet', 1);
+  const world = new NodeWorld('quiet', 1, { keys: 'spread' });
   const [node] = (await world.startAll({ buckets: [{ ...DEFAULT_BUCKET, keys: 'together' }] })) as [Node];
   for (let key = 0; key < 8; key++) await world.run(node, ['SET', key, Buffer.alloc(300_000)]);
   const take = vi.spyOn(GroupCopy.prototype, 'take');

@@ -54,7 +54,7 @@ describe('a cluster', () => {
   test.each(TOPOLOGIES)(
     '%s gives a message to the subscribers of all nodes',
     async (name, count, options) => {
-      const world = new NodeWorld(name, count);
+      const world = new NodeWorld(name, count, { keys: 'spread' });
       const nodes = await world.startAll(options);
       const listeners = nodes.map((node) => new Listener(node, 'channel', 'news'));
       const byPattern = new Listener(nodes[2]!, 'pattern', 'n?ws');
@@ -73,7 +73,7 @@ describe('a cluster', () => {
   );
 
   test('keeps the order of a publisher, with messages of any size', async () => {
-    const world = new NodeWorld('order', 3);
+    const world = new NodeWorld('order', 3, { keys: 'spread' });
     const [first, , third] = (await world.startAll()) as [Node, Node, Node];
     const { received } = new Listener(third, 'channel', 'news');
     const sizes = [1, LIMITS.maxFrameBytes * 3, 2, 3, LIMITS.maxFrameBytes + 1, 4];
@@ -85,7 +85,7 @@ describe('a cluster', () => {
   });
 
   test('does not wait for a node that hangs for long, nor again, nor for one that is gone', async () => {
-    const world = new NodeWorld('hanging', 3);
+    const world = new NodeWorld('hanging', 3, { keys: 'spread' });
     const [first, second, third] = (await world.startAll()) as [Node, Node, Node];
     const [, { received }] = [
       new Listener(second, 'channel', 'news'),

@@ -23,7 +23,7 @@ async function read(world: NodeWorld, node: Node, keys: readonly string[], times
 
 describe('rebalancing', () => {
   test('by load lets hot slots leave a busy group, and then leaves all where it is', async () => {
-    const world = new NodeWorld('hot slots', 3);
+    const world = new NodeWorld('hot slots', 3, { keys: 'spread' });
     const nodes = await world.startAll();
     for (const key of KEYS) await world.run(nodes[0]!, ['SET', key, 'x']);
     await expect(world.settled(nodes[0]!.admin.rebalancer.rebalance('load', false))).rejects.toMatchObject({
@@ -57,7 +57,7 @@ describe('rebalancing', () => {
   ] as const)(
     'by load counts each request once, whichever node is asked, with $name',
     async ({ name, ...options }) => {
-      const world = new NodeWorld(name, 3);
+      const world = new NodeWorld(name, 3, { keys: 'spread' });
       const mencius = { ...DEFAULT_BUCKET, name: 'mencius', replication: 'mencius' } as const;
       const nodes = await world.startAll({ buckets: [DEFAULT_BUCKET, EVENTUAL_BUCKET, mencius] });
       for (const key of KEYS) await world.run(nodes[0]!, ['SET', key, 'x'], options);
@@ -85,7 +85,7 @@ describe('rebalancing', () => {
   );
 
   test('every so often lets hot slots leave a busy group without a command, unless moves are paused', async () => {
-    const world = new NodeWorld('periodic balance', 3);
+    const world = new NodeWorld('periodic balance', 3, { keys: 'spread' });
     const everyMs = 30_000;
     const nodes = await world.startAll({ rebalanceEveryMs: everyMs });
     const startedAtMs = world.scheduler.nowMs;
@@ -110,7 +110,7 @@ describe('rebalancing', () => {
   });
 
   test('by bytes evens out what groups hold, and by slots gives each its number again', async () => {
-    const world = new NodeWorld('bytes', 3);
+    const world = new NodeWorld('bytes', 3, { keys: 'spread' });
     const nodes = await world.startAll();
     for (const key of KEYS) await world.run(nodes[0]!, ['SET', key, 'x'.repeat(LARGE_BYTES)]);
     const { groups } = await world.settled(nodes[2]!.admin.rebalancer.rebalance('bytes', false));
@@ -129,7 +129,7 @@ describe('rebalancing', () => {
   });
 
   test('is refused while a node leaves, and nothing moves', async () => {
-    const world = new NodeWorld('balance and leave', 3);
+    const world = new NodeWorld('balance and leave', 3, { keys: 'spread' });
     const nodes = await world.startAll();
     await world.settled(nodes[0]!.admin.slots.pause(true));
     await world.settled(nodes[0]!.admin.nodes.remove('n3'));

@@ -4,7 +4,7 @@ import { toPositionText, Watcher } from '../support/nodes/watcher.js';
 
 describe('a watcher', () => {
   test('gets the changes of keys with its prefix from the moment it begins', async () => {
-    const world = new NodeWorld('watch', 3);
+    const world = new NodeWorld('watch', 3, { keys: 'spread' });
     const nodes = await world.startAll();
     await world.run(nodes[0]!, ['SET', 'user:1', 'before']);
     const watcher = Watcher.on(nodes[1]!, { prefix: 'user:' });
@@ -17,7 +17,7 @@ describe('a watcher', () => {
   });
 
   test('goes on at another node from where it was', async () => {
-    const world = new NodeWorld('watch elsewhere', 3);
+    const world = new NodeWorld('watch elsewhere', 3, { keys: 'spread' });
     const nodes = await world.startAll();
     const first = Watcher.on(nodes[0]!);
     await world.until('the watch begins', () => first.isBegun);
@@ -33,7 +33,7 @@ describe('a watcher', () => {
   });
 
   test('that begins at 0 gets the present state first', async () => {
-    const world = new NodeWorld('watch the present', 3);
+    const world = new NodeWorld('watch the present', 3, { keys: 'spread' });
     const nodes = await world.startAll();
     const keys = Array.from({ length: 300 }, (_, i) => `key:${i}`);
     for (const key of keys) await world.run(nodes[0]!, ['SET', key, 'x']);
@@ -46,7 +46,7 @@ describe('a watcher', () => {
   });
 
   test('gets all changes of a transaction as one event, and what expires', async () => {
-    const world = new NodeWorld('watch a transaction', 3);
+    const world = new NodeWorld('watch a transaction', 3, { keys: 'spread' });
     const nodes = await world.startAll();
     const watcher = Watcher.on(nodes[1]!);
     await world.until('the watch begins', () => watcher.isBegun);
@@ -57,7 +57,7 @@ describe('a watcher', () => {
   });
 
   test('learns of each change of a collection', async () => {
-    const world = new NodeWorld('watch a hash', 3);
+    const world = new NodeWorld('watch a hash', 3, { keys: 'spread' });
     const nodes = await world.startAll();
     const watcher = Watcher.on(nodes[1]!);
     await world.until('the watch begins', () => watcher.isBegun);
@@ -71,7 +71,7 @@ describe('a watcher', () => {
   });
 
   test('begins again when the bucket is emptied', async () => {
-    const world = new NodeWorld('watch a flush', 3);
+    const world = new NodeWorld('watch a flush', 3, { keys: 'spread' });
     const nodes = await world.startAll();
     for (let i = 0; i < 10; i++) await world.run(nodes[0]!, ['SET', `key:${i}`, 'x']);
     const watcher = Watcher.on(nodes[1]!);

@@ -29,7 +29,7 @@ async function expectAll(world: NodeWorld, node: Node, count: number): Promise<v
 
 describe('a cluster of one node', () => {
   test('becomes one of three, which goes on without its first', async () => {
-    const world = new NodeWorld('grow', 3);
+    const world = new NodeWorld('grow', 3, { keys: 'spread' });
     const first = await world.start(0, JOIN_FIRST);
     await world.until('it is ready', () => first.status.ready());
     await write(world, first, 40);
@@ -51,7 +51,7 @@ describe('a cluster of one node', () => {
 });
 
 test('nodes with the role map decide it alone once there are three, also while data nodes are down', async () => {
-  const world = new NodeWorld('map nodes', 6);
+  const world = new NodeWorld('map nodes', 6, { keys: 'spread' });
   const join = [0, 1, 2].map((number) => addressOfNode(number));
   const data = await Promise.all([0, 1, 2].map((number) => world.start(number, { join })));
   await world.until('all are ready', () => data.every((node) => node.status.ready()));
@@ -70,7 +70,7 @@ test('nodes with the role map decide it alone once there are three, also while d
 });
 
 test('a node that asks to be let in knows no users before it is', async () => {
-  const world = new NodeWorld('users', 2);
+  const world = new NodeWorld('users', 2, { keys: 'spread' });
   const newcomer = await world.start(1, JOIN_FIRST);
   await world.pass(1000);
   expect(newcomer.status.users()).toBe('unknown');
@@ -81,11 +81,15 @@ test('a node that asks to be let in knows no users before it is', async () => {
 
 describe('a node that has lost its disk', () => {
   test('is a full member again by itself when it is ready, so that the next failure stops nothing', async () => {
-    const world = new NodeWorld('lost disk', 3);
+    const world = new NodeWorld('lost disk', 3, { keys: 'spread' });
     const [first, second] = await world.startAll();
     await write(world, first!, 20);
     world.crash(2);
-    world.machines[2]!.disk.putBack(new NodeWorld('empty', 1).machines[0]!.disk.image(), { copied: true });
+    world.machines[2]!.disk.putBack(
+      new NodeWorld('empty', 1).machines[0]!.disk.image(),
+      { copied: true },
+      { keys: 'spread' },
+    );
     world.contents[2]!.putBack(new SimulatedDiskContents());
     await write(world, first!, 40);
     const third = await world.start(2);
@@ -97,7 +101,7 @@ describe('a node that has lost its disk', () => {
 });
 
 test('a spare takes the place of a node that is gone', async () => {
-  const world = new NodeWorld('replace', 4);
+  const world = new NodeWorld('replace', 4, { keys: 'spread' });
   const join = [0, 1, 2].map((number) => addressOfNode(number));
   const nodes: Node[] = [];
   for (const number of [0, 1, 2]) nodes.push(await world.start(number, { join }));
@@ -116,7 +120,7 @@ test('a spare takes the place of a node that is gone', async () => {
 });
 
 test('a cluster gives slots to a node that joins, and takes them back when it leaves', async () => {
-  const world = new NodeWorld('slots', 4);
+  const world = new NodeWorld('slots', 4, { keys: 'spread' });
   const join = [0, 1, 2].map((number) => addressOfNode(number));
   const nodes: Node[] = [];
   for (const number of [0, 1, 2]) nodes.push(await world.start(number, { join }));
@@ -140,7 +144,7 @@ test('a cluster gives slots to a node that joins, and takes them back when it le
 });
 
 test('a spare replaces a node that stays silent, by itself', async () => {
-  const world = new NodeWorld('silent', 4);
+  const world = new NodeWorld('silent', 4, { keys: 'spread' });
   const options = { join: [0, 1, 2].map((number) => addressOfNode(number)), replaceAfterMs: 10_000 };
   const nodes: Node[] = [];
   for (const number of [0, 1, 2]) nodes.push(await world.start(number, options));

@@ -9,7 +9,7 @@ test.each([
   { topology: 'managed', buckets: [DEFAULT_BUCKET, EVENTUAL_BUCKET] },
   { topology: 'chord', buckets: [RING_BUCKET, EVENTUAL_BUCKET] },
 ] as const)('a $topology cluster begins with two of three nodes, and takes in the third', async (options) => {
-  const world = new NodeWorld(`late ${options.topology}`, 3);
+  const world = new NodeWorld(`late ${options.topology}`, 3, { keys: 'spread' });
   const [first, second] = [await world.start(0, options), await world.start(1, options)];
   await world.pass(4000);
   expect(first.status.map()).toBeUndefined();
@@ -50,13 +50,13 @@ test.each([
 });
 
 test('a cluster begins as soon without the first address of the list', async () => {
-  const world = new NodeWorld('late first', 3);
+  const world = new NodeWorld('late first', 3, { keys: 'spread' });
   const nodes = [await world.start(1), await world.start(2)];
   await world.until('both are ready', () => nodes.every((node) => node.status.ready()), 10_000);
 });
 
 test('first nodes that start one after the other all begin the cluster', async () => {
-  const world = new NodeWorld('one by one', 5);
+  const world = new NodeWorld('one by one', 5, { keys: 'spread' });
   const nodes = [await world.start(0), await world.start(1), await world.start(2)];
   for (const number of [3, 4]) {
     await world.pass(4000);

@@ -13,7 +13,7 @@ const listIds = (node: Node): string[] => node.status.map()!.nodes.map(({ id }) 
 
 /** Starts three nodes with some keys, in a world with a fourth machine. The first two own few slots, and so leave quickly. */
 async function startThree(seed: string, options: StartOptions = {}) {
-  const world = new NodeWorld(seed, 4);
+  const world = new NodeWorld(seed, 4, { keys: 'spread' });
   const join = world.machines.slice(0, 3).map(({ address }) => address);
   const nodes: Node[] = [];
   for (const [number, weight] of [0.05, 0.05, 1].entries())

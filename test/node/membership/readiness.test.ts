@@ -8,7 +8,7 @@ const BUCKETS = [DEFAULT_BUCKET, EVENTUAL_BUCKET];
 
 describe('a node that is left alone', () => {
   test('is not ready and knows no leader until a majority is back', async () => {
-    const world = new NodeWorld('alone', 3);
+    const world = new NodeWorld('alone', 3, { keys: 'spread' });
     const [first] = await world.startAll({ buckets: BUCKETS });
     world.crash(1);
     world.crash(2);
@@ -26,7 +26,7 @@ describe('a node that is left alone', () => {
   });
 
   test('is not ready when it only coordinates and nobody leads any more', async () => {
-    const world = new NodeWorld('front', 4);
+    const world = new NodeWorld('front', 4, { keys: 'spread' });
     for (const number of [0, 1, 2]) await world.start(number, { buckets: BUCKETS });
     const front = await world.start(3, { buckets: BUCKETS, roles: ['coordinator'] });
     await world.until('it is ready', () => front.status.ready());
@@ -82,7 +82,7 @@ describe('a node that was away, in a cluster with buckets of every replication',
   const options = { buckets: ALL_BUCKETS };
 
   async function cluster(name: string): Promise<{ readonly world: NodeWorld; readonly nodes: Node[] }> {
-    const world = new NodeWorld(name, 3);
+    const world = new NodeWorld(name, 3, { keys: 'spread' });
     const nodes = await world.startAll(options);
     await writeTo(world, nodes[0]!, 'before');
     return { world, nodes };
@@ -129,7 +129,7 @@ describe('a node that was away, in a cluster with buckets of every replication',
   });
 
   test('and is gone has a successor that is ready when the next one may go', async () => {
-    const world = new NodeWorld('successor', 4);
+    const world = new NodeWorld('successor', 4, { keys: 'spread' });
     const founding = { ...options, join: [0, 1, 2].map((number) => addressOfNode(number)) };
     const nodes = await Promise.all([0, 1, 2].map((number) => world.start(number, founding)));
     await world.until('all are ready', () => nodes.every((node) => node.status.ready()));
@@ -148,7 +148,7 @@ describe('a node that was away, in a cluster with buckets of every replication',
 
 describe('a node that is up to date', () => {
   test('stays ready under load, and while others join', async () => {
-    const world = new NodeWorld('steady', 4);
+    const world = new NodeWorld('steady', 4, { keys: 'spread' });
     const options = { buckets: ALL_BUCKETS, join: [0, 1, 2].map((number) => addressOfNode(number)) };
     const nodes = await Promise.all([0, 1, 2].map((number) => world.start(number, options)));
     await world.until('all are ready', () => nodes.every((node) => node.status.ready()));
@@ -178,7 +178,7 @@ describe('a node that is up to date', () => {
 
 describe('an eventual bucket', () => {
   test('refuses commands over several keys that read before they write, whatever the slots of the keys', async () => {
-    const world = new NodeWorld('several keys', 3);
+    const world = new NodeWorld('several keys', 3, { keys: 'spread' });
     const [node] = await world.startAll({ buckets: BUCKETS });
     const commands = [
       ['RENAME', 'a', 'b'],
@@ -197,7 +197,7 @@ describe('an eventual bucket', () => {
 
 describe('the counters of the log', () => {
   test('add up its syncs and what was written, also when the log has become shorter', async () => {
-    const world = new NodeWorld('log counters', 3);
+    const world = new NodeWorld('log counters', 3, { keys: 'spread' });
     const [node] = await world.startAll({ checkpointIntervalMs: 100 });
     for (let i = 0; i < 200; i++) expect(await world.run(node!, ['SET', `k${i}`, 'v'])).toBe('+OK');
     const { logSyncs, logSyncMs, logTotalSyncMs, logWrittenBytes } = node!.status.counters();

@@ -63,7 +63,7 @@ const slotsOf = (node: Node, id: string): number => {
 };
 
 test('zones spread the replicas, so that the loss of one loses nothing', async () => {
-  const world = new NodeWorld('zones', 4);
+  const world = new NodeWorld('zones', 4, { keys: 'spread' });
   const nodes = await world.startAll({ ...BOTH, replicas: 2 });
   await write(world, nodes[0]!);
   const zoneOf = (id: string): string => (['n1', 'n2'].includes(id) ? 'a' : 'b');
@@ -76,7 +76,7 @@ test('zones spread the replicas, so that the loss of one loses nothing', async (
 });
 
 test('more replicas are made once all nodes are configured alike', async () => {
-  const world = new NodeWorld('replicas', 3);
+  const world = new NodeWorld('replicas', 3, { keys: 'spread' });
   const nodes = await world.startAll({ ...BOTH, replicas: 1 });
   await write(world, nodes[0]!);
   await restart(world, nodes, () => ({ replicas: 3 }), [0, 1]);
@@ -91,7 +91,7 @@ test('more replicas are made once all nodes are configured alike', async () => {
 });
 
 test('all nodes may start anew at once, with fewer replicas and in zones of their own', async () => {
-  const world = new NodeWorld('at once', 4);
+  const world = new NodeWorld('at once', 4, { keys: 'spread' });
   const nodes = await world.startAll(BOTH);
   await write(world, nodes[0]!);
   for (const number of nodes.keys()) world.crash(number);
@@ -108,7 +108,7 @@ test('all nodes may start anew at once, with fewer replicas and in zones of thei
 });
 
 test('a greater weight brings more slots', async () => {
-  const world = new NodeWorld('weight', 3);
+  const world = new NodeWorld('weight', 3, { keys: 'spread' });
   const nodes = await world.startAll(BOTH);
   await write(world, nodes[0]!);
   await restart(world, nodes, () => ({ weight: 2 }), [1]);
@@ -117,7 +117,7 @@ test('a greater weight brings more slots', async () => {
 });
 
 test('another placement gives slots its own way once all nodes are configured alike', async () => {
-  const world = new NodeWorld('placement', 3);
+  const world = new NodeWorld('placement', 3, { keys: 'spread' });
   const nodes = await world.startAll(BOTH);
   await write(world, nodes[0]!);
   await restart(world, nodes, (number) => ({ placement: 'ring', positions: [number] }));
@@ -130,7 +130,7 @@ test('another placement gives slots its own way once all nodes are configured al
 });
 
 test('a node that shall not store any more gives its data away, and takes it again', async () => {
-  const world = new NodeWorld('roles', 4);
+  const world = new NodeWorld('roles', 4, { keys: 'spread' });
   const nodes = await world.startAll(BOTH);
   await write(world, nodes[0]!);
   const holds = (node: Node): boolean =>
@@ -144,7 +144,7 @@ test('a node that shall not store any more gives its data away, and takes it aga
 });
 
 test('a spare that is none any more stores data; one that has replaced a node is not emptied', async () => {
-  const world = new NodeWorld('spares', 5);
+  const world = new NodeWorld('spares', 5, { keys: 'spread' });
   const join = world.machines.slice(0, 3).map(({ address }) => address);
   const nodes = await Promise.all(
     [0, 1, 2, 3, 4].map((number) => world.start(number, { ...BOTH, join, spare: number > 2 })),
@@ -166,7 +166,7 @@ test('a spare that is none any more stores data; one that has replaced a node is
 });
 
 test('a ring follows weights, positions and replicas too', async () => {
-  const world = new NodeWorld('ring', 4);
+  const world = new NodeWorld('ring', 4, { keys: 'spread' });
   const ring: StartOptions = { topology: 'chord', buckets: [{ ...EVENTUAL_BUCKET, quorum: {} }] };
   const nodes = await world.startAll({ ...ring, replicas: 2 });
   await write(world, nodes[0]!, ['eventual']);
@@ -189,7 +189,7 @@ test('a ring follows weights, positions and replicas too', async () => {
 });
 
 test('a bucket that was added to the configuration is not made, and a warning names it', async () => {
-  const world = new NodeWorld('more buckets', 1);
+  const world = new NodeWorld('more buckets', 1, { keys: 'spread' });
   const warnings: unknown[] = [];
   const logger = { ...SILENT_LOGGER, warn: (fields: object) => warnings.push(fields) };
   const join = { join: [] };

@@ -45,7 +45,7 @@ describe('an older copy of one member', () => {
   async function withOlderCopy(
     seed: string,
   ): Promise<{ world: NodeWorld; nodes: Node[]; newest: MachineImage }> {
-    const world = new NodeWorld(seed, 3);
+    const world = new NodeWorld(seed, 3, { keys: 'spread' });
     const nodes = await world.startAll(OPTIONS);
     await write(world, nodes[0]!, 'old');
     for (const number of [1, 2]) world.crash(number, 'keep');
@@ -95,7 +95,7 @@ describe('an older copy of one member', () => {
 
 describe('a state from before', () => {
   test('of the whole volume, which no file tells, is noticed by what the others were promised', async () => {
-    const world = new NodeWorld('volume', 3);
+    const world = new NodeWorld('volume', 3, { keys: 'spread' });
     const nodes = await world.startAll(OPTIONS);
     await write(world, nodes[0]!, 'old');
     const older = world.image(1);
@@ -108,7 +108,7 @@ describe('a state from before', () => {
   });
 
   test('in which the node was another one is refused', async () => {
-    const world = new NodeWorld('renewed', 3);
+    const world = new NodeWorld('renewed', 3, { keys: 'spread' });
     await world.startAll(OPTIONS);
     world.crash(1, 'keep');
     const before = world.image(1);
@@ -125,7 +125,7 @@ describe('a state from before', () => {
 
 describe('a copy that is as new as the node was', () => {
   test('of a single member opens once all others have confirmed it, and then is the original', async () => {
-    const world = new NodeWorld('moved', 3);
+    const world = new NodeWorld('moved', 3, { keys: 'spread' });
     const nodes = await world.startAll(OPTIONS);
     await write(world, nodes[0]!, 'value');
     world.crash(1, 'keep');
@@ -144,7 +144,7 @@ describe('a copy that is as new as the node was', () => {
   });
 
   test('of all members opens, with one that is lost too', async () => {
-    const world = new NodeWorld('copies', 3);
+    const world = new NodeWorld('copies', 3, { keys: 'spread' });
     const nodes = await world.startAll(OPTIONS);
     await write(world, nodes[0]!, 'then');
     for (const number of [0, 1, 2]) world.crash(number, 'keep');
@@ -166,7 +166,7 @@ describe('a copy that is as new as the node was', () => {
   });
 
   test('of the only node opens at once', async () => {
-    const world = new NodeWorld('one', 1);
+    const world = new NodeWorld('one', 1, { keys: 'spread' });
     const [node] = await world.startAll();
     await world.run(node!, ['SET', 'key', 'value']);
     world.crash(0, 'keep');
@@ -341,7 +341,7 @@ function makeOld(world: NodeWorld, number: number): void {
 
 describe('a directory of a version that kept no record of starts', () => {
   test('opens without waiting for everyone, and gets one', async () => {
-    const world = new NodeWorld('upgrade', 3);
+    const world = new NodeWorld('upgrade', 3, { keys: 'spread' });
     await world.startAll(OPTIONS);
     for (const number of [0, 1, 2]) {
       world.crash(number, 'keep');
@@ -354,7 +354,7 @@ describe('a directory of a version that kept no record of starts', () => {
   });
 
   test('is refused when the node has started in a newer one since', async () => {
-    const world = new NodeWorld('before the upgrade', 3);
+    const world = new NodeWorld('before the upgrade', 3, { keys: 'spread' });
     await world.startAll(OPTIONS);
     world.crash(1, 'keep');
     makeOld(world, 1);

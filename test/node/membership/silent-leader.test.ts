@@ -17,7 +17,7 @@ test.each([
     inject: (world: NodeWorld) => world.separate([0, 1], [2, 3, 4]),
   },
 ])('writes wait much less than an election timeout for a leader that $fault', async ({ nodes, inject }) => {
-  const world = new NodeWorld('silent leader', nodes);
+  const world = new NodeWorld('silent leader', nodes, { keys: 'spread' });
   const witness = (await world.startAll({ replicas: nodes, electionTimeoutMs: ELECTION_TIMEOUT_MS }))[2]!;
   const writeToAllGroups = async (): Promise<void> => {
     for (let key = 0; key < 30; key++) expect(await world.run(witness, ['SET', key, 'x'])).toBe('+OK');

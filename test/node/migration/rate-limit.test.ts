@@ -16,7 +16,7 @@ const movedSlots = (node: Node): number =>
     .slotOwners.reduce((count, owner, slot) => count + (slot <= LAST_SLOT && owner === 2 ? 1 : 0), 0);
 
 test('a pause holds slots where they are, also when all nodes have started again, and no request waits for it', async () => {
-  const world = new NodeWorld('paused moves', 3);
+  const world = new NodeWorld('paused moves', 3, { keys: 'spread' });
   let nodes = await world.startAll();
   for (const key of KEYS) await world.run(nodes[0]!, ['SET', key, 'x']);
   await world.settled(nodes[1]!.admin.slots.plan([{ first: 0, last: LAST_SLOT, group: 2 }]));
@@ -41,7 +41,7 @@ test('a pause holds slots where they are, also when all nodes have started again
 test('a node gives away no more bytes a second than it may', async () => {
   const valueBytes = 20_000;
   const bytesPerSecond = 200_000;
-  const world = new NodeWorld('rate of moves', 3);
+  const world = new NodeWorld('rate of moves', 3, { keys: 'spread' });
   // No node has two groups, so all records have to be sent.
   const nodes = await world.startAll({ moveBytesPerSecond: bytesPerSecond, replicas: 1 });
   for (const key of KEYS) await world.run(nodes[0]!, ['SET', key, 'x'.repeat(valueBytes)]);

@@ -83,7 +83,7 @@ function hasMoved(nodes: Iterable<Node>): boolean {
 
 describe('slots that move while the cluster serves', () => {
   test('lose no increment and repeat none', async () => {
-    const world = new NodeWorld('slots under load', 3);
+    const world = new NodeWorld('slots under load', 3, { keys: 'spread' });
     const nodes = await world.startAll();
     const load = new Load(world, 'load');
     load.start(6);
@@ -102,7 +102,7 @@ describe('slots that move while the cluster serves', () => {
   test('are fetched by nodes that have nothing of them, whoever dies on the way', async () => {
     const restore = changeLimits({ maxFrameBytes: 2048 });
     try {
-      const world = new NodeWorld('fetched slots', 5);
+      const world = new NodeWorld('fetched slots', 5, { keys: 'spread' });
       const nodes = await world.startAll();
       const load = new Load(world, 'large load', 2);
       const last = computeSlot(bytes(KEYS[0]!));
@@ -133,7 +133,7 @@ describe('slots that move while the cluster serves', () => {
   });
 
   test('arrive whoever dies on the way, and are all that the commands on many keys see', async () => {
-    const world = new NodeWorld('slots and crashes', 3);
+    const world = new NodeWorld('slots and crashes', 3, { keys: 'spread' });
     const nodes = await world.startAll();
     for (const key of KEYS) await world.run(nodes[0]!, ['SET', key, '0']);
     // Crashes the source group's leader, then the target group's leader, then no node.
@@ -206,7 +206,7 @@ function watchSteps(step: (node: string) => void): () => void {
 describe('a node that dies while slots move', () => {
   /** Returns false when there is no such step. */
   async function dieAt(step: number, victim: 'who acts' | 'the other leader'): Promise<boolean> {
-    const world = new NodeWorld(`death at ${step} of ${victim}`, 3);
+    const world = new NodeWorld(`death at ${step} of ${victim}`, 3, { keys: 'spread' });
     const nodes = await world.startAll();
     const keys = KEYS.filter((key) => computeSlot(bytes(key)) < FEW_SLOTS).slice(0, 4);
     for (const key of keys) await world.run(nodes[2]!, ['SET', key, '1']);
@@ -253,7 +253,7 @@ describe('a node that dies while slots move', () => {
 describe('all members of the receiving group that restart while slots move', () => {
   /** Returns false when there is no such step. */
   async function restartAllAt(step: number): Promise<boolean> {
-    const world = new NodeWorld(`all restart at ${step}`, 3);
+    const world = new NodeWorld(`all restart at ${step}`, 3, { keys: 'spread' });
     let nodes = await world.startAll();
     const keys = KEYS.filter((key) => computeSlot(bytes(key)) < FEW_SLOTS).slice(0, 4);
     for (const key of keys) await world.run(nodes[2]!, ['SET', key, '1']);
@@ -305,7 +305,7 @@ async function requireAll(world: NodeWorld, load: Load, nodes: readonly Node[]):
 }
 
 test('a member that was away while slots moved fetches them without reporting damage', async () => {
-  const world = new NodeWorld('away', 5);
+  const world = new NodeWorld('away', 5, { keys: 'spread' });
   const warnings: unknown[] = [];
   const logger: Logger = { ...SILENT_LOGGER, warn: (_, message) => void warnings.push(message) };
   const nodes = await world.startAll();

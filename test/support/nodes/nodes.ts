@@ -113,8 +113,11 @@ export class NodeWorld {
   /** Why nodes have failed, by number. */
   readonly failures = new Map<number, Error>();
   commitLatencyMs = 1;
+  readonly #keys: 'spread' | undefined;
 
-  constructor(seed: string, count: number) {
+  /** Nodes that name no buckets get the shipped `default`. With `keys: 'spread'` it has keys in every group instead. */
+  constructor(seed: string, count: number, { keys }: { readonly keys?: 'spread' } = {}) {
+    this.#keys = keys;
     const random = new SeededRandom(seed);
     this.fabric = new SimulatedFabric(this.scheduler, random.fork('network'), count);
     this.contents = Array.from({ length: count }, () => new SimulatedDiskContents());
@@ -138,6 +141,8 @@ export class NodeWorld {
     const { host, port } = splitAddress(addressOfNode(number));
     const { resp, http, grpc } = options.ports ?? { resp: 7001, http: 8001, grpc: port };
     const defaults = defaultConfiguration();
+    // Shards and rings cannot keep keys together.
+    const isSpread = this.#keys === 'spread' || options.shards !== undefined || options.topology === 'chord';
     const node = await createNode(
       {
         ...defaults,
@@ -178,7 +183,7 @@ export class NodeWorld {
           checkpointIntervalMs: options.checkpointIntervalMs ?? 1000,
         },
         quorum: { ...defaults.quorum, ...options.quorum },
-        buckets: options.buckets ?? [DEFAULT_BUCKET],
+        buckets: options.buckets ?? [isSpread ? DEFAULT_BUCKET : defaults.buckets[0]!],
       },
       {
         env,
