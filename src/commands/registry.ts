@@ -29,6 +29,7 @@ import { quoinRemoveAll } from './internal/buckets/quoin-remove-all.js';
 import { quoinUpdateBucket } from './internal/buckets/quoin-update-bucket.js';
 import { CHUNK_COMMANDS } from './internal/chunks.js';
 import { quoinAtomic } from './internal/quoin-atomic.js';
+import { quoinCheckRange } from './internal/quoin-check-range.js';
 import { quoinCountKeys } from './internal/quoin-count-keys.js';
 import { quoinDelete } from './internal/quoin-delete.js';
 import { quoinGet } from './internal/quoin-get.js';
@@ -194,6 +195,7 @@ export const ALL_COMMANDS: readonly CommandDefinition[] = [
   quoinCountKeys,
   quoinRaiseVersion,
   quoinDigest,
+  quoinCheckRange,
   ...HASH_COMMANDS,
   ...SET_COMMANDS,
   ...LIST_COMMANDS,

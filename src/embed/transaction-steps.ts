@@ -2,12 +2,14 @@
  * Decodes the steps of a transaction on the node's thread. `WorkerTransport` sends these arguments for each:
  *
  *   key | expected version, `absent` or nothing | `put TTL`, `put keep`, `put`, `delete` or nothing | value
- *   | number of commands on a collection | (name | number of arguments after the key | argument*)*
+ *   | number of commands on a collection | (name | number of arguments after the key | argument*)* | new TTL or nothing
+ *
+ * The check of a range is: nothing | `range` | from | to | number of keys
  */
 import { parseCollectionWrite } from '../api/operations/collection-call.js';
-import type { CommitStep } from '../api/operations/commit.js';
+import { buildRangeCheck, type CommitStep } from '../api/operations/commit.js';
 import { checkKeySize, type EntryLimits, type PreparedCommand } from '../api/operations/gateway.js';
-import { buildDelete, buildPut, buildPutKeepingTtl } from '../api/operations/keys.js';
+import { buildDelete, buildPut, buildPutKeepingTtl, buildTouch } from '../api/operations/keys.js';
 import type { BucketDescription } from '../keyspace/types.js';
 
 function decodeWrite(write: string, key: Buffer, value: Buffer, limits: EntryLimits): PreparedCommand[] {
@@ -31,12 +33,18 @@ export function decodeSteps(
   while (at < args.length) {
     const key = checkKeySize(limits, next());
     const expected = next().toString('latin1');
+    if (expected === 'range') {
+      steps.push({ key, commands: [buildRangeCheck(limits, bucket, next(), next(), Number(next()))] });
+      continue;
+    }
     const commands = decodeWrite(next().toString('latin1'), key, next(), limits);
     for (let left = Number(next()); left > 0; left--) {
       const argv = [next(), key, ...Array.from({ length: Number(next()) }, next)];
       commands.push(parseCollectionWrite(argv, bucket, limits));
       writesCollection = true;
     }
+    const ttl = next();
+    if (ttl.length > 0) commands.push(buildTouch(key, ttl));
     const version = expected === '' ? undefined : expected === 'absent' ? 0 : Number(expected);
     steps.push({ key, version, commands });
   }

@@ -92,13 +92,16 @@ function encodeWrite(write: TransactionStep['write']): Buffer[] {
 }
 
 /** `transaction-steps.ts` describes the format. */
-function encodeStep({ key, expected, write, commands }: TransactionStep): Buffer[] {
+function encodeStep({ key, expected, write, commands, newTtlMs, range }: TransactionStep): Buffer[] {
+  if (range !== undefined)
+    return [NOTHING, encodeText('range'), range.from, range.to ?? NOTHING, encodeText(range.count)];
   return [
     key,
     encodeText(expected ?? ''),
     ...encodeWrite(write),
     encodeText(commands.length),
     ...commands.flatMap(({ name, args }) => [encodeText(name), encodeText(args.length), ...args]),
+    encodeText(newTtlMs ?? ''),
   ];
 }
 

@@ -159,6 +159,8 @@ export interface RecordRanges {
 export type OrderVisitor = (key: Buffer) => boolean;
 
 export interface OrderedKeys {
+  /** Adds all keys that the order still lacks. It gives up if a page is lost meanwhile. */
+  finishBuild?(): void;
   /**
    * Visits the keys of a range in order, or in reverse order with `isReverse`. They may include keys that the engine does not
    * have. Returns false if the index is not complete yet; the caller must then discard what was visited. Each such call builds

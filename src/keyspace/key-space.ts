@@ -50,6 +50,8 @@ export interface KeySpace extends Undoable {
     isReverse: boolean,
     visitor: (key: Buffer, version: number) => boolean,
   ): boolean;
+  /** Finishes building the order of the keys, which `scanInOrder` only advances by one step. */
+  buildOrder?(): void;
   /** Number of keys in this group, including expired ones that are not removed yet, as in Redis. */
   keyCount(): number;
   keyCountInSlot(slot: number): number;

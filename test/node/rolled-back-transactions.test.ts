@@ -29,3 +29,17 @@ test.each([
   expect(await world.run(node, increment, { client })).toBe(2);
   expect(plain(replies[0]!)).toMatch(/^-WRONGTYPE/);
 });
+
+test('the check of a range has the same result in a trial and in the log', async () => {
+  const world = new NodeWorld('range between scripts', 1);
+  const [node] = (await world.startAll({ buckets: [{ ...DEFAULT_BUCKET, keys: 'together' }] })) as [Node];
+  const increment = evalWords("return redis.call('INCR', KEYS[1])", 'balance');
+  const client = {};
+  world.submit(node, increment, { client });
+  const replies = ['0', '1', '2'].map((count) => {
+    const commands = [['INCRBY', 'balance', '10'], ['quoin.check-range', 'a', 'c', count]].map(([name, ...words]) => ({ bucketId: 0, definition: command(name!), args: words.map(bytes) }));
+    return world.submit(node, ['quoin.exec', ...encodeTransaction(bytes('balance'), [], commands)], { client });
+  });
+  expect(await world.run(node, increment, { client })).toBe(12);
+  expect(replies.map(([reply]) => Array.isArray(reply))).toEqual([false, true, false]);
+});

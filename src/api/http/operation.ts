@@ -15,7 +15,7 @@ import { getReplication } from '../../keyspace/replication-kinds/index.js';
 import { ErrorReply, type Reply } from '../../keyspace/reply.js';
 import type { BucketDescription } from '../../keyspace/types.js';
 import { checkArgCount, parseCollectionWrite, toPlainReply } from '../operations/collection-call.js';
-import type { CommitStep } from '../operations/commit.js';
+import { buildRangeCheck, type CommitStep } from '../operations/commit.js';
 import { buildCounterCreation } from '../operations/counters.js';
 import {
   checkKeySize,
@@ -52,6 +52,8 @@ interface OperationKind {
   readonly right: string | undefined;
   /** Whether it can fail because of the value that its key holds. */
   readonly mayFail?: true;
+  /** The number of keys that it walks. Only operations on a range have it, and they have no `key`. */
+  readonly countKeys?: (fields: JsonObject) => number;
   toCommands(item: Item): PreparedCommand[];
   toResult(reply: Reply | undefined): JsonObject;
 }
@@ -59,6 +61,8 @@ interface OperationKind {
 /** The reply of the last of its commands is the operation's result. */
 export interface PostedOperation extends CommitStep {
   readonly kind: OperationKind;
+  /** The number of keys in its range, or undefined if it works on one key. */
+  readonly rangeKeys: number | undefined;
 }
 
 function invalidField(location: string, message: string): QuoinError {
@@ -186,6 +190,21 @@ const KINDS: Readonly<Record<string, OperationKind>> = {
     },
     toResult: (reply = null) => ({ reply: replyToJson(toPlainReply(reply)) }),
   },
+  checkRange: {
+    fields: ['from', 'to', 'count'],
+    right: 'scan',
+    countKeys: ({ count }) => Number(count),
+    toCommands: ({ fields: { from = '', to = '', count }, location, bucket, gateway }) => [
+      buildRangeCheck(
+        gateway,
+        bucket,
+        parseJsonBytes(from, `${location}.from`),
+        parseJsonBytes(to, `${location}.to`),
+        count,
+      ),
+    ],
+    toResult: () => ({}),
+  },
 };
 
 /** The version that an operation is conditional on. */
@@ -215,7 +234,8 @@ export function parseOperation(
   const kind = typeof op === 'string' && Object.hasOwn(KINDS, op) ? KINDS[op] : undefined;
   if (kind === undefined)
     throw invalidField(`${location}.op`, `must be one of ${Object.keys(KINDS).join(', ')}`);
-  const known = ['op', 'key', ...kind.fields];
+  const hasKey = kind.countKeys === undefined;
+  const known = ['op', ...(hasKey ? ['key'] : []), ...kind.fields];
   for (const name of Object.keys(fields)) {
     if (known.includes(name)) continue;
     const guess = findNearestWord(name, known);
@@ -224,13 +244,19 @@ export function parseOperation(
       `unknown key; ${guess === undefined ? `known are ${known.join(', ')}` : `did you mean ${guess}?`}`,
     );
   }
-  const key = checkKeySize(gateway, parseJsonBytes(fields.key, `${location}.key`));
+  const key = checkKeySize(gateway, parseJsonBytes(hasKey ? fields.key : '', `${location}.key`));
   const commands = kind.toCommands({ location, fields, gateway, bucket, key });
   for (const { definition, args } of commands) {
     const error = definition.validate?.(args);
     if (error !== undefined) throw invalidField(location, toQuoinError(error).message);
   }
-  return { kind, key, commands, version: parseCondition(fields, location) };
+  return {
+    kind,
+    key,
+    commands,
+    rangeKeys: kind.countKeys?.(fields),
+    version: parseCondition(fields, location),
+  };
 }
 
 /** Converts a reply to the operation's JSON result. Throws if the reply is an error. */

@@ -161,6 +161,12 @@ export const SCHEMAS: Readonly<Record<string, Schema>> = {
         name: STRING_SCHEMA,
         'args?': arraySchema({ oneOf: [schemaRef('Bytes'), { type: 'number' }] }),
       }),
+      objectSchema({
+        op: { const: 'checkRange' },
+        'from?': schemaRef('Bytes'),
+        'to?': schemaRef('Bytes'),
+        count: COUNT_SCHEMA,
+      }),
       objectSchema({ op: { const: 'touch' }, key: schemaRef('Bytes'), ttl: DURATION, 'ifVersion?': VERSION }),
     ],
   },

@@ -1,6 +1,7 @@
 /**
  * A command on a hash, list, set, sorted set or stream, in Redis syntax. The typed handles of `quoin/client` and of embedded
  * nodes send all their methods this way: as `QUOIN.CALL`, as `POST /v1/commands/{bucket}`, or in a packet to the node's thread.
+ * A transaction also sends `QUOIN.VERSION key` this way, before it reads a collection.
  */
 
 import type { PlainReply } from '../../base/encoding/plain-reply.js';
@@ -9,6 +10,7 @@ import { LIMITS } from '../../base/limits.js';
 import { checkArity } from '../../commands/arity.js';
 import { keyCount, keyIndex, resolveKeyShape } from '../../commands/command-keys.js';
 import type { CommandDefinition } from '../../commands/definition.js';
+import { quoinVersion } from '../../commands/internal/quoin-version.js';
 import { commandByName } from '../../commands/registry.js';
 import { quoteArg } from '../../keyspace/arguments.js';
 import { getReplication } from '../../keyspace/replication-kinds/index.js';
@@ -27,7 +29,7 @@ import {
 import type { BucketDescription } from '../../keyspace/types.js';
 import { unsupportedCommandError } from '../../store/eventual/commands.js';
 import { formatScore } from '../../types/scores.js';
-import { type AccessControl, type Caller, checkCommandRights } from '../auth/access-control.js';
+import { type AccessControl, type Caller, checkCommandRights, checkRights } from '../auth/access-control.js';
 import {
   checkKeySize,
   checkValueSize,
@@ -55,6 +57,7 @@ interface CollectionTarget {
 function findDefinition(name: Buffer | undefined): CommandDefinition {
   if (name === undefined) throw new QuoinError('WRONG_ARGUMENTS', 'the command is missing');
   const definition = commandByName(name.toString('latin1', 0, LONGEST_NAME_BYTES).toLowerCase());
+  if (definition === quoinVersion) return definition;
   if (definition !== undefined && !definition.internal && CATEGORIES.has(definition.category))
     return definition;
   throw new QuoinError(
@@ -110,7 +113,9 @@ export function authorizeCollectionCall(
   target: CollectionTarget,
 ): CollectionCall {
   const call = parseCollectionCall(argv, target);
-  checkCommandRights(access, caller, target.bucket.name, call);
+  if (call.definition === quoinVersion)
+    checkRights(access, caller, { right: 'exists', bucket: target.bucket.name, key: call.key });
+  else checkCommandRights(access, caller, target.bucket.name, call);
   return call;
 }
 

@@ -3,8 +3,11 @@
  * token has lost its lock.
  */
 
+import { QuoinError } from '../../base/errors.js';
 import { getKeyMapping } from '../../base/key-mapping.js';
+import { LIMITS } from '../../base/limits.js';
 import { quoinAtomic } from '../../commands/internal/quoin-atomic.js';
+import { quoinCheckRange } from '../../commands/internal/quoin-check-range.js';
 import { encodeTransaction } from '../../commands/internal/transaction.js';
 import { EMPTY } from '../../keyspace/arguments.js';
 import { ErrorReply, isArrayReply, NullArray, type Reply } from '../../keyspace/reply.js';
@@ -13,6 +16,8 @@ import type { BucketDescription } from '../../keyspace/types.js';
 import { sizeOfArguments } from '../../replication/request.js';
 import { checkFencingSupport } from './fencing.js';
 import {
+  checkKeySize,
+  type EntryLimits,
   type Gateway,
   type PreparedCommand,
   type SubmitOptions,
@@ -34,6 +39,34 @@ interface CommitOptions extends Pick<SubmitOptions, 'session' | 'fencingToken'> 
   readonly rollsBack?: boolean;
   /** Returns the protocol's own message for a step whose key is in another slot than the first. */
   readonly describeCrossSlot?: (index: number) => string;
+}
+
+/** Builds the condition that a range has `count` keys. An empty `to` means no upper bound. Throws `QuoinError`. */
+export function buildRangeCheck(
+  limits: EntryLimits,
+  bucket: BucketDescription,
+  from: Buffer,
+  to: Buffer,
+  count: unknown,
+): PreparedCommand {
+  if (!getKeyMapping(bucket).areTogether)
+    throw new QuoinError(
+      'NOT_SUPPORTED',
+      `a transaction can read a range only in a bucket with keys: 'together'; the keys of '${bucket.name}' are spread`,
+    );
+  if (
+    typeof count !== 'number' ||
+    !Number.isInteger(count) ||
+    count < 0 ||
+    count > LIMITS.maxPostedOperations
+  )
+    throw new QuoinError(
+      'WRONG_ARGUMENTS',
+      `the count of a range must be a whole number from 0 to ${LIMITS.maxPostedOperations}`,
+    );
+  // The bound that follows a key is one byte longer than that key.
+  for (const bound of [from, to]) checkKeySize(limits, bound.subarray(1));
+  return { definition: quoinCheckRange, args: [from, to, Buffer.from(String(count))] };
 }
 
 /** Returns the arguments of `quoin.exec`, which include the fencing token, or the error that rejects the commit. */

@@ -58,6 +58,7 @@ const METHOD_OPTIONS = {
   getOrSet: [...KEY_OPTIONS, 'ttlMs'],
   transaction: KEY_OPTIONS,
   'tx.set': ['ttlMs', 'keepTtl'],
+  'tx.entries': ['prefix', 'pageSize', 'from', 'to', 'reverse', 'limit'],
   'tx.increment': ['ttlMs'],
   scan: [...CALL_OPTIONS, 'prefix', 'pageSize'],
   entries: [...RANGE_OPTIONS, 'keysOnly'],

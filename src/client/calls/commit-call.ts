@@ -25,12 +25,24 @@ function toOperation({ key, expected, write }: TransactionStep): JsonObject {
 }
 
 function toOperations(step: TransactionStep): JsonObject[] {
-  const commands = step.commands.map(({ name, args }) => ({
+  const { range, newTtlMs } = step;
+  if (range !== undefined)
+    return [
+      {
+        op: 'checkRange',
+        from: encodeJsonBytes(range.from),
+        to: range.to && encodeJsonBytes(range.to),
+        count: range.count,
+      },
+    ];
+  const commands: JsonObject[] = step.commands.map(({ name, args }) => ({
     op: 'command',
     key: encodeJsonBytes(step.key),
     name,
     args: args.map(encodeJsonBytes),
   }));
+  if (newTtlMs !== undefined)
+    commands.push({ op: 'touch', key: encodeJsonBytes(step.key), ttl: `${newTtlMs}ms` });
   return step.expected === undefined && step.write === undefined
     ? commands
     : [toOperation(step), ...commands];
@@ -73,7 +85,7 @@ export class CommitCall extends HttpApiCall<true> {
       if (!(cause instanceof QuoinError) || !UNKNOWN_TO_NODE.test(cause.message)) throw cause;
       throw new QuoinError(
         'NOT_SUPPORTED',
-        'a node runs a version whose transactions cannot keep a TTL or write to collections',
+        'a node runs a version whose transactions cannot read ranges, keep a TTL or write to collections',
         { cause, remedy: 'Update the nodes.' },
       );
     }

@@ -132,6 +132,8 @@ export class NearBucket extends BucketHandle {
       storeIdentity: this.storeIdentity,
       clock: this.clock,
       getEntry: (key: Bytes, reading?: ReadOptions) => this.#source.getEntry(key, reading),
+      entries: this.#source.entries.bind(this.#source),
+      runCommand: this.#source.runCommand.bind(this.#source),
       commit: (steps: readonly TransactionStep[], choice: ChangeOptions) => this.commit(steps, choice),
     };
     return await runTransaction(bucket, work, options);

@@ -2,19 +2,26 @@
  * The reads and buffered writes of one run of a transaction's callback.
  *
  * Invariants:
- * - a key is fetched once, so it does not change within the run;
+ * - a value is fetched once, and a run that sees a second version of a key does not commit;
+ * - the version of a collection is fetched before its elements, so the commit notices any change between them;
  * - the calls on one key take effect in the order in which they were made, whether or not they are awaited;
  * - no write is dropped in silence: it is among the steps, or it has thrown, or `finish` rejects.
  */
+
+import type { PlainReply } from '../../base/encoding/plain-reply.js';
 import { QuoinError } from '../../base/errors.js';
 import { toExpiryDate } from '../../base/expiry-date.js';
+import { isInRange, type KeyRange } from '../../base/key-range.js';
 import { LIMITS } from '../../base/limits.js';
 import { checkSum } from '../bucket/arguments.js';
-import { type Bytes, copyToBuffer, type Entry } from '../bucket/bucket.js';
-import { quoteKeyText, toKeyText } from '../bucket/key-errors.js';
+import { type Bytes, copyToBuffer, type Entry, type KeyedEntry } from '../bucket/bucket.js';
+import { hasErrorCode, quoteKeyText, toKeyText } from '../bucket/key-errors.js';
 import type { CommandArg } from '../collections/collection-key.js';
-import { type ApplicationClock, defer } from '../timers.js';
-import { isWritingStep, type TransactionStep } from './step.js';
+import type { CollectionCommand } from '../collections/command.js';
+import { looksLikeSummary } from '../json/summaries.js';
+import { defer } from '../timers.js';
+import { fetchKeyVersion, replyAsEmpty, type TransactionSource } from './source.js';
+import { isReadingStep, isWritingStep, type TransactionStep } from './step.js';
 import type { TransactionEntry } from './types.js';
 
 const INTEGER = /^(0|-?[1-9]\d{0,18})$/;
@@ -27,30 +34,127 @@ interface BufferedKey extends TransactionStep {
 
 const ignore = (): void => {};
 
+function explainReadAfterWrite(key: Buffer): QuoinError {
+  return new QuoinError(
+    'NOT_SUPPORTED',
+    `the transaction reads the collection ${quoteKeyText(key)} after writing its key`,
+    { key: toKeyText(key), remedy: 'Read a collection before the first write to it.' },
+  );
+}
+
 export class TransactionBuffer {
-  readonly #fetchEntry: (key: Buffer) => Promise<Entry | undefined>;
-  readonly #clock: ApplicationClock;
+  readonly source: TransactionSource;
+  readonly signal: AbortSignal | undefined;
+  /** Whether the run has seen two versions of one key, and so cannot commit. */
+  hasConflict = false;
+  /** Whether the run has read a collection or a range, which takes several requests. */
+  hasCompoundRead = false;
+  readonly #ranges: TransactionStep[] = [];
+  /** The calls in flight that belong to no single key. */
+  readonly #calls = new Set<Promise<unknown>>();
   readonly #keys = new Map<string, BufferedKey>();
   readonly #failures: unknown[] = [];
   #operations = 0;
   #isClosed = false;
 
-  constructor(fetchEntry: (key: Buffer) => Promise<Entry | undefined>, clock: ApplicationClock) {
-    this.#fetchEntry = fetchEntry;
-    this.#clock = clock;
+  constructor(source: TransactionSource, signal: AbortSignal | undefined) {
+    this.source = source;
+    this.signal = signal;
   }
 
   get steps(): readonly TransactionStep[] {
-    return [...this.#keys.values()].filter((step) => step.expected !== undefined || isWritingStep(step));
+    return [...this.#keys.values(), ...this.#ranges].filter(
+      (step) => isReadingStep(step) || isWritingStep(step),
+    );
   }
 
   /** Returns whether the run has requested the key from the cluster, so that the commit checks its version. */
   hasRead(key: Buffer): boolean {
-    return this.#keys.get(key.toString('latin1'))?.fetched !== undefined;
+    const step = this.#keys.get(key.toString('latin1'));
+    return (
+      (step?.fetched ?? step?.expected) !== undefined ||
+      this.#ranges.some(({ range }) => range !== undefined && isInRange(range, key))
+    );
   }
 
   read(key: Bytes): Promise<TransactionEntry | undefined> {
     return this.#enqueue(key, (step) => this.#readCurrent(step));
+  }
+
+  has(key: Bytes): Promise<boolean> {
+    return this.#enqueue(key, async (step) => {
+      if (step.commands.length > 0) throw explainReadAfterWrite(step.key);
+      return step.write === undefined ? await this.#isStored(step) : step.write !== 'delete';
+    });
+  }
+
+  /** A later page of a loop shows the collection as the loop found it, whatever the loop has written since. */
+  readCollection(command: CollectionCommand, isLaterPage: boolean): Promise<PlainReply> {
+    this.hasCompoundRead = true;
+    return this.#enqueue(command.key, async (step) => {
+      if (!isLaterPage) {
+        if (step.commands.length > 0 || typeof step.write === 'object') throw explainReadAfterWrite(step.key);
+        if (step.write === 'delete') return replyAsEmpty(command);
+      }
+      if (step.expected === undefined)
+        this.#observe(step, await fetchKeyVersion(this.source, step.key, this.signal));
+      // A read could see a collection that is gone again at the commit, which would then pass its check.
+      if (step.expected === 'absent') return replyAsEmpty(command);
+      return await this.source.runCommand(command, { signal: this.signal });
+    });
+  }
+
+  /** Returns the step in which the caller records how far it has read. */
+  addRange(key: Buffer): TransactionStep {
+    this.checkOpen(key);
+    this.#countOperation();
+    this.hasCompoundRead = true;
+    const step = { key, expected: undefined, write: undefined, commands: [] };
+    this.#ranges.push(step);
+    return step;
+  }
+
+  async listWrittenKeys(range: KeyRange): Promise<Buffer[]> {
+    const steps = [...this.#keys.values()].filter(({ key }) => isInRange(range, key));
+    await Promise.all(steps.map(({ lastCall }) => lastCall));
+    this.checkOpen(range.from);
+    return steps.filter(({ write }) => write !== undefined).map(({ key }) => key);
+  }
+
+  /** Records what a range has listed for a key, and returns its value after the run's writes. A collection has none. */
+  readListed(
+    key: Buffer,
+    listed: KeyedEntry | undefined,
+  ): Promise<Omit<TransactionEntry, 'expiresAt'> | undefined> {
+    // The commit walks a key once for each range that has it.
+    if (listed !== undefined && this.#keys.has(key.toString('latin1'))) this.#countOperation();
+    return this.#enqueue(key, async (step) => {
+      if (listed !== undefined) this.#observe(step, listed.version);
+      if (step.write === 'delete' || step.commands.length > 0) return undefined;
+      if (step.write !== undefined) return { value: step.write.value, version: undefined };
+      if (listed === undefined || (looksLikeSummary(listed.value) && (await this.#isCollection(step))))
+        return undefined;
+      return { value: listed.value, version: listed.version };
+    });
+  }
+
+  /** Makes `finish` wait for a page in flight, so that a loop which lacks its `await` fails the transaction. */
+  trackLoop<Item>(items: AsyncIterable<Item>): AsyncIterable<Item> {
+    const iterator = items[Symbol.asyncIterator]();
+    return { [Symbol.asyncIterator]: () => ({ next: () => this.#track(iterator.next()) }) };
+  }
+
+  #track<Result>(call: Promise<Result>): Promise<Result> {
+    this.#calls.add(call);
+    return call.finally(() => this.#calls.delete(call));
+  }
+
+  touch(key: Bytes, ttlMs: number): void {
+    this.#countOperation();
+    void this.#enqueueWrite(key, async (step) => {
+      if (typeof step.write === 'object') step.write = { ...step.write, ttlMs };
+      else step.newTtlMs = ttlMs;
+    });
   }
 
   set(key: Bytes, value: Buffer | Promise<Buffer>, ttlMs: number | 'keep' | undefined): void {
@@ -62,6 +166,7 @@ export class TransactionBuffer {
   delete(key: Bytes): void {
     void this.#enqueueWrite(key, async (step) => {
       step.write = 'delete';
+      step.newTtlMs = undefined;
       step.commands = [];
     });
   }
@@ -103,6 +208,7 @@ export class TransactionBuffer {
   async finish(): Promise<void> {
     this.close();
     await Promise.all([...this.#keys.values()].map(({ lastCall }) => lastCall));
+    if (this.#calls.size > 0) await Promise.allSettled(this.#calls);
     // A function that was called without `await` continues once its read is answered. It must fail before the commit.
     await new Promise<void>(defer);
     if (this.#failures.length > 0) throw this.#failures[0];
@@ -121,7 +227,8 @@ export class TransactionBuffer {
     return result;
   }
 
-  #getStep(key: Buffer): BufferedKey {
+  /** Throws CLOSED, and fails the transaction, if the callback has ended. */
+  checkOpen(key: Buffer): void {
     if (this.#isClosed) {
       const error = new QuoinError(
         'CLOSED',
@@ -134,6 +241,10 @@ export class TransactionBuffer {
       this.#failures.push(error);
       throw error;
     }
+  }
+
+  #getStep(key: Buffer): BufferedKey {
+    this.checkOpen(key);
     const name = key.toString('latin1');
     let step = this.#keys.get(name);
     if (step === undefined) {
@@ -145,23 +256,27 @@ export class TransactionBuffer {
   }
 
   #countOperation(): void {
-    if (++this.#operations > LIMITS.maxPostedOperations)
-      throw new QuoinError(
-        'REQUEST_TOO_LARGE',
-        `a transaction has at most ${LIMITS.maxPostedOperations} keys and writes to collections`,
-      );
+    if (++this.#operations <= LIMITS.maxPostedOperations) return;
+    throw new QuoinError(
+      'REQUEST_TOO_LARGE',
+      `a transaction has at most ${LIMITS.maxPostedOperations} keys and writes to collections`,
+    );
   }
 
   async #put(step: BufferedKey, value: Buffer, ttlMs: number | 'keep' | undefined): Promise<void> {
     step.write = { value, ttlMs: ttlMs === 'keep' ? await this.#resolveKeptTtl(step) : ttlMs };
+    step.newTtlMs = undefined;
     step.commands = [];
   }
 
   /** Returns `keep` only where the node must know it, so that the other cases also work with nodes of earlier releases. */
-  async #resolveKeptTtl({ write, expected, fetched }: BufferedKey): Promise<number | 'keep' | undefined> {
+  async #resolveKeptTtl(step: BufferedKey): Promise<number | 'keep' | undefined> {
+    const { write, expected, fetched, newTtlMs } = step;
     if (write !== undefined) return write === 'delete' ? undefined : write.ttlMs;
+    if (newTtlMs !== undefined) return (await this.#isStored(step)) ? newTtlMs : undefined;
     if (expected === 'absent') return undefined;
-    return expected !== undefined && (await fetched)?.expiresAt === undefined ? 0 : 'keep';
+    const entry = await fetched?.catch(() => undefined);
+    return entry !== undefined && entry.expiresAt === undefined ? 0 : 'keep';
   }
 
   async #readCurrent(step: BufferedKey): Promise<TransactionEntry | undefined> {
@@ -172,20 +287,48 @@ export class TransactionBuffer {
         `the transaction has written key ${quoteKeyText(key)} as a collection`,
         { key: toKeyText(key) },
       );
-    if (write === undefined) return await this.#fetch(step);
+    if (write === undefined) {
+      const entry = await this.#fetch(step);
+      return entry && step.newTtlMs !== undefined
+        ? { ...entry, expiresAt: this.#toExpiry(step.newTtlMs) }
+        : entry;
+    }
     if (write === 'delete') return undefined;
     const { value, ttlMs = 0 } = write;
-    const expiresAt =
-      ttlMs === 'keep'
-        ? (await this.#fetch(step))?.expiresAt
-        : toExpiryDate(ttlMs === 0 ? 0 : this.#clock.wallMs() + ttlMs);
+    const expiresAt = ttlMs === 'keep' ? (await this.#fetch(step))?.expiresAt : this.#toExpiry(ttlMs);
     return { value, version: undefined, expiresAt };
   }
 
+  #toExpiry(ttlMs: number): Date | undefined {
+    return toExpiryDate(ttlMs === 0 ? 0 : this.source.clock.wallMs() + ttlMs);
+  }
+
   async #fetch(step: BufferedKey): Promise<Entry | undefined> {
-    step.fetched ??= this.#fetchEntry(step.key);
+    step.fetched ??= this.source.getEntry(step.key, { signal: this.signal });
     const entry = await step.fetched;
-    step.expected = entry?.version ?? 'absent';
+    this.#observe(step, entry?.version ?? 'absent');
     return entry;
+  }
+
+  #observe(step: BufferedKey, version: number | 'absent'): void {
+    step.expected ??= version;
+    if (step.expected !== version) this.hasConflict = true;
+  }
+
+  async #isCollection(step: BufferedKey): Promise<boolean> {
+    try {
+      await this.#fetch(step);
+      return false;
+    } catch (error) {
+      if (hasErrorCode(error, 'WRONG_TYPE')) return true;
+      throw error;
+    }
+  }
+
+  /** Reads the key as a value first, because nodes of earlier releases cannot return a version alone. */
+  async #isStored(step: BufferedKey): Promise<boolean> {
+    if (step.expected === undefined && (await this.#isCollection(step)))
+      this.#observe(step, await fetchKeyVersion(this.source, step.key, this.signal));
+    return step.expected !== 'absent';
   }
 }

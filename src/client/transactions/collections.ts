@@ -1,9 +1,9 @@
-/** The writes to collections inside a transaction. Each method buffers the command that the bucket's own handle would send. */
-import { QuoinError } from '../../base/errors.js';
+/** Collections inside a transaction. A read uses the bucket's own handle, and a write buffers the command that it would send. */
+import { invariant, QuoinError } from '../../base/errors.js';
 import { checkIncrement } from '../bucket/arguments.js';
 import { copyToBuffer } from '../bucket/bucket.js';
-import { JsonCodec, type ValueCodec } from '../collections/codecs.js';
-import type { CommandArg } from '../collections/collection-key.js';
+import { BYTES_CODEC, JsonCodec, type PlainCodec, type ValueCodec } from '../collections/codecs.js';
+import { CollectionKey, type CommandArg } from '../collections/collection-key.js';
 import {
   checkCollectionOptions,
   toCheckedArray,
@@ -13,8 +13,12 @@ import {
   toStreamIdArg,
 } from '../collections/command-arguments.js';
 import { toFieldArgs } from '../collections/fields.js';
-import { toMemberArgs } from '../collections/sorted-set.js';
-import { toAddArgs, toTrimArgs } from '../collections/stream.js';
+import { BucketHash } from '../collections/hash.js';
+import { BucketList } from '../collections/list.js';
+import { BucketSet } from '../collections/set.js';
+import { BucketSortedSet, toMemberArgs } from '../collections/sorted-set.js';
+import { BucketStream, toAddArgs, toTrimArgs } from '../collections/stream.js';
+import type { TransactionBuffer } from './buffer.js';
 import type {
   TransactionHash,
   TransactionList,
@@ -27,6 +31,52 @@ export interface BufferedCollection {
   readonly key: Buffer;
   /** `args` are the arguments after the key. Without any, nothing is written. */
   readonly write: (name: string, args: readonly CommandArg[]) => void;
+  /** Returns the key for one read, or for the pages of one loop. */
+  openReader(): CollectionKey;
+}
+
+function rejectWrite(): never {
+  invariant(false, 'the reading methods of a collection neither write nor wait');
+}
+
+export function openBufferedCollection(buffer: TransactionBuffer, key: Buffer): BufferedCollection {
+  return {
+    key,
+    write: (name, args) => buffer.addCommand(key, name, args),
+    openReader() {
+      let requests = 0;
+      return new CollectionKey(
+        {
+          clock: buffer.source.clock,
+          runCommand(command, options) {
+            options?.signal?.throwIfAborted();
+            return buffer.readCollection(command, requests++ > 0);
+          },
+          delete: rejectWrite,
+          waitUntilReady: rejectWrite,
+        },
+        key,
+      );
+    },
+  };
+}
+
+/** Returns the iterator and the named methods of a handle. Each call opens a handle of its own. */
+function pickReads<Handle extends AsyncIterable<unknown>, Name extends keyof Handle>(
+  open: () => Handle,
+  names: readonly Name[],
+): Pick<Handle, Name | typeof Symbol.asyncIterator> {
+  const bind =
+    (name: keyof Handle) =>
+    (...args: unknown[]): unknown => {
+      const handle = open();
+      return (handle[name] as (...args: unknown[]) => unknown).apply(handle, args);
+    };
+  const all = [...names, Symbol.asyncIterator] as (keyof Handle)[];
+  return Object.fromEntries(all.map((name) => [name, bind(name)])) as Pick<
+    Handle,
+    Name | typeof Symbol.asyncIterator
+  >;
 }
 
 /** Rejects a call such as `push('a', 'b')`, whose second value would be dropped. */
@@ -38,12 +88,17 @@ function takeSingle<Value>(values: readonly [Value]): Value {
   );
 }
 
-export function bufferHash<Input>(
+export function bufferHash<Input, Value>(
   target: BufferedCollection,
-  codec: ValueCodec<unknown, Input>,
-): TransactionHash<Input> {
+  codec: ValueCodec<Value, Input>,
+): TransactionHash<Input, Value> {
   const { key, write } = target;
   return {
+    ...pickReads(
+      () => new BucketHash(target.openReader(), codec),
+      ['size', 'get', 'getMany', 'has', 'toObject', 'keys', 'values', 'entries'],
+    ),
+    bytes: () => bufferHash(target, BYTES_CODEC),
     set: (field, value) => write('HSET', [copyToBuffer(field), codec.encode(value)]),
     setMany: (entries) => write('HSET', toFieldArgs(entries, codec)),
     setIfAbsent: (field, value) => write('HSETNX', [copyToBuffer(field), codec.encode(value)]),
@@ -54,13 +109,18 @@ export function bufferHash<Input>(
   };
 }
 
-export function bufferList<Input>(
+export function bufferList<Input, Value>(
   target: BufferedCollection,
-  codec: ValueCodec<unknown, Input>,
-): TransactionList<Input> {
+  codec: ValueCodec<Value, Input>,
+): TransactionList<Input, Value> {
   const { key, write } = target;
   const encode = (value: Input): CommandArg => codec.encode(value);
   return {
+    ...pickReads(
+      () => new BucketList(target.openReader(), codec),
+      ['length', 'at', 'slice', 'indexOf', 'includes', 'values'],
+    ),
+    bytes: () => bufferList(target, BYTES_CODEC),
     push: (...value) => write('RPUSH', [encode(takeSingle(value))]),
     pushMany: (values) => write('RPUSH', toCheckedArray(values).map(encode)),
     unshift: (...value) => write('LPUSH', [encode(takeSingle(value))]),
@@ -72,8 +132,14 @@ export function bufferList<Input>(
   };
 }
 
-export function bufferSet({ write }: BufferedCollection): TransactionSet {
+export function bufferSet<Value>(
+  target: BufferedCollection,
+  codec: PlainCodec<Value>,
+): TransactionSet<Value> {
+  const { write } = target;
   return {
+    ...pickReads(() => new BucketSet(target.openReader(), codec), ['size', 'has', 'toArray', 'values']),
+    bytes: () => bufferSet(target, BYTES_CODEC),
     add: (...member) => write('SADD', [copyToBuffer(takeSingle(member))]),
     addMany: (members) => write('SADD', toCheckedArray(members).map(copyToBuffer)),
     delete: (...member) => write('SREM', [copyToBuffer(takeSingle(member))]),
@@ -81,8 +147,17 @@ export function bufferSet({ write }: BufferedCollection): TransactionSet {
   };
 }
 
-export function bufferSortedSet({ write }: BufferedCollection): TransactionSortedSet {
+export function bufferSortedSet<Value>(
+  target: BufferedCollection,
+  codec: PlainCodec<Value>,
+): TransactionSortedSet<Value> {
+  const { write } = target;
   return {
+    ...pickReads(
+      () => new BucketSortedSet(target.openReader(), codec),
+      ['size', 'has', 'score', 'rank', 'count', 'slice', 'entries'],
+    ),
+    bytes: () => bufferSortedSet(target, BYTES_CODEC),
     add: (member, score) => write('ZADD', toMemberArgs([[member, score]])),
     addMany: (members) => write('ZADD', toMemberArgs(members)),
     increment: (member, by = 1) => write('ZINCRBY', [toFloatArg('an increment', by), copyToBuffer(member)]),
@@ -91,13 +166,15 @@ export function bufferSortedSet({ write }: BufferedCollection): TransactionSorte
   };
 }
 
-export function bufferStream<Input>(
+export function bufferStream<Input, Value>(
   target: BufferedCollection,
-  codec: ValueCodec<unknown, Input>,
-): TransactionStream<Input> {
+  codec: ValueCodec<Value, Input>,
+): TransactionStream<Input, Value> {
   const { key, write } = target;
   const toIdArg = (id: string): string => toStreamIdArg('an id', id);
   return {
+    ...pickReads(() => new BucketStream(target.openReader(), codec), ['length', 'get', 'lastId', 'entries']),
+    bytes: () => bufferStream(target, BYTES_CODEC),
     add: (fields, options = {}) => {
       checkCollectionOptions('XADD', options);
       write('XADD', toAddArgs(fields, options, codec));

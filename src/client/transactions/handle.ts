@@ -1,10 +1,13 @@
 /** The `tx` of a transaction's callback: validates arguments and converts values for a `TransactionBuffer`. */
 import { QuoinError } from '../../base/errors.js';
-import { checkBucketOptions, checkIncrement, parseTtl } from '../bucket/arguments.js';
+import { checkBucketOptions, checkIncrement, checkLimit, checkTtl, parseTtl } from '../bucket/arguments.js';
 import { type Bytes, copyToBuffer } from '../bucket/bucket.js';
-import { BYTES_CODEC } from '../collections/codecs.js';
+import { isDerivedRecord } from '../bucket/derived-keys.js';
+import { TEXT_CODEC } from '../collections/codecs.js';
 import { toCheckedArray } from '../collections/command-arguments.js';
+import { decodePages } from '../json/invalid-values.js';
 import { JsonFormat } from '../json/json-format.js';
+import type { JsonOptions } from '../json/options.js';
 import { distinguishFromSummary } from '../json/summaries.js';
 import type { TransactionBuffer } from './buffer.js';
 import {
@@ -14,12 +17,24 @@ import {
   bufferSet,
   bufferSortedSet,
   bufferStream,
+  openBufferedCollection,
 } from './collections.js';
-import type { JsonTransaction, Transaction, TransactionEntry, TransactionSetOptions } from './types.js';
+import { readTransactionRange } from './ranges.js';
+import type {
+  JsonTransaction,
+  Transaction,
+  TransactionEntry,
+  TransactionKeyedEntry,
+  TransactionRangeOptions,
+  TransactionSetOptions,
+} from './types.js';
 
 interface ValueFormat<Input, Output> {
   encode(key: Bytes, value: Input): Buffer | Promise<Buffer>;
   decode(key: Bytes, bytes: Buffer): Output | Promise<Output>;
+  /** Returns whether a loop leaves the entry out. */
+  skips?(key: string, bytes: Buffer): boolean;
+  readonly onInvalid?: JsonOptions['onInvalid'];
 }
 
 const BYTES: ValueFormat<Bytes, Buffer> = {
@@ -35,6 +50,8 @@ function toValueFormat<Input, Output>(json: JsonFormat<Input, Output>): ValueFor
       return typeof text === 'string' ? toBytes(text) : text.then(toBytes);
     },
     decode: (key, bytes) => json.decode(key, bytes),
+    skips: isDerivedRecord,
+    onInvalid: json.onInvalid,
   };
 }
 
@@ -55,16 +72,28 @@ function createHandle<Input, Output>(
     return entry && { ...entry, value: await format.decode(key, entry.value) };
   };
   const get = async (key: Bytes): Promise<Output | undefined> => (await getEntry(key))?.value;
-  const toCollection = (key: Bytes): BufferedCollection => {
-    const own = copyToBuffer(key);
-    return { key: own, write: (name, args) => buffer.addCommand(own, name, args) };
-  };
+  const toCollection = (key: Bytes): BufferedCollection => openBufferedCollection(buffer, copyToBuffer(key));
+  async function* listValues(options: TransactionRangeOptions): AsyncIterable<[TransactionKeyedEntry]> {
+    for await (const entry of readTransactionRange(buffer, options))
+      if (format.skips?.(entry.key, entry.value) !== true) yield [entry];
+  }
   return {
     get,
     getEntry,
     getText: async (key) => (await buffer.read(key))?.value.toString('utf8'),
     getMany: async (keys) => await Promise.all(toCheckedArray(keys).map(get)),
-    has: async (key) => (await buffer.read(key)) !== undefined,
+    has: async (key) => await buffer.has(key),
+    async *entries(options = {}) {
+      checkBucketOptions('tx.entries', options);
+      yield* decodePages(
+        listValues(options),
+        async (entry) => ({ ...entry, value: await format.decode(entry.keyBytes, entry.value) }),
+        format.onInvalid,
+        buffer.signal,
+        checkLimit(options.limit),
+      );
+    },
+    touch: (key, ttlMs) => buffer.touch(key, checkTtl(ttlMs)),
     set: (key, value, options) => {
       const ttlMs = parseSetOptions(options);
       buffer.set(key, format.encode(key, value), ttlMs);
@@ -75,11 +104,11 @@ function createHandle<Input, Output>(
       return buffer.increment(key, checkIncrement(by), parseTtl(options));
     },
     json: (schema, options) => createHandle(buffer, toValueFormat(new JsonFormat(schema, options))),
-    hash: (key) => bufferHash(toCollection(key), BYTES_CODEC),
-    list: (key) => bufferList(toCollection(key), BYTES_CODEC),
-    setOf: (key) => bufferSet(toCollection(key)),
-    sortedSet: (key) => bufferSortedSet(toCollection(key)),
-    stream: (key) => bufferStream(toCollection(key), BYTES_CODEC),
+    hash: (key) => bufferHash(toCollection(key), TEXT_CODEC),
+    list: (key) => bufferList(toCollection(key), TEXT_CODEC),
+    setOf: (key) => bufferSet(toCollection(key), TEXT_CODEC),
+    sortedSet: (key) => bufferSortedSet(toCollection(key), TEXT_CODEC),
+    stream: (key) => bufferStream(toCollection(key), TEXT_CODEC),
   };
 }
 

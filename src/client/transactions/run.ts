@@ -7,16 +7,16 @@
 import { QuoinError } from '../../base/errors.js';
 import { computeSlot } from '../../base/slots.js';
 import { checkBucketOptions, checkCallback } from '../bucket/arguments.js';
-import type { Bucket, ChangeOptions } from '../bucket/bucket.js';
+import type { ChangeOptions } from '../bucket/bucket.js';
 import { hasErrorCode, quoteKeyText, toKeyText } from '../bucket/key-errors.js';
 import { isTransientError } from '../locks/lease.js';
 import { abortableDelay, unlessAborted } from '../signals.js';
-import type { ApplicationClock } from '../timers.js';
 import { TransactionBuffer } from './buffer.js';
 import { ConflictQueue, type KeyReservation } from './conflict-queue.js';
 import { createTransactionHandle } from './handle.js';
 import { type BucketIdentity, isReadByEnclosingRun, TrackedRun } from './outer-writes.js';
-import { isWritingStep, type TransactionStep } from './step.js';
+import type { TransactionSource } from './source.js';
+import { isReadingStep, isWritingStep, type TransactionStep } from './step.js';
 import type { Transaction } from './types.js';
 
 const MAX_RUNS = 100;
@@ -32,8 +32,7 @@ let firstRunsToTrack = 100;
 
 export type TransactionWork<Result> = (tx: Transaction) => Result | Promise<Result>;
 
-export interface TransactionalBucket extends BucketIdentity, Pick<Bucket, 'getEntry'> {
-  readonly clock: ApplicationClock;
+export interface TransactionalBucket extends BucketIdentity, TransactionSource {
   /** Applies all steps atomically. Resolves to false if a key does not have the expected version. */
   commit(steps: readonly TransactionStep[], options: ChangeOptions): Promise<boolean>;
 }
@@ -122,16 +121,21 @@ class TransactionRunner<Result> {
   async #runOnce(isTracked: boolean): Promise<Result | typeof CONFLICT> {
     this.#signal.throwIfAborted();
     const { signal } = this.#options;
-    const buffer = new TransactionBuffer((key) => this.#bucket.getEntry(key, { signal }), this.#bucket.clock);
+    const buffer = new TransactionBuffer(this.#bucket, signal);
     this.#tracked = isTracked ? new TrackedRun(this.#bucket, buffer) : undefined;
     let result: Result;
     try {
       result = await (this.#tracked?.track(() => this.#callWork(buffer)) ?? this.#callWork(buffer));
     } catch (error) {
-      if (this.#signal.aborted || isTransientError(error) || !(await this.#haveReadsChanged())) throw error;
+      if (
+        this.#signal.aborted ||
+        isTransientError(error) ||
+        !(buffer.hasConflict || (await this.#haveReadsChanged()))
+      )
+        throw error;
       return CONFLICT;
     }
-    return (await this.#commit(buffer.steps)) ? result : CONFLICT;
+    return (await this.#commit(buffer)) ? result : CONFLICT;
   }
 
   async #callWork(buffer: TransactionBuffer): Promise<Result> {
@@ -144,12 +148,13 @@ class TransactionRunner<Result> {
       return result;
     } finally {
       buffer.close();
-      this.#reads = buffer.steps.filter(({ expected }) => expected !== undefined);
+      this.#reads = buffer.steps.filter(isReadingStep);
     }
   }
 
   async #haveReadsChanged(): Promise<boolean> {
-    const checks = this.#reads.map(({ key, expected }) => ({
+    const checks = this.#reads.map(({ key, expected, range }) => ({
+      range,
       key,
       expected,
       write: undefined,
@@ -159,14 +164,25 @@ class TransactionRunner<Result> {
       return checks.length > 0 && !(await this.#bucket.commit(checks, { signal: this.#options.signal }));
     } catch (error) {
       // Such reads can never be checked, and the callback's own error says more.
-      if (hasErrorCode(error, 'CROSS_SLOT', 'READ_MODIFY_WRITE', 'NOT_PERMITTED')) return false;
+      if (
+        hasErrorCode(
+          error,
+          'CROSS_SLOT',
+          'READ_MODIFY_WRITE',
+          'NOT_PERMITTED',
+          'NOT_SUPPORTED',
+          'LEVEL_TOO_LOW',
+        )
+      )
+        return false;
       throw error;
     }
   }
 
-  async #commit(steps: readonly TransactionStep[]): Promise<boolean> {
+  async #commit({ steps, hasConflict, hasCompoundRead }: TransactionBuffer): Promise<boolean> {
+    if (hasConflict) return false;
     // A single read is atomic by itself and needs no commit.
-    if (steps.length < 2 && !steps.some(isWritingStep)) return true;
+    if (steps.length < (hasCompoundRead ? 1 : 2) && !steps.some(isWritingStep)) return true;
     if (this.#reservation === undefined) {
       // A first run must not invalidate the reads of transactions that are already queued.
       const modified = this.#toQueueKeys(this.#reads.filter(isWritingStep));

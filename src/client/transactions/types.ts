@@ -3,7 +3,14 @@
  * return nothing. All methods throw CLOSED once the callback has ended.
  */
 import type { Bytes } from '../bucket/inputs.js';
-import type { AddOptions, TrimOptions } from '../collections/stream-types.js';
+import type { AddOptions, StreamEntry, StreamHandle, TrimOptions } from '../collections/stream-types.js';
+import type {
+  HashHandle,
+  ListHandle,
+  ScoredMember,
+  SetHandle,
+  SortedSetHandle,
+} from '../collections/types.js';
 import type { JsonOptions } from '../json/options.js';
 import type { StandardSchema } from '../json/standard-schema.js';
 
@@ -24,6 +31,21 @@ export interface TransactionEntry<Value = Buffer> {
   readonly expiresAt: Date | undefined;
 }
 
+export interface TransactionKeyedEntry<Value = Buffer> extends Omit<TransactionEntry<Value>, 'expiresAt'> {
+  readonly key: string;
+  readonly keyBytes: Buffer;
+}
+
+/** These options mean the same as in `EntriesOptions`. */
+export interface TransactionRangeOptions {
+  readonly prefix?: Bytes;
+  readonly from?: Bytes;
+  readonly to?: Bytes;
+  readonly reverse?: boolean;
+  readonly limit?: number;
+  readonly pageSize?: number;
+}
+
 /** A transaction that writes values as `Input` and reads them as `Output`. A read sees the transaction's earlier writes. */
 export interface JsonTransaction<Input, Output = Input> {
   get(key: Bytes): Promise<Output | undefined>;
@@ -31,7 +53,15 @@ export interface JsonTransaction<Input, Output = Input> {
   getEntry(key: Bytes): Promise<TransactionEntry<Output> | undefined>;
   /** Reads the keys concurrently, and returns their values in the same order. */
   getMany(keys: Iterable<Bytes>): Promise<(Output | undefined)[]>;
+  /** Returns whether the key holds a value or a collection. */
   has(key: Bytes): Promise<boolean>;
+  /**
+   * Yields the values of a range in the order of their keys, without collections. The transaction conflicts with any write to the
+   * part that the loop has read, including a new key. The bucket's keys must live together.
+   */
+  entries(options?: TransactionRangeOptions): AsyncIterable<TransactionKeyedEntry<Output>>;
+  /** Sets the time to live of a value or a collection in milliseconds; 0 means that it never expires. */
+  touch(key: Bytes, ttlMs: number): void;
   set(key: Bytes, value: Input, options?: TransactionSetOptions): void;
   /** Removes a value or a collection. */
   delete(key: Bytes): void;
@@ -52,19 +82,31 @@ export interface JsonTransaction<Input, Output = Input> {
 /** The handle that `Bucket.transaction` passes to its callback. */
 export type Transaction = JsonTransaction<Bytes, Buffer>;
 
-/** The writes of a `HashHandle`. */
-export interface TransactionHash<Input = Bytes> {
+/** The reads and writes of a `HashHandle`. Reads must come before the first write. */
+export interface TransactionHash<Input = Bytes, Value = Input extends Uint8Array ? string : Input>
+  extends Pick<
+      HashHandle<Value, Input>,
+      'size' | 'get' | 'getMany' | 'has' | 'toObject' | 'keys' | 'values' | 'entries'
+    >,
+    AsyncIterable<[field: string, value: Value]> {
+  bytes(): TransactionHash<Bytes, Buffer>;
   set(field: Bytes, value: Input): void;
   setMany(entries: Fields<Input>): void;
   setIfAbsent(field: Bytes, value: Input): void;
   increment(field: Bytes, by?: number): void;
   delete(field: Bytes): void;
   deleteMany(fields: Iterable<Bytes>): void;
-  json<Written>(schema?: StandardSchema<Written, unknown>, options?: JsonOptions): TransactionHash<Written>;
+  json<Written, Read = Written>(
+    schema?: StandardSchema<Written, Read>,
+    options?: JsonOptions,
+  ): TransactionHash<Written, Read>;
 }
 
-/** The writes of a `ListHandle`. */
-export interface TransactionList<Input = Bytes> {
+/** The reads and writes of a `ListHandle`. Reads must come before the first write. */
+export interface TransactionList<Input = Bytes, Value = Input extends Uint8Array ? string : Input>
+  extends Pick<ListHandle<Value, Input>, 'length' | 'at' | 'slice' | 'indexOf' | 'includes' | 'values'>,
+    AsyncIterable<Value> {
+  bytes(): TransactionList<Bytes, Buffer>;
   push(value: Input): void;
   pushMany(values: Iterable<Input>): void;
   unshift(value: Input): void;
@@ -72,19 +114,31 @@ export interface TransactionList<Input = Bytes> {
   set(index: number, value: Input): void;
   trim(start: number, end?: number): void;
   remove(value: Input): void;
-  json<Written>(schema?: StandardSchema<Written, unknown>, options?: JsonOptions): TransactionList<Written>;
+  json<Written, Read = Written>(
+    schema?: StandardSchema<Written, Read>,
+    options?: JsonOptions,
+  ): TransactionList<Written, Read>;
 }
 
-/** The writes of a `SetHandle`. */
-export interface TransactionSet {
+/** The reads and writes of a `SetHandle`. Reads must come before the first write. */
+export interface TransactionSet<Value = string>
+  extends Pick<SetHandle<Value, Bytes>, 'size' | 'has' | 'toArray' | 'values'>,
+    AsyncIterable<Value> {
+  bytes(): TransactionSet<Buffer>;
   add(member: Bytes): void;
   addMany(members: Iterable<Bytes>): void;
   delete(member: Bytes): void;
   deleteMany(members: Iterable<Bytes>): void;
 }
 
-/** The writes of a `SortedSetHandle`. */
-export interface TransactionSortedSet {
+/** The reads and writes of a `SortedSetHandle`. Reads must come before the first write. */
+export interface TransactionSortedSet<Value = string>
+  extends Pick<
+      SortedSetHandle<Value, Bytes>,
+      'size' | 'has' | 'score' | 'rank' | 'count' | 'slice' | 'entries'
+    >,
+    AsyncIterable<ScoredMember<Value>> {
+  bytes(): TransactionSortedSet<Buffer>;
   add(member: Bytes, score: number): void;
   addMany(members: Iterable<readonly [member: Bytes, score: number]>): void;
   increment(member: Bytes, by?: number): void;
@@ -92,11 +146,17 @@ export interface TransactionSortedSet {
   deleteMany(members: Iterable<Bytes>): void;
 }
 
-/** The writes of a `StreamHandle`. */
-export interface TransactionStream<Input = Bytes> {
+/** The reads and writes of a `StreamHandle`. Reads must come before the first write. */
+export interface TransactionStream<Input = Bytes, Value = Input extends Uint8Array ? string : Input>
+  extends Pick<StreamHandle<Value, Input>, 'length' | 'get' | 'lastId' | 'entries'>,
+    AsyncIterable<StreamEntry<Value>> {
+  bytes(): TransactionStream<Bytes, Buffer>;
   add(fields: Fields<Input>, options?: Pick<AddOptions, 'id' | 'maxLength'>): void;
   delete(id: string): void;
   deleteMany(ids: Iterable<string>): void;
   trim(options: Pick<TrimOptions, 'maxLength' | 'minId'>): void;
-  json<Written>(schema?: StandardSchema<Written, unknown>, options?: JsonOptions): TransactionStream<Written>;
+  json<Written, Read = Written>(
+    schema?: StandardSchema<Written, Read>,
+    options?: JsonOptions,
+  ): TransactionStream<Written, Read>;
 }

@@ -89,6 +89,10 @@ export class KeyOrder implements OrderedKeys {
     return this.isBuilt && this.attempt(() => this.tree.walk(range, isReverse, visitor));
   }
 
+  finishBuild(): void {
+    while (!this.isBuilt) if (!this.attempt(() => this.#build())) return;
+  }
+
   /** Whether the tree has all keys. */
   protected get isBuilt(): boolean {
     return this.#builtTo >= KEY_HASH_END;

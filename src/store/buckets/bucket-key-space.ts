@@ -488,6 +488,10 @@ export class BucketKeySpace implements KeySpace {
     });
   }
 
+  buildOrder(): void {
+    this.engine.keyOrder?.finishBuild?.();
+  }
+
   scanInOrder(
     range: KeyRange,
     isReverse: boolean,

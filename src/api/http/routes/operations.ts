@@ -129,10 +129,20 @@ export const runOperations: HttpRoute = {
         `at most ${LIMITS.maxPostedOperations} operations in one list`,
       );
     const operations = items.map((item, index) => parseOperation(gateway, bucket, item, index));
+    if (operations.reduce((sum, { rangeKeys = 0 }) => sum + rangeKeys, 0) > LIMITS.maxPostedOperations)
+      throw new QuoinError(
+        'REQUEST_TOO_LARGE',
+        `at most ${LIMITS.maxPostedOperations} keys in the ranges of one list`,
+      );
     const caller = getCaller(call.request);
-    for (const { kind, key, commands } of operations) {
+    for (const { kind, key, commands, rangeKeys } of operations) {
       if (kind.right === undefined) checkCommandRights(gateway.access, caller, bucket.name, commands[0]!);
-      else checkRights(gateway.access, caller, { right: kind.right, bucket: bucket.name, key });
+      else
+        checkRights(gateway.access, caller, {
+          right: kind.right,
+          bucket: bucket.name,
+          key: rangeKeys === undefined ? key : undefined,
+        });
     }
     if (operations.length === 0) return { results: [] };
     if (!getReplication(bucket).linearizable)
@@ -144,6 +154,8 @@ export const runOperations: HttpRoute = {
       describeCrossSlot: (index) => `the keys of [0] and [${index}] lie in different slots`,
     });
     if (replies === undefined) {
+      if (operations.some(({ rangeKeys }) => rangeKeys !== undefined))
+        throw new QuoinError('CONDITION_FAILED', 'a key or a range is not as expected; nothing was done');
       const versions = operations.flatMap(({ version }) => version ?? []);
       const conditions = versions.map((version) => (version === 0 ? 'absent' : entityTag(version)));
       throw new QuoinError(

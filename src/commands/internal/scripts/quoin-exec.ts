@@ -1,5 +1,5 @@
 /**
- * quoin.exec routingKey transaction -> the commands' replies, a null array when a watched key has changed, or LOCK_LOST
+ * quoin.exec routingKey transaction -> the commands' replies, a null array when a watched key or range has changed, or LOCK_LOST
  *
  * The whole transaction is one command of the log, so no other command runs in between. If one command fails, its reply is the
  * error, and the others still run, as in Redis. Only a script that is ended by its limits undoes the whole transaction, which
@@ -24,6 +24,7 @@ import { defineCommand, type GroupControl } from '../../definition.js';
 import { ONE_KEY } from '../../shapes.js';
 import { LOCK_LOST, Locks } from '../locks.js';
 import { quoinAtomic } from '../quoin-atomic.js';
+import { isRangeConditionMet, quoinCheckRange } from '../quoin-check-range.js';
 import { type DecodedTransaction, parseTransaction } from '../transaction.js';
 import { quoinEval } from './quoin-eval.js';
 import { quoinEvalRo } from './quoin-eval-ro.js';
@@ -100,6 +101,10 @@ export const quoinExec = defineCommand({
       if (!isUnchanged) return NULL_ARRAY;
     }
     const { commands } = transaction;
+    if (getLevel(context) >= getLevel(quoinCheckRange))
+      for (const command of commands)
+        if (command.commandId === quoinCheckRange.id && !isRangeConditionMet(context.keyspace, command.args))
+          return NULL_ARRAY;
     if (commands[0]?.commandId === quoinAtomic.id && getLevel(context) >= getLevel(quoinAtomic))
       return allOrNothing(context.keyspace, FREE, () => runUntilError(control, commands));
     if (!commands.some(({ commandId }) => commandId === quoinEval.id || commandId === quoinEvalRo.id))

@@ -1,0 +1,176 @@
+/** Transactions that read collections and ranges, over every transport. */
+import { AsyncResource } from 'node:async_hooks';
+import { describe, expect, expectTypeOf, onTestFinished, test, vi } from 'vitest';
+import { z } from 'zod';
+import type { Bucket, Transaction } from '../../../src/client/index.js';
+import { KeyOrder } from '../../../src/engine/key-order/key-order.js';
+import { WAYS } from '../../support/bucket-ways.js';
+import { beforeEachWithBucket, collect } from './setup.js';
+
+describe.each(WAYS)('a transaction over %s', (way) => {
+  let bucket: Bucket;
+  let spread: Bucket;
+  const store = beforeEachWithBucket(way, (...buckets) => {
+    [bucket, spread] = buckets;
+  });
+
+  /** Lets another client write between the first run and its commit. */
+  async function countRuns(
+    read: (tx: Transaction) => Promise<unknown>,
+    write: () => unknown,
+  ): Promise<number> {
+    const interfere = AsyncResource.bind(write);
+    let runs = 0;
+    await bucket.transaction(async (tx) => {
+      await read(tx);
+      if (++runs === 1) await interfere();
+    });
+    return runs;
+  }
+
+  test.each(['set', 'range'])('sells three seats of a %s to twelve buyers', async (kind) => {
+    const buy = (buyer: number) =>
+      bucket.transaction(async (tx) => {
+        const sold =
+          kind === 'set'
+            ? await tx.setOf('seats').size()
+            : (await collect(tx.entries({ prefix: 'seat:' }))).length;
+        if (sold >= 3) return;
+        tx.setOf('seats').add(String(buyer));
+        tx.set(`seat:${buyer}`, '');
+      });
+    await Promise.all(Array.from({ length: 12 }, (_, buyer) => buy(buyer)));
+    expect(await bucket.setOf('seats').size()).toBe(3);
+  });
+
+  test('reads missing and existing collections as the bucket does', async () => {
+    const readAll = (from: Bucket | Transaction) => {
+      const [hash, list, set, sorted, stream] = [
+        from.hash('h'),
+        from.list('l'),
+        from.setOf('s'),
+        from.sortedSet('z'),
+        from.stream('x'),
+      ];
+      return Promise.all([
+        ...[from.has('h'), hash.size(), hash.get('a'), hash.getMany(['a', 'b']), hash.has('a')],
+        ...[hash.toObject(), collect(hash), collect(hash.keys()), hash.bytes().get('a')],
+        ...[list.length(), list.at(0), list.slice(), list.indexOf('a'), list.includes('a'), collect(list)],
+        ...[set.size(), set.has('a'), set.toArray(), collect(set)],
+        ...[
+          sorted.size(),
+          sorted.has('a'),
+          sorted.rank('a'),
+          sorted.count(),
+          sorted.slice(),
+          collect(sorted),
+        ],
+        ...[stream.length(), stream.get('1-0'), stream.lastId(), collect(stream)],
+      ]);
+    };
+    expect(await bucket.transaction(readAll)).toEqual(await readAll(bucket));
+    await bucket.transaction((tx) => {
+      tx.hash('h').set('a', '1');
+      tx.list('l').push('a');
+      tx.setOf('s').add('a');
+      tx.sortedSet('z').add('a', 1);
+      tx.stream('x').add({ a: '1' }, { id: '1-0' });
+    });
+    expect(await bucket.transaction(readAll)).toEqual(await readAll(bucket));
+    const typed = await bucket.transaction((tx) => tx.hash('h').json(z.number()).get('a'));
+    expectTypeOf(typed).toEqualTypeOf<number | undefined>();
+    expect(typed).toBe(1);
+  });
+
+  test('notices a changed element of a large collection', async () => {
+    const names = Array.from({ length: 600 }, (_, index) => `n${index}`);
+    await bucket.hash('h').setMany(names.map((name) => [name, '1'] as const));
+    await bucket.sortedSet('z').addMany(names.map((name) => [name, 1] as const));
+    await bucket.list('l').pushMany(names);
+    expect(
+      await countRuns(
+        (tx) => tx.hash('h').get('n1'),
+        () => bucket.hash('h').set('n1', '2'),
+      ),
+    ).toBe(2);
+    expect(
+      await countRuns(
+        (tx) => tx.sortedSet('z').score('n1'),
+        () => bucket.sortedSet('z').increment('n1'),
+      ),
+    ).toBe(2);
+    expect(
+      await countRuns(
+        (tx) => tx.list('l').at(1),
+        () => bucket.list('l').set(1, 'n2'),
+      ),
+    ).toBe(2);
+  });
+
+  test('lets a loop write its collection, but refuses a new read afterwards', async () => {
+    await bucket.list('l').pushMany(['a', 'b']);
+    await bucket.transaction(async (tx) => {
+      for await (const value of tx.list('l').values({ pageSize: 1 })) tx.list('l').push(value);
+      await expect(tx.list('l').length()).rejects.toMatchObject({ code: 'NOT_SUPPORTED' });
+      tx.touch('l', 1000);
+    });
+    expect(await bucket.list('l').length()).toBe(4);
+    store.machine.nowMs += 2000;
+    await bucket.set('tick', '');
+    expect(await bucket.has('l')).toBe(false);
+  });
+
+  test.each([true, false])(
+    'conflicts only with the part of a range that it has read (key order: %s)',
+    async (hasOrder) => {
+      if (!hasOrder) {
+        const walk = vi.spyOn(KeyOrder.prototype, 'walk').mockReturnValue(false);
+        onTestFinished(() => walk.mockRestore());
+      }
+      await bucket.setMany(['b', 'd', 'f', 'h'].map((key) => [key, ''] as const));
+      const first = (tx: Transaction) => collect(tx.entries({ limit: 2, pageSize: 1 }));
+      const last = (tx: Transaction) => collect(tx.entries({ limit: 2, reverse: true }));
+      expect(await countRuns(first, () => bucket.set('e', ''))).toBe(1);
+      expect(await countRuns(last, () => bucket.delete('e'))).toBe(1);
+      expect(await countRuns(first, () => bucket.set('d', 'new'))).toBe(2);
+      expect(await countRuns(first, () => bucket.set('c', ''))).toBe(2);
+      expect(await countRuns(last, () => bucket.set('z', ''))).toBe(2);
+      expect(await countRuns(first, () => Promise.all([bucket.delete('b'), bucket.set('a', '')]))).toBe(2);
+    },
+  );
+
+  test('merges its own writes into a range, and skips collections', async () => {
+    await bucket.json().setMany([
+      ['b', 1],
+      ['c', 2],
+      ['d', 3],
+    ]);
+    await bucket.hash('bb').set('a', '1');
+    await bucket.json(z.number()).transaction(async (tx) => {
+      tx.set('e', 5);
+      tx.set('a', 0);
+      tx.delete('c');
+      tx.set('d', 4);
+      expect((await collect(tx.entries())).map(({ value }) => value)).toEqual([0, 1, 4, 5]);
+      expect((await collect(tx.entries({ reverse: true, limit: 3 }))).map(({ key }) => key)).toEqual([
+        'e',
+        'd',
+        'b',
+      ]);
+    });
+  });
+
+  test('keeps the expiry of a key that it has only listed', async () => {
+    await bucket.set('a', '1', { ttlMs: 60_000 });
+    await bucket.transaction(async (tx) => {
+      for await (const { key } of tx.entries()) tx.set(key, '2', { keepTtl: true });
+    });
+    expect((await bucket.getEntry('a'))?.expiresAt).toBeDefined();
+  });
+
+  test('refuses a range of spread keys', async () => {
+    await expect(spread.transaction((tx) => collect(tx.entries()))).rejects.toMatchObject({
+      code: 'NOT_SUPPORTED',
+    });
+  });
+});
