@@ -55,6 +55,7 @@ export type {
 } from './client/locks/options.js';
 export type { HandleOptions, NearCacheOptions } from './client/near-cache/options.js';
 export type { Store } from './client/store.js';
+export type * from './client/tables/types.js';
 export type * from './client/transactions/types.js';
 export { EmbeddedCluster, type StartClusterOptions, startCluster } from './embed/cluster.js';
 export { EmbeddedNode } from './embed/embedded-node.js';

@@ -45,5 +45,6 @@ export type {
 export type { HandleOptions, NearCacheOptions } from './near-cache/options.js';
 export { type OpenUrlOptions as OpenOptions, openUrl as open } from './open-url.js';
 export type { Store } from './store.js';
+export type * from './tables/types.js';
 export type * from './transactions/types.js';
 export type { TlsOptions } from './transport/tls.js';

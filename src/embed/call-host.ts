@@ -39,6 +39,7 @@ import {
   LEAVE_LOCK_QUEUE,
   type Packet,
   READ_COLLECTION,
+  READ_TRAITS,
   ResponseWriter,
   readCalls,
   WAIT_UNTIL_READY,
@@ -73,6 +74,12 @@ function encodeChanges({ kind, changes }: WatchEvent, position: Buffer): readonl
     version,
     position,
   ]);
+}
+
+function encodeTraits({ slot, retention, ttlMs }: BucketDescription): CallResult {
+  const evicts =
+    retention !== undefined && (retention.maxIdleMs !== 0 || retention.eviction !== 'noeviction');
+  return [Number(slot !== undefined), Number(evicts), ttlMs];
 }
 
 /** Unwraps a `FENCED` call into the inner call and its fencing token. */
@@ -188,6 +195,8 @@ export class CallHost {
   /** Starts a call that completes asynchronously. Returns undefined if the call is a command of the store. */
   #startAsyncCall(call: EmbeddedCall, bucket: BucketDescription): Promise<CallResult> | undefined {
     switch (call.command) {
+      case READ_TRAITS:
+        return Promise.resolve(encodeTraits(bucket));
       case WATCH:
         return this.#watch(call, bucket);
       case CHANGED:

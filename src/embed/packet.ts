@@ -56,13 +56,15 @@ export const WRITE_COLLECTION = 'write-collection';
 export const WAIT_UNTIL_READY = 'await-turn';
 /** Pseudo-command for an increment that gives a new key a time to live. Arguments: key, increment, milliseconds. */
 export const INCREMENT_WITH_TTL = 'increment-with-ttl';
+/** Pseudo-command that returns the fields of `BucketTraits` as numbers. It has no arguments. */
+export const READ_TRAITS = 'read-traits';
 
 /** The store commands and pseudo-commands that a bucket handle sends. A call encodes its command as the index in this list. */
 export const CALL_COMMANDS = [
   ...(['quoin.get', 'quoin.put', 'quoin.delete', 'quoin.list', 'quoin.range', 'quoin.exec'] as const),
   ...(['exists', 'getdel', 'incrby', 'persist', 'pexpire'] as const),
   ...([WATCH, JOIN_LOCK_QUEUE, LEAVE_LOCK_QUEUE, FENCED, CHANGED] as const),
-  ...([READ_COLLECTION, WRITE_COLLECTION, WAIT_UNTIL_READY, INCREMENT_WITH_TTL] as const),
+  ...([READ_COLLECTION, WRITE_COLLECTION, WAIT_UNTIL_READY, INCREMENT_WITH_TTL, READ_TRAITS] as const),
 ];
 export type CommandName = (typeof CALL_COMMANDS)[number];
 
@@ -71,7 +73,7 @@ export type CommandName = (typeof CALL_COMMANDS)[number];
  * know of expires by itself.
  */
 const READS: ReadonlySet<CommandName> = new Set([
-  ...(['quoin.get', 'quoin.list', 'quoin.range', 'exists'] as const),
+  ...(['quoin.get', 'quoin.list', 'quoin.range', 'exists', READ_TRAITS] as const),
   ...([WATCH, JOIN_LOCK_QUEUE, LEAVE_LOCK_QUEUE, CHANGED, READ_COLLECTION, WAIT_UNTIL_READY] as const),
 ]);
 

@@ -5,6 +5,7 @@ import { restOfRange, toKeyRange } from '../base/key-range.js';
 import type { EntriesRequest } from '../client/bucket/arguments.js';
 import { type Bytes, type Entry, type KeyedEntry, toBuffer } from '../client/bucket/bucket.js';
 import type {
+  BucketTraits,
   BucketTransport,
   KeyCallArguments,
   KeyCallName,
@@ -33,6 +34,7 @@ import {
   JOIN_LOCK_QUEUE,
   LEAVE_LOCK_QUEUE,
   READ_COLLECTION,
+  READ_TRAITS,
   WAIT_UNTIL_READY,
   WATCH,
   WRITE_COLLECTION,
@@ -218,6 +220,11 @@ export class WorkerTransport implements BucketTransport {
     });
     if (replies === null) throw new QuoinError('CONDITION_FAILED', 'a key of the transaction has changed');
     return true;
+  }
+
+  async readTraits(signal?: AbortSignal): Promise<BucketTraits> {
+    const [together, evicts, ttlMs] = expectList(await this.#send(READ_TRAITS, [], signal));
+    return { areKeysTogether: together === 1, evicts: evicts === 1, ttlMs: expectNumber(ttlMs) };
   }
 
   async listKeys(

@@ -5,13 +5,13 @@
 import fc from 'fast-check';
 import { afterEach, describe, expect, test } from 'vitest';
 import { waitFor } from '../../bench/support/wait.js';
+import type { BucketHandle } from '../../src/client/bucket/bucket-handle.js';
 import { ErrorReply } from '../../src/keyspace/reply.js';
 import { type OpenWay, openWay } from '../support/bucket-ways.js';
 import { effort } from '../support/effort.js';
 import { MachineStore } from '../support/nodes/machine-store.js';
 import { RespClient, RespError } from '../support/resp-client.js';
 import { CLOSED_DEFAULT, userWith } from '../support/users.js';
-import type { BucketHandle } from '../../src/client/bucket/bucket-handle.js';
 
 let open: OpenWay;
 afterEach(() => open.close());
@@ -55,7 +55,13 @@ describe.each(['HTTP', 'the Redis protocol'] as const)('over %s', (way) => {
     expect([await bucket.list('own:1').push('a'), await bucket.list('shown:1').slice()]).toEqual([1, []]);
     expect(await bucket.stream('own:3').group('g').create()).toBe(true);
     const key = Buffer.from('own:');
- const rangeCheck = { key, expected: undefined, write: undefined, commands: [], range: { from: key, to: undefined, count: 0 } };
+    const rangeCheck = {
+      key,
+      expected: undefined,
+      write: undefined,
+      commands: [],
+      range: { from: key, to: undefined, count: 0 },
+    };
     for (const [call, lacking] of [
       [() => bucket.list('own:1').trim(1), 'ltrim'],
       [() => bucket.list('own:1').clear(), 'del'],
@@ -64,7 +70,7 @@ describe.each(['HTTP', 'the Redis protocol'] as const)('over %s', (way) => {
       [() => bucket.stream('hidden').group('g').create(), 'hidden'],
       [() => bucket.hash('own:2').get('a'), 'hget'],
       [() => bucket.transaction((tx) => tx.list('own:1').length()), 'exists'],
- [() => (bucket as BucketHandle).commit([rangeCheck], {}), 'scan'],
+      [() => (bucket as BucketHandle).commit([rangeCheck], {}), 'scan'],
       [() => bucket.list('shown:1').push('a'), 'shown:1'],
       [() => bucket.list('shown:1').shift(), 'shown:1'],
       [() => bucket.list('hidden').at(0), 'hidden'],

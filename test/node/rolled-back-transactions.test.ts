@@ -37,8 +37,13 @@ test('the check of a range has the same result in a trial and in the log', async
   const client = {};
   world.submit(node, increment, { client });
   const replies = ['0', '1', '2'].map((count) => {
-    const commands = [['INCRBY', 'balance', '10'], ['quoin.check-range', 'a', 'c', count]].map(([name, ...words]) => ({ bucketId: 0, definition: command(name!), args: words.map(bytes) }));
-    return world.submit(node, ['quoin.exec', ...encodeTransaction(bytes('balance'), [], commands)], { client });
+    const commands = [
+      ['INCRBY', 'balance', '10'],
+      ['quoin.check-range', 'a', 'c', count],
+    ].map(([name, ...words]) => ({ bucketId: 0, definition: command(name!), args: words.map(bytes) }));
+    return world.submit(node, ['quoin.exec', ...encodeTransaction(bytes('balance'), [], commands)], {
+      client,
+    });
   });
   expect(await world.run(node, increment, { client })).toBe(12);
   expect(replies.map(([reply]) => Array.isArray(reply))).toEqual([false, true, false]);

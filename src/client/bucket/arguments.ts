@@ -58,6 +58,9 @@ const METHOD_OPTIONS = {
   getOrSet: [...KEY_OPTIONS, 'ttlMs'],
   transaction: KEY_OPTIONS,
   'tx.set': ['ttlMs', 'keepTtl'],
+  'a table': CALL_OPTIONS,
+  'table.set': [...CALL_OPTIONS, 'ttlMs', 'keepTtl'],
+  'table.entries': [...CALL_OPTIONS, 'prefix', 'from', 'to', 'reverse', 'limit', 'after'],
   'tx.entries': ['prefix', 'pageSize', 'from', 'to', 'reverse', 'limit'],
   'tx.increment': ['ttlMs'],
   scan: [...CALL_OPTIONS, 'prefix', 'pageSize'],
@@ -126,6 +129,14 @@ export function parseWatchOptions(options: WatchOptions): {
 export function parseTtl(options: ExpiryOptions | undefined): number | undefined {
   const ttlMs = options?.ttlMs;
   return ttlMs === undefined ? undefined : checkTtl(ttlMs);
+}
+
+/** Like `parseTtl`, for the writes that can keep an expiry. */
+export function parseKeptTtl(options: TransactionSetOptions | undefined): number | 'keep' | undefined {
+  const keepTtl = options?.keepTtl ?? false;
+  if (keepTtl === false) return parseTtl(options);
+  if (keepTtl === true && options?.ttlMs === undefined) return 'keep';
+  throw new QuoinError('WRONG_ARGUMENTS', 'keepTtl must be true or false, and excludes ttlMs');
 }
 
 export function checkTtl(ttlMs: number): number {

@@ -30,6 +30,8 @@ import type {
 } from '../locks/options.js';
 import { type Job, Schedule, warnOfJobLock } from '../locks/schedule.js';
 import { untilAborted } from '../signals.js';
+import { BucketTable } from '../tables/table.js';
+import type { IndexFields, KeyFields, Table, TableOptions } from '../tables/types.js';
 import type { ApplicationClock } from '../timers.js';
 import { isAnyRunTracked, noteOuterWrite } from '../transactions/outer-writes.js';
 import { runTransaction, type TransactionalBucket, type TransactionWork } from '../transactions/run.js';
@@ -356,6 +358,20 @@ export class BucketHandle implements Bucket, TransactionalBucket, CollectionComm
 
   stream(key: Bytes): StreamHandle {
     return new BucketStream(new CollectionKey(this, key), TEXT_CODEC);
+  }
+
+  table<
+    Input extends object,
+    Row extends object,
+    const Key extends KeyFields<Row>,
+    const Unique extends IndexFields<Row> = Record<never, never>,
+    const Ordered extends IndexFields<Row> = Record<never, never>,
+  >(
+    name: string,
+    schema: StandardSchema<Input, Row>,
+    options: TableOptions<Key, Unique, Ordered>,
+  ): Table<{ input: Input; row: Row; key: Key; unique: Unique; indexes: Ordered }> {
+    return new BucketTable<{ input: Input; row: Row; key: Key; unique: Unique; indexes: Ordered }>(this, name, schema, options);
   }
 
   /** A test store overrides this, so that a lock ends with a reset. */

@@ -52,6 +52,14 @@ export interface Page<Item> {
   readonly cursor: string | null;
 }
 
+/** The parts of a bucket's policy on which tables and queues depend. */
+export interface BucketTraits {
+  readonly areKeysTogether: boolean;
+  /** Whether keys are removed when they are idle, or to free memory. */
+  readonly evicts: boolean;
+  readonly ttlMs: number;
+}
+
 export interface BucketTransport extends LockQueues, Pick<CollectionCommandRunner, 'waitUntilReady'> {
   /** The name of the bucket. */
   readonly name: string;
@@ -64,6 +72,7 @@ export interface BucketTransport extends LockQueues, Pick<CollectionCommandRunne
   runCommand(command: CollectionCommand, fencingToken?: number, signal?: AbortSignal): Promise<PlainReply>;
   /** Applies all steps atomically. Rejects with CONDITION_FAILED if a key does not have the expected version. */
   commit(steps: readonly TransactionStep[], fencingToken?: number, signal?: AbortSignal): Promise<true>;
+  readTraits(signal?: AbortSignal): Promise<BucketTraits>;
   /** Reads a page of keys; without a cursor, the first one. */
   listKeys(prefix: Buffer, limit: number, cursor?: string, signal?: AbortSignal): Promise<Page<Buffer>>;
   /** Reads a page of entries in key order; without a cursor, the first one. */

@@ -23,6 +23,7 @@ import type {
   LockOptions,
   ScheduledJob,
 } from '../locks/options.js';
+import type { IndexFields, KeyFields, Table, TableOptions } from '../tables/types.js';
 import type { JsonTransaction, Transaction } from '../transactions/types.js';
 import type { Change, Changes, WatchOptions } from './changes.js';
 import type { Bytes, CallOptions, ChangeOptions } from './inputs.js';
@@ -211,6 +212,18 @@ export interface Bucket {
   setOf(key: Bytes): SetHandle;
   sortedSet(key: Bytes): SortedSetHandle;
   stream(key: Bytes): StreamHandle;
+  /** Declares a table of rows with a primary key and indexes, without contacting the cluster. See docs/develop/tables.md. */
+  table<
+    Input extends object,
+    Row extends object,
+    const Key extends KeyFields<Row>,
+    const Unique extends IndexFields<Row> = Record<never, never>,
+    const Ordered extends IndexFields<Row> = Record<never, never>,
+  >(
+    name: string,
+    schema: StandardSchema<Input, Row>,
+    options: TableOptions<Key, Unique, Ordered>,
+  ): Table<{ input: Input; row: Row; key: Key; unique: Unique; indexes: Ordered }>;
   /**
    * Keys as text, in no particular order. A key that is there throughout is seen at least once; one that comes or goes
    * meanwhile may or may not be. Bytes that are not valid UTF-8 become replacement characters: see `scanBytes`. In an

@@ -54,6 +54,7 @@ export class TransactionBuffer {
   readonly #calls = new Set<Promise<unknown>>();
   readonly #keys = new Map<string, BufferedKey>();
   readonly #failures: unknown[] = [];
+  #lastInSequence: Promise<unknown> = Promise.resolve();
   #operations = 0;
   #isClosed = false;
 
@@ -79,6 +80,27 @@ export class TransactionBuffer {
 
   read(key: Bytes): Promise<TransactionEntry | undefined> {
     return this.#enqueue(key, (step) => this.#readCurrent(step));
+  }
+
+  /** Reads a key that hardly ever changes. */
+  readShared(key: Bytes): Promise<TransactionEntry | undefined> {
+    this.#getStep(copyToBuffer(key)).isShared = true;
+    return this.read(key);
+  }
+
+  /** Resolves when the calls of `runInSequence` so far have ended. */
+  get lastInSequence(): Promise<unknown> {
+    return this.#lastInSequence;
+  }
+
+  /** Runs a call of a table or queue after the earlier ones, because each reads and writes several keys. */
+  runInSequence<Result>(call: () => Promise<Result>): Promise<Result> {
+    const result = this.#lastInSequence.then(call);
+    this.#lastInSequence = result.catch((error: unknown) => {
+      // A callback that has ended cannot handle the error, and the limit may have stopped the call between two writes.
+      if (this.#isClosed || hasErrorCode(error, 'REQUEST_TOO_LARGE')) this.#failures.push(error);
+    });
+    return this.#track(result);
   }
 
   has(key: Bytes): Promise<boolean> {

@@ -1,6 +1,12 @@
 /** The `tx` of a transaction's callback: validates arguments and converts values for a `TransactionBuffer`. */
-import { QuoinError } from '../../base/errors.js';
-import { checkBucketOptions, checkIncrement, checkLimit, checkTtl, parseTtl } from '../bucket/arguments.js';
+import {
+  checkBucketOptions,
+  checkIncrement,
+  checkLimit,
+  checkTtl,
+  parseKeptTtl,
+  parseTtl,
+} from '../bucket/arguments.js';
 import { type Bytes, copyToBuffer } from '../bucket/bucket.js';
 import { isDerivedRecord } from '../bucket/derived-keys.js';
 import { TEXT_CODEC } from '../collections/codecs.js';
@@ -20,13 +26,13 @@ import {
   openBufferedCollection,
 } from './collections.js';
 import { readTransactionRange } from './ranges.js';
+import { joinStructure, TRANSACTION_BUFFERS } from './structures.js';
 import type {
   JsonTransaction,
   Transaction,
   TransactionEntry,
   TransactionKeyedEntry,
   TransactionRangeOptions,
-  TransactionSetOptions,
 } from './types.js';
 
 interface ValueFormat<Input, Output> {
@@ -53,14 +59,6 @@ function toValueFormat<Input, Output>(json: JsonFormat<Input, Output>): ValueFor
     skips: isDerivedRecord,
     onInvalid: json.onInvalid,
   };
-}
-
-function parseSetOptions(options: TransactionSetOptions | undefined): number | 'keep' | undefined {
-  checkBucketOptions('tx.set', options);
-  const keepTtl = options?.keepTtl ?? false;
-  if (keepTtl === false) return parseTtl(options);
-  if (keepTtl === true && options?.ttlMs === undefined) return 'keep';
-  throw new QuoinError('WRONG_ARGUMENTS', 'keepTtl must be true or false, and excludes ttlMs');
 }
 
 function createHandle<Input, Output>(
@@ -95,7 +93,8 @@ function createHandle<Input, Output>(
     },
     touch: (key, ttlMs) => buffer.touch(key, checkTtl(ttlMs)),
     set: (key, value, options) => {
-      const ttlMs = parseSetOptions(options);
+      checkBucketOptions('tx.set', options);
+      const ttlMs = parseKeptTtl(options);
       buffer.set(key, format.encode(key, value), ttlMs);
     },
     delete: (key) => buffer.delete(key),
@@ -104,6 +103,7 @@ function createHandle<Input, Output>(
       return buffer.increment(key, checkIncrement(by), parseTtl(options));
     },
     json: (schema, options) => createHandle(buffer, toValueFormat(new JsonFormat(schema, options))),
+    table: (table) => joinStructure('table', table, buffer),
     hash: (key) => bufferHash(toCollection(key), TEXT_CODEC),
     list: (key) => bufferList(toCollection(key), TEXT_CODEC),
     setOf: (key) => bufferSet(toCollection(key), TEXT_CODEC),
@@ -113,5 +113,7 @@ function createHandle<Input, Output>(
 }
 
 export function createTransactionHandle(buffer: TransactionBuffer): Transaction {
-  return createHandle(buffer, BYTES);
+  const tx = createHandle(buffer, BYTES);
+  TRANSACTION_BUFFERS.set(tx, buffer);
+  return tx;
 }

@@ -199,7 +199,7 @@ class TransactionRunner<Result> {
   #toQueueKeys(steps: readonly TransactionStep[]): string[] {
     // A nested transaction must not queue behind the run that waits for it.
     return steps
-      .filter(({ key }) => !isReadByEnclosingRun(this.#bucket, key))
+      .filter(({ key, isShared }) => isShared !== true && !isReadByEnclosingRun(this.#bucket, key))
       .map(({ key }) => `${this.#bucket.name} ${key.toString('latin1')}`);
   }
 }

@@ -13,6 +13,7 @@ import type {
 } from '../collections/types.js';
 import type { JsonOptions } from '../json/options.js';
 import type { StandardSchema } from '../json/standard-schema.js';
+import type { Table, TableShape, TransactionTable } from '../tables/types.js';
 
 type Fields<Input> = Readonly<Record<string, Input>> | Iterable<readonly [field: Bytes, value: Input]>;
 
@@ -72,6 +73,8 @@ export interface JsonTransaction<Input, Output = Input> {
     schema?: StandardSchema<Written, Read>,
     options?: JsonOptions,
   ): JsonTransaction<Written, Read>;
+  /** Returns a table of the same bucket as a part of this transaction. Its writes read too, so they must be awaited. */
+  table<Shape extends TableShape>(table: Table<Shape>): TransactionTable<Shape>;
   hash(key: Bytes): TransactionHash;
   list(key: Bytes): TransactionList;
   setOf(key: Bytes): TransactionSet;

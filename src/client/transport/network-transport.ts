@@ -5,6 +5,7 @@ import { QuoinError } from '../../base/errors.js';
 import type { EntriesRequest } from '../bucket/arguments.js';
 import type { Bytes, KeyedEntry } from '../bucket/bucket.js';
 import type {
+  BucketTraits,
   BucketTransport,
   KeyCallArguments,
   KeyCallName,
@@ -16,6 +17,7 @@ import type { ClientCall } from '../calls/call.js';
 import { ChangesCall } from '../calls/changes-call.js';
 import { CommitCall } from '../calls/commit-call.js';
 import { EntriesCall } from '../calls/entries-call.js';
+import { JsonCall } from '../calls/json-call.js';
 import { EncodedBucketArgs, EntryCall, ReadCall, RemoveCall, WriteCall } from '../calls/key-call.js';
 import { HAS, INCREMENT, OperationCall, TAKE, TOUCH } from '../calls/operation-call.js';
 import { PageCall } from '../calls/scan-call.js';
@@ -81,6 +83,16 @@ export class NetworkTransport implements BucketTransport {
 
   commit(steps: readonly TransactionStep[], fencingToken?: number, signal?: AbortSignal): Promise<true> {
     return this.#caller.run(new CommitCall(this.name, steps, fencingToken), signal);
+  }
+
+  async readTraits(signal?: AbortSignal): Promise<BucketTraits> {
+    const policy = await this.#caller.run(new JsonCall('GET', `/v1/buckets/${this.name}`), signal);
+    const { keys, ttlMs, maxIdleMs = 0, eviction = 'noeviction' } = policy;
+    return {
+      areKeysTogether: keys === 'together',
+      evicts: maxIdleMs !== 0 || eviction !== 'noeviction',
+      ttlMs: Number(ttlMs),
+    };
   }
 
   listKeys(prefix: Buffer, limit: number, cursor = '0', signal?: AbortSignal): Promise<Page<Buffer>> {

@@ -31,6 +31,7 @@ function unused(): never {
 export class SlowCluster implements BucketTransport {
   readonly clock = SYSTEM_CLOCK;
   readonly name = 'slow';
+  readonly readTraits = unused;
   /** All writes in their order. Versions count from 1. */
   readonly log: Written[] = [];
   reads = 0;

@@ -1,0 +1,145 @@
+/**
+ * The declaration of a table, and its keys. A row's *id* is its encoded primary key (`tuples.ts`). All values are JSON.
+ *
+ *   table:NAME:catalog                  the fields of the primary key, and of each index that writers maintain
+ *   table:NAME:row:ID                   a row
+ *   table:NAME:index:INDEX:VALUES       an entry of a unique index, which holds the id of its row
+ *   table:NAME:index:INDEX:VALUES ID    an entry of another index, without the space
+ *
+ * Clients of all releases share these keys, so they cannot change.
+ */
+import { QuoinError } from '../../base/errors.js';
+import { KnownOptions } from '../known-options.js';
+import { checkStructureName } from '../transactions/structures.js';
+import { encodeTuple, toKeyScalar } from './tuples.js';
+import type { TableOptions, TableShape } from './types.js';
+
+export type StoredFields = Readonly<Record<string, unknown>>;
+export type TableDeclaration = TableOptions<TableShape['key'], TableShape['unique'], TableShape['indexes']>;
+
+export interface IndexDefinition {
+  readonly name: string;
+  readonly fields: readonly string[];
+  readonly isUnique: boolean;
+}
+
+export interface ListedIndex extends IndexDefinition {
+  /** Whether the rows that are older than the index have their entries too. */
+  readonly isReady: boolean;
+}
+
+export interface TableCatalog {
+  readonly key: readonly string[];
+  readonly indexes: readonly ListedIndex[];
+}
+
+const OPTIONS = new KnownOptions<TableDeclaration>('table', {
+  key: true,
+  unique: true,
+  indexes: true,
+  upgrade: true,
+  onInvalid: true,
+});
+
+function checkFields(owner: string, fields: unknown): string[] {
+  if (Array.isArray(fields) && fields.length > 0 && fields.every((field) => typeof field === 'string'))
+    return [...fields];
+  throw new QuoinError('WRONG_ARGUMENTS', `${owner} must be an array with names of fields, such as ['id']`);
+}
+
+function parseIndexes(declared: TableShape['indexes'] | undefined, isUnique: boolean): IndexDefinition[] {
+  return Object.entries(declared ?? {}).map(([name, fields]) => ({
+    name: checkStructureName('an index', name),
+    fields: checkFields(`index '${name}'`, fields),
+    isUnique,
+  }));
+}
+
+function areFieldsEqual(one: readonly string[], other: readonly string[]): boolean {
+  return one.length === other.length && one.every((field, at) => field === other[at]);
+}
+
+/** A value that is not a JSON object has no fields, so that such a row can still be replaced or deleted. */
+export function parseStoredFields(value: Buffer): StoredFields {
+  try {
+    const parsed: unknown = JSON.parse(value.toString('utf8'));
+    return typeof parsed === 'object' && parsed !== null ? (parsed as StoredFields) : {};
+  } catch {
+    return {};
+  }
+}
+
+export function parseIndexEntry(value: Buffer): string {
+  return JSON.parse(value.toString('utf8')) as string;
+}
+
+export class TableLayout {
+  readonly name: string;
+  readonly key: readonly string[];
+  readonly indexes: readonly IndexDefinition[];
+  readonly catalogKey: string;
+  readonly rowPrefix: string;
+
+  /** Throws WRONG_ARGUMENTS. */
+  constructor(name: string, options: TableDeclaration) {
+    OPTIONS.check(options);
+    this.name = checkStructureName('a table', name);
+    this.key = checkFields('the key of a table', options?.key);
+    this.indexes = [...parseIndexes(options.unique, true), ...parseIndexes(options.indexes, false)];
+    if (new Set(this.indexes.map((index) => index.name)).size < this.indexes.length)
+      throw new QuoinError('WRONG_ARGUMENTS', `two indexes of table '${name}' have the same name`);
+    this.catalogKey = `table:${name}:catalog`;
+    this.rowPrefix = `table:${name}:row:`;
+  }
+
+  getIndex(name: PropertyKey): IndexDefinition {
+    const index = this.indexes.find((declared) => declared.name === name);
+    if (index !== undefined) return index;
+    throw new QuoinError('WRONG_ARGUMENTS', `table '${this.name}' declares no index '${String(name)}'`);
+  }
+
+  toId(row: StoredFields): string {
+    return encodeTuple(this.key.map((field) => row[field]));
+  }
+
+  toIndexPrefix(name: string): string {
+    return `table:${this.name}:index:${name}:`;
+  }
+
+  /** Returns the key of a row's entry, or undefined if the row is not in the index. */
+  toEntryKey(
+    { name, fields, isUnique }: IndexDefinition,
+    id: string,
+    row: StoredFields | undefined,
+  ): string | undefined {
+    const values = fields.map((field) => toKeyScalar(row?.[field]));
+    return values.includes(undefined)
+      ? undefined
+      : this.toIndexPrefix(name) + encodeTuple(values) + (isUnique ? '' : id);
+  }
+
+  /** Each write creates a missing catalog. So a table without one has no rows, and all its indexes are ready. */
+  parseCatalog(value: Buffer | undefined): TableCatalog {
+    if (value === undefined)
+      return { key: this.key, indexes: this.indexes.map((index) => ({ ...index, isReady: true })) };
+    const catalog = JSON.parse(value.toString('utf8')) as TableCatalog;
+    if (areFieldsEqual(catalog.key, this.key)) return catalog;
+    throw new QuoinError(
+      'WRONG_ARGUMENTS',
+      `table '${this.name}' exists with the key [${catalog.key.join(', ')}]`,
+      { remedy: 'Copy the rows to a table with another name.' },
+    );
+  }
+
+  /** Throws WRONG_ARGUMENTS if the catalog has another index under this name. */
+  findListed(catalog: TableCatalog, { name, fields, isUnique }: IndexDefinition): ListedIndex | undefined {
+    const listed = catalog.indexes.find((index) => index.name === name);
+    if (listed === undefined || (listed.isUnique === isUnique && areFieldsEqual(listed.fields, fields)))
+      return listed;
+    throw new QuoinError(
+      'WRONG_ARGUMENTS',
+      `index '${name}' of table '${this.name}' exists with another definition`,
+      { remedy: 'Give the new index another name, or call dropIndex first.' },
+    );
+  }
+}

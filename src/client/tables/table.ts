@@ -1,0 +1,188 @@
+/** The handles of a table, inside and outside a transaction. Their methods are described in `types.ts`. */
+import { checkBucketOptions, checkCallback, parseKeptTtl } from '../bucket/arguments.js';
+import type { JsonChange } from '../bucket/bucket.js';
+import type { Changes } from '../bucket/changes.js';
+import type { CallOptions, ChangeOptions } from '../bucket/inputs.js';
+import type { StandardSchema } from '../json/standard-schema.js';
+import type { TransactionBuffer } from '../transactions/buffer.js';
+import { readTransactionRange } from '../transactions/ranges.js';
+import {
+  checkStructureName,
+  JOIN_TRANSACTION,
+  rejectOwnToken,
+  type StructureBucket,
+  transactOnBuffer,
+} from '../transactions/structures.js';
+import { type TableDeclaration, TableLayout } from './layout.js';
+import { dropTableIndex, prepareTable, rewriteTable } from './maintenance.js';
+import { type RowSource, TableReader, type UncheckedRowRange } from './reader.js';
+import { type EncodedRow, RowFormat } from './row-format.js';
+import { decodeTuple, encodeLeadingTuple, encodeWholeTuple } from './tuples.js';
+import type { RowChange, RowEntry, RowWriteOptions, Table, TableShape, TransactionTable } from './types.js';
+import { type RowTtl, type TableParts, TableWriter } from './writer.js';
+
+type RunWrite = <Result>(
+  work: (writer: TableWriter) => Promise<Result>,
+  options: ChangeOptions | undefined,
+) => Promise<Result>;
+
+const CONCURRENT_ROW_READS = 100;
+
+function parseRowTtl(options: RowWriteOptions | undefined): RowTtl {
+  checkBucketOptions('table.set', options);
+  return parseKeptTtl(options);
+}
+
+class TableRows<Shape extends TableShape> implements TransactionTable<Shape> {
+  protected readonly parts: TableParts;
+  readonly #reader: TableReader;
+  readonly #write: RunWrite;
+
+  constructor(parts: TableParts, source: RowSource, write: RunWrite) {
+    this.parts = parts;
+    this.#reader = new TableReader(parts.layout, parts.format, source);
+    this.#write = write;
+  }
+
+  get(key: unknown, options?: CallOptions): Promise<Shape['row'] | undefined> {
+    return this.#reader.get(key, options);
+  }
+
+  entries(options?: UncheckedRowRange): AsyncIterable<RowEntry<Shape['row']>> {
+    return this.#reader.entries(undefined, options);
+  }
+
+  index(name: PropertyKey): Pick<TableRows<Shape>, 'get' | 'entries'> {
+    const index = this.parts.layout.getIndex(name);
+    return {
+      get: (key, options) => this.#reader.getByIndex(index, key, options),
+      entries: (options) => this.#reader.entries(index, options),
+    };
+  }
+
+  async set(row: Shape['input'], options?: RowWriteOptions): Promise<void> {
+    const [ttlMs, encoding] = [parseRowTtl(options), this.#encode(row)];
+    await this.#write(async (writer) => await writer.set(await encoding, ttlMs), options);
+  }
+
+  async setIfAbsent(row: Shape['input'], options?: RowWriteOptions): Promise<boolean> {
+    const [ttlMs, encoding] = [parseRowTtl(options), this.#encode(row)];
+    return await this.#write(async (writer) => await writer.setIfAbsent(await encoding, ttlMs), options);
+  }
+
+  async update(
+    key: unknown,
+    change: (row: Shape['row']) => Shape['input'],
+    options?: RowWriteOptions,
+  ): Promise<Shape['row'] | undefined> {
+    checkCallback('the change of a row', change);
+    const ttlMs = parseRowTtl(options) ?? (options?.keepTtl === false ? undefined : 'keep');
+    const id = encodeWholeTuple(this.parts.layout.key, key);
+    return await this.#write((writer) => writer.update(id, change, ttlMs), options);
+  }
+
+  async delete(key: unknown, options?: ChangeOptions): Promise<boolean> {
+    checkBucketOptions('a table', options);
+    const id = encodeWholeTuple(this.parts.layout.key, key);
+    return await this.#write((writer) => writer.delete(id), options);
+  }
+
+  /** Captures the row at once. The encoding may fail before its write awaits it. */
+  #encode(row: Shape['input']): Promise<EncodedRow> {
+    const encoding = this.parts.format.encode(row);
+    encoding.catch(() => undefined);
+    return encoding;
+  }
+}
+
+export class BucketTable<Shape extends TableShape> extends TableRows<Shape> implements Table<Shape> {
+  readonly name: string;
+  readonly bucketName: string;
+  readonly #schema: StandardSchema<unknown, object>;
+
+  constructor(
+    bucket: StructureBucket,
+    name: string,
+    schema: StandardSchema<unknown, object>,
+    options: TableDeclaration,
+  ) {
+    const layout = new TableLayout(name, options);
+    const parts = { bucket, layout, format: new RowFormat(layout, schema, options) };
+    const source: RowSource = {
+      batchSize: CONCURRENT_ROW_READS,
+      // A near cache could hide a row from its index, so reads pass it by.
+      read: (key, signal) => bucket.transport.call('getEntry', key, {}, signal),
+      list: (range, signal) => bucket.entries({ ...range, signal }),
+    };
+    super(parts, source, (work, choice) =>
+      transactOnBuffer(bucket, (buffer) => work(new TableWriter(parts, buffer)), choice),
+    );
+    this.name = name;
+    this.bucketName = bucket.name;
+    this.#schema = schema;
+  }
+
+  [JOIN_TRANSACTION](buffer: TransactionBuffer): TransactionTable<Shape> {
+    const { catalogKey } = this.parts.layout;
+    const source: RowSource = {
+      // A row that is read ahead would miss the loop's own writes, and cause needless conflicts.
+      batchSize: 1,
+      async read(key) {
+        await buffer.lastInSequence;
+        return await (key === catalogKey ? buffer.readShared(key) : buffer.read(key));
+      },
+      async *list(range) {
+        await buffer.lastInSequence;
+        yield* readTransactionRange(buffer, range);
+      },
+    };
+    return new TableRows<Shape>(this.parts, source, (work, options) => {
+      rejectOwnToken(options);
+      return buffer.runInSequence(() => work(new TableWriter(this.parts, buffer)));
+    });
+  }
+
+  watch(
+    options: Pick<UncheckedRowRange, 'prefix' | 'after' | 'signal'> = {},
+  ): Changes<RowChange<Shape['row']>> {
+    checkBucketOptions('watch', options);
+    const { bucket, layout, format } = this.parts;
+    const prefix = layout.rowPrefix + encodeLeadingTuple('prefix', layout.key, options.prefix);
+    const { signal, after } = options;
+    const changes = bucket.json(this.#schema, format.options).watch({ prefix, signal, ...(after !== undefined && { after }) });
+    const toRowChange = ({ key, keyBytes, version, ...change }: JsonChange<object>): RowChange<object> => {
+      const values = decodeTuple(key.slice(layout.rowPrefix.length));
+      return { ...change, key: values.length > 1 ? values : values[0] };
+    };
+    const rows: Changes<RowChange<object>> = {
+      begun: changes.begun,
+      async next() {
+        const next = await changes.next();
+        return next.done === true ? next : { done: false, value: toRowChange(next.value) };
+      },
+      async return() {
+        await changes.return?.();
+        return { done: true, value: undefined };
+      },
+      [Symbol.dispose]: () => changes[Symbol.dispose](),
+      [Symbol.asyncDispose]: () => changes[Symbol.asyncDispose](),
+      [Symbol.asyncIterator]: () => rows,
+    };
+    return rows;
+  }
+
+  async prepare(options?: CallOptions): Promise<void> {
+    checkBucketOptions('a table', options);
+    await prepareTable(this.parts, options?.signal);
+  }
+
+  async rewrite(options?: CallOptions): Promise<number> {
+    checkBucketOptions('a table', options);
+    return await rewriteTable(this.parts, options?.signal);
+  }
+
+  async dropIndex(name: string, options?: CallOptions): Promise<boolean> {
+    checkBucketOptions('a table', options);
+    return await dropTableIndex(this.parts, checkStructureName('an index', name), options?.signal);
+  }
+}

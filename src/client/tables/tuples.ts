@@ -1,0 +1,76 @@
+/**
+ * Encodes the values of a key or an index as text. Each value is a type letter, its content and `#`.
+ *
+ * Invariants:
+ * - the UTF-8 bytes of two encodings sort as their tuples do, because no content has a byte below `%`;
+ * - one encoding is a prefix of another only if its tuple is.
+ */
+import { QuoinError } from '../../base/errors.js';
+import { getTypeTag } from '../json/values.js';
+
+type Scalar = string | number | boolean;
+
+const SIGN_BIT = 1n << 63n;
+const ALL_BITS = (1n << 64n) - 1n;
+const DOUBLE = new DataView(new ArrayBuffer(8));
+const LONE_SURROGATE = /\p{Surrogate}/u;
+const UP_TO_PERCENT = /[^&-\uffff]/g;
+
+/** Returns the form that a value has in JSON, or undefined if it cannot be part of a key. */
+export function toKeyScalar(value: unknown): Scalar | undefined {
+  if (typeof value === 'string' || typeof value === 'number' || typeof value === 'boolean') return value;
+  return getTypeTag(value) === 'Date' ? ((value as Date).toJSON() ?? undefined) : undefined;
+}
+
+function encodePart(part: unknown): string {
+  const value = toKeyScalar(part);
+  if (typeof value === 'boolean') return `b${Number(value)}#`;
+  if (typeof value === 'string' && !LONE_SURROGATE.test(value))
+    return `s${value.replace(UP_TO_PERCENT, (low) => `%${low.charCodeAt(0).toString(16).padStart(2, '0')}`)}#`;
+  if (typeof value !== 'number' || Number.isNaN(value))
+    throw new QuoinError(
+      'WRONG_ARGUMENTS',
+      'each value of a key or an index must be well-formed text, a number, a boolean or a date',
+    );
+  // Adding zero makes -0 equal to 0.
+  DOUBLE.setFloat64(0, value + 0);
+  return `n${(DOUBLE.getBigUint64(0) ^ (value < 0 ? ALL_BITS : SIGN_BIT)).toString(16).padStart(16, '0')}#`;
+}
+
+function decodePart(text: string): Scalar {
+  const content = text.slice(1);
+  if (text.startsWith('s')) return decodeURIComponent(content);
+  if (text.startsWith('b')) return content === '1';
+  const bits = BigInt(`0x${content}`);
+  DOUBLE.setBigUint64(0, bits ^ (bits < SIGN_BIT ? ALL_BITS : SIGN_BIT));
+  return DOUBLE.getFloat64(0);
+}
+
+export function encodeTuple(parts: readonly unknown[]): string {
+  return Array.from(parts, encodePart).join('');
+}
+
+export function decodeTuple(text: string): Scalar[] {
+  return text.split('#').slice(0, -1).map(decodePart);
+}
+
+/** Formats an encoded tuple for a message. */
+export function quoteTuple(text: string): string {
+  return JSON.stringify(decodeTuple(text));
+}
+
+/** Encodes an argument that has a value for each field. */
+export function encodeWholeTuple(fields: readonly string[], key: unknown): string {
+  const parts: readonly unknown[] = Array.isArray(key) ? key : [key];
+  if (parts.length === fields.length) return encodeTuple(parts);
+  throw new QuoinError('WRONG_ARGUMENTS', `the key must have the values of [${fields.join(', ')}]`);
+}
+
+/** Encodes an argument that has values for the first fields. */
+export function encodeLeadingTuple(option: string, fields: readonly string[], parts: unknown = []): string {
+  if (Array.isArray(parts) && parts.length <= fields.length) return encodeTuple(parts);
+  throw new QuoinError(
+    'WRONG_ARGUMENTS',
+    `${option} must be an array with the first values of [${fields.join(', ')}]`,
+  );
+}

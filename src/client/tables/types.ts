@@ -1,0 +1,128 @@
+/** The application's types for tables (`docs/develop/tables.md`). */
+import type { Changes } from '../bucket/changes.js';
+import type { CallOptions, ChangeOptions } from '../bucket/inputs.js';
+import type { JsonOptions } from '../json/options.js';
+
+/** What a field of a primary key or an index can hold. */
+export type KeyPart = string | number | boolean | Date;
+
+/** The names of the fields of `Row` whose type is `Allowed`. */
+export type FieldName<Row, Allowed> = {
+  [Name in keyof Row & string]: Row[Name] extends Allowed ? Name : never;
+}[keyof Row & string];
+
+/** The fields of a primary key, which every row must have. */
+export type KeyFields<Row> = readonly FieldName<Row, KeyPart>[];
+
+/** The fields of each index, by its name. A row is not in an index if one of them is missing or null. */
+export type IndexFields<Row> = Readonly<
+  Record<string, readonly FieldName<Row, KeyPart | null | undefined>[]>
+>;
+
+export interface TableOptions<Key, Unique, Ordered> extends Pick<JsonOptions, 'upgrade' | 'onInvalid'> {
+  /** The fields of the primary key. They cannot change once the table has been written. */
+  readonly key: Key;
+  /** Indexes in which no two rows have the same values. */
+  readonly unique?: Unique;
+  /** Indexes that order rows by their values, and then by their primary keys. */
+  readonly indexes?: Ordered;
+}
+
+/** The types that `Bucket.table` infers from the schema and the options. */
+export interface TableShape {
+  readonly input: object;
+  readonly row: object;
+  readonly key: readonly string[];
+  readonly unique: Readonly<Record<string, readonly string[]>>;
+  readonly indexes: Readonly<Record<string, readonly string[]>>;
+}
+
+/** The values of some fields, as a tuple. */
+export type FieldValues<Row, Fields> = {
+  readonly [At in keyof Fields]: NonNullable<Row[Fields[At] & keyof Row]>;
+};
+
+/** The values of all fields of a key. A single value needs no tuple. */
+export type RowKey<Row, Fields> =
+  | FieldValues<Row, Fields>
+  | (Fields extends readonly [infer Only extends keyof Row] ? NonNullable<Row[Only]> : never);
+
+export interface RowWriteOptions extends ChangeOptions {
+  /** Time to live in milliseconds; 0: none. Default: the bucket's, while `update` keeps the row's expiry. */
+  readonly ttlMs?: number;
+  /** An existing row keeps its expiry. It excludes `ttlMs`. */
+  readonly keepTtl?: boolean;
+}
+
+export interface RowRangeOptions<Values> extends CallOptions {
+  /** Only rows whose first fields equal these values. */
+  readonly prefix?: Partial<Values>;
+  /** The inclusive start, as values of the fields after the prefix. */
+  readonly from?: readonly Values[number & keyof Values][];
+  /** The exclusive end, as values of the fields after the prefix. */
+  readonly to?: readonly Values[number & keyof Values][];
+  readonly reverse?: boolean;
+  /** Maximum number of rows. Default: all. */
+  readonly limit?: number;
+  /** The position of the last row of the previous page. */
+  readonly after?: string | undefined;
+}
+
+export interface RowEntry<Row> {
+  readonly value: Row;
+  /** Pass this as `after`, with the same other options, to continue behind this row. */
+  readonly position: string;
+}
+
+/** `key` is the primary key: a value, or a tuple if it has several fields. A date is ISO text there, and a `reset` has no key. */
+export type RowChange<Row> = {
+  readonly key: KeyPart | readonly KeyPart[] | undefined;
+  readonly position: string;
+} & (
+  | { readonly type: 'put'; readonly value: Row }
+  | { readonly type: 'delete' | 'expire' | 'evict' | 'reset'; readonly value: undefined }
+);
+
+export interface OrderedIndex<Row, Fields> {
+  /** Yields rows in the order of the fields. Outside a transaction, a row that moves meanwhile may be missed or repeated. */
+  entries(options?: RowRangeOptions<FieldValues<Row, Fields>>): AsyncIterable<RowEntry<Row>>;
+}
+
+export interface UniqueIndex<Row, Fields> extends OrderedIndex<Row, Fields> {
+  get(key: RowKey<Row, Fields>, options?: CallOptions): Promise<Row | undefined>;
+}
+
+/**
+ * The rows of a table. A write rejects with CONDITION_FAILED if another row has one of its unique values. Inside a transaction,
+ * `signal` and `token` belong to the transaction.
+ */
+export interface TransactionTable<Shape extends TableShape> extends UniqueIndex<Shape['row'], Shape['key']> {
+  /** Adds a row, or replaces the one with its primary key. */
+  set(row: Shape['input'], options?: RowWriteOptions): Promise<void>;
+  /** Returns false, and writes nothing, if a row has this primary key. */
+  setIfAbsent(row: Shape['input'], options?: RowWriteOptions): Promise<boolean>;
+  /** Changes a row atomically and returns it, or undefined if there is none. `change` is synchronous, and may run several times. */
+  update(
+    key: RowKey<Shape['row'], Shape['key']>,
+    change: (row: Shape['row']) => Shape['input'],
+    options?: RowWriteOptions,
+  ): Promise<Shape['row'] | undefined>;
+  /** Returns whether the row existed. */
+  delete(key: RowKey<Shape['row'], Shape['key']>, options?: ChangeOptions): Promise<boolean>;
+  index<Name extends keyof Shape['unique']>(name: Name): UniqueIndex<Shape['row'], Shape['unique'][Name]>;
+  index<Name extends keyof Shape['indexes']>(name: Name): OrderedIndex<Shape['row'], Shape['indexes'][Name]>;
+}
+
+export interface Table<Shape extends TableShape> extends TransactionTable<Shape> {
+  readonly name: string;
+  /** Yields the changes of rows, as `Bucket.watch` does for keys. */
+  watch(
+    options?: Pick<RowRangeOptions<FieldValues<Shape['row'], Shape['key']>>, 'prefix' | 'after' | 'signal'>,
+  ): Changes<RowChange<Shape['row']>>;
+  /** Builds the declared indexes that the table lacks, while others write. It is safe to repeat, also in several processes. */
+  prepare(options?: CallOptions): Promise<void>;
+  /** Stores each row as `upgrade` and the schema read it, and returns how many have changed. Rows keep their expiry. */
+  rewrite(options?: CallOptions): Promise<number>;
+  /** Removes an index with its entries. Returns whether it existed. */
+  dropIndex(name: string, options?: CallOptions): Promise<boolean>;
+}
