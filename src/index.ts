@@ -54,6 +54,8 @@ export type {
   ScheduledJob,
 } from './client/locks/options.js';
 export type { HandleOptions, NearCacheOptions } from './client/near-cache/options.js';
+export type * from './client/queues/producer.js';
+export type * from './client/queues/types.js';
 export type { Store } from './client/store.js';
 export type * from './client/tables/types.js';
 export type * from './client/transactions/types.js';

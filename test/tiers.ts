@@ -36,6 +36,7 @@ const LONG_FILES = [
   'test/client/api-page.test.ts',
   'test/client/bucket-methods.test.ts',
   'test/client/collections.test.ts',
+  'test/client/transactions/tables.test.ts',
   'test/engine/engine-host.test.ts',
   'test/engine/killed-writer.test.ts',
   'test/engine/persistent-memory-engine.test.ts',

@@ -36,7 +36,7 @@ export interface TestStore extends Store {
   readonly clock: TestClock;
   /** Returns a handle on a bucket, which stays valid through resets. */
   bucket(name?: string, options?: HandleOptions): Bucket;
-  /** Replaces the store by a new one. Watches, locks, jobs and blocked calls end; clients keep their scripts and subscriptions. */
+  /** Replaces the store by a new one. Watches, locks, jobs, workers and blocked calls end; clients keep their scripts and subscriptions. */
   reset(): Promise<void>;
   /** Ends the store and closes its connections. */
   stop(): Promise<void>;

@@ -58,6 +58,7 @@ const METHOD_OPTIONS = {
   getOrSet: [...KEY_OPTIONS, 'ttlMs'],
   transaction: KEY_OPTIONS,
   'tx.set': ['ttlMs', 'keepTtl'],
+  'a queue': CALL_OPTIONS,
   'a table': CALL_OPTIONS,
   'table.set': [...CALL_OPTIONS, 'ttlMs', 'keepTtl'],
   'table.entries': [...CALL_OPTIONS, 'prefix', 'from', 'to', 'reverse', 'limit', 'after'],

@@ -29,6 +29,8 @@ import type {
   ScheduledJob,
 } from '../locks/options.js';
 import { type Job, Schedule, warnOfJobLock } from '../locks/schedule.js';
+import { BucketQueue } from '../queues/queue.js';
+import type { JobQueue, QueueOptions } from '../queues/types.js';
 import { untilAborted } from '../signals.js';
 import { BucketTable } from '../tables/table.js';
 import type { IndexFields, KeyFields, Table, TableOptions } from '../tables/types.js';
@@ -371,7 +373,20 @@ export class BucketHandle implements Bucket, TransactionalBucket, CollectionComm
     schema: StandardSchema<Input, Row>,
     options: TableOptions<Key, Unique, Ordered>,
   ): Table<{ input: Input; row: Row; key: Key; unique: Unique; indexes: Ordered }> {
-    return new BucketTable<{ input: Input; row: Row; key: Key; unique: Unique; indexes: Ordered }>(this, name, schema, options);
+    return new BucketTable<{ input: Input; row: Row; key: Key; unique: Unique; indexes: Ordered }>(
+      this,
+      name,
+      schema,
+      options,
+    );
+  }
+
+  queue<Input, Value>(
+    name: string,
+    schema: StandardSchema<Input, Value>,
+    options?: QueueOptions,
+  ): JobQueue<Input, Value> {
+    return new BucketQueue(this, name, schema, options);
   }
 
   /** A test store overrides this, so that a lock ends with a reset. */

@@ -23,6 +23,7 @@ import type {
   LockOptions,
   ScheduledJob,
 } from '../locks/options.js';
+import type { JobQueue, QueueOptions } from '../queues/types.js';
 import type { IndexFields, KeyFields, Table, TableOptions } from '../tables/types.js';
 import type { JsonTransaction, Transaction } from '../transactions/types.js';
 import type { Change, Changes, WatchOptions } from './changes.js';
@@ -212,6 +213,12 @@ export interface Bucket {
   setOf(key: Bytes): SetHandle;
   sortedSet(key: Bytes): SortedSetHandle;
   stream(key: Bytes): StreamHandle;
+  /** Declares a queue of jobs, without contacting the cluster. See docs/develop/jobs.md. */
+  queue<Input, Value>(
+    name: string,
+    schema: StandardSchema<Input, Value>,
+    options?: QueueOptions,
+  ): JobQueue<Input, Value>;
   /** Declares a table of rows with a primary key and indexes, without contacting the cluster. See docs/develop/tables.md. */
   table<
     Input extends object,

@@ -62,7 +62,10 @@ function parseRange(
   const { after } = options;
   if (after !== undefined && (typeof after !== 'string' || !POSITION.test(after)))
     throw new QuoinError('WRONG_ARGUMENTS', 'after must be the position of a row');
-  const left = after === undefined ? range : rangeBefore(range, Buffer.concat([Buffer.from(base), Buffer.from(after, 'hex')]), !reverse);
+  const left =
+    after === undefined
+      ? range
+      : rangeBefore(range, Buffer.concat([Buffer.from(base), Buffer.from(after, 'hex')]), !reverse);
   return { from: left.from, to: left.to ?? '', reverse };
 }
 

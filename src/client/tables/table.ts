@@ -149,7 +149,9 @@ export class BucketTable<Shape extends TableShape> extends TableRows<Shape> impl
     const { bucket, layout, format } = this.parts;
     const prefix = layout.rowPrefix + encodeLeadingTuple('prefix', layout.key, options.prefix);
     const { signal, after } = options;
-    const changes = bucket.json(this.#schema, format.options).watch({ prefix, signal, ...(after !== undefined && { after }) });
+    const changes = bucket
+      .json(this.#schema, format.options)
+      .watch({ prefix, signal, ...(after !== undefined && { after }) });
     const toRowChange = ({ key, keyBytes, version, ...change }: JsonChange<object>): RowChange<object> => {
       const values = decodeTuple(key.slice(layout.rowPrefix.length));
       return { ...change, key: values.length > 1 ? values : values[0] };

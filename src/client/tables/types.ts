@@ -83,12 +83,12 @@ export type RowChange<Row> = {
   | { readonly type: 'delete' | 'expire' | 'evict' | 'reset'; readonly value: undefined }
 );
 
-export interface OrderedIndex<Row, Fields> {
+export interface TableIndex<Row, Fields> {
   /** Yields rows in the order of the fields. Outside a transaction, a row that moves meanwhile may be missed or repeated. */
   entries(options?: RowRangeOptions<FieldValues<Row, Fields>>): AsyncIterable<RowEntry<Row>>;
 }
 
-export interface UniqueIndex<Row, Fields> extends OrderedIndex<Row, Fields> {
+export interface UniqueIndex<Row, Fields> extends TableIndex<Row, Fields> {
   get(key: RowKey<Row, Fields>, options?: CallOptions): Promise<Row | undefined>;
 }
 
@@ -110,7 +110,7 @@ export interface TransactionTable<Shape extends TableShape> extends UniqueIndex<
   /** Returns whether the row existed. */
   delete(key: RowKey<Shape['row'], Shape['key']>, options?: ChangeOptions): Promise<boolean>;
   index<Name extends keyof Shape['unique']>(name: Name): UniqueIndex<Shape['row'], Shape['unique'][Name]>;
-  index<Name extends keyof Shape['indexes']>(name: Name): OrderedIndex<Shape['row'], Shape['indexes'][Name]>;
+  index<Name extends keyof Shape['indexes']>(name: Name): TableIndex<Shape['row'], Shape['indexes'][Name]>;
 }
 
 export interface Table<Shape extends TableShape> extends TransactionTable<Shape> {

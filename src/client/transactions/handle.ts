@@ -104,6 +104,7 @@ function createHandle<Input, Output>(
     },
     json: (schema, options) => createHandle(buffer, toValueFormat(new JsonFormat(schema, options))),
     table: (table) => joinStructure('table', table, buffer),
+    queue: (queue) => joinStructure('queue', queue, buffer),
     hash: (key) => bufferHash(toCollection(key), TEXT_CODEC),
     list: (key) => bufferList(toCollection(key), TEXT_CODEC),
     setOf: (key) => bufferSet(toCollection(key), TEXT_CODEC),

@@ -174,3 +174,19 @@ describe.each(WAYS)('a transaction over %s', (way) => {
     });
   });
 });
+
+describe('a replica that has lost its key order', () => {
+  let bucket: Bucket;
+  beforeEachWithBucket('an embedded node', (created) => { bucket = created; });
+
+  test('builds all of it for the check of a range', async () => {
+    await bucket.setMany(Array.from({ length: 4100 }, (_, index) => [`k${index}`, ''] as const));
+    const walk = vi.spyOn(KeyOrder.prototype, 'walk');
+    onTestFinished(() => walk.mockRestore());
+    await bucket.transaction(async (tx) => {
+      expect(await collect(tx.entries({ prefix: 'k400' }))).toHaveLength(11);
+      (walk.mock.contexts[0] as KeyOrder).clearedSlot(0);
+    });
+    expect(walk.mock.results.map(({ value }) => value)).toEqual([true, true]);
+  });
+});

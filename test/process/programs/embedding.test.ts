@@ -78,7 +78,7 @@ describe('the documentation', () => {
     }
   });
 
-  test.each(['collections', 'json', 'tables'])(
+  test.each(['collections', 'json', 'tables', 'jobs'])(
     'shows programs in %s.md that print what their comments say',
     async (name) => {
       const codes = programsIn(`docs/develop/${name}.md`, 'quoin');

@@ -1,0 +1,242 @@
+/**
+ * The keys of a queue, and the changes of a job's state. Clients of all releases share these keys, so they cannot change.
+ *
+ *   queue:NAME:job:ID    a job, as JSON
+ *   queue:NAME:ready     a stream with a *delivery* for each job that may run. Its consumer group holds the leases
+ *   queue:NAME:delayed   a sorted set of ids, by the time at which they are due
+ *   queue:NAME:dead      a sorted set of ids, by the time of their last failure
+ *   queue:NAME:wake      a stream of one entry, which wakes the workers when a job is delayed
+ *
+ * Invariants:
+ * - a job is in the collection that its state names, because one transaction changes both;
+ * - a delivery starts a job only if both have the same ticket, so a worker that was paused cannot start it at the wrong time;
+ * - a start writes the job, and only the attempt with the resulting version can end it.
+ */
+import { QuoinError } from '../../base/errors.js';
+import type { ChangeOptions } from '../bucket/inputs.js';
+import { hasErrorCode } from '../bucket/key-errors.js';
+import type { TransactionBuffer } from '../transactions/buffer.js';
+import { fetchKeyVersion } from '../transactions/source.js';
+import { type StructureBucket, transactOnBuffer } from '../transactions/structures.js';
+import type { Transaction } from '../transactions/types.js';
+import { computeJobBackoffMs, type JobPolicy } from './options.js';
+
+interface JobContent {
+  readonly raw: string;
+  /** The number of starts so far. */
+  readonly attempts: number;
+}
+
+type JobRecord = JobContent &
+  (
+    | { readonly state: 'ready'; readonly ticket: string }
+    | { readonly state: 'delayed'; readonly dueMs: number }
+    | { readonly state: 'dead'; readonly error: string }
+  );
+
+export interface JobDelivery {
+  readonly entryId: string;
+  readonly id: string;
+  readonly ticket: string;
+}
+
+export interface JobAttempt extends JobDelivery, JobContent {
+  readonly version: number;
+}
+
+export const WORKER_GROUP = 'workers';
+const MAX_ERROR_LENGTH = 1000;
+
+function parseRecord(entry: { readonly value: Buffer } | undefined): JobRecord | undefined {
+  return entry && (JSON.parse(entry.value.toString('utf8')) as JobRecord);
+}
+
+export function explainLostJob(id: string): QuoinError {
+  return new QuoinError(
+    'LOCK_LOST',
+    `this attempt no longer has job '${id}': it is complete or deleted, or its lease has ended`,
+    { remedy: 'End the handler. If its process was busy for long, raise leaseMs.' },
+  );
+}
+
+export class JobStore {
+  readonly bucket: StructureBucket;
+  readonly name: string;
+  readonly policy: JobPolicy;
+  readonly #options: ChangeOptions;
+
+  /** `options` apply to all calls. */
+  constructor(bucket: StructureBucket, name: string, policy: JobPolicy, options: ChangeOptions = {}) {
+    this.bucket = bucket;
+    this.name = name;
+    this.policy = policy;
+    this.#options = options;
+  }
+
+  toKey(part: 'ready' | 'delayed' | 'dead' | 'wake' | `job:${string}`): string {
+    return `queue:${this.name}:${part}`;
+  }
+
+  /** Reads past any near cache. */
+  async read(id: string): Promise<{ readonly job: JobRecord | undefined; readonly version: number }> {
+    const entry = await this.bucket.transport.call(
+      'getEntry',
+      this.toKey(`job:${id}`),
+      {},
+      this.#options.signal,
+    );
+    return { job: parseRecord(entry), version: entry?.version ?? 0 };
+  }
+
+  /** Makes a job ready, or delays it. */
+  schedule(buffer: TransactionBuffer, id: string, { raw, attempts }: JobContent, delayMs: number): void {
+    if (delayMs === 0) {
+      const ticket = crypto.randomUUID();
+      this.#save(buffer, id, { raw, attempts, state: 'ready', ticket });
+      buffer.addCommand(this.toKey('ready'), 'XADD', ['*', 'id', id, 'ticket', ticket]);
+      return;
+    }
+    const dueMs = this.bucket.clock.wallMs() + delayMs;
+    this.#save(buffer, id, { raw, attempts, state: 'delayed', dueMs });
+    buffer.addCommand(this.toKey('delayed'), 'ZADD', [String(dueMs), id]);
+    buffer.addCommand(this.toKey('wake'), 'XADD', ['MAXLEN', '1', '*', 'id', id]);
+  }
+
+  /** Makes delayed jobs ready. It reads only their own keys, so adding other jobs does not conflict with it. */
+  async promote(ids: readonly string[]): Promise<void> {
+    try {
+      await this.#promoteTogether(ids);
+    } catch (error) {
+      if (ids.length === 1 || !hasErrorCode(error, 'REQUEST_TOO_LARGE')) throw error;
+      for (const id of ids) await this.#promoteTogether([id]);
+    }
+  }
+
+  #promoteTogether(ids: readonly string[]): Promise<void> {
+    return this.#transact(async (buffer) => {
+      const jobs = await Promise.all(ids.map((id) => this.#load(buffer, id)));
+      for (const [at, job] of jobs.entries()) {
+        if (job?.state === 'delayed') {
+          if (job.dueMs > this.bucket.clock.wallMs()) continue;
+          this.schedule(buffer, ids[at]!, job, 0);
+        }
+        buffer.addCommand(this.toKey('delayed'), 'ZREM', [ids[at]!]);
+      }
+    });
+  }
+
+  /** Returns undefined if the delivery is outdated, or the job has no attempt left. */
+  async start(delivery: JobDelivery): Promise<JobAttempt | undefined> {
+    const { job, version: expected } = await this.read(delivery.id);
+    if (job?.state !== 'ready' || job.ticket !== delivery.ticket) {
+      await this.#transact(async (buffer) => this.#acknowledge(buffer, delivery));
+      return undefined;
+    }
+    if (job.attempts >= this.policy.attempts) {
+      await this.markDead(
+        { ...delivery, ...job, version: expected },
+        'the lease of its last attempt has ended',
+      );
+      return undefined;
+    }
+    const started = { ...job, attempts: job.attempts + 1 };
+    const version = await this.bucket.compareAndSet(
+      this.toKey(`job:${delivery.id}`),
+      expected,
+      JSON.stringify(started),
+      { ...this.#options, ttlMs: 0 },
+    );
+    return version === undefined ? undefined : { ...delivery, ...started, version };
+  }
+
+  async isCurrent({ id, version }: JobAttempt): Promise<boolean> {
+    return (
+      (await fetchKeyVersion(this.bucket, Buffer.from(this.toKey(`job:${id}`)), this.#options.signal)) ===
+      version
+    );
+  }
+
+  complete<Result>(
+    attempt: JobAttempt,
+    work: (tx: Transaction) => Result | Promise<Result>,
+  ): Promise<Result> {
+    return this.#transact(async (buffer, tx) => {
+      if (!(await this.#end(buffer, attempt))) throw explainLostJob(attempt.id);
+      // The job is deleted first, so that `work` can add another with its id.
+      buffer.delete(this.toKey(`job:${attempt.id}`));
+      return await work(tx);
+    });
+  }
+
+  /** Like `release` and `markDead`, this does nothing if the attempt no longer has the job. */
+  fail(attempt: JobAttempt, error: string): Promise<void> {
+    return attempt.attempts >= this.policy.attempts
+      ? this.markDead(attempt, error)
+      : this.#reschedule(attempt, computeJobBackoffMs(this.policy, attempt.attempts));
+  }
+
+  /** Returns a job to the queue without counting the attempt. */
+  release(attempt: JobAttempt): Promise<void> {
+    return this.#reschedule({ ...attempt, attempts: attempt.attempts - 1 }, 0);
+  }
+
+  markDead(attempt: JobAttempt, error: string): Promise<void> {
+    const { id, raw, attempts } = attempt;
+    return this.#transact(async (buffer) => {
+      if (!(await this.#end(buffer, attempt))) return;
+      this.#save(buffer, id, { raw, attempts, state: 'dead', error: error.slice(0, MAX_ERROR_LENGTH) });
+      buffer.addCommand(this.toKey('dead'), 'ZADD', [String(this.bucket.clock.wallMs()), id]);
+    });
+  }
+
+  retry(id: string): Promise<boolean> {
+    return this.#transact(async (buffer) => {
+      const job = await this.#load(buffer, id);
+      if (job?.state !== 'dead') return false;
+      buffer.addCommand(this.toKey('dead'), 'ZREM', [id]);
+      this.schedule(buffer, id, { raw: job.raw, attempts: 0 }, 0);
+      return true;
+    });
+  }
+
+  /** The delivery of a ready job stays, until a worker finds it outdated. */
+  delete(id: string): Promise<boolean> {
+    return this.#transact(async (buffer) => {
+      const job = await this.#load(buffer, id);
+      if (job === undefined) return false;
+      if (job.state !== 'ready') buffer.addCommand(this.toKey(job.state), 'ZREM', [id]);
+      buffer.delete(this.toKey(`job:${id}`));
+      return true;
+    });
+  }
+
+  #reschedule(attempt: JobAttempt, delayMs: number): Promise<void> {
+    return this.#transact(async (buffer) => {
+      if (await this.#end(buffer, attempt)) this.schedule(buffer, attempt.id, attempt, delayMs);
+    });
+  }
+
+  /** Removes the attempt's delivery, or returns false if the attempt no longer has the job. */
+  async #end(buffer: TransactionBuffer, attempt: JobAttempt): Promise<boolean> {
+    if ((await buffer.read(this.toKey(`job:${attempt.id}`)))?.version !== attempt.version) return false;
+    this.#acknowledge(buffer, attempt);
+    return true;
+  }
+
+  #acknowledge(buffer: TransactionBuffer, { entryId }: JobDelivery): void {
+    buffer.addCommand(this.toKey('ready'), 'XACK', [WORKER_GROUP, entryId]);
+    buffer.addCommand(this.toKey('ready'), 'XDEL', [entryId]);
+  }
+
+  async #load(buffer: TransactionBuffer, id: string): Promise<JobRecord | undefined> {
+    return parseRecord(await buffer.read(this.toKey(`job:${id}`)));
+  }
+
+  #save(buffer: TransactionBuffer, id: string, job: JobRecord): void {
+    buffer.set(this.toKey(`job:${id}`), Buffer.from(JSON.stringify(job)), 0);
+  }
+
+  #transact<Result>(work: (buffer: TransactionBuffer, tx: Transaction) => Promise<Result>): Promise<Result> {
+    return transactOnBuffer(this.bucket, work, this.#options);
+  }
+}

@@ -1,0 +1,69 @@
+/** Validates the arguments of queues and workers, and applies the defaults. Each check throws WRONG_ARGUMENTS. */
+import { QuoinError } from '../../base/errors.js';
+import { checkCallback } from '../bucket/arguments.js';
+import { KnownOptions } from '../known-options.js';
+import type { AddJobOptions } from './producer.js';
+import type { QueueOptions, WorkOptions } from './types.js';
+
+export type JobPolicy = Required<Pick<QueueOptions, 'attempts' | 'backoffMs' | 'leaseMs'>>;
+
+const QUEUE_OPTIONS = new KnownOptions<QueueOptions>('queue', {
+  attempts: true,
+  backoffMs: true,
+  leaseMs: true,
+  codec: true,
+  upgrade: true,
+});
+const ADD_OPTIONS = new KnownOptions<AddJobOptions>('add', {
+  id: true,
+  delayMs: true,
+  signal: true,
+  token: true,
+});
+const WORK_OPTIONS = new KnownOptions<WorkOptions>('work', { concurrency: true, onError: true });
+const STOP_OPTIONS = new KnownOptions<{ waitMs: number }>('stop', { waitMs: true });
+const HOUR_MS = 3_600_000;
+const MAX_DELAY_MS = 1e15;
+/** Node.js fires longer timers at once. */
+const LONGEST_TIMER_MS = 2 ** 31 - 1;
+/** An id is part of a key, and a member of sorted sets. Both have a maximum length. */
+const MAX_ID_BYTES = 256;
+
+function checkWhole(name: string, value: number, min: number, max: number): number {
+  if (Number.isInteger(value) && value >= min && value <= max) return value;
+  throw new QuoinError('WRONG_ARGUMENTS', `${name} must be a whole number from ${min} to ${max}`);
+}
+
+export function parseJobPolicy(options: QueueOptions | undefined): JobPolicy {
+  QUEUE_OPTIONS.check(options);
+  return {
+    attempts: checkWhole('attempts', options?.attempts ?? 5, 1, Number.MAX_SAFE_INTEGER),
+    backoffMs: checkWhole('backoffMs', options?.backoffMs ?? 1000, 0, MAX_DELAY_MS),
+    leaseMs: checkWhole('leaseMs', options?.leaseMs ?? 30_000, 1000, HOUR_MS),
+  };
+}
+
+export function computeJobBackoffMs({ backoffMs }: JobPolicy, attempt: number): number {
+  return backoffMs === 0 ? 0 : Math.min(backoffMs * 2 ** (attempt - 1), Math.max(backoffMs, HOUR_MS));
+}
+
+export function checkJobId(id: string): string {
+  if (typeof id === 'string' && id !== '' && Buffer.byteLength(id) <= MAX_ID_BYTES) return id;
+  throw new QuoinError('WRONG_ARGUMENTS', `the id of a job must be text of 1 to ${MAX_ID_BYTES} bytes`);
+}
+
+export function parseJobDelay(options: AddJobOptions | undefined): number {
+  ADD_OPTIONS.check(options);
+  return checkWhole('delayMs', options?.delayMs ?? 0, 0, MAX_DELAY_MS);
+}
+
+export function parseConcurrency(options: WorkOptions | undefined): number {
+  WORK_OPTIONS.check(options);
+  if (options?.onError !== undefined) checkCallback('onError', options.onError);
+  return checkWhole('concurrency', options?.concurrency ?? 1, 1, 1000);
+}
+
+export function parseStopWait(options: { readonly waitMs?: number } | undefined): number {
+  STOP_OPTIONS.check(options);
+  return checkWhole('waitMs', Math.min(options?.waitMs ?? 30_000, LONGEST_TIMER_MS), 0, LONGEST_TIMER_MS);
+}

@@ -1,0 +1,65 @@
+/** The application's types for queues (`docs/develop/jobs.md`). */
+import type { CallOptions, ChangeOptions } from '../bucket/inputs.js';
+import type { JsonOptions } from '../json/options.js';
+import type { Transaction } from '../transactions/types.js';
+import type { QueueProducer } from './producer.js';
+
+export interface QueueOptions extends Pick<JsonOptions, 'codec' | 'upgrade'> {
+  /** How often a job is started before it is dead. Default: 5. */
+  readonly attempts?: number;
+  /** The pause after the first failure, in milliseconds. It doubles with each further one, up to an hour. Default: 1000. */
+  readonly backoffMs?: number;
+  /** A job passes to another worker when its own has been silent for this long: 1000 to 3600000 milliseconds. Default: 30000. */
+  readonly leaseMs?: number;
+}
+
+export interface RunningJob<Value> {
+  readonly id: string;
+  readonly value: Value;
+  /** Counts from 1. */
+  readonly attempt: number;
+  /** Aborted when the worker has lost the job, or `stop` no longer waits for it. */
+  readonly signal: AbortSignal;
+  /**
+   * Runs a transaction that also removes the job, so its writes commit for one attempt only. Rejects with LOCK_LOST if this attempt
+   * no longer has the job.
+   */
+  complete<Result = void>(this: void, work?: (tx: Transaction) => Result | Promise<Result>): Promise<Result>;
+}
+
+export interface WorkOptions {
+  /** How many jobs this worker runs at once, from 1 to 1000. Default: 1. */
+  readonly concurrency?: number;
+  /** Receives the errors of handlers, with their job's id, and those of the worker itself. Default: a process warning. */
+  readonly onError?: (error: Error, id: string | undefined) => unknown;
+}
+
+export interface QueueWorker extends AsyncDisposable {
+  /** Resolves when this worker runs no job, and none is due. */
+  idle(): Promise<void>;
+  /** Takes no more jobs, and waits for the running ones: 30000 ms by default. Then it aborts them and returns them to the queue. */
+  stop(options?: { readonly waitMs?: number }): Promise<void>;
+}
+
+export interface DeadJob<Value> {
+  readonly id: string;
+  /** Undefined if the value does not match the schema. */
+  readonly value: Value | undefined;
+  /** The value as it is stored. */
+  readonly raw: string;
+  readonly attempts: number;
+  /** The message of the last failure. */
+  readonly error: string;
+}
+
+export interface JobQueue<Input, Value = Input> extends QueueProducer<Input> {
+  readonly name: string;
+  /** Starts a worker. A job is complete when `handler` returns, and has failed when it throws. It may run more than once. */
+  work(handler: (job: RunningJob<Value>) => unknown, options?: WorkOptions): QueueWorker;
+  /** Yields the jobs that have no attempts left, oldest first. */
+  dead(options?: CallOptions): AsyncIterable<DeadJob<Value>>;
+  /** Gives a dead job all its attempts again. Returns false if no dead job has this id. */
+  retry(id: string, options?: ChangeOptions): Promise<boolean>;
+  /** Removes a job in any state; a running one can no longer complete. Returns whether it existed. */
+  delete(id: string, options?: ChangeOptions): Promise<boolean>;
+}

@@ -1,0 +1,211 @@
+/** Queues, and the watch of a table. They need nodes that can wait, so they run on a test store. */
+import {
+  afterAll,
+  beforeAll,
+  beforeEach,
+  describe,
+  expect,
+  expectTypeOf,
+  onTestFinished,
+  test,
+  vi,
+} from 'vitest';
+import { z } from 'zod';
+import type { Bucket, JobQueue, RunningJob } from '../../../src/index.js';
+import type { TestStore } from '../../../src/testing/index.js';
+import { collect } from '../../client/transactions/setup.js';
+import { connect } from '../../support/processes/applications.js';
+import { createTestCluster, createTestStore } from '../../support/processes/built-testing.js';
+
+const MINUTE_MS = 60_000;
+const DEADLINE = { timeout: 120_000 };
+const QUIET = { onError: () => undefined };
+
+let store: TestStore;
+beforeAll(async () => {
+  store = await createTestStore({
+    buckets: [
+      { name: 'expiring', keys: 'together', ttl: '1h' },
+      { name: 'evicting', keys: 'together', engine: 'memory', maxIdle: '1h' },
+    ],
+  });
+});
+beforeEach(() => store.reset());
+afterAll(() => store.stop());
+
+function connectBucket(url: string): (name?: string) => Bucket {
+  const client = connect({ nodes: [url] });
+  onTestFinished(() => client.close());
+  return (name) => client.bucket(name);
+}
+
+/** Starts a worker whose handler never ends, and waits for its first job. */
+async function startHanging(queue: JobQueue<number>) {
+  let started: (job: RunningJob<number>) => void;
+  const starting = new Promise<RunningJob<number>>((resolve) => {
+    started = resolve;
+  });
+  const worker = queue.work((job) => new Promise(() => started(job)), QUIET);
+  return { worker, job: await starting };
+}
+
+describe.each(['thread', 'network'])('over the %s', (way) => {
+  const open = (name?: string): Bucket =>
+    way === 'thread' ? store.bucket(name) : connectBucket(store.url)(name);
+
+  test('a job exists only if its transaction commits, and once for each id', async () => {
+    const bucket = open();
+    const queue = bucket.queue('q', z.number());
+    const failing = bucket.transaction(async (tx) => {
+      await tx.queue(queue).add(1);
+      // @ts-expect-error The queue has numbers.
+      await tx.queue(queue).add('two');
+    });
+    await expect(failing).rejects.toMatchObject({ code: 'WRONG_ARGUMENTS' });
+    const ids = await bucket.transaction((tx) =>
+      Promise.all([3, 4].map((value) => tx.queue(queue).add(value, { id: 'a' }))),
+    );
+    expect([...ids, await queue.add(5, { id: 'a' })]).toEqual(['a', undefined, undefined]);
+    await queue.delete((await queue.add(6))!);
+    const values: number[] = [];
+    const worker = queue.work(({ value }) => {
+      expectTypeOf(value).toEqualTypeOf<number>();
+      values.push(value);
+    });
+    await worker.idle();
+    await worker.stop();
+    expect(values).toEqual([3]);
+    expect([await collect(bucket.scan()), await bucket.stream('queue:q:ready').length()]).toEqual([
+      ['queue:q:ready'],
+      0,
+    ]);
+  });
+
+  test('waiting workers share new and delayed jobs', async () => {
+    const bucket = open();
+    const queue = bucket.queue('q', z.number(), { leaseMs: 60 * MINUTE_MS });
+    const handler = vi.fn(({ complete }: RunningJob<number>) => complete((tx) => tx.increment('done')));
+    const workers = [1, 3].map((concurrency) => queue.work(handler, { concurrency }));
+    await Promise.all(workers.map((worker) => worker.idle()));
+    await Promise.all(
+      Array.from({ length: 12 }, (_, value) => queue.add(value, { delayMs: (value % 3) * 100 })),
+    );
+    await expect.poll(() => bucket.getText('done'), DEADLINE).toBe('12');
+    await Promise.all(workers.map((worker) => worker.stop()));
+    expect(handler).toHaveBeenCalledTimes(12);
+  });
+
+  test('stop returns an unfinished job, whose old attempt cannot complete', async () => {
+    const queue = open().queue('q', z.number(), { attempts: 1 });
+    await queue.add(1);
+    const first = await startHanging(queue);
+    await first.worker.stop({ waitMs: 0 });
+    const second = await startHanging(queue);
+    expect([first.job.signal.aborted, second.job.attempt]).toEqual([true, 1]);
+    await expect(first.job.complete()).rejects.toMatchObject({ code: 'LOCK_LOST' });
+    await second.worker.stop({ waitMs: 0 });
+  });
+
+  test('a bucket that could lose jobs is refused', async () => {
+    await expect(open('expiring').queue('q', z.number()).add(1)).rejects.toThrow('time to live');
+    await expect(open('evicting').queue('q', z.number()).add(1)).rejects.toThrow('evicts');
+  });
+
+  test('the watch of a table shows rows only', async () => {
+    const table = open().table('t', z.object({ id: z.number() }), { key: ['id'], unique: { byId: ['id'] } });
+    const changes = table.watch();
+    await changes.begun;
+    await table.set({ id: 7 });
+    await table.delete(7);
+    expect((await changes.next()).value).toMatchObject({ type: 'put', key: 7, value: { id: 7 } });
+    expect((await changes.next()).value).toMatchObject({ type: 'delete', key: 7 });
+    await changes.return?.();
+  });
+});
+
+test('delay and backoff follow the test clock, and a dead job can be retried', async () => {
+  const queue = store.bucket().queue('q', z.number(), { attempts: 3, backoffMs: 10 * MINUTE_MS });
+  const handler = vi.fn().mockRejectedValue(new Error('no mail server'));
+  const worker = queue.work(handler, QUIET);
+  await queue.add(1, { id: 'a', delayMs: 20 * MINUTE_MS });
+  for (const calls of [0, 1, 2, 2, 3, 3]) {
+    await store.clock.advance(10 * MINUTE_MS);
+    await worker.idle();
+    expect(handler).toHaveBeenCalledTimes(calls);
+  }
+  expect(await collect(queue.dead())).toEqual([
+    { id: 'a', value: 1, raw: '1', attempts: 3, error: 'no mail server' },
+  ]);
+  handler.mockResolvedValue(undefined);
+  expect([await queue.retry('a'), await queue.retry('a')]).toEqual([true, false]);
+  await worker.idle();
+  expect([handler.mock.calls.length, await collect(queue.dead())]).toEqual([4, []]);
+});
+
+test('an invalid job is dead at once, and a completion that fails counts even if it is not awaited', async () => {
+  await store.bucket().queue('q', z.string()).add('text', { id: 'a' });
+  const queue = store.bucket().queue('q', z.number(), { attempts: 2, backoffMs: 0 });
+  await queue.add(1, { id: 'b' });
+  await queue.work(({ complete }) => void complete(() => Promise.reject(new Error('no'))), QUIET).idle();
+  expect(await collect(queue.dead())).toMatchObject([
+    { id: 'a', value: undefined, attempts: 1 },
+    { id: 'b', attempts: 2 },
+  ]);
+});
+
+test.each([
+  [2, '1', 0],
+  [1, undefined, 1],
+])('the job of a silent worker passes on, with %i attempts', async (attempts, effects, dead) => {
+  const options = { attempts, leaseMs: 30 * MINUTE_MS };
+  const queue = store.bucket().queue('q', z.number(), options);
+  await queue.add(1);
+  // A client over the network has the real clock, so it misses its renewals as if it were paused.
+  const { job } = await startHanging(connectBucket(store.url)().queue('q', z.number(), options));
+  const worker = queue.work(({ complete }) => complete((tx) => tx.increment('effects')));
+  await store.clock.advance(31 * MINUTE_MS);
+  await worker.idle();
+  await expect(job.complete((tx) => tx.increment('effects'))).rejects.toMatchObject({ code: 'LOCK_LOST' });
+  expect(await store.bucket().getText('effects')).toBe(effects);
+  expect(await collect(queue.dead())).toHaveLength(dead);
+});
+
+test('a worker keeps a long job, until the job is deleted or the store is reset', async () => {
+  const queue = store.bucket().queue('q', z.number(), { leaseMs: 30 * MINUTE_MS });
+  await queue.add(1);
+  await queue.add(2);
+  const [first, second] = [await startHanging(queue), await startHanging(queue)];
+  const handler = vi.fn();
+  const other = queue.work(handler);
+  await queue.delete(first.job.id);
+  for (let step = 0; step < 5; step++) await store.clock.advance(10 * MINUTE_MS);
+  await other.idle();
+  expect([first.job.signal.aborted, second.job.signal.aborted]).toEqual([true, false]);
+  await store.reset();
+  await queue.add(3);
+  await other.idle();
+  expect([second.job.signal.aborted, handler.mock.calls]).toEqual([true, []]);
+});
+
+test('each effect commits once when the leader is killed, and its successor checks ranges alike', async () => {
+  const cluster = await createTestCluster();
+  onTestFinished(() => cluster.stop());
+  const bucket = cluster.bucket();
+  const queue = bucket.queue('q', z.number(), { attempts: 100, leaseMs: 1000, backoffMs: 0 });
+  const values = Array.from({ length: 10 }, (_, value) => value);
+  await Promise.all(values.map((value) => queue.add(value)));
+  const leader = await cluster.leader();
+  queue.work(
+    async ({ value, attempt, complete }) => {
+      if (value === 5 && attempt === 1) await cluster.kill(leader);
+      await complete(async (tx) => {
+        const earlier = await collect(tx.entries({ prefix: 'effect:' }));
+        tx.set(`effect:${earlier.length}`, String(value));
+      });
+    },
+    { ...QUIET, concurrency: 3 },
+  );
+  await expect.poll(() => collect(bucket.scan({ prefix: 'queue:q:job:' })), DEADLINE).toEqual([]);
+  const effects = await collect(bucket.json().entries({ prefix: 'effect:' }));
+  expect(effects.map(({ value }) => value).sort()).toEqual(values);
+});
