@@ -177,7 +177,9 @@ describe.each(WAYS)('a transaction over %s', (way) => {
 
 describe('a replica that has lost its key order', () => {
   let bucket: Bucket;
-  beforeEachWithBucket('an embedded node', (created) => { bucket = created; });
+  beforeEachWithBucket('an embedded node', (created) => {
+    bucket = created;
+  });
 
   test('builds all of it for the check of a range', async () => {
     await bucket.setMany(Array.from({ length: 4100 }, (_, index) => [`k${index}`, ''] as const));

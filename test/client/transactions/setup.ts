@@ -1,7 +1,10 @@
 /** A fresh bucket whose keys live together for each test, over one transport. */
 import { afterAll, beforeAll, beforeEach } from 'vitest';
+import { getKeyMapping } from '../../../src/base/key-mapping.js';
 import { HIGHEST_LEVEL } from '../../../src/base/levels.js';
 import type { Bucket } from '../../../src/client/index.js';
+import { KeyOrder } from '../../../src/engine/key-order/key-order.js';
+import { MemoryEngine } from '../../../src/engine/memory/memory-engine.js';
 import { type OpenWay, openWay, type Way } from '../../support/bucket-ways.js';
 import { MachineStore } from '../../support/nodes/machine-store.js';
 
@@ -9,6 +12,19 @@ export function beforeEachWithBucket(way: Way, use: (bucket: Bucket, spread: Buc
   const store = new MachineStore();
   let open: OpenWay;
   let buckets = 0;
+  // The engines of a test machine lack the key order that those of a node have.
+  const { engines } = store.machine;
+  const openPlain = engines.open.bind(engines);
+  const ordered = new Map<number, MemoryEngine>();
+  engines.open = (opened) => {
+    const plain = openPlain(opened);
+    const bucket = store.buckets.find(({ id }) => id === opened.id);
+    if (bucket?.slot === undefined) return plain;
+    const engine = ordered.get(bucket.id) ?? new MemoryEngine(getKeyMapping(bucket));
+    engine.keyOrder ??= new KeyOrder(engine, new MemoryEngine());
+    ordered.set(bucket.id, engine);
+    return engine;
+  };
   beforeAll(async () => {
     store.machine.level = HIGHEST_LEVEL;
     store.create({ name: 'spread', replication: 'raft', engine: 'memory', ttlMs: 0, keys: 'spread' });
