@@ -13,6 +13,7 @@ import { createClient, createCluster } from 'redis';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { QUOIN } from '../../../bench/support/checkout.js';
 import { freeBasePort, quoinPortOffsets } from '../../../bench/support/ports.js';
+import { IS_CAMPAIGN } from '../../support/effort.js';
 import { QuoinCluster, STEADY_LEADERS } from '../../support/processes/local-cluster.js';
 
 /** What an application does with a cluster client. */
@@ -24,7 +25,7 @@ interface Store {
 const WRITERS = 2;
 const MIN_WRITES = 50;
 /** The pause between a writer's requests, since up to four nodes share the processors with it. */
-const PAUSE_MS = 5;
+const PAUSE_MS = IS_CAMPAIGN ? 5 : 50;
 
 let directory: string;
 let basePort: number;

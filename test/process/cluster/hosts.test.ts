@@ -14,6 +14,7 @@ import { afterEach, beforeEach, expect, test } from 'vitest';
 import { stringify } from 'yaml';
 import { QUOIN, ROOT } from '../../../bench/support/checkout.js';
 import { waitFor } from '../../../bench/support/wait.js';
+import { effort } from '../../support/effort.js';
 import { QuoinProcess, TIMEOUT_MS } from '../../support/processes/fleet.js';
 import type { LoadNews } from '../../support/processes/host-load.js';
 import { Hosts } from '../../support/processes/hosts.js';
@@ -73,7 +74,7 @@ async function untilHealthy(): Promise<void> {
     throw new Error(status);
   };
   // Each poll starts a process, which takes a processor from the nodes being waited for.
-  await waitFor('the cluster to be healthy', TIMEOUT_MS, ask, 1000);
+  await waitFor('the cluster to be healthy', TIMEOUT_MS, ask, 3000);
 }
 
 /** The application under load, and its reports about its writes. */
@@ -97,7 +98,7 @@ class Load {
 
   /** Resolves when this number of further writes have succeeded. */
   async goesOn(): Promise<void> {
-    const wanted = this.news.writes + 200;
+    const wanted = this.news.writes + effort(200, 60);
     await waitFor('further writes', TIMEOUT_MS, () => (this.news.writes >= wanted ? true : undefined));
   }
 

@@ -30,16 +30,18 @@ import {
   waitFor,
 } from '../../support/processes/local-cluster.js';
 
-const SLOT_MB = Number(process.env.QUOIN_SLOT_MB ?? 50);
+const IS_MEASURED = process.env.QUOIN_SLOT_MB !== undefined;
+/** The default is above `maxBufferedSlotBytes`. */
+const SLOT_MB = Number(process.env.QUOIN_SLOT_MB ?? 24);
 const VALUE_BYTES = 4000;
 const KEYS = Math.ceil((SLOT_MB * 1e6) / VALUE_BYTES);
 const TIMEOUT_MS = 600_000 + 1000 * SLOT_MB;
 const FILLED_AT_ONCE = 256;
 const CLIENTS = 4;
-const PAUSE_MS = 5;
-const BASELINE_REQUESTS = 500;
+const PAUSE_MS = IS_MEASURED ? 5 : 100;
+const BASELINE_REQUESTS = IS_MEASURED ? 500 : 20;
 const DAMAGE_EVERY_MS = 100 * SLOT_MB;
-const LOOK_MS = 500;
+const LOOK_MS = IS_MEASURED ? 500 : 1500;
 const LAG = /^nodejs_eventloop_lag_max_seconds\S* ([\d.e+-]+)$/m;
 
 interface Bucket {

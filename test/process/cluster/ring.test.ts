@@ -9,12 +9,13 @@ import { Redis } from 'ioredis';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { QUOIN } from '../../../bench/support/checkout.js';
 import { freeBasePort, quoinPortOffsets } from '../../../bench/support/ports.js';
+import { IS_CAMPAIGN } from '../../support/effort.js';
 import { LONG_QUORUM_TIMEOUT, TIMEOUT_MS } from '../../support/processes/fleet.js';
 import { QuoinCluster, waitFor } from '../../support/processes/local-cluster.js';
 
 const WRITERS = 2;
 /** The pause between a writer's requests, since six nodes share the processors with it. */
-const PAUSE_MS = 5;
+const PAUSE_MS = IS_CAMPAIGN ? 5 : 50;
 
 let directory: string;
 let basePort: number;

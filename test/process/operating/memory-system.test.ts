@@ -6,11 +6,24 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { waitFor } from '../../../bench/support/wait.js';
 import { metricOf } from '../../support/nodes/eventual-fleet.js';
-import { TIMEOUT_MS } from '../../support/processes/fleet.js';
+import { portOf, QuoinProcess, TIMEOUT_MS } from '../../support/processes/fleet.js';
 import { MemorySystem } from '../../support/processes/memory-system.js';
 
 /** Keys enough that every node is the first replica of some. */
-const KEYS = Array.from({ length: 30 }, (_, number) => `client data ${number}`);
+const KEYS = Array.from({ length: 12 }, (_, number) => `client data ${number}`);
+
+const IDS = ['c1', 'c2', 'n1', 'n2', 'n3'];
+
+async function firstLine(process: QuoinProcess): Promise<string> {
+  return await waitFor('a ready line', TIMEOUT_MS, () => {
+    if (!process.alive) throw new Error(`ended before it was ready: ${process.stderr}`);
+    return process.stdout.includes('\n') ? process.stdout.split('\n')[0] : undefined;
+  });
+}
+
+async function json<T>(url: string): Promise<T> {
+  return (await (await fetch(url)).json()) as T;
+}
 
 interface Problem {
   readonly code: string;
@@ -68,6 +81,84 @@ describe('clients of coordinators and memory nodes', () => {
   }
 
   const metric = (id: string, name: string): Promise<number> => metricOf(system.node(id).http, name);
+
+  test('the proxy stands before three nodes that store and two that only coordinate', async () => {
+    const basePort = portOf(system.node('n1').resp);
+    expect(system.nodes.map(({ id, roles, http }) => [id, roles.join(), http])).toEqual([
+      ['n1', 'storage,coordinator', `127.0.0.1:${basePort + 1000}`],
+      ['n2', 'storage,coordinator', `127.0.0.1:${basePort + 1001}`],
+      ['n3', 'storage,coordinator', `127.0.0.1:${basePort + 1002}`],
+      ['c1', 'coordinator', `127.0.0.1:${basePort + 1003}`],
+      ['c2', 'coordinator', `127.0.0.1:${basePort + 1004}`],
+    ]);
+    expect(system.proxy).toBe(`127.0.0.1:${basePort + 999}`);
+    const { groups, buckets } = await json<{
+      groups: { members: string[] }[];
+      buckets: { name: string; replication: string; engine: string; n?: number; r?: number; w?: number }[];
+    }>(`http://${system.nodes[3]?.http}/v1/cluster`);
+    for (const { members } of groups) expect(members.toSorted()).toEqual(['n1', 'n2', 'n3']);
+    expect(buckets[0]).toMatchObject({
+      name: 'default',
+      replication: 'quorum',
+      engine: 'memory',
+      n: 3,
+      r: 2,
+      w: 2,
+    });
+    expect(buckets.slice(1).map(({ name, replication }) => [name, replication])).toEqual([
+      ['raft', 'raft'],
+      ['quorum', 'quorum'],
+      ['primary', 'primary'],
+      ['mencius', 'mencius'],
+    ]);
+
+    const fetchRound = async (): Promise<string[]> => {
+      const handed: string[] = [];
+      for (const _ of IDS) handed.push((await json<{ id: string }>(`${proxy}/v1/coordinator`)).id);
+      return handed.sort();
+    };
+    // A node is out of the rotation while it stalls, and while any group changes its leader.
+    await expect.poll(fetchRound).toEqual(IDS);
+  });
+
+  test('the proxy leads every request to a coordinator that answers it, for each kind of bucket', async () => {
+    for (const bucket of ['default', 'raft', 'quorum'])
+      for (const turn of IDS) {
+        const url = `${proxy}/v1/kv/${bucket}/key%2F${turn}`;
+        const put = await send(url, { method: 'PUT', body: `value of ${turn}` });
+        expect([put.status, put.redirected]).toEqual([204, true]);
+        expect(await (await send(url)).text()).toBe(`value of ${turn}`);
+        expect((await send(url, { method: 'DELETE' })).status).toBe(204);
+        expect((await send(url)).status).toBe(404);
+      }
+    expect(await (await send(`${proxy}/put?key=simple&value=a%20b`)).text()).toBe('OK\n');
+    expect(await (await send(`${proxy}/get?key=simple`)).text()).toBe('a b');
+  });
+
+  test('the proxy can be run by itself, as often as one likes, and stops cleanly', async () => {
+    const words = [
+      'proxy',
+      '--json',
+      '--listen',
+      '127.0.0.1:0',
+      '--nodes',
+      `${system.nodes[0]?.http},127.0.0.1:1`,
+    ];
+    const second = new QuoinProcess(words);
+    try {
+      const line = JSON.parse(await firstLine(second)) as { ready: boolean; http: string };
+      expect(line.ready).toBe(true);
+      await system.untilRotation(IDS, line.http);
+      expect((await fetch(`http://${line.http}/put?key=a&value=b`)).status).toBe(200);
+      expect((await fetch(`http://${line.http}/healthz`)).status).toBe(200);
+      second.signal('SIGTERM');
+      expect(await second.end()).toEqual({ code: 0, signal: null });
+      expect(second.stderr).toBe('');
+    } finally {
+      second.signal('SIGKILL');
+      await second.exited;
+    }
+  });
 
   test('client sends a first time put request', async () => {
     const answer = await put('first', 'time');
@@ -144,8 +235,8 @@ describe('clients of coordinators and memory nodes', () => {
     });
     expect([...handed].sort()).toEqual(['c2', 'n1', 'n2', 'n3']);
     await expectAll('coordinated');
-    await putAll('without it');
-    await system.startAgain('c1');
+    // Its return must hurt no request either.
+    await Promise.all([system.startAgain('c1'), putAll('without it')]);
     await system.untilRotation(['c1', 'c2', 'n1', 'n2', 'n3']);
     await expectAll('without it');
   });

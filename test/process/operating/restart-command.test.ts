@@ -3,6 +3,7 @@ import { appendFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { expectFailure, type Outcome, quoin } from '../../cli/memory-io.js';
+import { variants } from '../../support/effort.js';
 import { connect } from '../../support/processes/applications.js';
 import { TIMEOUT_MS } from '../../support/processes/fleet.js';
 import { QuoinCluster } from '../../support/processes/local-cluster.js';
@@ -102,7 +103,7 @@ const OTHERS = [
   { preset: 'mencius', nodes: 3 },
 ];
 
-for (const { preset, nodes } of OTHERS)
+for (const { preset, nodes } of variants(OTHERS))
   test(`a cluster of the preset ${preset} is restarted, and no call fails`, async () => {
     const cluster = await QuoinCluster.start({ nodes, args: ['--preset', preset, ...SLOW_REPLICAS] });
     onTestFinished(() => cluster.stop());

@@ -10,6 +10,7 @@ import { ShardedStoreFile } from '../../../src/cli/shards/store-file.js';
 import { connect } from '../../../src/client/index.js';
 import { formatShardFile } from '../../../src/config/index.js';
 import { quoin } from '../../cli/memory-io.js';
+import { IS_CAMPAIGN } from '../../support/effort.js';
 import { QuoinProcess, TIMEOUT_MS } from '../../support/processes/fleet.js';
 
 interface Made {
@@ -20,7 +21,7 @@ interface Made {
 }
 
 /** The pause between a client's requests, which leaves most of the processors to the nodes. */
-const PAUSE_MS = 5;
+const PAUSE_MS = IS_CAMPAIGN ? 5 : 50;
 const processes: QuoinProcess[] = [];
 let directory: string;
 let addresses: readonly string[];

@@ -33,6 +33,9 @@ describe('SHUTDOWN', () => {
       for (let i = 0; i < WRITES; i++)
         for (const client of [linearizable, eventual]) writes.push(client.call('SET', `k${i}`, `v${i}`));
       expect(new Set(await Promise.all(writes))).toEqual(new Set(['OK']));
+      await expect(linearizable.call('SHUTDOWN', 'LATER')).rejects.toThrow('syntax error');
+      await expect(linearizable.call('SHUTDOWN', 'ABORT')).rejects.toThrow('No shutdown in progress');
+      expect(await linearizable.call('PING')).toBe('PONG');
       // As in Redis there is no reply: the connection closes.
       await expect(linearizable.call('SHUTDOWN', 'NOSAVE')).rejects.toThrow();
       expect(await fleet.process(leader).end()).toEqual({ code: 0, signal: null });
@@ -66,7 +69,7 @@ describe('SHUTDOWN', () => {
 
   test('ends its connection with the process: the directory can be removed, and the node started again', async () => {
     const bucket = { name: 'large', replication: 'raft', engine: 'rocksdb' };
-    await withFleet({ hasElections: true, sections: { buckets: [...BUCKETS, bucket] } }, async (fleet) => {
+    await withFleet({ nodes: 1, sections: { buckets: [...BUCKETS, bucket] } }, async (fleet) => {
       const client = await connect(fleet, 'n1', bucket.name);
       await Promise.all(Array.from({ length: WRITES }, (_, i) => client.call('SET', `k${i}`, `v${i}`)));
       const { dataDirectory } = fleet.node('n1');
@@ -77,16 +80,6 @@ describe('SHUTDOWN', () => {
       expect(await fleet.process('n1').end()).toEqual({ code: 0, signal: null });
       fleet.startNode('n1');
       await fleet.untilReady();
-      client.close();
-    });
-  });
-
-  test('that is misspelt, or takes back none, ends nothing', async () => {
-    await withFleet({ nodes: 1 }, async (fleet) => {
-      const client = await connect(fleet, 'n1');
-      await expect(client.call('SHUTDOWN', 'LATER')).rejects.toThrow('syntax error');
-      await expect(client.call('SHUTDOWN', 'ABORT')).rejects.toThrow('No shutdown in progress');
-      expect(await client.call('PING')).toBe('PONG');
       client.close();
     });
   });

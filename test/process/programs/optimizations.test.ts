@@ -3,14 +3,17 @@ import { expect, test } from 'vitest';
 import { parseCompareOptions } from '../../../bench/compare/options.js';
 import { measureExperiment } from '../../../bench/optimizations/experiment.js';
 import { EXPERIMENTS } from '../../../bench/optimizations/optimizations.js';
+import { variants } from '../../support/effort.js';
 import { requireTools } from '../../support/tools.js';
 
 requireTools('linux', 'redis-benchmark', 'redis-cli');
 
-test.each([
-  ['lease reads', 'with proxies between the nodes'],
-  ['reads from replicas', 'on slow nodes'],
-])('a short run measures %s off and on, %s', async (wanted) => {
+test.each(
+  variants([
+    ['lease reads', 'with proxies between the nodes'],
+    ['reads from replicas', 'on slow nodes'],
+  ]),
+)('a short run measures %s off and on, %s', async (wanted) => {
   const isWanted = ({ name }: { readonly name: string }): boolean => name === wanted;
   const experiment = EXPERIMENTS.find(({ comparisons }) => comparisons.some(isWanted))!;
   const comparisons = experiment.comparisons.filter(isWanted);

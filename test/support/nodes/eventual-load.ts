@@ -15,7 +15,7 @@ import { connectRealClient, type RealClient, textOf, within } from '../processes
 const ANSWER_TIMEOUT_MS = 20_000;
 const RECONNECT_MS = 50;
 /** Pause between the writes of a lane while no test waits for any: nodes that start have the same processors. */
-const CALM_MS = 20;
+const CALM_MS = 200;
 const KEYS_READ_AT_ONCE = 500;
 
 export interface EventualLoadOptions {

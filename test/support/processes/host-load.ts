@@ -4,10 +4,11 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { connect } from '../../../src/client/index.js';
+import { IS_CAMPAIGN } from '../effort.js';
 
 const WRITERS = 4;
 /** The pause between a writer's writes, since five nodes share the processors with it. */
-const PAUSE_MS = 5;
+const PAUSE_MS = IS_CAMPAIGN ? 5 : 100;
 const SAID_EVERY_MS = 50;
 const READ_AT_ONCE = 100;
 /** A call may try two silent nodes and then wait for an election, all on a busy machine. */

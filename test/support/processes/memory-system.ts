@@ -100,16 +100,16 @@ export class MemorySystem {
   }
 
   /** The nodes that the proxy considers healthy. */
-  async rotation(): Promise<string[]> {
-    const answer = await fetch(`http://${this.proxy}/v1/proxy`);
+  async rotation(proxy: string): Promise<string[]> {
+    const answer = await fetch(`http://${proxy}/v1/proxy`);
     const { coordinators } = (await answer.json()) as ProxyView;
     return coordinators.filter(({ state }) => state === 'ready').map(({ id }) => id);
   }
 
-  async untilRotation(ids: readonly string[]): Promise<void> {
+  async untilRotation(ids: readonly string[], proxy = this.proxy): Promise<void> {
     const wanted = [...ids].sort().join();
     await waitFor(`the proxy's rotation to be ${wanted}`, TIMEOUT_MS, async () =>
-      (await this.rotation()).sort().join() === wanted ? true : undefined,
+      (await this.rotation(proxy)).sort().join() === wanted ? true : undefined,
     );
   }
 
