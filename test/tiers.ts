@@ -15,7 +15,6 @@ const FULL_FOLDERS = ['test/process/', 'test/sim/'];
 const FULL_IMPORTS = /\/support\/(nodes\/nodes|effort)\.js/;
 
 const QUICK_FILES = [
-  'test/process/faults/client-failover.test.ts',
   'test/process/operating/restart.test.ts',
   'test/process/data/keys-together.test.ts',
   'test/process/data/watch.test.ts',
@@ -80,7 +79,7 @@ export const LISTED_FILES = [...QUICK_FILES, ...LONG_FILES, ...HEAVY_FILES];
 
 /** Matches further files that start early because they take long. */
 const STARTS_EARLY =
-  /^test\/sim|\/(bullmq-large|churn|crash|damage|documented-examples|growing|large-slot|log-nodes|released-data|stop)\./;
+  /^test\/(sim|process\/drills)|\/(bullmq-large|churn|damage|documented-examples|growing|large-slot|log-nodes|released-data|stop)\./;
 
 export type ProjectName =
   | 'conventions'

@@ -32,6 +32,7 @@ test('two data nodes and a log replica survive the death of any one, and the los
     }
     await load.check();
     // A log replica may win an election, and then hands over.
-    for (const group of load.dataGroups()) await fleet.leaderOf(group, 'n1', (leader) => leader !== 'n3');
+    for (const group of (await fleet.findTags('led')).keys())
+      await fleet.leaderOf(group, 'n1', (leader) => leader !== 'n3');
   });
 });

@@ -1,4 +1,4 @@
-/** Locks of real processes that are killed and paused, on a cluster that loses a node. */
+/** Locks of real processes that are killed and paused. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import ts from 'typescript';
@@ -143,21 +143,6 @@ test('an election has another winner when the leader is killed, and so has a job
   await job.stop();
   expect(times.map(Number)).toEqual([...new Set(times.map(Number))].sort((one, other) => one - other));
   expect(job.next).toBeUndefined();
-});
-
-test('a lock is kept while a node dies', async () => {
-  await bucket.lock(
-    'steady',
-    async ({ signal, token }) => {
-      await cluster.kill(cluster.nodes[1]!);
-      for (let write = 0; write < 50; write++) {
-        await bucket.set('steady:value', String(write), { token });
-        await new Promise((resolve) => setTimeout(resolve, 100));
-      }
-      expect(signal.aborted).toBe(false);
-    },
-    { ttlMs: 10_000 },
-  );
 });
 
 test('the programs of the documentation run as they stand', async () => {

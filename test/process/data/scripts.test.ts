@@ -49,6 +49,7 @@ test('hostile scripts get an error, change nothing, move no leader, and do not c
     "redis.call('set', KEYS[1], 1) while true do end",
     "redis.call('set', KEYS[1], 1) local s = 'x' while true do s = s .. s end",
     "for i = 1, 1e9 do redis.call('set', KEYS[1] .. i, string.rep('x', 1e7)) end",
+    'local t = {} while true do t[#t + 1] = {#t} end',
     'error(setmetatable({}, {__tostring = function(e) return e.message end}))',
   ])
     expect(await client.call('EVAL', source, 1, 'k'), source).toBeInstanceOf(RespError);

@@ -1,6 +1,6 @@
 /** Blocking commands on a real cluster: each scenario runs on Redis and on Quoin, and both must return the same bytes. */
 import { afterAll, expect, test } from 'vitest';
-import { type QuoinCluster, waitFor } from '../../support/processes/local-cluster.js';
+import type { QuoinCluster } from '../../support/processes/local-cluster.js';
 import { type RedisServer, startRedisServer } from '../../support/processes/redis-server.js';
 import { beforeAllWithCluster, createBucket } from '../../support/processes/shared-cluster.js';
 import { type Decoded, encodeCommand, RespError, RespSocket, textOf } from '../../support/resp-socket.js';
@@ -283,33 +283,4 @@ test('a script does not wait', async () => {
   const { socket, beside } = await Client.at(cluster.nodes[0]!.resp);
   expect(await socket.command('EVAL', "return type(redis.call('BLPOP', 'none', 0))", '0')).toBe('boolean');
   for (const each of [socket, beside]) each.close();
-});
-
-test('no element is lost or given twice when the leader is killed', async () => {
-  const leader = await waitFor('a leader', TIMEOUT_MS, () => cluster.leaderOfSlot(bucket.slot));
-  const addresses = cluster.nodes.filter((node) => node !== leader).map(({ resp }) => resp);
-  const [producer, ...consumers] = await Promise.all(
-    Array.from({ length: 9 }, (_, number) => connect(addresses[number % 2]!)),
-  );
-  const taken: Decoded[] = [];
-  const consuming = consumers.map(async (consumer) => {
-    for (;;) {
-      const element = await consumer.command('BLMOVE', 'jobs', 'done', 'LEFT', 'RIGHT', '0');
-      if (element === 'end') return consumer.close();
-      taken.push(element);
-    }
-  });
-  const elements = Array.from({ length: 300 }, (_, number) => `job ${number}`);
-  let killing: Promise<void> | undefined;
-  for (const [number, element] of elements.entries()) {
-    if (number === 100) killing = cluster.kill(leader);
-    expect(await producer!.command('RPUSH', 'jobs', element)).toBeGreaterThan(0);
-  }
-  await killing;
-  await waitFor('all are taken', TIMEOUT_MS, () => taken.length >= elements.length || undefined);
-  expect(await producer!.command('LRANGE', 'done', '0', '-1')).toEqual(elements);
-  expect(taken.sort()).toEqual(elements.sort());
-  await producer!.command('RPUSH', 'jobs', ...consumers.map(() => 'end'));
-  await Promise.all(consuming);
-  producer!.close();
 });

@@ -1,4 +1,4 @@
-/** A watcher in TypeScript keeps its position while real nodes restart one by one, a node joins, and large values are written. */
+/** A watcher in TypeScript keeps its position while a real node joins. */
 import { writeFileSync } from 'node:fs';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { stringify } from 'yaml';
@@ -10,7 +10,6 @@ import { Fleet, TIMEOUT_MS } from '../../support/processes/fleet.js';
 const FOUNDERS = ['n1', 'n2', 'n3'];
 /** In different slots, so that all groups have some. */
 const KEYS = Array.from({ length: 12 }, (_, i) => `seen:${i}`);
-const MIB = 1024 * 1024;
 
 let fleet: Fleet;
 let client: Client;
@@ -54,7 +53,7 @@ async function hasJoined(): Promise<true | undefined> {
   return (moves.length === 0 && owners.some(({ group }) => group === 4)) || undefined;
 }
 
-test('a watcher is not reset by a rolling restart or by a node that joins', async () => {
+test('a watcher is not reset by a node that joins', async () => {
   const [busy, quiet] = [await watch('seen:'), await watch('quiet:')];
   const written: string[] = [];
   const write = async (): Promise<void> => {
@@ -62,14 +61,7 @@ test('a watcher is not reset by a rolling restart or by a node that joins', asyn
     await Promise.all(KEYS.map((key) => client.bucket().set(key, value)));
     written.push(value);
   };
-  for (const id of FOUNDERS) {
-    await write();
-    fleet.process(id).signal(id === 'n2' ? 'SIGKILL' : 'SIGTERM');
-    await fleet.process(id).end();
-    await write();
-    fleet.startNode(id);
-    await fleet.untilReady([id]);
-  }
+  await write();
   fleet.startNode('n4');
   await fleet.untilReady(['n4']);
   await waitFor('the slots to move', 2 * TIMEOUT_MS, () => write().then(hasJoined), 200);
@@ -82,14 +74,3 @@ test('a watcher is not reset by a rolling restart or by a node that joins', asyn
   for (const key of KEYS)
     expect(busy.filter((change) => change.key === key).map(({ value }) => String(value))).toEqual(written);
 }, 400_000);
-
-test('a large bitmap reaches its watcher, and resets no other', async () => {
-  const [own, other] = [await watch('{k}bitmap'), await watch('{k}other')];
-  // In JSON text these zeros would be six times as long.
-  const bitmap = Buffer.alloc(30 * MIB);
-  await client.bucket().set('{k}bitmap', bitmap);
-  await client.bucket().set('{k}other', 'x');
-  await waitFor('both changes', TIMEOUT_MS, () => (own.length > 0 && other.length > 0) || undefined);
-  expect([...own, ...other].map(({ type }) => type)).toEqual(['put', 'put']);
-  expect(own[0]!.value?.equals(bitmap)).toBe(true);
-}, 200_000);

@@ -1,20 +1,15 @@
-/** Watchers of every kind, and caches that use the same change feed, while a group's leader with connected watchers is killed. */
-
-import { setTimeout as delay } from 'node:timers/promises';
-import type { ClientReadableStream } from '@grpc/grpc-js';
+/** Users of the change feed that the drills lack: the command line, the cache of node-redis, an embedded cluster, and a large value. */
 import { createClient } from 'redis';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { waitFor } from '../../../bench/support/wait.js';
 
-import type { WatchReply } from '../../../src/api/grpc/messages.js';
-import { type Bucket, type Client, connect } from '../../../src/client/index.js';
-import { clientOf } from '../../api/grpc/grpc-fixture.js';
+import { type Bucket, type Change, type Client, connect } from '../../../src/client/index.js';
 import { quoin, run } from '../../support/processes/applications.js';
 import { Fleet, QuoinProcess, TIMEOUT_MS } from '../../support/processes/fleet.js';
 
 /** In different slots, so that all groups have some. */
 const KEYS = Array.from({ length: 12 }, (_, i) => `seen:${i}`);
-const LAST = 60;
+const LAST = 16;
 const EACH = Array.from({ length: LAST }, (_, i) => String(i + 1));
 
 /** The values of each key, in the order in which a watcher has got them. */
@@ -41,8 +36,12 @@ let client: Client;
 const ended: (() => void)[] = [];
 
 beforeAll(async () => {
-  fleet = await Fleet.start({ keys: 'spread', hasElections: true });
-  client = connect({ nodes: fleet.nodes.map(({ http }) => `http://${http}`) });
+  fleet = await Fleet.start({ keys: 'spread', cluster: { electionTimeout: '4s' } });
+  client = connect({
+    nodes: fleet.nodes.map(({ http }) => `http://${http}`),
+    timeoutMs: TIMEOUT_MS,
+    attemptTimeoutMs: 30_000,
+  });
 });
 
 afterAll(async () => {
@@ -60,65 +59,6 @@ async function follow(bucket: Bucket, seen: Seen): Promise<void> {
   })().catch(() => {});
 }
 
-/** Connects again, at another node, as a browser would. `begun` is called once. */
-async function followEvents(seen: Seen, begun: () => void): Promise<void> {
-  const ending = new AbortController();
-  ended.push(() => ending.abort());
-  let position = '';
-  for (let attempt = 0; !ending.signal.aborted; attempt++)
-    try {
-      const { http } = fleet.nodes[attempt % fleet.nodes.length]!;
-      const answer = await fetch(`http://${http}/v1/watch/default?prefix=seen:`, {
-        headers: position === '' ? {} : { 'last-event-id': position },
-        signal: ending.signal,
-      });
-      let text = '';
-      for await (const chunk of answer.body!.pipeThrough(new TextDecoderStream())) {
-        text += chunk;
-        const events = text.split('\n\n');
-        text = events.pop()!;
-        for (const event of events)
-          for (const line of event.split('\n')) {
-            if (line.startsWith('id: ')) position = line.slice(4);
-            if (!line.startsWith('data: ')) continue;
-            const { key, value } = JSON.parse(line.slice(6)) as SentChange;
-            seen.put(key, value);
-          }
-        begun();
-      }
-    } catch {
-      // The node was killed.
-    }
-}
-
-/** The same over gRPC. */
-function followCalls(seen: Seen, begun: () => void): void {
-  let after = '';
-  let isOver = false;
-  const begin = (attempt: number): void => {
-    if (isOver) return;
-    const kv = clientOf('quoin.v1.KV', fleet.nodes[attempt % fleet.nodes.length]!.grpc);
-    const watch = kv.Watch as (request: object) => ClientReadableStream<WatchReply>;
-    const call = watch.call(kv, { prefix: Buffer.from('seen:'), after });
-    call.on('data', ({ changes = [], position }: WatchReply) => {
-      for (const { key, value } of changes)
-        seen.put(Buffer.from(key).toString(), Buffer.from(value).toString());
-      after = position;
-      begun();
-    });
-    call.once('error', () => {
-      kv.close();
-      begin(attempt + 1);
-    });
-    ended.push(() => {
-      isOver = true;
-      call.cancel();
-      kv.close();
-    });
-  };
-  begin(0);
-}
-
 function seenBy({ stdout }: QuoinProcess): Seen {
   const seen = new Seen();
   for (const line of stdout.split('\n').slice(0, -1)) {
@@ -132,115 +72,58 @@ function seenBy({ stdout }: QuoinProcess): Seen {
 async function write(
   bucket: Bucket,
   kill: () => Promise<void>,
-  keys = KEYS,
-  written: (key: string, value: string) => void = () => {},
+  written?: (key: string) => void,
 ): Promise<void> {
   let killed: Promise<void> | undefined;
-  const set = async (key: string, value: string): Promise<void> => {
-    await bucket.set(key, value);
-    written(key, value);
-  };
   for (const value of EACH) {
     if (value === String(LAST / 2)) killed = kill();
-    await Promise.all(keys.map((key) => set(key, value)));
+    await Promise.all(KEYS.map((key) => bucket.set(key, value).then(() => written?.(key))));
   }
   await killed;
 }
 
-test('watchers over HTTP, gRPC, in TypeScript and on the command line miss nothing when a leader is killed', async () => {
-  const [overHttp, overGrpc, inTypeScript] = [new Seen(), new Seen(), new Seen()];
-  await follow(client.bucket(), inTypeScript);
-  await new Promise<void>((resolve) => void followEvents(overHttp, resolve));
-  await new Promise<void>((resolve) => followCalls(overGrpc, resolve));
-  const words = ['watch', 'seen:', '--json', '--after', '0', '--url', `redis://${fleet.nodes[1]!.resp}`];
-  const command = new QuoinProcess(words);
-  ended.push(() => command.signal('SIGKILL'));
-  // The command starts with a snapshot, so its output shows when it has begun.
-  await waitFor('the command to begin', TIMEOUT_MS, () => command.stdout.includes('reset') || undefined);
-  await write(client.bucket(), () => fleet.kill('n1'));
-  const all = [overHttp, overGrpc, inTypeScript];
-  await waitFor('all changes', TIMEOUT_MS, () => all.every(({ isDone }) => isDone === true) || undefined);
-  await waitFor('the last line', TIMEOUT_MS, () => seenBy(command).isDone);
-  for (const { values } of all) for (const key of KEYS) expect(values.get(key)).toEqual(EACH);
-  // The command gets each group's snapshot when it reaches that group, which may have its first values by then.
-  for (const values of seenBy(command).values.values())
-    expect(values).toEqual(EACH.slice(EACH.indexOf(values[0]!)));
+test('a large bitmap reaches its watcher, and resets no other', async () => {
+  const bucket = client.bucket();
+  const watchers = ['{k}bitmap', '{k}other'].map((prefix) => bucket.watch({ prefix }));
+  await Promise.all(watchers.map(({ begun }) => begun));
+  const changes = Promise.all(watchers.map(async (watcher) => (await watcher.next()).value as Change));
+  // In JSON text these zeros would be six times as long.
+  const bitmap = Buffer.alloc(30 * 1024 * 1024);
+  await bucket.set('{k}bitmap', bitmap);
+  await bucket.set('{k}other', 'x');
+  const [own, other] = await changes;
+  expect([own!.type, other!.type, own!.value?.equals(bitmap)]).toEqual(['put', 'put', true]);
+  for (const watcher of watchers) await watcher.return?.();
 });
 
-const MAX_STALENESS_MS = 1000;
-const CACHED = KEYS.map((key) => `cached:${key}`);
-
-/** Reads all keys repeatedly, and records values that are staler than allowed. */
-class CacheReader {
-  readonly tooOld: string[] = [];
-  readonly #bucket: Bucket;
-  readonly #written: { readonly key: string; readonly value: string; readonly atMs: number }[] = [];
-  #isOver = false;
-
-  constructor(bucket: Bucket) {
-    this.#bucket = bucket;
-  }
-
-  written(key: string, value: string): void {
-    this.#written.push({ key, value, atMs: performance.now() });
-  }
-
-  async run(): Promise<void> {
-    while (!this.#isOver) {
-      for (const key of CACHED) {
-        const dueMs = performance.now() - MAX_STALENESS_MS;
-        const due = this.#written.findLast((one) => one.key === key && one.atMs <= dueMs);
-        const value = await this.#bucket.getText(key);
-        if (Number(value ?? 0) < Number(due?.value ?? 0))
-          this.tooOld.push(`${key}: ${value} after ${due?.value}`);
-      }
-      await delay(1);
-    }
-  }
-
-  end(): void {
-    this.#isOver = true;
-  }
-}
-
-test('caches of applications and Redis clients follow when a leader is killed', async () => {
-  fleet.startNode('n1');
-  await fleet.untilReady();
+test('the command line and the cache of node-redis miss nothing when a leader is killed', async () => {
+  const url = `redis://${fleet.node('n3').resp}`;
+  const command = new QuoinProcess(['watch', 'seen:', '--json', '--after', '0', '--url', url]);
+  ended.push(() => command.signal('SIGKILL'));
   const redis = createClient({
-    url: `redis://${fleet.node('n3').resp}`,
+    url,
     RESP: 3,
     clientSideCache: { ttl: 0, maxEntries: 100, evictPolicy: 'LRU' },
   });
   redis.on('error', () => {});
   ended.push(() => redis.destroy());
   await redis.connect();
-  const reader = new CacheReader(
-    client.bucket('default', { nearCache: { maxStalenessMs: MAX_STALENESS_MS } }),
-  );
-  const reading = reader.run();
-  const hasLast = async (): Promise<true | undefined> => {
-    const values = await Promise.all(CACHED.map((key) => redis.get(key)));
-    return values.every((value) => value === String(LAST)) || undefined;
-  };
-  const writer = connect({ nodes: fleet.nodes.map(({ http }) => `http://${http}`) });
-  ended.push(() => writer.close());
+  // The command starts with a snapshot, so its output shows when it has begun.
+  await waitFor('the command to begin', TIMEOUT_MS, () => command.stdout.includes('reset') || undefined);
+  // A read may fail while there is no leader.
   await write(
-    writer.bucket(),
-    () => fleet.kill('n2'),
-    CACHED,
-    (key, value) => {
-      reader.written(key, value);
-      // It may fail while there is no leader.
-      redis.get(key).catch(() => {});
-    },
+    client.bucket(),
+    () => fleet.kill('n1'),
+    (key) => void redis.get(key).catch(() => {}),
   );
-  await waitFor('the last values in node-redis', TIMEOUT_MS, hasLast);
-  await delay(MAX_STALENESS_MS);
-  reader.end();
-  await reading;
-  expect(reader.tooOld).toEqual([]);
+  await waitFor('the last line', TIMEOUT_MS, () => seenBy(command).isDone);
+  // The command gets each group's snapshot when it reaches that group, which may have its first values by then.
+  for (const values of seenBy(command).values.values())
+    expect(values).toEqual(EACH.slice(EACH.indexOf(values[0]!)));
+  const readAll = () => Promise.all(KEYS.map((key) => redis.get(key)));
+  await expect.poll(readAll).toEqual(KEYS.map(() => String(LAST)));
   // Until the writes ended, each cached value may have been invalidated before its next read.
-  await expect.poll(() => hasLast().then(() => redis.clientSideCache?.stats().hitCount)).toBeGreaterThan(0);
+  await expect.poll(() => readAll().then(() => redis.clientSideCache?.stats().hitCount)).toBeGreaterThan(0);
 });
 
 test('a near cache keeps no process alive', async () => {

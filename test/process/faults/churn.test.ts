@@ -2,10 +2,9 @@
  * Nodes that go and come back, in real processes under load from real clients: whatever they missed, all copies of an
  * eventual bucket are equal in the end, by each means alone.
  *
- * `QUOIN_AWAY_SECONDS=60 npm test -- test/process/faults/churn.test.ts` keeps nodes away for a minute of full load; `QUOIN_SEED`
- * gives another seed.
+ * `QUOIN_AWAY_SECONDS=60 npm test -- test/process/faults/churn.test.ts` keeps nodes away for a minute of full load.
  */
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { effort } from '../../support/effort.js';
 import {
   EVENTUAL,
@@ -13,23 +12,16 @@ import {
   metricSum,
   untilConverged,
   untilElapsed,
-  untilFilled,
-  wipe,
 } from '../../support/nodes/eventual-fleet.js';
 import { EventualLoad } from '../../support/nodes/eventual-load.js';
-import { Fleet, withFleet } from '../../support/processes/fleet.js';
-import { VersionHistory } from '../../support/version-history.js';
+import { type Fleet, withFleet } from '../../support/processes/fleet.js';
 
 const AWAY_MS = Number(process.env.QUOIN_AWAY_SECONDS ?? 1) * 1000;
-const SEED = process.env.QUOIN_SEED ?? '1';
 /** The minimum number of writes that the node must miss, regardless of the machine's speed. */
 const MISSED_WRITES = effort(700);
 const ALL = ['n1', 'n2', 'n3'];
 const OTHERS = ['n1', 'n2'];
 const TIMEOUT_MS = 600_000 + 4 * AWAY_MS;
-/** How often all nodes die at once. */
-const DEATHS = effort(1);
-const RESTART_TIMEOUT_MS = 120_000;
 
 /** Checks that all nodes' local copies are equal and reflect the acknowledged writes. */
 async function expectEqualValues(load: EventualLoad): Promise<void> {
@@ -106,77 +98,19 @@ describe('a node that was away under full write load', { timeout: TIMEOUT_MS }, 
       expect(await metricSum(fleet, 'quoin_read_repairs_total')).toBe(0);
     });
   });
-});
 
-describe('nodes that die, with w = 2 and all means of repair', { timeout: TIMEOUT_MS }, () => {
-  const names = ['late', 'killed', 'read', 'wiped'];
-  let fleet: Fleet;
-
-  beforeAll(async () => {
-    fleet = await Fleet.start(
-      eventualFleet({ names, quorum: { repairInterval: '1s', maxHintAge: '500ms' } }),
+  test('converges when it was away for longer than its hints live', async () => {
+    await withFleet(
+      eventualFleet({ quorum: { repairInterval: '1s', maxHintAge: '500ms' } }),
+      async (fleet) => {
+        const load = EventualLoad.start(fleet, { bucket: EVENTUAL, nodes: OTHERS });
+        await loseNode(fleet, load);
+        await bringBack(fleet);
+        await load.untilAcknowledged(1000);
+        await expectConverged(fleet, load);
+        expect(await metricSum(fleet, 'quoin_hints_dropped_total', OTHERS)).toBeGreaterThan(0);
+        expect(await metricSum(fleet, 'quoin_repair_keys_total')).toBeGreaterThan(0);
+      },
     );
-  });
-  afterAll(() => fleet?.stop());
-
-  test('converge when one was away for longer than its hints live', async () => {
-    const load = EventualLoad.start(fleet, { bucket: 'late', nodes: OTHERS });
-    await loseNode(fleet, load);
-    await bringBack(fleet);
-    await load.untilAcknowledged(1000);
-    await expectConverged(fleet, load);
-    expect(await metricSum(fleet, 'quoin_hints_dropped_total', OTHERS)).toBeGreaterThan(0);
-    expect(await metricSum(fleet, 'quoin_repair_keys_total')).toBeGreaterThan(0);
-  });
-
-  const timeout = TIMEOUT_MS + DEATHS * RESTART_TIMEOUT_MS;
-
-  test('lose no acknowledged write when all of them die at once', { timeout }, async () => {
-    const load = EventualLoad.start(fleet, { bucket: 'killed', nodes: ALL });
-    for (let death = 0; death < DEATHS; death++) {
-      await load.untilAcknowledged(3000);
-      await fleet.kill(...ALL);
-      for (const id of ALL) fleet.startNode(id);
-      await fleet.untilReady();
-    }
-    await load.untilAcknowledged(1000);
-    await load.stop();
-    for (const id of ALL) expect(load.broken(await load.readAll(id, 2))).toEqual([]);
-    await expectConverged(fleet, load);
-  });
-
-  test('let no read with r = 2 miss an acknowledged write while they die and come back', async () => {
-    const history = VersionHistory.start(fleet, 'read', SEED);
-    for (const victim of ['n3', 'n1', 'n2'].slice(0, effort(2))) {
-      await history.untilAnswered(200);
-      await fleet.kill(victim);
-      await history.untilAnswered(200);
-      fleet.startNode(victim);
-      await fleet.untilReady();
-    }
-    await history.untilAnswered(200);
-    await history.stop();
-    await history.readAll();
-    expect(history.violations).toEqual([]);
-  });
-
-  test('let one in again that comes back with an empty disk, and fill it', async () => {
-    const load = EventualLoad.start(fleet, { bucket: 'wiped', nodes: OTHERS });
-    await loseNode(fleet, load);
-    wipe(fleet, 'n3');
-    await bringBack(fleet);
-    await load.untilAcknowledged(1000);
-    await load.stop();
-    await untilConverged(fleet);
-    await untilFilled(fleet, 'n3');
-    await expectEqualValues(load);
-    // n3 counts towards quorums again, even with another node down.
-    for (const id of OTHERS.slice(0, effort(1))) {
-      await fleet.kill(id);
-      const counts = await load.readAll('n3', 2);
-      expect(load.broken(counts)).toEqual([]);
-      fleet.startNode(id);
-      await fleet.untilReady();
-    }
   });
 });

@@ -1,62 +1,19 @@
 /**
- * Events that must not change leadership: the death of a follower, endless scripts, and an application that blocks its event loop
- * beside embedded nodes. The election timeout outlasts the delays of a busy machine, and each disturbance outlasts the timeout.
- * `test/node/scripts.test.ts` and `node.test.ts` prove the first two with short timers, in virtual time.
+ * An application that blocks its event loop beside embedded nodes changes no leadership. The election timeout outlasts the delays of
+ * a busy machine, and the disturbance outlasts the timeout.
  */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, onTestFinished, test } from 'vitest';
 import { waitFor } from '../../../bench/support/wait.js';
-import { parseAddress } from '../../../src/base/network/address.js';
 import { cleanUp, connect, end, run, TIMEOUT_MS } from '../../support/processes/applications.js';
-import { Fleet, withFleet } from '../../support/processes/fleet.js';
-import { RecordedLoad } from '../../support/recorded-load.js';
-import { RespClient } from '../../support/resp-client.js';
+import { Fleet } from '../../support/processes/fleet.js';
 
 const CLUSTER = { electionTimeout: '4s' };
 /** Followers whose heartbeats were late wait for up to two election timeouts. */
 const DISTURBANCE_MS = 9000;
 
 afterEach(cleanUp);
-
-/** Runs scripts one after the other until they are ended. */
-async function runLongScripts({ nodes }: Fleet): Promise<void> {
-  const address = parseAddress(nodes[0]!.resp);
-  const client = await RespClient.open(address!.port, address!.host);
-  for (const source of ['local t={} while true do t[#t+1]={#t} end', 'while true do end']) {
-    const reply = await client.call('EVAL', source, 1, 'script');
-    expect(reply).toMatchObject({ text: expect.stringContaining('it has changed nothing') as string });
-  }
-  client.close();
-}
-
-test('neither endless scripts nor the death of a follower move the leadership of a group', async () => {
-  await withFleet(
-    { cluster: CLUSTER, sections: { limits: { scriptTimeout: `${DISTURBANCE_MS}ms` } } },
-    async (fleet) => {
-      await fleet.untilPreferredLeaders();
-      const load = await RecordedLoad.start(fleet, 'death of a follower');
-      await load.untilWritesFlow();
-      const [group = 1] = load.dataGroups();
-      const leader = await fleet.leaderOf(group, 'n1');
-      const termOf = async (): Promise<number | undefined> =>
-        (await fleet.groups(leader)).find(({ id }) => id === group)?.local?.term;
-      const term = await termOf();
-      await runLongScripts(fleet);
-      expect(await termOf()).toBe(term);
-      const follower = fleet.nodes.find(({ id }) => id !== leader)!.id;
-      await fleet.kill(follower);
-      await load.untilWritesFlow();
-      fleet.startNode(follower);
-      await fleet.untilReady();
-      expect(await fleet.leaderOf(group, leader)).toBe(leader);
-      expect(await termOf()).toBe(term);
-      await load.untilWritesFlow();
-      await load.stop();
-      await load.check();
-    },
-  );
-});
 
 describe('an application that blocks its own loop', () => {
   /** Starts a cluster, then blocks its loop whenever it is told to, and says when. It stays blocked until `releasePath` exists. */

@@ -1,11 +1,10 @@
-/** Stop requests during startup and under load. The exit is clean, and the next start has all data. */
+/** Stop requests during startup. The exit is clean, and the next start succeeds. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { waitFor } from '../../../bench/support/wait.js';
-import { Fleet, portOf, TIMEOUT_MS, withFleet } from '../../support/processes/fleet.js';
+import { Fleet, portOf, TIMEOUT_MS } from '../../support/processes/fleet.js';
 import { connectRealClient } from '../../support/processes/real-clients.js';
-import { RecordedLoad } from '../../support/recorded-load.js';
 
 const CLEAN = { code: 0, signal: null };
 
@@ -47,27 +46,5 @@ describe('a start that is interrupted', () => {
     } finally {
       await fleet.stop();
     }
-  });
-});
-
-test('SIGTERM to one node after the other, then to all at once, ends each cleanly and loses nothing', async () => {
-  await withFleet({ hasElections: true }, async (fleet) => {
-    const load = await RecordedLoad.start(fleet, 'restarts');
-    const restart = async (ids: readonly string[]): Promise<void> => {
-      await load.untilWritesFlow();
-      for (const id of ids) fleet.process(id).signal('SIGTERM');
-      for (const id of ids) expect(await fleet.process(id).end()).toEqual(CLEAN);
-      // One that stops does not stop the others.
-      if (ids.length === 1) await load.untilWritesFlow();
-      load.nextRound();
-      for (const id of ids) fleet.startNode(id);
-      await fleet.untilReady();
-    };
-    const all = fleet.nodes.map(({ id }) => id);
-    for (const id of all) await restart([id]);
-    await restart(all);
-    await load.untilWritesFlow();
-    await load.stop();
-    await load.check();
   });
 });

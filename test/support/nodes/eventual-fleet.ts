@@ -1,5 +1,4 @@
 /** A fleet of real processes with one eventual bucket, and helpers that query the state of its replicas. */
-import { rmSync } from 'node:fs';
 import { waitFor } from '../../../bench/support/wait.js';
 import { type Fleet, type FleetOptions, TIMEOUT_MS } from '../processes/fleet.js';
 
@@ -10,23 +9,21 @@ const COMPARE_EVERY_MS = 200;
 export const EVENTUAL = 'eventual';
 
 export interface EventualFleetOptions {
-  /** The bucket names; by default one bucket named `eventual`. */
-  readonly names?: readonly string[];
-  /** Keys of each bucket beside name and replication. */
+  /** Keys of the bucket beside name and replication. */
   readonly bucket?: Readonly<Record<string, unknown>>;
   /** Keys of the section `quorum`. */
   readonly quorum?: Readonly<Record<string, unknown>>;
 }
 
-/** Three nodes with eventual buckets, n = 3, r = w = 2, in memory unless said otherwise. */
-export function eventualFleet({ names = [EVENTUAL], bucket, quorum }: EventualFleetOptions): FleetOptions {
+/** Three nodes with an eventual bucket, n = 3, r = w = 2, in memory unless said otherwise. */
+export function eventualFleet({ bucket, quorum }: EventualFleetOptions): FleetOptions {
   const eventual = { replication: 'quorum', engine: 'memory', n: 3, r: 2, w: 2, ...bucket };
   return {
     hasElections: true,
     sections: {
       buckets: [
         { name: 'default', replication: 'raft', engine: 'memory' },
-        ...names.map((name) => ({ name, ...eventual })),
+        { name: EVENTUAL, ...eventual },
       ],
       quorum: { ...quorum },
     },
@@ -73,21 +70,9 @@ export async function untilConverged(
   await waitFor(`${ids.join(', ')} to be equal`, TIMEOUT_MS, areEqual, COMPARE_EVERY_MS);
 }
 
-/** Resolves once this node, which has lost its disk, answers reads again. */
-export async function untilFilled(fleet: Fleet, id: string): Promise<void> {
-  await waitFor(`${id} to be filled`, TIMEOUT_MS, async () =>
-    (await metricSum(fleet, 'quoin_eventual_filling', [id])) === 0 ? true : undefined,
-  );
-}
-
 /** Resolves once `durationMs` has passed since `sinceMs`, by this process's clock. */
 export async function untilElapsed(what: string, sinceMs: number, durationMs: number): Promise<void> {
   await waitFor(what, durationMs + TIMEOUT_MS, () =>
     performance.now() - sinceMs >= durationMs ? true : undefined,
   );
-}
-
-/** Deletes a dead node's data directory. */
-export function wipe(fleet: Fleet, id: string): void {
-  rmSync(fleet.node(id).dataDirectory, { recursive: true });
 }

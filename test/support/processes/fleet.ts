@@ -8,12 +8,17 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { stringify } from 'yaml';
+import { parse, stringify } from 'yaml';
 import { QUOIN } from '../../../bench/support/checkout.js';
 import { freeBasePort, quoinPortOffsets } from '../../../bench/support/ports.js';
 import { waitFor } from '../../../bench/support/wait.js';
 import { formatAddress, splitAddress } from '../../../src/base/network/address.js';
 import { computeSlot } from '../../../src/base/slots.js';
+import type { LocalLayout } from '../../../src/cli/up/layout.js';
+import { parseNodeUrl } from '../../../src/client/discovery/node-selector.js';
+import { ANONYMOUS_LOGIN } from '../../../src/client/transport/login.js';
+import { getOnce, queryNode } from '../../../src/client/transport/single-request.js';
+import type { SecureLogin } from './real-clients.js';
 
 /** Longer than anything may take on a busy machine. */
 export const TIMEOUT_MS = 240_000;
@@ -22,7 +27,7 @@ export const LONG_ELECTION_TIMEOUT = '10s';
 /** A busy machine does not delay a replica for this long. A node that has lost its disk waits as long before it counts as filled. */
 export const LONG_QUORUM_TIMEOUT = '6s';
 /** The interval between two polls of a node, which shares the processors with the test. */
-const ASK_EVERY_MS = 100;
+const ASK_EVERY_MS = 200;
 const SPREAD_DEFAULT_BUCKET = { name: 'default', replication: 'raft', engine: 'lmdb', keys: 'spread' };
 const OUTPUT_KEPT_BYTES = 256 * 1024;
 
@@ -119,14 +124,14 @@ export interface FleetOptions {
   readonly host?: string;
   /** Where HTTP servers listen instead, though the nodes report `host`. */
   readonly httpHost?: string;
-  /** The address at which nodes listen for Redis clients and peers instead of `host`, where the test then opens proxies. */
-  readonly hostBehindProxies?: string;
 }
 
 /** A node's view of a group, as `GET /v1/cluster?digests=yes` reports it. */
 export interface GroupView {
   readonly id: number;
   readonly members: readonly string[];
+  readonly loggers: readonly string[];
+  readonly eventualDigest?: string;
   readonly leader: string | null;
   readonly slots: readonly { readonly from: number; readonly to: number }[];
   readonly local: {
@@ -140,15 +145,17 @@ export interface GroupView {
 
 export const portOf = (hostAndPort: string): number => splitAddress(hostAndPort).port;
 
-async function fetchGroups(http: string, query = ''): Promise<GroupView[]> {
-  const response = await fetch(`http://${http}/v1/cluster${query}`, { signal: AbortSignal.timeout(30_000) });
-  return ((await response.json()) as { readonly groups: GroupView[] }).groups;
+async function fetchGroups(http: string, login = ANONYMOUS_LOGIN, query = ''): Promise<GroupView[]> {
+  return (await queryNode(http, `/v1/cluster${query}`, 30_000, { login })).groups as GroupView[];
 }
 
 /** Resolves once these nodes know the preferred member of each group as its leader, after which terms stay as they are. */
-export async function waitForPreferredLeaders(nodes: readonly { readonly http: string }[]): Promise<void> {
+export async function waitForPreferredLeaders(
+  nodes: readonly { readonly http: string }[],
+  login?: SecureLogin,
+): Promise<void> {
   const isSettled = async (): Promise<true | undefined> => {
-    const views = await Promise.all(nodes.map(({ http }) => fetchGroups(http)));
+    const views = await Promise.all(nodes.map(({ http }) => fetchGroups(http, login)));
     return views.flat().every(({ leader, members }) => leader === members[0]) || undefined;
   };
   await waitFor('the preferred leaders', TIMEOUT_MS, isSettled, ASK_EVERY_MS);
@@ -157,14 +164,27 @@ export async function waitForPreferredLeaders(nodes: readonly { readonly http: s
 export class Fleet {
   readonly directory: string;
   readonly nodes: FleetNode[];
+  /** The administrator of a fleet with TLS and users. */
+  readonly login: SecureLogin | undefined;
   readonly #options: FleetOptions;
   readonly #processes = new Map<string, QuoinProcess>();
   readonly #everStarted: { readonly id: string; readonly process: QuoinProcess }[] = [];
 
-  private constructor(directory: string, nodes: FleetNode[], options: FleetOptions) {
+  private constructor(directory: string, nodes: FleetNode[], options: FleetOptions, login?: SecureLogin) {
+    this.login = login;
     this.directory = directory;
     this.nodes = nodes;
     this.#options = options;
+  }
+
+  /** Takes the files that `quoin up --tls` has laid out. Nothing runs yet. */
+  static fromLayout(layout: LocalLayout, login: SecureLogin): Fleet {
+    const nodes = layout.nodes.map((node) => ({
+      ...node,
+      dataDirectory: node.dir,
+      configuration: parse(readFileSync(node.configurationPath, 'utf8')) as FleetNode['configuration'],
+    }));
+    return new Fleet(layout.dir, nodes, {}, login);
   }
 
   /** Lays out ports, directories and configurations. Nothing runs yet. */
@@ -173,21 +193,16 @@ export class Fleet {
     const base = await freeBasePort(quoinPortOffsets(count));
     const directory = mkdtempSync(join(tmpdir(), 'quoin-fleet-'));
     const ids = Array.from({ length: count }, (_, index) => `n${index + 1}`);
-    const { host = '127.0.0.1', httpHost = host, hostBehindProxies = host } = options;
+    const { host = '127.0.0.1', httpHost = host } = options;
     const at = (offset: number): string => formatAddress(host, base + offset);
     const httpAt = (index: number): string => formatAddress(httpHost, base + 1000 + index);
     const nodes = ids.map((id, index): FleetNode => {
       const dataDirectory = options.dataDirectories?.[id] ?? join(directory, id);
       const addresses = { resp: at(index), http: httpAt(index), grpc: at(2000 + index) };
-      const listen = {
-        resp: formatAddress(hostBehindProxies, base + index),
-        http: addresses.http,
-        grpc: formatAddress(hostBehindProxies, base + 2000 + index),
-      };
       const roles = options.roles?.[id];
       const configuration = {
         node: { id, dataDir: dataDirectory, ...(roles === undefined ? {} : { roles }) },
-        listen,
+        listen: addresses,
         advertise: host,
         cluster: {
           join: count === 1 ? [] : ids.map((_, peer) => at(2000 + peer)),
@@ -249,11 +264,6 @@ export class Fleet {
     return found;
   }
 
-  /** Returns whether the node is a log node. */
-  isLogNode(id: string): boolean {
-    return this.#options.roles?.[id]?.includes('log') === true;
-  }
-
   startNode(
     id: string,
     options: {
@@ -302,25 +312,43 @@ export class Fleet {
   }
 
   async #isReady(id: string): Promise<true | undefined> {
-    const answer = await fetch(`http://${this.node(id).http}/readyz`, { signal: AbortSignal.timeout(5000) });
-    await answer.arrayBuffer();
-    return answer.status === 200 ? true : undefined;
+    return (await this.get(id, '/readyz')).status === 200 || undefined;
+  }
+
+  /** Sends a GET request to a node. */
+  get(id: string, path: string): ReturnType<typeof getOnce> {
+    const url = parseNodeUrl(`${this.login ? 'https' : 'http'}://${this.node(id).http}`);
+    return getOnce(url, path, this.login ?? ANONYMOUS_LOGIN, 30_000);
+  }
+
+  async fetchJson<Json>(path: string, id = this.running()[0]!.id): Promise<Json> {
+    return (await queryNode(this.node(id).http, path, 30_000, {
+      login: this.login ?? ANONYMOUS_LOGIN,
+    })) as Json;
   }
 
   /** The groups as a node sees them now. */
   groups(id: string): Promise<GroupView[]> {
-    return fetchGroups(this.node(id).http, '?digests=yes');
+    return fetchGroups(this.node(id).http, this.login, '?digests=yes');
   }
 
-  /** Returns the one slot of the bucket `default`, or undefined if its keys are spread. */
-  async fetchDefaultSlot(): Promise<number | undefined> {
-    const response = await fetch(`http://${this.running()[0]!.http}/v1/buckets/default`);
-    return ((await response.json()) as { readonly slot?: number | null }).slot ?? undefined;
+  /** Returns a hash tag for each group that owns slots, by the group's id. The tags contain `name`. */
+  async findTags(name: string): Promise<Map<number, string>> {
+    const tags = new Map<number, string>();
+    for (const { id, slots } of await fetchGroups(this.running()[0]!.http, this.login))
+      for (let number = 0; slots.length > 0 && !tags.has(id); number++) {
+        const tag = `{${name} ${number}}`;
+        const slot = computeSlot(Buffer.from(tag));
+        if (slots.some(({ from, to }) => from <= slot && slot <= to)) tags.set(id, tag);
+      }
+    return tags;
   }
 
   /** Returns the id of the group that owns a key of the bucket `default`. */
   async findGroup(key: string): Promise<number> {
-    const slot = (await this.fetchDefaultSlot()) ?? computeSlot(Buffer.from(key));
+    const slot =
+      (await this.fetchJson<{ slot?: number | null }>('/v1/buckets/default')).slot ??
+      computeSlot(Buffer.from(key));
     const groups = await this.groups(this.running()[0]!.id);
     return groups.find(({ slots }) => slots.some(({ from, to }) => from <= slot && slot <= to))!.id;
   }
@@ -332,14 +360,16 @@ export class Fleet {
     accept: (leader: string) => boolean = () => true,
   ): Promise<string> {
     const ask = async (): Promise<string | undefined> => {
-      const leader = (await this.groups(via)).find(({ id }) => id === group)?.leader;
+      const leader = (await fetchGroups(this.node(via).http, this.login)).find(
+        ({ id }) => id === group,
+      )?.leader;
       return typeof leader === 'string' && accept(leader) ? leader : undefined;
     };
     return await waitFor(`a leader of group ${group} in the eyes of ${via}`, TIMEOUT_MS, ask, ASK_EVERY_MS);
   }
 
   untilPreferredLeaders(): Promise<void> {
-    return waitForPreferredLeaders(this.running());
+    return waitForPreferredLeaders(this.running(), this.login);
   }
 
   /** Returns each node's term in each group. */

@@ -12,14 +12,21 @@ export interface RealClient {
   close(): void;
 }
 
+export interface SecureLogin {
+  readonly username: string;
+  readonly password: string;
+  readonly tls: { readonly ca: Buffer };
+}
+
 export type ClientKind = 'ioredis' | 'node-redis';
 
 const CONNECT_TIMEOUT_MS = 30_000;
 
-async function connectIoredis(port: number): Promise<RealClient> {
+async function connectIoredis(port: number, login?: SecureLogin): Promise<RealClient> {
   const client = new Redis({
     host: '127.0.0.1',
     port,
+    ...login,
     lazyConnect: true,
     connectTimeout: CONNECT_TIMEOUT_MS,
     retryStrategy: () => null,
@@ -41,9 +48,16 @@ async function connectIoredis(port: number): Promise<RealClient> {
   };
 }
 
-async function connectNodeRedis(port: number): Promise<RealClient> {
+async function connectNodeRedis(port: number, login?: SecureLogin): Promise<RealClient> {
+  const socket = {
+    host: '127.0.0.1',
+    port,
+    connectTimeout: CONNECT_TIMEOUT_MS,
+    reconnectStrategy: false,
+  } as const;
   const client = createClient({
-    socket: { host: '127.0.0.1', port, connectTimeout: CONNECT_TIMEOUT_MS, reconnectStrategy: false },
+    ...login,
+    socket: login === undefined ? socket : { ...socket, ...login.tls, tls: true },
     disableOfflineQueue: true,
   });
   client.on('error', () => {});
@@ -67,8 +81,8 @@ export function textOf(reply: unknown): string | null {
   throw new TypeError(`not text: ${JSON.stringify(reply)}`);
 }
 
-export function connectRealClient(kind: ClientKind, port: number): Promise<RealClient> {
-  return kind === 'ioredis' ? connectIoredis(port) : connectNodeRedis(port);
+export function connectRealClient(kind: ClientKind, port: number, login?: SecureLogin): Promise<RealClient> {
+  return kind === 'ioredis' ? connectIoredis(port, login) : connectNodeRedis(port, login);
 }
 
 /** Rejects when `work` has not settled in time. */

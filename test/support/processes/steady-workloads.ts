@@ -1,13 +1,14 @@
 /**
- * Collections, scripts and watches as further loops of `SteadyClients`. Each function starts its loop and returns the check for the
- * time after `SteadyClients.check`. Replies depend on all earlier writes, so a write that is lost or happens twice shows at once.
+ * Collections, scripts and watches as further loops of `SteadyClients` or a drill. Each function starts its loop and returns the check for the
+ * time after the loops have ended. Replies depend on all earlier writes, so a write that is lost or happens twice shows at once.
  */
 import { createHash } from 'node:crypto';
 import type { Redis } from 'ioredis';
 import { expect } from 'vitest';
 import type { Bucket } from '../../../src/client/index.js';
+import type { Loops } from '../drills/loops.js';
 import { TIMEOUT_MS } from './fleet.js';
-import { COUNTER_OPTIONS, type SteadyClients } from './steady-clients.js';
+import { COUNTER_OPTIONS } from './steady-clients.js';
 
 export type FinalCheck = () => Promise<void>;
 
@@ -22,7 +23,6 @@ local count = redis.call('INCR', KEYS[1])
 redis.call('RPUSH', KEYS[2], ARGV[1])
 redis.call('HSET', KEYS[3], ARGV[1], cjson.encode({ count }))
 return count`;
-const SCRIPT_KEYS = ['script:count', 'script:list', 'script:hash'] as const;
 
 /** A hash, a list, a set, a sorted set and a stream that get the same elements. */
 class Collections {
@@ -77,11 +77,11 @@ class Collections {
  * Fills one small collection of each type after the other, and moves elements through a list that is never empty. The check first
  * makes the collections of all ages grow.
  */
-export function useCollections(clients: SteadyClients, bucket: Bucket): FinalCheck {
-  const all = [new Collections(bucket, '0')];
-  const fifo = bucket.list('fifo');
+export function useCollections(clients: Pick<Loops, 'repeat'>, bucket: Bucket, prefix = ''): FinalCheck {
+  const all = [new Collections(bucket, `${prefix}0`)];
+  const fifo = bucket.list(`${prefix}fifo`);
   clients.repeat(`collections in ${bucket.name}`, async (round) => {
-    if (all.at(-1)!.size === SMALL_SIZE) all.push(new Collections(bucket, String(all.length)));
+    if (all.at(-1)!.size === SMALL_SIZE) all.push(new Collections(bucket, `${prefix}${all.length}`));
     await all.at(-1)!.add(1);
     await fifo.push(String(round));
     if (round > 1) expect(await fifo.shift()).toBe(String(round - 1));
@@ -98,11 +98,12 @@ export function useCollections(clients: SteadyClients, bucket: Bucket): FinalChe
 }
 
 /** Runs a script that counts its calls. Like most libraries, it sends the source only when the node does not know the digest. */
-export function useScript(clients: SteadyClients, redis: Redis): FinalCheck {
+export function useScript(clients: Pick<Loops, 'repeat'>, redis: Redis, prefix = ''): FinalCheck {
+  const keys = [`${prefix}script:count`, `${prefix}script:list`, `${prefix}script:hash`] as const;
   const digest = createHash('sha1').update(SCRIPT).digest('hex');
   const calls: string[] = [];
   clients.repeat('script', async (round) => {
-    const args = [SCRIPT_KEYS.length, ...SCRIPT_KEYS, `call ${round}`] as const;
+    const args = [keys.length, ...keys, `call ${round}`] as const;
     const count = await redis.evalsha(digest, ...args).catch((error: unknown) => {
       if (!String(error).includes('NOSCRIPT')) throw error;
       return redis.eval(SCRIPT, ...args);
@@ -111,7 +112,7 @@ export function useScript(clients: SteadyClients, redis: Redis): FinalCheck {
     expect(count).toBe(round);
   });
   return async () => {
-    const [count, list, hash] = SCRIPT_KEYS;
+    const [count, list, hash] = keys;
     expect(await redis.get(count)).toBe(String(calls.length));
     expect(await redis.lrange(list, 0, -1)).toEqual(calls);
     const fields = calls.map((call, index) => [call, `[${index + 1}]`]);
@@ -120,7 +121,7 @@ export function useScript(clients: SteadyClients, redis: Redis): FinalCheck {
 }
 
 /** Increments some keys, and watches that each value arrives once and in order. */
-export async function useWatch(clients: SteadyClients, bucket: Bucket): Promise<FinalCheck> {
+export async function useWatch(clients: Pick<Loops, 'repeat'>, bucket: Bucket): Promise<FinalCheck> {
   const written = new Map<string, number>();
   const seen = new Map<string, number>();
   const problems: string[] = [];

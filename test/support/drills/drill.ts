@@ -1,0 +1,257 @@
+/**
+ * A drill runs all workloads on one real cluster while it meets one fault after the other (`docs/internals/tests.md`). The cluster
+ * has the files of `quoin up --tls`, and the workloads log in as a user of `quoin user add`.
+ */
+import { readFileSync, rmSync } from 'node:fs';
+import { afterAll, beforeAll, expect, onTestFailed, onTestFinished } from 'vitest';
+import { freeBasePort, quoinPortOffsets } from '../../../bench/support/ports.js';
+import { DEFAULT_RULES } from '../../../src/access/user.js';
+import { prepareCluster } from '../../../src/cli/up/layout.js';
+import { quoin } from '../../cli/memory-io.js';
+import { Fleet, type FleetNode, portOf } from '../processes/fleet.js';
+import { connectRealClient, type RealClient, type SecureLogin } from '../processes/real-clients.js';
+import type { FinalCheck } from '../processes/steady-workloads.js';
+import { expectEqualReplicas } from '../recorded-load.js';
+import { userWith } from '../users.js';
+import { APPLICATIONS } from './applications.js';
+import { BYSTANDERS } from './bystanders.js';
+import { Loops } from './loops.js';
+import { chooseModel } from './models.js';
+import { SESSIONS } from './sessions.js';
+import { type Context, connectApplication, type Workload } from './workload.js';
+
+/** A busy machine stalls no node for this long, and an election still ends within the timeout of a request. */
+export const ELECTION_TIMEOUT_MS = 4000;
+const TIMERS = [
+  `cluster.electionTimeout=${ELECTION_TIMEOUT_MS}ms`,
+  'quorum.timeout=8s',
+  'quorum.repairInterval=3s',
+];
+const MAX_NODES = 5;
+const PASSWORD = 'drill';
+const EXTRA_RULE = '+@scripting';
+const ONLY_WORKLOAD = process.env.QUOIN_WORKLOAD;
+
+interface DrillOptions {
+  readonly preset?: string;
+  /** The buckets that the workloads use. */
+  readonly buckets: readonly string[];
+  /** Returns values of `--set` for the next start of a node. */
+  readonly settings?: (node: FleetNode) => readonly string[];
+  /** Runs before the first node starts. */
+  readonly prepare?: (fleet: Fleet) => Promise<void>;
+}
+
+/** What a fault touches. Everything else must keep serving. */
+interface Scope {
+  /** Their clients may get errors and lose their connections. */
+  readonly nodes: readonly string[] | 'all';
+  /** These groups may stop serving. */
+  readonly groups?: readonly number[] | 'all';
+  /** The workloads use these buckets besides those of the drill. */
+  readonly buckets?: readonly string[];
+}
+
+export class Drill {
+  fleet!: Fleet;
+  /** The loops of the running fault's workloads: `clients` fail over, and `bystanders` keep their connections. */
+  clients = new Loops();
+  bystanders = new Loops();
+  readonly #options: DrillOptions;
+  #login!: SecureLogin;
+  #coordinators: readonly FleetNode[] = [];
+  readonly #users: object[] = [];
+  #environment: Record<string, string | undefined> = {};
+  #faults = 0;
+
+  /** The cluster runs for the tests of the enclosing suite. */
+  constructor(options: DrillOptions) {
+    this.#options = options;
+    beforeAll(() => this.#open());
+    afterAll(() => this.fleet?.stop());
+  }
+
+  get ids(): string[] {
+    return this.fleet.nodes.map(({ id }) => id);
+  }
+
+  async #open(): Promise<void> {
+    const basePort = await freeBasePort(quoinPortOffsets(MAX_NODES));
+    const layout = await prepareCluster({
+      preset: 'practical',
+      ...this.#options,
+      basePort,
+      dir: '',
+      ephemeral: true,
+      tls: true,
+    });
+    const { ca } = layout.nodes[0]!;
+    this.#login = { username: 'app', password: PASSWORD, tls: { ca: readFileSync(ca!) } };
+    this.fleet = Fleet.fromLayout(layout, { ...this.#login, username: 'admin' });
+    this.#coordinators = layout.nodes
+      .filter(({ roles }) => roles.includes('coordinator'))
+      .map(({ id }) => this.fleet.node(id));
+    const url = this.#coordinators.map(({ resp }) => `rediss://admin@${resp}`).join();
+    this.#environment = { QUOIN_URL: url, QUOIN_CA: ca, QUOIN_PASSWORD: PASSWORD };
+    const [passwordHash] = userWith('admin', PASSWORD, '+@all').passwords;
+    this.#users.push({ name: 'admin', passwordHash, rules: '~* &* +@all' });
+    // A sharded store takes users only from its configuration.
+    const isSharded = layout.shards !== undefined;
+    if (isSharded)
+      this.#users.push({ name: 'app', passwordHash, rules: [...DEFAULT_RULES, EXTRA_RULE].join(' ') });
+    await this.#options.prepare?.(this.fleet);
+    await this.start(...this.ids);
+    if (isSharded) return;
+    await this.quoin('user', 'add', 'app', '--password-file', '-');
+    const admin = await connectRealClient('ioredis', basePort, this.fleet.login);
+    await admin.call('ACL', 'SETUSER', 'app', EXTRA_RULE).finally(() => admin.close());
+  }
+
+  /** Runs a command as the administrator, and returns its output. */
+  async quoin(...args: readonly string[]): Promise<string> {
+    const { code, out, err } = await quoin(
+      [...args, '--timeout', '90s'],
+      this.#environment,
+      Buffer.from(PASSWORD),
+    );
+    expect(code, err).toBe(0);
+    return out;
+  }
+
+  /** Opens a connection of the application's user, until the test ends. */
+  async connect(id: string): Promise<RealClient> {
+    const client = await connectRealClient('ioredis', portOf(this.fleet.node(id).resp), this.#login);
+    onTestFinished(() => client.close());
+    return client;
+  }
+
+  /** Returns the leader of the bucket `default`, whose keys must live together, and then the other nodes. */
+  async findLeader(): Promise<{ group: number; leader: string; followers: string[] }> {
+    await this.fleet.untilPreferredLeaders();
+    const group = await this.fleet.findGroup('key');
+    const leader = await this.fleet.leaderOf(group, this.ids[0]!);
+    return { group, leader, followers: this.ids.filter((id) => id !== leader) };
+  }
+
+  /** Starts the processes of nodes. */
+  spawn(...ids: readonly string[]): void {
+    for (const id of ids) {
+      const settings = this.#options.settings?.(this.fleet.node(id)) ?? [];
+      this.fleet.startNode(id, {
+        words: ['--set', ...TIMERS, `security.users=${JSON.stringify(this.#users)}`, ...settings],
+      });
+    }
+  }
+
+  /** Starts nodes, and resolves when they are ready. */
+  async start(...ids: readonly string[]): Promise<void> {
+    this.spawn(...ids);
+    await this.fleet.untilReady(ids);
+  }
+
+  /** Resolves while the workloads have many requests in flight. */
+  async hurry(): Promise<void> {
+    await Promise.all([this.clients.hurry(), this.bystanders.hurry()]);
+  }
+
+  async kill(...ids: readonly string[]): Promise<void> {
+    await this.hurry();
+    await this.fleet.kill(...ids);
+  }
+
+  /** Sends SIGTERM, and expects clean exits. */
+  async terminate(...ids: readonly string[]): Promise<void> {
+    await this.hurry();
+    for (const id of ids) this.fleet.process(id).signal('SIGTERM');
+    for (const id of ids) expect(await this.fleet.process(id).end()).toEqual({ code: 0, signal: null });
+  }
+
+  wipe(id: string): void {
+    rmSync(this.fleet.node(id).dataDirectory, { recursive: true });
+  }
+
+  async untilAllWork(): Promise<void> {
+    await Promise.all([this.clients.untilAllWork(), this.bystanders.untilAllWork()]);
+  }
+
+  /** Runs the workloads before, during and after `fault`, restarts the nodes that it leaves down, and runs the checks. */
+  async run(scope: Scope, fault: () => Promise<void>): Promise<void> {
+    const loops = [new Loops(), new Loops()] as const;
+    [this.clients, this.bystanders] = loops;
+    onTestFailed(() => void process.stderr.write(`the nodes' output:\n${this.fleet.output()}\n`));
+    const recover = (): Promise<void> => {
+      this.spawn(...this.ids.filter((id) => !this.fleet.process(id).alive));
+      return this.fleet.untilReady();
+    };
+    try {
+      const checks = await this.#startWorkloads(scope);
+      await Promise.all(loops.map((each) => each.untilAllWork(1)));
+      await fault();
+      await recover();
+      await this.untilAllWork();
+      await Promise.all(loops.map((each) => each.stop()));
+      await expectEqualReplicas(this.fleet);
+      await Promise.all(checks.map((check) => check()));
+    } catch (error) {
+      for (const each of loops) each.abort();
+      // The next test needs all nodes, and fails by itself if they do not return.
+      await recover().catch(() => undefined);
+      throw error;
+    }
+  }
+
+  async #startWorkloads({ nodes, groups = [], buckets: further = [] }: Scope): Promise<FinalCheck[]> {
+    const { fleet } = this;
+    const listed = await fleet.fetchJson<{ buckets: { name: string; replication: string }[] }>('/v1/buckets');
+    const buckets = listed.buckets
+      .filter(({ name }) => [...this.#options.buckets, ...further].includes(name))
+      .map((bucket) => ({ name: bucket.name, model: chooseModel(bucket) }));
+    const linearizable = buckets.find(({ model }) => model === 'linearizable')?.name;
+    const tags = [...(await fleet.findTags(`fault ${++this.#faults}`))];
+    const sparedTags = tags.filter(([group]) => groups !== 'all' && !groups.includes(group));
+    const spared = this.#coordinators.filter(({ id }) => nodes !== 'all' && !nodes.includes(id));
+    const all = [...this.#coordinators.filter((node) => !spared.includes(node)), ...spared];
+    // A first login costs a password hash, and a bucket's first use an election. The workloads begin after both.
+    await Promise.all(all.map(({ id }) => this.connect(id)));
+    const client = connectApplication(all, this.#login);
+    for (const { name } of buckets) await Promise.all(tags.map(([, tag]) => client.bucket(name).get(tag)));
+    const start = (
+      workloads: Readonly<Record<string, Workload>>,
+      loops: Loops,
+      at: readonly FleetNode[],
+      usable: typeof tags,
+    ) => {
+      const [first, ...others] = usable.map(([, tag]) => tag);
+      if (first === undefined || at.length === 0) return [];
+      const context: Context = {
+        fleet,
+        client,
+        nodes: at,
+        login: this.#login,
+        buckets,
+        linearizable,
+        tags: [first, ...others],
+        loops,
+      };
+      return Object.entries(workloads)
+        .filter(([name]) => name === (ONLY_WORKLOAD ?? name))
+        .map(([name, workload]) => startWorkload(name, workload, context));
+    };
+    const starting = [
+      ...start(APPLICATIONS, this.clients, all, tags),
+      ...(sparedTags.length === tags.length ? start(SESSIONS, this.clients, all, tags) : []),
+      ...start(BYSTANDERS, this.bystanders, spared, sparedTags),
+    ];
+    expect(starting, 'workloads that run beside this fault').not.toEqual([]);
+    return await Promise.all(starting);
+  }
+}
+
+/** Adds the workload's name to the errors of its start and its check. */
+async function startWorkload(name: string, workload: Workload, context: Context): Promise<FinalCheck> {
+  const rethrow = (cause: unknown): never => {
+    throw new Error(`${name}: ${String(cause)}`, { cause });
+  };
+  const check = await workload(context).catch(rethrow);
+  return async () => await check?.().catch(rethrow);
+}

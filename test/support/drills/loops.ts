@@ -1,0 +1,91 @@
+/**
+ * The loops of clients that work beside a fault. A loop pauses after each round, except while a test waits for its progress. So a
+ * test costs about as much on a slow machine as on a fast one, and a fault can still meet many requests in flight.
+ */
+import { EventEmitter, once } from 'node:events';
+import { waitFor } from '../../../bench/support/wait.js';
+import { TIMEOUT_MS } from '../processes/fleet.js';
+
+const MEAN_PAUSE_MS = 4000;
+const POLL_MS = 100;
+const ROUNDS_TO_AWAIT = 3;
+
+interface Loop {
+  readonly name: string;
+  rounds: number;
+  /** The loop does not pause until it has finished this many rounds. */
+  wantedRounds: number;
+}
+
+export class Loops {
+  isOver = false;
+  readonly #loops: Loop[] = [];
+  readonly #running: Promise<void>[] = [];
+  readonly #events = new EventEmitter().setMaxListeners(0);
+  #failure: Error | undefined;
+
+  /** Adds a loop, whose rounds count from 1. A round that rejects ends it, and fails the test. */
+  repeat(name: string, work: (round: number) => Promise<void>): void {
+    const loop: Loop = { name, rounds: 0, wantedRounds: 0 };
+    const run = async (): Promise<void> => {
+      while (!this.isOver) {
+        await work(loop.rounds + 1);
+        if (++loop.rounds < loop.wantedRounds || this.isOver) continue;
+        const signal = AbortSignal.timeout(Math.round(MEAN_PAUSE_MS * (0.5 + Math.random())));
+        await once(this.#events, 'wake', { signal }).catch(() => undefined);
+      }
+    };
+    this.#loops.push(loop);
+    this.#running.push(run().catch((error: unknown) => this.fail(name, error)));
+  }
+
+  fail(name: string, cause: unknown): void {
+    this.#failure ??= new Error(`${name}, at ${new Date().toISOString()}: ${String(cause)}`, { cause });
+  }
+
+  /** Lets each loop run some rounds without a pause. Resolves when the first one has finished a round, and the others are at work. */
+  async hurry(): Promise<void> {
+    this.#wake();
+    const hasAdvanced = ({ rounds, wantedRounds }: Loop): boolean => wantedRounds - rounds < ROUNDS_TO_AWAIT;
+    await waitFor(
+      'a round',
+      TIMEOUT_MS,
+      () => this.#loops.length === 0 || this.#loops.some(hasAdvanced) || this.#failure,
+      2,
+    );
+  }
+
+  /** Resolves when each loop has finished further rounds. Rejects if one has failed. */
+  async untilAllWork(rounds = ROUNDS_TO_AWAIT): Promise<void> {
+    this.#wake(rounds);
+    await waitFor(
+      'the clients to be served',
+      TIMEOUT_MS,
+      () => {
+        const late = this.#loops.filter(({ rounds, wantedRounds }) => rounds < wantedRounds);
+        if (late.length === 0 || this.#failure !== undefined) return true;
+        throw new Error(`no progress of ${late.map(({ name }) => name).join(', ')}`);
+      },
+      POLL_MS,
+    );
+    if (this.#failure !== undefined) throw this.#failure;
+  }
+
+  /** Lets no further round begin. */
+  abort(): void {
+    this.isOver = true;
+    this.#wake();
+  }
+
+  /** Resolves when the running rounds have ended. Rejects if one has failed. */
+  async stop(): Promise<void> {
+    this.abort();
+    await Promise.all(this.#running);
+    if (this.#failure !== undefined) throw this.#failure;
+  }
+
+  #wake(rounds = ROUNDS_TO_AWAIT): void {
+    for (const loop of this.#loops) loop.wantedRounds = loop.rounds + rounds;
+    this.#events.emit('wake');
+  }
+}

@@ -1,0 +1,36 @@
+/** What a drill gives to a workload, and what it gets back. */
+import { onTestFinished } from 'vitest';
+import { type Client, connect } from '../../../src/client/index.js';
+import { type Fleet, type FleetNode, TIMEOUT_MS } from '../processes/fleet.js';
+import type { SecureLogin } from '../processes/real-clients.js';
+import type { FinalCheck } from '../processes/steady-workloads.js';
+import type { Loops } from './loops.js';
+import type { ModelledBucket } from './models.js';
+
+export interface Context {
+  readonly fleet: Fleet;
+  /** The nodes to connect to. Those that will fail come first. */
+  readonly nodes: readonly FleetNode[];
+  readonly client: Client;
+  readonly login: SecureLogin;
+  readonly buckets: readonly ModelledBucket[];
+  /** The first linearizable bucket. A ring has none. */
+  readonly linearizable: string | undefined;
+  /** Hash tags of different groups, which no earlier fault has used. */
+  readonly tags: readonly [string, ...string[]];
+  readonly loops: Loops;
+}
+
+/** Starts loops that check their own replies. It may return a further check, which runs once they have ended and all nodes serve. */
+export type Workload = (context: Context) => Promise<FinalCheck | undefined>;
+
+/** Returns a `quoin/client` that outlasts every fault, so none of its calls may fail. */
+export function connectApplication(nodes: readonly FleetNode[], login: SecureLogin): Client {
+  const client = connect({
+    nodes: nodes.map(({ http }) => `https://${http}`),
+    ...login,
+    timeoutMs: TIMEOUT_MS,
+  });
+  onTestFinished(() => client.close());
+  return client;
+}
