@@ -12,7 +12,7 @@ const LOGGED = REPLICATIONS.filter(({ linearizable }) => linearizable).map(({ na
 
 describe.each(LOGGED)('a %s bucket whose keys live together', (replication) => {
   test('carries out commands and transactions over any keys, while its slot moves and after a crash', async () => {
-    const world = new NodeWorld(`together ${replication}`, 3);
+    const world = new NodeWorld(`together ${replication}`, 3, { keys: 'spread' });
     const nodes = await world.startAll({});
     const { slot, id } = await world.settled(
       nodes[1]!.admin.buckets.create({ ...DEFAULT_BUCKET, name: 'ledger', replication, keys: 'together' }),
@@ -74,7 +74,7 @@ describe.each(LOGGED)('a %s bucket whose keys live together', (replication) => {
 });
 
 test('new buckets avoid a group with more data and spread over the others, also while a node is down', async () => {
-  const world = new NodeWorld('emptiest groups', 3);
+  const world = new NodeWorld('emptiest groups', 3, { keys: 'spread' });
   const nodes = await world.startAll({});
   const create = async (name: string): Promise<number> => {
     const { slot } = await world.settled(

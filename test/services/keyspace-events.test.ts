@@ -138,7 +138,7 @@ describe('keyspace events', () => {
   });
 
   test('reach each subscriber once, at whatever node, also when a leader fails and a node starts again', async () => {
-    const world = new NodeWorld('events at all nodes', 3);
+    const world = new NodeWorld('events at all nodes', 3, { keys: 'spread' });
     const nodes = await world.startAll();
     await world.settled(nodes[0]!.data.channels.configureEvents('Ex$'));
     const listeners: Listener[] = [];
@@ -172,7 +172,7 @@ describe('keyspace events', () => {
   });
 
   test('go on after a flush, and end when they are switched off', async () => {
-    const world = new NodeWorld('events and a flush', 3);
+    const world = new NodeWorld('events and a flush', 3, { keys: 'spread' });
     const [first, second] = (await world.startAll()) as [Node, Node];
     const listener = await Listener.at(world, second, 'pattern', '__keyspace@0__:*');
     await world.run(first, ['SET', 'early', 'x']);
@@ -191,7 +191,7 @@ describe('keyspace events', () => {
   });
 
   test('do not wait for built-in buckets that were never used, and include their first writes', async () => {
-    const world = new NodeWorld('events of all buckets', 3);
+    const world = new NodeWorld('events of all buckets', 3, { keys: 'spread' });
     const unused = STANDING_BUCKETS.map((bucket) => ({ ...bucket, engine: DEFAULT_BUCKET.engine }));
     const nodes = await world.startAll({ buckets: [DEFAULT_BUCKET, ...unused] });
     await world.settled(nodes[0]!.data.channels.configureEvents('EA'));
@@ -207,7 +207,7 @@ describe('keyspace events', () => {
   });
 
   test('are refused where all buckets are eventual', async () => {
-    const world = new NodeWorld('no events', 3);
+    const world = new NodeWorld('no events', 3, { keys: 'spread' });
     const [first] = (await world.startAll({ buckets: [{ ...EVENTUAL_BUCKET, name: 'default' }] })) as [Node];
     await expect(first.data.channels.configureEvents('KA')).rejects.toThrow('all its buckets are eventual');
   });

@@ -85,11 +85,7 @@ describe('a node that has lost its disk', () => {
     const [first, second] = await world.startAll();
     await write(world, first!, 20);
     world.crash(2);
-    world.machines[2]!.disk.putBack(
-      new NodeWorld('empty', 1).machines[0]!.disk.image(),
-      { copied: true },
-      { keys: 'spread' },
-    );
+    world.machines[2]!.disk.putBack(new NodeWorld('empty', 1).machines[0]!.disk.image(), { copied: true });
     world.contents[2]!.putBack(new SimulatedDiskContents());
     await write(world, first!, 40);
     const third = await world.start(2);
