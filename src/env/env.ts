@@ -19,6 +19,8 @@ export interface Timer {
 
 /** Time. Wall time may jump; monotonic time never goes back. */
 export interface Clock {
+  /** Whether all nodes of the cluster run on this thread and this time, so that none goes on while another stalls. */
+  readonly isSharedByCluster?: boolean;
   /** Milliseconds since 1970 (an integer), according to the machine's clock. Use it for what users see: TTL, timestamps. */
   wallMs(): number;
   /** Milliseconds since an arbitrary origin, never decreasing, possibly fractional. Use it for all time-outs. */

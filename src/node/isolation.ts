@@ -21,17 +21,27 @@ const MAX_LATE_MS = 100;
 /** Idle peers send a report once a second, so a shorter silence means nothing, whatever the election timeout is. */
 const MIN_SILENCE_MS = 1000;
 const ABSENT_ELECTION_TIMEOUTS = 1.5;
+/** An idle node checks at least this often. Any more time is a stall within a tick, which makes no tick late. */
+const MAX_CHECK_INTERVAL_MS = 700;
 
-/** What this node knows of its contact with one log. The times are those of the last check that found each state. */
+/** The first and the last of the consecutive checks that found a state. */
+interface CheckedPeriod {
+  readonly sinceMs: number;
+  readonly untilMs: number;
+}
+
+const NO_PERIOD: CheckedPeriod = { sinceMs: -Infinity, untilMs: -Infinity };
+
+/** What this node knows of its contact with one log. */
 interface LogContact {
   readonly group: number;
   voters: readonly NodeId[];
   silentMs: number;
-  /** The log had no leader and was silent, so a load balancer may have taken this node out. */
+  /** When the log last had no leader and was silent, so a load balancer may have taken this node out. */
   silentAtMs: number;
-  lostAtMs: number;
+  lost: CheckedPeriod;
   /** The log was lost, and other nodes were likely to serve more keys than this one. */
-  cutOffAtMs: number;
+  cutOff: CheckedPeriod;
 }
 
 /** Returns the length of a stall or a silence after which a node assumes that its clients have gone to other nodes. */
@@ -47,6 +57,7 @@ export class IsolationMonitor {
   #owners: { readonly map: ClusterMap; readonly groups: readonly GroupDescription[] } | undefined;
   #lostLogs = new Set<number>();
   #checkedAtMs: number;
+  #previousCheckMs = 0;
   #lostAtMs = 0;
 
   constructor(parts: NodeParts, electionTimeoutMs: number) {
@@ -82,14 +93,14 @@ export class IsolationMonitor {
   }
 
   isCutOffFromLog(bucket: BucketDescription, logNumber: number): boolean {
-    return this.#isLost(logNumber) && this.getCutOffAtMs(bucket, logNumber) === this.#checkedAtMs;
+    return this.#isLost(logNumber) && this.getLastCutOff(bucket, logNumber).untilMs === this.#checkedAtMs;
   }
 
   /** Returns when this node was last cut off from a log, for the clients of this bucket. */
-  getCutOffAtMs({ slot }: BucketDescription, logNumber: number): number {
+  getLastCutOff({ slot }: BucketDescription, logNumber: number): CheckedPeriod {
     const contact = this.#contacts.get(logNumber);
-    if (contact === undefined) return -Infinity;
-    return slot === undefined ? contact.cutOffAtMs : contact.lostAtMs;
+    if (contact === undefined) return NO_PERIOD;
+    return slot === undefined ? contact.cutOff : contact.lost;
   }
 
   /** Returns when a log was last silent for long enough that some clients may have left. */
@@ -108,11 +119,12 @@ export class IsolationMonitor {
     const { known, logs, logger } = this.#parts;
     const elapsedMs = nowMs - this.#checkedAtMs;
     if (elapsedMs < CHECK_INTERVAL_MS || known.current === undefined || logs.runtimes.length === 0) return;
+    this.#previousCheckMs = this.#checkedAtMs;
     this.#checkedAtMs = nowMs;
     const lostBefore = this.#lostLogs.size;
     this.#lostLogs = new Set();
     const groups = this.#listOwners(known.current);
-    const stalledMs = Math.max(0, lateMs - MAX_LATE_MS);
+    const stalledMs = Math.max(0, lateMs - MAX_LATE_MS, elapsedMs - MAX_CHECK_INTERVAL_MS);
     for (const replication of loggedReplications(known.current))
       this.#checkLogs(groups, replication, elapsedMs, stalledMs);
     if (this.#lostLogs.size > lostBefore) this.#lostAtMs = nowMs;
@@ -145,7 +157,7 @@ export class IsolationMonitor {
       const contact = this.#contacts.get(logNumber);
       const voters = getVoters(group);
       if (contact === undefined) {
-        const never = { silentAtMs: -Infinity, lostAtMs: -Infinity, cutOffAtMs: -Infinity };
+        const never = { silentAtMs: -Infinity, lost: NO_PERIOD, cutOff: NO_PERIOD };
         this.#contacts.set(logNumber, { group: group.id, voters, silentMs: 0, ...never });
         continue;
       }
@@ -157,13 +169,20 @@ export class IsolationMonitor {
       const isLost = contact.silentMs >= this.#getSilenceLimitMs(leader, voters);
       if (isLost || leader === undefined) contact.silentAtMs = this.#checkedAtMs;
       if (!isLost) continue;
-      contact.lostAtMs = this.#checkedAtMs;
+      contact.lost = this.#extend(contact.lost);
       this.#lostLogs.add(logNumber);
       lost.push(contact);
     }
     // When only some groups are down, no other node serves more keys than one that reaches half of the cluster.
     if (lost.length === 0 || (lost.length < groups.length && this.#reachesHalf(groups))) return;
-    for (const contact of lost) contact.cutOffAtMs = this.#checkedAtMs;
+    for (const contact of lost) contact.cutOff = this.#extend(contact.cutOff);
+  }
+
+  #extend({ sinceMs, untilMs }: CheckedPeriod): CheckedPeriod {
+    return {
+      sinceMs: untilMs === this.#previousCheckMs ? sinceMs : this.#checkedAtMs,
+      untilMs: this.#checkedAtMs,
+    };
   }
 
   #getSilenceLimitMs(leader: NodeId | undefined, voters: readonly NodeId[]): number {

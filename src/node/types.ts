@@ -220,14 +220,18 @@ export interface StatusApi {
   };
   /** Recognizes writes whose clients may have gone on at another node (`failover/late-writes.ts`). */
   readonly lateWrites: {
-    /** Calls the listener when connections have become outdated for all logs. A route may be sending requests at that moment. */
+    /** Calls the listener at the end of each absence. A route may be sending requests at that moment. */
     onAbsence(listener: (nowMs: number) => void): void;
+    /** Grows whenever an absence makes more connections outdated. */
+    readonly revision: number;
     /** Notices a stall that has just ended, and returns the node's monotonic time. */
     checkClock(nowMs?: number): number;
     /** Returns whether all writes to a log are late on a connection that was opened at this time. */
     isOutdated(bucket: BucketDescription, logNumber: number, openedAtMs: number, nowMs: number): boolean;
     /** Returns whether a write is late if its connection has ended. */
     wasDelayed(logNumber: number, submittedAtMs: number): boolean;
+    /** Returns whether a write must wait, because the end of its connection may still be unread. */
+    awaitsEnd(logNumber: number, submittedAtMs: number): boolean;
     /** Returns whether a write must wait, because the node cannot tell yet whether it is late. */
     holdsWrite(logNumber: number, submittedAtMs: number, nowMs: number): boolean;
   };

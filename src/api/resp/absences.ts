@@ -18,14 +18,13 @@ export class AbsenceSweeper {
   readonly #server: SweptServer;
   /** Set from an absence until the accept queue has been empty. Node.js may accept only one connection in each loop iteration. */
   #backlog: { readonly sinceMs: number; accepted: number; quietIterations: number } | undefined;
-  #isAfterAbsence = false;
+  #sweptRevision = 0;
   #sweptAtMs = -Infinity;
 
   constructor(server: SweptServer) {
     this.#server = server;
     const { lateWrites, lifecycle } = server.node.status;
     lateWrites.onAbsence((sinceMs) => {
-      this.#isAfterAbsence = true;
       if (this.#backlog === undefined) this.defer(this.#pollBacklog);
       this.#backlog = { sinceMs, accepted: 0, quietIterations: 0 };
     });
@@ -49,10 +48,11 @@ export class AbsenceSweeper {
 
   #tick(nowMs: number): void {
     const { node, sessions } = this.#server;
-    const isAfterAbsence = this.#isAfterAbsence;
+    const { revision } = node.status.lateWrites;
+    const isAfterAbsence = revision !== this.#sweptRevision;
     const isDue = node.status.isolation.hasLostLogs && nowMs - this.#sweptAtMs >= SWEEP_INTERVAL_MS;
     if (!isAfterAbsence && !isDue) return;
-    this.#isAfterAbsence = false;
+    this.#sweptRevision = revision;
     this.#sweptAtMs = nowMs;
     for (const { link } of sessions.values()) link.gate.sweep(isAfterAbsence, nowMs);
     node.data.recheckRequests();

@@ -4,8 +4,8 @@
  *
  * A write is late if its connection was open while this node:
  * - was replaced as the master without a handover (`master-role.ts`);
- * - stalled without a notice;
- * - was cut off from the write's log (`../isolation.ts`).
+ * - stalled without a notice, unless it has led the write's log ever since, so that no other node has completed a write to it;
+ * - became cut off from the write's log (`../isolation.ts`).
  *
  * After announced work or a shorter silence most clients are still waiting, so a write is late only if its connection has ended.
  *
@@ -25,6 +25,13 @@ const READING_TICKS = 3;
 /** With a long election timeout, a stall can be too short to count as an absence, and yet long enough for clients to leave. */
 const LONG_STALL_MS = computeMaxAbsenceMs();
 
+/** A log that this node led when it stalled. */
+interface KeptLead {
+  readonly term: number;
+  /** The last absence that counts for the log while this term lasts. */
+  readonly absentAtMs: number;
+}
+
 export class LateWrites {
   readonly #parts: NodeParts;
   readonly #isolation: IsolationMonitor;
@@ -34,6 +41,9 @@ export class LateWrites {
   readonly #listeners: ((nowMs: number) => void)[] = [];
   #awakeAtMs = Infinity;
   #absentAtMs = -Infinity;
+  #keptLeads = new Map<number, KeptLead>();
+  /** Grows whenever an absence makes more connections outdated. */
+  revision = 0;
   /** The times of the latest ticks, the oldest first. */
   readonly #ticksAtMs = new Array<number>(READING_TICKS).fill(-Infinity);
   /** When the last long stall ended, and until when the node was reading what had arrived during it. */
@@ -62,19 +72,24 @@ export class LateWrites {
     if (this.#readingUntilMs === Infinity && this.#ticksAtMs[0]! > this.#stalledAtMs)
       this.#readingUntilMs = nowMs;
     this.#master.tick(nowMs);
+    for (const logNumber of this.#keptLeads.keys()) {
+      if (this.#findKeptLead(logNumber) !== undefined) continue;
+      this.#keptLeads.delete(logNumber);
+      this.revision++;
+    }
   }
 
   checkClock(nowMs = this.#parts.clock.monotonicMs()): number {
     const stalledMs = nowMs - this.#awakeAtMs;
     if (stalledMs < this.#minStallMs) return nowMs;
     this.#awakeAtMs = nowMs;
-    const { self, busy } = this.#parts;
-    if (this.#isAlone) return nowMs;
+    const { self, busy, env } = this.#parts;
+    if (this.#isAlone || env.clock.isSharedByCluster === true) return nowMs;
     const isAnnounced = busy.isBusy(self, nowMs);
     if (!isAnnounced) this.#master.doubt(nowMs);
     if (!isAnnounced && stalledMs >= this.#maxStallMs)
-      this.noteAbsence(`stalled for ${Math.round(stalledMs)} ms`);
-    else if (stalledMs >= LONG_STALL_MS) {
+      this.noteAbsence(`stalled for ${Math.round(stalledMs)} ms`, this.#listLeads());
+    if (stalledMs >= LONG_STALL_MS) {
       this.#stalledAtMs = nowMs;
       this.#readingUntilMs = Infinity;
     }
@@ -85,17 +100,45 @@ export class LateWrites {
     return this.#parts.known.current?.nodes.length === 1;
   }
 
-  noteAbsence(reason: string): void {
+  #listLeads(): Map<number, KeptLead> {
+    const { leaders, logs } = this.#parts;
+    const leads = new Map<number, KeptLead>();
+    for (const { logNumber, term } of leaders.listLed())
+      if (logs.data(logNumber)?.acceptsAlways === false)
+        leads.set(logNumber, { term, absentAtMs: this.#getAbsentAtMs(logNumber) });
+    return leads;
+  }
+
+  /** The node may have been deposed without knowing it. Then its entries are discarded, and their next attempt is late. */
+  #findKeptLead(logNumber: number): KeptLead | undefined {
+    const lead = this.#keptLeads.get(logNumber);
+    if (lead === undefined) return undefined;
+    const { self, leaders, logs } = this.#parts;
+    const replica = logs.data(logNumber);
+    const leads = replica?.leading === true && leaders.of(logNumber) === self;
+    return leads && replica.term === lead.term ? lead : undefined;
+  }
+
+  #getAbsentAtMs(logNumber: number): number {
+    return this.#findKeptLead(logNumber)?.absentAtMs ?? this.#absentAtMs;
+  }
+
+  noteAbsence(reason: string, keptLeads = new Map<number, KeptLead>()): void {
     const { clock, logger, logs } = this.#parts;
     if (this.#isAlone || logs.runtimes.length === 0) return;
     this.#absentAtMs = clock.monotonicMs();
-    logger.info({ reason }, 'the node takes no more writes from the Redis connections that are open');
+    this.#keptLeads = keptLeads;
+    this.revision++;
+    logger.info({ reason }, 'the node forwards no more writes of the Redis connections that are open');
     for (const listener of this.#listeners) listener(this.#absentAtMs);
   }
 
   isOutdated(bucket: BucketDescription, logNumber: number, openedAtMs: number, nowMs: number): boolean {
-    const absentAtMs = Math.max(this.#absentAtMs, this.#isolation.getCutOffAtMs(bucket, logNumber));
-    return openedAtMs <= absentAtMs && nowMs - absentAtMs <= MAX_RETRANSMISSION_MS;
+    const absentAtMs = this.#getAbsentAtMs(logNumber);
+    if (openedAtMs <= absentAtMs && nowMs - absentAtMs <= MAX_RETRANSMISSION_MS) return true;
+    // A client that has connected since the cut reaches this node, so its writes were rejected as they came.
+    const { sinceMs, untilMs } = this.#isolation.getLastCutOff(bucket, logNumber);
+    return openedAtMs <= sinceMs && nowMs - untilMs <= MAX_RETRANSMISSION_MS;
   }
 
   wasDelayed(logNumber: number, submittedAtMs: number): boolean {
@@ -103,7 +146,14 @@ export class LateWrites {
   }
 
   holdsWrite(logNumber: number, submittedAtMs: number, nowMs: number): boolean {
-    if (submittedAtMs <= this.#readingUntilMs && submittedAtMs >= this.#ticksAtMs[0]!) return true;
-    return this.#master.holdsWrite(logNumber, submittedAtMs, nowMs);
+    return (
+      this.awaitsEnd(logNumber, submittedAtMs) || this.#master.holdsWrite(logNumber, submittedAtMs, nowMs)
+    );
+  }
+
+  awaitsEnd(logNumber: number, submittedAtMs: number): boolean {
+    if (submittedAtMs > this.#readingUntilMs || submittedAtMs < this.#ticksAtMs[0]!) return false;
+    // At the leader, a wait would let the client's writes through other nodes overtake this one.
+    return this.#findKeptLead(logNumber) === undefined;
   }
 }

@@ -8,6 +8,7 @@ import { RealClock } from '../../env/real/clock.js';
 import type { MovableClock } from '../movable-clock.js';
 
 export class ProcessClock implements Clock {
+  readonly isSharedByCluster = true;
   readonly #time: MovableClock;
   readonly #loop = new RealClock();
   #deferred = 0;

@@ -6,6 +6,7 @@ import { listShards } from '../../../sim/shards.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import { computeSlot } from '../../../src/base/slots.js';
 import { defaultConfiguration } from '../../../src/config/types.js';
+import type { IsolationMonitor } from '../../../src/node/isolation.js';
 import type { Node } from '../../../src/node/node.js';
 import { BusyNotices } from '../../../src/replication/busy-notices.js';
 import { SilentSenders } from '../../../src/replication/log/routing/silent-senders.js';
@@ -156,6 +157,64 @@ test('the only node of a cluster serves its clients after a stall', async () => 
   const client = await connect(master, 'SET k 1');
   await hang(master, LONG_MS);
   expect(await run(client, 'SET k 2')).toBe('OK');
+});
+
+test.each([
+  ['has no replica', { replicas: 1 }, false],
+  ['has stalled together with its followers', {}, true],
+])('a leader that %s keeps its writers after a stall', async (_name, options, stallsAll) => {
+  const { nodes, master, connect, run, hang } = await open(options);
+  const client = await connect(master, 'SET k 1');
+  await Promise.all((stallsAll ? nodes : [master]).map((node) => hang(node, LONG_MS)));
+  expect(await run(client, 'INCR k')).toBe(2);
+  expect(await run(client, 'INCR k')).toBe(3);
+});
+
+test.each(['raft', 'primary'] as const)(
+  'the leader of another %s group drops its writes once it learns that it was replaced',
+  async (replication) => {
+    const { follower, connect, settle, hang, write, expectDropped } = await open({
+      buckets: [{ ...DEFAULT_BUCKET, replication }],
+    });
+    const key = findKey(follower, follower);
+    const [client, idle] = [await connect(follower), await connect(follower, `DEL ${key}`)];
+    await hang(follower, LONG_MS);
+    await write(client, `SET ${key} old`);
+    await expectDropped(client, key);
+    await settle(idle.untilClosed());
+  },
+);
+
+test('a node that has hung drops the writes of an import that has left', async () => {
+  const { follower, connect, hang, write, expectDropped } = await open();
+  const client = await connect(follower, 'CLIENT ERRORS CODES');
+  await hang(follower, LONG_MS);
+  const admission = vi.spyOn(SilentSenders.prototype, 'admitsWrite').mockReturnValue(true);
+  onTestFinished(() => admission.mockRestore());
+  await write(client, 'SET k old');
+  await once(client.socket.end(), 'finish');
+  await write(await connect(follower), 'PING');
+  await expectDropped(client);
+});
+
+test('a client that has connected to a cut-off node writes once the node is back', async () => {
+  const { world, follower, connect, run, cutOff } = await open();
+  cutOff(follower);
+  await world.pass(2300);
+  const client = await connect(follower, 'PING');
+  await world.pass(300);
+  world.fabric.healAll();
+  await world.until('the node is ready', () => follower.status.ready());
+  expect(await run(client, 'SET k 1')).toBe('OK');
+});
+
+test('a stall within a tick does not count as a silence of the peers', async () => {
+  const { world, follower, hang } = await open();
+  await world.pass(300);
+  await hang(follower, LONG_MS);
+  const { isolation, lateWrites } = follower.status;
+  (isolation as IsolationMonitor).tick(0, lateWrites.checkClock());
+  expect(isolation.hasLostLogs).toBe(false);
 });
 
 test('a shard keeps its clients while a larger one is down', async () => {

@@ -66,6 +66,15 @@ describe('a test cluster', () => {
     redis.disconnect();
   });
 
+  it('keeps the Redis connections that write while the clock advances', async () => {
+    const clients = cluster.nodes.map(({ url }) => new Redis(url, { retryStrategy: () => null }));
+    for (let count = 1; count <= 10; count++) {
+      for (const [index, redis] of clients.entries()) expect(await redis.incr(`count${index}`)).toBe(count);
+      await cluster.clock.advance(count * 600);
+    }
+    for (const redis of clients) redis.disconnect();
+  });
+
   it('has all its nodes again after a reset', async () => {
     await cluster.bucket().set('key', 'a');
     await cluster.kill('n1');

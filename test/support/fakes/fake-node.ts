@@ -258,6 +258,8 @@ function createStatus(node: FakeNode): StatusApi {
     },
     lateWrites: {
       onAbsence: () => {},
+      revision: 0,
+      awaitsEnd: () => false,
       checkClock: () => 0,
       isOutdated: () => false,
       wasDelayed: () => false,

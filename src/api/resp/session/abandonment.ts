@@ -46,7 +46,9 @@ export class ConnectionGate implements SendGate {
     lateWrites.checkClock(nowMs);
     if (isWrite && client.link.hasLeft && lateWrites.wasDelayed(logNumber, submittedAtMs))
       return this.#abandon();
-    if (!movesWhenClosed(client)) return 'send';
+    // `quoin import` reads error codes too, but repeats its writes without a request id.
+    if (!movesWhenClosed(client))
+      return isWrite && lateWrites.awaitsEnd(logNumber, submittedAtMs) ? 'hold' : 'send';
     this.#noteUse(bucket.id, logNumber, isWrite);
     if (isolation.isCutOffFromLog(bucket, logNumber))
       return isCutOffRecent(this.#server) ? this.#abandon() : CUT_OFF;
@@ -76,10 +78,11 @@ export class ConnectionGate implements SendGate {
     const logs = wait?.slot === undefined ? usedLogs : [isolation.getLogNumber(bucket, wait.slot)];
     const isWriter = this.#hasWritten || client.link.pendingWrites > 0;
     const mayMove = wait !== undefined || isCutOffRecent(this.#server);
-    const isUseless = (logNumber: number): boolean =>
-      (mayMove && isolation.isCutOffFromLog(bucket, logNumber)) ||
-      (isAfterAbsence && isWriter && lateWrites.isOutdated(bucket, logNumber, this.#openedAtMs, nowMs));
-    if (logs.length > 0 && logs.every(isUseless)) this.#abandon();
+    const isCutOff = (logNumber: number): boolean => isolation.isCutOffFromLog(bucket, logNumber);
+    const isOutdated = (logNumber: number): boolean =>
+      lateWrites.isOutdated(bucket, logNumber, this.#openedAtMs, nowMs);
+    if (mayMove && logs.length > 0 && logs.every(isCutOff)) this.#abandon();
+    if (isAfterAbsence && isWriter && logs.some(isOutdated)) this.#abandon();
   }
 
   #abandon(): ErrorReply {
