@@ -1,4 +1,4 @@
-/** Finds the databases in which a source has keys. INFO is only a hint, because a proxy may drop or empty its keyspace section. */
+/** Finds the databases in which a source has keys. INFO is only a hint, because a proxy may drop or shorten its keyspace section. */
 import { QuoinError } from '../../base/errors.js';
 import type { KeyReader } from '../redis/key-reader.js';
 import type { RedisServer } from '../redis/servers.js';
@@ -6,6 +6,8 @@ import type { ImportJob } from './job.js';
 
 /** A proxy may accept every number. */
 const MAX_PROBED_DATABASES = 1024;
+/** No Redis has this database. */
+const IMPOSSIBLE_DATABASE = 2 ** 31 - 1;
 const NO_SUCH_DATABASE = /DB index|SELECT is not allowed|unknown command/i;
 
 async function hasKeys(reader: KeyReader, database: number): Promise<boolean> {
@@ -24,6 +26,12 @@ async function checkSelect({ connection }: KeyReader, database: number): Promise
   }
 }
 
+/** Returns whether the source accepts every number, and so may show the keys of database 0 under each. */
+async function ignoresSelect(reader: KeyReader, listed: readonly number[]): Promise<boolean> {
+  if ((await checkSelect(reader, IMPOSSIBLE_DATABASE)) !== undefined) return false;
+  return listed.includes(0) || (await hasKeys(reader, IMPOSSIBLE_DATABASE).catch(() => false));
+}
+
 /** Looks into the databases that INFO has not listed, up to the first one that does not exist. */
 async function probeDatabases(
   job: ImportJob,
@@ -38,6 +46,7 @@ async function probeDatabases(
       if (!found.has(database) && (await hasKeys(reader, database))) found.add(database);
     } else if (NO_SUCH_DATABASE.test(error.message)) return [...found];
     // INFO may be right as long as no key contradicts it.
+    else if (found.size === listed.length && listed.includes(0)) return [...found];
     else if (found.size === listed.length && !error.retriable) {
       job.warn(`cannot confirm that the databases from ${database} on are empty: ${error.message}`);
       return [...found];
@@ -64,8 +73,10 @@ export async function listSourceDatabases(
   const { only } = job.destinations;
   if (only === undefined) {
     const listed = await reader.listDatabases();
-    const isCredible = source.isQuoin ? listed.length > 0 : listed.includes(0);
-    return isCredible ? listed : await probeDatabases(job, reader, listed);
+    const isCredible = source.isQuoin ? listed.length > 0 : source.isCluster && listed.includes(0);
+    if (isCredible) return listed;
+    if (await ignoresSelect(reader, listed)) return [...new Set([0, ...listed])];
+    return await probeDatabases(job, reader, listed);
   }
   // A user that is given one database may lack the right to INFO.
   for (const database of await reader.listDatabases().catch(() => []))

@@ -44,7 +44,7 @@ function replaceKeyspaceSection(text: string): void {
   intercept(async (names, send) => (names.join() === 'INFO' ? [Buffer.from(text)] : await send()));
 }
 
-test.each(['', '# Keyspace\r\n', '# Keyspace\r\ndb7:keys=1\r\n'])(
+test.each(['', '# Keyspace\r\n', '# Keyspace\r\ndb7:keys=1\r\n', '# Keyspace\r\ndb0:keys=1\r\n'])(
   'all databases are found if INFO says %j',
   async (text) => {
     await callAll(redis.client, 'SELECT 7', 'SET b 2', 'SELECT 0', 'SET a 1');
@@ -62,6 +62,30 @@ test('an import fails if neither INFO nor SELECT shows the other databases', asy
   expectError(await command('import', source, '--scan'), 'NOT_PERMITTED', 'Name one database');
   await succeed('import', `${source}/0`, '--scan');
 });
+
+test('a user without SELECT imports database 0 if INFO lists only that', async () => {
+  await callAll(redis.client, 'SET a 1', 'ACL SETUSER default -select');
+  expect((await succeed('import', source, '--scan')).err).not.toContain('cannot confirm');
+});
+
+test.each(['', 'db0:keys=1\r\n'])(
+  'a source that ignores SELECT is copied once if INFO says %j',
+  async (text) => {
+    await call(redis.client, 'SET a 1');
+    const original = Object.getOwnPropertyDescriptor(Connection.prototype, 'send')
+      ?.value as Connection['send'];
+    vi.spyOn(Connection.prototype, 'send').mockImplementation(function (
+      this: Connection,
+      database,
+      commands,
+    ) {
+      return original.call(this, source.endsWith(this.address) ? '0' : database, commands);
+    });
+    replaceKeyspaceSection(text);
+    await succeed('import', source, '--scan');
+    await expectSameContents();
+  },
+);
 
 test('a staging key is in the slot of its key', () => {
   for (const text of ['', 'a', '{a}b', 'a{', '{}a}', 'k'.repeat(LIMITS.maxKeyBytes)]) {
