@@ -50,9 +50,9 @@ const KEY_ACCESS: Readonly<Record<string, CommandDefinition['keyAccess']>> = {
   evalsha: ['both'],
 };
 
-/** Commands that change the cluster, its users or this node, or that read all data. The audit log records these, and also flushes. */
+/** Commands that change the cluster, its users or this node, or that read all data. The audit log records these, and those that affect all keys. */
 const AUDITED =
-  /^(acl\|(deluser|setuser)|client\|(kill|pause)|config\|set|monitor|shutdown|quoin\.(backup|raiseversion|(bucket|cluster)\|.*))$/;
+  /^(acl\|(deluser|setuser)|client\|(kill|pause)|config\|set|monitor|shutdown|quoin\.(backup|(bucket|cluster)\|.*))$/;
 
 /** The arguments of a command that are channels. */
 export interface ChannelArguments {
@@ -83,10 +83,10 @@ export interface CommandRight {
   /** Whether a user has this right before any rule is applied. */
   readonly isAllowedByDefault: boolean;
   /**
-   * Whether the command removes all keys of a bucket, which no key pattern can restrict. A category therefore includes it only
+   * Whether the command affects all keys of a bucket, which no key pattern can restrict. A category therefore includes it only
    * for users who may write all keys.
    */
-  readonly isFlush: boolean;
+  readonly affectsAllKeys: boolean;
   /** Whether the command reveals all keys. Only users who may read all keys can run it. */
   readonly readsAllKeys: boolean;
   readonly isAudited: boolean;
@@ -192,10 +192,10 @@ function add(
   name: string,
   categories: readonly string[],
   {
-    isFlush = false,
+    affectsAllKeys = false,
     keyAccess,
     readsAnyKey,
-  }: Partial<Pick<CommandRight, 'isFlush' | 'keyAccess' | 'readsAnyKey'>> = {},
+  }: Partial<Pick<CommandRight, 'affectsAllKeys' | 'keyAccess' | 'readsAnyKey'>> = {},
 ): void {
   if (!BY_NAME.has(name))
     BY_NAME.set(name, {
@@ -204,9 +204,9 @@ function add(
       categories,
       isAlwaysAllowed: ALWAYS_ALLOWED.has(name),
       isAllowedByDefault: ALLOWED_BY_DEFAULT.test(name),
-      isFlush,
+      affectsAllKeys,
       readsAllKeys: READS_ALL_KEYS.has(name),
-      isAudited: isFlush || AUDITED.test(name),
+      isAudited: affectsAllKeys || AUDITED.test(name),
       keyAccess,
       readsAnyKey,
       channels: Object.hasOwn(CHANNELS, name) ? CHANNELS[name] : undefined,
@@ -216,7 +216,11 @@ function add(
 for (const definition of ALL_COMMANDS) {
   const { name, subcommands = [], inEventualBuckets, keyAccess, readsAnyKey, internal } = definition;
   if (internal) continue;
-  const traits = { isFlush: inEventualBuckets === 'flush', keyAccess, readsAnyKey };
+  const traits = {
+    affectsAllKeys: inEventualBuckets === 'flush' || name === 'quoin.raiseversion',
+    keyAccess,
+    readsAnyKey,
+  };
   add(name, subcommands.length === 0 ? deriveCategories(definition) : ['slow'], traits);
   for (const subcommand of subcommands) add(`${name}|${subcommand}`, deriveCategories(definition), traits);
 }

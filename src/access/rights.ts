@@ -92,9 +92,9 @@ export function commandsAllowed({ commands, keys }: Pick<Permissions, 'commands'
   for (const { index, isAllowedByDefault } of COMMAND_RIGHTS) if (isAllowedByDefault) grant(index);
   for (const rule of commands) {
     const isCategory = rule.startsWith('+@');
-    for (const { index, isFlush } of findRightsByName(rule.slice(1)))
+    for (const { index, affectsAllKeys } of findRightsByName(rule.slice(1)))
       if (!rule.startsWith('+')) bits[index >>> 5]! &= ~(1 << (index & 31));
-      else if (!isCategory || !isFlush || writesAll) grant(index);
+      else if (!isCategory || !affectsAllKeys || writesAll) grant(index);
   }
   for (const { index, isAlwaysAllowed } of COMMAND_RIGHTS) if (isAlwaysAllowed) grant(index);
   return bits;

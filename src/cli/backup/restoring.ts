@@ -41,7 +41,7 @@ export interface Restored extends RestoredKeys {
 type ChosenPart = BackupPart &
   Partial<BackupMoment> & {
     /** The last moment of the archive, if an earlier one may have been chosen. */
-    readonly latest?: BackupMoment;
+    readonly latest?: BackupMoment | undefined;
   };
 
 /** `keys` is the number of keys by bucket id, if they were counted. Buckets without keys are skipped unless they are named. */
@@ -71,7 +71,7 @@ function selectBuckets(
 async function choosePart(
   file: string,
   io: CliIo,
-  { atMs, takesNearest }: Pick<RestoreOptions, 'atMs' | 'takesNearest'>,
+  { atMs, takesNearest, warn }: Pick<RestoreOptions, 'atMs' | 'takesNearest' | 'warn'>,
 ): Promise<ChosenPart> {
   const isFolder =
     file !== '-' &&
@@ -82,7 +82,13 @@ async function choosePart(
   if (isFolder) {
     const chosen = await findMoment(file, { atMs, takesNearest }, io);
     if (atMs === undefined) return chosen;
-    return { ...chosen, latest: await findMoment(file, { atMs: undefined, takesNearest }, io) };
+    // The newest files may be the reason why an earlier moment was chosen.
+    const latest = await findMoment(file, { atMs: undefined, takesNearest }, io).catch(() => undefined);
+    if (latest === undefined)
+      warn(
+        'the newest files of the archive cannot be read, so versions and fencing tokens may be lower than theirs',
+      );
+    return { ...chosen, latest };
   }
   if (atMs !== undefined)
     throw new QuoinError('USAGE', `--at is for the folder of an archive; ${file} holds one moment only`);

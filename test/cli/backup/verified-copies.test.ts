@@ -9,13 +9,12 @@ import { run } from '../../../src/cli/run.js';
 import { BackupEncoder } from '../../../src/services/backup/format.js';
 import { firstVersionAt, SKIPPED_VERSIONS } from '../../../src/store/machine/log-versions.js';
 import { bucketOf } from '../../support/nodes/test-machine.js';
-import { startSingleNode } from '../../support/processes/single-node.js';
+import { type SingleNode, startSingleNode } from '../../support/processes/single-node.js';
 import { RespClient } from '../../support/resp-client.js';
 import { MemoryIo, quoin } from '../memory-io.js';
 import { call, callAll } from '../redis-contents.js';
 
-async function start() {
-  const node = await startSingleNode();
+async function connect(node: SingleNode) {
   const client = await RespClient.open(splitAddress(node.addresses.resp).port);
   const environment = { QUOIN_URL: `redis://${node.addresses.resp}` };
   return {
@@ -33,7 +32,7 @@ async function start() {
   };
 }
 
-let source: Awaited<ReturnType<typeof start>>;
+let source: Awaited<ReturnType<typeof connect>>;
 let target: typeof source;
 let folder: string;
 let file: string;
@@ -41,8 +40,8 @@ let file: string;
 beforeAll(async () => {
   folder = mkdtempSync(join(tmpdir(), 'quoin-verified-'));
   file = join(folder, 'copy');
-  source = await start();
-  target = await start();
+  source = await connect(await startSingleNode());
+  target = await connect(await startSingleNode());
 });
 
 afterEach(async () => {
@@ -78,8 +77,22 @@ test('a backup, its check and an export name the eventual buckets that they cann
   }
 });
 
+test('a restore continues above the versions of a recovered source that had not been written since', async () => {
+  await call(source.client, 'SET a 1');
+  source.client.close();
+  const recovered = await source.node.restart(async (directory) => {
+    expect(await quoin(['recover', directory, '--yes'])).toMatchObject({ code: 0 });
+  });
+  source = await connect(recovered);
+  expect((await source.command('backup', file)).err).not.toContain('warning');
+  const issued = await source.takeVersion();
+  expect(await target.takeVersion()).toBeLessThan(issued);
+  expect(await target.command('restore', file)).toMatchObject({ code: 0 });
+  expect(Number(await call(target.client, 'QUOIN.KEYVERSION default a'))).toBeGreaterThan(issued);
+});
+
 test('a backup of an earlier version is not called verified, and may come from a recovered cluster', async () => {
-  const [encoder, atMs] = [new BackupEncoder(), Date.now()];
+  const [encoder, atMs] = [new BackupEncoder(), Date.now() + 600_000];
   const metadata = { id: 'old', cluster: 'quoin', quoin: '0.5.0', atMs, buckets: [bucketOf(0)] };
   writeFileSync(file, Buffer.concat([...encoder.metadata(metadata), ...encoder.end()]));
   expect((await target.command('backup', '--check', file)).out).toContain('not verified: default');
@@ -118,6 +131,32 @@ test('a restore warns if its user may not raise the versions', async () => {
     `redis://clerk:secret@${target.node.addresses.resp}`,
   ]);
   expect(outcome).toMatchObject({ code: 0, err: expect.stringContaining('fencing tokens may be lower') });
+});
+
+test.each([
+  ['~app:* +@write', false],
+  ['~app:* +@all', false],
+  ['~app:* +quoin.raiseversion', true],
+  ['~* +@write', true],
+])('a user with %s may raise versions: %s', async (rules, isPermitted) => {
+  await call(target.client, `ACL SETUSER tenant reset on >secret allbuckets ${rules}`);
+  expect((await call(target.client, 'ACL DRYRUN tenant QUOIN.RAISEVERSION 1')) === 'OK').toBe(isPermitted);
+});
+
+test('an earlier moment is restored although the newest files of its archive are damaged', async () => {
+  const archive = mkdtempSync(join(folder, 'archive-'));
+  const [encoder, atMs] = [new BackupEncoder(), Date.UTC(2025, 0, 1)];
+  const metadata = { id: 'old', cluster: 'quoin', quoin: '0.5.0', atMs, buckets: [bucketOf(0)] };
+  const bytes = Buffer.concat([...encoder.metadata(metadata), ...encoder.moment({ moment: 0, atMs })]);
+  for (const day of [1, 2, 3])
+    writeFileSync(
+      join(archive, `2025010${day}T000000000Z.follow.quoin`),
+      day === 1 ? bytes : bytes.subarray(0, 40),
+    );
+  expect(await target.command('restore', archive, '--at', new Date(atMs).toISOString())).toMatchObject({
+    code: 0,
+    err: expect.stringContaining('newest files'),
+  });
 });
 
 test('versions cannot be raised to their end', async () => {

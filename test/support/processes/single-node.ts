@@ -11,7 +11,7 @@ const READY_MS = 120_000;
 
 export interface SingleNode extends ServedNode {
   /** Starts the node again, with its data and at its addresses. */
-  restart(): Promise<SingleNode>;
+  restart(whileStopped?: (directory: string) => Promise<void>): Promise<SingleNode>;
 }
 
 /** `sections` are further sections of the configuration. */
@@ -31,8 +31,9 @@ async function serve(configuration: object, directory: string): Promise<SingleNo
   await waitFor('the node to be ready', READY_MS, () => served.node.status.ready() || undefined);
   return {
     ...served,
-    async restart() {
+    async restart(whileStopped) {
       await served.stop();
+      await whileStopped?.(directory);
       return await serve(configuration, directory);
     },
     async stop() {
