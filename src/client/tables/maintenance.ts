@@ -13,7 +13,8 @@ import { checkStructureBucket, transactOnBuffer } from '../transactions/structur
 import type { TransactionEntry } from '../transactions/types.js';
 import type { ListedIndex, TableCatalog } from './layout.js';
 import { groupIntoBatches } from './reader.js';
-import { type TableParts, TableWriter } from './writer.js';
+import { quoteTuple } from './tuples.js';
+import { isUnindexable, type TableParts, TableWriter } from './writer.js';
 
 type BatchWork<Result> = (
   writer: TableWriter,
@@ -23,7 +24,7 @@ type BatchWork<Result> = (
 const BATCH_ROWS = 100;
 const CONTENDED = new QuoinError('CONDITION_FAILED', 'a row of the batch has changed');
 
-/** Splits a batch that is too large or conflicts, because among many rows some may change all the time. */
+/** Splits a batch that is too large or conflicts, because among many rows some may change all the time. That also finds a row that is refused. */
 async function* runBatch<Result>(
   table: TableParts,
   ids: readonly string[],
@@ -46,7 +47,14 @@ async function* runBatch<Result>(
       options,
     );
   } catch (error) {
-    if (ids.length === 1 || (error !== CONTENDED && !hasErrorCode(error, 'REQUEST_TOO_LARGE'))) throw error;
+    if (ids.length === 1 && isUnindexable(error))
+      throw new QuoinError(
+        error.code,
+        `row ${quoteTuple(ids[0]!)} of table '${table.layout.name}': ${error.message}`,
+        { cause: error, remedy: 'Correct or delete the row, and repeat the call.' },
+      );
+    const maySplit = error === CONTENDED || isUnindexable(error) || hasErrorCode(error, 'REQUEST_TOO_LARGE');
+    if (ids.length === 1 || !maySplit) throw error;
     yield* runBatch(table, ids.slice(0, ids.length >> 1), work, options);
     yield* runBatch(table, ids.slice(ids.length >> 1), work, options);
   }

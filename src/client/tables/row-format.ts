@@ -12,7 +12,7 @@ import type { StandardSchema } from '../json/standard-schema.js';
 import { distinguishFromSummary } from '../json/summaries.js';
 import { findDifferingPath } from '../json/values.js';
 import { parseStoredFields, type StoredFields, type TableLayout } from './layout.js';
-import { toKeyScalar } from './tuples.js';
+import { checkKeyDate, toKeyScalar } from './tuples.js';
 
 export interface EncodedRow {
   readonly id: string;
@@ -52,10 +52,12 @@ export class RowFormat {
     let stored = parseStoredFields(bytes);
     // A schema may normalize a field, such as the case of an address. Any field can get an index later.
     for (const [field, read] of Object.entries(value)) {
+      const isIndexed = key.includes(field) || indexes.some(({ fields }) => fields.includes(field));
+      if (isIndexed) checkKeyDate(read);
       if (toKeyScalar(read) === toKeyScalar(stored[field])) continue;
       const normalized = { ...stored, [field]: toKeyScalar(read) };
       if (await this.#readsAs(normalized, value)) stored = normalized;
-      else if (key.includes(field) || indexes.some(({ fields }) => fields.includes(field)))
+      else if (isIndexed)
         throw new QuoinError(
           'WRONG_ARGUMENTS',
           `the schema of table '${name}' changes the field ${field} at each read, so it cannot be in a key or an index`,

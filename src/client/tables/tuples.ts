@@ -22,7 +22,15 @@ export function toKeyScalar(value: unknown): Scalar | undefined {
   return getTypeTag(value) === 'Date' ? ((value as Date).toJSON() ?? undefined) : undefined;
 }
 
+/** The ISO text of other years begins with a sign, which would sort it before all other dates. */
+export function checkKeyDate(value: unknown): void {
+  const year = getTypeTag(value) === 'Date' ? (value as Date).getUTCFullYear() : 0;
+  if (year < 0 || year > 9999)
+    throw new QuoinError('WRONG_ARGUMENTS', 'a date in a key or an index must have a year from 0 to 9999');
+}
+
 function encodePart(part: unknown): string {
+  checkKeyDate(part);
   const value = toKeyScalar(part);
   if (typeof value === 'boolean') return `b${Number(value)}#`;
   if (typeof value === 'string' && !LONE_SURROGATE.test(value))

@@ -7,6 +7,7 @@
  * - an entry does not expire before its row.
  */
 import { QuoinError } from '../../base/errors.js';
+import { hasErrorCode } from '../bucket/key-errors.js';
 import { findDifferingPath } from '../json/values.js';
 import { warn } from '../known-options.js';
 import type { TransactionBuffer } from '../transactions/buffer.js';
@@ -33,6 +34,11 @@ export interface TableParts {
 
 /** An entry that is written after its row lives this much longer, because the client's clock may be ahead of the cluster's. */
 const CLOCK_MARGIN_MS = 3_600_000;
+
+/** A row that is older than an index may have values that no key can hold: too long ones, or malformed text. */
+export function isUnindexable(error: unknown): error is QuoinError {
+  return hasErrorCode(error, 'KEY_TOO_LARGE', 'WRONG_ARGUMENTS');
+}
 
 export class TableWriter {
   readonly #bucket: StructureBucket;
@@ -150,15 +156,11 @@ export class TableWriter {
     const before = old && parseStoredFields(old.value);
     const changes = await Promise.all(
       indexes.map(async (index) => {
-        const [removed, added] = [layout.toEntryKey(index, id, before), layout.toEntryKey(index, id, stored)];
+        const added = layout.toEntryKey(index, id, stored);
+        const removed = await this.#findOwnEntry(index, id, before);
         if (index.isReady && removed === added) return { added: ttlMs === 'keep' ? undefined : added };
         if (added !== undefined) await this.#requireFree(index, added, id);
-        // While an index is built, the old value may be a duplicate whose entry belongs to another row.
-        const isOwn =
-          index.isReady ||
-          removed === undefined ||
-          (await this.#findOtherOwner(index, removed, id)) === undefined;
-        return { removed: isOwn ? removed : undefined, added };
+        return { removed, added };
       }),
     );
     const entryTtlMs = ttlMs === 'keep' ? old && this.#computeEntryTtl(old) : ttlMs;
@@ -168,6 +170,23 @@ export class TableWriter {
     }
     if (stored === undefined) this.#buffer.delete(layout.rowPrefix + id);
     else this.#buffer.set(layout.rowPrefix + id, toRowBytes(stored), ttlMs);
+  }
+
+  /** While an index is built, a row may have no entry, or be a duplicate whose entry belongs to another row. */
+  async #findOwnEntry(
+    index: ListedIndex,
+    id: string,
+    row: StoredFields | undefined,
+  ): Promise<string | undefined> {
+    try {
+      const key = this.#layout.toEntryKey(index, id, row);
+      if (key === undefined || index.isReady) return key;
+      const entry = await this.#buffer.read(key);
+      return entry && parseIndexEntry(entry.value) === id ? key : undefined;
+    } catch (error) {
+      if (isUnindexable(error)) return undefined;
+      throw error;
+    }
   }
 
   #setEntry(key: string, id: string, ttlMs: number | undefined): void {

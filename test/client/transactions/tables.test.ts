@@ -102,6 +102,9 @@ describe.each(WAYS)('a table over %s', (way) => {
     });
     await visits.set({ page: '/', at: '1970-01-01' });
     expect(await visits.update(['/', new Date(0)], (row) => row)).toEqual({ page: '/', at: new Date(0) });
+    const never = new Date(8.64e15);
+    await expect(visits.set({ page: '/', at: never })).rejects.toThrow('9999');
+    await expect(collect(visits.entries({ prefix: ['/'], to: [never] }))).rejects.toThrow('9999');
   });
 
   test('has no phantoms in a transaction', async () => {
@@ -165,6 +168,21 @@ describe.each(WAYS)('a table over %s', (way) => {
     await old.set({ id: 5, email: 'c' });
     expect(await listKeys('table:users:index:byEmail')).toEqual([]);
   });
+
+  test.each(['email', 'team'])(
+    'names a row whose %s fits into no key, and lets it be corrected',
+    async (field) => {
+      const old = bucket.table('users', User, { key: ['id'] });
+      for (const [id, text] of ['fits', 'x'.repeat(70_000), '\ud800'].entries())
+        await old.set({ id, [field]: text });
+      await expect(users.prepare()).rejects.toThrow('row [1]');
+      await old.set({ id: 1 });
+      await expect(users.prepare()).rejects.toThrow('row [2]');
+      await old.delete(2);
+      await users.prepare();
+      expect(await listIds(users.index('byTeam').entries())).toHaveLength(2);
+    },
+  );
 
   test('upgrades old rows, and keeps new fields through writes of old code', async () => {
     const next = bucket.table('users', User.extend({ plan: z.string() }), {
