@@ -12,6 +12,10 @@ const warned = new Set<string>();
 export function warn(message: string): void {
   if (warned.has(message) || warned.size === MAX_WARNINGS) return;
   warned.add(message);
+  emitProcessWarning(message);
+}
+
+export function emitProcessWarning(message: string): void {
   const runtime: { readonly process?: Partial<NodeJS.Process> } = globalThis;
   if (runtime.process?.emitWarning === undefined) console.warn(message);
   else runtime.process.emitWarning(message, 'QuoinWarning');

@@ -29,7 +29,7 @@ interface JobContent {
 
 type JobRecord = JobContent &
   (
-    | { readonly state: 'ready'; readonly ticket: string }
+    | { readonly state: 'ready'; readonly ticket: string; readonly isStarted?: boolean }
     | { readonly state: 'delayed'; readonly dueMs: number }
     | { readonly state: 'dead'; readonly error: string }
   );
@@ -38,6 +38,8 @@ export interface JobDelivery {
   readonly entryId: string;
   readonly id: string;
   readonly ticket: string;
+  /** Whether it was taken over after a lease had ended. */
+  readonly isClaimed: boolean;
 }
 
 export interface JobAttempt extends JobDelivery, JobContent {
@@ -132,6 +134,8 @@ export class JobStore {
       await this.#transact(async (buffer) => this.#acknowledge(buffer, delivery));
       return undefined;
     }
+    // This worker was paused before its start, and another has claimed the delivery, which must therefore stay.
+    if (job.isStarted === true && !delivery.isClaimed) return undefined;
     if (job.attempts >= this.policy.attempts) {
       await this.markDead(
         { ...delivery, ...job, version: expected },
@@ -139,7 +143,7 @@ export class JobStore {
       );
       return undefined;
     }
-    const started = { ...job, attempts: job.attempts + 1 };
+    const started = { ...job, attempts: job.attempts + 1, isStarted: true };
     const version = await this.bucket.compareAndSet(
       this.toKey(`job:${delivery.id}`),
       expected,

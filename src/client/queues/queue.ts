@@ -4,7 +4,7 @@ import { checkBucketOptions, checkCallback } from '../bucket/arguments.js';
 import type { CallOptions, ChangeOptions } from '../bucket/inputs.js';
 import { JsonFormat } from '../json/json-format.js';
 import type { StandardSchema } from '../json/standard-schema.js';
-import { warn } from '../known-options.js';
+import { emitProcessWarning } from '../known-options.js';
 import type { TransactionBuffer } from '../transactions/buffer.js';
 import {
   checkStructureBucket,
@@ -19,6 +19,23 @@ import { checkJobId, parseConcurrency, parseJobDelay, parseJobPolicy } from './o
 import type { AddJobOptions, QueueProducer } from './producer.js';
 import type { DeadJob, JobQueue, QueueOptions, QueueWorker, RunningJob, WorkOptions } from './types.js';
 import { JobWorker } from './worker.js';
+
+const REPEATED_WARNING_MS = 60_000;
+
+/** Each failure of a job is a warning. The worker's own errors repeat throughout an outage, so they warn once a minute. */
+function createErrorWarning({ name, bucket }: JobStore): (error: unknown, id?: string) => void {
+  let quietUntilMs = Number.NEGATIVE_INFINITY;
+  return (error, id) => {
+    if (id === undefined) {
+      const nowMs = bucket.clock.monotonicMs();
+      if (nowMs < quietUntilMs) return;
+      quietUntilMs = nowMs + REPEATED_WARNING_MS;
+    }
+    emitProcessWarning(
+      `queue '${name}'${id === undefined ? '' : `, job '${id}'`}: ${asError(error).message}`,
+    );
+  };
+}
 
 export class BucketQueue<Input, Value> implements JobQueue<Input, Value> {
   readonly name: string;
@@ -82,7 +99,7 @@ export class BucketQueue<Input, Value> implements JobQueue<Input, Value> {
     const concurrency = parseConcurrency(options);
     const { closing } = this.#jobs.bucket.lockQueues;
     closing?.throwIfAborted();
-    const warnOfError = (error: unknown): void => warn(`queue '${this.name}': ${asError(error).message}`);
+    const warnOfError = createErrorWarning(this.#jobs);
     const onError = options?.onError ?? warnOfError;
     const report = (error: unknown, id?: string): void => {
       if (closing?.aborted !== true)

@@ -143,8 +143,8 @@ export class JobWorker<Value> implements QueueWorker {
     const taking = this.#lastTake.then(async () => {
       const limit = this.#concurrency - this.#running.size;
       if (limit === 0 || this.#stopping.signal.aborted) return true;
-      const entries = await this.#fetchEntries(limit, mustClaim);
-      for (const entry of entries) this.#execute(entry);
+      const { entries, isClaimed } = await this.#fetchEntries(limit, mustClaim);
+      for (const entry of entries) this.#execute(entry, isClaimed);
       return entries.length > 0;
     });
     this.#lastTake = taking.catch(() => {
@@ -155,7 +155,10 @@ export class JobWorker<Value> implements QueueWorker {
   }
 
   /** `stop` does not abort these calls, because an entry whose reply is dropped would wait for its lease to end. */
-  async #fetchEntries(limit: number, mustClaim: boolean): Promise<StreamEntry[]> {
+  async #fetchEntries(
+    limit: number,
+    mustClaim: boolean,
+  ): Promise<{ entries: StreamEntry[]; isClaimed: boolean }> {
     const { bucket, policy } = this.#jobs;
     const signal = this.#closing;
     const group = bucket.stream(this.#ready.bytes).group(WORKER_GROUP);
@@ -167,18 +170,18 @@ export class JobWorker<Value> implements QueueWorker {
     const nowMs = this.#clock.monotonicMs();
     if (mustClaim || nowMs >= this.#claimAtMs) {
       const claimed = await group.claim(CONSUMER, { minIdleMs: policy.leaseMs, limit, signal });
-      if (claimed.length > 0) return claimed;
+      if (claimed.length > 0) return { entries: claimed, isClaimed: true };
       this.#claimAtMs = nowMs + policy.leaseMs / CLAIMS_PER_LEASE;
     }
-    return await group.read(CONSUMER, { limit, signal });
+    return { entries: await group.read(CONSUMER, { limit, signal }), isClaimed: false };
   }
 
-  #execute({ id: entryId, fields: { id = '', ticket = '' } }: StreamEntry): void {
+  #execute({ id: entryId, fields: { id = '', ticket = '' } }: StreamEntry, isClaimed: boolean): void {
     this.#deliveries++;
     // A worker that was paused can claim its own job, which only renews the lease.
     if (this.#running.has(entryId)) return;
     invariant(this.#running.size < this.#concurrency, 'a worker takes no more jobs than it has slots');
-    const execution = new JobExecution(this.#handling, { entryId, id, ticket });
+    const execution = new JobExecution(this.#handling, { entryId, id, ticket, isClaimed });
     this.#running.set(entryId, execution);
     if (this.#halting.signal.aborted) execution.stop();
     void execution.ended.then(() => {

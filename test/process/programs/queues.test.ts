@@ -11,6 +11,7 @@ import {
   vi,
 } from 'vitest';
 import { z } from 'zod';
+import type { StructureBucket } from '../../../src/client/transactions/structures.js';
 import type { Bucket, JobQueue, RunningJob } from '../../../src/index.js';
 import type { TestStore } from '../../../src/testing/index.js';
 import { collect } from '../../client/transactions/setup.js';
@@ -168,6 +169,36 @@ test.each([
   await expect(job.complete((tx) => tx.increment('effects'))).rejects.toMatchObject({ code: 'LOCK_LOST' });
   expect(await store.bucket().getText('effects')).toBe(effects);
   expect(await collect(queue.dead())).toHaveLength(dead);
+});
+
+test('a worker that was paused before its start leaves the job to its successor', async () => {
+  const options = { attempts: 1, leaseMs: 30 * MINUTE_MS };
+  const queue = store.bucket().queue('q', z.number(), options);
+  await queue.add(1);
+  const bucket = connectBucket(store.url)() as StructureBucket;
+  const paused = bucket.queue('q', z.number(), options).work(() => undefined);
+  const { transport } = bucket;
+  const resume = await new Promise<() => void>((onPause) => {
+    vi.spyOn(transport, 'call').mockImplementationOnce(async (...args) => {
+      await new Promise<void>((resolve) => onPause(resolve));
+      return await transport.call(...args);
+    });
+  });
+  await store.clock.advance(31 * MINUTE_MS);
+  const { job } = await startHanging(queue);
+  resume();
+  await paused.stop();
+  expect(await collect(queue.dead())).toEqual([]);
+  await job.complete();
+});
+
+test('without onError, each failure of a job is a warning', async () => {
+  const emitWarning = vi.spyOn(process, 'emitWarning').mockReturnValue();
+  onTestFinished(() => emitWarning.mockRestore());
+  const queue = store.bucket().queue('q', z.number(), { attempts: 2, backoffMs: 0 });
+  await queue.add(1, { id: 'a' });
+  await queue.work(() => Promise.reject(new Error('no'))).idle();
+  expect(emitWarning.mock.calls).toEqual(Array(2).fill(["queue 'q', job 'a': no", 'QuoinWarning']));
 });
 
 test('a worker keeps a long job, until the job is deleted or the store is reset', async () => {
