@@ -12,8 +12,8 @@ import type { QuorumConfiguration } from '../src/replication/quorum/settings.js'
 import type { TopologyName } from '../src/topology/names.js';
 import type { SyncMode } from '../src/wal/types.js';
 import type { DiskFaults } from './env/disk.js';
+import type { NetworkFaults } from './env/network-faults.js';
 import type { LimitChanges } from './limits.js';
-import type { NetworkFaults } from './network-faults.js';
 
 /** The configuration of eventual buckets. */
 export interface QuorumSwarm extends QuorumConfiguration {

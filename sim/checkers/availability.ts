@@ -7,7 +7,7 @@
 import { describeReadinessReasons } from '../../src/replication/readiness-reason.js';
 import type { SimulatedCluster } from '../cluster.js';
 import type { ClusterNode } from '../cluster-node.js';
-import { CALM_NETWORK } from '../network-faults.js';
+import { CALM_NETWORK } from '../env/network-faults.js';
 import { EVENTUAL_BUCKET, SECOND_BUCKET } from '../node.js';
 import { patchMethod } from '../patch.js';
 import { probeKeys, selectKeys, sendProbe } from '../probes.js';

@@ -1,5 +1,5 @@
 /** The faults and the actions of operators that a seed may inject. */
-import type { NetworkFaults } from '../network-faults.js';
+import type { NetworkFaults } from '../env/network-faults.js';
 import type { Focus } from '../swarm.js';
 import { drawLogarithmic, type NumericSetting, numericSwitch, type Switch } from './switch.js';
 

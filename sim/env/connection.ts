@@ -5,8 +5,8 @@
  * event follows `onClose`, and none reaches the side that closed.
  */
 import type { Link, LinkCloseReason, LinkEvents } from '../../src/env/env.js';
-import type { NetworkCounters, NetworkFaults } from '../network-faults.js';
 import { nodeOfAddress } from './addresses.js';
+import type { NetworkCounters, NetworkFaults } from './network-faults.js';
 import type { SeededRandom } from './random.js';
 import type { ScheduledEvent, Scheduler, SimulatedProcess } from './scheduler.js';
 

@@ -10,8 +10,8 @@
  */
 import { QuoinError } from '../../src/base/errors.js';
 import type { Link, LinkEvents, Listener, Network } from '../../src/env/env.js';
-import { CALM_NETWORK, type NetworkCounters, type NetworkFaults } from '../network-faults.js';
 import { type Binding, Connection } from './connection.js';
+import { CALM_NETWORK, type NetworkCounters, type NetworkFaults } from './network-faults.js';
 import type { SeededRandom } from './random.js';
 import type { Scheduler, SimulatedProcess } from './scheduler.js';
 

@@ -107,7 +107,9 @@ export class Updates {
   }
 
   #levelRises(): void {
-    const older = this.#cluster.nodes.find((node) => node.release !== NEWER_RELEASE && !this.#updated.has(node));
+    const older = this.#cluster.nodes.find(
+      (node) => node.release !== NEWER_RELEASE && !this.#updated.has(node),
+    );
     if (older !== undefined)
       this.#report(`the level rises although ${older.id} has never run the newer release`);
     if (this.#isStopped) return;

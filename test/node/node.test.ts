@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
+import { CALM_NETWORK } from '../../sim/env/network-faults.js';
 import { changeLimits } from '../../sim/limits.js';
-import { CALM_NETWORK } from '../../sim/network-faults.js';
 import { DEFAULT_BUCKET, ELECTION_TIMEOUT_MS, EVENTUAL_BUCKET, NodeWorld } from '../support/nodes/nodes.js';
 
 const failure = (code: string) => expect.objectContaining({ code });

@@ -3,7 +3,7 @@
  * network. In the end all replicas are equal and hold every acknowledged write.
  */
 import { describe, expect, test } from 'vitest';
-import { CALM_NETWORK } from '../../sim/network-faults.js';
+import { CALM_NETWORK } from '../../sim/env/network-faults.js';
 import { computeSlot } from '../../src/base/slots.js';
 import type { Node } from '../../src/node/node.js';
 import { DEFAULT_BUCKET, EVENTUAL_BUCKET, NodeWorld } from '../support/nodes/nodes.js';

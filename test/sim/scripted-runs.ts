@@ -34,7 +34,8 @@ function restartFollower(downMs: number): Scenario {
 /** A node dies just before it learns of the newer level, and returns with the older release when it needs snapshots. */
 const rollBackAfterUpdate: Scenario = async (cluster, until) => {
   const { nodes } = cluster;
-  const hasNewerLevel = ({ server }: ClusterNode): boolean => server?.status.map()?.level === NEWER_RELEASE.highestLevel;
+  const hasNewerLevel = ({ server }: ClusterNode): boolean =>
+    server?.status.map()?.level === NEWER_RELEASE.highestLevel;
   await reach(until, 'the newer level', () => {
     // This also undoes the random rollback that may follow a request to raise the level.
     for (const node of nodes.filter(({ release }) => release !== NEWER_RELEASE)) {
@@ -126,7 +127,11 @@ export const SCRIPTED_RUNS: Readonly<Partial<Record<string, ScriptedRun>>> = {
   ),
   'lock-ignores-tokens': script(1, { keysTogether: true, lockClients: 6, thinkMeanMs: 20 }, runFor(3000)),
   'level-entry-too-early': script(3, { updateEveryMs: 300, counterClients: 6 }, runFor(1500)),
-  'level-snapshot-for-older-node': script(3, { ...SHORT_LOGS, updateEveryMs: 3_600_000, writeOnceClients: 3 }, rollBackAfterUpdate),
+  'level-snapshot-for-older-node': script(
+    3,
+    { ...SHORT_LOGS, updateEveryMs: 3_600_000, writeOnceClients: 3 },
+    rollBackAfterUpdate,
+  ),
   'guard-ignored': script(3, { ...SCRIPTS, replication: 'mencius' }, runFor(400)),
   'trial-skips-plain-writes': WATCHED_SCRIPTS,
   'effects-hidden-from-watchers': WATCHED_SCRIPTS,

@@ -1,6 +1,6 @@
 /** Large entries in transit between members must not block other work. */
 import { expect, test } from 'vitest';
-import { CALM_NETWORK } from '../../../sim/network-faults.js';
+import { CALM_NETWORK } from '../../../sim/env/network-faults.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import type { RaftMessage } from '../../../src/protocol/raft/types.js';
 import { UNLIMITED_DISK_SPACE } from '../../../src/replication/disk-space-status.js';

@@ -1,6 +1,6 @@
 /** Reads that a follower and its leader confirm between them: what they cost, and their order. */
 import { describe, expect, test } from 'vitest';
-import { CALM_NETWORK } from '../../../sim/network-faults.js';
+import { CALM_NETWORK } from '../../../sim/env/network-faults.js';
 import { THIS_RELEASE } from '../../../src/base/levels.js';
 import type { Node } from '../../../src/node/node.js';
 import type { ReadConsistency } from '../../../src/replication/request.js';

@@ -1,11 +1,11 @@
 /** The simulated network keeps the contract that the real one keeps. */
-import { addressOfNode } from '../../sim/env/addresses.js';
-import { SimulatedFabric } from '../../sim/env/network.js';
-import { SeededRandom } from '../../sim/env/random.js';
-import { Scheduler, SimulatedProcess } from '../../sim/env/scheduler.js';
-import { CALM_NETWORK } from '../../sim/network-faults.js';
-import { Trace } from '../../sim/trace.js';
-import { networkConformance } from '../env/network-conformance.js';
+import { addressOfNode } from '../../../sim/env/addresses.js';
+import { SimulatedFabric } from '../../../sim/env/network.js';
+import { CALM_NETWORK } from '../../../sim/env/network-faults.js';
+import { SeededRandom } from '../../../sim/env/random.js';
+import { Scheduler, SimulatedProcess } from '../../../sim/env/scheduler.js';
+import { Trace } from '../../../sim/trace.js';
+import { networkConformance } from '../../env/network-conformance.js';
 
 networkConformance('the simulated network', () => {
   const scheduler = new Scheduler(new Trace());

@@ -1,11 +1,11 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { addressOfNode } from '../../sim/env/addresses.js';
-import { SimulatedFabric } from '../../sim/env/network.js';
-import { SeededRandom } from '../../sim/env/random.js';
-import { Scheduler, SimulatedProcess } from '../../sim/env/scheduler.js';
-import { CALM_NETWORK } from '../../sim/network-faults.js';
-import { Trace } from '../../sim/trace.js';
-import type { Link } from '../../src/env/env.js';
+import { addressOfNode } from '../../../sim/env/addresses.js';
+import { SimulatedFabric } from '../../../sim/env/network.js';
+import { CALM_NETWORK } from '../../../sim/env/network-faults.js';
+import { SeededRandom } from '../../../sim/env/random.js';
+import { Scheduler, SimulatedProcess } from '../../../sim/env/scheduler.js';
+import { Trace } from '../../../sim/trace.js';
+import type { Link } from '../../../src/env/env.js';
 
 let scheduler: Scheduler;
 let fabric: SimulatedFabric;

@@ -1,11 +1,11 @@
 /** Planted bugs in how a node treats Redis clients when it or a part of the cluster fails (see `index.ts`). */
-import { LateWrites } from '../../src/node/failover/late-writes.js';
-import { IsolationMonitor } from '../../src/node/isolation.js';
-import { patchMethod } from '../patch.js';
-import type { Scenario } from '../scenario.js';
-import { IDLE } from './focus.js';
-import type { Mutation } from './mutation.js';
-import { findLeader, pickThree, wait } from './scenarios.js';
+import { LateWrites } from '../../../src/node/failover/late-writes.js';
+import { IsolationMonitor } from '../../../src/node/isolation.js';
+import { patchMethod } from '../../patch.js';
+import type { Scenario } from '../../scenario.js';
+import { IDLE } from '../focus.js';
+import type { Mutation } from '../mutation.js';
+import { findLeader, pickThree, wait } from '../scenarios.js';
 
 /** The pause is long enough for an election, but too short to count as a stall. */
 const pauseMaster: Scenario = async (cluster, until) => {

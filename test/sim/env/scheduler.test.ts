@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import { MachineClock, SimulatedClock } from '../../sim/env/clock.js';
-import { SeededRandom } from '../../sim/env/random.js';
-import { Scheduler, SimulatedProcess } from '../../sim/env/scheduler.js';
-import { Trace } from '../../sim/trace.js';
+import { MachineClock, SimulatedClock } from '../../../sim/env/clock.js';
+import { SeededRandom } from '../../../sim/env/random.js';
+import { Scheduler, SimulatedProcess } from '../../../sim/env/scheduler.js';
+import { Trace } from '../../../sim/trace.js';
 
 const drain = (scheduler: Scheduler): void => {
   while (scheduler.step());

@@ -1,11 +1,11 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { type DiskFaults, SimulatedDisk } from '../../sim/env/disk.js';
-import { SeededRandom } from '../../sim/env/random.js';
-import { Scheduler, SimulatedProcess } from '../../sim/env/scheduler.js';
-import { NodeStorage } from '../../sim/env/storage.js';
-import { Trace } from '../../sim/trace.js';
-import { commitTo } from '../../src/engine/repair/salvaged-store.js';
-import { NodeWorld } from '../support/nodes/nodes.js';
+import { type DiskFaults, SimulatedDisk } from '../../../sim/env/disk.js';
+import { SeededRandom } from '../../../sim/env/random.js';
+import { Scheduler, SimulatedProcess } from '../../../sim/env/scheduler.js';
+import { NodeStorage } from '../../../sim/env/storage.js';
+import { Trace } from '../../../sim/trace.js';
+import { commitTo } from '../../../src/engine/repair/salvaged-store.js';
+import { NodeWorld } from '../../support/nodes/nodes.js';
 
 const CALM: DiskFaults = { syncFailureRate: 0, syncMeanMs: 1, slowSyncRate: 0 };
 
