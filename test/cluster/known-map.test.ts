@@ -5,7 +5,7 @@ import { KnownMap } from '../../src/cluster/known-map.js';
 import type { ClusterMap } from '../../src/cluster/map.js';
 import { encodeMap } from '../../src/cluster/map-codec.js';
 import { manualEnv } from '../support/fakes/manual-env.js';
-import { DEFAULT_BUCKET } from '../support/nodes/nodes.js';
+import { SPREAD_BUCKET } from '../support/nodes/nodes.js';
 
 const FIRST = firstMap({
   clusterName: 'test',
@@ -23,7 +23,7 @@ const FIRST = firstMap({
   ],
   replicas: 1,
   placement: 'balanced',
-  buckets: [DEFAULT_BUCKET],
+  buckets: [SPREAD_BUCKET],
 });
 
 function ofEpoch(epoch: number): ClusterMap {

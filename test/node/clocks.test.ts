@@ -1,11 +1,11 @@
 /** Whole nodes whose wall clocks are wrong, or step: keys live as long as they were given, and writes go on. */
 import { describe, expect, test } from 'vitest';
 import type { Node } from '../../src/node/node.js';
-import { DEFAULT_BUCKET, EVENTUAL_BUCKET, NodeWorld } from '../support/nodes/nodes.js';
+import { EVENTUAL_BUCKET, NodeWorld, SPREAD_BUCKET } from '../support/nodes/nodes.js';
 import type { Word } from '../support/nodes/test-machine.js';
 
 const HOUR_MS = 3_600_000;
-const BUCKETS = [DEFAULT_BUCKET, EVENTUAL_BUCKET];
+const BUCKETS = [SPREAD_BUCKET, EVENTUAL_BUCKET];
 /** What elections, messages and ticks may take. */
 const LATE_MS = 150;
 

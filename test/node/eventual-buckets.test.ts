@@ -4,10 +4,10 @@ import type { Reply } from '../../src/keyspace/reply.js';
 import type { BucketDescription } from '../../src/keyspace/types.js';
 import type { Node } from '../../src/node/node.js';
 import type { QuorumChoice } from '../../src/replication/request.js';
-import { DEFAULT_BUCKET, EVENTUAL_BUCKET, NodeWorld, type StartOptions } from '../support/nodes/nodes.js';
+import { EVENTUAL_BUCKET, NodeWorld, SPREAD_BUCKET, type StartOptions } from '../support/nodes/nodes.js';
 import { bytes, command, plain, type Word } from '../support/nodes/test-machine.js';
 
-const BUCKETS = [DEFAULT_BUCKET, EVENTUAL_BUCKET];
+const BUCKETS = [SPREAD_BUCKET, EVENTUAL_BUCKET];
 const EVENTUAL = { bucket: 'eventual' };
 const ONE = { bucket: 'eventual', quorum: { r: 1, w: 1 } };
 const ALL = { bucket: 'eventual', quorum: { r: 3, w: 3 } };
@@ -125,7 +125,7 @@ describe('what eventual buckets survive', () => {
 
   test('are no records of a dropped bucket: they leave the disk also when the node stops before the next checkpoint', async () => {
     const world = new NodeWorld('left behind', 1);
-    const often = { buckets: [DEFAULT_BUCKET], checkpointIntervalMs: 200 };
+    const often = { buckets: [SPREAD_BUCKET], checkpointIntervalMs: 200 };
     const [node] = await world.startAll(often);
     const { tables } = world.contents[0]!;
     const quorum = { n: 1, r: 1, w: 1 };
@@ -144,7 +144,7 @@ describe('what eventual buckets survive', () => {
 
   test('is an orderly stop: what one replica acknowledged from memory is on disk, and so are hints for the others', async () => {
     const world = new NodeWorld('stop', 3);
-    const buckets = [DEFAULT_BUCKET, NO_REPAIR];
+    const buckets = [SPREAD_BUCKET, NO_REPAIR];
     const nodes = await world.startAll({ buckets });
     isolate(world, 0);
     await world.until('it leads nothing any more', () =>

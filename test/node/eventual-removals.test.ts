@@ -7,7 +7,7 @@ import { changeLimits } from '../../sim/limits.js';
 import type { BucketSpecification } from '../../src/cluster/map.js';
 import type { RetentionPolicy } from '../../src/keyspace/types.js';
 import type { Node } from '../../src/node/node.js';
-import { DEFAULT_BUCKET, EVENTUAL_BUCKET, NodeWorld, type StartOptions } from '../support/nodes/nodes.js';
+import { EVENTUAL_BUCKET, NodeWorld, SPREAD_BUCKET, type StartOptions } from '../support/nodes/nodes.js';
 
 const NAME = 'eventual';
 const MAX_IDLE_MS = 3000;
@@ -24,7 +24,7 @@ function bucketWith(policy: Partial<RetentionPolicy>): BucketSpecification {
 /** Hints live for less time than nodes are away. */
 function startOptions(policy: Partial<RetentionPolicy>): StartOptions {
   return {
-    buckets: [DEFAULT_BUCKET, bucketWith(policy)],
+    buckets: [SPREAD_BUCKET, bucketWith(policy)],
     quorum: { maxHintAgeMs: 1000, tombstoneGraceMs: 1000, repairIntervalMs: 1000 },
   };
 }
@@ -92,7 +92,7 @@ describe('a value that was replaced while a replica was away', () => {
     const bucket = bucketWith({ maxMemoryBytes: 1024 * 1024, eviction: 'lru' });
     // What the replica missed would fill its memory, and evict the old value too.
     const quorum = { ...EVENTUAL_BUCKET.quorum!, antiEntropy: false };
-    const options = { ...IDLE, buckets: [DEFAULT_BUCKET, { ...bucket, quorum }] };
+    const options = { ...IDLE, buckets: [SPREAD_BUCKET, { ...bucket, quorum }] };
     const world = new NodeWorld('evicted', 3);
     const [one] = await world.startAll(options);
     await set(world, one!, 'token', 'old');

@@ -5,7 +5,7 @@ import type { Reply } from '../../src/keyspace/reply.js';
 import type { RetentionPolicy } from '../../src/keyspace/types.js';
 import type { Node } from '../../src/node/node.js';
 import type { QuorumChoice } from '../../src/replication/request.js';
-import { DEFAULT_BUCKET, EVENTUAL_BUCKET, NodeWorld } from '../support/nodes/nodes.js';
+import { EVENTUAL_BUCKET, NodeWorld, SPREAD_BUCKET } from '../support/nodes/nodes.js';
 import { bytes, command, plain, type Word } from '../support/nodes/test-machine.js';
 
 const MIB = 1024 * 1024;
@@ -20,7 +20,7 @@ function bucketWith(policy: Partial<RetentionPolicy>): BucketSpecification {
 }
 
 async function nodesWith(world: NodeWorld, policy: Partial<RetentionPolicy>): Promise<Node[]> {
-  return world.startAll({ buckets: [DEFAULT_BUCKET, bucketWith(policy)] });
+  return world.startAll({ buckets: [SPREAD_BUCKET, bucketWith(policy)] });
 }
 
 function memoryOf(node: Node): number {
@@ -210,7 +210,7 @@ describe('an eventual bucket with a bound of idle time', () => {
     world.crash(2);
     await world.pass(10_000);
     expect(await world.run(nodes[0]!, ['DBSIZE'], { bucket: NAME })).toBe(0);
-    const returned = await world.start(2, { buckets: [DEFAULT_BUCKET, bucketWith({ maxIdleMs: 3000 })] });
+    const returned = await world.start(2, { buckets: [SPREAD_BUCKET, bucketWith({ maxIdleMs: 3000 })] });
     await world.until('it is ready', () => returned.status.ready());
     expect(await world.run(returned, ['DBSIZE'], { bucket: NAME })).toBe(100);
     const all = [nodes[0]!, nodes[1]!, returned];

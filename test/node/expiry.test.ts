@@ -5,13 +5,13 @@ import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
 import type { Node } from '../../src/node/node.js';
 import { ExpiryMaintenance } from '../../src/replication/log/replica/writes/expiry-maintenance.js';
 import { ElementSpace } from '../../src/store/buckets/element-space.js';
-import { DEFAULT_BUCKET, EVENTUAL_BUCKET, NodeWorld } from '../support/nodes/nodes.js';
+import { EVENTUAL_BUCKET, NodeWorld, SPREAD_BUCKET } from '../support/nodes/nodes.js';
 import type { Word } from '../support/nodes/test-machine.js';
 
 async function startCluster(nodeCount: number, bucketCount = 1) {
   const world = new NodeWorld('expiry', nodeCount);
   const buckets = Array.from({ length: bucketCount }, (_, number) => ({
-    ...DEFAULT_BUCKET,
+    ...SPREAD_BUCKET,
     name: number === 0 ? 'default' : `db${number}`,
     keys: 'together' as const,
   }));
@@ -72,7 +72,7 @@ test('keys expire after their slot has migrated, and under the next leader', asy
 });
 
 test.each([
-  { ...DEFAULT_BUCKET, keys: 'together' as const },
+  { ...SPREAD_BUCKET, keys: 'together' as const },
   { ...EVENTUAL_BUCKET, name: 'default', quorum: { n: 1, r: 1, w: 1 } },
 ])(
   'commands skip a bounded number of dead keys in a $replication bucket, and SCAN misses no live one',

@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest';
 import { ForeignReplica } from '../../src/api/http/routes/foreign-replicas.js';
-import { DEFAULT_BUCKET, NodeWorld } from '../support/nodes/nodes.js';
+import { NodeWorld, SPREAD_BUCKET } from '../support/nodes/nodes.js';
 
 test('replicas that are no nodes pull all keys, then those that are written, each at its own pace', async () => {
   const world = new NodeWorld('foreign', 1);
   const [node] = await world.startAll({
-    buckets: [{ ...DEFAULT_BUCKET, replication: 'primary', primary: { acks: 0 } }],
+    buckets: [{ ...SPREAD_BUCKET, replication: 'primary', primary: { acks: 0 } }],
   });
   const copies = [new Map<string, string>(), new Map<string, string>()];
   const replicas = copies.map(() => new ForeignReplica({ node: node! }));

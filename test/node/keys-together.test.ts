@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { encodeTransaction } from '../../src/commands/internal/transaction.js';
 import { REPLICATIONS } from '../../src/keyspace/replication-kinds/index.js';
-import { DEFAULT_BUCKET, NodeWorld } from '../support/nodes/nodes.js';
+import { NodeWorld, SPREAD_BUCKET } from '../support/nodes/nodes.js';
 import { bytes, command, type Word } from '../support/nodes/test-machine.js';
 
 /** In slots of all groups, where keys are spread. */
@@ -15,7 +15,7 @@ describe.each(LOGGED)('a %s bucket whose keys live together', (replication) => {
     const world = new NodeWorld(`together ${replication}`, 3, { keys: 'spread' });
     const nodes = await world.startAll({});
     const { slot, id } = await world.settled(
-      nodes[1]!.admin.buckets.create({ ...DEFAULT_BUCKET, name: 'ledger', replication, keys: 'together' }),
+      nodes[1]!.admin.buckets.create({ ...SPREAD_BUCKET, name: 'ledger', replication, keys: 'together' }),
     );
     await world.until('all know it', () =>
       nodes.every((node) => node.data.bucketByName('ledger') !== undefined),
@@ -78,7 +78,7 @@ test('new buckets avoid a group with more data and spread over the others, also 
   const nodes = await world.startAll({});
   const create = async (name: string): Promise<number> => {
     const { slot } = await world.settled(
-      nodes[1]!.admin.buckets.create({ ...DEFAULT_BUCKET, name, keys: 'together' }),
+      nodes[1]!.admin.buckets.create({ ...SPREAD_BUCKET, name, keys: 'together' }),
     );
     return nodes[1]!.status.map()!.slotOwners[slot!]!;
   };

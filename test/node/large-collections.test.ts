@@ -7,7 +7,7 @@ import { encodeTransaction } from '../../src/commands/internal/transaction.js';
 import type { Reply } from '../../src/keyspace/reply.js';
 import { BusyNotices } from '../../src/replication/busy-notices.js';
 import { CommandBatches } from '../../src/replication/log/replica/command-batches.js';
-import { DEFAULT_BUCKET, ELECTION_TIMEOUT_MS, NodeWorld } from '../support/nodes/nodes.js';
+import { ELECTION_TIMEOUT_MS, NodeWorld, SPREAD_BUCKET } from '../support/nodes/nodes.js';
 import { bytes, command, plain, type Word } from '../support/nodes/test-machine.js';
 
 const SIZE = 10_100;
@@ -15,7 +15,7 @@ const MEMBERS = Array.from({ length: SIZE }, (_, number) => `m${number}`);
 
 async function startCluster(replication: BucketSpecification['replication'] = 'raft') {
   const world = new NodeWorld('large collections', 3);
-  const buckets = [{ ...DEFAULT_BUCKET, keys: 'together', replication } as BucketSpecification];
+  const buckets = [{ ...SPREAD_BUCKET, keys: 'together', replication } as BucketSpecification];
   const nodes = await world.startAll({ buckets });
   await world.run(nodes[0]!, ['SADD', 's', ...MEMBERS]);
   // Leadership moves to the preferred members first.
@@ -118,7 +118,7 @@ test('an oversized request is rejected, and never reaches the log', async () => 
 test('a primary that is cut off stops acknowledging writes, although it stays busy', async () => {
   const world = new NodeWorld('cut off while busy', 3);
   const nodes = await world.startAll({
-    buckets: [{ ...DEFAULT_BUCKET, keys: 'together', replication: 'primary', primary: { acks: 0 } }],
+    buckets: [{ ...SPREAD_BUCKET, keys: 'together', replication: 'primary', primary: { acks: 0 } }],
   });
   await world.run(nodes[0]!, ['SADD', 's', ...MEMBERS]);
   await world.pass(2000);

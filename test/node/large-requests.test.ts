@@ -7,7 +7,7 @@ import { ErrorReply, OK, type Reply } from '../../src/keyspace/reply.js';
 import { LargeRequests } from '../../src/node/routing/large-requests.js';
 import type { Request } from '../../src/replication/request.js';
 import { manualEnv } from '../support/fakes/manual-env.js';
-import { DEFAULT_BUCKET, EVENTUAL_BUCKET, NodeWorld } from '../support/nodes/nodes.js';
+import { EVENTUAL_BUCKET, NodeWorld, SPREAD_BUCKET } from '../support/nodes/nodes.js';
 import { bucketOf, bytes, command, plain, type Word } from '../support/nodes/test-machine.js';
 
 const KIB = 1024;
@@ -139,7 +139,7 @@ describe('on the way to a group', () => {
 describe('in a cluster', () => {
   test('a pipeline with long values is carried out in its order, and watchers get them whole', async () => {
     const world = new NodeWorld('pipeline', 3, { keys: 'spread' });
-    const nodes = await world.startAll({ buckets: [DEFAULT_BUCKET, EVENTUAL_BUCKET] });
+    const nodes = await world.startAll({ buckets: [SPREAD_BUCKET, EVENTUAL_BUCKET] });
     const values: string[] = [];
     const take = (): void => {
       for (const { changes } of watch.take())
@@ -190,7 +190,7 @@ describe('in a cluster', () => {
     const retention = { maxIdleMs: 0, maxMemoryBytes: 1000 * KIB, eviction: 'lru' } as const;
     const restore = changeLimits({ valueChunkBytes: 40 * KIB });
     try {
-      const [node] = await world.startAll({ replicas: 1, buckets: [{ ...DEFAULT_BUCKET, retention }] });
+      const [node] = await world.startAll({ replicas: 1, buckets: [{ ...SPREAD_BUCKET, retention }] });
       const value = LONG.repeat(8);
       for (let n = 0; n < 12; n++) expect(await world.run(node!, ['SET', `key ${n}`, value])).toBe('+OK');
       const kept = Number(await world.run(node!, ['DBSIZE']));

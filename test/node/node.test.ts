@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { CALM_NETWORK } from '../../sim/env/network-faults.js';
 import { changeLimits } from '../../sim/limits.js';
-import { DEFAULT_BUCKET, ELECTION_TIMEOUT_MS, EVENTUAL_BUCKET, NodeWorld } from '../support/nodes/nodes.js';
+import { ELECTION_TIMEOUT_MS, EVENTUAL_BUCKET, NodeWorld, SPREAD_BUCKET } from '../support/nodes/nodes.js';
 
 const failure = (code: string) => expect.objectContaining({ code });
 
@@ -31,7 +31,7 @@ describe('a cluster', () => {
 
   test('has each request answered as soon as it is carried out, whichever node is asked', async () => {
     const world = new NodeWorld('latency', 3, { keys: 'spread' });
-    const nodes = await world.startAll({ buckets: [DEFAULT_BUCKET, EVENTUAL_BUCKET] });
+    const nodes = await world.startAll({ buckets: [SPREAD_BUCKET, EVENTUAL_BUCKET] });
     await world.pass(1000);
     const slowestMs: Record<string, number> = {};
     for (let number = 0; number < 60; number++) {
@@ -103,7 +103,7 @@ describe('a cluster', () => {
 
   test('lets a node that comes back without its disk in again, and gives it back all that it had', async () => {
     const world = new NodeWorld('lost', 3, { keys: 'spread' });
-    const [first] = await world.startAll({ buckets: [DEFAULT_BUCKET, EVENTUAL_BUCKET] });
+    const [first] = await world.startAll({ buckets: [SPREAD_BUCKET, EVENTUAL_BUCKET] });
     const keys = Array.from({ length: 30 }, (_, number) => `k${number}`);
     for (const key of keys) {
       expect(await world.run(first!, ['SET', key, 'linearizable'])).toBe('+OK');
@@ -245,7 +245,7 @@ describe('a node', () => {
 
   test('has all its writes in the store when it has stopped', async () => {
     const world = new NodeWorld('last-checkpoint', 3, { keys: 'spread' });
-    const buckets = [DEFAULT_BUCKET, EVENTUAL_BUCKET];
+    const buckets = [SPREAD_BUCKET, EVENTUAL_BUCKET];
     const [node] = await world.startAll({ buckets, checkpointIntervalMs: 60_000 });
     for (const { name } of buckets)
       expect(await world.run(node!, ['SET', 'key', 'x'], { bucket: name })).toBe('+OK');

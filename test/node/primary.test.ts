@@ -4,7 +4,7 @@ import { splitAddress } from '../../src/base/network/address.js';
 import { computeSlot } from '../../src/base/slots.js';
 import type { BucketSpecification } from '../../src/cluster/map.js';
 import type { ReadConsistency } from '../../src/replication/request.js';
-import { DEFAULT_BUCKET, NodeWorld, type StartOptions } from '../support/nodes/nodes.js';
+import { NodeWorld, SPREAD_BUCKET, type StartOptions } from '../support/nodes/nodes.js';
 
 const SAFE: BucketSpecification = {
   name: 'safe',
@@ -13,7 +13,7 @@ const SAFE: BucketSpecification = {
   ttlMs: 0,
   primary: { acks: 1 },
 };
-const OPTIONS: StartOptions = { buckets: [DEFAULT_BUCKET, SAFE] };
+const OPTIONS: StartOptions = { buckets: [SPREAD_BUCKET, SAFE] };
 const bucket = 'safe';
 /** The slot of the key `k`. */
 const SLOT = computeSlot(Buffer.from('k'));

@@ -4,7 +4,7 @@ import { SeededRandom } from '../../sim/env/random.js';
 import type { Node } from '../../src/node/node.js';
 import { MenciusReads } from '../../src/protocol/mencius/reads.js';
 import type { ReadMessage } from '../../src/protocol/mencius/types.js';
-import { DEFAULT_BUCKET, NodeWorld } from '../support/nodes/nodes.js';
+import { NodeWorld, SPREAD_BUCKET } from '../support/nodes/nodes.js';
 
 /** Returns the keys of the changes that a watcher of the bucket receives. */
 async function watchKeys(world: NodeWorld, node: Node, bucket: string): Promise<string[]> {
@@ -23,7 +23,7 @@ async function watchKeys(world: NodeWorld, node: Node, bucket: string): Promise<
 
 test('a watcher gets no changes that the previous process of its node has requested', async () => {
   const world = new NodeWorld('restarted watcher', 4);
-  const options = { buckets: [DEFAULT_BUCKET, { ...DEFAULT_BUCKET, name: 'other' }] };
+  const options = { buckets: [SPREAD_BUCKET, { ...SPREAD_BUCKET, name: 'other' }] };
   const coordinator = { ...options, roles: ['coordinator' as const] };
   const nodes: Node[] = [];
   for (const number of [0, 1, 2, 3])

@@ -3,7 +3,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { changeLimits } from '../../sim/limits.js';
 import { encodeTransaction } from '../../src/commands/internal/transaction.js';
 import type { Node } from '../../src/node/node.js';
-import { DEFAULT_BUCKET, NodeWorld } from '../support/nodes/nodes.js';
+import { NodeWorld, SPREAD_BUCKET } from '../support/nodes/nodes.js';
 import { bytes, command, plain } from '../support/nodes/test-machine.js';
 import { evalWords } from '../support/nodes/trial-machine.js';
 
@@ -13,7 +13,7 @@ test.each([
 ])('a transaction %s leaves nothing behind when it rolls back', async (_kind, noteBytes) => {
   onTestFinished(changeLimits({ maxWholeValueBytes: 1024, valueChunkBytes: 1024 }));
   const world = new NodeWorld('rolled back', 1);
-  const [node] = (await world.startAll({ buckets: [{ ...DEFAULT_BUCKET, keys: 'together' }] })) as [Node];
+  const [node] = (await world.startAll({ buckets: [{ ...SPREAD_BUCKET, keys: 'together' }] })) as [Node];
   await world.run(node, ['SET', 'balance', 0]);
   const commands = [
     ['quoin.atomic', 'balance'],
@@ -32,7 +32,7 @@ test.each([
 
 test('the check of a range has the same result in a trial and in the log', async () => {
   const world = new NodeWorld('range between scripts', 1);
-  const [node] = (await world.startAll({ buckets: [{ ...DEFAULT_BUCKET, keys: 'together' }] })) as [Node];
+  const [node] = (await world.startAll({ buckets: [{ ...SPREAD_BUCKET, keys: 'together' }] })) as [Node];
   const increment = evalWords("return redis.call('INCR', KEYS[1])", 'balance');
   const client = {};
   world.submit(node, increment, { client });

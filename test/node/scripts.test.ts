@@ -7,7 +7,7 @@ import { encodeTransaction } from '../../src/commands/internal/transaction.js';
 import { ScriptEngine } from '../../src/lua/engine.js';
 import type { Node } from '../../src/node/node.js';
 import { EntryTrial } from '../../src/replication/log/scripts/entry-trial.js';
-import { DEFAULT_BUCKET, NodeWorld, type StartOptions } from '../support/nodes/nodes.js';
+import { NodeWorld, SPREAD_BUCKET, type StartOptions } from '../support/nodes/nodes.js';
 import { bytes, command, plain, type Word } from '../support/nodes/test-machine.js';
 import { evalWords } from '../support/nodes/trial-machine.js';
 
@@ -25,7 +25,7 @@ async function startCluster(
   // The last machine is for a node that joins later.
   const world = new NodeWorld('scripts', count + 1);
   const startOptions = {
-    buckets: [{ ...DEFAULT_BUCKET, keys: 'together', ...bucket } as BucketSpecification],
+    buckets: [{ ...SPREAD_BUCKET, keys: 'together', ...bucket } as BucketSpecification],
     join: world.machines.slice(0, count).map(({ address }) => address),
     ...options,
   };

@@ -3,15 +3,15 @@ import { SeededRandom } from '../../sim/env/random.js';
 import { computeSlot } from '../../src/base/slots.js';
 import type { BucketSpecification } from '../../src/cluster/map.js';
 import type { Node } from '../../src/node/node.js';
-import { DEFAULT_BUCKET, NodeWorld, type StartOptions } from '../support/nodes/nodes.js';
+import { NodeWorld, SPREAD_BUCKET, type StartOptions } from '../support/nodes/nodes.js';
 import { bytes } from '../support/nodes/test-machine.js';
 
 /** Buckets of the other log-based replications. */
 const FURTHER_BUCKETS: readonly BucketSpecification[] = [
-  { ...DEFAULT_BUCKET, name: 'primary', replication: 'primary' },
-  { ...DEFAULT_BUCKET, name: 'mencius', replication: 'mencius' },
+  { ...SPREAD_BUCKET, name: 'primary', replication: 'primary' },
+  { ...SPREAD_BUCKET, name: 'mencius', replication: 'mencius' },
 ];
-const BUCKETS = [DEFAULT_BUCKET, ...FURTHER_BUCKETS];
+const BUCKETS = [SPREAD_BUCKET, ...FURTHER_BUCKETS];
 const OPTIONS: StartOptions = { buckets: BUCKETS };
 const NAMES = BUCKETS.map(({ name }) => name);
 

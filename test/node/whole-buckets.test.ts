@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import type { BucketSpecification } from '../../src/cluster/map.js';
 import { encodeTransaction } from '../../src/commands/internal/transaction.js';
-import { DEFAULT_BUCKET, NodeWorld } from '../support/nodes/nodes.js';
+import { NodeWorld, SPREAD_BUCKET } from '../support/nodes/nodes.js';
 import { bytes, command, type Word } from '../support/nodes/test-machine.js';
 import { evalWords } from '../support/nodes/trial-machine.js';
 
@@ -17,7 +17,7 @@ function toTransaction(...commands: (readonly Word[])[]): Word[] {
 
 async function startNodes(bucket: Partial<BucketSpecification>) {
   const world = new NodeWorld('whole-buckets', 3);
-  const nodes = await world.startAll({ buckets: [{ ...DEFAULT_BUCKET, ...bucket }] });
+  const nodes = await world.startAll({ buckets: [{ ...SPREAD_BUCKET, ...bucket }] });
   return { world, nodes, run: (...words: Word[]) => world.run(nodes[1]!, words) };
 }
 

@@ -6,9 +6,9 @@ import { describe, expect, test } from 'vitest';
 import { CALM_NETWORK } from '../../sim/env/network-faults.js';
 import { computeSlot } from '../../src/base/slots.js';
 import type { Node } from '../../src/node/node.js';
-import { DEFAULT_BUCKET, EVENTUAL_BUCKET, NodeWorld } from '../support/nodes/nodes.js';
+import { EVENTUAL_BUCKET, NodeWorld, SPREAD_BUCKET } from '../support/nodes/nodes.js';
 
-const OPTIONS = { buckets: [DEFAULT_BUCKET, EVENTUAL_BUCKET], quorum: { repairIntervalMs: 1000 } };
+const OPTIONS = { buckets: [SPREAD_BUCKET, EVENTUAL_BUCKET], quorum: { repairIntervalMs: 1000 } };
 const BUCKETS = ['default', 'eventual'];
 const LOSING_MESSAGES = { ...CALM_NETWORK, dropRate: 0.03 };
 const WRITES = 8;

@@ -10,10 +10,10 @@ import { computeKeyHash, KEY_HASH_END } from '../../src/base/slots.js';
 import type { Reply } from '../../src/keyspace/reply.js';
 import { variants } from '../support/effort.js';
 import { segmentsOf, tamper } from '../support/nodes/damage.js';
-import { DEFAULT_BUCKET, NodeWorld, type StartOptions } from '../support/nodes/nodes.js';
+import { NodeWorld, SPREAD_BUCKET, type StartOptions } from '../support/nodes/nodes.js';
 import { command, plain } from '../support/nodes/test-machine.js';
 
-const BUCKET = { ...DEFAULT_BUCKET, engine: 'lmdb' } as const;
+const BUCKET = { ...SPREAD_BUCKET, engine: 'lmdb' } as const;
 const OPTIONS: StartOptions = {
   buckets: [
     BUCKET,

@@ -6,14 +6,14 @@ import { expect, test } from 'vitest';
 import { type LogFields, type Logger, SILENT_LOGGER } from '../../src/base/logger.js';
 import { computeKeyHash, computeSlot } from '../../src/base/slots.js';
 import type { Node } from '../../src/node/node.js';
-import { DEFAULT_BUCKET, EVENTUAL_BUCKET, NodeWorld, type StartOptions } from '../support/nodes/nodes.js';
+import { EVENTUAL_BUCKET, NodeWorld, SPREAD_BUCKET, type StartOptions } from '../support/nodes/nodes.js';
 import type { Word } from '../support/nodes/test-machine.js';
 
 const OPTIONS: StartOptions = {
   buckets: [
-    { ...DEFAULT_BUCKET, engine: 'lmdb' },
+    { ...SPREAD_BUCKET, engine: 'lmdb' },
     { ...EVENTUAL_BUCKET, engine: 'lmdb' },
-    { ...DEFAULT_BUCKET, name: 'memory', engine: 'memory' },
+    { ...SPREAD_BUCKET, name: 'memory', engine: 'memory' },
     { ...EVENTUAL_BUCKET, name: 'eventual-memory', engine: 'memory' },
   ],
   checkpointIntervalMs: 300,
@@ -116,7 +116,7 @@ test.each(['memory', 'eventual-memory'])('bucket %s repairs what it cannot load'
 test('an only node takes a damaged record from its log, and warns of the disk', async () => {
   const world = new NodeWorld('alone', 1);
   const repairs: LogFields[] = [];
-  const buckets = [{ ...DEFAULT_BUCKET, engine: 'lmdb' as const }];
+  const buckets = [{ ...SPREAD_BUCKET, engine: 'lmdb' as const }];
   const [node] = await world.startAll({ ...OPTIONS, buckets, logger: recording(repairs) });
   for (const key of [KEY, 'another one, so that memory does not have this one']) {
     expect(await world.run(node!, ['set', key, 'value'])).toBe('+OK');

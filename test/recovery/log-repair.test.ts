@@ -3,17 +3,17 @@ import { describe, expect, test } from 'vitest';
 import { rot } from '../../sim/faults/rotten-log.js';
 import type { BucketSpecification } from '../../src/cluster/map.js';
 import { segmentsOf, spoil, tailOf, tamper } from '../support/nodes/damage.js';
-import { DEFAULT_BUCKET, EVENTUAL_BUCKET, NodeWorld } from '../support/nodes/nodes.js';
+import { EVENTUAL_BUCKET, NodeWorld, SPREAD_BUCKET } from '../support/nodes/nodes.js';
 
-const OPEN_BUCKET = { ...DEFAULT_BUCKET, name: 'open', replication: 'mencius' as const };
+const OPEN_BUCKET = { ...SPREAD_BUCKET, name: 'open', replication: 'mencius' as const };
 const LED_BUCKET: BucketSpecification = {
-  ...DEFAULT_BUCKET,
+  ...SPREAD_BUCKET,
   name: 'led',
   replication: 'primary',
   primary: { acks: 1 },
 };
 const BUCKETS = {
-  buckets: [DEFAULT_BUCKET, EVENTUAL_BUCKET, OPEN_BUCKET, LED_BUCKET],
+  buckets: [SPREAD_BUCKET, EVENTUAL_BUCKET, OPEN_BUCKET, LED_BUCKET],
   checkpointIntervalMs: 3_600_000,
 };
 
@@ -79,7 +79,7 @@ describe('a log with damaged records', () => {
 
 test('a node that cannot repair its log while another one is away begins anew, when the others are enough', async () => {
   const world = new NodeWorld('given up', 5);
-  const options = { buckets: [DEFAULT_BUCKET], replicas: 5 };
+  const options = { buckets: [SPREAD_BUCKET], replicas: 5 };
   const [first] = await world.startAll(options);
   for (let i = 0; i < 10; i++) expect(await world.run(first!, ['SET', `k${i}`, 'v'])).toBe('+OK');
   world.crash(3, 'keep');
@@ -115,7 +115,7 @@ describe('a small file that is damaged', () => {
 
   test.each(files)('%s of an only node is rebuilt', async (name) => {
     const world = new NodeWorld(`small alone ${name}`, 1);
-    const options = { buckets: [DEFAULT_BUCKET], checkpointIntervalMs: 300 };
+    const options = { buckets: [SPREAD_BUCKET], checkpointIntervalMs: 300 };
     const [node] = await world.startAll(options);
     expect(await world.run(node!, ['SET', 'k', 'v'])).toBe('+OK');
     await world.pass(1000);
@@ -131,7 +131,7 @@ describe('a small file that is damaged', () => {
 
 test('a log is repaired from a log replica, and that one from the data nodes', async () => {
   const world = new NodeWorld('log replica', 3);
-  const options = { buckets: [DEFAULT_BUCKET], checkpointIntervalMs: 3_600_000 };
+  const options = { buckets: [SPREAD_BUCKET], checkpointIntervalMs: 3_600_000 };
   const start = (number: number) =>
     world.start(number, number === 2 ? { ...options, roles: ['log'] } : options);
   const loseLog = (number: number): void => {

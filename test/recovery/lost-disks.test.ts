@@ -3,11 +3,11 @@ import { expect, test } from 'vitest';
 import type { BucketSpecification } from '../../src/cluster/map.js';
 import type { Node } from '../../src/node/node.js';
 import { LOG_PROTOCOLS } from '../../src/replication/log/protocols.js';
-import { DEFAULT_BUCKET, NodeWorld } from '../support/nodes/nodes.js';
+import { NodeWorld, SPREAD_BUCKET } from '../support/nodes/nodes.js';
 
 const BUCKETS: readonly BucketSpecification[] = [
-  DEFAULT_BUCKET,
-  ...LOG_PROTOCOLS.slice(1).map(({ replication }) => ({ ...DEFAULT_BUCKET, name: replication, replication })),
+  SPREAD_BUCKET,
+  ...LOG_PROTOCOLS.slice(1).map(({ replication }) => ({ ...SPREAD_BUCKET, name: replication, replication })),
 ];
 
 /** Does every log have all nodes as voters, and no former ones, as far as this node knows? */
@@ -44,8 +44,8 @@ test('all nodes can lose their disks, one after the other, and no write is lost'
 
 test('a member of a mencius group that has lost its disk lets no write be decided a second time', async () => {
   const world = new NodeWorld('decided twice', 3);
-  const mencius: BucketSpecification = { ...DEFAULT_BUCKET, name: 'mencius', replication: 'mencius' };
-  const options = { buckets: [DEFAULT_BUCKET, mencius] };
+  const mencius: BucketSpecification = { ...SPREAD_BUCKET, name: 'mencius', replication: 'mencius' };
+  const options = { buckets: [SPREAD_BUCKET, mencius] };
   const nodes = await world.startAll(options);
   const acknowledged: string[] = [];
   let count = 0;

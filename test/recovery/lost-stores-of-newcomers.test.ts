@@ -6,7 +6,7 @@ import { computeSlot } from '../../src/base/slots.js';
 import type { BucketSpecification } from '../../src/cluster/map.js';
 import type { Node } from '../../src/node/node.js';
 import { decodeGroupNote } from '../../src/replication/group-note.js';
-import { DEFAULT_BUCKET, NodeWorld, type StartOptions } from '../support/nodes/nodes.js';
+import { NodeWorld, SPREAD_BUCKET, type StartOptions } from '../support/nodes/nodes.js';
 import { bytes } from '../support/nodes/test-machine.js';
 
 const REPLICATIONS = ['raft', 'primary', 'mencius'] as const;
@@ -40,7 +40,7 @@ class Cluster {
   constructor(size: number, first: (typeof REPLICATIONS)[number]) {
     this.world = new NodeWorld('newcomers', size);
     const buckets = REPLICATIONS.map((replication) => ({
-      ...DEFAULT_BUCKET,
+      ...SPREAD_BUCKET,
       name: replication === first ? 'default' : replication,
       replication,
     }));

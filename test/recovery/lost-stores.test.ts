@@ -6,7 +6,7 @@ import type { BucketSpecification } from '../../src/cluster/map.js';
 import { decodeGroupNote, groupNoteName } from '../../src/replication/group-note.js';
 import { toLogNumber } from '../../src/replication/log/log-protocol.js';
 import { LOG_PROTOCOLS } from '../../src/replication/log/protocols.js';
-import { DEFAULT_BUCKET, NodeWorld } from '../support/nodes/nodes.js';
+import { NodeWorld, SPREAD_BUCKET } from '../support/nodes/nodes.js';
 import { bytes } from '../support/nodes/test-machine.js';
 
 /** Logs are truncated up to the last checkpoint. */
@@ -20,7 +20,7 @@ test('a node gets the state of the cluster map back although the map does not ch
   const world = new NodeWorld('idle map', 3);
   const options = { checkpointIntervalMs: 200 };
   const [node] = await world.startAll(options);
-  await world.settled(node!.admin.buckets.create({ ...DEFAULT_BUCKET, name: 'other' }));
+  await world.settled(node!.admin.buckets.create({ ...SPREAD_BUCKET, name: 'other' }));
   await world.pass(1000);
   world.crash(2, 'keep');
   world.contents[2]!.wipe();
@@ -37,9 +37,9 @@ test.each(['raft', 'mencius'] as const)(
   'groups of every replication go on, where %s decides the cluster map',
   async (first) => {
     const buckets: BucketSpecification[] = [
-      { ...DEFAULT_BUCKET, replication: first },
+      { ...SPREAD_BUCKET, replication: first },
       ...LOG_PROTOCOLS.map(({ replication }) => ({
-        ...DEFAULT_BUCKET,
+        ...SPREAD_BUCKET,
         name: replication === first ? 'same' : replication,
         replication,
       })),

@@ -2,12 +2,12 @@
 import { expect, test } from 'vitest';
 import { QuoinError } from '../../src/base/errors.js';
 import type { EngineKind } from '../../src/engine/types.js';
-import { DEFAULT_BUCKET, NodeWorld } from '../support/nodes/nodes.js';
+import { NodeWorld, SPREAD_BUCKET } from '../support/nodes/nodes.js';
 
 const checkEngine = (kind: EngineKind): void => {
   if (kind === 'rocksdb') throw new QuoinError('PACKAGE_MISSING', 'npm install it');
 };
-const BUCKET = { ...DEFAULT_BUCKET, name: 'archive', engine: 'rocksdb' as const };
+const BUCKET = { ...SPREAD_BUCKET, name: 'archive', engine: 'rocksdb' as const };
 
 test('a bucket that asks for it is not created, and the node goes on', async () => {
   const world = new NodeWorld('missing engine', 1);
@@ -21,6 +21,6 @@ test('a bucket that asks for it is not created, and the node goes on', async () 
 
 test('a node whose configuration asks for it does not start', async () => {
   const world = new NodeWorld('missing engine at the start', 1);
-  const starting = world.start(0, { checkEngine, buckets: [DEFAULT_BUCKET, BUCKET] });
+  const starting = world.start(0, { checkEngine, buckets: [SPREAD_BUCKET, BUCKET] });
   await expect(starting).rejects.toMatchObject({ code: 'PACKAGE_MISSING' });
 });

@@ -13,17 +13,17 @@ import type { RecoveryReport } from '../../src/node/directory/new-cluster/report
 import type { Node } from '../../src/node/node.js';
 import { SpoolReplay } from '../../src/replication/log/transfer/spool-replay.js';
 import {
-  DEFAULT_BUCKET,
   EVENTUAL_BUCKET,
   type MachineImage,
   NodeWorld,
+  SPREAD_BUCKET,
   type StartOptions,
 } from '../support/nodes/nodes.js';
 import { BUCKETS as MANUAL_FAILOVER, shardsOn } from '../support/nodes/shards.js';
 import { bytes } from '../support/nodes/test-machine.js';
 
 const BUCKETS: readonly BucketSpecification[] = [
-  DEFAULT_BUCKET,
+  SPREAD_BUCKET,
   { name: 'together', replication: 'raft', engine: 'lmdb', ttlMs: 0, keys: 'together' },
   { name: 'primary', replication: 'primary', engine: 'lmdb', ttlMs: 0 },
   { name: 'mencius', replication: 'mencius', engine: 'lmdb', ttlMs: 0 },
@@ -148,7 +148,7 @@ test('restarts although a former member remembers what the node promised in the 
 });
 
 test('assigns versions above those of lost writes, also with a clock that is behind', async () => {
-  const buckets: BucketSpecification[] = [{ ...DEFAULT_BUCKET, replication: 'mencius' }];
+  const buckets: BucketSpecification[] = [{ ...SPREAD_BUCKET, replication: 'mencius' }];
   const world = new NodeWorld('versions', 3, { keys: 'spread' });
   const writeVersion = async (node: Node): Promise<number> => {
     expect(await world.run(node, ['SET', 'a', 'x'])).toBe('+OK');
@@ -165,13 +165,13 @@ test('assigns versions above those of lost writes, also with a clock that is beh
   const first = await startReady(world, 0);
   expect(await writeVersion(first)).toBeGreaterThan(lost);
   // Mencius also decides the map of this cluster.
-  expect(await world.settled(first.admin.buckets.create({ ...DEFAULT_BUCKET, name: 'new' }))).toMatchObject({
+  expect(await world.settled(first.admin.buckets.create({ ...SPREAD_BUCKET, name: 'new' }))).toMatchObject({
     id: 1,
   });
 });
 
 test('continues after a power failure at any step, and no node starts in between', async () => {
-  const buckets = [DEFAULT_BUCKET, EVENTUAL_BUCKET];
+  const buckets = [SPREAD_BUCKET, EVENTUAL_BUCKET];
   const world = await loseCluster('interrupted', buckets);
   const image = world.image(0);
   let stepsLeft = Number.POSITIVE_INFINITY;
@@ -247,8 +247,8 @@ test('keeps a slot at each stage of its migration', async () => {
 test('installs a snapshot that the node had only spooled, and reports one that is lost', async () => {
   const world = new NodeWorld('snapshot', 3, { keys: 'spread' });
   const buckets: BucketSpecification[] = [
-    DEFAULT_BUCKET,
-    { ...DEFAULT_BUCKET, name: 'primary', replication: 'primary' },
+    SPREAD_BUCKET,
+    { ...SPREAD_BUCKET, name: 'primary', replication: 'primary' },
   ];
   const [, second] = await world.startAll({ buckets: [...buckets, EVENTUAL_BUCKET] });
   await write(world, second!, '1', buckets);
@@ -279,7 +279,7 @@ test('installs a snapshot that the node had only spooled, and reports one that i
 
 test('reports the slots that only other nodes had, and serves them empty', async () => {
   const world = new NodeWorld('five nodes', 5, { keys: 'spread' });
-  const buckets = [DEFAULT_BUCKET, EVENTUAL_BUCKET];
+  const buckets = [SPREAD_BUCKET, EVENTUAL_BUCKET];
   const [old] = (await world.startAll({ buckets })) as [Node];
   await write(world, old, '1', buckets);
   const { groups, slotOwners } = old.status.map()!;
@@ -315,7 +315,7 @@ test('keeps a damaged log up to the damage, and says so', async () => {
 
 test('makes a managed cluster of a shard that elects its primary', async () => {
   const world = new NodeWorld('shard', 3, { keys: 'spread' });
-  const buckets: BucketSpecification[] = [{ ...DEFAULT_BUCKET, replication: 'primary' }];
+  const buckets: BucketSpecification[] = [{ ...SPREAD_BUCKET, replication: 'primary' }];
   const options = { shards: shardsOn([1, 0, 2]), buckets };
   const [old] = (await world.startAll(options)) as [Node];
   await write(world, old, '1', buckets);

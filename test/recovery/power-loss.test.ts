@@ -6,9 +6,9 @@ import { describe, expect, test } from 'vitest';
 import { LIMITS } from '../../src/base/limits.js';
 import { SLOT_COUNT } from '../../src/base/slots.js';
 import type { Node } from '../../src/node/node.js';
-import { DEFAULT_BUCKET, EVENTUAL_BUCKET, NodeWorld, type StartOptions } from '../support/nodes/nodes.js';
+import { EVENTUAL_BUCKET, NodeWorld, SPREAD_BUCKET, type StartOptions } from '../support/nodes/nodes.js';
 
-const OPTIONS: StartOptions = { buckets: [DEFAULT_BUCKET, EVENTUAL_BUCKET], sync: 'never' };
+const OPTIONS: StartOptions = { buckets: [SPREAD_BUCKET, EVENTUAL_BUCKET], sync: 'never' };
 
 async function worldOf(
   seed: string,

@@ -13,10 +13,10 @@ import type { Node } from '../../src/node/node.js';
 import { RepairClient } from '../../src/recovery/log-repair/repair-client.js';
 import { RecordKind } from '../../src/wal/format.js';
 import { spoilRecords } from '../support/nodes/damage.js';
-import { DEFAULT_BUCKET, NodeWorld, type StartOptions } from '../support/nodes/nodes.js';
+import { NodeWorld, SPREAD_BUCKET, type StartOptions } from '../support/nodes/nodes.js';
 
 const PRIMARY_BUCKET: BucketSpecification = {
-  ...DEFAULT_BUCKET,
+  ...SPREAD_BUCKET,
   replication: 'primary',
   primary: { acks: 0 },
 };

@@ -4,7 +4,7 @@ import { changeLimits } from '../../sim/limits.js';
 import { computeSlot } from '../../src/base/slots.js';
 import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
 import { SlotSummaries } from '../../src/replication/log/transfer/slot-summaries.js';
-import { DEFAULT_BUCKET, EVENTUAL_BUCKET, NodeWorld } from '../support/nodes/nodes.js';
+import { EVENTUAL_BUCKET, NodeWorld, SPREAD_BUCKET } from '../support/nodes/nodes.js';
 import { bucketOf, bytes, TestMachine } from '../support/nodes/test-machine.js';
 
 afterEach(() => void vi.restoreAllMocks());
@@ -13,7 +13,7 @@ test('FLUSHDB beside a write does not block the node', async () => {
   const world = new NodeWorld('flush', 1);
   const options = {
     replicas: 1,
-    buckets: [DEFAULT_BUCKET, { ...EVENTUAL_BUCKET, quorum: { n: 1, r: 1, w: 1 } }],
+    buckets: [SPREAD_BUCKET, { ...EVENTUAL_BUCKET, quorum: { n: 1, r: 1, w: 1 } }],
   };
   const inBucket = { bucket: EVENTUAL_BUCKET.name };
   const [node] = await world.startAll(options);

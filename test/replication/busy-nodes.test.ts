@@ -3,11 +3,11 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { patchMethod } from '../../sim/patch.js';
 import type { BucketSpecification } from '../../src/cluster/map.js';
 import { DataReplica } from '../../src/replication/log/replica/data-replica.js';
-import { DEFAULT_BUCKET, NodeWorld } from '../support/nodes/nodes.js';
+import { NodeWorld, SPREAD_BUCKET } from '../support/nodes/nodes.js';
 
 async function startCluster(bucket: Partial<BucketSpecification> = {}) {
   const world = new NodeWorld('busy nodes', 3);
-  const buckets = [{ ...DEFAULT_BUCKET, keys: 'together', ...bucket } as BucketSpecification];
+  const buckets = [{ ...SPREAD_BUCKET, keys: 'together', ...bucket } as BucketSpecification];
   const nodes = await world.startAll({ buckets, electionTimeoutMs: 1000 });
   await world.run(nodes[0]!, ['SET', 'k', 0]);
   // Leadership moves to the preferred members first.

@@ -3,7 +3,7 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { THIS_RELEASE } from '../../src/base/levels.js';
 import type { Node } from '../../src/node/node.js';
 import { ClusterDiskSpace } from '../../src/recovery/disk-space/cluster-disk-space.js';
-import { DEFAULT_BUCKET, NodeWorld } from '../support/nodes/nodes.js';
+import { NodeWorld, SPREAD_BUCKET } from '../support/nodes/nodes.js';
 import { plain, type Word } from '../support/nodes/test-machine.js';
 import { evalWords } from '../support/nodes/trial-machine.js';
 
@@ -15,7 +15,7 @@ async function startNode(release = THIS_RELEASE) {
   const retention = { maxIdleMs: 0, maxMemoryBytes: 2 ** 20, eviction: 'noeviction' } as const;
   const [node] = (await world.startAll({
     release,
-    buckets: [{ ...DEFAULT_BUCKET, keys: 'together', retention }],
+    buckets: [{ ...SPREAD_BUCKET, keys: 'together', retention }],
   })) as [Node];
   const run = (words: Word[]) => world.run(node, words);
   await run(['SET', 'ready', 1]);

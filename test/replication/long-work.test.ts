@@ -4,7 +4,7 @@ import { SimulatedWatchdog } from '../../sim/env/watchdog.js';
 import { SILENT_LOGGER } from '../../src/base/logger.js';
 import type { BucketSpecification } from '../../src/cluster/map.js';
 import { PulseSender } from '../../src/env/pulse-sender.js';
-import { DEFAULT_BUCKET, NodeWorld, type StartOptions } from '../support/nodes/nodes.js';
+import { NodeWorld, SPREAD_BUCKET, type StartOptions } from '../support/nodes/nodes.js';
 import { plain } from '../support/nodes/test-machine.js';
 import { evalWords } from '../support/nodes/trial-machine.js';
 
@@ -14,7 +14,7 @@ const SLOW = "for i = 1, 1190 do redis.call('ping') end return redis.call('incr'
 async function startCluster(bucket: Partial<BucketSpecification> = {}, options: StartOptions = {}) {
   onTestFinished(() => void vi.restoreAllMocks());
   const world = new NodeWorld('long work', 3);
-  const buckets = [{ ...DEFAULT_BUCKET, keys: 'together', ...bucket } as BucketSpecification];
+  const buckets = [{ ...SPREAD_BUCKET, keys: 'together', ...bucket } as BucketSpecification];
   const nodes = await world.startAll({ buckets, ...options });
   await world.run(nodes[0]!, ['SET', 'ready', 1]);
   // Leadership moves to the preferred members first.

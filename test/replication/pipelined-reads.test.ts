@@ -7,7 +7,7 @@ import type { Node } from '../../src/node/node.js';
 import { CommandBatches } from '../../src/replication/log/replica/command-batches.js';
 import { LogRoute } from '../../src/replication/log/routing/log-route.js';
 import type { ReadConsistency, Request } from '../../src/replication/request.js';
-import { DEFAULT_BUCKET, NodeWorld, type StartOptions } from '../support/nodes/nodes.js';
+import { NodeWorld, SPREAD_BUCKET, type StartOptions } from '../support/nodes/nodes.js';
 import { bytes, command, plain } from '../support/nodes/test-machine.js';
 
 /** Returns a function that sends a pipeline on one connection, and returns the first value of each reply. */
@@ -60,7 +60,7 @@ test.each<[string, Partial<BucketSpecification>, StartOptions]>([
   async (_name, bucket, options) => {
     onTestFinished(() => void vi.restoreAllMocks());
     const world = new NodeWorld('pipelined reads', 3);
-    const buckets = [{ ...DEFAULT_BUCKET, keys: 'together', ...bucket } as BucketSpecification];
+    const buckets = [{ ...SPREAD_BUCKET, keys: 'together', ...bucket } as BucketSpecification];
     const nodes = await world.startAll({ buckets, ...options });
     await world.run(nodes[0]!, ['SET', 'n', 1]);
     // Leadership moves to the preferred members first.

@@ -10,7 +10,7 @@ import { WriteHold } from '../../src/replication/log/replica/write-hold.js';
 import { BackupCalls } from '../../src/services/backup/calls.js';
 import { type BackupMetadata, type BackupRecord, readBackup } from '../../src/services/backup/format.js';
 import { GroupCopy } from '../../src/store/machine/record-copies.js';
-import { DEFAULT_BUCKET, EVENTUAL_BUCKET, NodeWorld } from '../support/nodes/nodes.js';
+import { EVENTUAL_BUCKET, NodeWorld, SPREAD_BUCKET } from '../support/nodes/nodes.js';
 import { bytes, command, plain } from '../support/nodes/test-machine.js';
 
 interface Backup {
@@ -159,7 +159,7 @@ async function backUpUnderLoad(
   seed: string,
   backups: number,
   between: (world: NodeWorld, backup: number) => Promise<void> = async () => undefined,
-  bucket: BucketSpecification = DEFAULT_BUCKET,
+  bucket: BucketSpecification = SPREAD_BUCKET,
 ): Promise<Outcome> {
   const world = new NodeWorld(seed, 3, { keys: 'spread' });
   await world.startAll({ buckets: [bucket] });
@@ -203,7 +203,7 @@ describe('a backup', () => {
 
   describe('of a bucket that every member of a group writes to', () => {
     const backUp = (): Promise<Outcome> =>
-      backUpUnderLoad('open moment', 2, undefined, { ...DEFAULT_BUCKET, replication: 'mencius' });
+      backUpUnderLoad('open moment', 2, undefined, { ...SPREAD_BUCKET, replication: 'mencius' });
 
     test('holds one moment', async () => {
       expect(await backUp()).toEqual({ problems: [], finished: 2 });
@@ -277,7 +277,7 @@ describe('a backup', () => {
 
   test('has eventual buckets with every acknowledged write, and without what was deleted', async () => {
     const world = new NodeWorld('eventual', 3, { keys: 'spread' });
-    const nodes = await world.startAll({ buckets: [DEFAULT_BUCKET, EVENTUAL_BUCKET] });
+    const nodes = await world.startAll({ buckets: [SPREAD_BUCKET, EVENTUAL_BUCKET] });
     for (let i = 0; i < 30; i++)
       await world.run(nodes[i % 3]!, ['SET', `key:${i}`, String(i)], { bucket: 'eventual' });
     world.crash(2);
@@ -295,7 +295,7 @@ describe('a backup', () => {
 
 test('a quiet node runs its event loop between the blocks of a backup', async () => {
   const world = new NodeWorld('quiet', 1, { keys: 'spread' });
-  const [node] = (await world.startAll({ buckets: [{ ...DEFAULT_BUCKET, keys: 'together' }] })) as [Node];
+  const [node] = (await world.startAll({ buckets: [{ ...SPREAD_BUCKET, keys: 'together' }] })) as [Node];
   for (let key = 0; key < 8; key++) await world.run(node, ['SET', key, Buffer.alloc(300_000)]);
   const take = vi.spyOn(GroupCopy.prototype, 'take');
   onTestFinished(() => take.mockRestore());

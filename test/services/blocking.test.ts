@@ -7,7 +7,7 @@ import { NULL_ARRAY } from '../../src/keyspace/reply.js';
 import type { Node } from '../../src/node/node.js';
 import type { RunningWait } from '../../src/services/blocking/wait.js';
 import { Waits } from '../../src/services/blocking/waits.js';
-import { DEFAULT_BUCKET, EVENTUAL_BUCKET, NodeWorld } from '../support/nodes/nodes.js';
+import { EVENTUAL_BUCKET, NodeWorld, SPREAD_BUCKET } from '../support/nodes/nodes.js';
 import { bytes, command, plain, type Word } from '../support/nodes/test-machine.js';
 
 const KEY = 'jobs';
@@ -48,7 +48,7 @@ class Scene {
   static async start(replication: 'raft' | 'mencius' | 'primary' = 'raft'): Promise<Scene> {
     const world = new NodeWorld(`waits in ${replication}`, 3);
     const primary = replication === 'primary' ? { primary: { acks: 1 as const } } : {};
-    const buckets = [{ ...DEFAULT_BUCKET, replication, ...primary }, EVENTUAL_BUCKET];
+    const buckets = [{ ...SPREAD_BUCKET, replication, ...primary }, EVENTUAL_BUCKET];
     return new Scene(world, await world.startAll({ buckets }));
   }
 
@@ -200,7 +200,7 @@ describe('clients that wait', () => {
   test('end when their node stops or their bucket is dropped', async () => {
     const scene = await Scene.start();
     const { world, nodes } = scene;
-    await world.settled(nodes[0]!.admin.buckets.create({ ...DEFAULT_BUCKET, name: 'brief' }));
+    await world.settled(nodes[0]!.admin.buckets.create({ ...SPREAD_BUCKET, name: 'brief' }));
     const dropped = new Client(nodes[0]!, ['BLPOP', KEY, 0], 'brief');
     const stopped = await scene.block([nodes[1]!]);
     await world.settled(nodes[0]!.admin.buckets.drop('brief'));

@@ -11,7 +11,7 @@ import type {
   SubscriptionKind,
 } from '../../src/services/pubsub/subscriptions.js';
 import type { ShardDescription } from '../../src/topology/static/shards.js';
-import { DEFAULT_BUCKET, NodeWorld, type StartOptions } from '../support/nodes/nodes.js';
+import { NodeWorld, SPREAD_BUCKET, type StartOptions } from '../support/nodes/nodes.js';
 
 class Listener implements Subscriber {
   readonly received: string[] = [];
@@ -34,7 +34,7 @@ const SHARDS: readonly ShardDescription[] = [
   { name: 'shard0', address: httpOf(0), replicas: [httpOf(2)] },
   { name: 'shard1', address: httpOf(1), replicas: [] },
 ];
-const PRIMARY: BucketSpecification = { ...DEFAULT_BUCKET, replication: 'primary' };
+const PRIMARY: BucketSpecification = { ...SPREAD_BUCKET, replication: 'primary' };
 
 const TOPOLOGIES: readonly (readonly [string, number, StartOptions])[] = [
   ['with a map group', 3, {}],
@@ -45,7 +45,7 @@ const TOPOLOGIES: readonly (readonly [string, number, StartOptions])[] = [
     {
       topology: 'chord',
       successors: 1,
-      buckets: [{ ...DEFAULT_BUCKET, replication: 'quorum', quorum: { r: 1, w: 1 } }],
+      buckets: [{ ...SPREAD_BUCKET, replication: 'quorum', quorum: { r: 1, w: 1 } }],
     },
   ],
 ];

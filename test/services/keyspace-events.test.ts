@@ -7,7 +7,7 @@ import type {
   Subscriber,
   SubscriptionKind,
 } from '../../src/services/pubsub/subscriptions.js';
-import { DEFAULT_BUCKET, EVENTUAL_BUCKET, NodeWorld } from '../support/nodes/nodes.js';
+import { EVENTUAL_BUCKET, NodeWorld, SPREAD_BUCKET } from '../support/nodes/nodes.js';
 import { type RedisServer, startRedisServer } from '../support/processes/redis-server.js';
 import { RespSocket } from '../support/resp-socket.js';
 import { requireTools } from '../support/tools.js';
@@ -192,8 +192,8 @@ describe('keyspace events', () => {
 
   test('do not wait for built-in buckets that were never used, and include their first writes', async () => {
     const world = new NodeWorld('events of all buckets', 3, { keys: 'spread' });
-    const unused = STANDING_BUCKETS.map((bucket) => ({ ...bucket, engine: DEFAULT_BUCKET.engine }));
-    const nodes = await world.startAll({ buckets: [DEFAULT_BUCKET, ...unused] });
+    const unused = STANDING_BUCKETS.map((bucket) => ({ ...bucket, engine: SPREAD_BUCKET.engine }));
+    const nodes = await world.startAll({ buckets: [SPREAD_BUCKET, ...unused] });
     await world.settled(nodes[0]!.data.channels.configureEvents('EA'));
     const sinceMs = world.scheduler.nowMs;
     const listeners: Listener[] = [];

@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { computeSlot } from '../../src/base/slots.js';
 import type { Node } from '../../src/node/node.js';
-import { DEFAULT_BUCKET, EVENTUAL_BUCKET, NodeWorld } from '../support/nodes/nodes.js';
+import { EVENTUAL_BUCKET, NodeWorld, SPREAD_BUCKET } from '../support/nodes/nodes.js';
 import { bytes } from '../support/nodes/test-machine.js';
 
 /** Keys in distinct slots of group 1. */
@@ -58,8 +58,8 @@ describe('rebalancing', () => {
     'by load counts each request once, whichever node is asked, with $name',
     async ({ name, ...options }) => {
       const world = new NodeWorld(name, 3, { keys: 'spread' });
-      const mencius = { ...DEFAULT_BUCKET, name: 'mencius', replication: 'mencius' } as const;
-      const nodes = await world.startAll({ buckets: [DEFAULT_BUCKET, EVENTUAL_BUCKET, mencius] });
+      const mencius = { ...SPREAD_BUCKET, name: 'mencius', replication: 'mencius' } as const;
+      const nodes = await world.startAll({ buckets: [SPREAD_BUCKET, EVENTUAL_BUCKET, mencius] });
       for (const key of KEYS) await world.run(nodes[0]!, ['SET', key, 'x'], options);
       await world.pass(10_000);
       const loadOf = async (): Promise<readonly number[]> => {

@@ -4,7 +4,7 @@ import { changeLimits, type LimitChanges } from '../../sim/limits.js';
 import { computeSlot, SLOT_COUNT } from '../../src/base/slots.js';
 import type { BucketSpecification } from '../../src/cluster/map.js';
 import type { Node } from '../../src/node/node.js';
-import { DEFAULT_BUCKET, NodeWorld, type StartOptions } from '../support/nodes/nodes.js';
+import { NodeWorld, SPREAD_BUCKET, type StartOptions } from '../support/nodes/nodes.js';
 import type { Word } from '../support/nodes/test-machine.js';
 import { toPositionText, Watcher } from '../support/nodes/watcher.js';
 
@@ -30,7 +30,7 @@ class Scene {
   private constructor(bucket: Partial<BucketSpecification>, options: StartOptions) {
     this.world = new NodeWorld('watch continuity', 4);
     const join = this.world.machines.slice(0, 3).map(({ address }) => address);
-    this.options = { join, buckets: [{ ...DEFAULT_BUCKET, ...bucket }], ...options };
+    this.options = { join, buckets: [{ ...SPREAD_BUCKET, ...bucket }], ...options };
   }
 
   static async start(bucket: Partial<BucketSpecification> = {}, options: StartOptions = {}): Promise<Scene> {

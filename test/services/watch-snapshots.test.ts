@@ -1,12 +1,12 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import type { Node } from '../../src/node/node.js';
 import { BucketKeySpace } from '../../src/store/buckets/bucket-key-space.js';
-import { DEFAULT_BUCKET, NodeWorld } from '../support/nodes/nodes.js';
+import { NodeWorld, SPREAD_BUCKET } from '../support/nodes/nodes.js';
 import { toPositionText, Watcher } from '../support/nodes/watcher.js';
 
 test('a snapshot for a watcher is read in short steps from a slow store, and is complete', async () => {
   const world = new NodeWorld('watch snapshots', 1);
-  const [node] = (await world.startAll({ buckets: [{ ...DEFAULT_BUCKET, keys: 'together' }] })) as [Node];
+  const [node] = (await world.startAll({ buckets: [{ ...SPREAD_BUCKET, keys: 'together' }] })) as [Node];
   await world.run(node, ['SET', 'flushed', 1]);
   const first = Watcher.on(node);
   await world.until('the watch has begun', () => first.isBegun);

@@ -4,7 +4,7 @@ import { LIMITS } from '../../../src/base/limits.js';
 import { splitAddress } from '../../../src/base/network/address.js';
 import { defaultConfiguration } from '../../../src/config/types.js';
 import type { Node } from '../../../src/node/node.js';
-import { DEFAULT_BUCKET } from '../../support/nodes/nodes.js';
+import { SPREAD_BUCKET } from '../../support/nodes/nodes.js';
 import { RespError, textOf } from '../../support/resp-socket.js';
 import { openSimulatedCluster } from './simulated-cluster.js';
 
@@ -63,7 +63,7 @@ test.each(['raft', 'mencius', 'primary'] as const)(
   'the minority of five nodes closes the connections to a spread %s bucket',
   async (replication) => {
     const { world, nodes, run, connect, cutOff } = await openSimulatedCluster(
-      { buckets: [{ ...DEFAULT_BUCKET, replication }] },
+      { buckets: [{ ...SPREAD_BUCKET, replication }] },
       5,
     );
     const [minority, majority] = [await connect(nodes[0]!, 'SET k 1'), await connect(nodes[3]!, 'SET k 2')];

@@ -10,7 +10,7 @@ import type { IsolationMonitor } from '../../../src/node/isolation.js';
 import type { Node } from '../../../src/node/node.js';
 import { BusyNotices } from '../../../src/replication/busy-notices.js';
 import { SilentSenders } from '../../../src/replication/log/routing/silent-senders.js';
-import { DEFAULT_BUCKET, type StartOptions } from '../../support/nodes/nodes.js';
+import { SPREAD_BUCKET, type StartOptions } from '../../support/nodes/nodes.js';
 import type { RespSocket } from '../../support/resp-socket.js';
 import { openSimulatedCluster } from './simulated-cluster.js';
 
@@ -79,7 +79,7 @@ test('a master that was replaced drops unread and retransmitted writes, and keep
 
 test('a master forwards writes of other groups only once it knows that it is still the master', async () => {
   const { world, nodes, master, other, connect, run, hang, write, expectDropped } = await open({
-    buckets: [DEFAULT_BUCKET],
+    buckets: [SPREAD_BUCKET],
   });
   const key = findKey(master, other);
   const client = await connect(master);
@@ -174,7 +174,7 @@ test.each(['raft', 'primary'] as const)(
   'the leader of another %s group drops its writes once it learns that it was replaced',
   async (replication) => {
     const { follower, connect, settle, hang, write, expectDropped } = await open({
-      buckets: [{ ...DEFAULT_BUCKET, replication }],
+      buckets: [{ ...SPREAD_BUCKET, replication }],
     });
     const key = findKey(follower, follower);
     const [client, idle] = [await connect(follower), await connect(follower, `DEL ${key}`)];
@@ -219,7 +219,7 @@ test('a stall within a tick does not count as a silence of the peers', async () 
 
 test('a shard keeps its clients while a larger one is down', async () => {
   const { world, nodes, connect, run, settle } = await open(
-    { shards: listShards(5), buckets: [{ ...DEFAULT_BUCKET, replication: 'primary', primary: { acks: 0 } }] },
+    { shards: listShards(5), buckets: [{ ...SPREAD_BUCKET, replication: 'primary', primary: { acks: 0 } }] },
     5,
   );
   const node = nodes[3]!;

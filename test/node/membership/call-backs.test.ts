@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { addressOfNode } from '../../../sim/env/addresses.js';
 import { SimulatedDiskContents } from '../../../sim/env/disk-store.js';
-import { DEFAULT_BUCKET, NodeWorld } from '../../support/nodes/nodes.js';
+import { NodeWorld, SPREAD_BUCKET } from '../../support/nodes/nodes.js';
 
 const JOIN = { join: [addressOfNode(0)] };
 /** Machines without a node. */
@@ -16,7 +16,7 @@ const inCluster = (world: NodeWorld): readonly string[] =>
 
 describe.each(['managed', 'chord'] as const)('a %s cluster', (topology) => {
   const buckets =
-    topology === 'chord' ? [{ ...DEFAULT_BUCKET, replication: 'quorum' as const }] : [DEFAULT_BUCKET];
+    topology === 'chord' ? [{ ...SPREAD_BUCKET, replication: 'quorum' as const }] : [SPREAD_BUCKET];
   const options = { ...JOIN, topology, buckets };
 
   async function worldOf(seed: string): Promise<NodeWorld> {

@@ -1,12 +1,12 @@
 /** A cluster that begins while one of its first nodes is missing, which comes later with the same configuration. */
 import { expect, test } from 'vitest';
 import type { BucketSpecification } from '../../../src/cluster/map.js';
-import { DEFAULT_BUCKET, EVENTUAL_BUCKET, NodeWorld } from '../../support/nodes/nodes.js';
+import { EVENTUAL_BUCKET, NodeWorld, SPREAD_BUCKET } from '../../support/nodes/nodes.js';
 
-const RING_BUCKET: BucketSpecification = { ...DEFAULT_BUCKET, replication: 'quorum' };
+const RING_BUCKET: BucketSpecification = { ...SPREAD_BUCKET, replication: 'quorum' };
 
 test.each([
-  { topology: 'managed', buckets: [DEFAULT_BUCKET, EVENTUAL_BUCKET] },
+  { topology: 'managed', buckets: [SPREAD_BUCKET, EVENTUAL_BUCKET] },
   { topology: 'chord', buckets: [RING_BUCKET, EVENTUAL_BUCKET] },
 ] as const)('a $topology cluster begins with two of three nodes, and takes in the third', async (options) => {
   const world = new NodeWorld(`late ${options.topology}`, 3, { keys: 'spread' });

@@ -2,9 +2,9 @@
 import { describe, expect, test } from 'vitest';
 import { addressOfNode } from '../../../sim/env/addresses.js';
 import type { Node } from '../../../src/node/node.js';
-import { DEFAULT_BUCKET, EVENTUAL_BUCKET, NodeWorld } from '../../support/nodes/nodes.js';
+import { EVENTUAL_BUCKET, NodeWorld, SPREAD_BUCKET } from '../../support/nodes/nodes.js';
 
-const BUCKETS = [DEFAULT_BUCKET, EVENTUAL_BUCKET];
+const BUCKETS = [SPREAD_BUCKET, EVENTUAL_BUCKET];
 
 describe('a node that is left alone', () => {
   test('is not ready and knows no leader until a majority is back', async () => {
@@ -46,10 +46,10 @@ describe('a node that is left alone', () => {
 
 /** One of each replication. */
 const ALL_BUCKETS = [
-  DEFAULT_BUCKET,
+  SPREAD_BUCKET,
   EVENTUAL_BUCKET,
-  { ...DEFAULT_BUCKET, name: 'primary', replication: 'primary' },
-  { ...DEFAULT_BUCKET, name: 'mencius', replication: 'mencius' },
+  { ...SPREAD_BUCKET, name: 'primary', replication: 'primary' },
+  { ...SPREAD_BUCKET, name: 'mencius', replication: 'mencius' },
 ] as const;
 const KEY_COUNT = 60;
 

@@ -3,10 +3,10 @@ import { expect, test } from 'vitest';
 import { SILENT_LOGGER } from '../../../src/base/logger.js';
 import { getVoters } from '../../../src/cluster/map.js';
 import type { Node } from '../../../src/node/node.js';
-import { DEFAULT_BUCKET, EVENTUAL_BUCKET, NodeWorld, type StartOptions } from '../../support/nodes/nodes.js';
+import { EVENTUAL_BUCKET, NodeWorld, SPREAD_BUCKET, type StartOptions } from '../../support/nodes/nodes.js';
 
 const KEYS = 40;
-const BOTH: StartOptions = { buckets: [DEFAULT_BUCKET, { ...EVENTUAL_BUCKET, quorum: {} }] };
+const BOTH: StartOptions = { buckets: [SPREAD_BUCKET, { ...EVENTUAL_BUCKET, quorum: {} }] };
 
 async function write(world: NodeWorld, node: Node, buckets = ['default', 'eventual']): Promise<void> {
   for (const bucket of buckets)
@@ -196,11 +196,7 @@ test('a bucket that was added to the configuration is not made, and a warning na
   const first = await world.start(0, join);
   await world.until('it serves', () => first.status.ready());
   world.crash(0);
-  const buckets = [
-    DEFAULT_BUCKET,
-    { ...DEFAULT_BUCKET, name: 'raft' },
-    { ...DEFAULT_BUCKET, name: 'orders' },
-  ];
+  const buckets = [SPREAD_BUCKET, { ...SPREAD_BUCKET, name: 'raft' }, { ...SPREAD_BUCKET, name: 'orders' }];
   const again = await world.start(0, { ...join, buckets, logger });
   await world.until('it serves again', () => again.status.ready());
   expect(again.data.bucketByName('orders')).toBeUndefined();

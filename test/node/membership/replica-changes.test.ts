@@ -3,7 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { computeSlot } from '../../../src/base/slots.js';
 import type { BucketSpecification } from '../../../src/cluster/map.js';
 import type { Node } from '../../../src/node/node.js';
-import { DEFAULT_BUCKET, EVENTUAL_BUCKET, NodeWorld, type StartOptions } from '../../support/nodes/nodes.js';
+import { EVENTUAL_BUCKET, NodeWorld, SPREAD_BUCKET, type StartOptions } from '../../support/nodes/nodes.js';
 
 const BUCKET = { bucket: 'eventual' };
 const ONE = { bucket: 'eventual', quorum: { r: 1 } };
@@ -47,7 +47,7 @@ function joining(world: NodeWorld, first: readonly number[], options: StartOptio
 describe('the replicas of an eventual bucket', () => {
   test('become more and fewer by an update, and every read finds what was written meanwhile', async () => {
     const world = new NodeWorld('update n', 3);
-    const buckets = [DEFAULT_BUCKET, { ...EVENTUAL_BUCKET, quorum: { n: 1 } }];
+    const buckets = [SPREAD_BUCKET, { ...EVENTUAL_BUCKET, quorum: { n: 1 } }];
     const nodes = await world.startAll({ buckets });
     const values = new Map<string, string>();
     let written = 0;
@@ -75,7 +75,7 @@ describe('the replicas of an eventual bucket', () => {
 
   test('follow a cluster that grows from one node to three where nobody has chosen n', async () => {
     const world = new NodeWorld('grow', 3);
-    const buckets = [DEFAULT_BUCKET, FOLLOWING];
+    const buckets = [SPREAD_BUCKET, FOLLOWING];
     const first = await world.start(0, joining(world, [0], { buckets }));
     await world.until('the first serves', () => first.status.ready());
     expect(bucketOf(first)?.n).toBe(1);

@@ -3,12 +3,12 @@ import { expect, test } from 'vitest';
 import { addressOfNode } from '../../../sim/env/addresses.js';
 import type { BucketSpecification, ClusterMap } from '../../../src/cluster/map.js';
 import type { Node } from '../../../src/node/node.js';
-import { DEFAULT_BUCKET, EVENTUAL_BUCKET, NodeWorld, type StartOptions } from '../../support/nodes/nodes.js';
+import { EVENTUAL_BUCKET, NodeWorld, SPREAD_BUCKET, type StartOptions } from '../../support/nodes/nodes.js';
 
 const LOGGED: readonly BucketSpecification[] = [
-  DEFAULT_BUCKET,
-  { ...DEFAULT_BUCKET, name: 'mencius', replication: 'mencius' },
-  { ...DEFAULT_BUCKET, name: 'primary', replication: 'primary' },
+  SPREAD_BUCKET,
+  { ...SPREAD_BUCKET, name: 'mencius', replication: 'mencius' },
+  { ...SPREAD_BUCKET, name: 'primary', replication: 'primary' },
 ];
 const ALL = [...LOGGED, EVENTUAL_BUCKET];
 /** A node's slots all migrate away and many come back, which takes long on a busy machine. */
@@ -108,7 +108,7 @@ class Lives {
 test(
   'a node that was removed joins again, whatever others remember of it',
   async () => {
-    const lives = new Lives('removed', 3, 3, { buckets: [DEFAULT_BUCKET] });
+    const lives = new Lives('removed', 3, 3, { buckets: [SPREAD_BUCKET] });
     await lives.form();
     await lives.write('first', [0, 1, 2]);
     await lives.world.settled(lives.node(0).admin.nodes.remove('n2'));

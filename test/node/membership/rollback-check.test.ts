@@ -15,14 +15,14 @@ import { SeenRaftPromises } from '../../../src/replication/log/leadership/seen-p
 import { firstRingMap, withChange } from '../../../src/topology/chord/ring-history.js';
 import { manualEnv } from '../../support/fakes/manual-env.js';
 import {
-  DEFAULT_BUCKET,
   EVENTUAL_BUCKET,
   type MachineImage,
   NodeWorld,
+  SPREAD_BUCKET,
   type StartOptions,
 } from '../../support/nodes/nodes.js';
 
-const OPTIONS: StartOptions = { buckets: [DEFAULT_BUCKET, EVENTUAL_BUCKET] };
+const OPTIONS: StartOptions = { buckets: [SPREAD_BUCKET, EVENTUAL_BUCKET] };
 
 async function write(world: NodeWorld, node: Node, value: string): Promise<void> {
   expect(await world.run(node, ['SET', 'key', value])).toBe('+OK');

@@ -12,7 +12,7 @@ import { DataReplica } from '../../../src/replication/log/replica/data-replica.j
 import { SlotView } from '../../../src/replication/log/replica/slot-view.js';
 import { SLOT_TRANSFER_KINDS } from '../../../src/replication/log/transfer/slot-transfer-codec.js';
 import { readSlotImport } from '../../../src/store/slots/slot-entries.js';
-import { DEFAULT_BUCKET, NodeWorld, type StartOptions } from '../../support/nodes/nodes.js';
+import { NodeWorld, SPREAD_BUCKET, type StartOptions } from '../../support/nodes/nodes.js';
 import { bytes } from '../../support/nodes/test-machine.js';
 
 /** The key is in a slot of group 1. Each group has three of the five nodes, beginning with the node of its number. */
@@ -172,7 +172,7 @@ test('a member that gets no slot from the source takes a snapshot of its own gro
 });
 
 test('empty slots move in large batches, with the keys that they get meanwhile', async () => {
-  const buckets = [DEFAULT_BUCKET, { ...DEFAULT_BUCKET, name: 'other', replication: 'mencius' as const }];
+  const buckets = [SPREAD_BUCKET, { ...SPREAD_BUCKET, name: 'other', replication: 'mencius' as const }];
   const { world, first } = await startCluster('empty slots', { buckets });
   const { epoch } = first.status.map()!;
   await world.settled(first.admin.slots.plan([{ first: 0, last: 3200, group: 3 }]));

@@ -19,17 +19,17 @@ import {
   readSlotImport,
   SLOT_ENTRY,
 } from '../../../src/store/slots/slot-entries.js';
-import { DEFAULT_BUCKET, NodeWorld, type StartOptions } from '../../support/nodes/nodes.js';
+import { NodeWorld, SPREAD_BUCKET, type StartOptions } from '../../support/nodes/nodes.js';
 import { BUCKETS, shardsOn } from '../../support/nodes/shards.js';
 import { bytes } from '../../support/nodes/test-machine.js';
 
 const SAFE: BucketSpecification = {
-  ...DEFAULT_BUCKET,
+  ...SPREAD_BUCKET,
   name: 'safe',
   replication: 'primary',
   primary: { acks: 1 },
 };
-const OPTIONS: StartOptions = { buckets: [DEFAULT_BUCKET, SAFE] };
+const OPTIONS: StartOptions = { buckets: [SPREAD_BUCKET, SAFE] };
 const bucket = 'safe';
 /** The key is in a slot of group 1. */
 const KEY = 'b';
@@ -179,8 +179,8 @@ describe('an elected primary', () => {
 
   test('that alone has adopted a slot does not let a later log report it as arrived', async () => {
     const world = new NodeWorld('lost adoption', 3);
-    const last: BucketSpecification = { ...DEFAULT_BUCKET, name: 'last', replication: 'mencius' };
-    const nodes = await world.startAll({ buckets: [DEFAULT_BUCKET, SAFE, last] });
+    const last: BucketSpecification = { ...SPREAD_BUCKET, name: 'last', replication: 'mencius' };
+    const nodes = await world.startAll({ buckets: [SPREAD_BUCKET, SAFE, last] });
     expect(await world.run(nodes[2]!, ['SET', KEY, 'kept'], { bucket })).toBe('+OK');
     await world.settled(nodes[0]!.admin.failovers.order(2, 'n2'));
     applyImportsAtOnce();

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { LIMITS } from '../../../src/base/limits.js';
 import { computeSlot } from '../../../src/base/slots.js';
-import { DEFAULT_BUCKET, EVENTUAL_BUCKET, NodeWorld } from '../../support/nodes/nodes.js';
+import { EVENTUAL_BUCKET, NodeWorld, SPREAD_BUCKET } from '../../support/nodes/nodes.js';
 import { bytes } from '../../support/nodes/test-machine.js';
 
 const LAST_SLOT = LIMITS.maxChangingSlots + 3 * LIMITS.maxMigratingSlots;
@@ -14,7 +14,7 @@ test('the replicas of eventual buckets have changed for many slots before the la
   const world = new NodeWorld('rounds', 4);
   // Slots migrate faster than a new replica persists their data.
   world.commitLatencyMs = 1000;
-  const nodes = await world.startAll({ buckets: [DEFAULT_BUCKET, EVENTUAL_BUCKET] });
+  const nodes = await world.startAll({ buckets: [SPREAD_BUCKET, EVENTUAL_BUCKET] });
   const [node] = nodes;
   for (const key of KEYS) await world.run(node!, ['SET', key, 'x'], { bucket: 'eventual' });
   expect(node!.status.map()!.groups[1]!.members).not.toEqual(node!.status.map()!.groups[3]!.members);

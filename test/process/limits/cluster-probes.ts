@@ -11,7 +11,7 @@ import type { NodeDescription } from '../../../src/cluster/map.js';
 import { defaultConfiguration } from '../../../src/config/index.js';
 import { realEnv } from '../../../src/env/real/index.js';
 import { openIdentity } from '../../../src/node/directory/identity.js';
-import { DEFAULT_BUCKET } from '../../support/nodes/nodes.js';
+import { SPREAD_BUCKET } from '../../support/nodes/nodes.js';
 import { TIMEOUT_MS } from '../../support/processes/fleet.js';
 import { ProbedNode } from './probed-node.js';
 import { type ByLimit, times } from './probes.js';
@@ -53,7 +53,7 @@ async function startInCluster(highestLevel: number, absentNodes: number): Promis
     nodes,
     replicas: 1,
     placement: 'balanced',
-    buckets: [{ ...DEFAULT_BUCKET, engine: 'lmdb' }],
+    buckets: [{ ...SPREAD_BUCKET, engine: 'lmdb' }],
   });
   new KnownMap(env.disk, dataDirectory).storeFirst(map);
   await node.start(...SETTINGS);

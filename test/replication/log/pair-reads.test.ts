@@ -4,13 +4,13 @@ import { CALM_NETWORK } from '../../../sim/env/network-faults.js';
 import { THIS_RELEASE } from '../../../src/base/levels.js';
 import type { Node } from '../../../src/node/node.js';
 import type { ReadConsistency } from '../../../src/replication/request.js';
-import { DEFAULT_BUCKET, NodeWorld, type StartOptions } from '../../support/nodes/nodes.js';
+import { NodeWorld, SPREAD_BUCKET, type StartOptions } from '../../support/nodes/nodes.js';
 import { type Member, ReplicaWorld, type TestRequest } from '../../support/nodes/replica-world.js';
 import { plain } from '../../support/nodes/test-machine.js';
 
 const ROUND_TRIP_MS = 10;
 const READS = 10;
-const BUCKET = { ...DEFAULT_BUCKET, keys: 'together' } as const;
+const BUCKET = { ...SPREAD_BUCKET, keys: 'together' } as const;
 
 class DistantNodes {
   readonly world: NodeWorld;

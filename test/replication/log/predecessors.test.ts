@@ -7,7 +7,7 @@ import { MESSAGE } from '../../../src/peers/frame.js';
 import { LogGroups } from '../../../src/replication/log/log-groups.js';
 import { WritePath } from '../../../src/replication/log/replica/writes/write-path.js';
 import { ExpectedRequests, Predecessors } from '../../../src/replication/log/routing/predecessors.js';
-import { DEFAULT_BUCKET, NodeWorld } from '../../support/nodes/nodes.js';
+import { NodeWorld, SPREAD_BUCKET } from '../../support/nodes/nodes.js';
 
 function loseFirstRequest(): () => void {
   let count = 0;
@@ -32,7 +32,7 @@ describe.each(['together', 'spread'] as const)('with keys %s', (keys) => {
     ['arrives just before its slot is repaired', lackSlotOnce],
   ])('no write overtakes one that %s', async (_fault, inject) => {
     const world = new NodeWorld('predecessors', 3);
-    for (const number of [0, 1, 2]) await world.start(number, { buckets: [{ ...DEFAULT_BUCKET, keys }] });
+    for (const number of [0, 1, 2]) await world.start(number, { buckets: [{ ...SPREAD_BUCKET, keys }] });
     const nodes = [...world.nodes.values()];
     await world.until('all nodes are ready', () => nodes.every((node) => node.status.ready()));
     await world.pass(2000);

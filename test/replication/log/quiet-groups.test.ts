@@ -1,7 +1,7 @@
 /** The groups of a node share the segments of its log. */
 import { expect, onTestFinished, test } from 'vitest';
 import { LIMITS } from '../../../src/base/limits.js';
-import { DEFAULT_BUCKET, NodeWorld } from '../../support/nodes/nodes.js';
+import { NodeWorld, SPREAD_BUCKET } from '../../support/nodes/nodes.js';
 
 const SEGMENT_BYTES = 2 ** 16;
 
@@ -18,7 +18,7 @@ test.each(['primary', 'mencius'] as const)(
     });
     const world = new NodeWorld('quiet log', 1);
     const [node] = await world.startAll({
-      buckets: [DEFAULT_BUCKET, { ...DEFAULT_BUCKET, name: 'quiet', replication }],
+      buckets: [SPREAD_BUCKET, { ...SPREAD_BUCKET, name: 'quiet', replication }],
     });
     const set = ['SET', 'key', 'x'.repeat(SEGMENT_BYTES / 2)];
     expect(await world.run(node!, set, { bucket: 'quiet' })).toBe('+OK');

@@ -2,7 +2,7 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { MEMORY_GUARD } from '../../../src/base/memory/guard.js';
 import type { BucketSpecification } from '../../../src/cluster/map.js';
-import { DEFAULT_BUCKET, NodeWorld } from '../../support/nodes/nodes.js';
+import { NodeWorld, SPREAD_BUCKET } from '../../support/nodes/nodes.js';
 import { plain, type Word } from '../../support/nodes/test-machine.js';
 
 type Words = readonly [string, ...Word[]];
@@ -16,7 +16,7 @@ let run: (...commands: Words[]) => Promise<unknown[]>;
 
 beforeEach(async () => {
   const world = new NodeWorld('write sizes', 3);
-  const buckets = [{ ...DEFAULT_BUCKET, keys: 'together' } as BucketSpecification];
+  const buckets = [{ ...SPREAD_BUCKET, keys: 'together' } as BucketSpecification];
   const [node] = await world.startAll({ buckets });
   run = async (...commands) => {
     const replies = commands.map((words) => world.submit(node!, words));

@@ -76,7 +76,8 @@ export interface RunOptions {
   readonly session?: RequestId;
 }
 
-export const DEFAULT_BUCKET: BucketSpecification = {
+/** A `default` in memory, with keys in every group. */
+export const SPREAD_BUCKET: BucketSpecification = {
   name: 'default',
   replication: 'raft',
   engine: 'memory',
@@ -183,7 +184,7 @@ export class NodeWorld {
           checkpointIntervalMs: options.checkpointIntervalMs ?? 1000,
         },
         quorum: { ...defaults.quorum, ...options.quorum },
-        buckets: options.buckets ?? [isSpread ? DEFAULT_BUCKET : defaults.buckets[0]!],
+        buckets: options.buckets ?? [isSpread ? SPREAD_BUCKET : defaults.buckets[0]!],
       },
       {
         env,
