@@ -75,7 +75,7 @@ describe('pipelined requests', () => {
         encodeCommand('GET', 'a'),
       ]),
     );
-    for (const names of [['get', 'keys'], ['flushdb'], ['get']]) {
+    for (const names of [['get'], ['keys'], ['flushdb'], ['get']]) {
       await until(() => node.held.length === names.length, names.join());
       expect(node.held.map(({ request }) => request.definition.name)).toEqual(names);
       node.release();
