@@ -44,7 +44,7 @@ async function startCluster(seed: string, options: StartOptions = {}) {
     replicas.set(`${replica.host.self}/${replica.group}`, replica);
     return false;
   });
-  const world = new NodeWorld(seed, 5);
+  const world = new NodeWorld(seed, 5, { keys: 'spread' });
   const [first] = (await world.startAll(options)) as [Node];
   expect(await world.run(first, ['SET', KEY, 'kept'])).toBe('+OK');
   return {
