@@ -39,7 +39,7 @@ export const quoinCheckRange = defineCommand({
   flags: ['readonly'],
   category: 'transactions',
   summary: 'Makes its transaction depend on the number of keys in a range.',
-  inEventualBuckets: 'read-modify-write',
+  inEventualBuckets: 'joint-read',
   execute() {
     return OK;
   },
