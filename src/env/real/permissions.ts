@@ -97,7 +97,7 @@ export function makeOwnedDirectory(path: string, mode = 0o777): void {
   syncDirectoryBlocking(dirname(whole));
 }
 
-/** Throws for a user's link to the directory of somebody else, such as `/etc`, whose modes root must not change for that user. */
+/** Throws for a user's link to the directory of another user, such as `/etc`, whose modes root must not change for that user. */
 function checkLinkOwner(path: string): void {
   const { uid } = lstatSync(path);
   if (uid !== ROOT && uid !== statSync(path).uid)
