@@ -1,6 +1,6 @@
 /**
  * Assigns each test file to one project of the test runner. `npm test` runs the projects of the quick tier, `npm run test:full` those
- * of the full tier, and `npm run check` the conventions.
+ * of the full tier, and `npm run check` the conventions. Files named `*.campaign.test.ts` run only in the campaign, or by their paths.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -83,7 +83,7 @@ const STARTS_EARLY =
 
 export type ProjectName =
   | 'conventions'
-  | `${'quick' | 'full'}:${'in-process' | 'process'}`
+  | `${'quick' | 'full' | 'campaign'}:${'in-process' | 'process'}`
   | 'full:process-heavy';
 
 function listFiles(folder: string): string[] {
@@ -96,13 +96,15 @@ function listFiles(folder: string): string[] {
 
 export function chooseProject(path: string, source: string): ProjectName {
   if (path.startsWith('test/checks/')) return 'conventions';
+  const kind = path.startsWith('test/process/') ? 'process' : 'in-process';
+  if (path.endsWith('.campaign.test.ts')) return `campaign:${kind}`;
   if (HEAVY_FILES.includes(path)) return 'full:process-heavy';
   const isLong =
     FULL_FOLDERS.some((folder) => path.startsWith(folder)) ||
     FULL_IMPORTS.test(source) ||
     LONG_FILES.includes(path);
   const tier = (isLong && !QUICK_FILES.includes(path)) || source.includes('requireTools(') ? 'full' : 'quick';
-  return `${tier}:${path.startsWith('test/process/') ? 'process' : 'in-process'}`;
+  return `${tier}:${kind}`;
 }
 
 /** Long files start first, so that no processor idles at the end. The shared cluster starts last, so that it never runs unused. */
