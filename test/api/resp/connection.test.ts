@@ -95,6 +95,23 @@ describe('pipelined requests', () => {
     expect(replies.at(-1)).toBe(count);
   });
 
+  it('leave the event loop to heartbeats in between, however many connections send them', async () => {
+    const { node, connect } = await openServer();
+    const clients = await Promise.all([connect(), connect(), connect()]);
+    const burst = Buffer.concat(Array.from({ length: 3000 }, () => encodeCommand('INCR', 'n')));
+    node.recording = true;
+    for (const client of clients) client.write(burst);
+    let mostAtOnce = 0;
+    while (node.requests.length < 9000) {
+      const before = node.requests.length;
+      await new Promise(setImmediate);
+      mostAtOnce = Math.max(mostAtOnce, node.requests.length - before);
+    }
+    expect(mostAtOnce).toBeLessThan(2000);
+    for (const client of clients) await client.replies(3000);
+    expect(await clients[0].command('GET', 'n')).toBe('9000');
+  });
+
   it('are answered when they come byte by byte', async () => {
     const { connect } = await openServer();
     const client = await connect();

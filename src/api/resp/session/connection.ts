@@ -161,10 +161,11 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pos
     this.#server.access.follow();
     this.#iterationStartedAtMs = performance.now();
     this.#refreshBucket();
-    while (!this.#closing && !this.#isWaiting) {
+    for (let count = 0; !this.#closing && !this.#isWaiting; count++) {
       if (this.#isStalled || !this.#replies.hasCapacity(this.#socket.writableLength)) this.#isWaiting = true;
       else if (this.#isPostponed || this.#deferredEntry !== undefined)
         this.#isWaiting = !this.#executePostponed();
+      else if (!this.#loop.admitRequest(this, count)) this.#isWaiting = true;
       else if (!this.#readNext()) break;
     }
     this.#pipeline.flush();

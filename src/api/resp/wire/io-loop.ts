@@ -11,6 +11,14 @@ import { ReplyWriter } from './writer.js';
 /** After this many bytes the requests are carried out before more is read, so that a connection that sends too much can be paused. */
 const MAX_ARRIVED_BYTES = 256 * 1024;
 
+/**
+ * Long pipelines continue in the next iteration after this many requests of all connections. Otherwise one of them would delay the
+ * heartbeats until the followers elect another leader, above all in a new process, whose code is not optimized yet.
+ */
+const MAX_ITERATION_REQUESTS = 512;
+/** Each connection may still run this many requests, so that none starves. */
+const MIN_CONNECTION_REQUESTS = 32;
+
 /** A connection as the loop sees it. */
 export interface LoopClient extends ThrottledClient {
   /** Whether the connection is queued for this iteration's flush. */
@@ -32,6 +40,7 @@ export class IoLoop {
   #toFlush: LoopClient[] = [];
   #flushing: LoopClient[] = [];
   #iterationScheduled = false;
+  #iterationRequests = 0;
   readonly #runIteration = (): void => {
     try {
       this.readArrived();
@@ -41,6 +50,7 @@ export class IoLoop {
       this.#iterationScheduled = false;
     }
     this.#flush();
+    this.#iterationRequests = 0;
     this.#spacing.endIteration();
   };
 
@@ -64,6 +74,13 @@ export class IoLoop {
     client.dirty = true;
     this.#toFlush.push(client);
     this.#scheduleIteration();
+  }
+
+  /** Returns whether a connection that has just run `count` requests may run another. If not, it continues when it is flushed. */
+  admitRequest(client: LoopClient, count: number): boolean {
+    if (this.#iterationRequests++ < MAX_ITERATION_REQUESTS || count < MIN_CONNECTION_REQUESTS) return true;
+    if (!client.dirty) this.willFlush(client);
+    return false;
   }
 
   #scheduleIteration(): void {
