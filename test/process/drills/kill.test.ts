@@ -2,8 +2,8 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../../sim/env/random.js';
-import { Drill, ELECTION_TIMEOUT_MS } from '../../support/drills/drill.js';
-import { TIMEOUT_MS } from '../../support/processes/fleet.js';
+import { Drill } from '../../support/drills/drill.js';
+import { ELECTION_TIMEOUT_MS, TIMEOUT_MS } from '../../support/processes/fleet.js';
 
 /** The number of further kills, of random nodes (`npm run campaign`). */
 const KILLS = Number(process.env.QUOIN_KILLS ?? 0);

@@ -8,7 +8,7 @@ import { freeBasePort, quoinPortOffsets } from '../../../bench/support/ports.js'
 import { DEFAULT_RULES } from '../../../src/access/user.js';
 import { prepareCluster } from '../../../src/cli/up/layout.js';
 import { quoin } from '../../cli/memory-io.js';
-import { Fleet, type FleetNode, portOf } from '../processes/fleet.js';
+import { ELECTION_TIMEOUT_MS, Fleet, type FleetNode, portOf } from '../processes/fleet.js';
 import { connectRealClient, type RealClient, type SecureLogin } from '../processes/real-clients.js';
 import type { FinalCheck } from '../processes/steady-workloads.js';
 import { expectEqualReplicas } from '../recorded-load.js';
@@ -20,8 +20,6 @@ import { chooseModel } from './models.js';
 import { SESSIONS } from './sessions.js';
 import { type Context, connectApplication, type Workload } from './workload.js';
 
-/** A busy machine stalls no node for this long, and an election still ends within the timeout of a request. */
-export const ELECTION_TIMEOUT_MS = 4000;
 const TIMERS = [
   `cluster.electionTimeout=${ELECTION_TIMEOUT_MS}ms`,
   'quorum.timeout=8s',

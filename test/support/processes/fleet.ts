@@ -24,6 +24,8 @@ import type { SecureLogin } from './real-clients.js';
 export const TIMEOUT_MS = 240_000;
 /** A busy machine does not delay a heartbeat for this long, so it unseats no leader. */
 export const LONG_ELECTION_TIMEOUT = '10s';
+/** A busy machine stalls no node for this long, and an election still ends within the timeout of a request. */
+export const ELECTION_TIMEOUT_MS = 4000;
 /** A busy machine does not delay a replica for this long. A node that has lost its disk waits as long before it counts as filled. */
 export const LONG_QUORUM_TIMEOUT = '6s';
 /** The interval between two polls of a node, which shares the processors with the test. */
