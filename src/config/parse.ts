@@ -164,7 +164,7 @@ const OTHER_ENGINES: Readonly<Record<string, string>> = {
   ...{ badger: 'rocksdb', badgerdb: 'rocksdb' },
 };
 
-function parseEngine(text: string): EngineKind {
+export function parseEngine(text: string): EngineKind {
   const normalized = text.trim().toLowerCase();
   const name = Object.hasOwn(OTHER_ENGINES, normalized) ? OTHER_ENGINES[normalized]! : normalized;
   if (isEngine(name)) return name;

@@ -18,7 +18,7 @@ import { listEntries } from './entries.js';
 import { confirmReplicationKey, getNextReplicationKey } from './foreign-replicas.js';
 import { getHealth, getMetrics, getReadiness } from './health.js';
 import { describeKeys } from './key-details.js';
-import { deleteKey, getKey, putKey } from './kv.js';
+import { deleteKey, getKey, postKey, putKey } from './kv.js';
 import { raiseLevel } from './level.js';
 import { listKeys } from './listing.js';
 import { leaveLock, takeLock } from './locks.js';
@@ -49,6 +49,7 @@ const getDescription: HttpRoute = {
 export const ROUTES: Readonly<Record<string, HttpRoute>> = {
   getKey,
   putKey,
+  postKey,
   deleteKey,
   listKeys,
   listEntries,
