@@ -52,7 +52,14 @@ test('a file that declares a tool is in the full tier', () => {
 test('CI runs both tiers whole', () => {
   const lines = readFileSync(join(ROOT, '.ci', 'run'), 'utf8').split('\n');
   expect(lines).toEqual(
-    expect.arrayContaining(['set -euo pipefail', 'npm run check', 'npm test', 'npm run test:full']),
+    expect.arrayContaining([
+      'set -euo pipefail',
+      'npm run check:lint &',
+      'npm run check:structure',
+      'wait "$linter"',
+      'npm test',
+      'npm run test:full',
+    ]),
   );
   expect(JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'))).toMatchObject({
     scripts: { test: 'node scripts/test.mjs quick', 'test:full': 'node scripts/test.mjs full' },

@@ -136,7 +136,7 @@ class TrackedRead implements Request, Completion {
   /** The position that the reply must reach, if earlier reads were completed since this one was sent. */
   floor: ReadPosition | undefined;
   repeats = 0;
-  /** Undefined while the read is in flight. */
+  /** The reply is undefined while the read is in flight. */
   reply: Reply | undefined;
   position: ReadPosition | undefined;
   heldBytes = 0;
