@@ -28,6 +28,7 @@ import { getMoveProgress, pauseMoves, rebalance, resumeMoves } from './rebalance
 import { doubleShards, listShards } from './shards.js';
 import { getDefault, putDefault, waitUntilClean } from './simple.js';
 import { getSlots, moveSlots } from './slots.js';
+import { runUpstashCommand, runUpstashPipeline, runUpstashTransaction } from './upstash.js';
 import { watchKeys } from './watch.js';
 
 /** Made at the first request, since it never changes. */
@@ -60,6 +61,9 @@ export const ROUTES: Readonly<Record<string, HttpRoute>> = {
   listElements,
   changeElements,
   runConsoleCommands,
+  runUpstashCommand,
+  runUpstashPipeline,
+  runUpstashTransaction,
   watchKeys,
   takeLock,
   leaveLock,

@@ -117,7 +117,7 @@ export class ClientSession {
   showsErrorCodes = false;
   /** Set by `Monitors`. */
   isMonitor = false;
-  /** Whether the connection belongs to the dashboard's console (`local-connection.ts`). */
+  /** Whether the connection serves an HTTP request, as for the console, and so cannot move to another node (`local-connection.ts`). */
   isConsole = false;
   noEvict = false;
   noTouch = false;
