@@ -28,6 +28,7 @@ import { getMoveProgress, pauseMoves, rebalance, resumeMoves } from './rebalance
 import { doubleShards, listShards } from './shards.js';
 import { getDefault, putDefault, waitUntilClean } from './simple.js';
 import { getSlots, moveSlots } from './slots.js';
+import { listBigKeys, listHotKeys } from './top-keys.js';
 import { runUpstashCommand, runUpstashPipeline, runUpstashTransaction } from './upstash.js';
 import { watchKeys } from './watch.js';
 
@@ -58,6 +59,7 @@ export const ROUTES: Readonly<Record<string, HttpRoute>> = {
   runCommand,
   awaitCommand,
   describeKeys,
+  listBigKeys,
   listElements,
   changeElements,
   runConsoleCommands,
@@ -81,6 +83,7 @@ export const ROUTES: Readonly<Record<string, HttpRoute>> = {
   getClusterRates,
   getBucketUsage,
   getSlowLog,
+  listHotKeys,
   getSlots,
   moveSlots,
   getMoveProgress,

@@ -15,9 +15,9 @@ import type { KeyChangeRecord } from '../../../keyspace/change.js';
 import { getReplication } from '../../../keyspace/replication-kinds/index.js';
 import { PushReply, type Reply } from '../../../keyspace/reply.js';
 import type { BucketDescription } from '../../../keyspace/types.js';
+import { type TouchedKey, touchedKeys } from '../../../node/routing/touched-keys.js';
 import type { ReadConsistency } from '../../../replication/request.js';
 import { bulk } from '../wire/args.js';
-import { type TouchedKey, touchedKeys } from './touched-keys.js';
 import type { CachingClient } from './tracked-bucket.js';
 import type { Tracking } from './tracking.js';
 

@@ -1,14 +1,14 @@
 /** Which keys a request of the store reads or writes, those in transactions and scripts included. */
 
-import { keyCount, keyIndex, resolveKeyShape } from '../../../commands/command-keys.js';
-import type { CommandDefinition } from '../../../commands/definition.js';
-import { quoinEval } from '../../../commands/internal/scripts/quoin-eval.js';
-import { quoinEvalRo } from '../../../commands/internal/scripts/quoin-eval-ro.js';
-import { quoinExec } from '../../../commands/internal/scripts/quoin-exec.js';
-import { decodeCall } from '../../../commands/internal/scripts/script-call.js';
-import { parseTransaction } from '../../../commands/internal/transaction.js';
-import { commandById } from '../../../commands/registry.js';
-import { ErrorReply } from '../../../keyspace/reply.js';
+import { keyCount, keyIndex, resolveKeyShape } from '../../commands/command-keys.js';
+import type { CommandDefinition } from '../../commands/definition.js';
+import { quoinEval } from '../../commands/internal/scripts/quoin-eval.js';
+import { quoinEvalRo } from '../../commands/internal/scripts/quoin-eval-ro.js';
+import { quoinExec } from '../../commands/internal/scripts/quoin-exec.js';
+import { decodeCall } from '../../commands/internal/scripts/script-call.js';
+import { parseTransaction } from '../../commands/internal/transaction.js';
+import { commandById } from '../../commands/registry.js';
+import { ErrorReply } from '../../keyspace/reply.js';
 
 export interface TouchedKey {
   /** As latin-1 text. */
