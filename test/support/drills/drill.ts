@@ -5,7 +5,7 @@
 import { readFileSync, rmSync } from 'node:fs';
 import { afterAll, beforeAll, expect, onTestFailed, onTestFinished } from 'vitest';
 import { freeBasePort, quoinPortOffsets } from '../../../bench/support/ports.js';
-import { DEFAULT_RULES } from '../../../src/access/user.js';
+import { APPLICATION_RULES } from '../../../src/access/user.js';
 import { prepareCluster } from '../../../src/cli/up/layout.js';
 import { quoin } from '../../cli/memory-io.js';
 import { ELECTION_TIMEOUT_MS, Fleet, type FleetNode, portOf } from '../processes/fleet.js';
@@ -27,7 +27,6 @@ const TIMERS = [
 ];
 const MAX_NODES = 5;
 const PASSWORD = 'drill';
-const EXTRA_RULE = '+@scripting';
 const ONLY_WORKLOAD = process.env.QUOIN_WORKLOAD;
 
 interface DrillOptions {
@@ -95,14 +94,11 @@ export class Drill {
     this.#users.push({ name: 'admin', passwordHash, rules: '~* &* +@all' });
     // A sharded store takes users only from its configuration.
     const isSharded = layout.shards !== undefined;
-    if (isSharded)
-      this.#users.push({ name: 'app', passwordHash, rules: [...DEFAULT_RULES, EXTRA_RULE].join(' ') });
+    if (isSharded) this.#users.push({ name: 'app', passwordHash, rules: APPLICATION_RULES.join(' ') });
     await this.#options.prepare?.(this.fleet);
     await this.start(...this.ids);
     if (isSharded) return;
     await this.quoin('user', 'add', 'app', '--password-file', '-');
-    const admin = await connectRealClient('ioredis', basePort, this.fleet.login);
-    await admin.call('ACL', 'SETUSER', 'app', EXTRA_RULE).finally(() => admin.close());
   }
 
   /** Runs a command as the administrator, and returns its output. */
