@@ -79,6 +79,8 @@ export class EntryTrial {
   readonly #trial: Trial;
   readonly #isAnnounced: boolean;
   #sizeBytes = 0;
+  /** The bucket of the script that runs, or ran last. */
+  #bucketId = 0;
 
   /** `timeMs` is the time that the entry will carry. */
   constructor(machine: GroupStateMachine, watch: ScriptWatch, timeMs: number, tier: ScriptTier) {
@@ -89,7 +91,7 @@ export class EntryTrial {
     this.#trial = machine.beginTrial(timeMs, {
       timeLimit: this.#deadline,
       countRecord: (valueBytes) => this.#deadline.countRecord(valueBytes),
-      checkScript: (hash) => watch.checkScript(hash, tier),
+      checkScript: (hash) => watch.checkScript(hash, this.#bucketId, tier),
     });
   }
 
@@ -108,7 +110,12 @@ export class EntryTrial {
     this.#trial.finish();
     const hash = this.#trial.lastScript;
     if (this.#isAnnounced && hash !== undefined)
-      this.#watch.noteRun(hash, this.#machine.buckets.get(commands[0]!.bucketId)?.name, this.#deadline);
+      this.#watch.noteRun(
+        hash,
+        this.#bucketId,
+        this.#machine.buckets.get(this.#bucketId)?.name,
+        this.#deadline,
+      );
     // The commands after the last script need no trial, because no script depends on them.
     if (this.count === scriptsEnd && this.rejected.length === 0)
       this.logged.push(...commands.slice(scriptsEnd).map(asLogged));
@@ -142,6 +149,7 @@ export class EntryTrial {
   }
 
   #evaluate(queued: QueuedLogCommand, position: number): boolean {
+    this.#bucketId = queued.bucketId;
     const evaluation = this.#trial.evaluate(queued, position);
     if (evaluation === undefined) {
       this.rejected.push({ queued, reason: 'moved' });
@@ -179,7 +187,7 @@ export class EntryTrial {
     this.#machine.scripts.resetEngine();
     if (queued === undefined) return;
     const hash = this.#trial.lastScript;
-    if (hasHung && hash !== undefined) this.#watch.block(hash);
+    if (hasHung && hash !== undefined) this.#watch.block(hash, this.#bucketId);
     if (!queued.hasScript) this.#log(asLogged(queued));
     else if (this.#isAnnounced) this.#logEffects(queued, this.#trial.fail(queued, scriptEnded(DID_NOT_STOP)));
     else if (hasHung) this.rejected.push({ queued, reason: STALLED });

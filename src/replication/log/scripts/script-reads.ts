@@ -15,7 +15,7 @@ export function readWithScript(
   nowMs: number,
 ): Reply | typeof CLOCK_BEHIND {
   const hash = getCallHash(args);
-  const error = watch.checkScript(hash, 'quick');
+  const error = watch.checkScript(hash, bucketId, 'quick');
   if (error !== undefined) return error;
   const deadline = watch.createDeadline('quick');
   let reply: Reply | typeof CLOCK_BEHIND = CLOCK_BEHIND;
@@ -27,7 +27,7 @@ export function readWithScript(
     if (outcome === 'not-run') return NO_DESCRIPTORS;
     if (outcome !== 'done') machine.abandonRead(bucketId);
     if (outcome !== 'hung') return deadline.hasExpired ? CLOCK_BEHIND : reply;
-    watch.block(hash);
+    watch.block(hash, bucketId);
     return scriptEnded('it did not stop at its time limit');
   } finally {
     machine.scripts.timeLimit = undefined;
