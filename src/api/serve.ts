@@ -257,6 +257,7 @@ export async function serveNode(
     const resp = await startRespServer({
       node,
       address: listen.resp,
+      sentinelAddress: listen.sentinel,
       limits,
       access,
       sync: configuration.storage.sync,

@@ -35,6 +35,7 @@ import { Pipeline } from '../../operations/pipeline.js';
 import type { CommandEntry } from '../commands/command-entry.js';
 import { PipelinedReply, runConnectionCommand, SUBMITTED } from '../commands/connection-command.js';
 import { addDatabaseHint } from '../database-hints.js';
+import { MAX_ANONYMOUS_ARGUMENTS } from '../sentinel/access.js';
 import type { ServerState } from '../server-state.js';
 import type { IoLoop, LoopClient } from '../wire/io-loop.js';
 import { transactionDiscarded } from '../wire/messages.js';
@@ -119,6 +120,12 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pos
     // All replies are sent, so the connection counts as closed although the client may still hold it open.
     socket.on('finish', () => this.#onClose());
     socket.on('close', () => this.#onClose());
+  }
+
+  /** Confines a new connection to the commands of a Sentinel. */
+  serveAsSentinel(): void {
+    this.session.isOnSentinelPort = true;
+    this.#parser.maxUntrustedArguments = MAX_ANONYMOUS_ARGUMENTS;
   }
 
   get ends(): ConnectionEnds {

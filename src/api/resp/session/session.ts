@@ -119,6 +119,8 @@ export class ClientSession {
   isMonitor = false;
   /** Whether the connection serves an HTTP request, as for the console, and so cannot move to another node (`local-connection.ts`). */
   isConsole = false;
+  /** Whether the client has connected to `listen.sentinel` (`sentinel/port.ts`). */
+  isOnSentinelPort = false;
   noEvict = false;
   noTouch = false;
   /** The user. Before a login it is the default user, which may need a login itself. */

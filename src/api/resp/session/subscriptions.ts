@@ -17,6 +17,7 @@ import {
   SUBSCRIPTION_KINDS,
   type Subscriber,
   type SubscriptionKind,
+  type Subscriptions,
 } from '../../../services/pubsub/subscriptions.js';
 import type { AccessControl } from '../../auth/access-control.js';
 import { mayReceiveSentinelEvents } from '../sentinel/access.js';
@@ -27,6 +28,7 @@ import { bulk } from '../wire/args.js';
 interface SubscribedClient {
   readonly account: { readonly rights: Rights };
   readonly isSentinelClient: boolean;
+  readonly isOnSentinelPort: boolean;
   readonly link: {
     readonly unsentBytes: number;
     push(message: PushReply): void;
@@ -36,6 +38,7 @@ interface SubscribedClient {
 
 interface SubscriptionServer {
   readonly node: { readonly data: { readonly channels: Channels } };
+  readonly sentinel: { readonly subscriptions: Subscriptions };
   readonly access: Pick<AccessControl, 'follow'>;
   slowSubscribers: number;
 }
@@ -61,7 +64,7 @@ const TOO_MANY_SUBSCRIPTIONS = ErrorReply.of(
 export class ClientSubscriptions implements Subscriber {
   readonly #client: SubscribedClient;
   readonly #server: SubscriptionServer;
-  readonly #channels: Channels;
+  readonly #subscriptions: Subscriptions;
   readonly #names: Readonly<Record<SubscriptionKind, Map<string, Buffer>>> = {
     channel: new Map(),
     pattern: new Map(),
@@ -75,7 +78,9 @@ export class ClientSubscriptions implements Subscriber {
   constructor(client: SubscribedClient, server: SubscriptionServer) {
     this.#client = client;
     this.#server = server;
-    this.#channels = server.node.data.channels;
+    this.#subscriptions = (
+      client.isOnSentinelPort ? server.sentinel : server.node.data.channels
+    ).subscriptions;
   }
 
   get isEmpty(): boolean {
@@ -94,7 +99,7 @@ export class ClientSubscriptions implements Subscriber {
 
   /** The reply has a message for each name. */
   subscribe(kind: SubscriptionKind, names: readonly Buffer[]): Reply {
-    const { subscriptions } = this.#channels;
+    const subscriptions = this.#subscriptions;
     if (!subscriptions.hasCapacityFor(names)) return TOO_MANY_SUBSCRIPTIONS;
     this.#hasSentinelTopics ||= names.some(isSentinelTopic);
     const messages = names.map((name) => {
@@ -119,7 +124,7 @@ export class ClientSubscriptions implements Subscriber {
   }
 
   #remove(kind: SubscriptionKind, name: Buffer): void {
-    this.#channels.subscriptions.remove(kind, name, this);
+    this.#subscriptions.remove(kind, name, this);
     this.#names[kind].delete(name.toString('latin1'));
   }
 
@@ -133,7 +138,7 @@ export class ClientSubscriptions implements Subscriber {
     const { channel, payload, isSharded } = message;
     const isForSentinel = this.#hasSentinelTopics && !isSharded && isSentinelTopic(pattern ?? channel);
     // An application that subscribes to `*` does not expect the events of a Sentinel.
-    const wantsEvents = isForSentinel || this.#client.isSentinelClient;
+    const wantsEvents = isForSentinel || this.#client.isSentinelClient || this.#client.isOnSentinelPort;
     if (message instanceof SentinelEvent ? !wantsEvents : isForSentinel) return;
     // A change of the user may end the subscriptions.
     this.#server.access.follow();
@@ -167,6 +172,7 @@ export class ClientSubscriptions implements Subscriber {
   /** Returns whether the user could still make all these subscriptions. */
   arePermitted(): boolean {
     const { rights } = this.#client.account;
+    if (this.#client.isOnSentinelPort && mayReceiveSentinelEvents(rights)) return true;
     return SUBSCRIPTION_KINDS.every((kind) =>
       [...this.#names[kind].values()].every(
         (name) =>

@@ -100,6 +100,7 @@ export class RequestParser {
   error: ErrorReply | undefined;
   /** False until the client has logged in. Until then it may send only as much as a login needs. */
   isTrusted = true;
+  maxUntrustedArguments: number = LIMITS.maxUnauthenticatedArguments;
 
   constructor(limits: ParserLimits = LIMITS, budget?: InputBudget) {
     this.#limits = limits;
@@ -142,7 +143,7 @@ export class RequestParser {
           return this.#fail('invalid multibulk length');
         }
         if (count > this.#limits.maxArguments) return this.#fail('invalid multibulk length');
-        if (!this.isTrusted && count > LIMITS.maxUnauthenticatedArguments)
+        if (!this.isTrusted && count > this.maxUntrustedArguments)
           return this.#fail('unauthenticated multibulk length');
         if (count === 0) continue;
         this.#inRequest = true;
