@@ -56,19 +56,29 @@ test('quoin user adds, lists and removes users, and never the last administrator
   expectFailure(await quoin(['user', 'remove', 'boss'], boss), 1, 'NOT_PERMITTED');
 });
 
-test.each([[[]], [['~app:*']]])('a user added with the rules %j may run scripts, but not flush them', async (rules) => {
-  await quoin(['user', 'add', 'app', ...rules], { QUOIN_URL: `redis://${resp.address}` });
-  const admin = new Redis(`redis://${resp.address}`);
-  onTestFinished(() => admin.disconnect());
-  const check = (call: string) => admin.call('ACL', 'DRYRUN', 'app', ...call.split(' '));
-  const scripts = ['EVAL', 'EVALSHA', 'EVAL_RO', 'EVALSHA_RO'].map((name) => `${name} x 1 app:k`);
-  for (const call of [...scripts, 'SCRIPT LOAD x', 'SCRIPT EXISTS x', 'TIME', 'ROLE']) expect(await check(call)).toBe('OK');
-  for (const call of ['SCRIPT FLUSH', 'SCRIPT KILL', 'FLUSHDB']) expect(await check(call)).toContain('no permissions');
-});
+test.each([[[]], [['~app:*']]])(
+  'a user added with the rules %j may run scripts, but not flush them',
+  async (rules) => {
+    await quoin(['user', 'add', 'app', ...rules], { QUOIN_URL: `redis://${resp.address}` });
+    const admin = new Redis(`redis://${resp.address}`);
+    onTestFinished(() => admin.disconnect());
+    const check = (call: string) => admin.call('ACL', 'DRYRUN', 'app', ...call.split(' '));
+    const scripts = ['EVAL', 'EVALSHA', 'EVAL_RO', 'EVALSHA_RO'].map((name) => `${name} x 1 app:k`);
+    for (const call of [...scripts, 'SCRIPT LOAD x', 'SCRIPT EXISTS x', 'TIME', 'ROLE'])
+      expect(await check(call)).toBe('OK');
+    for (const call of ['SCRIPT FLUSH', 'SCRIPT KILL', 'FLUSHDB'])
+      expect(await check(call)).toContain('no permissions');
+  },
+);
 
 test('a configured user has the default rules of 0.5, which the nodes of a sharded store compare', () => {
-  const { security } = parseConfiguration('security: { users: [{ name: app, password: secret }] }', 'quoin.yaml');
-  expect(security?.users?.[0]?.rules).toBe('~* &* +@read +@write +@pubsub +@connection +@transaction +cluster -@dangerous +info');
+  const { security } = parseConfiguration(
+    'security: { users: [{ name: app, password: secret }] }',
+    'quoin.yaml',
+  );
+  expect(security?.users?.[0]?.rules).toBe(
+    '~* &* +@read +@write +@pubsub +@connection +@transaction +cluster -@dangerous +info',
+  );
 });
 
 describe('a password from a file', () => {

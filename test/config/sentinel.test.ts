@@ -24,7 +24,9 @@ test.each([
 
 test('an empty variable is ignored, and a wrong one is named', () => {
   expect(readVariableOverrides({ QUOIN_SENTINEL: '' })).toEqual([]);
-  expect(() => readVariableOverrides({ QUOIN_SENTINEL: 'yes' })).toThrow('QUOIN_SENTINEL=yes: must be an address');
+  expect(() => readVariableOverrides({ QUOIN_SENTINEL: 'yes' })).toThrow(
+    'QUOIN_SENTINEL=yes: must be an address',
+  );
 });
 
 test('further processes, embedded nodes and shards have the port too', async () => {
@@ -39,5 +41,7 @@ test('further processes, embedded nodes and shards have the port too', async () 
   });
   expect((await withPorts(parse(...overrides))).listen.sentinel).toBe('[::1]:26379');
   const shards = 'cluster: { topology: static, shards: [{ name: a, address: "127.0.0.1:8001" }] }';
-  expect(parseConfiguration(shards, 'quoin.yaml', overrides, { shard: 'a' }).listen.sentinel).toBe('[::1]:26379');
+  expect(parseConfiguration(shards, 'quoin.yaml', overrides, { shard: 'a' }).listen.sentinel).toBe(
+    '[::1]:26379',
+  );
 });

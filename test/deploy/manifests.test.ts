@@ -36,7 +36,10 @@ function configurationOf({ words, environment, configuration = '' }: NodeCommand
   expect(words.slice(0, 2)).toEqual(['start', '--restart']);
   const afterSet = words.slice(words.indexOf('--set') + 1);
   const end = afterSet.findIndex((word) => word.startsWith('--'));
-  return parseConfiguration(configuration, 'manifest', [...readVariableOverrides(environment), ...(end < 0 ? afterSet : afterSet.slice(0, end))]);
+  return parseConfiguration(configuration, 'manifest', [
+    ...readVariableOverrides(environment),
+    ...(end < 0 ? afterSet : afterSet.slice(0, end)),
+  ]);
 }
 
 /** Checks that the initial nodes refer to each other by their advertised names. */
@@ -47,7 +50,12 @@ function expectCluster(commands: readonly NodeCommand[]): void {
   for (const { cluster, node, listen } of nodes) {
     expect(cluster.join).toEqual(names);
     expect(node.dataDir).toBe('/var/lib/quoin/data');
-    expect(listen).toEqual({ resp: '0.0.0.0:7001', http: '0.0.0.0:8001', grpc: '0.0.0.0:9001', sentinel: '0.0.0.0:26379' });
+    expect(listen).toEqual({
+      resp: '0.0.0.0:7001',
+      http: '0.0.0.0:8001',
+      grpc: '0.0.0.0:9001',
+      sentinel: '0.0.0.0:26379',
+    });
   }
 }
 

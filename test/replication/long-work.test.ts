@@ -128,7 +128,10 @@ test('a script that is restricted in one bucket keeps its time in another', asyn
   const source = "for i = 1, ARGV[1] do redis.call('ping') end return 1";
   const run = (bucket: string, count: number) => world.run(node!, evalWords(source, 'k', count), { bucket });
   for (const bucket of ['other', 'default', 'other']) expect(await run(bucket, 1e9)).toMatch(/runs too long/);
-  expect([await run('default', 1100), await run('other', 1100)]).toEqual([1, expect.stringContaining('repeatedly')]);
+  expect([await run('default', 1100), await run('other', 1100)]).toEqual([
+    1,
+    expect.stringContaining('repeatedly'),
+  ]);
 });
 
 test.each(['leader', 'follower'] as const)(

@@ -61,7 +61,8 @@ async function openMapped(options: StartOptions = {}, hasPorts = true) {
   return { ...cluster, leader, follower: cluster.nodes.find((one) => one !== leader)!, toMapped };
 }
 
-const pickField = (rows: Decoded, name: string): unknown[] => (rows as string[][]).map((row) => row[row.indexOf(name) + 1]);
+const pickField = (rows: Decoded, name: string): unknown[] =>
+  (rows as string[][]).map((row) => row[row.indexOf(name) + 1]);
 
 test('StackExchange.Redis finds a Sentinel, and behind it a master that is not a cluster', async () => {
   const { connect, connectToSentinel, endpoint } = await openProtected();
@@ -104,11 +105,14 @@ test('StackExchange.Redis finds a Sentinel, and behind it a master that is not a
 });
 
 test('Lettuce hears of a switch under each name, with the announced addresses', async () => {
-  const { world, nodes, leader, follower, toMapped, run, settle, connect, connectToSentinel, findLeader } = await openMapped();
+  const { world, nodes, leader, follower, toMapped, run, settle, connect, connectToSentinel, findLeader } =
+    await openMapped();
   const client = await connectToSentinel(follower);
   expect(await run(client, 'HELLO 3')).toMatchObject({ map: expect.arrayContaining([['mode', 'sentinel']]) });
   expect(await run(client, 'CLIENT SETINFO lib-name Lettuce')).toBe('OK');
-  expect(await run(client, 'SENTINEL MASTER jobs')).toMatchObject({ map: expect.arrayContaining([['port', toMapped(leader)[1]]]) });
+  expect(await run(client, 'SENTINEL MASTER jobs')).toMatchObject({
+    map: expect.arrayContaining([['port', toMapped(leader)[1]]]),
+  });
   expect(await run(client, 'SENTINEL REPLICAS jobs')).toEqual([]);
   const listener = await connectToSentinel(follower, 'PSUBSCRIBE *');
   expect(await run(await connect(follower), 'PUBLISH +switch-master forged')).toBe(0);
@@ -148,14 +152,18 @@ test('without a Sentinel port, the Redis port names the announced addresses', as
 });
 
 test('below level 4 a node knows only the advertised addresses of the others', async () => {
-  const { leader, follower, run, connectToSentinel } = await openMapped({ release: { ...THIS_RELEASE, highestLevel: 3 } });
+  const { leader, follower, run, connectToSentinel } = await openMapped({
+    release: { ...THIS_RELEASE, highestLevel: 3 },
+  });
   const client = await connectToSentinel(follower);
   expect(await run(client, FIND_MASTER)).toEqual(leader.status.self().resp.split(':'));
   expect(await run(client, 'SENTINEL SENTINELS mymaster')).toEqual([]);
 });
 
 test('a node without a leader names the last master, until it counts as cut off', async () => {
-  const { world, leader, follower, toMapped, run, cutOff, connectToSentinel } = await openMapped({ electionTimeoutMs: 10_000 });
+  const { world, leader, follower, toMapped, run, cutOff, connectToSentinel } = await openMapped({
+    electionTimeoutMs: 10_000,
+  });
   const client = await connectToSentinel(follower);
   const events = vi.spyOn(follower.data.channels.subscriptions, 'deliver');
   cutOff(follower);
@@ -186,12 +194,25 @@ test('the port needs the right to query the master, and serves no data', async (
 test('allowAnonymous opens all channels of the port, and nothing else', async () => {
   const client = await (await openProtected(true)).connectToSentinel();
   const calls = ['GET k', 'PUBLISH a b', 'CLIENT LIST', 'MULTI', 'MONITOR', 'SSUBSCRIBE a', 'SHUTDOWN'];
-  await replay(client, [['RESET', 'RESET'], ...calls.map((call) => [call, errorWith('unknown command')] as const)]);
+  await replay(client, [
+    ['RESET', 'RESET'],
+    ...calls.map((call) => [call, errorWith('unknown command')] as const),
+  ]);
   // Newer versions of Lettuce name their channels.
   const channels = [
-    ...['+elected-leader', '+reset-master', '+switch-master', '+slave', '+sdown', '-sdown', 'fix-slave-config'],
+    ...[
+      '+elected-leader',
+      '+reset-master',
+      '+switch-master',
+      '+slave',
+      '+sdown',
+      '-sdown',
+      'fix-slave-config',
+    ],
     ...['+convert-to-slave', '+role-change', '+sentinel', '-odown'],
   ];
   client.send('SUBSCRIBE', ...channels);
-  expect(await client.replies(channels.length)).toEqual(channels.map((name, index) => ['subscribe', name, index + 1]));
+  expect(await client.replies(channels.length)).toEqual(
+    channels.map((name, index) => ['subscribe', name, index + 1]),
+  );
 });

@@ -23,7 +23,12 @@ async function openProtected(options: Partial<RespServerOptions> = {}): Promise<
   return server;
 }
 
-test.each([[false, 'address'], [true, 'address'], [false, 'sentinelAddress'], [true, 'sentinelAddress']] as const)(
+test.each([
+  [false, 'address'],
+  [true, 'address'],
+  [false, 'sentinelAddress'],
+  [true, 'sentinelAddress'],
+] as const)(
   'ioredis and node-redis find the master over TLS (anonymous: %s, at its %s)',
   async (allowAnonymous, port) => {
     const authority = new TestAuthority();
@@ -38,7 +43,11 @@ test.each([[false, 'address'], [true, 'address'], [false, 'sentinelAddress'], [t
       security.close();
       authority.remove();
     });
-    const { running } = await openProtected({ security, sentinelAddress: '127.0.0.1:0', sentinel: { masterName: 'jobs', allowAnonymous } });
+    const { running } = await openProtected({
+      security,
+      sentinelAddress: '127.0.0.1:0',
+      sentinel: { masterName: 'jobs', allowAnonymous },
+    });
     const sentinels = [splitAddress(running[port]!)];
     const tls = { ca: authority.certificate };
     const ioredis = new Redis({

@@ -35,11 +35,11 @@ afterAll(() => site.close());
 
 test('the clients have the options that the manual gives', () => {
   const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8');
-  const programs = ['sentinel-options.mjs', 'failover.mjs', 'failover.py']
+  const programs = ['sentinel-options.mjs', 'failover.mjs', 'failover.py', 'failover.php']
     .map((name) => read(`test/packages/${name}`))
     .join('');
-  const examples = [...read('docs/start/failover.md').matchAll(/```(?:js|python)\n(.*?)```/gs)];
-  expect(examples).toHaveLength(4);
+  const examples = [...read('docs/start/failover.md').matchAll(/```(?:js|python|php)\n(.*?)```/gs)];
+  expect(examples).toHaveLength(5);
   for (const [, example] of examples) expect(programs).toContain(example);
 });
 

@@ -1,11 +1,12 @@
 /** The sessions of `docs/start/designs.md`, each on the cluster that its section starts. */
-import { IS_CAMPAIGN } from '../../support/effort.js';
+
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { ROOT } from '../../../bench/support/checkout.js';
 import { getPreset } from '../../../src/cli/up/presets.js';
 import { consoleExamples } from '../../support/console-examples.js';
+import { IS_CAMPAIGN } from '../../support/effort.js';
 import { DocumentedCluster } from '../../support/processes/documented-cluster.js';
 import { TIMEOUT_MS } from '../../support/processes/fleet.js';
 import { requireTools } from '../../support/tools.js';
