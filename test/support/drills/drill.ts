@@ -18,6 +18,7 @@ import { BYSTANDERS } from './bystanders.js';
 import { Loops } from './loops.js';
 import { chooseModel } from './models.js';
 import { SESSIONS } from './sessions.js';
+import { STRUCTURES } from './structures.js';
 import { type Context, connectApplication, type Workload } from './workload.js';
 
 const TIMERS = [
@@ -234,6 +235,7 @@ export class Drill {
     const starting = [
       ...start(APPLICATIONS, this.clients, all, tags),
       ...(sparedTags.length === tags.length ? start(SESSIONS, this.clients, all, tags) : []),
+      ...start(STRUCTURES, this.clients, all, tags),
       ...start(BYSTANDERS, this.bystanders, spared, sparedTags),
     ];
     expect(starting, 'workloads that run beside this fault').not.toEqual([]);
