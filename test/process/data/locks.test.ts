@@ -6,7 +6,15 @@ import { afterEach, beforeEach, expect, test } from 'vitest';
 import type { RunningProcess } from '../../../bench/support/processes.js';
 import { callOnce } from '../../../bench/support/redis-cli.js';
 import type { Bucket, Client } from '../../../src/client/index.js';
-import { cleanUp, connect, end, ROOT, run, TIMEOUT_MS } from '../../support/processes/applications.js';
+import {
+  cleanUp,
+  connect,
+  end,
+  newDirectory,
+  ROOT,
+  run,
+  TIMEOUT_MS,
+} from '../../support/processes/applications.js';
 import { type QuoinCluster, waitFor } from '../../support/processes/local-cluster.js';
 import { beforeAllWithCluster } from '../../support/processes/shared-cluster.js';
 
@@ -151,7 +159,8 @@ test('the programs of the documentation run as they stand', async () => {
   expect(programs.length).toBeGreaterThan(0);
   const compilerOptions = { module: ts.ModuleKind.ESNext, target: ts.ScriptTarget.ES2022 };
   for (const code of programs) {
-    const started = await run(ts.transpileModule(code, { compilerOptions }).outputText);
+    const inDirectory = code.replace("'./data'", JSON.stringify(newDirectory()));
+    const started = await run(ts.transpileModule(inDirectory, { compilerOptions }).outputText);
     expect([await end(started), started.output()]).toEqual([0, expect.not.stringContaining('Error')]);
   }
 });

@@ -55,11 +55,11 @@ describe('the documentation', () => {
   test('shows programs in the README that run as they stand and come to their end', async () => {
     const results = [];
     for (const code of programsIn('README.md', 'quoin')) {
-      const program = await run(code);
+      const program = await run(code, { QUOIN_URL: directory });
       results.push([await end(program), program.output()]);
     }
     expect(results).toEqual([
-      [0, 'hello\n'],
+      [0, 'welcome, ada@example.com\n'],
       [0, '{"visits":1}\nada {"visits":2}\nada\n'],
     ]);
   });

@@ -111,7 +111,7 @@ test('the bank makes its transfers', async () => {
   const program = await runNode([...TSX, 'main.ts'], { directory });
   expect([await end(program), program.output()]).toEqual([
     0,
-    'ada@example.com: 7500\nbob@example.com: 12500\n100 transfers\n',
+    'ada@example.com: 7500\nbob@example.com: 12500\n100 notices\n',
   ]);
 });
 
