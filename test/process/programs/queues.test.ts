@@ -237,7 +237,8 @@ test.each([0, MINUTE_MS])(
     }
     await queue.add(1, { delayMs });
     await queue.add(2, { id: 'later', delayMs: 60 * MINUTE_MS });
-    for (const member of ['later', Buffer.of(255)]) await bucket.sortedSet('queue:q:delayed').bytes().add(member, 0);
+    for (const member of ['later', Buffer.of(255)])
+      await bucket.sortedSet('queue:q:delayed').bytes().add(member, 0);
     await store.clock.advance(MINUTE_MS);
     const values: number[] = [];
     await queue.work(({ value }) => values.push(value)).idle();
