@@ -1,22 +1,12 @@
 /** Sends a long reply as JSON while the client reads it, so that the whole text never exists in memory. */
-import { Readable } from 'node:stream';
 import { replyToJson } from '../../base/encoding/plain-reply.js';
 import { readPackedMembers } from '../../keyspace/packed-replies.js';
 import { PackedReply, type Reply, splitAggregate } from '../../keyspace/reply.js';
 import { toPlainReply } from '../operations/collection-call.js';
-
-/** A multiple of three, so that the parts of a long value can be encoded as base64 one by one. */
-export const JSON_STEP_BYTES = 96 * 1024;
-
-function* encodeLongValue(value: Buffer): Generator<string> {
-  yield '{"base64":"';
-  for (let at = 0; at < value.length; at += JSON_STEP_BYTES)
-    yield value.toString('base64', at, at + JSON_STEP_BYTES);
-  yield '"}';
-}
+import { JSON_STEP_BYTES, LongValue } from './json-stream.js';
 
 function encodePlainScalar(reply: Reply): Iterable<string> {
-  if (Buffer.isBuffer(reply) && reply.length > JSON_STEP_BYTES) return encodeLongValue(reply);
+  if (Buffer.isBuffer(reply) && reply.length > JSON_STEP_BYTES) return new LongValue(reply, false).encode();
   return [JSON.stringify(replyToJson(toPlainReply(reply)))];
 }
 
@@ -45,27 +35,8 @@ export function* encodeJsonReply(
   yield ']';
 }
 
-function* joinIntoSteps(parts: Iterable<string>): Generator<string> {
-  let text = '';
-  for (const part of parts) {
-    text += part;
-    if (text.length < JSON_STEP_BYTES) continue;
-    yield text;
-    text = '';
-  }
-  if (text !== '') yield text;
-}
-
-export function streamJsonParts(parts: Iterable<string>): Readable {
-  return Readable.from(joinIntoSteps(parts), { objectMode: false });
-}
-
-function* encodeDocument(reply: Reply): Generator<string> {
+export function* encodeReplyDocument(reply: Reply): Generator<string> {
   yield '{"reply":';
   yield* encodeJsonReply(reply, encodePlainScalar);
   yield '}';
-}
-
-export function streamReplyAsJson(reply: Reply): Readable {
-  return streamJsonParts(encodeDocument(reply));
 }

@@ -61,7 +61,7 @@ export class ServerState {
   readonly pause = new CommandPause();
   readonly missingCommands: MissingCommands;
   readonly failedSelects: FailedSelectLog;
-  readonly monitors = new Monitors(this);
+  readonly monitors = new Monitors();
   readonly sentinel: Sentinel;
   readonly absences: AbsenceSweeper;
   readonly remoteClients: RemoteClients;

@@ -4,6 +4,7 @@ import { createServer, type Server, type Socket } from 'node:net';
 import { QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Logger } from '../../base/logger.js';
+import { MEMORY_GUARD } from '../../base/memory/guard.js';
 import { parseAddress } from '../../base/network/address.js';
 import type { AcceptConnection, ConnectionSecurity } from '../../base/network/connection-security.js';
 import { isBeyond } from '../../base/network/descriptors.js';
@@ -150,9 +151,10 @@ export class RespServer {
     }
     const connection = new ClientConnection(state, this.#loop, socket, this.#nextConnectionId++);
     if (isOnSentinelPort) connection.serveAsSentinel();
-    const { session } = connection;
+    const { session, memory } = connection;
     state.sessions.set(session.id, session);
     state.traffic.accept(socket);
+    MEMORY_GUARD.holders.add(memory);
   }
 
   run(request: LocalRequest): Promise<void> {

@@ -15,7 +15,7 @@ import { isClusterFault } from '../../../node/statistics/client-traffic.js';
 import { EACH_OPERATION } from '../../auth/requirements.js';
 import { unexpectedReply } from '../../operations/gateway.js';
 import { UPSTASH_PATH } from '../problem.js';
-import { JSON_STEP_BYTES, streamJsonParts } from '../reply-json.js';
+import { JSON_STEP_BYTES, sendJsonParts } from '../json-stream.js';
 import { type HttpRoute, json, jsonResponse, type RouteContext } from '../route.js';
 import { arraySchema, objectSchema, STRING_SCHEMA, withDescription } from '../schemas.js';
 import { encodeUpstashBatch, encodeUpstashReply, type UpstashEncoding } from '../upstash/replies.js';
@@ -69,10 +69,9 @@ async function collectReplies(call: RouteContext, commands: readonly Buffer[][])
 /** `parts` is the JSON text of `result`. */
 function send({ reply }: RouteContext, result: Reply, parts: Iterable<string>): FastifyReply {
   if (result instanceof ErrorReply) reply.code(isClusterFault(result.code) ? ERRORS[result.code].http : 400);
-  const isLong = estimateReplyBytes(result) > JSON_STEP_BYTES;
-  return reply
-    .type('application/json; charset=utf-8')
-    .send(isLong ? streamJsonParts(parts) : [...parts].join(''));
+  const sizeBytes = estimateReplyBytes(result);
+  if (sizeBytes > JSON_STEP_BYTES) return sendJsonParts(reply, parts, sizeBytes);
+  return reply.type('application/json; charset=utf-8').send([...parts].join(''));
 }
 
 const COMMAND = arraySchema({ type: ['string', 'number', 'boolean'] });

@@ -9,7 +9,8 @@ import {
   VerbatimReply,
 } from '../../../keyspace/reply.js';
 import { toPlainReply } from '../../operations/collection-call.js';
-import { encodeJsonReply, JSON_STEP_BYTES } from '../reply-json.js';
+import { JSON_STEP_BYTES } from '../json-stream.js';
+import { encodeJsonReply } from '../reply-json.js';
 
 export type UpstashEncoding = 'utf8' | 'base64';
 

@@ -1,12 +1,9 @@
 /**
  * The channels and patterns to which one client is subscribed. Messages come to the client between its replies.
- *
- * Invariant: a client that reads too slowly is disconnected, as in Redis, before its messages fill the memory.
  */
 
 import { findRight } from '../../../access/commands.js';
 import type { Rights } from '../../../access/rights.js';
-import { LIMITS } from '../../../base/limits.js';
 import { copyUnpooled } from '../../../base/memory/retained-bytes.js';
 import { ONE_KEY } from '../../../commands/shapes.js';
 import { ErrorReply, PushReply, type Reply } from '../../../keyspace/reply.js';
@@ -30,9 +27,7 @@ interface SubscribedClient {
   readonly isSentinelClient: boolean;
   readonly isOnSentinelPort: boolean;
   readonly link: {
-    readonly unsentBytes: number;
     push(message: PushReply): void;
-    destroy(): void;
   };
 }
 
@@ -40,7 +35,6 @@ interface SubscriptionServer {
   readonly node: { readonly data: { readonly channels: Channels } };
   readonly sentinel: { readonly subscriptions: Subscriptions };
   readonly access: Pick<AccessControl, 'follow'>;
-  slowSubscribers: number;
 }
 
 /** The first element of replies and messages, which names their type. */
@@ -70,8 +64,6 @@ export class ClientSubscriptions implements Subscriber {
     pattern: new Map(),
     shard: new Map(),
   };
-  /** When the backlog rose above the soft limit, or undefined while it is below. */
-  #behindSinceMs: number | undefined;
   /** Spares other subscribers the check of each message. */
   #hasSentinelTopics = false;
 
@@ -145,28 +137,10 @@ export class ClientSubscriptions implements Subscriber {
     const { link, account } = this.#client;
     if (this.isEmpty || (changed !== undefined && !account.rights.mayRead(changed.bucket, changed.key)))
       return;
-    if (this.#isTooSlow(link.unsentBytes)) {
-      this.#server.slowSubscribers++;
-      link.destroy();
-      return;
-    }
     if (pattern !== undefined)
       link.push(new PushReply([[MESSAGE_TYPES.pattern.message, pattern, channel, payload]]));
     else
       link.push(new PushReply([[MESSAGE_TYPES[isSharded ? 'shard' : 'channel'].message, channel, payload]]));
-  }
-
-  #isTooSlow(backlogBytes: number): boolean {
-    if (backlogBytes <= LIMITS.maxLastingSubscriberBacklogBytes) {
-      this.#behindSinceMs = undefined;
-      return false;
-    }
-    const nowMs = performance.now();
-    this.#behindSinceMs ??= nowMs;
-    return (
-      backlogBytes > LIMITS.maxSubscriberBacklogBytes ||
-      nowMs - this.#behindSinceMs > LIMITS.subscriberBacklogMs
-    );
   }
 
   /** Returns whether the user could still make all these subscriptions. */
