@@ -8,6 +8,8 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { changeLimits } from '../../sim/limits.js';
 import { startHttpServer } from '../../src/api/http/index.js';
 import { deferValue, encodeJsonParts, JSON_STEP_BYTES } from '../../src/api/http/json-stream.js';
+import { ClientOutput } from '../../src/api/resp/wire/client-output.js';
+import { ReplyWriter } from '../../src/api/resp/wire/writer.js';
 import { LIMITS } from '../../src/base/limits.js';
 import { SILENT_LOGGER } from '../../src/base/logger.js';
 import { MEMORY_GUARD, rejectInput } from '../../src/base/memory/guard.js';
@@ -204,6 +206,17 @@ test('a stream passes on long writes in steps, since TLS copies each write whole
   await once(stream.end(), 'finish');
   expect(Buffer.concat(steps).equals(Buffer.concat(writes))).toBe(true);
   expect(Math.max(...steps.map(({ length }) => length))).toBe(LIMITS.socketStepBytes);
+});
+
+test('so does a Redis connection, which counts the copy of TLS', () => {
+  const socket = Object.assign(new Writable({ write: () => {} }), { encrypted: true });
+  const [output, writer] = [new ClientOutput(socket as Writable as Socket), new ReplyWriter()];
+  for (const reply of [LARGE, 1]) {
+    writer.write(reply, 2);
+    output.send(writer);
+  }
+  expect(output.unsentBytes).toBeGreaterThan(LARGE.length);
+  expect(output.encryptedBytes).toBe(LIMITS.socketStepBytes);
 });
 
 test('long values become JSON in steps, also where a step divides a character', () => {

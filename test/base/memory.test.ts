@@ -111,6 +111,14 @@ describe('the guard', () => {
     expect(holders.map(({ isEvicted }) => isEvicted)).toEqual([false, false, true, false]);
   });
 
+  test('evicts and rejects before the container is full, even within the budget', () => {
+    const node = createGuard(0);
+    const holder = addHolder(node, 50 * MIB);
+    takeSamples(node);
+    node.memory.unusedBytes = 40 * MIB;
+    expect([node.guard.mayKeep(8 * MIB), node.guard.mayKeep(20_000), holder.isEvicted]).toEqual([false, true, true]);
+  });
+
   test('goes on evicting when the first connections only shared a value', () => {
     const node = createGuard(200 * MIB);
     for (let count = 0; count < 100; count++) addHolder(node, 100 * MIB, 0);

@@ -34,6 +34,8 @@ const PAUSE_FACTOR = 10;
 const MAPPED_BUFFER_BYTES = 32 * MIB;
 /** Such a buffer must leave this much to the process, which still has to replicate and store it. */
 const MIN_UNUSED_BYTES = 96 * MIB;
+/** Any other large request must leave this much: after many small buffers, glibc keeps free memory that a large one cannot use. */
+const MIN_HEADROOM_BYTES = 64 * MIB;
 /** What a write holds is copied into the ledger, and from there into a transaction of the disk store. */
 const WRITE_SHARE = 1 / 8;
 /** Memory is measured whenever this much has been reported. */
@@ -132,7 +134,7 @@ export class MemoryGuard {
     if (this.#unmeasuredBacklogBytes < MEASURING_STEP_BYTES) return;
     this.#unmeasuredBacklogBytes = 0;
     if (this.isShort && this.#hasLargeBacklog) this.#shortage = undefined;
-    this.#hasCapacity({});
+    this.#hasCapacity({ transientBytes: MEASURING_STEP_BYTES });
   }
 
   get #hasLargeBacklog(): boolean {
@@ -218,10 +220,6 @@ export class MemoryGuard {
   }
 
   #fits(probe: MemoryProbe, use: MemoryUse, demand: MemoryDemand, share: number): boolean {
-    const { bufferBytes = 0, transientBytes = 0 } = demand;
-    const peakBytes = bufferBytes + transientBytes;
-    if (peakBytes >= MAPPED_BUFFER_BYTES && peakBytes + MIN_UNUSED_BYTES > probe.measureUnusedBytes())
-      return false;
     return this.#countExcessBytes(probe, use, demand, share) <= 0;
   }
 
@@ -229,6 +227,7 @@ export class MemoryGuard {
     const { bufferBytes = 0, heapBytes = 0 } = demand;
     const totalBytes = use.totalBytes + this.holders.encryptedBytes + heapBytes + bufferBytes;
     return Math.max(
+      countProcessExcess(probe, demand),
       use.heapBytes + heapBytes - share * probe.usableHeapBytes,
       totalBytes - share * this.#getLimitBytes(demand),
     );
@@ -238,6 +237,15 @@ export class MemoryGuard {
     if (usesReserve) return RESERVE_FACTOR * this.#limitBytes;
     return (isSmall ? SMALL_REQUEST_FACTOR : 1) * this.#limitBytes;
   }
+}
+
+/** Returns what the container or machine lacks for a large demand, whatever the budget allows. */
+function countProcessExcess(probe: MemoryProbe, demand: MemoryDemand): number {
+  const { bufferBytes = 0, transientBytes = 0, heldBytes = 0, usesReserve = false } = demand;
+  const peakBytes = bufferBytes + transientBytes;
+  if (peakBytes + (usesReserve ? 0 : heldBytes) <= LIMITS.maxSmallRequestBytes) return 0;
+  const headroomBytes = peakBytes >= MAPPED_BUFFER_BYTES ? MIN_UNUSED_BYTES : MIN_HEADROOM_BYTES;
+  return peakBytes + headroomBytes - probe.measureUnusedBytes();
 }
 
 function collect(probe: MemoryProbe): MemoryUse {

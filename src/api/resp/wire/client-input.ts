@@ -102,8 +102,9 @@ export class ClientInput {
     if (this.isRejected) return !this.isSkipping;
     const { isBlocked, progress } = this.#output;
     if (!isBlocked || !this.#parser.isTrusted) return false;
+    if (progress === this.#stalledProgress && !this.#isFull) return true;
     if (this.#timer === undefined) this.#schedule(CHECK_MS, () => this.#check(progress));
-    return progress === this.#stalledProgress && !this.#isFull;
+    return false;
   }
 
   /** Rejects all requests that the parser has not returned yet. */
