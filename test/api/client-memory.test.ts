@@ -125,9 +125,16 @@ describe('a stalled client is disconnected when memory is short', () => {
       ':path': `/quoin.v1.KV/${method}`,
       'content-type': 'application/grpc',
     };
-    const stream = session.request(headers).on('error', () => {});
-    stream.write(Buffer.from(message, 'hex'));
-    if (method === 'Get') stream.end();
+    const stall = () => {
+      const stream = session.request(headers).on('error', () => {});
+      stream.write(Buffer.from(message, 'hex'));
+      return method === 'Get' ? stream.end() : stream;
+    };
+    const cancelled = stall();
+    await expect.poll(countHeldBytes, POLLING).toBeGreaterThan(MIB);
+    cancelled.destroy(new Error('cancelled'));
+    await expect.poll(countHeldBytes, POLLING).toBe(0);
+    stall();
     await expectEviction({ server: 'grpc' });
   });
 });

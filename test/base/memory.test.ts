@@ -116,7 +116,11 @@ describe('the guard', () => {
     const holder = addHolder(node, 50 * MIB);
     takeSamples(node);
     node.memory.unusedBytes = 40 * MIB;
-    expect([node.guard.mayKeep(8 * MIB), node.guard.mayKeep(20_000), holder.isEvicted]).toEqual([false, true, true]);
+    expect([node.guard.mayKeep(8 * MIB), node.guard.mayKeep(20_000), holder.isEvicted]).toEqual([
+      false,
+      true,
+      true,
+    ]);
   });
 
   test('goes on evicting when the first connections only shared a value', () => {

@@ -56,6 +56,11 @@ export class StreamAccount {
     return this.#stream.writableLength;
   }
 
+  /** A stream that has timed out still holds its last write, for as long as the socket below it is blocked. */
+  get isReleased(): boolean {
+    return this.#stream.destroyed && this.unsentBytes === 0;
+  }
+
   /** The memory that only the client can free, by reading or by sending. */
   get heldBytes(): number {
     const { unsentBytes } = this;
@@ -113,8 +118,12 @@ export class ConnectionAccount implements MemoryHolder {
   addStream(stream: Writable): StreamAccount {
     const account = new StreamAccount(stream);
     this.#streams.add(account);
-    stream.on('close', () => this.#streams.delete(account));
+    stream.on('close', () => this.#removeIfReleased(account));
     return account;
+  }
+
+  #removeIfReleased(account: StreamAccount): void {
+    if (account.isReleased) this.#streams.delete(account);
   }
 
   get heldBytes(): number {
@@ -132,6 +141,7 @@ export class ConnectionAccount implements MemoryHolder {
 
   /** Only the largest streams count, so that small calls do not hide a stalled one on their connection. */
   get progress(): number | undefined {
+    for (const account of this.#streams) this.#removeIfReleased(account);
     let maxBytes = 0;
     for (const { heldBytes } of this.#streams) maxBytes = Math.max(maxBytes, heldBytes);
     if (maxBytes === 0 || this.#socket.destroyed) return undefined;

@@ -62,7 +62,8 @@ export function createMemoryProbe(budgetBytes: number, countEngineBytes: () => n
   let machine = { sizeBytes: 0, untilMs: 0 };
   const measureUnusedBytes = (): number => {
     const nowMs = performance.now();
-    if (nowMs >= machine.untilMs) machine = { sizeBytes: readMachineBytes(), untilMs: nowMs + LIMIT_CACHE_MS };
+    if (nowMs >= machine.untilMs)
+      machine = { sizeBytes: readMachineBytes(), untilMs: nowMs + LIMIT_CACHE_MS };
     return machine.sizeBytes - readPrivateBytes();
   };
   const measure = (): MemoryUse => {
