@@ -2,6 +2,7 @@
 
 import { keyCount, keyIndex, resolveKeyShape } from '../../commands/command-keys.js';
 import type { CommandDefinition } from '../../commands/definition.js';
+import { quoinAtomic } from '../../commands/internal/quoin-atomic.js';
 import { quoinEval } from '../../commands/internal/scripts/quoin-eval.js';
 import { quoinEvalRo } from '../../commands/internal/scripts/quoin-eval-ro.js';
 import { quoinExec } from '../../commands/internal/scripts/quoin-exec.js';
@@ -25,7 +26,8 @@ export function* touchedKeys(definition: CommandDefinition, args: readonly Buffe
     if (transaction instanceof ErrorReply) return;
     for (const { commandId, args: queuedArgs } of transaction.commands) {
       const queued = commandById(commandId);
-      if (queued === undefined) continue;
+      // `quoin.atomic` names a key only to be routed.
+      if (queued === undefined || queued === quoinAtomic) continue;
       // A later command may write the same key.
       for (const touched of touchedKeys(queued, queuedArgs)) yield { ...touched, value: undefined };
     }
