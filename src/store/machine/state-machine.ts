@@ -34,6 +34,7 @@ import {
   quoinEffects,
   TRIAL_OUTDATED,
 } from '../../commands/internal/scripts/quoin-effects.js';
+import { quoinEval } from '../../commands/internal/scripts/quoin-eval.js';
 import { ScriptSources } from '../../commands/internal/scripts/sources.js';
 import { flushall } from '../../commands/keys/flushall.js';
 import { flushdb } from '../../commands/keys/flushdb.js';
@@ -89,6 +90,7 @@ import {
   type StateMetadataParts,
 } from './state-metadata.js';
 import { WorkEstimate } from './work-estimate.js';
+import { chooseBySession, type WriteAction } from './write-actions.js';
 
 export interface StateMachineOptions {
   readonly group: number;
@@ -161,7 +163,7 @@ class StateMachine implements GroupStateMachine {
   readonly #nodeLevel: NodeLevel;
   readonly #logNumber: number;
   readonly #sessions: SessionTable;
-  readonly #skipped: ReadonlySet<string> | undefined;
+  readonly #skipped: ReadonlySet<string>;
   readonly #guard = new EntryGuard();
   readonly #loads: SlotLoads | undefined;
   readonly #removed: RemovedVersions = new RemovedVersions(() => this.#runner.version);
@@ -196,7 +198,7 @@ class StateMachine implements GroupStateMachine {
     this.group = group;
     this.#logNumber = logNumber;
     this.#sessions = new SessionTable(LIMITS.maxSessionsPerGroup, options.recentReplies);
-    this.#skipped = options.skippedCommands;
+    this.#skipped = options.skippedCommands ?? new Set();
     this.#loads = options.loads;
     this.#nodeLevel = options.nodeLevel ?? new NodeLevel();
     this.#copies = options.copies ?? new RecordCopies();
@@ -500,75 +502,121 @@ class StateMachine implements GroupStateMachine {
     // Keys of one command share a slot, except for expiry and eviction, which look at each key's slot by themselves.
     const slot =
       keyHash === NO_KEY_HASH ? this.#slotOfFirstKey(bucketId, definition, args) : keyHashToSlot(keyHash);
-    const isOwnedHere = this.slotTable.isOwnedHere(slot);
-    const isMissing = this.#missing.has(slot) && !isMaintenance(definition);
-    let rejection = this.#checkWrite(definition, slot, isMissing, session, sequence);
-    if (rejection === undefined && this.scripts.isSourceMissing(definition, args))
-      rejection = SOURCE_FORGOTTEN;
-    if (rejection === undefined && isPlaceholder(definition, args)) rejection = TRIAL_OUTDATED;
-    if (rejection === undefined && this.#skipped?.has(this.#location) === true) {
-      rejection = COMMAND_SKIPPED;
-      session?.remember(sequence, slot, rejection);
+    // A write that hits a damaged record makes that slot missing, which changes what becomes of the write.
+    for (let lostSlots = 0; ; lostSlots++) {
+      invariant(lostSlots <= SLOT_COUNT, 'a write does not read a missing slot');
+      const action = this.#isOrdinary(definition, slot)
+        ? chooseBySession(session, sequence)
+        : this.#chooseAction(cursor, definition, slot, session);
+      if (action !== 'execute') {
+        if (action !== 'execute-partly') return this.#omitWrite(action, cursor, definition, slot, session);
+        this.#missing.skip(NO_SLOT, this.#runner.version);
+      }
+      this.#runner.slot = slot;
+      if (this.#isCollectingReplies) this.#loads?.noteWrite(slot, args);
+      try {
+        const reply = this.#runner.run(bucketId, definition, args, keyHash, false);
+        session?.remember(sequence, slot, reply);
+        return reply;
+      } catch (error) {
+        if (!(error instanceof RecordDamaged)) throw describeFailure(error, definition, this.#location);
+        this.#loseSlot(keyHashToSlot(error.keyHash), definition);
+      }
     }
-    if (rejection !== undefined) {
-      this.#late.noteRefused(this.#runner.version);
-      this.#guard.noteRejected(definition, args, rejection);
-      return rejection;
-    }
-    if ((!isOwnedHere || this.#held.reflects(slot, this.#index)) && !isMaintenance(definition)) {
-      this.feed.missed();
-      const known =
-        session === undefined ? undefined : this.#sessions.snapshotOutcomes(session.key, sequence);
-      session?.remember(sequence, slot, known ?? APPLIED);
-      return known === undefined || known === APPLIED ? REPLY_FORGOTTEN : known;
-    }
-    if (isMissing) {
-      // The command is executed when the slot catches up (`store/slots/late-slots.ts`).
-      this.feed.missed();
-      this.#missing.skip(slot, this.#runner.version);
-      session?.remember(sequence, slot, APPLIED);
-      return SLOT_MISSING;
-    }
-    // A skipped expiry or eviction does not matter, because the leader repeats it.
-    if (isOnManySlots(definition) && !isMaintenance(definition))
-      this.#missing.skip(NO_SLOT, this.#runner.version);
-    this.#runner.slot = slot;
-    if (this.#isCollectingReplies) this.#loads?.noteWrite(slot, args);
-    let reply: Reply;
-    try {
-      reply = this.#runner.run(bucketId, definition, args, keyHash, false);
-    } catch (error) {
-      if (!(error instanceof RecordDamaged)) throw describeFailure(error, definition, this.#location);
-      // The record that the command needs no longer exists anywhere in its old state, because the other replicas have applied the
-      // command. So the slot is copied from them, including the command's effects. If it is damaged there too, the log still has
-      // the command.
-      const { version, logTimeMs: timeMs } = this.#runner;
-      this.#late.begin(this.buckets.values(), { index: this.#index, version: this.#firstVersion, timeMs });
-      // Expiry and eviction can be repeated at any time. Other commands may already have changed some records.
-      const isUnchanged = isMaintenance(definition) || !this.#buckets.haveChangedAt(version);
-      this.declareMissing([keyHashToSlot(error.keyHash)], isUnchanged);
-      return this.#applyWrite(cursor, definition, keyHash, session);
-    }
-    session?.remember(sequence, slot, reply);
-    return reply;
   }
 
-  /** Returns the reply to a command that must not be executed or was executed before, or undefined if it can be executed. */
-  #checkWrite(
+  /** Returns whether no migration, snapshot, damage, script or operator can have a say in a write. */
+  #isOrdinary(definition: CommandDefinition, slot: number): boolean {
+    return (
+      this.slotTable.isOwnedHere(slot) &&
+      this.#held.areAllCurrent &&
+      definition !== quoinEval &&
+      definition !== quoinEffects &&
+      this.#skipped.size === 0
+    );
+  }
+
+  /** Decides what becomes of any write, and changes nothing. The first rule that matches counts. */
+  #chooseAction(
+    { args, sequence }: BatchCursor,
     definition: CommandDefinition,
     slot: number,
-    isMissing: boolean,
     session: Session | undefined,
-    sequence: number,
-  ): Reply | undefined {
-    const { slotTable } = this;
-    if (!slotTable.isOwnedHere(slot) && !slotTable.slots.owns(slot) && !isMaintenance(definition))
-      return SLOT_MOVED;
-    const outcome = session?.recall(sequence);
-    if (outcome !== undefined && isMissing) return SLOT_MISSING;
-    if (outcome === APPLIED) return session?.findRecentReply(sequence) ?? REPLY_FORGOTTEN;
-    if (outcome !== undefined) return outcome;
-    return session?.admits(sequence) === false ? TOO_MANY_IN_FLIGHT : undefined;
+  ): WriteAction {
+    const dependsOnSlot = !isMaintenance(definition);
+    const isElsewhere = dependsOnSlot && !this.slotTable.isOwnedHere(slot);
+    const isMissing = dependsOnSlot && this.#missing.has(slot);
+    if (isElsewhere && !this.slotTable.slots.owns(slot)) return 'slot-moved';
+    const bySession = chooseBySession(session, sequence);
+    if (bySession === 'duplicate' && isMissing) return 'duplicate-on-missing-slot';
+    if (bySession !== 'execute') return bySession;
+    if (this.scripts.isSourceMissing(definition, args)) return 'source-forgotten';
+    if (isPlaceholder(definition, args)) return 'trial-outdated';
+    if (this.#skipped.size > 0 && this.#skipped.has(this.#location)) return 'skip';
+    // An expiry or eviction that misses a slot does not matter, because the leader repeats it.
+    if (!dependsOnSlot) return 'execute';
+    if (isElsewhere || this.#held.reflects(slot, this.#index)) return 'reflected';
+    if (isMissing) return 'defer';
+    return isOnManySlots(definition) ? 'execute-partly' : 'execute';
+  }
+
+  /** Records a write that is not executed now, and returns its reply. */
+  #omitWrite(
+    action: Exclude<WriteAction, 'execute' | 'execute-partly'>,
+    { args, sequence }: BatchCursor,
+    definition: CommandDefinition,
+    slot: number,
+    session: Session | undefined,
+  ): Reply {
+    const reject = (reply: Reply): Reply => {
+      this.#late.noteRefused(this.#runner.version);
+      this.#guard.noteRejected(definition, args, reply);
+      return reply;
+    };
+    switch (action) {
+      case 'defer':
+        this.feed.missed();
+        this.#missing.skip(slot, this.#runner.version);
+        session?.remember(sequence, slot, APPLIED);
+        return SLOT_MISSING;
+      case 'reflected': {
+        this.feed.missed();
+        const known = session && this.#sessions.snapshotOutcomes(session.key, sequence);
+        session?.remember(sequence, slot, known ?? APPLIED);
+        return known === undefined || known === APPLIED ? REPLY_FORGOTTEN : known;
+      }
+      case 'duplicate': {
+        const outcome = session?.recall(sequence);
+        invariant(outcome !== undefined, 'the session knows the outcome of a duplicate');
+        return reject(
+          outcome === APPLIED ? (session?.findRecentReply(sequence) ?? REPLY_FORGOTTEN) : outcome,
+        );
+      }
+      case 'duplicate-on-missing-slot':
+        return reject(SLOT_MISSING);
+      case 'session-full':
+        return reject(TOO_MANY_IN_FLIGHT);
+      case 'slot-moved':
+        return reject(SLOT_MOVED);
+      case 'source-forgotten':
+        return reject(SOURCE_FORGOTTEN);
+      case 'trial-outdated':
+        return reject(TRIAL_OUTDATED);
+      case 'skip':
+        session?.remember(sequence, slot, COMMAND_SKIPPED);
+        return reject(COMMAND_SKIPPED);
+    }
+  }
+
+  /**
+   * Gives up a slot in which a write has hit a damaged record. That record no longer exists anywhere in its old state, because the
+   * other replicas have applied the write. So the slot is copied from them. If it is damaged there too, the log still has the write.
+   */
+  #loseSlot(slot: number, definition: CommandDefinition): void {
+    const { version, logTimeMs: timeMs } = this.#runner;
+    this.#late.begin(this.buckets.values(), { index: this.#index, version: this.#firstVersion, timeMs });
+    // Expiry and eviction can be repeated at any time. Other commands may already have changed some records.
+    this.declareMissing([slot], isMaintenance(definition) || !this.#buckets.haveChangedAt(version));
   }
 
   /** Executes a read. If it hits a damaged record, the reply is `SLOT_MISSING`, and the record is repaired first. */
