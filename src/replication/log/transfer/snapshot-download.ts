@@ -34,7 +34,7 @@ import type { Spool } from './spool.js';
 /** The parts of a replica with data that a snapshot replaces or uses. */
 export interface SnapshotTarget {
   readonly logNumber: number;
-  readonly host: Pick<DataReplicaHost, 'log' | 'checkpointer' | 'spools' | 'peers' | 'driver'>;
+  readonly host: Pick<DataReplicaHost, 'env' | 'log' | 'checkpointer' | 'spools' | 'peers' | 'driver'>;
   readonly machine: GroupStateMachine;
   readonly fetcher: Pick<SlotFetcher, 'fetchSnapshot' | 'hasFetchedSnapshot'>;
   /** Whether applied entries can be lost. */
@@ -162,7 +162,7 @@ export class SnapshotDownload {
     fetcher.fetchSnapshot(undefined);
     this.#entriesPosition = sizeBytes;
     const span = { first: snapshot.baseIndex + 1, last: this.#lastIndex, term: snapshot.baseTerm };
-    return new SnapshotEntries(span, (request) => {
+    return new SnapshotEntries(span, host.env.clock, (request) => {
       host.peers.sendMessage(from, MESSAGE.logRequest, logNumber, request);
       host.driver.schedule();
     });
