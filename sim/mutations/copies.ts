@@ -47,8 +47,9 @@ export const COPY_MUTATIONS: readonly Mutation[] = [
           ReplicaState.prototype,
           'install',
           (original) =>
-            function (this: ReplicaState, snapshot, spool, done) {
-              original.call(this, snapshot, spool && { ...spool, lastIndex: snapshot.baseIndex }, done);
+            function (this: ReplicaState, incoming, spool, done) {
+              const lastIndex = incoming.snapshot.baseIndex;
+              original.call(this, incoming, spool && { ...spool, lastIndex }, done);
             },
         ),
       ]),

@@ -293,18 +293,8 @@ describe('an elected primary', () => {
   });
 
   test('waits for the first entry of its own term before it announces an inherited freeze', () => {
-    const primary = {
-      appoint: () => false,
-      isFollowerExcused: () => false,
-      storedIndex: () => 7,
-      settledIndex: 0,
-      setReflectedIndex() {},
-      restoreEntries() {},
-      clearContradiction() {},
-      isPersisted: true,
-      waitsForMajority: false,
-    };
-    const witnesses = new SlotWitnesses({ primary }, false, { monotonicMs: () => 0 });
+    const log = { storedIndex: () => 7, settledIndex: 0 };
+    const witnesses = new SlotWitnesses(log, false, { monotonicMs: () => 0 });
     witnesses.beginLeading(9);
     witnesses.note(7);
     expect([witnesses.isApplied(7), witnesses.isSettled]).toEqual([false, false]);

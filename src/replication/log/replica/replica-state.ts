@@ -1,12 +1,8 @@
 /**
- * The state of a replica as the log sees it: the entries that it reflects, whether it is complete, and how another member's state
- * replaces it.
- *
- * A whole state is *suspended* while its successor is spooled, or after it has diverged from the primary's log. It counts as
- * missing then, but stays in the engines and in checkpoints, and is resumed if no successor arrives.
+ * The state of a replica as the log sees it: the entries that it reflects, and its row in the tables of `replica-states.ts`.
  *
  * Invariants:
- * - while the state is missing, or a new one is being made durable, nothing is applied or read (`isPaused`);
+ * - the state changes only by a transition of those tables;
  * - a checkpoint never records an incomplete state as a complete one;
  * - from the decision for a spool until the end of its replay, every checkpoint names the spool.
  */
@@ -17,21 +13,40 @@ import type { LastEntry, LogCore } from '../../../protocol/log-core.js';
 import type { GroupLog } from '../../../wal/types.js';
 import type { Driven } from '../../driver.js';
 import type { DecidedSpool, GroupNote } from '../../group-note.js';
+import type { ReplicaPolicy } from '../policy/replica-policy.js';
 import type { SnapshotMetadata } from '../transfer/snapshot-codec.js';
+import type { SpaceWait } from '../transfer/space-wait.js';
 import { CommittedEntries } from './committed-entries.js';
 import type { ReplicaHost, ReplicaStart } from './replica-host.js';
+import {
+  findNextState,
+  type IncomingSnapshot,
+  REPLICA_RULES,
+  REPLICA_TRANSITIONS,
+  type ReplicaCondition,
+  type ReplicaEvent,
+  type ReplicaRules,
+} from './replica-states.js';
 
 /** A replica as its state uses it. */
 export interface StatefulReplica extends Driven {
   readonly logNumber: number;
   readonly host: ReplicaHost;
   readonly core: LogCore;
+  readonly policy: ReplicaPolicy;
   readonly groupLog: GroupLog;
   readonly failed: boolean;
   getTerm(index: number): number;
-  /** Called before the state is dropped or replaced. */
+  /** Ends the work that rests on the state, before that is suspended, dropped or replaced. */
   onStateDiscarded(): void;
   guard(work: () => void): void;
+}
+
+function toFirstCondition({ stateMissing, oldState, spool }: ReplicaStart): ReplicaCondition {
+  if (!stateMissing) return { name: 'whole' };
+  if (oldState !== undefined) return { name: 'old', last: oldState };
+  if (spool !== undefined) return { name: 'replaying', spool, incoming: undefined, hasFormerRecords: false };
+  return { name: 'missing', hasFormerRecords: false };
 }
 
 export class ReplicaState {
@@ -41,109 +56,93 @@ export class ReplicaState {
   appliedIndex: number;
   /** Index up to which the state is durable in the engines. */
   durableIndex: number;
-  #isMissing: boolean;
-  /** The last entry of an old state that the engines hold until the new one arrives. Other members may lack some of that state. */
-  #old: LastEntry | undefined;
-  /** Whether the engines hold records of a state from which this log continues, or of a later one. */
-  #hasFormerRecords: boolean;
+  /** The wait lasts until a snapshot is decided, so that the status and the log do not change with each attempt. */
+  spaceWait: SpaceWait | undefined;
+  #current: ReplicaCondition;
+  #rules: ReplicaRules;
   /**
    * Whether a new member still has to record that it belongs to the group. Without that record it would find nothing after a
    * restart, and mistake itself for a founder with an empty state.
    */
   #unrecorded: 'yes' | 'being-recorded' | 'no';
-  /** A complete snapshot in the engines that is being made durable. */
-  #installing: SnapshotMetadata | undefined;
   /** The entry as of which the last snapshot replaced the state. */
   #snapshotIndex: number;
-  #isDropping = false;
-  #isSpooling = false;
-  /** The term of the primary that has contradicted the state. */
-  #divergedInTerm: number | undefined;
-  #spool: DecidedSpool | undefined;
 
   constructor(replica: StatefulReplica, start: ReplicaStart) {
     this.#replica = replica;
     this.committed = new CommittedEntries(replica.groupLog);
     this.appliedIndex = start.appliedIndex;
     this.durableIndex = start.appliedIndex;
-    this.#isMissing = start.stateMissing;
-    this.#old = start.oldState;
-    this.#spool = start.spool;
-    this.#hasFormerRecords = start.oldState !== undefined;
+    this.#current = toFirstCondition(start);
+    this.#rules = REPLICA_RULES[this.#current.name];
     this.#unrecorded = start.isNewcomer ? 'yes' : 'no';
     this.#snapshotIndex = start.snapshotIndex ?? 0;
   }
 
-  /** Whether the state is being replaced, or was when the node stopped. */
-  get isMissing(): boolean {
-    return this.#isMissing || this.isSuspended;
+  get current(): ReplicaCondition {
+    return this.#current;
   }
 
-  get isSuspended(): boolean {
-    return this.#isSpooling || this.hasDiverged;
+  /** What the replica may do now. */
+  get rules(): ReplicaRules {
+    return this.#rules;
   }
 
-  get hasDiverged(): boolean {
-    return this.#divergedInTerm !== undefined;
+  #transition(event: ReplicaEvent, next: ReplicaCondition): void {
+    const { name } = this.#current;
+    invariant(
+      findNextState(event, name) === next.name,
+      `'${event}' takes a replica from ${name} to ${next.name}`,
+    );
+    if (REPLICA_TRANSITIONS[event].endsWork) this.#replica.onStateDiscarded();
+    this.#current = next;
+    this.#rules = REPLICA_RULES[next.name];
+    if (this.#rules.snapshot === 'decided') this.spaceWait = undefined;
   }
 
-  /** Whether the engines hold a whole state from which the log continues. It may be suspended. */
-  get isWhole(): boolean {
-    return !this.#isMissing && this.#installing === undefined;
-  }
-
-  /** Whether this member has a state, or can complete one without a peer. */
-  get hasCopy(): boolean {
-    return !this.#isMissing || this.#spool !== undefined;
-  }
-
-  get hasFormerRecords(): boolean {
-    return this.isSuspended ? !this.hasDiverged : this.#hasFormerRecords;
-  }
-
-  /** Whether a snapshot is decided and not yet installed. */
-  get isInstalling(): boolean {
-    return this.#installing !== undefined || this.#spool !== undefined;
+  get incoming(): IncomingSnapshot | undefined {
+    return 'incoming' in this.#current ? this.#current.incoming : undefined;
   }
 
   get spool(): DecidedSpool | undefined {
-    return this.#spool;
+    return 'spool' in this.#current ? this.#current.spool : undefined;
   }
 
-  /** The decided spool, once the decision is durable and the log continues from it. */
-  get spoolToReplay(): DecidedSpool | undefined {
-    return this.#installing === undefined ? this.#spool : undefined;
+  get hasDiverged(): boolean {
+    return this.#current.name === 'diverged' || this.#current.name === 'converging';
+  }
+
+  get isDropping(): boolean {
+    return this.#current.name === 'dropping' || this.#current.name === 'aborting';
+  }
+
+  /** Whether the engines hold records of a state from which this log continues, or of a later one. */
+  get hasFormerRecords(): boolean {
+    const current = this.#current;
+    return 'hasFormerRecords' in current ? current.hasFormerRecords : !this.hasDiverged && !this.isDropping;
+  }
+
+  /** The decided snapshot, until the log continues from it. */
+  get #pendingSnapshot(): SnapshotMetadata | undefined {
+    const isPending = this.#rules.snapshot === 'decided' && this.#current.name !== 'replaying';
+    return isPending ? this.incoming?.snapshot : undefined;
   }
 
   /** The last entry of the log with which this member would lead, or undefined if it has no copy. */
   get copyEnd(): LastEntry | undefined {
-    if (!this.hasCopy) return undefined;
+    if (!this.#rules.hasCopy) return undefined;
     const index = this.#replica.groupLog.lastIndex();
     const term = this.#replica.getTerm(index);
-    if (this.#spool === undefined || term > this.#appliedTerm) return { index, term };
+    if (this.spool === undefined || term > this.#appliedTerm) return { index, term };
     // The entries of a spool have the term of its base.
     return {
-      index: Math.max(this.#spool.lastIndex, term === this.#appliedTerm ? index : 0),
+      index: Math.max(this.spool.lastIndex, term === this.#appliedTerm ? index : 0),
       term: this.#appliedTerm,
     };
   }
 
   get #appliedTerm(): number {
-    return this.#installing?.baseTerm ?? this.#replica.getTerm(this.appliedIndex);
-  }
-
-  /** Whether the complete state of an earlier entry is still here. */
-  get isOld(): boolean {
-    return this.#old !== undefined;
-  }
-
-  get isPaused(): boolean {
-    return this.isMissing || this.#installing !== undefined;
-  }
-
-  /** Whether the state is being dropped, because the leader lacks entries that it reflects. */
-  get isDropping(): boolean {
-    return this.#isDropping;
+    return this.#pendingSnapshot?.baseTerm ?? this.#replica.getTerm(this.appliedIndex);
   }
 
   /** Whether committed entries wait to be applied. */
@@ -165,116 +164,110 @@ export class ReplicaState {
     return this.#unrecorded === 'no';
   }
 
-  beginSpooling(): void {
-    this.#suspend();
-    this.#isSpooling = true;
+  /** Suspends a whole state while this snapshot is spooled. */
+  beginSpooling(incoming: IncomingSnapshot): void {
+    const current = this.#current;
+    if (current.name === 'diverged') this.#transition('spool', { ...current, name: 'converging', incoming });
+    else this.#transition('spool', { name: 'spooling', incoming });
   }
 
-  endSpooling(): void {
-    this.#isSpooling = false;
+  /** Gives up what the engines hold, because this snapshot is about to replace it. */
+  overwrite(incoming: IncomingSnapshot): void {
+    this.#transition('overwrite', { name: 'overwriting', incoming, hasFormerRecords: this.hasFormerRecords });
+  }
+
+  /** Drops a snapshot that is not decided. A state that was suspended for it is resumed. */
+  cancelSnapshot(): void {
+    if (this.#rules.snapshot !== 'fetching') return;
+    const current = this.#current;
+    this.incoming?.download?.cancel();
+    if (current.name === 'spooling') this.#transition('cancel', { name: 'whole' });
+    else if (current.name === 'converging')
+      this.#transition('cancel', { name: 'diverged', term: current.term });
+    else this.#transition('cancel', { name: 'missing', hasFormerRecords: this.hasFormerRecords });
     this.#replica.host.driver.markDirty(this.#replica);
   }
 
   /** Suspends the state, because the primary lacks entries that it reflects. */
   diverge(): void {
     if (this.hasDiverged) return;
-    this.#suspend();
-    this.#divergedInTerm = this.#replica.core.status().term;
+    const { incoming } = this;
+    const { term } = this.#replica.core.status();
+    this.#transition(
+      'diverge',
+      incoming ? { name: 'converging', term, incoming } : { name: 'diverged', term },
+    );
   }
 
   /** Ends a divergence when the primary that has caused it is gone, since this may be the last copy. */
   followPrimary(): void {
-    if (!this.hasDiverged) return;
+    if (!('term' in this.#current)) return;
     const { leader, term } = this.#replica.core.status();
-    if (leader === undefined || term !== this.#divergedInTerm) this.endDivergence();
+    if (leader === undefined || term !== this.#current.term) this.endDivergence();
   }
 
   endDivergence(): void {
     if (!this.hasDiverged) return;
-    this.#divergedInTerm = undefined;
-    this.#replica.core.primary?.clearContradiction();
+    const { incoming } = this;
+    this.#transition('resume', incoming ? { name: 'spooling', incoming } : { name: 'whole' });
+    this.#replica.policy.clearContradiction();
     this.#replica.host.driver.markDirty(this.#replica);
   }
 
-  #suspend(): void {
-    invariant(this.isWhole, 'only a whole state is suspended');
-    this.#replica.onStateDiscarded();
-  }
-
-  /** Marks the state as missing, because another member's state begins to replace it. */
-  replace(): void {
-    invariant(!this.isInstalling, 'a decided snapshot is not replaced');
-    this.#replica.onStateDiscarded();
-    if (!this.#isMissing) this.#hasFormerRecords = !this.hasDiverged;
-    this.#isSpooling = false;
-    this.#divergedInTerm = undefined;
-    this.#isMissing = true;
-    this.#old = undefined;
-  }
-
   /**
-   * Decides for a snapshot by a checkpoint, and then continues the log from there. Without a spool the engines hold all of it, and
-   * `done` gets whether it was installed. With one the state stays missing until `endReplay`.
+   * Decides for the incoming snapshot by a checkpoint, and then continues the log from there. Without a spool the engines hold all
+   * of it, and `onInstalled` is called unless the log cannot continue. With a spool the replay follows.
    */
-  install(snapshot: SnapshotMetadata, spool: DecidedSpool | undefined, done: (ok: boolean) => void): void {
+  install(
+    { from, snapshot }: IncomingSnapshot,
+    spool: DecidedSpool | undefined,
+    onInstalled: () => void,
+  ): void {
     const replica = this.#replica;
-    const { host, core, logNumber } = replica;
+    const { host, core, policy, logNumber } = replica;
     const { baseIndex: index, baseTerm: term } = snapshot;
-    invariant(
-      this.#isMissing && !this.isInstalling,
-      'a snapshot is decided once, for a state that was given up',
-    );
-    this.#isMissing = spool !== undefined;
-    this.#spool = spool;
+    const decision = { incoming: { from, snapshot }, hasFormerRecords: this.hasFormerRecords };
+    if (spool === undefined) this.#transition('install', { name: 'installing', ...decision });
+    else this.#transition('decide', { name: 'deciding', spool, ...decision });
     // A primary can be appointed with any log, and would then lead with a state that is ahead of it.
-    const isRestoring = spool !== undefined || core.primary !== undefined;
-    if (isRestoring) core.setRestoring?.(true);
-    this.#installing = snapshot;
+    const isRestoring = spool !== undefined || policy.mayDiverge;
+    if (isRestoring) policy.setRestoring(true);
     this.appliedIndex = index;
-    host.checkpointer.request(() => {
-      if (replica.failed) return;
-      replica.guard(() => {
-        this.#installing = undefined;
-        const plan = core.planRestore(index, term);
-        if (plan === 'ignore') {
-          invariant(!isRestoring, 'the log of a restoring member continues from its snapshot');
-          // This log begins after the snapshot, or this node leads by now. So the state still has to arrive.
-          this.#isMissing = true;
-          done(false);
-          return;
-        }
-        this.#snapshotIndex = index;
-        if (plan === 'reset-log') {
-          host.log.resetTo(logNumber, index, term);
-          this.committed.clear();
-        }
-        core.restore(index, term, snapshot.configuration);
-        this.durableIndex = index;
-        if (spool === undefined) {
-          if (isRestoring) core.setRestoring?.(false);
-          done(true);
-        }
-        host.driver.markDirty(replica);
-      });
+    this.#afterCheckpoint(() => {
+      const plan = core.planRestore(index, term);
+      if (plan === 'ignore') {
+        invariant(!isRestoring, 'the log of a restoring member continues from its snapshot');
+        // This log begins after the snapshot, or this node leads by now. So the state still has to arrive.
+        this.endSnapshot('fail');
+        return;
+      }
+      if (spool === undefined) this.endSnapshot('complete');
+      else this.#transition('complete', { name: 'replaying', spool, ...decision });
+      this.#snapshotIndex = index;
+      if (plan === 'reset-log') {
+        host.log.resetTo(logNumber, index, term);
+        this.committed.clear();
+      }
+      core.restore(index, term, snapshot.configuration);
+      this.durableIndex = index;
+      if (spool === undefined) {
+        if (isRestoring) policy.setRestoring(false);
+        onInstalled();
+      }
+      host.driver.markDirty(replica);
     });
   }
 
-  endReplay(isInstalled: boolean): void {
-    invariant(this.spoolToReplay !== undefined, 'a replay follows the decision for its spool');
-    this.#spool = undefined;
-    this.#isMissing = !isInstalled;
+  /** Ends the installation or the replay of a decided snapshot. */
+  endSnapshot(event: 'complete' | 'fail'): void {
+    if (this.#current.name === 'aborting') this.#transition(event, { name: 'dropping' });
+    else if (event === 'complete') this.#transition(event, { name: 'whole' });
+    else this.#transition(event, { name: 'missing', hasFormerRecords: this.hasFormerRecords });
   }
 
   /** Marks the state as missing, because it reflects entries that the group has lost. The log stays as it is. */
   discard(): void {
-    invariant(
-      !this.isSuspended && this.#spool === undefined,
-      'a state that a spool rests on is not discarded',
-    );
-    this.#replica.onStateDiscarded();
-    this.#isMissing = true;
-    this.#old = undefined;
-    this.#hasFormerRecords = false;
+    this.#transition('discard', { name: 'missing', hasFormerRecords: false });
   }
 
   /**
@@ -283,20 +276,25 @@ export class ReplicaState {
    */
   drop(): void {
     const replica = this.#replica;
-    const { host, core, groupLog } = replica;
-    this.discard();
-    this.#isDropping = true;
-    host.checkpointer.request(() => {
-      if (replica.failed) return;
-      replica.guard(() => {
-        this.#isDropping = false;
-        this.committed.clear();
-        if (core.losses?.isLogVoid === true) host.log.resetTo(replica.logNumber, 0, 0);
-        core.losses?.forgetState();
-        this.appliedIndex = groupLog.firstIndex() - 1;
-        this.durableIndex = this.appliedIndex;
-        host.driver.markDirty(replica);
-      });
+    const { host, policy, groupLog } = replica;
+    this.cancelSnapshot();
+    const { incoming } = this;
+    this.#transition('drop', incoming ? { name: 'aborting', incoming } : { name: 'dropping' });
+    this.#afterCheckpoint(() => {
+      this.#transition('complete', { name: 'missing', hasFormerRecords: false });
+      this.committed.clear();
+      if (policy.losses.isLogVoid) host.log.resetTo(replica.logNumber, 0, 0);
+      policy.losses.forgetState();
+      this.appliedIndex = groupLog.firstIndex() - 1;
+      this.durableIndex = this.appliedIndex;
+      host.driver.markDirty(replica);
+    });
+  }
+
+  #afterCheckpoint(work: () => void): void {
+    const replica = this.#replica;
+    replica.host.checkpointer.request(() => {
+      if (!replica.failed) replica.guard(work);
     });
   }
 
@@ -304,35 +302,30 @@ export class ReplicaState {
   note(metadata: Buffer): GroupNote {
     const { core } = this.#replica;
     // The engines still hold this state, and a later start must know it.
-    if (this.#old !== undefined)
+    if (this.#current.name === 'old')
       return {
-        appliedIndex: this.#old.index,
-        appliedTerm: this.#old.term,
+        appliedIndex: this.#current.last.index,
+        appliedTerm: this.#current.last.term,
         snapshotIndex: this.#snapshotIndex,
         configuration: core.configurationAt(this.appliedIndex),
         stateMissing: false,
         metadata,
       };
-    invariant(
-      this.#spool === undefined || this.#isMissing,
-      'a state that needs its spool is not recorded as whole',
-    );
-    invariant(!this.isSuspended || this.isWhole, 'a suspended state is recorded as whole');
-    const installed = this.#installing;
+    const pending = this.#pendingSnapshot;
     return {
       appliedIndex: this.appliedIndex,
       appliedTerm: this.#appliedTerm,
-      configuration: installed?.configuration ?? core.configurationAt(this.appliedIndex),
-      stateMissing: this.#isMissing,
+      configuration: pending?.configuration ?? core.configurationAt(this.appliedIndex),
+      stateMissing: this.#rules.checkpoint !== 'whole',
       metadata,
-      snapshotIndex: installed?.baseIndex ?? this.#snapshotIndex,
-      spool: this.#spool,
+      snapshotIndex: pending?.baseIndex ?? this.#snapshotIndex,
+      spool: this.spool,
     };
   }
 
   /** Called when a checkpoint with this note is durable. Returns whether the log continues from it. */
   checkpointed(note: GroupNote): boolean {
-    if (note.stateMissing || this.isPaused) return false;
+    if (note.stateMissing || !this.#rules.mayApply) return false;
     this.durableIndex = Math.max(this.durableIndex, note.appliedIndex);
     return true;
   }

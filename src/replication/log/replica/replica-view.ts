@@ -12,7 +12,7 @@ export interface ReplicaView {
   readonly host: DataReplicaHost;
   readonly machine: GroupStateMachine;
   readonly groupLog: GroupLog;
-  readonly core: Pick<LogCore, 'propose' | 'status' | 'pairReads'>;
+  readonly core: Pick<LogCore, 'propose' | 'status'>;
   readonly policy: ReplicaPolicy;
   readonly failed: boolean;
   readonly isReady: boolean;

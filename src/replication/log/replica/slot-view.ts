@@ -16,6 +16,7 @@ export class SlotView implements SlotReplica {
   readonly host: DataReplicaHost;
   readonly machine: GroupStateMachine;
   readonly mayDiverge: boolean;
+  readonly hasUniqueEntries: boolean;
   readonly #replica: ReplicaView;
   readonly #witnesses: SlotWitnesses;
   readonly #entries: Pick<ControlEntries, 'propose'>;
@@ -26,6 +27,7 @@ export class SlotView implements SlotReplica {
     this.host = replica.host;
     this.machine = replica.machine;
     this.mayDiverge = replica.policy.mayDiverge;
+    this.hasUniqueEntries = replica.policy.hasUniqueEntries;
     this.#replica = replica;
     this.#witnesses = witnesses;
     this.#entries = entries;

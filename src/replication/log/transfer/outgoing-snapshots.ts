@@ -21,7 +21,7 @@ export interface OutgoingSnapshotsOptions extends SendingReplica {
   readonly core: Pick<LogCore, 'configurationAt' | 'status' | 'snapshotFinished'>;
   readonly groupLog: Pick<GroupLog, 'firstIndex' | 'term'>;
   readonly policy: Pick<ReplicaPolicy, 'maySendState' | 'waitsForMajority'>;
-  readonly state: Pick<ReplicaState, 'appliedIndex' | 'isMissing' | 'hasBacklog'>;
+  readonly state: Pick<ReplicaState, 'appliedIndex' | 'rules' | 'hasBacklog'>;
   /** Returns whether the member only keeps the log. */
   readonly isReserve: (member: MemberId) => boolean;
   readonly isComplete: () => boolean;
@@ -86,7 +86,7 @@ export class OutgoingSnapshots {
     if (this.#senders.has(peer)) return;
     const isForLog = isReserve(host.memberIds.getMemberId(peer));
     const baseIndex = isForLog ? this.#chooseLogBase(knownIndex) : state.appliedIndex;
-    if (state.isMissing || isWithheld() || baseIndex === undefined) {
+    if (!state.rules.mayServe || isWithheld() || baseIndex === undefined) {
       this.#finish(peer, undefined);
       return;
     }

@@ -20,6 +20,8 @@ export interface SlotReplica {
   readonly leadsSlots: boolean;
   /** Whether applied entries can be lost. */
   readonly mayDiverge: boolean;
+  /** See `ReplicaPolicy.hasUniqueEntries`. */
+  readonly hasUniqueEntries: boolean;
   /** Whether this replica has a state, and no election can undo the freezes and imports in it. */
   readonly areMigrationsCommitted: boolean;
   /** Returns whether the state is complete and reflects this entry, and not another one at the same index. */

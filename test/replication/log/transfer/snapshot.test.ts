@@ -124,7 +124,7 @@ describe('a follower that is behind the log', () => {
     follower.crash();
     follower.start();
     expect(follower.replica.appliedIndex).toBeGreaterThanOrEqual(durableIndex);
-    expect(follower.replica.state.hasCopy).toBe(true);
+    expect(follower.replica.state.rules.hasCopy).toBe(true);
     world.agree();
   });
 

@@ -31,7 +31,7 @@ type ReadReplica = Pick<
   | 'host'
   | 'logNumber'
   | 'term'
-  | 'core'
+  | 'policy'
   | 'machine'
   | 'failed'
   | 'isReady'
@@ -83,11 +83,11 @@ export class LocalReads {
     const { sender, followedTerm } = request;
     // A read stays behind the buffered ones of its node.
     if (sender !== undefined && !this.#senders.includes(sender)) {
-      const { core, host } = this.#replica;
+      const { policy, host } = this.#replica;
       const index =
         followedTerm === undefined
           ? undefined
-          : core.pairReads?.confirm(host.memberIds.getMemberId(sender), followedTerm);
+          : policy.pairReads.confirm(host.memberIds.getMemberId(sender), followedTerm);
       if (index !== undefined) {
         this.#parts.barriers.registerConfirmed(request, sender, index);
         return;
@@ -108,9 +108,9 @@ export class LocalReads {
 
   /** Returns the term with which a read that this node forwards to the leader confirms itself, if there is one. */
   getFollowedTerm(leader: NodeId): number | undefined {
-    const { core, host, failed } = this.#replica;
+    const { policy, host, failed } = this.#replica;
     // A replica that has stopped learns of no later term, and its successor on this node may vote.
-    return failed ? undefined : core.pairReads?.getFollowedTerm(host.memberIds.getMemberId(leader));
+    return failed ? undefined : policy.pairReads.getFollowedTerm(host.memberIds.getMemberId(leader));
   }
 
   /** Serves a linearizable read from this replica, whether it leads or not. */
