@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { patchMethod } from '../../sim/patch.js';
 import { computeSlot } from '../../src/base/slots.js';
 import { SOURCES } from '../../src/commands/internal/scripts/sources.js';
-import { SLOT_MOVED } from '../../src/store/machine/state-machine.js';
+import { SLOT_MOVED } from '../../src/store/machine/roles.js';
 import { SessionTable } from '../../src/store/sessions/sessions.js';
 import { LocalSlots } from '../../src/store/slots/local-slots.js';
 import { MigrationApplier } from '../../src/store/slots/migration-applier.js';

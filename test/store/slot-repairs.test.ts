@@ -3,7 +3,7 @@ import { patchMethod } from '../../sim/patch.js';
 import { ByteReader } from '../../src/base/encoding/bytes.js';
 import { PartsWriter } from '../../src/base/encoding/parts-writer.js';
 import { computeKeyHash, computeSlot } from '../../src/base/slots.js';
-import { SLOT_MISSING } from '../../src/store/machine/state-machine.js';
+import { SLOT_MISSING } from '../../src/store/machine/roles.js';
 import { SessionTable } from '../../src/store/sessions/sessions.js';
 import { LateSlots } from '../../src/store/slots/late-slots.js';
 import { encodeForget, encodeFreeze } from '../../src/store/slots/slot-entries.js';
@@ -23,15 +23,15 @@ class Content {
 
   constructor({ machine, index }: TestMachine) {
     this.#index = index;
-    this.#history = machine.slotHistoryEncoder()(SLOT);
+    this.#history = machine.transfers.slotHistoryEncoder()(SLOT);
     const writer = new PartsWriter();
-    machine.streamSlot(SLOT).write(writer, Number.POSITIVE_INFINITY);
+    machine.transfers.streamSlot(SLOT).write(writer, Number.POSITIVE_INFINITY);
     this.#part = Buffer.concat(writer.takeParts());
   }
 
   /** Installs the content on a replica that lacks the slot. Returns false if it is too old. */
   giveTo({ machine, log }: TestMachine): boolean {
-    machine.installSlotPart(SLOT, new ByteReader(this.#part));
+    machine.transfers.installSlotPart(SLOT, new ByteReader(this.#part));
     const isUseful = machine.slotRepairs.complete(SLOT, this.#index, this.#history);
     machine.slotRepairs.catchUp((index) => log[index - 1], Number.POSITIVE_INFINITY);
     return isUseful;

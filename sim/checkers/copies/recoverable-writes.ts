@@ -36,7 +36,7 @@ function findCopy({ node, replica }: MonitoredReplica, slot: number): SlotCopy |
   const move = incomingSlots.getArrival(slot);
   if (incomingSlots.hasFrozen(slot, move)) return { node: node.id, arrival: move, index: 0 };
   if (!state.rules.hasCopy || !slotTable.isHeld(slot) || missingSlots.has(slot)) return undefined;
-  const index = state.spool?.lastIndex ?? machine.getReflectedIndex(slot, state.appliedIndex);
+  const index = state.spool?.lastIndex ?? machine.transfers.getReflectedIndex(slot, state.appliedIndex);
   return { node: node.id, arrival: slotTable.getArrival(slot), index };
 }
 

@@ -304,7 +304,7 @@ test('an element that an earlier restore has destroyed is left out with a warnin
       store.machine.buckets.get(store.bucketId)!.slot!,
     ).find((record) => record.key.includes('lost'))!;
     loseElements(store, (name) => name.equals(key));
-    store.machine.installRecord(bucketId, Buffer.concat([key], 2500 + 2 ** 17), value, version, 0);
+    store.machine.transfers.installRecord(bucketId, Buffer.concat([key], 2500 + 2 ** 17), value, version, 0);
   });
   expect((await restore(cluster, path, {})).warnings).toEqual([
     expect.stringContaining('counts 2 elements, and the backup has 1'),

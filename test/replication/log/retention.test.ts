@@ -34,7 +34,7 @@ function worldWith(seed: string, policy: Partial<RetentionPolicy>): ReplicaWorld
 }
 
 function memoryOf(member: Member): number {
-  return member.replica.machine.retention.get(0)!.access.memoryBytes();
+  return member.replica.machine.retention.enforcers.get(0)!.access.memoryBytes();
 }
 
 function keysOf(world: ReplicaWorld): unknown {
@@ -86,7 +86,7 @@ describe('idle time', () => {
     world.pass(2 * MAX_IDLE_MS);
     world.run('SET', 'k', 'x');
     const { machine } = leader.replica;
-    const { access } = machine.retention.get(0)!;
+    const { access } = machine.retention.enforcers.get(0)!;
     // Disables the background search, so that only the read finds the idle key.
     access.findIdle = () => undefined;
     const usedAtMs = access.timeMs;
@@ -107,7 +107,7 @@ describe('idle time', () => {
   test('hides idle keys from lists, and gives writes on them a key that begins anew', () => {
     const world = worldWith('writes', { maxIdleMs: MAX_IDLE_MS });
     for (const name of ['a', 'b', 'c']) world.run('SET', name, '41');
-    const { access } = world.leader().replica.machine.retention.get(0)!;
+    const { access } = world.leader().replica.machine.retention.enforcers.get(0)!;
     access.findIdle = () => undefined;
     world.pass(3 * MAX_IDLE_MS);
     expect(keysOf(world)).toBe(3);
@@ -314,14 +314,14 @@ describe('a bound of memory', () => {
         world.members.every(
           ({ replica }) =>
             replica.machine.buckets.get(0)?.retention?.maxMemoryBytes === maxMemoryBytes &&
-            replica.machine.retention.get(0)!.access.memoryBytes() < maxMemoryBytes,
+            replica.machine.retention.enforcers.get(0)!.access.memoryBytes() < maxMemoryBytes,
         ),
       );
       world.agree();
     }
     for (const member of world.members) member.buckets.set(0, bucketOf(0));
     world.until('the bound is lifted', () =>
-      world.members.every(({ replica }) => replica.machine.retention.size === 0),
+      world.members.every(({ replica }) => replica.machine.retention.enforcers.size === 0),
     );
     for (let round = 0; round < 20; round++)
       burst(

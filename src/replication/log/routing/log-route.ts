@@ -28,7 +28,7 @@ import type { RequestId } from '../../../keyspace/types.js';
 import { MESSAGE } from '../../../peers/frame.js';
 import type { NodeId } from '../../../protocol/log-core.js';
 import { isBounded } from '../../../store/expiry/retention.js';
-import { SLOT_MOVED } from '../../../store/machine/state-machine.js';
+import { SLOT_MOVED } from '../../../store/machine/roles.js';
 import { needsEstimate } from '../../../store/machine/work-estimate.js';
 import { EFFECTS_LEVEL, mayRunScript } from '../../../store/scripts/trial/runs-script.js';
 import type { ReadPosition } from '../../read-position.js';

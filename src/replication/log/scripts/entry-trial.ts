@@ -14,8 +14,7 @@ import type { BucketCommand } from '../../../commands/definition.js';
 import { quoinWithChunks } from '../../../commands/internal/chunks.js';
 import { quoinEffects } from '../../../commands/internal/scripts/quoin-effects.js';
 import { ErrorReply } from '../../../keyspace/reply.js';
-import type { GroupStateMachine } from '../../../store/machine/group-state-machine.js';
-import type { Evaluation, Trial } from '../../../store/scripts/trial/trial.js';
+import type { Evaluation, ScriptMachine, Trial } from '../../../store/machine/roles.js';
 import { scriptEnded } from '../../../store/scripts/trial/trial-state.js';
 import { sizeOfArguments } from '../../request.js';
 import {
@@ -73,7 +72,7 @@ export function asLogged(queued: QueuedLogCommand): TrialCommand {
 export class EntryTrial {
   readonly logged: TrialCommand[] = [];
   readonly rejected: RejectedCommand[] = [];
-  readonly #machine: GroupStateMachine;
+  readonly #machine: ScriptMachine;
   readonly #watch: ScriptWatch;
   readonly #deadline: Deadline;
   readonly #trial: Trial;
@@ -83,7 +82,7 @@ export class EntryTrial {
   #bucketId = 0;
 
   /** `timeMs` is the time that the entry will carry. */
-  constructor(machine: GroupStateMachine, watch: ScriptWatch, timeMs: number, tier: ScriptTier) {
+  constructor(machine: ScriptMachine, watch: ScriptWatch, timeMs: number, tier: ScriptTier) {
     this.#machine = machine;
     this.#watch = watch;
     this.#isAnnounced = tier !== 'quick';

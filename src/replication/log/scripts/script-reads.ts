@@ -3,13 +3,14 @@
 import type { BucketCommand } from '../../../commands/definition.js';
 import { getCallHash } from '../../../commands/internal/scripts/script-call.js';
 import type { Reply } from '../../../keyspace/reply.js';
-import { CLOCK_BEHIND, type GroupStateMachine } from '../../../store/machine/group-state-machine.js';
+import type { ReadMachine } from '../../../store/machine/roles.js';
+import { CLOCK_BEHIND } from '../../../store/machine/roles.js';
 import { scriptEnded } from '../../../store/scripts/trial/trial-state.js';
 import { NO_DESCRIPTORS, type ScriptWatch } from '../../script-watch.js';
 
 /** Returns `CLOCK_BEHIND` when the script has to go through the log. */
 export function readWithScript(
-  machine: GroupStateMachine,
+  machine: ReadMachine,
   watch: ScriptWatch,
   { definition, bucketId, args }: BucketCommand,
   nowMs: number,

@@ -426,7 +426,7 @@ export class SlotFetcher implements SlotTarget {
     const { machine } = this.#replica;
     const move = machine.slotTable.getLatestMigration(slot);
     if (machine.missingSlots.has(slot) && machine.slotTable.isLeaving({ slot, move }))
-      machine.leaveSlot(slot);
+      machine.transfers.leaveSlot(slot);
   }
 
   installSalvage(from: NodeId, chunk: SlotChunk, parts: readonly SlotSalvagePart[]): void {

@@ -1,13 +1,13 @@
 /** The view of a data replica that the components for fetching, migrating, comparing and repairing slots use. */
 import type { Configuration, NodeId } from '../../../protocol/log-core.js';
-import type { GroupStateMachine } from '../../../store/machine/group-state-machine.js';
+import type { TransferMachine } from '../../../store/machine/roles.js';
 import type { DataReplicaHost } from '../data-replica-host.js';
 
-export interface SlotReplica {
+export interface SlotReplica<Machine = TransferMachine> {
   readonly group: number;
   readonly logNumber: number;
   readonly host: DataReplicaHost;
-  readonly machine: GroupStateMachine;
+  readonly machine: Machine;
   readonly appliedIndex: number;
   /** Whether this replica has a state. */
   readonly isReady: boolean;

@@ -10,7 +10,7 @@
 import { decode } from '../../../base/encoding/codec.js';
 import { invariant } from '../../../base/errors.js';
 import type { LogCore } from '../../../protocol/log-core.js';
-import type { GroupStateMachine } from '../../../store/machine/group-state-machine.js';
+import type { TransferMachine } from '../../../store/machine/roles.js';
 import type { DecidedSpool } from '../../group-note.js';
 import type { DataReplicaHost } from '../data-replica-host.js';
 import type { ReplicaPolicy } from '../policy/replica-policy.js';
@@ -21,7 +21,7 @@ export interface SpoolReplayOptions {
   readonly host: Pick<DataReplicaHost, 'log' | 'checkpointer' | 'spools'>;
   readonly core: Pick<LogCore, 'status'>;
   readonly policy: Pick<ReplicaPolicy, 'areRestoredEntriesDurable' | 'restoreEntries' | 'setRestoring'>;
-  readonly machine: GroupStateMachine;
+  readonly machine: TransferMachine;
   /** Makes the next loop iteration call `advance`. */
   readonly wake: () => void;
 }

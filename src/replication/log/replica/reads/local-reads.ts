@@ -13,7 +13,8 @@ import { quoinEvalRo } from '../../../../commands/internal/scripts/quoin-eval-ro
 import type { Clock } from '../../../../env/env.js';
 import { ErrorReply, type Reply } from '../../../../keyspace/reply.js';
 import type { NodeId } from '../../../../protocol/log-core.js';
-import { CLOCK_BEHIND, type GroupStateMachine } from '../../../../store/machine/group-state-machine.js';
+import type { ReadMachine } from '../../../../store/machine/roles.js';
+import { CLOCK_BEHIND } from '../../../../store/machine/roles.js';
 import { EFFECTS_LEVEL } from '../../../../store/scripts/trial/runs-script.js';
 import { getReadPosition } from '../../../read-position.js';
 import { readWithScript } from '../../scripts/script-reads.js';
@@ -27,7 +28,7 @@ import type { LogTime } from '../time/log-time.js';
 import type { WritePath } from '../writes/write-path.js';
 
 type ReadReplica = Pick<
-  ReplicaView,
+  ReplicaView<ReadMachine>,
   | 'host'
   | 'logNumber'
   | 'term'
@@ -56,7 +57,7 @@ interface ReadParts {
 
 export class LocalReads {
   readonly #replica: ReadReplica;
-  readonly #machine: GroupStateMachine;
+  readonly #machine: ReadMachine;
   readonly #clock: Clock;
   readonly #parts: ReadParts;
   /** The reads of this loop iteration, which share one barrier. */
