@@ -6,7 +6,7 @@ import { patchHidden } from '../../../sim/patch.js';
 import { THIS_RELEASE } from '../../../src/base/levels.js';
 import type { Node } from '../../../src/node/node.js';
 import { DataReplica } from '../../../src/replication/log/replica/data-replica.js';
-import type { ReplicaState } from '../../../src/replication/log/replica/replica-state.js';
+import type { ReplicaState } from '../../../src/replication/log/replica/state/replica-state.js';
 import { NodeWorld, type StartOptions } from '../../support/nodes/nodes.js';
 import { BUCKETS, expectAll, shardsOn, write } from '../../support/nodes/shards.js';
 

@@ -49,7 +49,7 @@ import { findCompactableIndex } from './log-retention.js';
 import { CatchUpTracker } from './reads/catch-up.js';
 import { type Barrier, PendingReads, type ReadServer } from './reads/pending-reads.js';
 import type { ReplicaHost, ReplicaStart } from './replica-host.js';
-import { noteWithoutMembership, ReplicaState, type StatefulReplica } from './replica-state.js';
+import { noteWithoutMembership, ReplicaState, type StatefulReplica } from './state/replica-state.js';
 
 const NO_DATA = Buffer.alloc(0);
 /** The longest time for which entries are applied without a pause, because heartbeats, other groups and sockets have to wait. */

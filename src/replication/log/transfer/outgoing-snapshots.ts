@@ -12,8 +12,8 @@ import type { GroupLog } from '../../../wal/types.js';
 import type { MemberId } from '../leadership/member-ids.js';
 import type { ReplicaPolicy } from '../policy/replica-policy.js';
 import { chooseLogBase } from '../replica/log-base.js';
-import type { ReplicaState } from '../replica/replica-state.js';
 import { SnapshotAdmission } from '../replica/snapshot-admission.js';
+import type { ReplicaState } from '../replica/state/replica-state.js';
 import { SNAPSHOT_ACKNOWLEDGEMENT, SNAPSHOT_MESSAGE } from './snapshot-codec.js';
 import { type SendingReplica, SnapshotSender } from './snapshot-sender.js';
 

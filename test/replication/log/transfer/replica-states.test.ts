@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import {
   REPLICA_RULES,
   REPLICA_TRANSITIONS,
-} from '../../../../src/replication/log/replica/replica-states.js';
+} from '../../../../src/replication/log/replica/state/replica-states.js';
 
 function formatRow(cells: readonly unknown[]): string {
   return `| ${cells.join(' | ')} |`.replaceAll('true', 'yes').replaceAll('false', 'no');

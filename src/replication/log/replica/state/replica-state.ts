@@ -7,17 +7,17 @@
  * - from the decision for a spool until the end of its replay, every checkpoint names the spool.
  */
 
-import { invariant } from '../../../base/errors.js';
-import { EMPTY_CONFIGURATION } from '../../../protocol/configuration-codec.js';
-import type { LastEntry, LogCore } from '../../../protocol/log-core.js';
-import type { GroupLog } from '../../../wal/types.js';
-import type { Driven } from '../../driver.js';
-import type { DecidedSpool, GroupNote } from '../../group-note.js';
-import type { ReplicaPolicy } from '../policy/replica-policy.js';
-import type { SnapshotMetadata } from '../transfer/snapshot-codec.js';
-import type { SpaceWait } from '../transfer/space-wait.js';
-import { CommittedEntries } from './committed-entries.js';
-import type { ReplicaHost, ReplicaStart } from './replica-host.js';
+import { invariant } from '../../../../base/errors.js';
+import { EMPTY_CONFIGURATION } from '../../../../protocol/configuration-codec.js';
+import type { LastEntry, LogCore } from '../../../../protocol/log-core.js';
+import type { GroupLog } from '../../../../wal/types.js';
+import type { Driven } from '../../../driver.js';
+import type { DecidedSpool, GroupNote } from '../../../group-note.js';
+import type { ReplicaPolicy } from '../../policy/replica-policy.js';
+import type { SnapshotMetadata } from '../../transfer/snapshot-codec.js';
+import type { SpaceWait } from '../../transfer/space-wait.js';
+import { CommittedEntries } from '../committed-entries.js';
+import type { ReplicaHost, ReplicaStart } from '../replica-host.js';
 import {
   findNextState,
   type IncomingSnapshot,

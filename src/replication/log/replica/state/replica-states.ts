@@ -2,11 +2,11 @@
  * The states of a replica, what each of them may do, and the transitions between them. `replica-state.ts` asserts that no other
  * transition happens, and `docs/architecture.md` shows the same tables.
  */
-import type { LastEntry, NodeId } from '../../../protocol/log-core.js';
-import type { DecidedSpool } from '../../group-note.js';
-import type { SnapshotMessage } from '../transfer/snapshot-codec.js';
-import type { SnapshotDownload } from '../transfer/snapshot-download.js';
-import type { SpoolReplay } from '../transfer/spool-replay.js';
+import type { LastEntry, NodeId } from '../../../../protocol/log-core.js';
+import type { DecidedSpool } from '../../../group-note.js';
+import type { SnapshotMessage } from '../../transfer/snapshot-codec.js';
+import type { SnapshotDownload } from '../../transfer/snapshot-download.js';
+import type { SpoolReplay } from '../../transfer/spool-replay.js';
 
 export interface IncomingSnapshot {
   readonly from: NodeId;
