@@ -21,7 +21,7 @@ interface ConnectionParts {
   readonly closeSocket: () => void;
 }
 
-export class ClientMemory implements MemoryHolder {
+export class ClientMemoryHolder implements MemoryHolder {
   readonly server = 'resp';
   readonly #parts: ConnectionParts;
   #isEvicted = false;

@@ -46,7 +46,7 @@ import { COMMAND, INCOMPLETE, MALFORMED, REFUSED, RequestParser } from '../wire/
 import type { ReplyWriter } from '../wire/writer.js';
 import { ConnectionGate } from './abandonment.js';
 import { checkCall, isForeignProtocol, queueCommand } from './admission.js';
-import { ClientMemory } from './client-memory.js';
+import { ClientMemoryHolder } from './client-memory.js';
 import { ClientWait } from './client-wait.js';
 import type { Postponed } from './pause.js';
 import { PendingReply, type ReplyOwner, StoreRequest } from './pending.js';
@@ -71,7 +71,7 @@ const NO_ARGS: readonly Buffer[] = [];
 export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Postponed {
   readonly session: ClientSession;
   readonly gate: ConnectionGate;
-  readonly memory: ClientMemory;
+  readonly memory: ClientMemoryHolder;
   readonly remoteAddress: string;
   readonly localAddress: string;
   readonly #server: ServerState;
@@ -122,7 +122,7 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pos
     this.#socket = socket;
     this.#output = new ClientOutput(socket);
     this.#input = new ClientInput(this.#parser, this.#output, () => this.#readRequests());
-    this.memory = new ClientMemory({
+    this.memory = new ClientMemoryHolder({
       session: this.session,
       parser: this.#parser,
       input: this.#input,
