@@ -65,12 +65,8 @@ const LONG_FILES = [
 
 /** Files that keep two processors busy, and let no call fail or wait long. Each gets the processors of two files. */
 const HEAVY_FILES = [
-  'test/process/cluster/hosts.test.ts',
   'test/process/data/large-values.test.ts',
   'test/process/data/redis-packages.test.ts',
-  'test/process/faults/application-failover.test.ts',
-  'test/process/limits/limits.test.ts',
-  'test/process/operating/restart-command.test.ts',
   'test/process/programs/examples.test.ts',
   'test/process/releases/update.test.ts',
 ];
@@ -79,7 +75,7 @@ export const LISTED_FILES = [...QUICK_FILES, ...LONG_FILES, ...HEAVY_FILES];
 
 /** Matches further files that start early because they take long. */
 const STARTS_EARLY =
-  /^test\/(sim|process\/drills)|\/(bullmq-large|churn|damage|documented-examples|growing|large-slot|log-nodes|released-data|stop)\./;
+  /^test\/(sim|process\/drills)|\/(bullmq-large|damage|documented-examples|limits|released-data)\./;
 
 export type ProjectName =
   | 'conventions'

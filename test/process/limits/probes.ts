@@ -13,6 +13,8 @@ interface Probe {
   /** Is called with the limit, and then with one more. */
   attempt(node: ProbedNode, size: number): Promise<unknown>;
   readonly error: RegExp;
+  /** The node would store or copy over 100 MiB, so only a campaign makes the first attempt. */
+  readonly isLarge?: true;
   /** Checks after the restart that the first attempt is stored and the second is not. */
   verify?(node: ProbedNode, limit: number): Promise<void>;
 }
@@ -95,6 +97,7 @@ export const PROBES: ByLimit<Probe> = {
     },
   },
   maxValueBytes: {
+    isLarge: true,
     attempt: (node, size) => node.send(['SET', 'value', filled(size)]),
     error: /over the limit of 134217728/,
     async verify(node, limit) {
@@ -102,6 +105,7 @@ export const PROBES: ByLimit<Probe> = {
     },
   },
   maxRequestBytes: {
+    isLarge: true,
     attempt: (node, size) =>
       node.send(['MSET', 'a', filled(100 * MIB), 'b', filled(size - 100 * MIB - 'MSETab'.length)]),
     error: /request is over the limit/,
@@ -133,6 +137,7 @@ export const PROBES: ByLimit<Probe> = {
     error: /about 5000001 elements/,
   },
   maxCombinedBytes: {
+    isLarge: true,
     attempt: (node, size) =>
       node.send(
         ['SET', 'mib', filled(MIB)],
@@ -164,10 +169,12 @@ export const PROBES: ByLimit<Probe> = {
     error: /chunk is too long/,
   },
   maxScriptStringBytes: {
+    isLarge: true,
     attempt: (node, size) => node.send(['EVAL', `return #string.rep('x', ${size})`, '0']),
     error: /memory/,
   },
   maxEffectsBytes: {
+    isLarge: true,
     attempt(node, size) {
       // The limit includes keys and headers, so the values of the first attempt stay 64 KiB below it.
       const eachBytes = size % MIB === 0 ? (size - 65_536) / 256 : Math.ceil(size / 256);
@@ -219,6 +226,7 @@ export const PROBES: ByLimit<Probe> = {
     error: /limit.*200/,
   },
   maxPostedReplyBytes: {
+    isLarge: true,
     async attempt(node, size) {
       await node.send(['HSET', 'reply', 'mib', filled(MIB), 'rest', filled(size % MIB)]);
       await node.http('/v1/commands/default', [

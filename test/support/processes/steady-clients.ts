@@ -39,6 +39,8 @@ export interface SteadyOptions {
   readonly buckets: readonly string[];
   /** `connect` of the package that the application has. */
   readonly connect: typeof Connect;
+  /** The pause after each round of a client. */
+  readonly pauseMs?: number;
 }
 
 type Unary = (request: object, done: (error: unknown, reply: { readonly value: Buffer }) => void) => void;
@@ -156,7 +158,7 @@ export class SteadyClients {
       for (let round = 1; !this.#isOver; round++) {
         await work(round).catch((error: unknown) => this.#failures.push(`${name}: ${String(error)}`));
         this.#rounds.set(name, round);
-        await delay(PAUSE_MS);
+        await delay(this.#options.pauseMs ?? PAUSE_MS);
       }
     };
     this.#loops.push(loop());

@@ -1,4 +1,7 @@
-/** Two data nodes and a log replica in real processes, of which any one dies under load: no acknowledged write is missing. */
+/**
+ * Two data nodes and a log replica in real processes, of which any one dies under load: no acknowledged write is missing.
+ * It varies `test/sim/log-replicas.test.ts` and `test/recovery/log-repair.test.ts`.
+ */
 import { rmSync } from 'node:fs';
 import { test } from 'vitest';
 import { withFleet } from '../../support/processes/fleet.js';

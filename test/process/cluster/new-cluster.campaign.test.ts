@@ -1,6 +1,7 @@
 /**
  * A new cluster at the addresses of an earlier one: clients still hold the earlier one's versions, as ETags and for
  * compare-and-set. None of them may stand for other content.
+ * It varies `test/store/log-versions.test.ts`.
  */
 import { execFile } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';

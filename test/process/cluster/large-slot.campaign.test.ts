@@ -6,6 +6,7 @@
  * Judge by the turns where other work slows the machine down.
  *
  * `QUOIN_SLOT_MB`: size of the slot (`npm run campaign`).
+ * It varies `slot-fetcher.test.ts` and `spooled-snapshot.test.ts` of `test/replication/log/transfer`.
  */
 import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';
@@ -21,8 +22,7 @@ import { freeBasePort, quoinPortOffsets } from '../../../bench/support/ports.js'
 import { SeededRandom } from '../../../sim/env/random.js';
 import { formatTableName } from '../../../src/engine/disk/table-names.js';
 import { scribble } from '../../engine/support/lmdb.js';
-import { metricOf } from '../../support/nodes/eventual-fleet.js';
-import type { GroupView } from '../../support/processes/fleet.js';
+import { fetchMetric, type GroupView } from '../../support/processes/fleet.js';
 import {
   type ClusterNode,
   QuoinCluster,
@@ -173,8 +173,8 @@ async function groupOf(slot: number): Promise<GroupView> {
 async function damageUntilRepaired({ dir, http }: ClusterNode, bucket: Bucket): Promise<void> {
   const random = new SeededRandom('damage');
   const countRepairs = async (): Promise<number> =>
-    (await metricOf(http, 'quoin_records_repaired_total')) +
-    (await metricOf(http, 'quoin_slots_repaired_total'));
+    (await fetchMetric(http, 'quoin_records_repaired_total')) +
+    (await fetchMetric(http, 'quoin_slots_repaired_total'));
   const damage = (): number =>
     scribble(join(dir, 'store'), `table/${formatTableName(bucket)}`, () => true, random, 20);
   expect(await countRepairs()).toBe(0);
@@ -194,9 +194,9 @@ async function damageUntilRepaired({ dir, http }: ClusterNode, bucket: Bucket): 
     'scrubbing to find the slot intact',
     TIMEOUT_MS,
     async () => {
-      const bytes = await metricOf(http, 'quoin_scrubbed_bytes_total');
+      const bytes = await fetchMetric(http, 'quoin_scrubbed_bytes_total');
       // The counter begins at zero when the node restarts.
-      if (bytes < cleanFromBytes || (await metricOf(http, 'quoin_damaged_records')) > 0)
+      if (bytes < cleanFromBytes || (await fetchMetric(http, 'quoin_damaged_records')) > 0)
         cleanFromBytes = bytes;
       return bytes - cleanFromBytes >= KEYS * VALUE_BYTES || undefined;
     },

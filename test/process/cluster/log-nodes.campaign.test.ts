@@ -1,4 +1,7 @@
-/** Nodes that keep logs alone join, leave and are replaced in a local cluster, whose two data nodes go on without one of them in the end. */
+/**
+ * Nodes that keep logs alone join, leave and are replaced in a local cluster, whose two data nodes go on without one of them in the end.
+ * It varies `test/node/membership/reused-ids.test.ts` and `test/cli/roster.test.ts`.
+ */
 import { execFile } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -1,6 +1,7 @@
 /**
  * A local cluster that grows from one node to four and shrinks to three, while applications use it through cluster clients: they see no
  * error, and no write is lost.
+ * It varies `test/node/membership/growing.test.ts` and `test/api/resp/cluster.test.ts`.
  */
 import { execFile } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';

@@ -2,6 +2,7 @@
  * Five machines on their own network, under load: the network is partitioned, a machine changes its address, and machines go
  * down. Addresses, cables and connections are real, as in production, which they are not on loopback.
  * `test/node/membership/silent-leader.test.ts` proves in virtual time how soon writes continue.
+ * It varies `addresses.test.ts` and `faults/application-failover.test.ts`.
  */
 import { type ChildProcessByStdio, execFile, spawn } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';

@@ -1,4 +1,7 @@
-/** A running cluster moves to TLS one node after the other, under load. */
+/**
+ * A running cluster moves to TLS one node after the other, under load.
+ * It varies `peers.test.ts` and `client-ports.test.ts` of `test/security`.
+ */
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { waitFor } from '../../../bench/support/wait.js';
