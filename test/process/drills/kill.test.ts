@@ -3,7 +3,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../../sim/env/random.js';
 import { Drill } from '../../support/drills/drill.js';
-import { IS_CAMPAIGN } from '../../support/effort.js';
+import { IS_CAMPAIGN, variants } from '../../support/effort.js';
 import { ELECTION_TIMEOUT_MS, TIMEOUT_MS } from '../../support/processes/fleet.js';
 
 /** The number of further kills, of random nodes (`npm run campaign`). */
@@ -57,7 +57,7 @@ describe('practical', () => {
     const fetchTerm = async () =>
       (await drill.fleet.groups(leader)).find(({ id }) => id === group)!.local!.term;
     await drill.run(
-      { nodes: [leader, followers[0]!], buckets: ['primary', 'mencius', 'quorum'] },
+      { nodes: [leader, followers[0]!], buckets: variants(['primary', 'mencius', 'quorum']) },
       async () => {
         await movePrimary([leader, followers[0]!]);
         const term = await fetchTerm();
@@ -126,7 +126,9 @@ describe('simple', () => {
 });
 
 describe('mencius', () => {
-  const drill = new Drill({ preset: 'mencius', buckets: ['default'] });
+  // Two lost rounds of Paxos cost up to three election timeouts, which must fit into the timeout of a request.
+  const settings = (): string[] => ['cluster.electionTimeout=2s'];
+  const drill = new Drill({ preset: 'mencius', buckets: ['default'], settings });
 
   test('the other nodes serve and change the cluster map while one is dead', () =>
     drill.run({ nodes: ['n1'] }, async () => {

@@ -13,7 +13,7 @@ interface Probe {
   /** Is called with the limit, and then with one more. */
   attempt(node: ProbedNode, size: number): Promise<unknown>;
   readonly error: RegExp;
-  /** The node would store or copy over 100 MiB, so only a campaign makes the first attempt. */
+  /** The node would handle 100 MiB or a million arguments, so only a campaign makes the first attempt. */
   readonly isLarge?: true;
   /** Checks after the restart that the first attempt is stored and the second is not. */
   verify?(node: ProbedNode, limit: number): Promise<void>;
@@ -28,8 +28,7 @@ export const times = <Item>(length: number, make: (index: number) => Item): Item
   Array.from({ length }, (_, index) => make(index));
 const sha1 = (source: string): string => createHash('sha1').update(source).digest('hex');
 
-/** Storing a million members takes long, so only a campaign makes all arguments distinct. */
-const MEMBERS = IS_CAMPAIGN ? 1_000_000 : 5000;
+const MEMBERS = 1_000_000;
 
 /** A command's deadline runs while the scripts before it are compiled. */
 const SCRIPTS_PER_PIPELINE = 32;
@@ -62,7 +61,7 @@ async function listBuckets(node: ProbedNode): Promise<string[]> {
  * together has the most tables: keys, elements, and the order of each.
  */
 export const NEARLY_FULL = {
-  buckets: times(1015, (number) => ({ name: `bucket-${number}`, keys: 'together' })),
+  buckets: times(IS_CAMPAIGN ? 1015 : 1, (number) => ({ name: `bucket-${number}`, keys: 'together' })),
   security: {
     users: [
       { name: 'default', rules: '~* &* +@all' },
@@ -114,6 +113,7 @@ export const PROBES: ByLimit<Probe> = {
     },
   },
   maxArguments: {
+    isLarge: true,
     attempt: (node, size) =>
       node.send(['SADD', 'members', ...times(size - 2, (index) => `m${index % MEMBERS}`)]),
     error: /invalid multibulk length/,
@@ -222,7 +222,7 @@ export const PROBES: ByLimit<Probe> = {
     error: /describes at most/,
   },
   maxListedElements: {
-    attempt: (node, size) => node.http(`/v1/elements/default?key=members&type=set&limit=${size}`),
+    attempt: (node, size) => node.http(`/v1/elements/default?key=set%20of%205000&type=set&limit=${size}`),
     error: /limit.*200/,
   },
   maxPostedReplyBytes: {
