@@ -71,6 +71,7 @@ export const COPY_MUTATIONS: readonly Mutation[] = [
       moveSlotsEveryMs: 100,
       thinkMeanMs: 100,
     },
+    firstSeed: 1,
     apply: () => undoAll([overwriteInPlace(), importAtOnce(), forgetAtOnce()]),
   },
   {

@@ -4,14 +4,15 @@ import { SimulatedCluster } from '../../sim/cluster.js';
 import { IDLE } from '../../sim/mutations/focus.js';
 import { REPLACEMENT_MUTATIONS, REPLACEMENTS } from '../../sim/mutations/replacements.js';
 import { runSimulation } from '../../sim/run.js';
-import { variants } from '../support/effort.js';
 import { markCall, markSequence, runPast, SLOT_IMPORT } from './marks.js';
 import { describeCatching, TIMEOUT_MS } from './planted-bugs.js';
+import { variants } from '../support/effort.js';
 
 const RETURN = markCall(SimulatedCluster.prototype, 'replace');
 
 describe('a cluster whose nodes come back under their ids', () => {
-  it.each(variants(['raft', 'mencius'] as const))(
+  // Outside a campaign, the controls of the planted bugs below replace a node under each replication.
+  it.each(variants(['raft', 'mencius'] as const, 0))(
     'keeps its promises with %s replication',
     async (replication) => {
       const focus = { ...REPLACEMENTS, replication };
@@ -36,4 +37,4 @@ describe('a cluster whose nodes come back under their ids', () => {
   });
 });
 
-describeCatching(variants(REPLACEMENT_MUTATIONS));
+describeCatching(REPLACEMENT_MUTATIONS);

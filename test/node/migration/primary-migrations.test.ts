@@ -19,6 +19,7 @@ import {
   readSlotImport,
   SLOT_ENTRY,
 } from '../../../src/store/slots/slot-entries.js';
+import { testCaughtBugs } from '../../support/caught-bugs.js';
 import { NodeWorld, SPREAD_BUCKET, type StartOptions } from '../../support/nodes/nodes.js';
 import { BUCKETS, shardsOn } from '../../support/nodes/shards.js';
 import { bytes } from '../../support/nodes/test-machine.js';
@@ -358,3 +359,5 @@ test.each([
     expect(await world.run(target, ['GET', key])).toBe('after');
   },
 );
+
+testCaughtBugs({ 'adoption-trusts-lost-freeze': 'has frozen a slot and keeps its log' });
