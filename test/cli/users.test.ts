@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Redis } from 'ioredis';
 import { createClient } from 'redis';
-import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
+import { afterAll, afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import { AccessControl } from '../../src/api/auth/access-control.js';
 import { LocalLogin, readLocalAccess } from '../../src/api/auth/local-login.js';
 import { digestPassword, verifyPassword } from '../../src/api/auth/passwords.js';
@@ -15,8 +15,10 @@ import { splitAddress } from '../../src/base/network/address.js';
 import { connect } from '../../src/client/index.js';
 import { parseConfiguration } from '../../src/config/index.js';
 import { FakeNode, setAddresses } from '../support/fakes/fake-node.js';
-import { ADMINISTRATOR, CLOSED_DEFAULT, userWith } from '../support/users.js';
+import { ADMINISTRATOR, CLOSED_DEFAULT, useCheapHashes, userWith } from '../support/users.js';
 import { expectFailure, quoin } from './memory-io.js';
+
+afterAll(useCheapHashes());
 
 let node: FakeNode;
 let resp: RunningRespServer;

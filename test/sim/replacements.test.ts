@@ -4,9 +4,9 @@ import { SimulatedCluster } from '../../sim/cluster.js';
 import { IDLE } from '../../sim/mutations/focus.js';
 import { REPLACEMENT_MUTATIONS, REPLACEMENTS } from '../../sim/mutations/replacements.js';
 import { runSimulation } from '../../sim/run.js';
+import { variants } from '../support/effort.js';
 import { markCall, markSequence, runPast, SLOT_IMPORT } from './marks.js';
 import { describeCatching, TIMEOUT_MS } from './planted-bugs.js';
-import { variants } from '../support/effort.js';
 
 const RETURN = markCall(SimulatedCluster.prototype, 'replace');
 

@@ -8,6 +8,7 @@ import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
 import { encodeBucket } from '../../src/keyspace/bucket-codec.js';
 import { computeRangeFingerprint } from '../../src/store/slots/fingerprints.js';
 import { computeSectionBounds, type SlotStream } from '../../src/store/slots/slot-stream.js';
+import { effort } from '../support/effort.js';
 import { bucketOf, bytes, recordsOf, TestMachine, type Word } from '../support/nodes/test-machine.js';
 
 const SLOT = computeSlot(bytes('t'));
@@ -76,7 +77,7 @@ describe('a slot that is copied in parts while commands change it', () => {
         const { copy, fixed } = copyDuring(steps, { sections });
         expect(copy).toEqual(fixed);
       }),
-      { seed: 3, numRuns: 60 },
+      { seed: 3, numRuns: effort(60, 15) },
     );
   });
 

@@ -10,6 +10,7 @@ import { ErrorReply, OK } from '../../src/keyspace/reply.js';
 import { BatchBuilder, encodeTick, expiryArguments } from '../../src/store/machine/batch.js';
 import { CLOCK_BEHIND } from '../../src/store/machine/roles.js';
 import { listSlotRanges } from '../../src/store/slots/slot-ranges.js';
+import { effort } from '../support/effort.js';
 import { occupiedSlots, ReferenceEngine } from '../support/fakes/reference-engine.js';
 import {
   bucketOf,
@@ -112,7 +113,7 @@ describe('applying a log', () => {
         }
         expect(stateOf(other)).toEqual(stateOf(one));
       }),
-      { seed: 11, numRuns: 60 },
+      { seed: 11, numRuns: effort(60, 10) },
     );
   });
 
@@ -131,7 +132,7 @@ describe('applying a log', () => {
         expect(contentOf(reference)).toEqual(contentOf(leader));
         expect(reference.machine.encodeMetadata()).toEqual(leader.machine.encodeMetadata());
       }),
-      { seed: 12, numRuns: 40 },
+      { seed: 12, numRuns: effort(40, 8) },
     );
   });
 
@@ -180,7 +181,7 @@ describe('applying a log', () => {
           expect(machine.run('GET', 'n')).toEqual(bytes(executed));
         },
       ),
-      { seed: 13, numRuns: 100 },
+      { seed: 13, numRuns: effort(100, 20) },
     );
   });
 
@@ -424,7 +425,7 @@ describe('a snapshot', () => {
           expect(target.digests()).toEqual(source.digests());
         },
       ),
-      { seed: 14, numRuns: 150 },
+      { seed: 14, numRuns: effort(150, 25) },
     );
   });
 
@@ -438,7 +439,7 @@ describe('a snapshot', () => {
         expect(target.apply(repeated).map(plain)).toEqual(source.apply(repeated).map(plain));
         expect(stateOf(target)).toEqual(stateOf(source));
       }),
-      { seed: 15, numRuns: 60 },
+      { seed: 15, numRuns: effort(60, 10) },
     );
   });
 
