@@ -64,12 +64,7 @@ const LONG_FILES = [
 ];
 
 /** Files that keep two processors busy, and let no call fail or wait long. Each gets the processors of two files. */
-const HEAVY_FILES = [
-  'test/process/data/large-values.test.ts',
-  'test/process/data/redis-packages.test.ts',
-  'test/process/programs/examples.test.ts',
-  'test/process/releases/update.test.ts',
-];
+const HEAVY_FILES = ['test/process/data/redis-packages.test.ts', 'test/process/releases/update.test.ts'];
 
 export const LISTED_FILES = [...QUICK_FILES, ...LONG_FILES, ...HEAVY_FILES];
 

@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { createConnection } from 'node:net';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { waitFor } from '../../../bench/support/wait.js';
+import { IS_CAMPAIGN } from '../../support/effort.js';
 import { Fleet, type FleetNode, portOf, TIMEOUT_MS } from '../../support/processes/fleet.js';
 import { connectRealClient, type RealClient } from '../../support/processes/real-clients.js';
 import { encodeCommand } from '../../support/resp-socket.js';
@@ -37,13 +38,15 @@ describe.each(['leader', 'follower'])('through the %s', (role) => {
   });
   afterAll(() => client?.close());
 
-  test('a transaction returns more values than would fit as objects', async () => {
-    await client.call('MULTI');
-    for (let n = 0; n < READS; n++) await client.call('XRANGE', 'stream', '-', '+');
-    const replies = (await client.call('EXEC')) as unknown[];
-    const expected = JSON.stringify(ENTRIES);
-    expect(replies.filter((reply) => JSON.stringify(reply) === expected).length).toBe(READS);
-  });
+  // The leader also builds the reply that a follower forwards.
+  if (IS_CAMPAIGN || role === 'follower')
+    test('a transaction returns more values than would fit as objects', async () => {
+      await client.call('MULTI');
+      for (let n = 0; n < READS; n++) await client.call('XRANGE', 'stream', '-', '+');
+      const replies = (await client.call('EXEC')) as unknown[];
+      const expected = JSON.stringify(ENTRIES);
+      expect(replies.filter((reply) => JSON.stringify(reply) === expected).length).toBe(READS);
+    });
 
   test('scripts and HTTP return a long range', async () => {
     const script = "redis.call('PUBLISH', 'c', 'm') return redis.call('XRANGE', KEYS[1], '-', '+')";

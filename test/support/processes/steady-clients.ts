@@ -24,8 +24,6 @@ import { portOf, TIMEOUT_MS } from './fleet.js';
 const PAUSE_MS = 60;
 const COUNTER = 'counter';
 const GRPC = 'grpc';
-/** Nodes of 0.4 can reject the retry of an increment that has no TTL (`docs/reference/earlier-versions.md`). */
-export const COUNTER_OPTIONS = { ttlMs: 86_400_000 };
 
 export interface Addresses {
   readonly resp: string;
@@ -87,7 +85,7 @@ export class SteadyClients {
   /** Also counts in a linearizable bucket, where a write that happens twice shows. */
   count(bucket: string): void {
     this.repeat(COUNTER, async (round) => {
-      const count = await this.#client.bucket(bucket).increment(COUNTER, 1, COUNTER_OPTIONS);
+      const count = await this.#client.bucket(bucket).increment(COUNTER);
       if (count !== round) throw new Error(`increment ${round} answered ${count}`);
     });
   }

@@ -1,4 +1,4 @@
-/** The benchmark `optimizations` on real nodes. */
+/** The benchmark `optimizations` on real nodes. `test/bench/optimizations.test.ts` checks its report. */
 import { expect, test } from 'vitest';
 import { parseCompareOptions } from '../../../bench/compare/options.js';
 import { measureExperiment } from '../../../bench/optimizations/experiment.js';

@@ -1,4 +1,4 @@
-/** The benchmark `scale-out` on real slow nodes. */
+/** The benchmark `scale-out` on real slow nodes. `test/bench/scale-out.test.ts` checks its report. */
 import { expect, test } from 'vitest';
 import { parseCompareOptions } from '../../../bench/compare/options.js';
 import { scaleOut } from '../../../bench/scale-out/scale-out.js';
