@@ -35,7 +35,7 @@ const CAMPAIGN_SECTIONS: Readonly<Record<string, readonly string[]>> = {
   'develop/watches': ['History on disk'],
 };
 
-/** The pages of a session share a cluster. `operating/recover.test.ts` and `cluster/shards.test.ts` prove what the last two show. */
+/** The pages of a session share a cluster. `operating/recover.test.ts` and `operating/secure-shards.test.ts` prove what the last two show. */
 const SESSIONS = [
   { pages: ['internals/eventual-examples', 'develop/consistency', 'develop/watches'] },
   { pages: ['operate/operating'] },
