@@ -17,7 +17,9 @@ function withLimits<Value>(table: Partial<Record<LimitName, Value>>): [string, n
 }
 
 /** `test/cluster/map-state.test.ts` and `test/types/locks.test.ts` meet two of the limits at less cost. */
-const CHOSEN = withLimits(PROBES).filter(([name]) => IS_CAMPAIGN || !['maxBuckets', 'maxLockQueue'].includes(name));
+const CHOSEN = withLimits(PROBES).filter(
+  ([name]) => IS_CAMPAIGN || !['maxBuckets', 'maxLockQueue'].includes(name),
+);
 
 beforeAll(async () => {
   node = await ProbedNode.prepare(HEAP_MB, { sections: NEARLY_FULL });
