@@ -54,7 +54,7 @@ function planGroup(machines: number, storage: Settings[string]): readonly Planne
   return [...members, ...mapNodes];
 }
 
-function planShards(machines: number, storage: Record<string, string>): readonly PlannedNode[] {
+function planShards(machines: number): readonly PlannedNode[] {
   return Array.from({ length: SHARDS }, (_, index) => ({
     machine: index % machines,
     settings: (nodes) => ({
@@ -62,7 +62,6 @@ function planShards(machines: number, storage: Record<string, string>): readonly
         topology: 'static',
         shards: nodes.map(({ id, http }) => ({ name: id, address: http, replicas: [] })),
       },
-      storage,
       buckets: SHARD_ENGINES.map((engine) => ({ name: engine, replication: 'primary', engine })),
     }),
   }));
@@ -151,19 +150,17 @@ export const latency: Part<Point[]> = {
   }),
 };
 
-const measureShards = (run: Run, storage: Record<string, string>): Promise<Point[]> =>
-  measureOn(
-    run,
-    (machines) => planShards(machines, storage),
-    (cluster) =>
-      Object.fromEntries(
-        CLIENTS.map((clients) => [formatClientCount(clients), createReadWriteLoads(cluster, clients)]),
-      ),
-  );
-
 export const shards: Part<Point[]> = {
   name: 'shards',
-  measure: (run) => measureShards(run, {}),
+  measure: (run) =>
+    measureOn(
+      run,
+      (machines) => planShards(machines),
+      (cluster) =>
+        Object.fromEntries(
+          CLIENTS.map((clients) => [formatClientCount(clients), createReadWriteLoads(cluster, clients)]),
+        ),
+    ),
   tables: (points) => [
     linesTable(`Requests to a store of ${SHARDS} shards, by the number of clients`, points, ['rate']),
   ],
@@ -172,12 +169,4 @@ export const shards: Part<Point[]> = {
   }),
 };
 
-const unsyncedShards: Part<Point[]> = {
-  name: 'shards-unsynced',
-  measure: (run) => measureShards(run, { sync: 'never' }),
-  tables: (points) => [
-    linesTable(`Requests to ${SHARDS} shards that do not sync their logs`, points, ['rate']),
-  ],
-};
-
-export const EVALUATION = [disk, latency, shards, unsyncedShards] as const;
+export const EVALUATION = [disk, latency, shards] as const;

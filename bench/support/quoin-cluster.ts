@@ -54,18 +54,10 @@ export class QuoinCluster {
   readonly nodes: readonly ClusterNode[];
   readonly basePort: number;
   readonly #supervisor: RunningProcess;
-  /** The values of `--set`, which the nodes' configuration files lack. */
-  readonly #settings: readonly string[];
   /** Nodes that this process has restarted. */
   readonly #revived = new Map<string, RunningProcess>();
 
-  protected constructor(
-    supervisor: RunningProcess,
-    basePort: number,
-    nodes: readonly ClusterNode[],
-    settings: readonly string[],
-  ) {
-    this.#settings = settings;
+  private constructor(supervisor: RunningProcess, basePort: number, nodes: readonly ClusterNode[]) {
     this.#supervisor = supervisor;
     this.basePort = basePort;
     this.nodes = nodes;
@@ -88,8 +80,7 @@ export class QuoinCluster {
         (text) => text.startsWith('{"ready":true'),
         options.readyTimeoutMs ?? 240_000,
       );
-      const settings = (options.args ?? []).filter((argument) => /^\w\S*=/.test(argument));
-      return new QuoinCluster(supervisor, basePort, parseReadyLine(line), settings);
+      return new QuoinCluster(supervisor, basePort, parseReadyLine(line));
     } catch (error) {
       await supervisor.stop();
       throw error;
@@ -138,8 +129,7 @@ export class QuoinCluster {
   /** Restarts a killed node with its data. Resolves when its process is running, which may be before it serves. */
   async revive(node: ClusterNode): Promise<void> {
     // `quoin up` keeps a node's configuration beside its directory.
-    const args = ['--config', `${node.dir}.yaml`, ...this.#settings.flatMap((setting) => ['--set', setting])];
-    const revived = await startProcess(process.execPath, [QUOIN, 'start', ...args]);
+    const revived = await startProcess(process.execPath, [QUOIN, 'start', '--config', `${node.dir}.yaml`]);
     this.#revived.set(node.id, revived);
   }
 

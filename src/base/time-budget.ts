@@ -4,24 +4,21 @@
  *
  * Each step adds its duration to a debt, which passing time pays off at the rate of the share.
  */
+import type { Clock } from '../env/env.js';
 
 /** Work yields when it has this much debt. */
 const STEP_MS = 5;
 /** The debt is capped, so that a step during which the process was paused does not suspend the work for minutes. */
 const MAX_DEBT_MS = 200;
 
-interface MonotonicClock {
-  monotonicMs(): number;
-}
-
 export class TimeBudget {
   /** When all debt is paid off. */
   nextDueMs = 0;
-  readonly #clock: MonotonicClock;
+  readonly #clock: Pick<Clock, 'monotonicMs'>;
   readonly #share: number;
   #stepBeganMs: number | undefined;
 
-  constructor(clock: MonotonicClock, share: number) {
+  constructor(clock: Pick<Clock, 'monotonicMs'>, share: number) {
     this.#clock = clock;
     this.#share = share;
   }

@@ -49,10 +49,7 @@ async function ensureListedBucket(store: Store, policy: BucketOptions, attempt =
 }
 
 /** Creates the missing buckets and returns the store, or closes it and rejects. */
-export async function prepareStore<Opened extends Store>(
-  store: Opened,
-  buckets: readonly BucketOptions[] = [],
-): Promise<Opened> {
+export async function prepareStore(store: Store, buckets: readonly BucketOptions[] = []): Promise<Store> {
   try {
     for (const policy of buckets) await ensureListedBucket(store, policy);
     return store;

@@ -17,7 +17,6 @@ export interface NodeSettings {
     readonly resp?: string | undefined;
     readonly http?: string | undefined;
     readonly grpc?: string | undefined;
-    readonly sentinel?: string | undefined;
   };
   readonly advertise?: string | undefined;
   readonly cluster?: {
@@ -96,9 +95,7 @@ export interface NodeSettings {
     readonly format?: 'json' | 'text' | undefined;
   };
   readonly sentinel?: {
-    readonly masterName?: string | readonly string[] | undefined;
-    readonly announce?: string | undefined;
-    readonly announcePort?: number | undefined;
+    readonly masterName?: string | undefined;
     readonly allowAnonymous?: boolean | undefined;
   };
   readonly slack?: {

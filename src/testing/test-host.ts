@@ -10,7 +10,6 @@ import type { NodeConfiguration } from '../config/types.js';
 import type { Packet } from '../embed/packet.js';
 import type { FromWorker } from '../embed/protocol.js';
 import { ClientMemory } from './client-memory.js';
-import { startHttpRelay } from './http-relay.js';
 import { NodeSet } from './node-set.js';
 import type { TestCommand, TestCommandResult, TestPorts, TestStart } from './protocol.js';
 import { RedisRelay } from './redis-relay.js';
@@ -126,10 +125,9 @@ export class TestHost {
     const byNode: Record<string, number> = {};
     for (const id of ids) byNode[id] = ids.length === 1 ? any : await this.#listenForRedis(id);
     const httpPorts = await Promise.all(ids.map((id) => this.#listenForHttp(id)));
-    const ports = { any, byNode, http: await startHttpRelay(() => this.#nodes.find()) };
-    this.#configurations = configure(this.#start, ports, httpPorts);
+    this.#configurations = configure(this.#start, { any, byNode }, httpPorts);
     await this.#reset();
-    return ports;
+    return { any, byNode };
   }
 
   #listenForHttp(nodeId: string): Promise<number> {

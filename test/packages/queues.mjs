@@ -56,9 +56,7 @@ export default {
   },
 
   async 'bee-queue'(place) {
-    // Its node-redis 3 has another name for the option.
-    const redis = { ...place.options, user: place.options.username };
-    const queue = new BeeQueue(place.name, { redis, activateDelayedJobs: true });
+    const queue = new BeeQueue(place.name, { redis: place.options, activateDelayedJobs: true });
     place.atEnd(() => queue.close());
     await queue.ready();
     const results = [];

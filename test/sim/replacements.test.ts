@@ -11,8 +11,7 @@ import { describeCatching, TIMEOUT_MS } from './planted-bugs.js';
 const RETURN = markCall(SimulatedCluster.prototype, 'replace');
 
 describe('a cluster whose nodes come back under their ids', () => {
-  // Outside a campaign, the controls of the planted bugs below replace a node under each replication.
-  it.each(variants(['raft', 'mencius'] as const, 0))(
+  it.each(variants(['raft', 'mencius'] as const))(
     'keeps its promises with %s replication',
     async (replication) => {
       const focus = { ...REPLACEMENTS, replication };
@@ -37,4 +36,4 @@ describe('a cluster whose nodes come back under their ids', () => {
   });
 });
 
-describeCatching(REPLACEMENT_MUTATIONS);
+describeCatching(variants(REPLACEMENT_MUTATIONS));

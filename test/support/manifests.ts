@@ -84,12 +84,11 @@ export function kubernetesCommands(): readonly NodeCommand[] {
 }
 
 interface ComposeService {
-  readonly ports: readonly string[];
   readonly command: readonly string[];
   readonly environment: Readonly<Record<string, string>>;
 }
 
-export function composeServices(): readonly (readonly [name: string, service: ComposeService])[] {
+function composeServices(): readonly (readonly [name: string, service: ComposeService])[] {
   const { services } = parse(deployed('docker/compose.yaml'), { merge: true }) as {
     readonly services: Readonly<Record<string, ComposeService>>;
   };

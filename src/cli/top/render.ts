@@ -6,12 +6,7 @@ import { countStepsBeforeStart, type NodeFigures, type Rates } from '../../api/s
 import { visibleLine } from '../../base/visible-text.js';
 import type { TerminalSize } from '../io.js';
 import { formatTable } from '../table.js';
-
-interface TopFigures {
-  readonly overview: Overview | undefined;
-  readonly rates: Rates | undefined;
-  readonly failure: string;
-}
+import type { ClusterStats } from './stats.js';
 
 type Mark = 'good' | 'bad' | 'faint' | 'plain';
 
@@ -149,7 +144,7 @@ function backupText({ node, doneShare, isFollowing }: Backup): string {
 
 /** Returns lines that are no longer than the terminal is wide, and no more than it has rows. */
 export function drawTop(
-  { overview, rates, failure }: TopFigures,
+  { overview, rates, failure }: Pick<ClusterStats, 'overview' | 'rates' | 'failure'>,
   { columns, rows }: TerminalSize,
   marks: Marks,
 ): string[] {

@@ -91,7 +91,6 @@ export class GrpcClientServer {
   }
 
   enter(socket: Socket): void {
-    this.#calls.enter(socket);
     this.#injector.injectConnection(socket);
   }
 

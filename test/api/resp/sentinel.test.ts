@@ -23,14 +23,9 @@ async function openProtected(options: Partial<RespServerOptions> = {}): Promise<
   return server;
 }
 
-test.each([
-  [false, 'address'],
-  [true, 'address'],
-  [false, 'sentinelAddress'],
-  [true, 'sentinelAddress'],
-] as const)(
-  'ioredis and node-redis find the master over TLS (anonymous: %s, at its %s)',
-  async (allowAnonymous, port) => {
+test.each([false, true])(
+  'ioredis and node-redis find the master over TLS (anonymous: %s)',
+  async (allowAnonymous) => {
     const authority = new TestAuthority();
     const configuration = tlsConfiguration(authority.files('server'));
     const security = new NodeTls({
@@ -43,12 +38,8 @@ test.each([
       security.close();
       authority.remove();
     });
-    const { running } = await openProtected({
-      security,
-      sentinelAddress: '127.0.0.1:0',
-      sentinel: { masterName: 'jobs', allowAnonymous },
-    });
-    const sentinels = [splitAddress(running[port]!)];
+    const { address } = await openProtected({ security, sentinel: { masterName: 'jobs', allowAnonymous } });
+    const sentinels = [splitAddress(address)];
     const tls = { ca: authority.certificate };
     const ioredis = new Redis({
       name: 'jobs',

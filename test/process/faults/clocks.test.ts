@@ -4,8 +4,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 import { waitFor } from '../../../bench/support/wait.js';
-import { IS_CAMPAIGN } from '../../support/effort.js';
-import { Fleet, portOf, SLOW_ELECTIONS } from '../../support/processes/fleet.js';
+import { Fleet, portOf } from '../../support/processes/fleet.js';
 import { RespClient, RespError, type RespValue } from '../../support/resp-client.js';
 
 const MODULE = fileURLToPath(new URL('../../support/processes/wrong-clock.cjs', import.meta.url));
@@ -61,11 +60,8 @@ async function expectKeysToLive(client: RespClient, name: string): Promise<void>
   const calledMs = performance.now();
   expect(await client.call('SET', lock, 'me', 'PX', TTL_MS)).not.toBeInstanceOf(RespError);
   expect(Number(await client.call('PTTL', lock))).toBeLessThanOrEqual(TTL_MS + CORRECTION_MS);
-  await waitFor(
-    `${lock} to expire`,
-    SOON_MS,
-    async () => ((await client.call('GET', lock)) === null ? true : undefined),
-    200,
+  await waitFor(`${lock} to expire`, SOON_MS, async () =>
+    (await client.call('GET', lock)) === null ? true : undefined,
   );
   expect(performance.now() - calledMs).toBeGreaterThanOrEqual(TTL_MS - CORRECTION_MS);
 
@@ -78,12 +74,7 @@ async function expectKeysToLive(client: RespClient, name: string): Promise<void>
 }
 
 test('keys expire in time and writes go on when all clocks are set back, also after a restart', async () => {
-  // `test/node/clocks.test.ts` proves in virtual time that several nodes agree.
-  const fleet = await Fleet.prepare({
-    nodes: IS_CAMPAIGN ? 3 : 1,
-    cluster: SLOW_ELECTIONS,
-    sections: { buckets: BUCKETS },
-  });
+  const fleet = await Fleet.prepare({ hasElections: true, sections: { buckets: BUCKETS } });
   try {
     const clocks = new ClockFleet(fleet);
     for (const { id } of fleet.nodes) clocks.start(id);
@@ -110,7 +101,7 @@ test('keys expire in time and writes go on when all clocks are set back, also af
       );
     };
     await writeEverywhere('after the step');
-    await fleet.kill(...fleet.nodes.map(({ id }) => id));
+    await fleet.kill('n1', 'n2', 'n3');
     for (const { id } of fleet.nodes) clocks.start(id);
     await fleet.untilReady();
     await writeEverywhere('after the restart');

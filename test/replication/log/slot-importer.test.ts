@@ -33,10 +33,9 @@ function createNode() {
     },
   };
   const machine = createStateMachine({ group: TARGET, slots: [], ...shared });
-  const replica: unknown = { group: TARGET, isReady: true, machine, host };
   return {
-    // The importer uses only this small part of a replica and its host.
-    importer: new SlotImporter(replica as SlotReplica<typeof machine>),
+    // eslint-disable-next-line no-restricted-syntax -- The importer uses only this small part of a replica and its host.
+    importer: new SlotImporter({ group: TARGET, isReady: true, machine, host } as unknown as SlotReplica),
     countRequests: () => sendMessage.mock.calls.filter(([, , kind]) => kind === MESSAGE.slotRequest).length,
     createSource: () => {
       const machine = createStateMachine({ group: SOURCE, slots: [{ first: SLOT, last: SLOT }], ...shared });

@@ -7,7 +7,6 @@ import { requireBucket } from '../../operations/gateway.js';
 import { readRangePage } from '../../operations/listing.js';
 import { getCaller } from '../guard.js';
 import { bytesToJson } from '../json.js';
-import { deferValue, streamIfLong } from '../json-stream.js';
 import { CONSISTENCY_QUERY, parseConsistencyQuery } from '../key-options.js';
 import { type HttpRoute, jsonResponse } from '../route.js';
 import { BOOLEAN_SCHEMA, COUNT_SCHEMA, STRING_SCHEMA, schemaRef, withDescription } from '../schemas.js';
@@ -38,7 +37,7 @@ export const listEntries: HttpRoute = {
     ...CONSISTENCY_QUERY,
   },
   responses: { 200: jsonResponse('A page, which may be short.', schemaRef('Entries')) },
-  async handle({ gateway, path, query, request, reply }) {
+  async handle({ gateway, path, query, request }) {
     const bucket = requireBucket(gateway, path.bucket);
     const consistency = parseConsistencyQuery(query, bucket);
     const [isReverse, withValues] = [query.flag('reverse'), !query.flag('keysOnly')];
@@ -57,13 +56,13 @@ export const listEntries: HttpRoute = {
       { range, isReverse, limit, withValues },
       { consistency, authorize: (need) => checkRights(gateway.access, getCaller(request), need) },
     );
-    return streamIfLong(reply, {
+    return {
       entries: entries.map(({ key, value, version }) => ({
         key: bytesToJson(key),
-        ...(value === undefined ? {} : { value: deferValue(value) }),
+        ...(value === undefined ? {} : { value: bytesToJson(value) }),
         version: String(version),
       })),
       cursor: next === undefined ? null : next.toString('base64url'),
-    });
+    };
   },
 };

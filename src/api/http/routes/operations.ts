@@ -25,7 +25,6 @@ import { executeCommand, type Gateway, requireBucket, toQuoinError } from '../..
 import { entityTag, parseRequestIdHeaders, SESSION } from '../conditions.js';
 import { getCaller } from '../guard.js';
 import { jsonList } from '../json.js';
-import { streamIfLong } from '../json-stream.js';
 import {
   FENCING_TOKEN_QUERY,
   parseFencingTokenQuery,
@@ -147,7 +146,7 @@ export const runOperations: HttpRoute = {
     }
     if (operations.length === 0) return { results: [] };
     if (!getReplication(bucket).linearizable)
-      return streamIfLong(call.reply, { results: await runSeparately(gateway, bucket, operations, quorum) });
+      return { results: await runSeparately(gateway, bucket, operations, quorum) };
     const replies = await commitSteps(gateway, bucket, operations, {
       fencingToken,
       session,
@@ -164,8 +163,8 @@ export const runOperations: HttpRoute = {
         `a key is not at the version asked for (${conditions.slice(0, 8).join(', ')}); nothing was done`,
       );
     }
-    return streamIfLong(call.reply, {
+    return {
       results: operations.map((operation, index) => toOperationResult(operation, replies[index]!.at(-1))),
-    });
+    };
   },
 };

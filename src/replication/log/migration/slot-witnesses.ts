@@ -7,15 +7,13 @@
  * moment (`migrated-slots.ts` handles the consequences).
  */
 import type { Clock } from '../../../env/env.js';
-import type { PrimaryLog } from '../../../protocol/log-core.js';
+import type { LogCore } from '../../../protocol/log-core.js';
 
 /** The time within which a replica that keeps up is expected to have an entry. */
 const TIMEOUT_MS = 1000;
 
-export type WitnessedLog = Pick<PrimaryLog, 'settledIndex' | 'storedIndex'>;
-
 export class SlotWitnesses {
-  readonly #log: WitnessedLog;
+  readonly #core: Pick<LogCore, 'primary'>;
   /** Whether an operator appoints the leaders. */
   readonly hasManualFailover: boolean;
   readonly #clock: Pick<Clock, 'monotonicMs'>;
@@ -28,8 +26,8 @@ export class SlotWitnesses {
   /** No replica had the entry in time, and none has caught up since then. */
   #isAlone = false;
 
-  constructor(log: WitnessedLog, hasManualFailover: boolean, clock: Pick<Clock, 'monotonicMs'>) {
-    this.#log = log;
+  constructor(core: Pick<LogCore, 'primary'>, hasManualFailover: boolean, clock: Pick<Clock, 'monotonicMs'>) {
+    this.#core = core;
     this.hasManualFailover = hasManualFailover;
     this.#clock = clock;
   }
@@ -66,7 +64,8 @@ export class SlotWitnesses {
 
   /** Returns whether every elected leader will have the entry at this index, which this member is about to apply or has applied. */
   survivesElections(index: number): boolean {
-    return this.hasManualFailover || this.#log.settledIndex >= index;
+    const { primary } = this.#core;
+    return primary === undefined || this.hasManualFailover || primary.settledIndex >= index;
   }
 
   /** Returns whether the entry at `#index` has been applied here. */
@@ -75,7 +74,8 @@ export class SlotWitnesses {
   }
 
   #isStoredBy(replicas: number): boolean {
-    return this.#log.storedIndex(replicas) >= this.#index;
+    const { primary } = this.#core;
+    return primary === undefined || primary.storedIndex(replicas) >= this.#index;
   }
 
   /** Whether other groups may be told what this leader has done with slots. */

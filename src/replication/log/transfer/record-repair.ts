@@ -1,7 +1,6 @@
 /**
  * Repairs records with wrong checksums on this node's disk, from the group's other members (`store/machine/damaged-records.ts`). If a
  * record cannot be repaired individually, the replica fetches its slot from another member (`slot-fetcher.ts`).
- * A response names its records and is useful however late it comes, so it is not paired with a request.
  *
  * Invariant: a record counts as lost only when every other member has reported that it cannot read the record either, and the log
  * of this node does not contain it.
@@ -25,7 +24,6 @@ type RepairReplica = Pick<
   | 'appliedIndex'
   | 'isReady'
   | 'hasFormerRecords'
-  | 'hasUniqueEntries'
   | 'readPayload'
   | 'otherMembers'
 >;
@@ -131,7 +129,7 @@ export class RecordRepair implements DamageStatistics {
       const response = copies.encodeResponse(body, {
         appliedIndex: isReady ? appliedIndex : undefined,
         hasFormerRecords,
-        readPayload: this.#replica.hasUniqueEntries ? this.#readPayload : () => undefined,
+        readPayload: host.protocol.ownedIndexes !== undefined ? this.#readPayload : () => undefined,
       });
       host.peers.sendLarge(from, MESSAGE.recordsReply, logNumber, [response]);
     } else {
