@@ -25,7 +25,8 @@ beforeAll(async () => {
   mkdirSync(join(directory, 'node_modules'));
   symlinkSync(join(ROOT, 'node_modules/@grpc'), join(directory, 'node_modules/@grpc'));
   symlinkSync(ROOT, join(directory, 'node_modules/quoin'));
-  cluster = await QuoinCluster.start();
+  // These clients do not reconnect, and a node closes their connections after a stall of 1.5 election timeouts.
+  cluster = await QuoinCluster.start({ args: ['--set', 'cluster.electionTimeout=4s'] });
 });
 
 afterAll(async () => {

@@ -17,7 +17,8 @@ let cluster: QuoinCluster;
 /** The node that an earlier test has killed. */
 let killed: ClusterNode | undefined;
 beforeAll(async () => {
-  cluster = await QuoinCluster.start();
+  // These clients do not reconnect, and a node closes their connections after a stall of 1.5 election timeouts.
+  cluster = await QuoinCluster.start({ args: ['--set', 'cluster.electionTimeout=4s'] });
 });
 afterAll(() => cluster?.stop());
 
