@@ -2,9 +2,10 @@
  * The layers of the source. Imports go one way, from a layer to those below it. Type imports count as imports.
  */
 
-/** From the ground up; folders of one row do not import each other, except base and env. */
+/** From the ground up; folders of one row do not import each other. */
 const LAYERS = [
-  ['base', 'env'],
+  ['base'],
+  ['env'],
   ['protocol', 'security'],
   ['wal', 'engine', 'lua'],
   ['keyspace'],
@@ -24,6 +25,106 @@ const LAYERS = [
   ['cli', 'testing'],
 ];
 
+/**
+ * The files of each layer that the rest of `src` may import. `folder/(a b)` names files of a folder, and `*` all of its files.
+ * Before you add one, see whether a file that is public already should offer what you need. All of `base` is public.
+ */
+const PUBLIC_FILES = {
+  env: `
+    env system-errors real/(clock directory-lock disk disk-errors exit-guard grpc-network index memory open-files
+    permissions quiet-collection random sync-directory watchdog)`,
+  protocol: `
+    * anti-entropy/(anti-entropy filling refill repair-groups types) chord/(core types) hints/* mencius/(codec core
+    durable-state types) primary/(appointment core state) quorum/(codec core replica-parts types) raft/(codec core
+    log-repair log-summary types) swim/(codec core options types) time/*`,
+  security: 'authority credentials enrolment issue join-token node-names node-tls',
+  wal: 'end-marker format merge-segments rebuild salvage salvaged-group types write-ahead-log',
+  engine: `
+    checksum engine-host engines record scan-part types disk/(open-stores redo-files side-store table-names)
+    legacy/truncated-keys lmdb/(data-file find-damage) memory/(memory-engine record-table) repair/(closed-store
+    damage rebuild-side rebuild-stores slot-totals) sequential/(files-note find-damage)`,
+  lua: 'engine meter parse pointer table values library/redis',
+  keyspace: '* replication-kinds/(index kind mencius primary raft)',
+  types: `
+    bits extended-float hash hyperloglog list member-set members picks scores set-algebra sorted-set collections/*
+    dump/(crc64 dump dump-estimate dump-reader dump-writer stream-dump value-codec) large-strings/(chunked-call
+    chunked-string) stream/(stream stream-group stream-id)`,
+  commands: `
+    arity command-keys command-levels cursor definition key-use noted-events registry shapes internal/(chunks
+    condition locks quoin-atomic quoin-check-range quoin-count-keys quoin-delete quoin-get quoin-list quoin-put
+    quoin-range quoin-size quoin-version quoin-watch range-page range-query transaction)
+    internal/buckets/(quoin-deny quoin-evict quoin-expire quoin-remove-all) internal/scripts/* keys/(copy dbsize
+    exists expire flushall flushdb memory-usage type) stream/(events xadd) string/(get getdel incrby)`,
+  store: `
+    buckets/bucket-key-space eventual/(bucket-bounds commands hint-store metadata-codec quorum-store
+    repair-contents) expiry/(retention times-of-day) feed/(change-codec change-feed change-history history-budget
+    large-values snapshot-records stored-histories types) machine/(batch damaged-records group-state-machine
+    log-versions record-copies roles skipped-commands state-machine work-estimate) scripts/(published script-node
+    script-rights script-run scripts) scripts/trial/(effects entry-guard runs-script trial-state)
+    sessions/recent-replies slots/(fingerprints local-slots missing-slots salvaged-records slot-entries slot-loads
+    slot-ranges slot-table)`,
+  placement: 'index leveling modulo moves placement ring',
+  access: 'commands merged-user rights rules user',
+  cluster: `
+    active-slots arrangement bucket-policy cluster-size formation kept-moves known-map level-changes log-replicas
+    logs map map-change map-codec map-state membership-plan node-settings replica-changes response-cache
+    slot-changes user-changes`,
+  peers: 'frame hello membership peer-hub peer-polls peer-requests',
+  replication: `
+    busy-notices checkpointer client-clock condition-waiter disk-space-status disk-watch driver group-note
+    read-position readiness-reason reply-collector request runtime script-watch log/(data-replica-host group-status
+    log-groups log-protocol primary-protocol protocols replicated-logs) log/leadership/(failovers leaders
+    member-ids) log/migration/(migration-rounds migration-throttle) log/replica/(data-replica pending replica
+    replica-host) log/replica/writes/log-buckets log/transfer/(log-exchange snapshot-records spool spool-directory)
+    quorum/(eventual-buckets journal settings slot-reading statistics)`,
+  topology: `
+    index names topology chord/(ring-history ring-view) managed/(departure own-entry) static/(shard-map shards)`,
+  config: 'buckets document index schema types units',
+  recovery: `
+    collection-scrubber damage-log damage-monitor damaged-store scrubber verification disk-space/(cluster-disk-space
+    disk-space-monitor) log-repair/(log-repair lost-records small-files) mirror/(mirror store-copy)`,
+  services: `
+    backup/(format index) blocking/(wait waits) levels/(cluster-level level-gate peer-releases) pubsub/(channels
+    key-events map-barrier subscriptions) rebalance/(periodic-balance rebalancer types) watch/(index watch)`,
+  node: `
+    create-node ensure-bucket lifecycle node types written-keys directory/(empty-directory identity)
+    directory/new-cluster/(recovery report) routing/(key-hashes touched-keys) statistics/(client-traffic durations
+    rate-history)`,
+  api: `
+    quoted-bytes serve auth/(access-control configured-users local-login passwords) grpc/(admission errors schema)
+    http/(host-header index listener problem raw-responses server url without-schemas) operations/(blocking
+    changed-keys collection-call commit consistency counters element-pages gateway keys locks watch) resp/(server
+    server-state) resp/session/(session subscriptions) status/(availability figures key-details member-states
+    migration node-state overview phrases progress rate-series summary top-keys verdict warnings)`,
+  embed: `
+    call-host cluster directory-store embedded-node open packet protocol rejoin replace-file start start-worker
+    temporary-directory worker-logger worker-transport`,
+  proxy: '*',
+  client: `
+    client known-options open-url platform signals store timers bucket/(arguments bucket bucket-handle
+    bucket-transport changes computations create-bucket) calls/(call json-call) channels/* collections/(command
+    command-call stream-types types) discovery/(node-selector node-urls seeds url-credentials)
+    json/(invalid-value-error options standard-schema) locks/(lock-queue options schedule) near-cache/(changed-keys
+    near-caches options) queues/(producer types) tables/types transactions/(run step types) transport/(attempts
+    call-dispatcher http-errors http-exchange login network-transport resp-client resp-errors resp-reader
+    resp-transport single-request tls)`,
+};
+
+function toPublicPaths(layer, files) {
+  return [...files.matchAll(/(\S*)\(([^)]+)\)|\S+/g)].map(([file, folder = '', names = file]) => {
+    const choices = names.trim().replace(/\s+/g, '|').replace('*', '[^/]+');
+    return `^src/${layer}/${folder}(${choices})\\.ts$`;
+  });
+}
+
+const privateFiles = Object.entries(PUBLIC_FILES).map(([layer, files]) => ({
+  name: `${layer}-has-private-files`,
+  comment: `Other layers import only the files of src/${layer} that PUBLIC_FILES lists.`,
+  severity: 'error',
+  from: { path: '^src/', pathNot: `^src/${layer}/` },
+  to: { path: `^src/${layer}/`, pathNot: toPublicPaths(layer, files) },
+}));
+
 const anyOf = (folders) => `^src/(${folders.join('|')})/`;
 
 const upward = LAYERS.slice(0, -1).map((row, level) => ({
@@ -37,6 +138,14 @@ const upward = LAYERS.slice(0, -1).map((row, level) => ({
 module.exports = {
   forbidden: [
     ...upward,
+    ...privateFiles,
+    {
+      name: 'replica-parts-know-their-roles',
+      comment: 'A part of a replica knows the state machine by one of the roles in store/machine/roles.ts.',
+      severity: 'error',
+      from: { path: '^src/replication/', pathNot: '/(data-replica|log-groups)\\.ts$' },
+      to: { path: '^src/store/machine/(group-state-machine|state-machine)\\.ts$' },
+    },
     {
       name: 'wal-and-engine-are-independent',
       comment:

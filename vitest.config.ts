@@ -59,6 +59,8 @@ const PROJECTS: Readonly<Record<ProjectName, TestUserConfig>> = {
     maxWorkers: Math.ceil(PROCESS.maxWorkers / 2),
     sequence: { groupOrder: 3 },
   },
+  'campaign:in-process': IN_PROCESS,
+  'campaign:process': { ...PROCESS, sequence: { groupOrder: 4 } },
 };
 
 const RANKS = new Map(TEST_FILES.map(({ path, rank }) => [path, rank]));

@@ -36,7 +36,7 @@ const SEARCH = /\/effort\.js|\/drill\.js|\/planted-bugs\.js|process\.env\.QUOIN_
 /** Matches the source of a test file that would leave a mount or a detached process behind if it were cut short. */
 const NEEDS_CLEANUP = /\/small-disk\.js|\/documented-cluster\.js|--detach/;
 const readSource = (path) => readFileSync(join(ROOT, path), 'utf8');
-const isSearch = (path) => SEARCH.test(readSource(path));
+const isSearch = (path) => path.endsWith('.campaign.test.ts') || SEARCH.test(readSource(path));
 const isProcessTest = (path) => path.startsWith('test/process/');
 
 function listTestFiles(seed) {

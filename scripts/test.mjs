@@ -8,7 +8,7 @@ import { readProcessorSeconds } from './processor-time.mjs';
 import { runChild } from './run-child.mjs';
 
 /** Coverage is measured in the test's own process, so it leaves out the files with real nodes. */
-const PROJECTS = { quick: 'quick:*', full: 'full:*', coverage: '*:in-process' };
+const PROJECTS = { quick: ['quick:*'], full: ['full:*'], coverage: ['quick:in-process', 'full:in-process'] };
 
 /** Returns whether the arguments select files themselves, by path or by project. */
 async function selectsFiles(args) {
@@ -32,7 +32,7 @@ await runScript(async () => {
     throw new SetupError(`the first argument must be ${Object.keys(PROJECTS).join(' or ')}`);
   await ensureInstalled();
   await ensureBuilt();
-  const projects = (await selectsFiles(args)) ? [] : [`--project=${PROJECTS[tier]}`];
+  const projects = (await selectsFiles(args)) ? [] : PROJECTS[tier].map((name) => `--project=${name}`);
   if (tier === 'coverage') args.push('--coverage');
   const runner = join(ROOT, 'node_modules', 'vitest', 'vitest.mjs');
   const code = await runChild(process.execPath, [runner, 'run', ...projects, ...args]);

@@ -38,9 +38,10 @@ export interface CopyChange extends MonitoredReplica {
 
 function getStage({ failed, state }: AnyReplica): CopyStage {
   if (failed) return 'stopped';
-  if (state.isInstalling) return state.spoolToReplay === undefined ? 'deciding' : 'replaying';
-  if (!state.hasCopy) return 'missing';
-  return state.isSuspended ? 'suspended' : 'whole';
+  const { snapshot, hasCopy, mayApply } = state.rules;
+  if (snapshot === 'decided') return state.current.name === 'replaying' ? 'replaying' : 'deciding';
+  if (!hasCopy) return 'missing';
+  return mayApply ? 'whole' : 'suspended';
 }
 
 function summarize(replica: AnyReplica): CopySummary {

@@ -60,6 +60,7 @@ export type { Store } from './client/store.js';
 export type * from './client/tables/types.js';
 export type * from './client/transactions/types.js';
 export { EmbeddedCluster, type StartClusterOptions, startCluster } from './embed/cluster.js';
+export type { OpenedStore } from './embed/directory-store.js';
 export { EmbeddedNode } from './embed/embedded-node.js';
 export { type OpenOptions, open } from './embed/open.js';
 export { type StartNodeOptions, startNode } from './embed/start.js';

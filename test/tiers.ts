@@ -1,6 +1,6 @@
 /**
  * Assigns each test file to one project of the test runner. `npm test` runs the projects of the quick tier, `npm run test:full` those
- * of the full tier, and `npm run check` the conventions.
+ * of the full tier, and `npm run check` the conventions. Files named `*.campaign.test.ts` run only in the campaign, or by their paths.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -64,26 +64,17 @@ const LONG_FILES = [
 ];
 
 /** Files that keep two processors busy, and let no call fail or wait long. Each gets the processors of two files. */
-const HEAVY_FILES = [
-  'test/process/cluster/hosts.test.ts',
-  'test/process/data/large-values.test.ts',
-  'test/process/data/redis-packages.test.ts',
-  'test/process/faults/application-failover.test.ts',
-  'test/process/limits/limits.test.ts',
-  'test/process/operating/restart-command.test.ts',
-  'test/process/programs/examples.test.ts',
-  'test/process/releases/update.test.ts',
-];
+const HEAVY_FILES = ['test/process/data/redis-packages.test.ts', 'test/process/releases/update.test.ts'];
 
 export const LISTED_FILES = [...QUICK_FILES, ...LONG_FILES, ...HEAVY_FILES];
 
 /** Matches further files that start early because they take long. */
 const STARTS_EARLY =
-  /^test\/(sim|process\/drills)|\/(bullmq-large|churn|damage|documented-examples|growing|large-slot|log-nodes|released-data|stop)\./;
+  /^test\/(sim|process\/drills)|\/(bullmq-large|damage|documented-examples|limits|released-data)\./;
 
 export type ProjectName =
   | 'conventions'
-  | `${'quick' | 'full'}:${'in-process' | 'process'}`
+  | `${'quick' | 'full' | 'campaign'}:${'in-process' | 'process'}`
   | 'full:process-heavy';
 
 function listFiles(folder: string): string[] {
@@ -96,13 +87,15 @@ function listFiles(folder: string): string[] {
 
 export function chooseProject(path: string, source: string): ProjectName {
   if (path.startsWith('test/checks/')) return 'conventions';
+  const kind = path.startsWith('test/process/') ? 'process' : 'in-process';
+  if (path.endsWith('.campaign.test.ts')) return `campaign:${kind}`;
   if (HEAVY_FILES.includes(path)) return 'full:process-heavy';
   const isLong =
     FULL_FOLDERS.some((folder) => path.startsWith(folder)) ||
     FULL_IMPORTS.test(source) ||
     LONG_FILES.includes(path);
   const tier = (isLong && !QUICK_FILES.includes(path)) || source.includes('requireTools(') ? 'full' : 'quick';
-  return `${tier}:${path.startsWith('test/process/') ? 'process' : 'in-process'}`;
+  return `${tier}:${kind}`;
 }
 
 /** Long files start first, so that no processor idles at the end. The shared cluster starts last, so that it never runs unused. */

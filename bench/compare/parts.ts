@@ -1,5 +1,6 @@
 /** The parts of the benchmarks beside the rates of `throughput.ts`, in the order in which they run. */
 
+import { application } from '../client/application.js';
 import { clientRatesTable, measureClientRates } from '../client/client-rates.js';
 import { grpcRatesTable, measureGrpcRates } from '../client/grpc-rates.js';
 import { measureNearRates, nearRatesTable } from '../client/near-rates.js';
@@ -130,6 +131,7 @@ export const PARTS = [
     tables: clientRatesTable,
   }),
   near,
+  application,
   part({
     name: 'grpc',
     measure: ({ options: { rounds, clientRoundMs: clientDurationMs }, say }) =>

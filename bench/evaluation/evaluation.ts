@@ -54,7 +54,7 @@ function planGroup(machines: number, storage: Settings[string]): readonly Planne
   return [...members, ...mapNodes];
 }
 
-function planShards(machines: number): readonly PlannedNode[] {
+function planShards(machines: number, storage: Record<string, string>): readonly PlannedNode[] {
   return Array.from({ length: SHARDS }, (_, index) => ({
     machine: index % machines,
     settings: (nodes) => ({
@@ -62,6 +62,7 @@ function planShards(machines: number): readonly PlannedNode[] {
         topology: 'static',
         shards: nodes.map(({ id, http }) => ({ name: id, address: http, replicas: [] })),
       },
+      storage,
       buckets: SHARD_ENGINES.map((engine) => ({ name: engine, replication: 'primary', engine })),
     }),
   }));
@@ -150,17 +151,19 @@ export const latency: Part<Point[]> = {
   }),
 };
 
+const measureShards = (run: Run, storage: Record<string, string>): Promise<Point[]> =>
+  measureOn(
+    run,
+    (machines) => planShards(machines, storage),
+    (cluster) =>
+      Object.fromEntries(
+        CLIENTS.map((clients) => [formatClientCount(clients), createReadWriteLoads(cluster, clients)]),
+      ),
+  );
+
 export const shards: Part<Point[]> = {
   name: 'shards',
-  measure: (run) =>
-    measureOn(
-      run,
-      (machines) => planShards(machines),
-      (cluster) =>
-        Object.fromEntries(
-          CLIENTS.map((clients) => [formatClientCount(clients), createReadWriteLoads(cluster, clients)]),
-        ),
-    ),
+  measure: (run) => measureShards(run, {}),
   tables: (points) => [
     linesTable(`Requests to a store of ${SHARDS} shards, by the number of clients`, points, ['rate']),
   ],
@@ -169,4 +172,12 @@ export const shards: Part<Point[]> = {
   }),
 };
 
-export const EVALUATION = [disk, latency, shards] as const;
+const unsyncedShards: Part<Point[]> = {
+  name: 'shards-unsynced',
+  measure: (run) => measureShards(run, { sync: 'never' }),
+  tables: (points) => [
+    linesTable(`Requests to ${SHARDS} shards that do not sync their logs`, points, ['rate']),
+  ],
+};
+
+export const EVALUATION = [disk, latency, shards, unsyncedShards] as const;

@@ -54,10 +54,18 @@ export class QuoinCluster {
   readonly nodes: readonly ClusterNode[];
   readonly basePort: number;
   readonly #supervisor: RunningProcess;
+  /** The values of `--set`, which the nodes' configuration files lack. */
+  readonly #settings: readonly string[];
   /** Nodes that this process has restarted. */
   readonly #revived = new Map<string, RunningProcess>();
 
-  private constructor(supervisor: RunningProcess, basePort: number, nodes: readonly ClusterNode[]) {
+  protected constructor(
+    supervisor: RunningProcess,
+    basePort: number,
+    nodes: readonly ClusterNode[],
+    settings: readonly string[],
+  ) {
+    this.#settings = settings;
     this.#supervisor = supervisor;
     this.basePort = basePort;
     this.nodes = nodes;
@@ -80,7 +88,8 @@ export class QuoinCluster {
         (text) => text.startsWith('{"ready":true'),
         options.readyTimeoutMs ?? 240_000,
       );
-      return new QuoinCluster(supervisor, basePort, parseReadyLine(line));
+      const settings = (options.args ?? []).filter((argument) => /^\w\S*=/.test(argument));
+      return new QuoinCluster(supervisor, basePort, parseReadyLine(line), settings);
     } catch (error) {
       await supervisor.stop();
       throw error;
@@ -129,7 +138,8 @@ export class QuoinCluster {
   /** Restarts a killed node with its data. Resolves when its process is running, which may be before it serves. */
   async revive(node: ClusterNode): Promise<void> {
     // `quoin up` keeps a node's configuration beside its directory.
-    const revived = await startProcess(process.execPath, [QUOIN, 'start', '--config', `${node.dir}.yaml`]);
+    const args = ['--config', `${node.dir}.yaml`, ...this.#settings.flatMap((setting) => ['--set', setting])];
+    const revived = await startProcess(process.execPath, [QUOIN, 'start', ...args]);
     this.#revived.set(node.id, revived);
   }
 

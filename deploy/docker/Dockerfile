@@ -14,6 +14,6 @@ RUN install --directory --owner=node --group=node /var/lib/quoin
 USER node
 WORKDIR /var/lib/quoin
 VOLUME /var/lib/quoin
-EXPOSE 7001 8001 9001
+EXPOSE 7001 8001 9001 26379
 ENTRYPOINT ["quoin"]
 CMD ["start", "--restart", "--config", "/etc/quoin/quoin.yaml"]

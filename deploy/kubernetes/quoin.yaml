@@ -23,6 +23,7 @@ spec:
     - { name: resp, port: 7001 }
     - { name: http, port: 8001 }
     - { name: grpc, port: 9001 }
+    - { name: sentinel, port: 26379 }
 ---
 # For clients: any node that is ready answers for every key.
 apiVersion: v1
@@ -34,6 +35,7 @@ spec:
     - { name: resp, port: 7001 }
     - { name: http, port: 8001 }
     - { name: grpc, port: 9001 }
+    - { name: sentinel, port: 26379 }
 ---
 # Kubernetes empties a machine only while all other pods are ready.
 apiVersion: policy/v1
@@ -85,6 +87,8 @@ spec:
             # Pods that have lost their volumes wait for the one that has the data, and form no second cluster.
             # This is `cluster.founding` as a variable, because Quoin 0.5 refuses the key.
             - { name: QUOIN_FOUNDING, value: all }
+            # This is `listen.sentinel` (docs/start/failover.md), as a variable for the same reason.
+            - { name: QUOIN_SENTINEL, value: '0.0.0.0:26379' }
           args:
             - start
             - --restart
@@ -98,6 +102,7 @@ spec:
             - { name: resp, containerPort: 7001 }
             - { name: http, containerPort: 8001 }
             - { name: grpc, containerPort: 9001 }
+            - { name: sentinel, containerPort: 26379 }
           # With the header Quoin-Probe, the probes need neither TLS nor a client certificate.
           startupProbe:
             httpGet: { path: /healthz, port: http, httpHeaders: [{ name: Quoin-Probe, value: '1' }] }

@@ -106,6 +106,14 @@ groups:
         annotations:
           summary: "{{ $labels.node }} refuses clients, which have too many connections ({{ $labels.server }})"
           runbook: docs/operate/monitoring.md#quoinconnectionsrefused
+      - alert: QuoinMemoryShort
+        expr: increase(quoin_memory_rejections_total[10m]) > 0 or increase(quoin_clients_evicted_total[10m]) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.node }} rejects requests or disconnects clients for lack of memory"
+          runbook: docs/operate/monitoring.md#quoinmemoryshort
       - alert: QuoinProcessorBusy
         expr: rate(process_cpu_seconds_total{job="quoin"}[10m]) > 0.9
         for: 30m

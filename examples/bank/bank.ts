@@ -1,69 +1,40 @@
-/** Accounts with a unique e-mail address, and transfers that are recorded in a ledger. */
+/** Accounts with a unique e-mail address, and transfers that queue a notice for the payee. */
 import { randomUUID } from 'node:crypto';
-import type { Bucket, JsonBucket, Store } from 'quoin';
+import type { Store } from 'quoin';
 import { z } from 'zod';
 
-const Account = z.object({ id: z.string(), email: z.email(), cents: z.int().nonnegative() });
-export type Account = z.infer<typeof Account>;
+const Account = z.object({ id: z.string(), email: z.email().toLowerCase(), cents: z.int().nonnegative() });
+const Notice = z.object({ email: z.email(), cents: z.int().positive() });
 
-const toAccountKey = (id: string): string => `account:${id}`;
-const toEmailKey = (email: string): string => `email:${email.toLowerCase()}`;
+export async function openBank(store: Store) {
+  const bucket = store.bucket();
+  const accounts = bucket.table('accounts', Account, { key: ['id'], unique: { byEmail: ['email'] } });
+  const notices = bucket.queue('notices', Notice);
+  await accounts.prepare();
 
-export class Bank {
-  readonly #bucket: Bucket;
-  readonly #accounts: JsonBucket<Account>;
-
-  constructor(store: Store) {
-    this.#bucket = store.bucket();
-    this.#accounts = this.#bucket.json(Account);
-  }
-
-  openAccount(email: string, cents: number): Promise<Account> {
-    const account = { id: randomUUID(), email, cents };
-    return this.#accounts.transaction(async (tx) => {
-      if (await tx.has(toEmailKey(email))) throw new Error(`${email} is taken`);
-      tx.json<string>().set(toEmailKey(email), account.id);
-      tx.set(toAccountKey(account.id), account);
+  return {
+    async openAccount(email: string, cents: number) {
+      const account = { id: randomUUID(), email, cents };
+      await accounts.set(account);
       return account;
-    });
-  }
+    },
+    changeEmail: (id: string, email: string) => accounts.update(id, (account) => ({ ...account, email })),
+    findByEmail: (email: string) => accounts.index('byEmail').get(email.toLowerCase()),
 
-  changeEmail(id: string, email: string): Promise<void> {
-    return this.#accounts.transaction(async (tx) => {
-      const account = await tx.get(toAccountKey(id));
-      if (account === undefined) throw new Error('no such account');
-      tx.delete(toEmailKey(account.email));
-      if (await tx.has(toEmailKey(email))) throw new Error(`${email} is taken`);
-      tx.json<string>().set(toEmailKey(email), id);
-      tx.set(toAccountKey(id), { ...account, email });
-    });
-  }
+    /** The schemas refuse an overdraft, and an amount that is not positive. Nothing is written then. */
+    transfer: (from: string, to: string, cents: number) =>
+      bucket.transaction(async (tx) => {
+        const payer = await tx.table(accounts).update(from, (row) => ({ ...row, cents: row.cents - cents }));
+        const payee = await tx.table(accounts).update(to, (row) => ({ ...row, cents: row.cents + cents }));
+        if (payer === undefined || payee === undefined) throw new Error('no such account');
+        await tx.queue(notices).add({ email: payee.email, cents });
+      }),
 
-  /** The transaction makes the index and the account agree, even while the address changes. */
-  findByEmail(email: string): Promise<Account | undefined> {
-    return this.#accounts.transaction(async (tx) => {
-      const id = await tx.json<string>().get(toEmailKey(email));
-      if (id === undefined) return undefined;
-      const account = await tx.get(toAccountKey(id));
-      if (account?.email.toLowerCase() !== email.toLowerCase()) throw new Error('the index is corrupt');
-      return account;
-    });
-  }
-
-  async transfer(from: string, to: string, cents: number): Promise<void> {
-    if (from === to || !Number.isSafeInteger(cents) || cents <= 0)
-      throw new Error('a transfer moves a positive amount between two accounts');
-    await this.#accounts.transaction(async (tx) => {
-      const [payer, payee] = await tx.getMany([from, to].map(toAccountKey));
-      if (payer === undefined || payee === undefined) throw new Error('no such account');
-      if (payer.cents < cents) throw new Error('insufficient funds');
-      tx.set(toAccountKey(from), { ...payer, cents: payer.cents - cents });
-      tx.set(toAccountKey(to), { ...payee, cents: payee.cents + cents });
-      tx.stream('ledger').add({ from, to, cents: String(cents) });
-    });
-  }
-
-  countTransfers(): Promise<number> {
-    return this.#bucket.stream('ledger').length();
-  }
+    /** Each notice reaches its inbox once, even if a worker dies. */
+    deliverNotices: () =>
+      notices.work(({ value, complete }) =>
+        complete((tx) => tx.list(`inbox:${value.email}`).push(`you have received ${value.cents} cents`)),
+      ),
+    countNotices: (email: string) => bucket.list(`inbox:${email}`).length(),
+  };
 }

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { after, beforeEach, test } from 'node:test';
 import { createTestStore } from 'quoin/testing';
-import { Bank } from './bank.js';
+import { openBank } from './bank.js';
 
 const store = await createTestStore();
-const bank = new Bank(store);
+const bank = await openBank(store);
 beforeEach(() => store.reset());
 after(() => store.close());
 
@@ -17,12 +17,14 @@ test('an address gets one account', async () => {
   assert.equal(await countSuccesses(10, () => bank.openAccount('ada@example.com', 0)), 1);
 });
 
-test('concurrent transfers never overdraw an account, and each is in the ledger', async () => {
+test('concurrent transfers never overdraw an account, and each sends one notice', async () => {
   const ada = await bank.openAccount('ada@example.com', 100);
   const bob = await bank.openAccount('bob@example.com', 0);
   assert.equal(await countSuccesses(30, () => bank.transfer(ada.id, bob.id, 10)), 10);
   assert.equal((await bank.findByEmail(bob.email))?.cents, 100);
-  assert.equal(await bank.countTransfers(), 10);
+  await assert.rejects(bank.transfer(ada.id, bob.id, -10));
+  await bank.deliverNotices().idle();
+  assert.equal(await bank.countNotices(bob.email), 10);
 });
 
 test('a look-up succeeds while the address changes', async () => {

@@ -169,6 +169,15 @@ export const ALERTS: readonly Alert[] = [
     },
   },
   {
+    name: 'QuoinMemoryShort',
+    severity: 'warning',
+    query:
+      'increase(quoin_memory_rejections_total[10m]) > 0 or increase(quoin_clients_evicted_total[10m]) > 0',
+    for: '5m',
+    summary: '{{ $labels.node }} rejects requests or disconnects clients for lack of memory',
+    example: { series: { [`quoin_clients_evicted_total{${OF_NODE}}`]: '0+1x120' }, labels: NODE },
+  },
+  {
     name: 'QuoinProcessorBusy',
     severity: 'warning',
     query: 'rate(process_cpu_seconds_total{job="quoin"}[10m]) > 0.9',

@@ -109,7 +109,7 @@ export class LostSlots {
     this.#cluster.within(victim.id, () => {
       if (!this.#hasSoundCopy(slot) || !replica.slots.repair([slot])) return;
       this.#lostSlots.add(slot);
-      replica.machine.clearSlot(slot);
+      replica.machine.transfers.clearSlot(slot);
       this.#cluster.faults.record('damage', victim.id);
       this.lost++;
     });
@@ -127,7 +127,7 @@ export class LostSlots {
       if (holders.length < 3 || follower === undefined || this.#changed.has(slot)) continue;
       this.#changed.set(slot, follower.logNumber);
       this.#cluster.faults.record('damage', getReplicaNode(follower));
-      follower.machine.installRecord(0, Buffer.from(key), Buffer.from('-1'), 1, 0);
+      follower.machine.transfers.installRecord(0, Buffer.from(key), Buffer.from('-1'), 1, 0);
     }
   }
 

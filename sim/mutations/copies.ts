@@ -1,7 +1,7 @@
 /** Planted bugs that give up a copy too early. The random faults of `--snapshots` find most of them. */
 import { ImportWait } from '../../src/replication/log/migration/import-wait.js';
 import { SlotExporter } from '../../src/replication/log/migration/slot-exporter.js';
-import { ReplicaState } from '../../src/replication/log/replica/replica-state.js';
+import { ReplicaState } from '../../src/replication/log/replica/state/replica-state.js';
 import { SnapshotEntries } from '../../src/replication/log/transfer/snapshot-entries.js';
 import { SpoolDirectory } from '../../src/replication/log/transfer/spool-directory.js';
 import { CopyTotals } from '../../src/store/machine/copy-totals.js';
@@ -47,8 +47,9 @@ export const COPY_MUTATIONS: readonly Mutation[] = [
           ReplicaState.prototype,
           'install',
           (original) =>
-            function (this: ReplicaState, snapshot, spool, done) {
-              original.call(this, snapshot, spool && { ...spool, lastIndex: snapshot.baseIndex }, done);
+            function (this: ReplicaState, incoming, spool, done) {
+              const lastIndex = incoming.snapshot.baseIndex;
+              original.call(this, incoming, spool && { ...spool, lastIndex }, done);
             },
         ),
       ]),
@@ -70,6 +71,7 @@ export const COPY_MUTATIONS: readonly Mutation[] = [
       moveSlotsEveryMs: 100,
       thinkMeanMs: 100,
     },
+    firstSeed: 1,
     apply: () => undoAll([overwriteInPlace(), importAtOnce(), forgetAtOnce()]),
   },
   {

@@ -26,8 +26,7 @@ import { DataReplica } from '../../src/replication/log/replica/data-replica.js';
 import { Replica } from '../../src/replication/log/replica/replica.js';
 import { StallWatch } from '../../src/replication/stall-watch.js';
 import { BatchBuilder } from '../../src/store/machine/batch.js';
-import type { GroupStateMachine } from '../../src/store/machine/group-state-machine.js';
-import { createStateMachine } from '../../src/store/machine/state-machine.js';
+import { SlotTransfers } from '../../src/store/machine/slot-transfers.js';
 import { RecentReplies } from '../../src/store/sessions/recent-replies.js';
 import { Session, SessionTable } from '../../src/store/sessions/sessions.js';
 import { HeldSlots } from '../../src/store/slots/held-slots.js';
@@ -229,16 +228,6 @@ const EMPTY = Buffer.alloc(0);
 
 function isEntry(value: unknown): value is LogEntry {
   return typeof value === 'object' && value !== null && 'payload' in value && 'index' in value;
-}
-
-/** The class of the state machine is not exported; its prototype is found through an instance. */
-function stateMachinePrototype(): GroupStateMachine {
-  const open = (): never => {
-    throw new Error('this machine opens no bucket');
-  };
-  const engines = { open, openStage: open, has: () => false, drop: () => {} };
-  const prototype: unknown = Object.getPrototypeOf(createStateMachine({ group: 1, slots: [], engines }));
-  return prototype as GroupStateMachine;
 }
 
 /** Returns the entry with the replica's own wall time as its timestamp (bytes 1 to 8 of the payload). */
@@ -494,10 +483,10 @@ export const RAFT_MUTATIONS: readonly Mutation[] = [
     scenario: restartEach(600, 300),
     apply: () =>
       patchMethod(
-        stateMachinePrototype(),
+        SlotTransfers.prototype,
         'installSlotPart',
         (original) =>
-          function (this: GroupStateMachine, slot, part) {
+          function (this: SlotTransfers, slot, part) {
             if (slot % 8 !== 0) original.call(this, slot, part);
             else
               readSlotPart(part, {

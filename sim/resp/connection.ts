@@ -57,6 +57,7 @@ function getEndpoint(server: NodeServer, defer: (callback: () => void) => void):
 /** The server's end. A stream of Node.js cannot stand in, because it emits its events in the real event loop. */
 class ServerSocket extends EventEmitter {
   readonly writableLength = 0;
+  readonly writableNeedDrain = false;
   readonly write: (bytes: Buffer) => void;
   readonly #defer: (callback: () => void) => void;
   destroyed = false;

@@ -6,6 +6,7 @@
  * Invariant: the index of a right is valid in this process only. Rules are stored by name.
  */
 
+import { invariant } from '../base/errors.js';
 import type { KeyShape } from '../commands/command-keys.js';
 import type { CommandDefinition } from '../commands/definition.js';
 import { getKeyAccessBits as useOfCommandKey } from '../commands/key-use.js';
@@ -19,41 +20,6 @@ export const CATEGORIES = [
   ...['transaction', 'scripting'],
 ] as const;
 
-/**
- * Quoin's own subcommands that affect only the connection itself. Every user has them, whatever its rules say, because clients
- * send them when they connect. `quoin.call` is checked against the command that it wraps instead.
- */
-const ALWAYS_ALLOWED: ReadonlySet<string> = new Set([
-  'client|errors',
-  'client|node',
-  'client|quorum',
-  'quoin.call',
-]);
-
-/**
- * What clients send before their first command on a key, to choose a bucket and to find the nodes. Users have these rights unless
- * a rule removes them (`-select`).
- */
-const ALLOWED_BY_DEFAULT =
-  /^(select|asking|readonly|readwrite|(command|sentinel)(\|.*)?|client\|set(info|name)|cluster\|(info|keyslot|myid|nodes|shards|slots))$/;
-
-/** These reveal the values of all keys. */
-const READS_ALL_KEYS: ReadonlySet<string> = new Set(['monitor', 'quoin.backup', 'quoin.digest']);
-
-/** How commands that are not defined by the store access their keys. The default is read access. */
-const KEY_ACCESS: Readonly<Record<string, CommandDefinition['keyAccess']>> = {
-  // WATCH reveals only whether the keys change.
-  watch: ['none'],
-  'memory|usage': ['none'],
-  // What a script does with its keys is not known.
-  eval: ['both'],
-  evalsha: ['both'],
-};
-
-/** Commands that change the cluster, its users or this node, or that read all data. The audit log records these, and those that affect all keys. */
-const AUDITED =
-  /^(acl\|(deluser|setuser)|client\|(kill|pause)|config\|set|monitor|shutdown|quoin\.(backup|(bucket|cluster)\|.*))$/;
-
 /** The arguments of a command that are channels. */
 export interface ChannelArguments {
   /** The positions of the channels among the arguments, described like those of keys. */
@@ -62,23 +28,13 @@ export interface ChannelArguments {
   readonly arePatterns: boolean;
 }
 
-/** The channel arguments of each command. Commands that unsubscribe need no right to their channels. */
-const CHANNELS: Readonly<Record<string, ChannelArguments>> = {
-  publish: { shape: ONE_KEY, arePatterns: false },
-  spublish: { shape: ONE_KEY, arePatterns: false },
-  subscribe: { shape: ALL_KEYS, arePatterns: false },
-  ssubscribe: { shape: ALL_KEYS, arePatterns: false },
-  psubscribe: { shape: ALL_KEYS, arePatterns: true },
-  // SUNSUBSCRIBE is listed so that its channels, which are in the position of keys, are not checked as keys.
-  sunsubscribe: { shape: { firstKey: 0, lastKey: 0, keyStep: 0 }, arePatterns: false },
-};
-
 export interface CommandRight {
   /** `get`, or `config|set` for a subcommand. */
   readonly name: string;
   /** The position of this right's bit in a command bitset. */
   readonly index: number;
   readonly categories: readonly string[];
+  /** Whether every user has this right, whatever its rules say. */
   readonly isAlwaysAllowed: boolean;
   /** Whether a user has this right before any rule is applied. */
   readonly isAllowedByDefault: boolean;
@@ -89,6 +45,7 @@ export interface CommandRight {
   readonly affectsAllKeys: boolean;
   /** Whether the command reveals all keys. Only users who may read all keys can run it. */
   readonly readsAllKeys: boolean;
+  /** Whether the audit log records the command. */
   readonly isAudited: boolean;
   readonly keyAccess: CommandDefinition['keyAccess'];
   readonly readsAnyKey: CommandDefinition['readsAnyKey'];
@@ -96,53 +53,98 @@ export interface CommandRight {
   readonly channels: ChannelArguments | undefined;
 }
 
+type RightTraits = Partial<Omit<CommandRight, 'name' | 'index' | 'categories'>>;
+
+/** These commands affect only the connection itself, and Quoin's clients send them when they connect. */
+const ALWAYS: RightTraits = { isAlwaysAllowed: true };
+/** Clients send these commands to choose a bucket and to find the nodes. A rule can remove the right (`-select`). */
+const BY_DEFAULT: RightTraits = { isAllowedByDefault: true };
+/** These commands change the cluster, its users or this node, or read all data. */
+const AUDITED: RightTraits = { isAudited: true };
+
+const ADMIN = 'slow admin dangerous';
+
 /**
- * Rights for the commands that the store does not define, grouped by categories. They are listed here because rights are checked
+ * Rights for the commands that the store does not define, in the order of `ACL CAT`. They are listed here because rights are checked
  * in a layer below `src/api`, where these commands are defined. `name(a b)` declares subcommands; the right `name` covers calls
- * without a known subcommand, and its category is `slow` unless an earlier row lists it.
+ * without a known subcommand, and is only `slow` unless it is listed earlier. Keys need read access unless the row says otherwise.
  */
-const TABLE: readonly (readonly [categories: string, commands: string])[] = [
-  ['transaction fast', 'discard multi unwatch watch'],
+const TABLE: readonly (readonly [categories: string, commands: string, traits?: RightTraits])[] = [
+  ['transaction fast', 'discard multi unwatch'],
+  // WATCH reveals only whether the keys change.
+  ['transaction fast', 'watch', { keyAccess: ['none'] }],
   ['transaction slow', 'exec'],
-  ['connection fast', 'asking auth echo hello ping quit readonly readwrite reset select'],
-  [
-    'connection slow',
-    'command command(count docs getkeys getkeysandflags help info list) wait waitaof ' +
-      'client(caching errors getname getredir help id info no-touch node quorum reply setinfo setname tracking trackinginfo)',
-  ],
-  ['connection slow admin dangerous', 'client(kill list no-evict pause unblock unpause)'],
-  ['pubsub fast', 'publish spublish'],
+
+  ['connection fast', 'asking', BY_DEFAULT],
+  ['connection fast', 'auth echo hello ping quit'],
+  ['connection fast', 'readonly readwrite', BY_DEFAULT],
+  ['connection fast', 'reset'],
+  ['connection fast', 'select', BY_DEFAULT],
+  ['connection slow', 'command command(count docs getkeys getkeysandflags help info list)', BY_DEFAULT],
+  ['connection slow', 'wait waitaof client(caching)'],
+  ['connection slow', 'client(errors)', ALWAYS],
+  ['connection slow', 'client(getname getredir help id info no-touch)'],
+  ['connection slow', 'client(node quorum)', ALWAYS],
+  ['connection slow', 'client(reply)'],
+  ['connection slow', 'client(setinfo setname)', BY_DEFAULT],
+  ['connection slow', 'client(tracking trackinginfo)'],
+  [`connection ${ADMIN}`, 'client(kill)', AUDITED],
+  [`connection ${ADMIN}`, 'client(list no-evict)'],
+  [`connection ${ADMIN}`, 'client(pause)', AUDITED],
+  [`connection ${ADMIN}`, 'client(unblock unpause)'],
+
+  ['pubsub fast', 'publish spublish', { channels: { shape: ONE_KEY, arePatterns: false } }],
+  ['pubsub slow', 'subscribe', { channels: { shape: ALL_KEYS, arePatterns: false } }],
+  ['pubsub slow', 'unsubscribe'],
+  ['pubsub slow', 'psubscribe', { channels: { shape: ALL_KEYS, arePatterns: true } }],
+  ['pubsub slow', 'punsubscribe'],
+  ['pubsub slow', 'ssubscribe', { channels: { shape: ALL_KEYS, arePatterns: false } }],
+  // SUNSUBSCRIBE needs no right to its channels. They are in the position of keys, and must not be checked as keys.
   [
     'pubsub slow',
-    'subscribe unsubscribe psubscribe punsubscribe ssubscribe sunsubscribe ' +
-      'pubsub(channels numpat numsub shardchannels shardnumsub)',
+    'sunsubscribe',
+    { channels: { shape: { firstKey: 0, lastKey: 0, keyStep: 0 }, arePatterns: false } },
   ],
+  ['pubsub slow', 'pubsub(channels numpat numsub shardchannels shardnumsub)'],
+
   ['slow keyspace', 'object(help)'],
   ['slow stream', 'xgroup(help) xinfo(help)'],
   ['fast', 'time'],
   ['fast admin dangerous', 'lastsave role'],
   ['slow dangerous', 'info'],
-  ['slow scripting', 'eval evalsha eval_ro evalsha_ro script(exists flush help kill load)'],
-  ['slow scripting', 'function(help list)'],
+  // What a script does with its keys is not known.
+  ['slow scripting', 'eval evalsha', { keyAccess: ['both'] }],
+  ['slow scripting', 'eval_ro evalsha_ro script(exists flush help kill load) function(help list)'],
   ['write slow scripting', 'function(flush)'],
-  ['read slow', 'memory(usage)'],
-  [
-    'slow',
-    'quoin.call acl(cat genpass help whoami) memory(doctor help malloc-stats purge stats) ' +
-      'cluster(countkeysinslot getkeysinslot help info keyslot links myid nodes shards slots) ' +
-      'sentinel(ckquorum get-master-addr-by-name get-primary-addr-by-name help master masters myid primaries primary ' +
-      'replicas sentinels slaves) ' +
-      'config(help) latency(help) module(help) pubsub(help) slowlog(help)',
-  ],
-  [
-    'slow admin dangerous',
-    'acl(deluser dryrun getuser list load log save setuser users) config(get resetstat rewrite set) ' +
-      'debug debug(sleep) latency(doctor graph histogram history latest reset) shutdown slowlog(get len reset) ' +
-      'module(list load loadex unload) monitor ' +
-      'cluster(addslots addslotsrange bumpepoch count-failure-reports delslots delslotsrange failover flushslots ' +
-      'forget meet replicas replicate reset saveconfig set-config-epoch setslot slaves) ' +
-      'quoin.bucket(create drop update) quoin.cluster(failover move pause raise-level rebalance remove replace reshard) quoin.backup quoin.supervisor',
-  ],
+  ['read slow', 'memory(usage)', { keyAccess: ['none'] }],
+
+  // The command that QUOIN.CALL wraps is checked instead.
+  ['slow', 'quoin.call', ALWAYS],
+  ['slow', 'acl(cat genpass help whoami) memory(doctor help malloc-stats purge stats)'],
+  ['slow', 'cluster(countkeysinslot getkeysinslot help)'],
+  ['slow', 'cluster(info keyslot)', BY_DEFAULT],
+  ['slow', 'cluster(links)'],
+  ['slow', 'cluster(myid nodes shards slots)', BY_DEFAULT],
+  ['slow', 'sentinel sentinel(ckquorum get-master-addr-by-name get-primary-addr-by-name help)', BY_DEFAULT],
+  ['slow', 'sentinel(master masters myid primaries primary replicas sentinels slaves)', BY_DEFAULT],
+  ['slow', 'config(help) latency(help) module(help) pubsub(help) slowlog(help)'],
+
+  [ADMIN, 'acl(deluser)', AUDITED],
+  [ADMIN, 'acl(dryrun getuser list load log save)'],
+  [ADMIN, 'acl(setuser)', AUDITED],
+  [ADMIN, 'acl(users) config(get resetstat rewrite)'],
+  [ADMIN, 'config(set)', AUDITED],
+  [ADMIN, 'debug debug(sleep) latency(doctor graph histogram history latest reset)'],
+  [ADMIN, 'shutdown', AUDITED],
+  [ADMIN, 'slowlog(get len reset) module(list load loadex unload)'],
+  [ADMIN, 'monitor', { ...AUDITED, readsAllKeys: true }],
+  [ADMIN, 'cluster(addslots addslotsrange bumpepoch count-failure-reports delslots delslotsrange failover)'],
+  [ADMIN, 'cluster(flushslots forget meet replicas replicate reset saveconfig set-config-epoch)'],
+  [ADMIN, 'cluster(setslot slaves)'],
+  [ADMIN, 'quoin.bucket(create drop update)', AUDITED],
+  [ADMIN, 'quoin.cluster(failover move pause raise-level rebalance remove replace reshard)', AUDITED],
+  [ADMIN, 'quoin.backup', { ...AUDITED, readsAllKeys: true }],
+  [ADMIN, 'quoin.supervisor'],
 ];
 
 /** Quoin's own commands that need the right to one of Redis's commands. */
@@ -188,51 +190,40 @@ function deriveCategories({
 
 const BY_NAME = new Map<string, CommandRight>();
 
-function add(
-  name: string,
-  categories: readonly string[],
-  {
-    affectsAllKeys = false,
-    keyAccess,
-    readsAnyKey,
-  }: Partial<Pick<CommandRight, 'affectsAllKeys' | 'keyAccess' | 'readsAnyKey'>> = {},
-): void {
-  if (!BY_NAME.has(name))
-    BY_NAME.set(name, {
-      name,
-      index: BY_NAME.size,
-      categories,
-      isAlwaysAllowed: ALWAYS_ALLOWED.has(name),
-      isAllowedByDefault: ALLOWED_BY_DEFAULT.test(name),
-      affectsAllKeys,
-      readsAllKeys: READS_ALL_KEYS.has(name),
-      isAudited: affectsAllKeys || AUDITED.test(name),
-      keyAccess,
-      readsAnyKey,
-      channels: Object.hasOwn(CHANNELS, name) ? CHANNELS[name] : undefined,
-    });
+function add(name: string, categories: readonly string[], traits: RightTraits = {}): void {
+  invariant(!BY_NAME.has(name), `the right ${name} is declared once`);
+  BY_NAME.set(name, {
+    name,
+    index: BY_NAME.size,
+    categories,
+    isAlwaysAllowed: false,
+    isAllowedByDefault: false,
+    affectsAllKeys: false,
+    readsAllKeys: false,
+    isAudited: false,
+    keyAccess: undefined,
+    readsAnyKey: undefined,
+    channels: undefined,
+    ...traits,
+  });
 }
 
 for (const definition of ALL_COMMANDS) {
-  const { name, subcommands = [], inEventualBuckets, keyAccess, readsAnyKey, internal } = definition;
+  const { name, subcommands = [], allKeysAccess, keyAccess, readsAnyKey, internal } = definition;
   if (internal) continue;
-  const traits = {
-    affectsAllKeys: inEventualBuckets === 'flush' || name === 'quoin.raiseversion',
-    keyAccess,
-    readsAnyKey,
-  };
+  const affectsAllKeys = allKeysAccess === 'write' || definition.inEventualBuckets === 'flush';
+  const readsAllKeys = allKeysAccess === 'read';
+  const traits = { affectsAllKeys, readsAllKeys, isAudited: affectsAllKeys, keyAccess, readsAnyKey };
   add(name, subcommands.length === 0 ? deriveCategories(definition) : ['slow'], traits);
   for (const subcommand of subcommands) add(`${name}|${subcommand}`, deriveCategories(definition), traits);
 }
 
-for (const [categories, commands] of TABLE) {
+for (const [categories, commands, traits] of TABLE) {
   for (const [, name = '', subcommands] of commands.matchAll(/([^\s()]+)(?:\(([^)]+)\))?/g)) {
-    const traits = { keyAccess: KEY_ACCESS[name] };
-    add(name, subcommands === undefined ? categories.split(' ') : ['slow'], traits);
-    for (const subcommand of subcommands?.split(' ') ?? []) {
-      const fullName = `${name}|${subcommand}`;
-      add(fullName, categories.split(' '), { keyAccess: KEY_ACCESS[fullName] });
-    }
+    if (subcommands === undefined) add(name, categories.split(' '), traits);
+    else if (!BY_NAME.has(name)) add(name, ['slow']);
+    for (const subcommand of subcommands?.split(' ') ?? [])
+      add(`${name}|${subcommand}`, categories.split(' '), traits);
   }
 }
 

@@ -31,11 +31,18 @@ export const DEFAULT_USER = 'default';
 
 export const NO_PERMISSIONS: Permissions = { commands: [], keys: [], channels: [] };
 
-/** Default commands of a user without rules of its own: all that a program needs to store data and send messages, with any client. */
-export const DEFAULT_COMMANDS = [
+const DATA_COMMANDS = [
   ...['+@read', '+@write', '+@pubsub', '+@connection', '+@transaction', '+cluster', '-@dangerous', '+info'],
 ];
-export const DEFAULT_RULES = ['~*', '&*', ...DEFAULT_COMMANDS];
+/** The default of `security.users[].rules`. It must never change, because the nodes of a sharded store compare it during an update. */
+export const DEFAULT_RULES = ['~*', '&*', ...DATA_COMMANDS];
+
+/** `quoin user add` also grants what queues, locks and Sentinel clients need. SCRIPT FLUSH and KILL would affect other users. */
+export const APPLICATION_COMMANDS = [
+  ...DATA_COMMANDS,
+  ...['+eval', '+evalsha', '+eval_ro', '+evalsha_ro', '+script|load', '+script|exists', '+time', '+role'],
+];
+export const APPLICATION_RULES = ['~*', '&*', ...APPLICATION_COMMANDS];
 
 /** A user as `ACL SETUSER name` creates it: without any right. */
 export function newUser(name: string): UserDescription {

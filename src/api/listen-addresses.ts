@@ -29,6 +29,7 @@ export async function checkListenAddresses({ listen, slack }: NodeConfiguration)
     ['listen.http', listen.http],
     ['listen.grpc', listen.grpc],
   ];
+  if (listen.sentinel !== undefined) addresses.push(['listen.sentinel', listen.sentinel]);
   if (slack !== undefined) addresses.push(['slack.listen', slack.listen]);
   const held: Server[] = [];
   try {

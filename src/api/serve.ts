@@ -112,7 +112,8 @@ function onceMapIsKnown(node: Node, report: (users: ClusterMap['users']) => void
 }
 
 /** Enforces the memory budget until the returned function is called. */
-function guardMemory({ status }: Node, budgetBytes: number): () => void {
+function guardMemory({ status }: Node, budgetBytes: number, logger: Logger): () => void {
+  MEMORY_GUARD.holders.logger = logger;
   status.lifecycle.watchTicks(() => MEMORY_GUARD.refresh());
   const detach = MEMORY_GUARD.attach(createMemoryProbe(budgetBytes, () => status.counters().memoryBytes));
   return () => {
@@ -226,7 +227,7 @@ export async function serveNode(
     ...(security?.warnings() ?? []),
   ];
   const stopCollecting = collectWhenQuiet(() => node.status.counters().memoryBytes);
-  const stopGuarding = guardMemory(node, memoryBytes);
+  const stopGuarding = guardMemory(node, memoryBytes, logger);
   const servers: { close(): Promise<void> }[] = [];
   const early = waiting?.take() ?? [];
   const close = async (): Promise<void> => {
@@ -257,6 +258,7 @@ export async function serveNode(
     const resp = await startRespServer({
       node,
       address: listen.resp,
+      sentinelAddress: listen.sentinel,
       limits,
       access,
       sync: configuration.storage.sync,

@@ -178,6 +178,14 @@ export const LIMITS = {
    * command completes.
    */
   maxBytesBehindWait: 256 * KIB,
+  /** Input that a connection reads ahead while its client reads no replies. Redis has the same limit for its query buffer. */
+  maxReadAheadBytes: 1024 * MIB,
+  /** A pipeline that cannot be read further is rejected once its client has read nothing for this long. */
+  pipelineDeadlockMs: 5000,
+  /** One write to a client's socket. TLS copies a whole write at once, and only a completed write shows that the client reads. */
+  socketStepBytes: 128 * KIB,
+  /** The input that counts as progress of a client, so that pings do not. A smaller unfinished request is not worth an eviction. */
+  minProgressBytes: 32 * KIB,
   /** Client connections of one node. */
   maxConnections: 10_000,
   /** Connections that the kernel queues for the Redis port while the node accepts none. Further clients repeat their SYN. */
@@ -186,7 +194,7 @@ export const LIMITS = {
   maxHalfReadBytes: 512 * MIB,
   /** Arguments of the pending requests of one connection before the node stops reading from it. */
   maxConnectionInputBytes: 160 * MIB,
-  /** Unsent replies of one connection before the node stops reading from it. */
+  /** Unsent replies of one connection before the node stops running its requests. */
   maxConnectionOutputBytes: 64 * MIB,
   /** Responses to reads that are buffered for one connection; past it a read fails with OVERLOADED. */
   maxConnectionHeldBytes: 256 * MIB,

@@ -4,21 +4,24 @@
  *
  * Each step adds its duration to a debt, which passing time pays off at the rate of the share.
  */
-import type { Clock } from '../env/env.js';
 
 /** Work yields when it has this much debt. */
 const STEP_MS = 5;
 /** The debt is capped, so that a step during which the process was paused does not suspend the work for minutes. */
 const MAX_DEBT_MS = 200;
 
+interface MonotonicClock {
+  monotonicMs(): number;
+}
+
 export class TimeBudget {
   /** When all debt is paid off. */
   nextDueMs = 0;
-  readonly #clock: Pick<Clock, 'monotonicMs'>;
+  readonly #clock: MonotonicClock;
   readonly #share: number;
   #stepBeganMs: number | undefined;
 
-  constructor(clock: Pick<Clock, 'monotonicMs'>, share: number) {
+  constructor(clock: MonotonicClock, share: number) {
     this.#clock = clock;
     this.#share = share;
   }

@@ -275,6 +275,15 @@ function findBucketOption({ bucket }: ConnectionOptions, targets: readonly Targe
   return bucket ?? targets.find((target) => target.bucket !== undefined)?.bucket;
 }
 
+/** Returns the name of the bucket of `--bucket` or of the URL. */
+export function findBucketName(
+  options: ConnectionOptions,
+  io: CliIo,
+  cluster: ClusterClient,
+): Promise<string> {
+  return resolveBucketName(findBucketOption(options, parseTargets(options, io)) ?? 'default', cluster);
+}
+
 /** Runs `action` with the bucket of `--bucket` or of the URL, which is given by name or by the number that SELECT takes. */
 export async function withKeyStore<Result>(
   options: ConnectionOptions,

@@ -49,7 +49,10 @@ async function ensureListedBucket(store: Store, policy: BucketOptions, attempt =
 }
 
 /** Creates the missing buckets and returns the store, or closes it and rejects. */
-export async function prepareStore(store: Store, buckets: readonly BucketOptions[] = []): Promise<Store> {
+export async function prepareStore<Opened extends Store>(
+  store: Opened,
+  buckets: readonly BucketOptions[] = [],
+): Promise<Opened> {
   try {
     for (const policy of buckets) await ensureListedBucket(store, policy);
     return store;

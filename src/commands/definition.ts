@@ -177,6 +177,8 @@ export interface CommandDefinition {
   readonly since?: string;
   /** ACL categories (`+@dangerous`) that cannot be derived from `category` and `flags`. */
   readonly rightsCategories?: readonly string[];
+  /** The command reveals or affects all keys of its bucket, which no key pattern can restrict. A flush implies `write`. */
+  readonly allKeysAccess?: 'read' | 'write';
   readonly summary: string;
   /** Subcommand names, in lower case. Each is a separate ACL permission (`+object|freq`). */
   readonly subcommands?: readonly string[];
@@ -294,6 +296,7 @@ const ALL_FIELDS: object = {
   category: undefined,
   since: undefined,
   rightsCategories: undefined,
+  allKeysAccess: undefined,
   summary: undefined,
   subcommands: undefined,
   keyAccess: undefined,

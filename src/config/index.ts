@@ -2,7 +2,7 @@
 
 export { findNearestWord } from '../base/suggestion.js';
 export { parseBucket, parseBucketChanges, parseWantedBucket } from './buckets.js';
-export { checkConfiguration, parseConfiguration } from './parse.js';
+export { checkConfiguration, parseConfiguration, parseEngine } from './parse.js';
 export { toConfigurationDocument } from './render.js';
 export type { NodeSelection } from './shards/own-node.js';
 export { formatShardFile, isShardFile, readShardFile, truncateShardFile } from './shards/shard-file.js';

@@ -99,6 +99,7 @@ function fromDocument(
 ): NodeConfiguration {
   const { node, cluster, storage, quorum, limits } = document;
   const { placement, topology } = cluster;
+  const { sentinel, ...listen } = document.listen;
   invariant(isTopology(topology), 'a configuration has a topology that this version lacks');
   return {
     node: {
@@ -111,7 +112,7 @@ function fromDocument(
       ...(node.virtualNodes === undefined ? {} : { virtualNodes: node.virtualNodes }),
       ...(node.positions.length === 0 ? {} : { positions: node.positions }),
     },
-    listen: document.listen,
+    listen: sentinel === undefined ? listen : { ...listen, sentinel },
     advertise: advertisedHost(document),
     cluster: {
       name: cluster.name,
@@ -164,7 +165,7 @@ const OTHER_ENGINES: Readonly<Record<string, string>> = {
   ...{ badger: 'rocksdb', badgerdb: 'rocksdb' },
 };
 
-function parseEngine(text: string): EngineKind {
+export function parseEngine(text: string): EngineKind {
   const normalized = text.trim().toLowerCase();
   const name = Object.hasOwn(OTHER_ENGINES, normalized) ? OTHER_ENGINES[normalized]! : normalized;
   if (isEngine(name)) return name;
@@ -369,10 +370,10 @@ function checkRelations(document: ConfigurationDocument, configuration: NodeConf
       message: 'a node on its own stores its data itself; cluster.join names the others',
     });
 
-  const listeners = ['resp', 'http', 'grpc'] as const;
+  const listeners = ['resp', 'http', 'grpc', 'sentinel'] as const;
   listeners.forEach((listener, index) => {
     const earlier = listeners.slice(0, index).find((other) => listen[other] === listen[listener]);
-    if (earlier !== undefined && parseAddress(listen[listener])?.port !== 0)
+    if (earlier !== undefined && parseAddress(listen[listener] ?? '')?.port !== 0)
       issues.push({
         path: ['listen', listener],
         message: `is the address of listen.${earlier} too; give each its own`,

@@ -17,6 +17,7 @@ import { REPLICATIONS } from '../keyspace/replication-kinds/index.js';
 import { PLACEMENT_NAMES } from '../placement/index.js';
 import { FOUNDING_RULES, TOPOLOGY_NAMES } from '../topology/names.js';
 import {
+  DEFAULT_MASTER_NAME,
   DEFAULT_MOVE_BYTES_PER_SECOND,
   DEFAULT_QUORUM,
   DEFAULT_RAISE_LEVEL_AFTER_MS,
@@ -237,6 +238,15 @@ const slackPermissionSchema = z.strictObject({
 
 const userName = text('a user name').refine(isUserName, { error: 'must be a user name, without spaces' });
 
+const masterName = text('a name').regex(/^[!-~]{1,128}$/, {
+  error: 'must have 1 to 128 ASCII characters, and no spaces',
+});
+
+function isDialableAddress(value: string): boolean {
+  const parsed = parseAddress(value);
+  return parsed !== undefined && parsed.port !== 0 && isDialableHost(parsed.host);
+}
+
 const slackSchema = z.strictObject({
   listen: address.default('127.0.0.1:3000'),
   signingSecret: text("the Slack app's signing secret").min(1, { error: 'must not be empty' }).optional(),
@@ -323,6 +333,7 @@ export const configurationSchema = z.strictObject({
       resp: address.default('127.0.0.1:7001'),
       http: address.default('127.0.0.1:8001'),
       grpc: address.default('127.0.0.1:9001'),
+      sentinel: address.optional(),
     })
     .prefault({}),
   advertise: host
@@ -448,9 +459,18 @@ export const configurationSchema = z.strictObject({
     .prefault({}),
   sentinel: z
     .strictObject({
-      masterName: text('a name')
-        .regex(/^[!-~]{1,128}$/, { error: 'must have 1 to 128 ASCII characters, and no spaces' })
-        .default(DEFAULT_SENTINEL.masterName),
+      // A name may have commas, so a text is never split into a list.
+      masterName: z
+        .union([masterName, z.array(masterName).min(1, { error: 'must have at least one name' })], {
+          error: 'must be a name or a list of names',
+        })
+        .default(DEFAULT_MASTER_NAME),
+      announce: address
+        .refine(isDialableAddress, {
+          error: 'must be an address at which clients reach this node, such as 127.0.0.1:7002',
+        })
+        .optional(),
+      announcePort: integer(1, 65_535).optional(),
       allowAnonymous: onOrOff.default(DEFAULT_SENTINEL.allowAnonymous),
     })
     .prefault({}),

@@ -68,13 +68,21 @@ export interface SecurityConfiguration {
 }
 
 export interface SentinelConfiguration {
-  /** The name by which Sentinel clients request the master. */
-  readonly masterName: string;
+  /** The name or names by which Sentinel clients request the master. */
+  readonly masterName: string | readonly string[];
+  /** The `host:port` at which Sentinel clients reach this node's Redis port. */
+  readonly announce?: string | undefined;
+  /** The port at which they reach `listen.sentinel`. */
+  readonly announcePort?: number | undefined;
   /** Whether clients may use the Sentinel commands and events without a login. */
   readonly allowAnonymous: boolean;
 }
 
-export const DEFAULT_SENTINEL: SentinelConfiguration = { masterName: 'mymaster', allowAnonymous: false };
+export const DEFAULT_MASTER_NAME = 'mymaster';
+export const DEFAULT_SENTINEL: SentinelConfiguration = {
+  masterName: DEFAULT_MASTER_NAME,
+  allowAnonymous: false,
+};
 
 export interface NodeConfiguration {
   readonly node: {
@@ -91,7 +99,12 @@ export interface NodeConfiguration {
     readonly positions?: readonly number[];
   };
   /** `host:port` of each server. After the start these are the addresses actually bound. */
-  readonly listen: { readonly resp: string; readonly http: string; readonly grpc: string };
+  readonly listen: {
+    readonly resp: string;
+    readonly http: string;
+    readonly grpc: string;
+    readonly sentinel?: string;
+  };
   /** Host under which clients and peers reach this node. The ports are those of `listen`. */
   readonly advertise: string;
   readonly cluster: {

@@ -1,12 +1,15 @@
 /** The store that one call of `open` returns for a directory. Closing it ends its own work, and leaves other stores on its node alone. */
+import { resolve } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { QuoinError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import { checkBucketName } from '../client/bucket/arguments.js';
+import type { CallOptions } from '../client/bucket/bucket.js';
 import { BucketHandle } from '../client/bucket/bucket-handle.js';
 import { Computations } from '../client/bucket/computations.js';
 import { ClientChannels } from '../client/channels/channels.js';
 import { NearCaches } from '../client/near-cache/near-caches.js';
-import { unlessAborted } from '../client/signals.js';
+import { linkSignals, unlessAborted } from '../client/signals.js';
 import { createBucketTogether, type Store } from '../client/store.js';
 import { SYSTEM_CLOCK } from '../client/timers.js';
 import type { NodeConfiguration } from '../config/types.js';
@@ -15,10 +18,25 @@ import { LEAVE_LOCK_QUEUE, WAIT_UNTIL_READY, WATCH } from './packet.js';
 import type { NodeReference } from './shared-nodes.js';
 import { type CallSender, WorkerTransport } from './worker-transport.js';
 
+/** The store that `open` returns. */
+export interface OpenedStore extends Store {
+  /**
+   * Writes all buckets of a directory to a file for `quoin restore`, while the store serves. An existing file is replaced once the
+   * new one is complete. A store at a URL rejects with NOT_SUPPORTED.
+   */
+  backup(file: string | URL, options?: CallOptions): Promise<void>;
+}
+
+function parseBackupPath(file: string | URL): string {
+  if (typeof file === 'string' && file !== '') return resolve(file);
+  if (typeof file === 'object' && file?.protocol === 'file:') return fileURLToPath(file.href);
+  throw new QuoinError('WRONG_ARGUMENTS', 'backup needs the path of a file');
+}
+
 export function createDirectoryStore(
   reference: NodeReference,
   security: NodeConfiguration['security'],
-): Store {
+): OpenedStore {
   const { node } = reference;
   const closing = new AbortController();
   const { signal } = closing;
@@ -28,6 +46,7 @@ export function createDirectoryStore(
   );
   const computations = new Computations();
   const nearCaches = new NearCaches();
+  const backups = new Set<Promise<void>>();
   let closed: Promise<void> | undefined;
 
   const send: CallSender = (name, command, args, quorum, callSignal) => {
@@ -44,7 +63,9 @@ export function createDirectoryStore(
     closing.abort(new QuoinError('CLOSED', 'the store was closed'));
     channels.close();
     nearCaches.clear();
-    closed ??= reference.release();
+    // The node must get the cancellation of a backup before it stops, so that it removes the incomplete file.
+    closed ??=
+      backups.size === 0 ? reference.release() : Promise.allSettled(backups).then(() => reference.release());
     return closed;
   };
   return {
@@ -53,6 +74,14 @@ export function createDirectoryStore(
     createBucket: async (policy, options) => {
       signal.throwIfAborted();
       return bucket((await createBucketTogether(node, policy, options)).name);
+    },
+    backup: async (file, options) => {
+      const path = parseBackupPath(file);
+      const ending = new AbortController();
+      const unlink = linkSignals(ending, [signal, options?.signal]);
+      const writing = node.writeBackup(path, ending.signal).finally(unlink);
+      backups.add(writing);
+      await writing.finally(() => backups.delete(writing));
     },
     publish: (channel, message, options) => channels.publish(channel, message, options),
     subscribe: (channel, options) => channels.subscribe(channel, options),

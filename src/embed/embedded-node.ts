@@ -270,6 +270,11 @@ export class EmbeddedNode implements Store {
     return this.stop();
   }
 
+  /** Writes a backup to an absolute path. @internal */
+  writeBackup(file: string, signal: AbortSignal): Promise<void> {
+    return this.#request({ kind: 'backup', file }, signal);
+  }
+
   /** Opens a connection for publish and subscribe. Returns undefined if the node has a Redis port for that. @internal */
   connectToThread(): Socket | undefined {
     if (this.#opensPorts) return undefined;

@@ -20,6 +20,7 @@ import { parseWantedBucket } from '../config/index.js';
 import type { NodeConfiguration } from '../config/types.js';
 import { ensureBucket } from '../node/ensure-bucket.js';
 import type { Node } from '../node/node.js';
+import { writeBackupFile } from './backup-file.js';
 import { CallHost } from './call-host.js';
 import { listTransferables, type WorkerFailure } from './packet.js';
 import type { EmbeddedNodeRequest, FromWorker, ToWorker, WorkerStart } from './protocol.js';
@@ -172,6 +173,9 @@ export class NodeRunner {
     this.#requests.set(id, ending);
     try {
       if (request.kind === 'leave') await this.#leave(node, ending.signal);
+      else if (request.kind === 'backup')
+        for (const warning of await writeBackupFile(node, request.file, ending.signal))
+          this.#post({ kind: 'warning', message: `${request.file}: ${warning}` });
       else await ensureBucket(node, parseWantedBucket(request.policy));
       this.#post({ kind: 'reply', id });
     } catch (error) {

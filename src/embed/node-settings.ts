@@ -17,6 +17,7 @@ export interface NodeSettings {
     readonly resp?: string | undefined;
     readonly http?: string | undefined;
     readonly grpc?: string | undefined;
+    readonly sentinel?: string | undefined;
   };
   readonly advertise?: string | undefined;
   readonly cluster?: {
@@ -95,7 +96,9 @@ export interface NodeSettings {
     readonly format?: 'json' | 'text' | undefined;
   };
   readonly sentinel?: {
-    readonly masterName?: string | undefined;
+    readonly masterName?: string | readonly string[] | undefined;
+    readonly announce?: string | undefined;
+    readonly announcePort?: number | undefined;
     readonly allowAnonymous?: boolean | undefined;
   };
   readonly slack?: {

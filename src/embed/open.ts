@@ -11,13 +11,13 @@ import {
   parseStoreLocation,
   prepareStore,
 } from '../client/open-url.js';
-import { type Store, withKeysTogether } from '../client/store.js';
+import { withKeysTogether } from '../client/store.js';
 import type { NodeConfiguration } from '../config/types.js';
 import { RealDisk } from '../env/real/disk.js';
 import { diskError } from '../env/real/disk-errors.js';
 import { readLayout } from './cluster-layout.js';
 import { parseDirectoryPath } from './directory-path.js';
-import { createDirectoryStore } from './directory-store.js';
+import { createDirectoryStore, type OpenedStore } from './directory-store.js';
 import { EmbeddedNode, type EmbeddedNodeOptions } from './embedded-node.js';
 import { referenceNode } from './shared-nodes.js';
 import { ANY_PORT, type StartNodeOptions, toNodeConfiguration, withPorts } from './start.js';
@@ -104,7 +104,7 @@ async function startReadyNode(
   return node;
 }
 
-async function openDirectory(path: string, options: StartNodeOptions): Promise<Store> {
+async function openDirectory(path: string, options: StartNodeOptions): Promise<OpenedStore> {
   const checked = configure(path, options);
   const dataDir = await resolveDirectory(path);
   const configuration = { ...checked, node: { ...checked.node, dataDir } };
@@ -121,13 +121,20 @@ async function openDirectory(path: string, options: StartNodeOptions): Promise<S
   );
 }
 
+async function rejectBackup(): Promise<never> {
+  throw new QuoinError('NOT_SUPPORTED', 'backup is for a store in a directory, and this one is at a URL', {
+    remedy: 'Run `quoin backup FILE --url URL`.',
+  });
+}
+
 /**
  * Opens the store in a directory, which is created if it is missing, or the cluster at a URL. A directory gets no port unless
  * `listen` or `cluster.join` is given. New buckets keep their keys together, so that a transaction may use any of them.
  */
-export async function open(urlOrDirectory: string | URL, options: OpenOptions = {}): Promise<Store> {
+export async function open(urlOrDirectory: string | URL, options: OpenOptions = {}): Promise<OpenedStore> {
   const location = parseStoreLocation(urlOrDirectory);
-  if (isClusterAddress(location)) return await openUrl(location, omitOptions(options, NODE_OPTION_NAMES));
+  if (isClusterAddress(location))
+    return { ...(await openUrl(location, omitOptions(options, NODE_OPTION_NAMES))), backup: rejectBackup };
   const { nodes: _, ...clientOptions } = CONNECT_OPTION_NAMES;
   return await openDirectory(parseDirectoryPath(location), omitOptions(options, clientOptions));
 }

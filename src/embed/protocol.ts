@@ -23,6 +23,7 @@ export interface WorkerStart {
 /** A request about the cluster. The reply to `leave` comes when the removal is decided. */
 export type EmbeddedNodeRequest =
   | { readonly kind: 'create-bucket'; readonly policy: unknown }
+  | { readonly kind: 'backup'; readonly file: string }
   | { readonly kind: 'leave' };
 
 export type ToWorker =
@@ -40,7 +41,7 @@ export type FromWorker =
   /** Why the node is not ready, or has not left. `isLasting`: the reason has not changed for an unusually long time. */
   | { readonly kind: 'waiting'; readonly reason: string | undefined; readonly isLasting: boolean }
   | { readonly kind: 'reply'; readonly id: number; readonly error?: WorkerFailure }
-  /** A mistake in the options, which must be seen even without a logger. */
+  /** A mistake in the options or a gap in a backup, which must be seen even without a logger. */
   | { readonly kind: 'warning'; readonly message: string }
   /** The node has left the cluster as requested, and stops. */
   | { readonly kind: 'left' }

@@ -40,7 +40,7 @@ export async function withPorts(configuration: NodeConfiguration): Promise<NodeC
     address.endsWith(':0') ? `${address.slice(0, -1)}${ports.pop() ?? 0}` : address;
   return {
     ...configuration,
-    listen: { resp: bound(listen.resp), http: bound(listen.http), grpc: bound(listen.grpc) },
+    listen: { ...listen, resp: bound(listen.resp), http: bound(listen.http), grpc: bound(listen.grpc) },
   };
 }
 
@@ -50,9 +50,9 @@ export const ANY_PORT = '127.0.0.1:0';
 async function createEmbeddedNode(options: StartNodeOptions): Promise<EmbeddedNode> {
   const given = toNodeConfiguration(options, 'startNode');
   const embedding = { logger: options.logger, wantedBuckets: options.buckets?.map(({ name }) => name) };
-  const choose = (server: keyof NodeConfiguration['listen']): string =>
+  const choose = (server: 'resp' | 'http' | 'grpc'): string =>
     options.listen?.[server] === undefined ? ANY_PORT : given.listen[server];
-  const listen = { resp: choose('resp'), http: choose('http'), grpc: choose('grpc') };
+  const listen = { ...given.listen, resp: choose('resp'), http: choose('http'), grpc: choose('grpc') };
   if (!isEphemeral(options.node, { ...given, listen }))
     return new EmbeddedNode(await withPorts(given), embedding);
   const id = newEphemeralId(given);

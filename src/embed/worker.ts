@@ -10,5 +10,7 @@ const port = parentPort;
 const runner = new NodeRunner(workerData as WorkerStart, (message, transfer = []) =>
   port.postMessage(message, transfer),
 );
-port.on('message', (message: ToWorker) => runner.receive(message));
-void runner.run().finally(() => port.close());
+const receive = (message: ToWorker): void => runner.receive(message);
+port.on('message', receive);
+// The thread ends once nothing listens. Deno's port has no `close`.
+void runner.run().finally(() => port.off('message', receive));

@@ -9,7 +9,7 @@ import { countReplyValues, estimateReplyBytes, hasPackedPart } from './reply-siz
 const VALUE_HEAP_BYTES = 160;
 
 export const MEMORY_SHORT = ErrorReply.of('OVERLOADED', MEMORY_SHORT_MESSAGE);
-const READ_TOO_LARGE = ErrorReply.of(
+export const READ_TOO_LARGE = ErrorReply.of(
   'REQUEST_TOO_LARGE',
   'the read needs more memory than the node has (limits.memory); use ranges, counts or a scan',
 );
@@ -42,7 +42,7 @@ export function admitReply(reply: Reply, isWrite: boolean): Reply {
   const sizeBytes = estimateReplyBytes(reply);
   if (sizeBytes <= (isWrite ? LIMITS.maxRememberedReplyBytes : LIMITS.maxShortResponseBytes)) return reply;
   if (MEMORY_GUARD.mayKeep(sizeBytes, sizeBytes, isWrite)) return reply;
-  return isWrite ? new DroppedReply(sizeBytes) : MEMORY_SHORT;
+  return isWrite ? new DroppedReply(sizeBytes) : rejectRead(sizeBytes);
 }
 
 /** Returns the reply without packed parts, or an error if the heap cannot hold it in that form. */

@@ -55,6 +55,7 @@ export class DataService implements DataApi {
     else {
       try {
         const { definition, args, completion } = request;
+        this.#traffic.keys.count(request);
         const rejection = level.isBelowRelease ? checkCommandLevel(definition, args, level.inUse) : undefined;
         if (rejection === undefined)
           router.submit(waits.comesBefore(request) ? { ...request, ordered: true } : request);

@@ -54,6 +54,7 @@ export class StatusService implements StatusApi {
     this.traffic = traffic;
     this.rates = new RateHistory(this);
     lifecycle.watchTicks(() => this.rates.tick());
+    lifecycle.watchTicks((_lateMs, nowMs) => traffic.keys.tick(nowMs));
     this.isolation = new IsolationMonitor(parts, configuration.cluster.electionTimeoutMs);
     this.lateWrites = new LateWrites(parts, this.isolation, configuration.cluster);
     lifecycle.watchTicks((lateMs, nowMs) => {

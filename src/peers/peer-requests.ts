@@ -23,7 +23,7 @@ export interface PeerRequestsOptions<Request, Id> {
   readonly timers?: Pick<Clock, 'setTimer'>;
   /** The interval at which a request is sent again, with the same id. By default it is sent once. */
   readonly resendMs?: number;
-  nextId(): Id;
+  nextId(request: Request): Id;
   /** Returns false if nothing was sent, which fails a request that is not sent again. */
   send(id: Id, request: Request): boolean;
   onFailure?(request: Request, failure: PeerRequestFailure): void;
@@ -67,7 +67,7 @@ export class PeerRequests<Request, Id = number> {
   /** Sends a request and returns its id. `to` is the only node that may respond; without it any node may. */
   start(request: Request, timeoutMs: number, to?: NodeId): Id {
     const options = this.#options;
-    const id = options.nextId();
+    const id = options.nextId(request);
     invariant(!this.#open.has(id), 'no two open requests have the same id');
     const nowMs = options.clock.monotonicMs();
     // The request is recorded first, because this node itself may respond at once.

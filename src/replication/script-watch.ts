@@ -2,6 +2,7 @@
  * Bounds the time for which scripts block this node. A script checks its deadline itself. A watchdog interrupts a script that
  * fails to check because of a bug in the runtime. Such a script is then rejected for a while, so that a client's retries do not
  * stall the node again. A script that keeps reaching its time limit is restricted to quick runs, which other callers may still need.
+ * Both hold for one bucket only: applications share the scripts of their packages, but not the data that makes them slow.
  */
 import { LIMITS } from '../base/limits.js';
 import type { Logger } from '../base/logger.js';
@@ -41,7 +42,7 @@ const RESTRICTED = ErrorReply.of(
 class RecentScripts {
   readonly #clock: Env['clock'];
   readonly #keptMs: number;
-  /** When each script is forgotten, by its SHA-1, the oldest first. */
+  /** When each script is forgotten, by its bucket and SHA-1, the oldest first. */
   readonly #untilMs = new Map<string, number>();
 
   constructor(clock: Env['clock'], keptMs: number) {
@@ -49,17 +50,18 @@ class RecentScripts {
     this.#keptMs = keptMs;
   }
 
-  add(hash: string): void {
-    this.#untilMs.delete(hash);
-    this.#untilMs.set(hash, this.#clock.monotonicMs() + this.#keptMs);
+  add(hash: string, bucketId: number): void {
+    const key = `${bucketId} ${hash}`;
+    this.#untilMs.delete(key);
+    this.#untilMs.set(key, this.#clock.monotonicMs() + this.#keptMs);
   }
 
-  has(hash: string): boolean {
+  has(hash: string, bucketId: number): boolean {
     for (const [oldest, untilMs] of this.#untilMs) {
       if (untilMs > this.#clock.monotonicMs()) break;
       this.#untilMs.delete(oldest);
     }
-    return this.#untilMs.has(hash);
+    return this.#untilMs.size > 0 && this.#untilMs.has(`${bucketId} ${hash}`);
   }
 }
 
@@ -146,23 +148,24 @@ export class ScriptWatch {
     return this.#env.watchdog.run(limitMs + WATCHDOG_MARGIN_MS, work);
   }
 
-  block(hash: string): void {
+  block(hash: string, bucketId: number): void {
     this.#logger.error(
       { script: hash },
       'a script did not stop at its time limit; it is rejected for a minute',
     );
-    this.#blocked.add(hash);
+    this.#blocked.add(hash, bucketId);
   }
 
   /** Returns the error for a script that must not run in this tier now. */
-  checkScript(hash: string, tier: ScriptTier): ErrorReply | undefined {
-    if (this.#blocked.has(hash)) return BLOCKED;
-    return tier !== 'quick' && this.#restricted.has(hash) ? RESTRICTED : undefined;
+  checkScript(hash: string, bucketId: number, tier: ScriptTier): ErrorReply | undefined {
+    if (this.#blocked.has(hash, bucketId)) return BLOCKED;
+    return tier !== 'quick' && this.#restricted.has(hash, bucketId) ? RESTRICTED : undefined;
   }
 
   /** Logs an announced run if it was slow, and counts it against the script if it reached the time limit. */
   noteRun(
     hash: string,
+    bucketId: number,
     bucket: string | undefined,
     { elapsedMs, hasExpired, hasTooManyRecords }: Deadline,
   ): void {
@@ -171,13 +174,13 @@ export class ScriptWatch {
       if (elapsedMs >= LOGGED_FROM_MS) this.#logger.warn(fields, 'a slow script has blocked this node');
       return;
     }
-    if (this.#timedOut.has(hash)) {
-      this.#restricted.add(hash);
+    if (this.#timedOut.has(hash, bucketId)) {
+      this.#restricted.add(hash, bucketId);
       this.#logger.warn(
         fields,
         'a script was ended at its time limit again; its slow runs are rejected for a minute',
       );
     } else this.#logger.warn(fields, 'a script was ended at its time limit');
-    this.#timedOut.add(hash);
+    this.#timedOut.add(hash, bucketId);
   }
 }

@@ -94,12 +94,13 @@ export class TestNodeProcess {
     );
   }
 
-  /** Serves a connection of `quoin/client`. The HTTP server is loaded for the first one, because most tests have none. */
+  /** Serves an HTTP connection. The server is loaded for the first one, because most tests have none. */
   async serveHttp(socket: Socket): Promise<void> {
     this.#httpSockets.add(socket);
     socket.once('close', () => this.#httpSockets.delete(socket));
     const { node, resp } = this;
-    const options = { node, address: '127.0.0.1:0', access: resp.state.access };
+    const { access, slowLog } = resp.state;
+    const options = { node, address: '127.0.0.1:0', access, resp: { run: resp.run.bind(resp), slowLog } };
     this.#http ??= import('../api/http/index.js').then(({ startHttpServer }) => startHttpServer(options));
     const { address } = await this.#http;
     if (socket.destroyed) return;

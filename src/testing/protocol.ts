@@ -14,10 +14,12 @@ export interface TestStart {
   readonly logLevel: LogLevel;
 }
 
-/** Ports on 127.0.0.1 for the Redis protocol. They stay the same through restarts and resets. */
+/** Ports on 127.0.0.1, for the Redis protocol unless noted. They stay the same through restarts and resets. */
 export interface TestPorts {
   /** Leads to the first node that runs and is not isolated. */
   readonly any: number;
+  /** Leads to the same node, for HTTP. */
+  readonly http: number;
   readonly byNode: Readonly<Record<string, number>>;
 }
 

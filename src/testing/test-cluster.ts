@@ -26,6 +26,7 @@ const toUrl = (port: number): string => `redis://127.0.0.1:${port}`;
 
 export class RunningTestCluster implements TestCluster {
   readonly url: string;
+  readonly httpUrl: string;
   readonly nodes: readonly TestNode[];
   readonly clock: TestClock = {
     now: () => this.#generation.clock.wallMs(),
@@ -43,6 +44,7 @@ export class RunningTestCluster implements TestCluster {
     this.#ports = ports;
     this.#generation = new Generation(thread, ports);
     this.url = toUrl(ports.any);
+    this.httpUrl = `http://127.0.0.1:${ports.http}`;
     this.nodes = Object.entries(ports.byNode).map(([id, port]) => ({
       id,
       url: toUrl(port),

@@ -10,6 +10,7 @@ import type { NodeConfiguration } from '../config/types.js';
 import type { Packet } from '../embed/packet.js';
 import type { FromWorker } from '../embed/protocol.js';
 import { ClientMemory } from './client-memory.js';
+import { startHttpRelay } from './http-relay.js';
 import { NodeSet } from './node-set.js';
 import type { TestCommand, TestCommandResult, TestPorts, TestStart } from './protocol.js';
 import { RedisRelay } from './redis-relay.js';
@@ -125,9 +126,10 @@ export class TestHost {
     const byNode: Record<string, number> = {};
     for (const id of ids) byNode[id] = ids.length === 1 ? any : await this.#listenForRedis(id);
     const httpPorts = await Promise.all(ids.map((id) => this.#listenForHttp(id)));
-    this.#configurations = configure(this.#start, { any, byNode }, httpPorts);
+    const ports = { any, byNode, http: await startHttpRelay(() => this.#nodes.find()) };
+    this.#configurations = configure(this.#start, ports, httpPorts);
     await this.#reset();
-    return { any, byNode };
+    return ports;
   }
 
   #listenForHttp(nodeId: string): Promise<number> {

@@ -33,6 +33,8 @@ export interface TestClock {
 export interface TestStore extends Store {
   /** `redis://127.0.0.1:PORT`, for Redis clients and `quoin/client`. It does not change until `stop`. */
   readonly url: string;
+  /** `http://127.0.0.1:PORT`, for the HTTP API. Upstash's packages take it with `/v1/upstash/default` appended. */
+  readonly httpUrl: string;
   readonly clock: TestClock;
   /** Returns a handle on a bucket, which stays valid through resets. */
   bucket(name?: string, options?: HandleOptions): Bucket;
@@ -51,7 +53,7 @@ export interface TestNode {
   bucket(name?: string, options?: HandleOptions): Bucket;
 }
 
-/** Its `url` and handles use the first node that runs and is not isolated. A reset also undoes all faults. */
+/** Its URLs and handles use the first node that runs and is not isolated. A reset also undoes all faults. */
 export interface TestCluster extends TestStore {
   readonly nodes: readonly TestNode[];
   /** Resolves to the id of the node that leads the bucket `default`, after any election. Rejects with NO_LEADER without a majority. */

@@ -21,7 +21,8 @@ const ZEROS = Buffer.alloc(64 * 1024);
 export function firstNonZero(bytes: Buffer, start: number): number {
   for (let at = start; at < bytes.length; at += ZEROS.length) {
     const end = Math.min(at + ZEROS.length, bytes.length);
-    if (ZEROS.compare(bytes, at, end, 0, end - at) === 0) continue;
+    // Deno checks the offsets of `compare` against the wrong buffer.
+    if (bytes.subarray(at, end).equals(ZEROS.subarray(0, end - at))) continue;
     for (let i = at; i < end; i++) if (bytes[i] !== 0) return i;
   }
   return -1;

@@ -11,6 +11,7 @@ import { GlobPattern } from '../../src/keyspace/glob.js';
 import { ErrorReply } from '../../src/keyspace/reply.js';
 import { openServer } from '../api/resp/test-server.js';
 import { bytes, TestMachine } from '../support/nodes/test-machine.js';
+import { buildProgram } from '../support/processes/program.js';
 import { seededRandom } from '../support/seeded-random.js';
 
 const DIGITS = '1'.repeat(1_000_000);
@@ -46,8 +47,9 @@ test('an expression for long texts repeats with a star, and keeps the signs in i
 });
 
 test('very long numbers get the same replies when V8 does not optimize regular expressions', async () => {
+  const program = await buildProgram(new URL('../support/long-numbers.ts', import.meta.url));
   const play = async (...flags: string[]): Promise<string[]> => {
-    const args = [...flags, '--import', 'tsx', 'test/support/long-numbers.ts'];
+    const args = [...flags, program];
     return (await promisify(execFile)(process.execPath, args)).stdout.trim().split('\n');
   };
   const replies = await play();

@@ -4,6 +4,7 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { RequestParser } from '../../src/api/resp/wire/parser.js';
 import { LIMITS } from '../../src/base/limits.js';
 import { computeHeapSizes, divideMemoryBudget } from '../../src/base/memory/budget.js';
+import { ByteQueue } from '../../src/base/memory/byte-queue.js';
 import { MemoryGuard } from '../../src/base/memory/guard.js';
 import { collectGarbage } from '../../src/base/memory/heap.js';
 import { WeakSlot } from '../../src/base/memory/weak-slot.js';
@@ -72,6 +73,94 @@ describe('the guard', () => {
     expect(guard.admits({ bufferBytes: 8 * MIB })).toBe(true);
   });
 
+  /** Adds a connection whose eviction frees `freedBytes` with the next collection. */
+  function addHolder(
+    { guard, memory }: ReturnType<typeof createGuard>,
+    heldBytes: number,
+    freedBytes = heldBytes,
+  ) {
+    const holder = {
+      server: 'resp' as const,
+      ...{ heldBytes, releasingBytes: 0, backlogBytes: 0, encryptedBytes: 0, progress: 0, isEvicted: false },
+      describe: () => ({}),
+      evict(): void {
+        Object.assign(holder, { isEvicted: true, backlogBytes: 0 });
+        memory.liveBytes -= freedBytes;
+        memory.garbageBytes += freedBytes;
+      },
+    };
+    memory.liveBytes += freedBytes;
+    guard.holders.add(holder);
+    return holder;
+  }
+
+  function takeSamples({ guard, memory }: ReturnType<typeof createGuard>, count = 4, intervalMs = 250): void {
+    for (let sample = 0; sample < count; sample++) {
+      memory.nowMs += intervalMs;
+      guard.refresh();
+    }
+  }
+
+  test('evicts the largest stalled connection for a request, and no more than it must', () => {
+    const node = createGuard(0);
+    const holders = [20, 100, 90, 30].map((sizeMib) => addHolder(node, sizeMib * MIB));
+    takeSamples(node);
+    expect(node.guard.holders.evictionCount).toBe(0);
+    holders[1]!.progress++;
+    expect(node.guard.admits({ bufferBytes: 40 * MIB })).toBe(true);
+    expect(holders.map(({ isEvicted }) => isEvicted)).toEqual([false, false, true, false]);
+  });
+
+  test('evicts and rejects before the container is full, even within the budget', () => {
+    const node = createGuard(0);
+    const holder = addHolder(node, 50 * MIB);
+    takeSamples(node);
+    node.memory.unusedBytes = 40 * MIB;
+    expect([node.guard.mayKeep(8 * MIB), node.guard.mayKeep(20_000), holder.isEvicted]).toEqual([
+      false,
+      true,
+      true,
+    ]);
+  });
+
+  test('goes on evicting when the first connections only shared a value', () => {
+    const node = createGuard(200 * MIB);
+    for (let count = 0; count < 100; count++) addHolder(node, 100 * MIB, 0);
+    addHolder(node, 60 * MIB);
+    takeSamples(node);
+    expect(node.guard.admits({ bufferBytes: 20 * MIB })).toBe(true);
+    expect(node.memory.collections).toBeLessThan(12);
+  });
+
+  test('counts memory as free that a closing connection still has', () => {
+    const node = createGuard(260 * MIB);
+    const [first, second] = [addHolder(node, 100 * MIB, 0), addHolder(node, 90 * MIB, 0)];
+    first.evict = () => void Object.assign(first, { releasingBytes: first.heldBytes });
+    takeSamples(node);
+    for (let count = 0; count < 10; count++) expect(node.guard.admits({ bufferBytes: 20 * MIB })).toBe(true);
+    expect([second.isEvicted, node.memory.collections]).toEqual([false, 2]);
+  });
+
+  test('does not take its own pause for a stall, and serves small reads until it knows', () => {
+    const node = createGuard(0);
+    const holder = addHolder(node, 280 * MIB);
+    takeSamples(node, 2, 10_000);
+    expect([node.guard.mayKeep(MIB), node.guard.mayKeep(20_000), holder.isEvicted]).toEqual([
+      false,
+      true,
+      false,
+    ]);
+  });
+
+  test('evicts a subscriber that still reads only when its messages exceed the limit', () => {
+    const node = createGuard(150 * MIB);
+    const holder = Object.assign(addHolder(node, 80 * MIB), { backlogBytes: 80 * MIB });
+    expect([node.guard.admits({ bufferBytes: 100 * MIB }), holder.isEvicted]).toEqual([false, false]);
+    node.memory.liveBytes += 50 * MIB;
+    node.guard.noteBacklog(MIB);
+    expect(holder.isEvicted).toBe(true);
+  });
+
   test('rejects without a collection for each request, keeps a reserve, and recovers', () => {
     const { guard, memory } = createGuard(300 * MIB);
     for (let i = 0; i < 100; i++) expect(guard.mayKeep(MIB)).toBe(false);
@@ -92,6 +181,17 @@ test('a history of small changes keeps little more than their bytes alive', () =
   const { changes } = history.between(0, 1000, MIB);
   expect(changes.filter(({ value, version }) => value.equals(Buffer.alloc(10, version)))).toHaveLength(1000);
   expect(new Set(changes.flatMap(({ key, value }) => [key.buffer, value.buffer])).size).toBe(2);
+});
+
+test('a queue of bytes returns them in order, and joins short chunks', () => {
+  const chunks = [1, 16_383, 5, 40_000, 0, 9000, 9000, ...Array<number>(1000).fill(3)].map((size, at) =>
+    Buffer.alloc(size, at),
+  );
+  const queue = new ByteQueue();
+  for (const chunk of chunks) queue.push(chunk);
+  const parts = Array.from({ length: 10 }, () => queue.shift(10_000));
+  expect(Buffer.concat(parts).equals(Buffer.concat(chunks))).toBe(true);
+  expect([queue.sizeBytes, Math.max(...parts.map(({ length }) => length))]).toEqual([0, 10_000]);
 });
 
 test('an idle connection does not keep its last request', () => {

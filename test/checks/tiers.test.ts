@@ -19,7 +19,7 @@ function findTestFiles(folder = ''): string[] {
   });
 }
 
-/** Asks the test runner itself which files the two tiers have. A file in two projects is listed twice. */
+/** Asks the test runner itself which files the tiers and the campaign have. A file in two projects is listed twice. */
 async function listTierFiles(): Promise<string[]> {
   const runner = join(ROOT, 'node_modules', 'vitest', 'vitest.mjs');
   const args = [
@@ -28,6 +28,7 @@ async function listTierFiles(): Promise<string[]> {
     '--filesOnly',
     '--project=quick:*',
     '--project=full:*',
+    '--project=campaign:*',
     '--project=conventions',
     '--json',
   ];

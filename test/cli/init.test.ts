@@ -6,7 +6,10 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { loadConfiguration } from '../../src/cli/start/configuration.js';
 import { formatShardFile } from '../../src/config/index.js';
 import { readCredentials } from '../../src/security/credentials.js';
+import { useCheapHashes } from '../support/users.js';
 import { expectFailure, quoin } from './memory-io.js';
+
+afterAll(useCheapHashes());
 
 let directory: string;
 

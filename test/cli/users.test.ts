@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Redis } from 'ioredis';
 import { createClient } from 'redis';
-import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
+import { afterAll, afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import { AccessControl } from '../../src/api/auth/access-control.js';
 import { LocalLogin, readLocalAccess } from '../../src/api/auth/local-login.js';
 import { digestPassword, verifyPassword } from '../../src/api/auth/passwords.js';
@@ -13,9 +13,12 @@ import { type RunningRespServer, startRespServer } from '../../src/api/resp/serv
 import { SILENT_LOGGER } from '../../src/base/logger.js';
 import { splitAddress } from '../../src/base/network/address.js';
 import { connect } from '../../src/client/index.js';
+import { parseConfiguration } from '../../src/config/index.js';
 import { FakeNode, setAddresses } from '../support/fakes/fake-node.js';
-import { ADMINISTRATOR, CLOSED_DEFAULT, userWith } from '../support/users.js';
+import { ADMINISTRATOR, CLOSED_DEFAULT, useCheapHashes, userWith } from '../support/users.js';
 import { expectFailure, quoin } from './memory-io.js';
+
+afterAll(useCheapHashes());
 
 let node: FakeNode;
 let resp: RunningRespServer;
@@ -53,6 +56,31 @@ test('quoin user adds, lists and removes users, and never the last administrator
   expect(out).toMatch(/^boss +password +~\* &\* \+@all$/m);
   expect(out).toMatch(/^default +off +resetchannels -@all$/m);
   expectFailure(await quoin(['user', 'remove', 'boss'], boss), 1, 'NOT_PERMITTED');
+});
+
+test.each([[[]], [['~app:*']]])(
+  'a user added with the rules %j may run scripts, but not flush them',
+  async (rules) => {
+    await quoin(['user', 'add', 'app', ...rules], { QUOIN_URL: `redis://${resp.address}` });
+    const admin = new Redis(`redis://${resp.address}`);
+    onTestFinished(() => admin.disconnect());
+    const check = (call: string) => admin.call('ACL', 'DRYRUN', 'app', ...call.split(' '));
+    const scripts = ['EVAL', 'EVALSHA', 'EVAL_RO', 'EVALSHA_RO'].map((name) => `${name} x 1 app:k`);
+    for (const call of [...scripts, 'SCRIPT LOAD x', 'SCRIPT EXISTS x', 'TIME', 'ROLE'])
+      expect(await check(call)).toBe('OK');
+    for (const call of ['SCRIPT FLUSH', 'SCRIPT KILL', 'FLUSHDB'])
+      expect(await check(call)).toContain('no permissions');
+  },
+);
+
+test('a configured user has the default rules of 0.5, which the nodes of a sharded store compare', () => {
+  const { security } = parseConfiguration(
+    'security: { users: [{ name: app, password: secret }] }',
+    'quoin.yaml',
+  );
+  expect(security?.users?.[0]?.rules).toBe(
+    '~* &* +@read +@write +@pubsub +@connection +@transaction +cluster -@dangerous +info',
+  );
 });
 
 describe('a password from a file', () => {

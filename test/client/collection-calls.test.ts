@@ -112,7 +112,7 @@ test('a loop over a sorted set sees once each member that stays, whatever comes 
         expect(new Set(seen).size).toBe(seen.length);
       },
     ),
-    { seed: 3, numRuns: effort(12) },
+    { seed: 3, numRuns: effort(12, 4) },
   );
 });
 

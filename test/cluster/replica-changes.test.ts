@@ -7,6 +7,8 @@ import { encodeChange, MapState } from '../../src/cluster/map-state.js';
 import { awaitedNodes, getRegionReplicas, getRegions } from '../../src/cluster/replica-changes.js';
 import { getReplication } from '../../src/keyspace/replication-kinds/index.js';
 import type { BucketChanges, QuorumPolicy } from '../../src/keyspace/types.js';
+import { ReplicaSets } from '../../src/replication/quorum/replica-sets.js';
+import { testCaughtBugs } from '../support/caught-bugs.js';
 import { describeNode } from '../support/fakes/fake-node.js';
 
 const nodeAt = (id: string) => ({ ...describeNode(id), grpc: `${id}:9001` });
@@ -205,3 +207,16 @@ describe('the replicas of eventual buckets', () => {
     expect(cluster.replicas.begun).toBe(0);
   });
 });
+
+test('while replicas change, a request needs a quorum of the old ones and one of the new ones', () => {
+  const cluster = new Cluster(3);
+  cluster.apply({ change: 'add-node', node: { ...nodeAt('n4'), spare: true } });
+  cluster.apply({ change: 'replace-node', id: 'n2', by: 'n4' });
+  const sets = new ReplicaSets('n1');
+  sets.take(cluster.map);
+  const { members, parts } = sets.at(0, cluster.map.buckets.find(({ name }) => name === 'eventual')!.id);
+  expect(members.toSorted()).toEqual(['n1', 'n2', 'n3', 'n4']);
+  expect(parts).toHaveLength(2);
+});
+
+testCaughtBugs({ 'new-replicas-answer-at-once': 'needs a quorum of the old ones' });

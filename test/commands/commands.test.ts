@@ -5,7 +5,7 @@ import { computeKeyHash, computeSlot } from '../../src/base/slots.js';
 import { encodeTransaction } from '../../src/commands/internal/transaction.js';
 import { encodeBucket } from '../../src/keyspace/bucket-codec.js';
 import { ErrorReply, OK, type Reply } from '../../src/keyspace/reply.js';
-import { SLOT_MOVED } from '../../src/store/machine/state-machine.js';
+import { SLOT_MOVED } from '../../src/store/machine/roles.js';
 import {
   bucketOf,
   bytes,

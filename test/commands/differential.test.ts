@@ -244,7 +244,7 @@ async function compareRun(
 }
 
 describe('a real redis-server and the state machine', () => {
-  test.each(variants([1, 2, 3, 4, 5], 3))('answer alike whatever they are asked (seed %i)', async (seed) => {
+  test.each(variants([1, 2, 3, 4, 5]))('answer alike whatever they are asked (seed %i)', async (seed) => {
     expect(await compareRun(seed, 1500)).toBeGreaterThan(1000);
   });
 
@@ -259,9 +259,10 @@ describe('a real redis-server and the state machine', () => {
     ['sorted sets', SORTED_SET_MAKERS],
   ])('answer alike about %s', async (_type, makers) => {
     const commands = DATA_COMMANDS.filter(({ name }) => Object.hasOwn(makers, name) || GENERIC.has(name));
-    for (const seed of variants([1, 2])) expect(await compareRun(seed, 1500, commands)).toBe(1500);
+    const steps = effort(1500, 500);
+    for (const seed of variants([1, 2])) expect(await compareRun(seed, steps, commands)).toBe(steps);
     // At level 1 all elements are records.
-    expect(await compareRun(3, 1500, commands, FIRST_LEVEL)).toBe(1500);
+    expect(await compareRun(3, steps, commands, FIRST_LEVEL)).toBe(steps);
     // Collections spill after a few elements, so that commands meet both forms and the change between them.
     onTestFinished(changeLimits({ maxInlineBytes: 128, maxInlineHashBytes: 64 }));
     expect(await compareRun(4, 1000, commands)).toBe(1000);

@@ -96,7 +96,7 @@ test('a field that expires has the event hexpired, and the last one also del', (
   for (const expected of [['hexpired h'], ['hexpired h', 'del h']]) {
     store.nowMs += 10;
     const found: [number, Buffer, number][] = [];
-    store.machine.findExpired(1000, store.nowMs, (id, key, version) =>
+    store.machine.retention.findExpired(1000, store.nowMs, (id, key, version) =>
       found.push([id, Buffer.from(key), version]),
     );
     for (const [bucketId, key, version] of found) {

@@ -11,10 +11,12 @@ import { ROOT } from '../../bench/support/checkout.js';
 import { type Release, unpackRelease } from '../../bench/support/releases.js';
 import { waitFor } from '../../bench/support/wait.js';
 import { HIGHEST_LEVEL } from '../../src/base/levels.js';
+import { readVariableOverrides } from '../../src/cli/start/variable-overrides.js';
 import { parseConfiguration } from '../../src/config/index.js';
 import type { NodeConfiguration } from '../../src/config/types.js';
 import {
   composeCommands,
+  composeServices,
   deployed,
   kubernetesCommands,
   kubernetesObjects,
@@ -30,11 +32,14 @@ requireTools('systemd-analyze', 'tar');
 const ONE_DAY_MS = 24 * 3_600_000;
 
 /** Returns the configuration that `quoin start` derives from a command line. */
-function configurationOf({ words, configuration = '' }: NodeCommand): NodeConfiguration {
+function configurationOf({ words, environment, configuration = '' }: NodeCommand): NodeConfiguration {
   expect(words.slice(0, 2)).toEqual(['start', '--restart']);
   const afterSet = words.slice(words.indexOf('--set') + 1);
   const end = afterSet.findIndex((word) => word.startsWith('--'));
-  return parseConfiguration(configuration, 'manifest', end < 0 ? afterSet : afterSet.slice(0, end));
+  return parseConfiguration(configuration, 'manifest', [
+    ...readVariableOverrides(environment),
+    ...(end < 0 ? afterSet : afterSet.slice(0, end)),
+  ]);
 }
 
 /** Checks that the initial nodes refer to each other by their advertised names. */
@@ -45,7 +50,12 @@ function expectCluster(commands: readonly NodeCommand[]): void {
   for (const { cluster, node, listen } of nodes) {
     expect(cluster.join).toEqual(names);
     expect(node.dataDir).toBe('/var/lib/quoin/data');
-    expect(listen).toEqual({ resp: '0.0.0.0:7001', http: '0.0.0.0:8001', grpc: '0.0.0.0:9001' });
+    expect(listen).toEqual({
+      resp: '0.0.0.0:7001',
+      http: '0.0.0.0:8001',
+      grpc: '0.0.0.0:9001',
+      sentinel: '0.0.0.0:26379',
+    });
   }
 }
 
@@ -72,6 +82,13 @@ describe('Kubernetes', () => {
 });
 
 test('the services of the compose file are one cluster', () => expectCluster(composeCommands()));
+
+test('each service of the compose file announces the ports that it has on the host', () => {
+  for (const [index, [, { ports }]] of composeServices().entries()) {
+    const { announce, announcePort } = configurationOf(composeCommands()[index]!).sentinel;
+    expect(ports).toEqual(expect.arrayContaining([`${announce}:7001`, `127.0.0.1:${announcePort}:26379`]));
+  }
+});
 
 test('no node of a manifest forms a cluster without all first nodes', () => {
   for (const { environment } of [...kubernetesCommands(), ...composeCommands(), unitCommand('n1')])

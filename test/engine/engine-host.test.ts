@@ -8,6 +8,7 @@ import { formatOrderTableName } from '../../src/engine/disk/table-names.js';
 import { EngineHost } from '../../src/engine/engine-host.js';
 import { RecordDamaged } from '../../src/engine/repair/damage.js';
 import type { Engine, EngineKind } from '../../src/engine/types.js';
+import { effort } from '../support/effort.js';
 import { clock, Machine, NO_NOTES } from './support/machine.js';
 
 function bucketOf(id: number, engine: EngineKind = 'lmdb') {
@@ -360,7 +361,7 @@ describe('a log replayed over a checkpoint', () => {
         for (const [i, entry] of log.entries()) apply(straight.host, entry, i);
         expect(shown(machine.host)).toBe(shown(straight.host));
       }),
-      { seed: 99, numRuns: 400 },
+      { seed: 99, numRuns: effort(400, 60) },
     );
   });
 });

@@ -5,6 +5,7 @@ import { createInterface } from 'node:readline';
 import { beforeAll, expect, test } from 'vitest';
 import { SeededRandom } from '../../sim/env/random.js';
 import { ENGINES } from '../../src/engine/engines.js';
+import { effort } from '../support/effort.js';
 import { buildProgram } from '../support/processes/program.js';
 import { contents } from './support/disk-writes.js';
 import { removeDirectory, temporaryDirectory } from './support/lmdb.js';
@@ -21,7 +22,7 @@ test.each(ENGINES)(
     const directory = temporaryDirectory();
     const random = new SeededRandom(`kills ${engine}`);
     let reached = 0;
-    for (let kill = 0; kill < 5; kill++) {
+    for (let kill = 0; kill < effort(5, 2); kill++) {
       const child = spawn(process.execPath, [program, directory, engine], {
         stdio: ['ignore', 'pipe', 'inherit'],
       });

@@ -11,11 +11,11 @@ for (const [engine, replication] of [
   testEngine(
     `a hosted ${engine} engine of a ${replication} bucket over the simulated store`,
     async () => hosted(bucket, simulatedStores()),
-    effort(50),
+    effort(50, 15),
   );
   testEngine(
     `a hosted ${engine} engine of a ${replication} bucket over real files`,
     async () => hosted(bucket, storesOnFiles()),
-    effort(isSideEngine(engine) ? 5 : 10),
+    effort(isSideEngine(engine) ? 5 : 10, 3),
   );
 }

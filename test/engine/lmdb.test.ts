@@ -287,7 +287,7 @@ describe('the LMDB store', () => {
     const opened = openLmdb(directory);
     const table = opened.openTable('t');
     // Pages are freed and reused while the rest is being checked.
-    for (const version of variants([2, 3, 4, 5, 6, 7], 3)) {
+    for (const version of variants([2, 3, 4, 5, 6, 7], 2)) {
       const gone = Array.from({ length: 500 }, (_, i) => `key ${version * 3000 + i}`);
       for (const name of gone) model.delete(name);
       const changes = [

@@ -12,7 +12,7 @@ testEngine(
     const engine = new MemoryEngine();
     return { engine: () => engine, close: async () => {} };
   },
-  effort(60),
+  effort(60, 20),
 );
 
 testEngine(
@@ -23,7 +23,7 @@ testEngine(
     engine.access.separate(3, [1, 127, 8191]);
     return { engine: () => engine, close: async () => {} };
   },
-  effort(60),
+  effort(60, 20),
 );
 
 const value = Buffer.alloc(64, 'v');

@@ -4,6 +4,7 @@ import { SimulatedDiskContents, SimulatedDiskStore } from '../../sim/env/disk-st
 import { computeKeyHash, KEY_HASH_END, keyHashToSlot } from '../../src/base/slots.js';
 import { PersistentMemoryEngine } from '../../src/engine/ledger/persistent-memory-engine.js';
 import type { DiskWrite, Engine } from '../../src/engine/types.js';
+import { effort } from '../support/effort.js';
 import { clock, Machine } from './support/machine.js';
 
 class MergedMachine extends Machine {
@@ -240,7 +241,7 @@ describe('a journal of merges replayed over a checkpoint', () => {
         for (const entry of journal) apply(straight, entry);
         expect(shown(machine)).toBe(shown(straight));
       }),
-      { seed: 7, numRuns: 400 },
+      { seed: 7, numRuns: effort(400, 80) },
     );
   });
 });

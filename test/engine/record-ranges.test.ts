@@ -54,7 +54,7 @@ function read(
 }
 
 test('reads follow writes, removals, cleared slots and checkpoints', async () => {
-  for (let seed = 1; seed <= effort(4); seed++) {
+  for (let seed = 1; seed <= effort(4, 1); seed++) {
     const random = seededRandom(seed);
     const pick = (bound: number): number => Math.floor(random() * bound);
     const harness = hosted(BUCKET, simulatedStores());

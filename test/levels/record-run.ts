@@ -75,7 +75,7 @@ function applyTrial(bucketId: number): void {
 
 /** Removes what has expired and what removed collections have left, as a leader does. */
 function removeExpired(): void {
-  test.machine.findExpired(10_000, test.nowMs, (bucketId, key, version) =>
+  test.machine.retention.findExpired(10_000, test.nowMs, (bucketId, key, version) =>
     test.builder.addControl(bucketId, command('quoin.expire'), [Buffer.from(key), bytes(version)]),
   );
 }

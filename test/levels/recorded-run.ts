@@ -31,11 +31,17 @@ export function createMachine(): TestMachine {
   return new TestMachine({ buckets: [], engine: () => new MemoryEngine() });
 }
 
-export function applyStep(test: TestMachine, payload: Buffer): RecordedStep {
+/** Encoding the metadata costs as much as applying the entry, so a caller may pass a checksum to use instead. */
+export function applyStep(test: TestMachine, payload: Buffer, metadata?: number): RecordedStep {
   const replies = encodeReply(test.apply(payload));
   const { machine } = test;
   const digests = [TOGETHER_SLOT, TAGGED_SLOT].map((slot) => machine.contents.getDigest(slot));
-  return { payload, replies, records: crc32(digests.join()), metadata: crc32(machine.encodeMetadata()) };
+  return {
+    payload,
+    replies,
+    records: crc32(digests.join()),
+    metadata: metadata ?? crc32(machine.encodeMetadata()),
+  };
 }
 
 export function writeRun(path: string, steps: readonly RecordedStep[]): void {

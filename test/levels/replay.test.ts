@@ -7,10 +7,13 @@ import { ALL_COMMANDS, commandById } from '../../src/commands/registry.js';
 import { isArrayReply } from '../../src/keyspace/reply.js';
 import { decodeReply, encodeReply } from '../../src/keyspace/reply-codec.js';
 import { BatchCursor } from '../../src/store/machine/batch.js';
+import { IS_CAMPAIGN } from '../support/effort.js';
 import { command, plain } from '../support/nodes/test-machine.js';
 import { applyStep, createMachine, type RecordedStep, readRun } from './recorded-run.js';
 
 const FOLDER = fileURLToPath(new URL('.', import.meta.url));
+/** A difference in the metadata lasts, so only a campaign compares it after each entry. */
+const METADATA_INTERVAL = IS_CAMPAIGN ? 1 : 10;
 const findLevels = (pattern: RegExp): number[] =>
   readdirSync(FOLDER).flatMap((name) => pattern.exec(name)?.slice(1).map(Number) ?? []);
 
@@ -34,8 +37,9 @@ function describeReplyDifference(recorded: RecordedStep, replayed: RecordedStep)
 /** Returns the first difference from the recording, or undefined when there is none. */
 function replay(steps: readonly RecordedStep[]): string | undefined {
   const machine = createMachine();
-  for (const recorded of steps) {
-    const replayed = applyStep(machine, recorded.payload);
+  for (const [at, recorded] of steps.entries()) {
+    const checksMetadata = (steps.length - 1 - at) % METADATA_INTERVAL === 0;
+    const replayed = applyStep(machine, recorded.payload, checksMetadata ? undefined : recorded.metadata);
     if (!replayed.replies.equals(recorded.replies)) return describeReplyDifference(recorded, replayed);
     for (const part of ['records', 'metadata'] as const)
       if (replayed[part] !== recorded[part])
@@ -47,7 +51,7 @@ function replay(steps: readonly RecordedStep[]): string | undefined {
 describe.each(findLevels(/^level-(\d+)\.txt$/))('the recorded run of level %i', (level) => {
   const steps = readRun(`${FOLDER}level-${level}-run.br`);
 
-  test('has the same replies, records and metadata after each entry', () => {
+  test('has the same replies, records and metadata', () => {
     const advice =
       'change behaviour only from the next level on: see "Something new between nodes" in docs/internals/recipes.md';
     expect(replay(steps), advice).toBeUndefined();

@@ -50,7 +50,7 @@ test.each([
 ])('%s end with a reply', (_, write) => {
   const random = seededRandom(3);
   const pick: Pick = (bound) => Math.floor(random() * bound);
-  const scripts = Array.from({ length: effort(200) }, () => write(pick));
+  const scripts = Array.from({ length: effort(200, 50) }, () => write(pick));
   const counted = new ScriptWorld(bucketOf(0), 1);
   const runCounted = (script: string): string => counted.show(script);
   expect([...scripts].reverse().map(runCounted).reverse()).toEqual(scripts.map(runCounted));

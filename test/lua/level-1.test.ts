@@ -21,9 +21,12 @@ test('scripts of level 1 give the replies and pay the steps that they did in Quo
   const corpus = JSON.parse(brotliDecompressSync(file).toString()) as readonly Recorded[];
   const run = vi.spyOn(ScriptEngine.prototype, 'run');
   onTestFinished(() => run.mockRestore());
+  const shared = new ScriptWorld(bucketOf(0), 1);
   const different = corpus.flatMap((recorded) => {
     run.mockClear();
-    const reply = new ScriptWorld(bucketOf(0), 1).show(recorded.script);
+    // A new store costs more than most scripts, so those that cannot see it share one.
+    const world = /redis|random/.test(recorded.script) ? new ScriptWorld(bucketOf(0), 1) : shared;
+    const reply = world.show(recorded.script);
     const stepsLeft = (run.mock.contexts[0] as ScriptEngine | undefined)?.budgetLeft.steps;
     return reply === recorded.reply && stepsLeft === recorded.stepsLeft
       ? []

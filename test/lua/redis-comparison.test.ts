@@ -52,7 +52,7 @@ describe('scripts do what they do in Redis', () => {
     const random = seededRandom(7);
     const pick = (bound: number) => Math.floor(random() * 2 ** 32) % bound;
     await expectSame(
-      Array.from({ length: effort(count) }, () => write(pick)),
+      Array.from({ length: effort(count, count / 2) }, () => write(pick)),
       timedWorld(),
     );
   });

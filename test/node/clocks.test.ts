@@ -1,6 +1,7 @@
 /** Whole nodes whose wall clocks are wrong, or step: keys live as long as they were given, and writes go on. */
 import { describe, expect, test } from 'vitest';
 import type { Node } from '../../src/node/node.js';
+import { testCaughtBugs } from '../support/caught-bugs.js';
 import { EVENTUAL_BUCKET, NodeWorld, SPREAD_BUCKET } from '../support/nodes/nodes.js';
 import type { Word } from '../support/nodes/test-machine.js';
 
@@ -164,4 +165,9 @@ describe('writes to an eventual bucket', () => {
     expect(await world.run(node, ['set', 'new', 'v'], { bucket: 'eventual', quorum: { w: 3 } })).toBe('+OK');
     await world.expectLivesOneSecond('eventual', node, 'lock');
   });
+});
+
+testCaughtBugs({
+  'entries-stamped-by-wall-clocks': 'default a key with one second to live > is there for a second after',
+  'time-is-not-exchanged': 'eventual a key with one second to live > is there for a second where',
 });

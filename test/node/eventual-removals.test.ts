@@ -7,6 +7,7 @@ import { changeLimits } from '../../sim/limits.js';
 import type { BucketSpecification } from '../../src/cluster/map.js';
 import type { RetentionPolicy } from '../../src/keyspace/types.js';
 import type { Node } from '../../src/node/node.js';
+import { testCaughtBugs } from '../support/caught-bugs.js';
 import { EVENTUAL_BUCKET, NodeWorld, SPREAD_BUCKET, type StartOptions } from '../support/nodes/nodes.js';
 
 const NAME = 'eventual';
@@ -165,3 +166,5 @@ describe('what is in use', () => {
     expectEqual(world);
   });
 });
+
+testCaughtBugs({ 'evictions-leave-no-bound': 'evicted for lack of memory' });

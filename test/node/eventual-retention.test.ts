@@ -5,6 +5,7 @@ import type { Reply } from '../../src/keyspace/reply.js';
 import type { RetentionPolicy } from '../../src/keyspace/types.js';
 import type { Node } from '../../src/node/node.js';
 import type { QuorumChoice } from '../../src/replication/request.js';
+import { variants } from '../support/effort.js';
 import { EVENTUAL_BUCKET, NodeWorld, SPREAD_BUCKET } from '../support/nodes/nodes.js';
 import { bytes, command, plain, type Word } from '../support/nodes/test-machine.js';
 
@@ -60,7 +61,7 @@ async function read(world: NodeWorld, node: Node, key: string): Promise<unknown>
 }
 
 describe('an eventual bucket with a bound of memory', () => {
-  for (const eviction of ['lru', 'lfu'] as const) {
+  for (const eviction of variants(['lfu', 'lru'] as const)) {
     test(`keeps within 5 % of it on every replica while writes come everywhere, and keeps what is read, with ${eviction}`, async () => {
       const bound = 2 * MIB;
       const world = new NodeWorld(`evict ${eviction}`, 3);

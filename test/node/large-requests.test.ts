@@ -6,6 +6,7 @@ import { computeSlot } from '../../src/base/slots.js';
 import { ErrorReply, OK, type Reply } from '../../src/keyspace/reply.js';
 import { LargeRequests } from '../../src/node/routing/large-requests.js';
 import type { Request } from '../../src/replication/request.js';
+import { testCaughtBugs } from '../support/caught-bugs.js';
 import { manualEnv } from '../support/fakes/manual-env.js';
 import { EVENTUAL_BUCKET, NodeWorld, SPREAD_BUCKET } from '../support/nodes/nodes.js';
 import { bucketOf, bytes, command, plain, type Word } from '../support/nodes/test-machine.js';
@@ -205,3 +206,5 @@ describe('in a cluster', () => {
     }
   });
 });
+
+testCaughtBugs({ 'large-write-without-session': 'a write happens once' });

@@ -4,6 +4,7 @@ import { splitAddress } from '../../src/base/network/address.js';
 import { computeSlot } from '../../src/base/slots.js';
 import type { BucketSpecification } from '../../src/cluster/map.js';
 import type { ReadConsistency } from '../../src/replication/request.js';
+import { testCaughtBugs } from '../support/caught-bugs.js';
 import { NodeWorld, SPREAD_BUCKET, type StartOptions } from '../support/nodes/nodes.js';
 
 const SAFE: BucketSpecification = {
@@ -128,3 +129,5 @@ describe('a shard with one replica', () => {
     expect(again[1]!.admin.failovers.getPrimary(1)).toBe(again[0]!.id);
   });
 });
+
+testCaughtBugs({ 'replica-is-always-recent': 'never more than the bound behind' });

@@ -36,7 +36,7 @@ export const CASES = {
     await until('the queue is drained', () => told.at(-1) === 'drained');
     assert.deepEqual(told, ['added', 'waiting', 'active', 'progress', 'completed', 'drained']);
     assert.deepEqual(await scene.queue.getJobLogs(job.id), { logs: ['half done'], count: 1 });
-    assert.equal(await scene.queue.getWorkersCount(), 1);
+    assert.equal(await scene.countWorkers(), 1);
   },
 
   async 'applications publish events of their own, and old events are trimmed'(scene) {

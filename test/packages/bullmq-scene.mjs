@@ -79,7 +79,13 @@ export class Scene {
     return until(`${count} jobs are ${state}`, async () => (await queue.getJobCountByTypes(state)) === count);
   }
 
+  countWorkers() {
+    return this.otherQueue(this.name, {
+      connection: this.#place.withExtraRights().ioredis(),
+    }).getWorkersCount();
+  }
+
   keys() {
-    return this.redis.keys(`bull:${this.name}:*`);
+    return this.#place.withExtraRights().ioredis().keys(`bull:${this.name}:*`);
   }
 }

@@ -68,8 +68,10 @@ export default {
     assert.deepEqual(await store.get('ada'), { visits: 1 });
     await store.mset('a', 1, 'b', 2, { ttl: 600 });
     assert.deepEqual(await store.mget('a', 'b'), [1, 2]);
-    assert.ok((await store.keys('*')).includes('ada'));
-    await store.reset();
+    const extra = await olderStore({ url: place.withExtraRights().url });
+    place.atEnd(() => extra.getClient().disconnect());
+    assert.ok((await extra.keys('*')).includes('ada'));
+    await extra.reset();
     assert.equal((await store.get('ada')) ?? undefined, undefined);
   },
 
@@ -87,8 +89,10 @@ export default {
     );
     assert.deepEqual(await store.mget('a', 'b'), [1, 2]);
     await store.mdel('a', 'b');
-    assert.ok((await store.keys('*')).includes('ada'));
-    await store.reset();
+    const extra = await redisStore({ url: place.withExtraRights().url });
+    place.atEnd(() => extra.client.destroy?.() ?? extra.client.disconnect());
+    assert.ok((await extra.keys('*')).includes('ada'));
+    await extra.reset();
     assert.equal((await store.get('ada')) ?? undefined, undefined);
   },
 

@@ -13,10 +13,19 @@ export class Place {
   #closings = [];
 
   constructor(url, name) {
-    const { hostname: host, port, pathname } = new URL(url);
+    const { hostname: host, port, pathname, protocol, username, password } = new URL(url);
     this.url = url;
     this.options = { host, port: Number(port), db: Number(pathname.slice(1)) };
+    if (username !== '') Object.assign(this.options, { username, password });
+    if (protocol === 'rediss:') this.options.tls = {};
     this.name = name;
+  }
+
+  /** Returns this place for the user that also has KEYS, FLUSHDB and CLIENT LIST. */
+  withExtraRights() {
+    const place = new Place(this.url.replace('//app:', '//extra:'), this.name);
+    this.atEnd(() => place.close());
+    return place;
   }
 
   /** Calls this when the program is over. */

@@ -56,7 +56,9 @@ export default {
   },
 
   async 'bee-queue'(place) {
-    const queue = new BeeQueue(place.name, { redis: place.options, activateDelayedJobs: true });
+    // Its node-redis 3 has another name for the option.
+    const redis = { ...place.options, user: place.options.username };
+    const queue = new BeeQueue(place.name, { redis, activateDelayedJobs: true });
     place.atEnd(() => queue.close());
     await queue.ready();
     const results = [];

@@ -15,7 +15,7 @@ import { Scene, until } from './bullmq-scene.mjs';
 import { Place } from './place.mjs';
 import { connection } from './sentinel-options.mjs';
 
-const PAUSE_MS = 150;
+const PAUSE_MS = 300;
 const HOUR_MS = 3_600_000;
 const ACTIVE_JOBS = 2;
 /** BullMQ also emits these when its node restarts. They are not failed calls, because ioredis connects again. */

@@ -6,6 +6,7 @@ import { describe, expect, test } from 'vitest';
 import { CALM_NETWORK } from '../../sim/env/network-faults.js';
 import { computeSlot } from '../../src/base/slots.js';
 import type { Node } from '../../src/node/node.js';
+import { variants } from '../support/effort.js';
 import { EVENTUAL_BUCKET, NodeWorld, SPREAD_BUCKET } from '../support/nodes/nodes.js';
 
 const OPTIONS = { buckets: [SPREAD_BUCKET, EVENTUAL_BUCKET], quorum: { repairIntervalMs: 1000 } };
@@ -85,10 +86,12 @@ class Scenario {
   }
 }
 
-describe.each([
-  ['', CALM_NETWORK],
-  [', and messages are lost', LOSING_MESSAGES],
-])('no write is lost, and all replicas are equal in the end, when%s', (_how, network) => {
+describe.each(
+  variants([
+    [', and messages are lost', LOSING_MESSAGES],
+    ['', CALM_NETWORK],
+  ] as const),
+)('no write is lost, and all replicas are equal in the end, when%s', (_how, network) => {
   test.each<[string, (scenario: Scenario) => void]>([
     ['one replica crashes', ({ world }) => world.crash(2)],
     ['one replica loses its disk', (scenario) => scenario.loseDisk(2)],

@@ -6,6 +6,7 @@ import { expect, test } from 'vitest';
 import { type LogFields, type Logger, SILENT_LOGGER } from '../../src/base/logger.js';
 import { computeKeyHash, computeSlot } from '../../src/base/slots.js';
 import type { Node } from '../../src/node/node.js';
+import { testCaughtBugs } from '../support/caught-bugs.js';
 import { EVENTUAL_BUCKET, NodeWorld, SPREAD_BUCKET, type StartOptions } from '../support/nodes/nodes.js';
 import type { Word } from '../support/nodes/test-machine.js';
 
@@ -177,3 +178,5 @@ test.each([
     expect(world.failures.size).toBe(0);
   },
 );
+
+testCaughtBugs({ 'damaged-record-is-absent': 'what no replica of bucket eventual has' });

@@ -2,6 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { rot } from '../../sim/faults/rotten-log.js';
 import type { BucketSpecification } from '../../src/cluster/map.js';
+import { variants } from '../support/effort.js';
 import { segmentsOf, spoil, tailOf, tamper } from '../support/nodes/damage.js';
 import { EVENTUAL_BUCKET, NodeWorld, SPREAD_BUCKET } from '../support/nodes/nodes.js';
 
@@ -36,7 +37,7 @@ async function expectAll(world: NodeWorld, count: number): Promise<void> {
 }
 
 describe('a log with damaged records', () => {
-  test.each([0.2, 0.5, 0.8, 0.999])('is repaired from running nodes (at %d)', async (share) => {
+  test.each(variants([0.5, 0.999, 0.2, 0.8], 2))('is repaired from running nodes (at %d)', async (share) => {
     const world = new NodeWorld(`one ${share}`, 3);
     await world.startAll(BUCKETS);
     await write(world, 0, 30);

@@ -6,6 +6,8 @@ import { computeSlot } from '../../src/base/slots.js';
 import type { BucketSpecification } from '../../src/cluster/map.js';
 import type { Node } from '../../src/node/node.js';
 import { decodeGroupNote } from '../../src/replication/group-note.js';
+import { testCaughtBugs } from '../support/caught-bugs.js';
+import { IS_CAMPAIGN } from '../support/effort.js';
 import { NodeWorld, SPREAD_BUCKET, type StartOptions } from '../support/nodes/nodes.js';
 import { bytes } from '../support/nodes/test-machine.js';
 
@@ -27,7 +29,7 @@ function hasNoteWithoutState({ notes }: SimulatedDiskContents): boolean {
   return [...notes].some(([name, note]) => /^group\/\d$/.test(name) && decodeGroupNote(0, note).stateMissing);
 }
 
-/** A cluster with a counter in a bucket of each replication. */
+/** A cluster with a counter in each bucket. */
 class Cluster {
   readonly world: NodeWorld;
   readonly nodes: Node[] = [];
@@ -39,7 +41,9 @@ class Cluster {
   /** `first` replicates the bucket `default`, and so decides the cluster map if it is `mencius`. */
   constructor(size: number, first: (typeof REPLICATIONS)[number]) {
     this.world = new NodeWorld('newcomers', size);
-    const buckets = REPLICATIONS.map((replication) => ({
+    // Each replication adds a snapshot to every group, so outside a campaign only one cluster has them all.
+    const replications = IS_CAMPAIGN || first === 'mencius' ? REPLICATIONS : [first];
+    const buckets = replications.map((replication) => ({
       ...SPREAD_BUCKET,
       name: replication === first ? 'default' : replication,
       replication,
@@ -140,4 +144,8 @@ test('a primary that has the only state keeps it, although it is ahead and retur
   await world.pass(3000);
   await cluster.start(founder);
   await cluster.expectRecovery(founder, replaced[0]);
+});
+
+testCaughtBugs({
+  'lost-store-ends-membership': "3 nodes with a 'raft' bucket first recover when two stores are 'gone'",
 });

@@ -6,6 +6,7 @@ import type { BucketSpecification } from '../../src/cluster/map.js';
 import { decodeGroupNote, groupNoteName } from '../../src/replication/group-note.js';
 import { toLogNumber } from '../../src/replication/log/log-protocol.js';
 import { LOG_PROTOCOLS } from '../../src/replication/log/protocols.js';
+import { variants } from '../support/effort.js';
 import { NodeWorld, SPREAD_BUCKET } from '../support/nodes/nodes.js';
 import { bytes } from '../support/nodes/test-machine.js';
 
@@ -33,7 +34,7 @@ test('a node gets the state of the cluster map back although the map does not ch
   await world.until('it is ready', () => restarted.status.ready(), 10_000);
 });
 
-test.each(['raft', 'mencius'] as const)(
+test.each(variants(['mencius', 'raft'] as const))(
   'groups of every replication go on, where %s decides the cluster map',
   async (first) => {
     const buckets: BucketSpecification[] = [

@@ -122,6 +122,18 @@ test('a script that keeps reaching its limit is logged, and gets only quick runs
   );
 });
 
+test('a script that is restricted in one bucket keeps its time in another', async () => {
+  const world = new NodeWorld('two teams', 1);
+  const [node] = await world.startAll({ buckets: [SPREAD_BUCKET, { ...SPREAD_BUCKET, name: 'other' }] });
+  const source = "for i = 1, ARGV[1] do redis.call('ping') end return 1";
+  const run = (bucket: string, count: number) => world.run(node!, evalWords(source, 'k', count), { bucket });
+  for (const bucket of ['other', 'default', 'other']) expect(await run(bucket, 1e9)).toMatch(/runs too long/);
+  expect([await run('default', 1100), await run('other', 1100)]).toEqual([
+    1,
+    expect.stringContaining('repeatedly'),
+  ]);
+});
+
 test.each(['leader', 'follower'] as const)(
   'slow scripts of a client that has left the %s are dropped at their deadline',
   async (at) => {

@@ -62,7 +62,7 @@ test('a record that rollbacks put back is copied once', () => {
   const copy = begin();
   for (const next of ['first', 'second']) {
     store.run('set', 'a', next);
-    store.machine.installRecord(0, KEY, value, version, 0);
+    store.machine.transfers.installRecord(0, KEY, value, version, 0);
   }
   expect(drain(copy)).toBe(3);
 });

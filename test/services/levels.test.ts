@@ -4,6 +4,7 @@ import { patchMethod } from '../../sim/patch.js';
 import type { Release } from '../../src/base/levels.js';
 import type { Node } from '../../src/node/node.js';
 import { PeerReleases } from '../../src/services/levels/peer-releases.js';
+import { testCaughtBugs } from '../support/caught-bugs.js';
 import { EVENTUAL_BUCKET, NodeWorld, type StartOptions } from '../support/nodes/nodes.js';
 import { BUCKETS, shardsOn } from '../support/nodes/shards.js';
 
@@ -267,3 +268,5 @@ test('a node that meets one of Quoin 0.2 asks for one last full stop, for as lon
   await world.pass(15_000);
   expect(earlierReleases.warnings).toEqual([]);
 });
+
+testCaughtBugs({ 'level-ignores-silent-nodes': 'while a node is older or down' });

@@ -4,6 +4,7 @@ import { changeLimits, type LimitChanges } from '../../sim/limits.js';
 import { computeSlot, SLOT_COUNT } from '../../src/base/slots.js';
 import type { BucketSpecification } from '../../src/cluster/map.js';
 import type { Node } from '../../src/node/node.js';
+import { variants } from '../support/effort.js';
 import { NodeWorld, SPREAD_BUCKET, type StartOptions } from '../support/nodes/nodes.js';
 import type { Word } from '../support/nodes/test-machine.js';
 import { toPositionText, Watcher } from '../support/nodes/watcher.js';
@@ -128,17 +129,20 @@ describe.each(REPLICATIONS)('a watcher of a %s bucket misses nothing', (replicat
     await scene.count(1);
     await scene.expectEveryChange();
   });
+});
 
-  test('when a node joins and leaves', async () => {
-    const scene = await Scene.start(bucket);
+test.each(variants(REPLICATIONS))(
+  'a watcher of a %s bucket misses nothing when a node joins and leaves',
+  async (replication) => {
+    const scene = await Scene.start({ replication });
     const map = () => scene.node(2).status.map()!;
     await scene.join();
     await scene.world.settled(scene.node(2).admin.nodes.remove('n4'));
     await scene.countWhileSlotsMove(2, () => map().nodes.length === 3 && map().moves === undefined);
     await scene.count(0);
     await scene.expectEveryChange();
-  });
-});
+  },
+);
 
 describe('a watcher misses nothing', () => {
   test('when the only member of a group restarts', async () => {

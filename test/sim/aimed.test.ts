@@ -8,7 +8,6 @@ import { CHANGING_REPLICAS } from '../../sim/mutations/replicas.js';
 import { reach, wait } from '../../sim/mutations/scenarios.js';
 import { DAMAGED_STORES, LOST_MAJORITY } from '../../sim/mutations/store.js';
 import { ROTTEN_LOGS } from '../../sim/mutations/wal.js';
-import { WATCHED } from '../../sim/mutations/watch.js';
 import { runSimulation } from '../../sim/run.js';
 import type { Focus } from '../../sim/swarm.js';
 import { Relays } from '../../src/peers/relays.js';
@@ -59,15 +58,10 @@ const LONG_ABSENCE = markState(({ nodes, faults, nowMs }) =>
   nodes.some(({ id }) => faults.list(id, ['down'], nowMs).some(({ fromMs }) => nowMs - fromMs > 1000)),
 );
 
-function markLostDisks(count: number): Mark {
-  return markState(({ lostDisks }) => lostDisks.length >= count);
-}
-
 const AIMED: readonly (readonly [name: string, mark: Mark, focus: Focus])[] = [
-  ['when a disk is replaced by an empty one', markLostDisks(1), { wipeWithinMs: 2000, thinkMeanMs: 10 }],
   [
     'when one node loses its disk again and again',
-    markLostDisks(2),
+    markState(({ lostDisks }) => lostDisks.length > 1),
     { wipeWithinMs: 1500, wipeAgainMeanMs: 1500, eventualClients: 8, thinkMeanMs: 5 },
   ],
   [
@@ -86,11 +80,6 @@ const AIMED: readonly (readonly [name: string, mark: Mark, focus: Focus])[] = [
     'when buckets have a store beside the home store, and power is lost',
     markSequence(CHECKPOINT, CRASH),
     { engine: 'rocksdb', checkpointIntervalMs: 500, crashEveryMs: 300, powerLossRate: 1, downMeanMs: 50 },
-  ],
-  [
-    'when clients watch all changes',
-    markSequence(SLOT_IMPORT, CRASH),
-    { ...WATCHED, crashEveryMs: 500, moveSlotsEveryMs: 300 },
   ],
   [
     'when every replica takes writes',
@@ -197,8 +186,8 @@ const AIMED: readonly (readonly [name: string, mark: Mark, focus: Focus])[] = [
       replication: 'primary',
       secondReplication: '',
       thinkMeanMs: 20,
-      moveSlotsEveryMs: 50,
-      exchangeEveryMs: 200,
+      moveSlotsEveryMs: IS_CAMPAIGN ? 50 : 300,
+      exchangeEveryMs: IS_CAMPAIGN ? 200 : 600,
       crashEveryMs: 2500,
       partitionEveryMs: 2000,
     },

@@ -3,11 +3,11 @@ import { describe, expect, it } from 'vitest';
 import { LOG_REPLICA_MUTATIONS, LOG_REPLICAS } from '../../sim/mutations/log-replicas.js';
 import { runSimulation } from '../../sim/run.js';
 import type { Focus } from '../../sim/swarm.js';
-import { variants } from '../support/effort.js';
+import { effort, variants } from '../support/effort.js';
 import { describeCatching, TIMEOUT_MS } from './planted-bugs.js';
 
 const run = (seed: string, focus: Focus) =>
-  runSimulation({ seed, steps: 12_000, nodes: 3, focus: { ...focus, logNodes: 1 } });
+  runSimulation({ seed, steps: effort(12_000, 6000), nodes: 3, focus: { ...focus, logNodes: 1 } });
 
 describe('two data nodes and a log replica', () => {
   it.each(

@@ -1,5 +1,6 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { runSimCommand } from '../../sim/main.js';
+import { IS_CAMPAIGN } from '../support/effort.js';
 
 let out: string;
 let err: string;
@@ -62,10 +63,11 @@ describe('quoin sim', () => {
     );
   });
 
-  it('counts the snapshots that the seeds of --snapshots reach', async () => {
-    expect(await runSimCommand(['--snapshots', '--seeds', '2'])).toBe(0);
-    expect(out).toMatch(/^reached: migrations=\d+ snapshots=[1-9]\d* spools=[1-9]/m);
-  });
+  if (IS_CAMPAIGN)
+    it('counts the snapshots that the seeds of --snapshots reach', async () => {
+      expect(await runSimCommand(['--snapshots', '--seeds', '2'])).toBe(0);
+      expect(out).toMatch(/^reached: migrations=\d+ snapshots=[1-9]\d* spools=[1-9]/m);
+    });
 
   it.each(['chord', 'static'])('runs the topology %s', async (topology) => {
     expect(await runSimCommand(['--topology', topology, '--seed', '2', '--steps', '2000'])).toBe(0);

@@ -24,8 +24,8 @@ const MAX_SEEDS = 60;
 /** Several bugs are found by the same run, which need pass only once without them. */
 const passedControls: RunOptions[] = [];
 
-function isSought({ firstSeed, steps }: Mutation): boolean {
-  return IS_CAMPAIGN || (firstSeed === undefined && steps === undefined);
+export function needsLuck({ name, firstSeed, steps }: Mutation): boolean {
+  return SCRIPTED_RUNS[name] === undefined && (firstSeed !== undefined || steps !== undefined);
 }
 
 function withScriptedRun(mutation: Mutation): Mutation {
@@ -65,9 +65,8 @@ async function findCatchingRun(mutation: Mutation): Promise<RunOptions> {
 }
 
 export function describeCatching(planted: readonly Mutation[]): void {
-  const mutations = planted.map(withScriptedRun);
+  const sought = planted.filter((mutation) => IS_CAMPAIGN || !needsLuck(mutation)).map(withScriptedRun);
   describe('the simulator catches', () => {
-    const sought = mutations.some(isSought) ? mutations.filter(isSought) : mutations.slice(0, 1);
     it.each(sought.map((mutation) => [mutation.name, mutation.checker, mutation] as const))(
       '%s by %s',
       async (_name, _checker, mutation) => {

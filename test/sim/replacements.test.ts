@@ -11,7 +11,8 @@ import { describeCatching, TIMEOUT_MS } from './planted-bugs.js';
 const RETURN = markCall(SimulatedCluster.prototype, 'replace');
 
 describe('a cluster whose nodes come back under their ids', () => {
-  it.each(variants(['raft', 'mencius'] as const))(
+  // Outside a campaign, the controls of the planted bugs below replace a node under each replication.
+  it.each(variants(['raft', 'mencius'] as const, 0))(
     'keeps its promises with %s replication',
     async (replication) => {
       const focus = { ...REPLACEMENTS, replication };
@@ -36,4 +37,4 @@ describe('a cluster whose nodes come back under their ids', () => {
   });
 });
 
-describeCatching(variants(REPLACEMENT_MUTATIONS));
+describeCatching(REPLACEMENT_MUTATIONS);

@@ -81,6 +81,16 @@ const MIGRATIONS = script(
   { counterClients: 6, thinkMeanMs: 30, moveSlotsEveryMs: 100, checkpointIntervalMs: 150 },
   runFor(800),
 );
+const BUSY_COUNTERS = script(
+  3,
+  {
+    keysTogether: true,
+    counterClients: 8,
+    thinkMeanMs: 10,
+    network: { ...IDLE.network, duplicateRate: 0.2 },
+  },
+  runFor(400),
+);
 const SCRIPTS: Focus = { keysTogether: true, scriptRate: 0.5, counterClients: 10, thinkMeanMs: 3 };
 const WATCHED_SCRIPTS = script(3, { ...SCRIPTS, watchClients: 1 }, runFor(200));
 const WITHOUT_HINTS = script(
@@ -101,6 +111,13 @@ const WITHOUT_HINTS = script(
 
 export const SCRIPTED_RUNS: Readonly<Partial<Record<string, ScriptedRun>>> = {
   'snapshot-slots-applied-twice': { ...SNAPSHOT, checker: 'exactly once' },
+  'snapshot-misses-slots': script(
+    3,
+    { ...SHORT_LOGS, writeOnceClients: 6, thinkMeanMs: 20 },
+    restartFollower(600),
+  ),
+  'follower-skips-entries': BUSY_COUNTERS,
+  'sessions-forgotten': BUSY_COUNTERS,
   'snapshot-is-not-spooled': SNAPSHOT,
   'snapshot-overwrites-second-copy': SHARD_SNAPSHOT,
   'snapshot-lacks-reflected-entries': SHARD_SNAPSHOT,

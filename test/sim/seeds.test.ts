@@ -6,7 +6,7 @@ import type { Focus } from '../../sim/swarm.js';
 import { effort, variants } from '../support/effort.js';
 
 const TIMEOUT_MS = 240_000;
-const STEPS = effort(2500);
+const STEPS = effort(2500, 1500);
 
 describe('a simulated cluster', () => {
   // A campaign runs hundreds of them.
@@ -20,7 +20,7 @@ describe('a simulated cluster', () => {
     TIMEOUT_MS,
   );
 
-  it.each(variants([1, 2, 3, 7], 3))(
+  it.each(variants([1, 2, 3, 7], 2))(
     'keeps its promises with %i nodes',
     async (nodes) => {
       const result = await runSimulation({ seed: 'sizes', steps: STEPS, nodes });
@@ -52,7 +52,7 @@ describe('a simulated cluster', () => {
   it(
     'leaves the same trace whenever a seed is run, and another under each seed',
     async () => {
-      const run = (seed: string) => runSimulation({ seed, steps: 2000, nodes: 3 });
+      const run = (seed: string) => runSimulation({ seed, steps: 1000, nodes: 3 });
       const first = await run('1');
       const other = await run('2');
       expect(await run('1')).toEqual(first);

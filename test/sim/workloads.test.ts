@@ -9,6 +9,7 @@ import { drawLength, listThresholds } from '../../sim/workloads/sized-items.js';
 import { RestoreRun } from '../../src/cli/backup/restore-run.js';
 import { registeredCommand } from '../../src/commands/registry.js';
 import { RetentionEnforcer } from '../../src/store/expiry/retention.js';
+import { IS_CAMPAIGN } from '../support/effort.js';
 import { TIMEOUT_MS } from './planted-bugs.js';
 
 function run(focus: Focus, nodes = 3) {
@@ -32,7 +33,7 @@ function changeLastArgument(name: string, change: (arg: Buffer) => Buffer): () =
 const addSameMember = () => changeLastArgument('sadd', () => Buffer.from('same'));
 
 describe('the simulator', { timeout: TIMEOUT_MS }, () => {
-  it('checks pipelines, transactions, scripts, sizes and restores, and replays them exactly', async () => {
+  it('checks pipelines, transactions, scripts, sizes and restores', async () => {
     const focus = {
       pipelineClients: 1,
       transactionClients: 1,
@@ -44,7 +45,7 @@ describe('the simulator', { timeout: TIMEOUT_MS }, () => {
     expect(result.violation).toBeUndefined();
     for (const subject of ['Pipelines', 'Transactions', 'Scripts', 'Sizes', 'Restores'])
       expect(result.faults[`checked${subject}`], subject).toBeGreaterThan(0);
-    expect(await run(focus)).toEqual(result);
+    if (IS_CAMPAIGN) expect(await run(focus)).toEqual(result);
   });
 
   it('checks pipelines, sizes and restores on a ring', async () => {

@@ -4,6 +4,7 @@ import { expect, test } from 'vitest';
 import { computeSlot, KEY_HASH_END, SLOT_COUNT } from '../../src/base/slots.js';
 import { mergeResponses, readHeldSlots } from '../../src/replication/quorum/slot-reading.js';
 import { SlotSet } from '../../src/store/slots/slot-ranges.js';
+import { effort } from '../support/effort.js';
 import { bytes, NOW_MS, quorumBucket, StoreMachine, versionAgo } from './quorum-support.js';
 
 const FLUSHED = { flushedThrough: versionAgo(50) };
@@ -95,7 +96,7 @@ test.each(['memory', 'lmdb'] as const)(
       sweep(machine, Number.POSITIVE_INFINITY);
       expect(machine.store.keyCount(1)).toBe(model.size);
     });
-    await fc.assert(property, { numRuns: 20 });
+    await fc.assert(property, { numRuns: effort(20, 6) });
   },
 );
 

@@ -30,7 +30,7 @@ function copyOf(machine: TestMachine): TestMachine {
   copy.machine.reset();
   copy.machine.restoreMetadata(machine.machine.encodeMetadata());
   copySlot(machine.machine, copy.machine, SLOT);
-  copy.machine.installSlotHistory(SLOT, machine.machine.slotHistoryEncoder()(SLOT));
+  copy.machine.transfers.installSlotHistory(SLOT, machine.machine.transfers.slotHistoryEncoder()(SLOT));
   copy.index = machine.index;
   copy.nowMs = machine.nowMs;
   copy.sequence = machine.sequence;

@@ -1,6 +1,6 @@
 /** Packed replies equal plain ones, and a replica without free memory keeps the state of the others. */
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import { streamReplyAsJson } from '../../src/api/http/reply-json.js';
+import { encodeReplyDocument } from '../../src/api/http/reply-json.js';
 import { formatReply } from '../../src/api/http/reply-text.js';
 import { toPlainReply } from '../../src/api/operations/collection-call.js';
 import { Pipeline } from '../../src/api/operations/pipeline.js';
@@ -53,7 +53,7 @@ describe.each(['array', 'set', 'map', 'nestedMap', 'pairs'] as const)('a packed 
       expect(Buffer.concat([...steps, writer.take()]).equals(expected)).toBe(true);
     }
     expect(formatReply(forms[0]!)).toBe(formatReply(reply));
-    const json = (await streamReplyAsJson(forms[0]!).toArray()).join('');
+    const json = [...encodeReplyDocument(forms[0]!)].join('');
     expect(json).toBe(JSON.stringify({ reply: replyToJson(toPlainReply(reply)) }));
   });
 });

@@ -29,10 +29,10 @@ function importSlot(source: TestMachine, target: TestMachine, moved = MOVE): voi
 }
 
 function sendRecords(from: TestMachine, to: TestMachine): void {
-  for (const stream = from.machine.streamSlot(SLOT); !stream.isDone; ) {
+  for (const stream = from.machine.transfers.streamSlot(SLOT); !stream.isDone; ) {
     const writer = new PartsWriter();
     stream.write(writer, Number.POSITIVE_INFINITY);
-    to.machine.installSlotPart(SLOT, new ByteReader(Buffer.concat(writer.takeParts())));
+    to.machine.transfers.installSlotPart(SLOT, new ByteReader(Buffer.concat(writer.takeParts())));
   }
 }
 
@@ -63,7 +63,7 @@ describe('the copy of a slot', () => {
     const member = createOwner();
     sendRecords(createOwner('new'), member);
     expect(getState(member)).toBe('installing');
-    member.machine.setSlotReflects(SLOT, member.index + 1);
+    member.machine.transfers.setSlotReflects(SLOT, member.index + 1);
     member.run('SET', 'k', 'new');
     expect(getState(member)).toBe('ahead');
     member.run('SET', 'k', 'newer');
@@ -72,10 +72,10 @@ describe('the copy of a slot', () => {
 
   test('reflects what its sender has applied, even if the sender of the metadata was further ahead', () => {
     const [leader, sender, member] = [createOwner(), createOwner(), createOwner()];
-    leader.machine.setSlotReflects(SLOT, leader.index + 1);
+    leader.machine.transfers.setSlotReflects(SLOT, leader.index + 1);
     member.machine.replaceState(leader.machine.encodeMetadata());
     sendRecords(sender, member);
-    member.machine.setSlotReflects(SLOT, sender.index);
+    member.machine.transfers.setSlotReflects(SLOT, sender.index);
     member.run('SET', 'k', 'new');
     expect(member.run('GET', 'k')).toEqual(Buffer.from('new'));
   });

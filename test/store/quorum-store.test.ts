@@ -7,6 +7,7 @@ import { DELETED_MS } from '../../src/protocol/quorum/types.js';
 import { versionMs } from '../../src/protocol/time/hybrid-clock.js';
 import { decodeStoreMetadata, encodeStoreMetadata } from '../../src/store/eventual/metadata-codec.js';
 import type { QuorumStore } from '../../src/store/eventual/quorum-store.js';
+import { testCaughtBugs } from '../support/caught-bugs.js';
 import { bytes, NO_VALUE, NOW_MS, quorumBucket, StoreMachine, versionAgo } from './quorum-support.js';
 
 const HOUR_MS = 3_600_000;
@@ -564,4 +565,17 @@ describe('the state of eventual buckets in a checkpoint', () => {
     }
     expect(decode(Buffer.concat([encoded, Buffer.from([0])]))).toBe('DecodeError');
   });
+});
+
+test.each([false, true])('a restart remembers whether the replica was filled: %s', async (isFilled) => {
+  const machine = new StoreMachine();
+  machine.store.filled = isFilled;
+  await machine.checkpoint();
+  machine.start();
+  expect(machine.store.filled).toBe(isFilled);
+});
+
+testCaughtBugs({
+  'purge-without-agreement': 'when the digest is the expected one',
+  'filled-is-noted-too-soon': 'was filled: false',
 });

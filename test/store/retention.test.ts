@@ -196,13 +196,13 @@ describe('quoin.evict', () => {
     const policy: RetentionPolicy = { maxIdleMs: 60_000, maxMemoryBytes: 0, eviction: 'noeviction' };
     const bounded = { ...bucketOf(0), retention: policy };
     const machine = new TestMachine({ engine: () => new MemoryEngine(), buckets: [bounded] });
-    const keeper = machine.machine.retention.get(0);
+    const keeper = machine.machine.retention.enforcers.get(0);
     expect(keeper?.policy).toEqual(policy);
     const head = machine.machine.encodeMetadata();
     const copy = new TestMachine({ engine: () => new MemoryEngine(), buckets: [] });
     copy.machine.restoreMetadata(head);
-    expect(copy.machine.retention.get(0)?.policy).toEqual(policy);
+    expect(copy.machine.retention.enforcers.get(0)?.policy).toEqual(policy);
     copy.machine.reset();
-    expect(copy.machine.retention.size).toBe(0);
+    expect(copy.machine.retention.enforcers.size).toBe(0);
   });
 });

@@ -101,7 +101,7 @@ describe('elements that another group of the node has written first', () => {
   function createLaggingNode(buckets = [bucketOf(0)]) {
     const [lagging, owner] = [new TestMachine({ keys: 'spread' }), new TestMachine({ keys: 'spread' })];
     const target = new TestMachine({ slots: [], beside: lagging, buckets });
-    target.machine.installBucket(bucketOf(0));
+    target.machine.transfers.installBucket(bucketOf(0));
     for (const replica of [lagging, owner]) replica.run('SADD', 'k', ...members);
     owner.run('SREM', 'k', ...members.slice(100));
     owner.apply(encodeFreeze([MOVE]));
@@ -115,10 +115,10 @@ describe('elements that another group of the node has written first', () => {
     ['before the log has opened the bucket', [], []],
   ])('are replaced when their slot is imported %s', (_how, buckets, sections) => {
     const { owner, target } = createLaggingNode(buckets);
-    for (const stream = owner.machine.streamSlot(SLOT, sections); !stream.isDone; ) {
+    for (const stream = owner.machine.transfers.streamSlot(SLOT, sections); !stream.isDone; ) {
       const writer = new PartsWriter();
       stream.write(writer, Number.POSITIVE_INFINITY);
-      target.machine.installSlotPart(SLOT, new ByteReader(Buffer.concat(writer.takeParts())));
+      target.machine.transfers.installSlotPart(SLOT, new ByteReader(Buffer.concat(writer.takeParts())));
     }
     target.machine.incomingSlots.complete(MOVE);
     importSlot(owner, target);

@@ -1,13 +1,17 @@
 import { describe, expect, test } from 'vitest';
 import { patchMethod } from '../../sim/patch.js';
+import { ByteReader, ByteWriter } from '../../src/base/encoding/bytes.js';
 import { computeSlot } from '../../src/base/slots.js';
 import { SOURCES } from '../../src/commands/internal/scripts/sources.js';
-import { SLOT_MOVED } from '../../src/store/machine/state-machine.js';
+import { SLOT_MOVED } from '../../src/store/machine/roles.js';
 import { SessionTable } from '../../src/store/sessions/sessions.js';
+import { IncomingSlots } from '../../src/store/slots/incoming-slots.js';
 import { LocalSlots } from '../../src/store/slots/local-slots.js';
 import { MigrationApplier } from '../../src/store/slots/migration-applier.js';
 import { encodeForget, encodeFreeze, FREEZE, readSlotEntry } from '../../src/store/slots/slot-entries.js';
 import { SlotTable } from '../../src/store/slots/slot-table.js';
+import { testCaughtBugs } from '../support/caught-bugs.js';
+import { effort } from '../support/effort.js';
 import { bytes, plain, START_MS, TestMachine } from '../support/nodes/test-machine.js';
 import { encodeAdopt } from './earlier-entries.js';
 import { problemOf } from './slot-world.js';
@@ -83,7 +87,7 @@ function withoutNextVersion(payload: Buffer): Buffer {
 }
 
 describe('slots that move between groups which share engines', () => {
-  test.each(Array.from({ length: 30 }, (_, seed) => seed))(
+  test.each(Array.from({ length: effort(30, 6) }, (_, seed) => seed))(
     'lose nothing and repeat nothing, whatever is replayed when (seed %i)',
     (seed) => expect(problemOf(`slots ${seed}`)).toBeUndefined(),
   );
@@ -133,3 +137,15 @@ describe('slots that move between groups which share engines', () => {
     }
   });
 });
+
+test('a fetched slot is still whole after a restart', () => {
+  const [before, after] = [0, 1].map(() => new IncomingSlots(new SlotTable([], new LocalSlots()).held));
+  before!.begin(MOVE);
+  before!.complete(MOVE);
+  const writer = new ByteWriter();
+  before!.write(writer, 2);
+  after!.read(new ByteReader(writer.take()), true);
+  expect(after!.hasFrozen(MOVE.slot, MOVE.move)).toBe(true);
+});
+
+testCaughtBugs({ 'fetched-slots-forgotten': 'still whole after a restart' });

@@ -3,12 +3,13 @@ import { patchMethod } from '../../sim/patch.js';
 import { ByteReader } from '../../src/base/encoding/bytes.js';
 import { PartsWriter } from '../../src/base/encoding/parts-writer.js';
 import { computeKeyHash, computeSlot } from '../../src/base/slots.js';
-import { SLOT_MISSING } from '../../src/store/machine/state-machine.js';
+import { SLOT_MISSING } from '../../src/store/machine/roles.js';
 import { SessionTable } from '../../src/store/sessions/sessions.js';
 import { LateSlots } from '../../src/store/slots/late-slots.js';
 import { encodeForget, encodeFreeze } from '../../src/store/slots/slot-entries.js';
 import { SlotRepairs } from '../../src/store/slots/slot-repairs.js';
-import { bucketOf, bytes, copySlot, plain, TestMachine } from '../support/nodes/test-machine.js';
+import { testCaughtBugs } from '../support/caught-bugs.js';
+import { bucketOf, bytes, copySlot, plain, recordsOf, TestMachine } from '../support/nodes/test-machine.js';
 import { evalWords, TrialMachine } from '../support/nodes/trial-machine.js';
 import { encodeAdopt } from './earlier-entries.js';
 import { problemOf } from './slot-world.js';
@@ -23,15 +24,15 @@ class Content {
 
   constructor({ machine, index }: TestMachine) {
     this.#index = index;
-    this.#history = machine.slotHistoryEncoder()(SLOT);
+    this.#history = machine.transfers.slotHistoryEncoder()(SLOT);
     const writer = new PartsWriter();
-    machine.streamSlot(SLOT).write(writer, Number.POSITIVE_INFINITY);
+    machine.transfers.streamSlot(SLOT).write(writer, Number.POSITIVE_INFINITY);
     this.#part = Buffer.concat(writer.takeParts());
   }
 
   /** Installs the content on a replica that lacks the slot. Returns false if it is too old. */
   giveTo({ machine, log }: TestMachine): boolean {
-    machine.installSlotPart(SLOT, new ByteReader(this.#part));
+    machine.transfers.installSlotPart(SLOT, new ByteReader(this.#part));
     const isUseful = machine.slotRepairs.complete(SLOT, this.#index, this.#history);
     machine.slotRepairs.catchUp((index) => log[index - 1], Number.POSITIVE_INFINITY);
     return isUseful;
@@ -205,4 +206,31 @@ test('what no replica can read of a slot is lost for every replica that gets the
     const parts = taker.engines.open(bucketOf(0)).damage.listParts(0, Number.POSITIVE_INFINITY);
     expect([...parts]).toEqual(lost);
   }
+});
+
+test('a damaged record is not repaired from a replica that has an older version', () => {
+  const [damaged, source] = [new TestMachine({ keys: 'spread' }), new TestMachine({ keys: 'spread' })];
+  for (const store of [damaged, source]) store.run('SET', 'k', 'first value');
+  damaged.run('SET', 'k', 'second value');
+  const key = bytes('k');
+  const { version } = recordsOf(damaged.machine, computeSlot(key))[0]!;
+  const fromKeyHash = computeKeyHash(key);
+  const part = { fromKeyHash, toKeyHash: fromKeyHash + 1, key, version, isLost: false };
+  const request = damaged.machine.damagedRecords.encodeRequest([{ bucketId: 0, part }], damaged.index);
+  const respond = (): string =>
+    source.machine.damagedRecords
+      .encodeResponse(request, {
+        appliedIndex: source.index,
+        hasFormerRecords: false,
+        readPayload: () => undefined,
+      })
+      .toString('latin1');
+  expect(respond()).not.toContain('value');
+  source.run('SET', 'k', 'second value');
+  expect(respond()).toContain('second value');
+});
+
+testCaughtBugs({
+  'late-slot-repeats-entries': 'takes nothing from before',
+  'damaged-record-becomes-older': 'has an older version',
 });

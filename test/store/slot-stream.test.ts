@@ -8,6 +8,7 @@ import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
 import { encodeBucket } from '../../src/keyspace/bucket-codec.js';
 import { computeRangeFingerprint } from '../../src/store/slots/fingerprints.js';
 import { computeSectionBounds, type SlotStream } from '../../src/store/slots/slot-stream.js';
+import { effort } from '../support/effort.js';
 import { bucketOf, bytes, recordsOf, TestMachine, type Word } from '../support/nodes/test-machine.js';
 
 const SLOT = computeSlot(bytes('t'));
@@ -49,14 +50,14 @@ function copyDuring(
     for (const replica of sections === 0 ? [source] : [source, target])
       replica.run('SET', `{t}${number}`, `before ${number}`);
   target.run('SET', '{t}old', 'of another time');
-  const stream = source.machine.streamSlot(SLOT, heldSections(target, sections));
+  const stream = source.machine.transfers.streamSlot(SLOT, heldSections(target, sections));
   let fixed: unknown;
   let parts = 0;
   const takePart = (): void => {
     if (stream.isDone) return;
     const writer = new PartsWriter();
     stream.write(writer, partBytes);
-    target.machine.installSlotPart(SLOT, new ByteReader(Buffer.concat(writer.takeParts())));
+    target.machine.transfers.installSlotPart(SLOT, new ByteReader(Buffer.concat(writer.takeParts())));
     parts++;
     if (stream.isFixed) fixed ??= recordsOf(source.machine, SLOT);
   };
@@ -76,7 +77,7 @@ describe('a slot that is copied in parts while commands change it', () => {
         const { copy, fixed } = copyDuring(steps, { sections });
         expect(copy).toEqual(fixed);
       }),
-      { seed: 3, numRuns: 60 },
+      { seed: 3, numRuns: effort(60, 15) },
     );
   });
 
@@ -85,13 +86,13 @@ describe('a slot that is copied in parts while commands change it', () => {
     for (let number = 0; number < 200; number++)
       for (const replica of [source, target]) replica.run('SET', `{t}${number}`, 'v'.repeat(100));
     target.run('SET', '{t}7', 'wrong');
-    const stream = source.machine.streamSlot(SLOT, heldSections(target, 20));
+    const stream = source.machine.transfers.streamSlot(SLOT, heldSections(target, 20));
     let sentBytes = 0;
     while (!stream.isDone) {
       const writer = new PartsWriter();
       stream.write(writer, 1000);
       sentBytes += writer.totalBytes;
-      target.machine.installSlotPart(SLOT, new ByteReader(Buffer.concat(writer.takeParts())));
+      target.machine.transfers.installSlotPart(SLOT, new ByteReader(Buffer.concat(writer.takeParts())));
     }
     expect(recordsOf(target.machine, SLOT)).toEqual(recordsOf(source.machine, SLOT));
     expect(sentBytes).toBeLessThan(4000);
@@ -100,7 +101,7 @@ describe('a slot that is copied in parts while commands change it', () => {
   test('is compared one section at a time when the sender has no time', () => {
     const source = machine();
     for (let number = 0; number < 200; number++) source.run('SET', `{t}${number}`, 'v');
-    const stream = source.machine.streamSlot(SLOT, heldSections(source, 8));
+    const stream = source.machine.transfers.streamSlot(SLOT, heldSections(source, 8));
     let parts = 0;
     for (; !stream.isDone; parts++) stream.write(new PartsWriter(), 1000, true, () => false);
     expect(parts).toBe(8);
@@ -131,13 +132,13 @@ describe('a slot that is copied in parts while commands change it', () => {
   function take(stream: SlotStream, source: TestMachine, target: TestMachine): void {
     const writer = new PartsWriter();
     stream.write(writer, 1);
-    for (const bucket of source.machine.buckets.values()) target.machine.installBucket(bucket);
-    target.machine.installSlotPart(SLOT, new ByteReader(Buffer.concat(writer.takeParts())));
+    for (const bucket of source.machine.buckets.values()) target.machine.transfers.installBucket(bucket);
+    target.machine.transfers.installSlotPart(SLOT, new ByteReader(Buffer.concat(writer.takeParts())));
   }
 
   /** Advances the other replica's log to the entry that opens this bucket. */
   function openBehind(target: TestMachine, source: TestMachine, bucketId: number): void {
-    target.machine.setSlotReflects(SLOT, source.index);
+    target.machine.transfers.setSlotReflects(SLOT, source.index);
     target.bucketId = bucketId;
     target.control('quoin.open-bucket', encodeBucket(bucketOf(bucketId)));
   }
@@ -149,7 +150,7 @@ describe('a slot that is copied in parts while commands change it', () => {
       const target = machine();
       source.run('SET', 't', 'v');
       source.run('SET', '{t}2', 'v');
-      const stream = source.machine.streamSlot(SLOT);
+      const stream = source.machine.transfers.streamSlot(SLOT);
       for (let part = 0; part < parts; part++) take(stream, source, target);
       source.bucketId = 2;
       source.control('quoin.open-bucket', encodeBucket(bucketOf(2)));
@@ -171,7 +172,7 @@ describe('a slot that is copied in parts while commands change it', () => {
     source.control('quoin.open-bucket', encodeBucket(bucketOf(2)));
     const keys = Array.from({ length: KEYS }, (_, number) => `{t}${number}`);
     for (const key of keys) source.run('SET', key, 'v');
-    const stream = source.machine.streamSlot(SLOT);
+    const stream = source.machine.transfers.streamSlot(SLOT);
     const given = KEYS / 2;
     for (let part = 0; part < given; part++) take(stream, source, target);
     keys.sort((left, right) => computeKeyHash(bytes(left)) - computeKeyHash(bytes(right)));

@@ -16,7 +16,8 @@ import type { BucketDescription } from '../../src/keyspace/types.js';
 import { writeStagedParts } from '../../src/store/legacy/slot-arrivals.js';
 import { BatchBuilder } from '../../src/store/machine/batch.js';
 import type { GroupStateMachine } from '../../src/store/machine/group-state-machine.js';
-import { createStateMachine, SLOT_MOVED } from '../../src/store/machine/state-machine.js';
+import { SLOT_MOVED } from '../../src/store/machine/roles.js';
+import { createStateMachine } from '../../src/store/machine/state-machine.js';
 import type { Fingerprints } from '../../src/store/slots/fingerprints.js';
 import { LocalSlots } from '../../src/store/slots/local-slots.js';
 import {
@@ -330,7 +331,7 @@ class SlotWorld {
     const arrival = machine.slotTable.getArrival(slot);
     const { machine: from } = source;
     if (!from.slotTable.isHeldSince(slot, arrival)) {
-      if (installing?.left.delete(slot) === true) machine.leaveSlot(slot);
+      if (installing?.left.delete(slot) === true) machine.transfers.leaveSlot(slot);
       return undefined;
     }
     if (from.missingSlots.has(slot)) {
@@ -345,14 +346,14 @@ class SlotWorld {
       this.#complete(replica, slot, this.#stateOf(source, slot));
       return undefined;
     }
-    const stream = from.streamSlot(slot);
+    const stream = from.transfers.streamSlot(slot);
     return { slot, arrival, giver: source, machine: from, stream, state: undefined, pieces: [] };
   }
 
   #stateOf({ machine, applied }: Replica, slot: number): SlotState {
     return {
-      reflects: machine.getReflectedIndex(slot, applied),
-      history: machine.slotHistoryEncoder()(slot),
+      reflects: machine.transfers.getReflectedIndex(slot, applied),
+      history: machine.transfers.slotHistoryEncoder()(slot),
     };
   }
 
@@ -382,9 +383,9 @@ class SlotWorld {
         if (!mayWait) this.#catchUp(replica, Math.max(replica.applied, chunk.index));
         if (chunk.index > replica.applied || (mayWait && this.random.chance(0.3))) return;
         if (!machine.missingSlots.has(slot)) return;
-      } else for (const bucket of chunk.buckets) machine.installBucket(bucket);
+      } else for (const bucket of chunk.buckets) machine.transfers.installBucket(bucket);
       chunks.shift();
-      if (chunk.part !== undefined) machine.installSlotPart(slot, new ByteReader(chunk.part));
+      if (chunk.part !== undefined) machine.transfers.installSlotPart(slot, new ByteReader(chunk.part));
       if (chunk.state === undefined) continue;
       replica.fetch = undefined;
       this.#complete(replica, slot, chunk.state);
@@ -399,8 +400,8 @@ class SlotWorld {
       this.copied += machine.slotRepairs.catchUp((index) => log[index - 1], Number.POSITIVE_INFINITY);
       return;
     }
-    machine.installSlotHistory(slot, history);
-    machine.setSlotReflects(slot, reflects);
+    machine.transfers.installSlotHistory(slot, history);
+    machine.transfers.setSlotReflects(slot, reflects);
     installing.left.delete(slot);
   }
 
@@ -502,7 +503,7 @@ class SlotWorld {
     const { machine } = this.#leader(group);
     const builder = new BatchBuilder();
     let found = 0;
-    machine.findExpired(100_000, this.#timeMs, (bucketId, key, version) => {
+    machine.retention.findExpired(100_000, this.#timeMs, (bucketId, key, version) => {
       found++;
       builder.addControl(bucketId, command('quoin.expire'), [key, bytes(version)]);
     });
@@ -625,7 +626,7 @@ class SlotWorld {
       const source = this.#replica(from, this.random.pick(MEMBERS[from]!));
       if (source.isMissing) return;
       machine.incomingSlots.begin(moved);
-      const stream = source.machine.streamSlot(slot);
+      const stream = source.machine.transfers.streamSlot(slot);
       transfers.set(name, { giver: source, from: source.machine, to: machine, stream });
       return;
     }
@@ -639,12 +640,12 @@ class SlotWorld {
       this.#catchUp(present.giver, this.logs.get(from)!.length);
       return;
     }
-    for (const bucket of buckets.values()) machine.installBucket(bucket);
+    for (const bucket of buckets.values()) machine.transfers.installBucket(bucket);
     const writer = new PartsWriter();
     present.stream.write(writer, 1, isFrozen);
     if (present.stream.isNearEnd && this.random.chance(0.3))
       this.#catchUp(present.giver, this.logs.get(from)!.length);
-    machine.installSlotPart(slot, new ByteReader(Buffer.concat(writer.takeParts())));
+    machine.transfers.installSlotPart(slot, new ByteReader(Buffer.concat(writer.takeParts())));
     if (present.stream.isDone) machine.incomingSlots.complete(moved);
   }
 
@@ -656,7 +657,12 @@ class SlotWorld {
     if (machine.missingSlots.has(moved.slot)) return;
     if (movement.given?.by !== machine) {
       movement.given?.stream.end();
-      movement.given = { by: machine, stream: machine.streamSlot(moved.slot), id: ++this.#move, parts: 0 };
+      movement.given = {
+        by: machine,
+        stream: machine.transfers.streamSlot(moved.slot),
+        id: ++this.#move,
+        parts: 0,
+      };
     }
     const { given } = movement;
     const isFrozen = machine.slotTable.getLatestMigration(moved.slot) === moved.move;

@@ -8,8 +8,9 @@ import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
 import { encodeBucket } from '../../src/keyspace/bucket-codec.js';
 import { ErrorReply, OK } from '../../src/keyspace/reply.js';
 import { BatchBuilder, encodeTick, expiryArguments } from '../../src/store/machine/batch.js';
-import { CLOCK_BEHIND } from '../../src/store/machine/group-state-machine.js';
+import { CLOCK_BEHIND } from '../../src/store/machine/roles.js';
 import { listSlotRanges } from '../../src/store/slots/slot-ranges.js';
+import { effort } from '../support/effort.js';
 import { occupiedSlots, ReferenceEngine } from '../support/fakes/reference-engine.js';
 import {
   bucketOf,
@@ -96,7 +97,7 @@ function contentOf(machine: TestMachine): string[] {
 }
 
 function removedVersionsOf(machine: TestMachine, slots: readonly number[]): number[] {
-  const historyOf = machine.machine.slotHistoryEncoder();
+  const historyOf = machine.machine.transfers.slotHistoryEncoder();
   return slots.map((slot) => new ByteReader(historyOf(slot)).varint());
 }
 
@@ -112,7 +113,7 @@ describe('applying a log', () => {
         }
         expect(stateOf(other)).toEqual(stateOf(one));
       }),
-      { seed: 11, numRuns: 60 },
+      { seed: 11, numRuns: effort(60, 10) },
     );
   });
 
@@ -131,7 +132,7 @@ describe('applying a log', () => {
         expect(contentOf(reference)).toEqual(contentOf(leader));
         expect(reference.machine.encodeMetadata()).toEqual(leader.machine.encodeMetadata());
       }),
-      { seed: 12, numRuns: 40 },
+      { seed: 12, numRuns: effort(40, 8) },
     );
   });
 
@@ -180,7 +181,7 @@ describe('applying a log', () => {
           expect(machine.run('GET', 'n')).toEqual(bytes(executed));
         },
       ),
-      { seed: 13, numRuns: 100 },
+      { seed: 13, numRuns: effort(100, 20) },
     );
   });
 
@@ -336,7 +337,7 @@ describe('expiry', () => {
     machine.bucketId = 0;
     machine.nowMs += 10;
     const found = new Map<string, { bucketId: number; key: Buffer; version: number }>();
-    machine.machine.findExpired(1000, machine.nowMs, (bucketId, key, version) =>
+    machine.machine.retention.findExpired(1000, machine.nowMs, (bucketId, key, version) =>
       found.set(`${bucketId}/${key.toString()}`, { bucketId, key, version }),
     );
     expect(found.size).toBe(30);
@@ -381,16 +382,16 @@ describe('a snapshot', () => {
       }
       for (const slot of slots) {
         if (i !== slotAt(slot)) continue;
-        const history = source.machine.slotHistoryEncoder()(slot);
+        const history = source.machine.transfers.slotHistoryEncoder()(slot);
         const buckets = [...source.machine.buckets.values()];
         const records = recordsOf(source.machine, slot);
         const reflects = source.index;
         copies.push(() => {
-          for (const bucket of buckets) target.machine.installBucket(bucket);
-          target.machine.installSlotHistory(slot, history);
+          for (const bucket of buckets) target.machine.transfers.installBucket(bucket);
+          target.machine.transfers.installSlotHistory(slot, history);
           for (const { bucketId, key, value, version, expiresAtMs } of records)
-            target.machine.installRecord(bucketId, key, value, version, expiresAtMs);
-          target.machine.setSlotReflects(slot, reflects);
+            target.machine.transfers.installRecord(bucketId, key, value, version, expiresAtMs);
+          target.machine.transfers.setSlotReflects(slot, reflects);
         });
       }
     });
@@ -424,7 +425,7 @@ describe('a snapshot', () => {
           expect(target.digests()).toEqual(source.digests());
         },
       ),
-      { seed: 14, numRuns: 150 },
+      { seed: 14, numRuns: effort(150, 25) },
     );
   });
 
@@ -438,7 +439,7 @@ describe('a snapshot', () => {
         expect(target.apply(repeated).map(plain)).toEqual(source.apply(repeated).map(plain));
         expect(stateOf(target)).toEqual(stateOf(source));
       }),
-      { seed: 15, numRuns: 60 },
+      { seed: 15, numRuns: effort(60, 10) },
     );
   });
 
@@ -463,8 +464,8 @@ describe('a snapshot', () => {
       bytes('n'),
     ]);
     const payload = builder.take(START_MS);
-    machine.machine.installRecord(0, bytes('n'), bytes('1'), 1, 0);
-    machine.machine.setSlotReflects(computeSlot(bytes('n')), machine.index + 1);
+    machine.machine.transfers.installRecord(0, bytes('n'), bytes('1'), 1, 0);
+    machine.machine.transfers.setSlotReflects(computeSlot(bytes('n')), machine.index + 1);
     for (let i = 0; i < 2; i++) expect(plain(machine.apply(payload)[0]!)).toContain('was carried out before');
     expect(plain(machine.run('GET', 'n'))).toBe('1');
   });
@@ -483,9 +484,9 @@ describe('a snapshot', () => {
     entries.push(write.take(START_MS));
     for (const payload of entries) source.apply(payload);
     const slot = computeSlot(bytes('k'));
-    target.machine.installBucket(bucketOf(1));
+    target.machine.transfers.installBucket(bucketOf(1));
     copySlot(source.machine, target.machine, slot);
-    target.machine.setSlotReflects(slot, source.index);
+    target.machine.transfers.setSlotReflects(slot, source.index);
     target.bucketId = 1;
     expect(plain(target.machine.read(command('GET'), 1, [bytes('k')], START_MS) as never)).toBe(
       '-ERR bucket 1 is not open in this group',

@@ -28,7 +28,7 @@ export function removeLeftOvers(store: TestMachine): number {
   for (let entries = 0; ; entries++) {
     const builder = new BatchBuilder();
     let found = 0;
-    store.machine.findExpired(1_000_000, store.nowMs, (bucketId, key, version) => {
+    store.machine.retention.findExpired(1_000_000, store.nowMs, (bucketId, key, version) => {
       found++;
       builder.addControl(bucketId, command('quoin.expire'), [key, bytes(version)]);
     });

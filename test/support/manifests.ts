@@ -84,11 +84,12 @@ export function kubernetesCommands(): readonly NodeCommand[] {
 }
 
 interface ComposeService {
+  readonly ports: readonly string[];
   readonly command: readonly string[];
   readonly environment: Readonly<Record<string, string>>;
 }
 
-function composeServices(): readonly (readonly [name: string, service: ComposeService])[] {
+export function composeServices(): readonly (readonly [name: string, service: ComposeService])[] {
   const { services } = parse(deployed('docker/compose.yaml'), { merge: true }) as {
     readonly services: Readonly<Record<string, ComposeService>>;
   };

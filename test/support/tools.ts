@@ -43,6 +43,8 @@ const TOOLS = {
   iproute2: debian('iproute2', 'ip'),
   nftables: debian('nftables', 'nft'),
   openssl: debian('openssl', 'openssl'),
+  php: debian('php-cli', 'php'),
+  predis: debian('php-predis', '/usr/share/php/Predis/autoload.php'),
   promtool: debian('prometheus', 'promtool'),
   protoc: debian('protobuf-compiler-grpc', 'protoc', 'grpc_python_plugin'),
   'python3-grpcio': debian('python3-grpcio', '/usr/lib/python3/dist-packages/grpc'),

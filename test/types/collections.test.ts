@@ -7,7 +7,7 @@ import { LIMITS } from '../../src/base/limits.js';
 import { computeSlot, KEY_HASH_END, SLOT_COUNT } from '../../src/base/slots.js';
 import { encodeTransaction } from '../../src/commands/internal/transaction.js';
 import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
-import { SLOT_MISSING } from '../../src/store/machine/state-machine.js';
+import { SLOT_MISSING } from '../../src/store/machine/roles.js';
 import { encodeMetadata } from '../../src/types/collections/stored-value.js';
 import { ScriptWorld, shown } from '../lua/script-world.js';
 import { elementCount, removeLeftOvers } from '../support/elements.js';
@@ -370,7 +370,7 @@ test('elements count against the bound of their bucket, until their collection i
     buckets: [{ ...bucketOf(0), retention }],
     engine: () => new MemoryEngine(),
   });
-  const keeper = store.machine.retention.get(0)!;
+  const keeper = store.machine.retention.enforcers.get(0)!;
   const emptyBytes = keeper.usedBytes();
   store.run('sadd', 'large', ...MANY);
   const usedBytes = keeper.usedBytes() - emptyBytes;

@@ -27,7 +27,7 @@ function fill(store: TestMachine, key: string): void {
 
 /** Returns the used memory in hashes, to a quarter of one. */
 function countHashes(machine: GroupStateMachine): number {
-  return Math.round((4 * machine.retention.get(0)!.elements!.usedBytes()) / HASH_BYTES) / 4;
+  return Math.round((4 * machine.retention.enforcers.get(0)!.elements!.usedBytes()) / HASH_BYTES) / 4;
 }
 
 const REMOVALS: Record<string, (store: TestMachine) => unknown> = {
@@ -42,7 +42,7 @@ const DELETIONS: Record<string, (store: TestMachine) => unknown> = {
   FLUSHDB: (store) => store.run('flushdb'),
   FLUSHALL: (store) => store.run('flushall'),
   'the leader': removeLeftOvers,
-  'the departure of its slot': (store) => store.machine.clearSlot(SLOT),
+  'the departure of its slot': (store) => store.machine.transfers.clearSlot(SLOT),
 };
 
 test.each(Object.keys(REMOVALS))('a hash that goes by %s frees its memory once', (removal) => {

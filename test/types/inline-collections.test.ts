@@ -261,7 +261,7 @@ test('evicting an inline collection frees its record alone, which its size repor
   const store = new TestMachine({ buckets: [{ ...TOGETHER, retention }], engine: () => new MemoryEngine() });
   store.run('sadd', 'large', ...numbered(200));
   store.run('hset', 'small', 'f', 'v'.repeat(100));
-  const keeper = store.machine.retention.get(0)!;
+  const keeper = store.machine.retention.enforcers.get(0)!;
   expect(keeper.getKeyBytes(bytes('small'), 130)).toBe(keeper.access.recordBytes(130));
   expect(store.run('quoin.size', 'small')).toBe(108);
 });

@@ -83,7 +83,7 @@ class ChunkedMachine extends TestMachine {
   expire(): void {
     const id = toElementsBucketId(0);
     const found: { key: Buffer; version: number }[] = [];
-    this.machine.findExpired(10_000, this.nowMs, (bucketId, key, version) => {
+    this.machine.retention.findExpired(10_000, this.nowMs, (bucketId, key, version) => {
       if (bucketId === id) found.push({ key, version });
     });
     if (found.length === 0) return;

@@ -80,7 +80,7 @@ test.each(Object.keys(FILLS))(
     const makers = Object.entries({ ...ofType, ...ANY_TYPE });
     const keys = [...KEYS.slice(0, 3), ...KEYS.slice(5, 7)];
     const pick = generator(type.length);
-    for (let round = 0; round < effort(25); round++) {
+    for (let round = 0; round < effort(25, 8); round++) {
       const store = new TestMachine();
       for (const key of keys)
         for (const member of ['a', 'b', 'c', '1', '-3', 'counter'])
@@ -112,7 +112,7 @@ test('QUOIN.RECOUNT changes nothing in a sound bucket', () => {
   const random = new SeededRandom('sound');
   const store = new TestMachine();
   const run = store.run.bind(store);
-  for (let round = 0; round < effort(10); round++) {
+  for (let round = 0; round < effort(10, 3); round++) {
     for (let left = 50; left > 0; left--) {
       writeRandomly(random, run);
       store.nowMs += random.integer(100);

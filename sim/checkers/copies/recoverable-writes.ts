@@ -35,8 +35,8 @@ function findCopy({ node, replica }: MonitoredReplica, slot: number): SlotCopy |
   const { slotTable, incomingSlots, missingSlots } = machine;
   const move = incomingSlots.getArrival(slot);
   if (incomingSlots.hasFrozen(slot, move)) return { node: node.id, arrival: move, index: 0 };
-  if (!state.hasCopy || !slotTable.isHeld(slot) || missingSlots.has(slot)) return undefined;
-  const index = state.spool?.lastIndex ?? machine.getReflectedIndex(slot, state.appliedIndex);
+  if (!state.rules.hasCopy || !slotTable.isHeld(slot) || missingSlots.has(slot)) return undefined;
+  const index = state.spool?.lastIndex ?? machine.transfers.getReflectedIndex(slot, state.appliedIndex);
   return { node: node.id, arrival: slotTable.getArrival(slot), index };
 }
 

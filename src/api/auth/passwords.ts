@@ -19,7 +19,7 @@ interface HashCost {
 }
 
 /** 16 MiB for each hash, and as much work as the usual recommendation for 128 MiB. */
-const COST: HashCost = { cost: 14, blockSize: 8, parallelization: 5 };
+export const HASH_COST: HashCost = { cost: 14, blockSize: 8, parallelization: 5 };
 const MAX_MEMORY_BYTES = 256 * 1024 * 1024;
 const HASH_BYTES = 32;
 const SALT_BYTES = 16;
@@ -95,8 +95,8 @@ function hash(digest: string, salt: Buffer, cost: HashCost): Promise<Buffer> {
 
 /** Hashes a password digest for storage. Pass `salt` when several nodes must compute the same hash. */
 export async function hashPassword(digest: string, salt: Buffer = randomBytes(SALT_BYTES)): Promise<string> {
-  const key = await hashQueue.run('', () => hash(digest, salt, COST));
-  const { cost, blockSize, parallelization } = COST;
+  const key = await hashQueue.run('', () => hash(digest, salt, HASH_COST));
+  const { cost, blockSize, parallelization } = HASH_COST;
   return [
     'scrypt',
     cost,

@@ -7,7 +7,8 @@ import type { ServerWritableStream } from '@grpc/grpc-js';
 import { LIMITS } from '../../base/limits.js';
 import { MEMORY_GUARD } from '../../base/memory/guard.js';
 import { DroppedReply, type ErrorReply } from '../../keyspace/reply.js';
-import { rejectRead } from '../../keyspace/reply-admission.js';
+import { READ_TOO_LARGE, rejectRead } from '../../keyspace/reply-admission.js';
+import { toQuoinError } from '../operations/gateway.js';
 import type { Result } from './messages.js';
 
 const MEMORY_POLL_MS = 100;
@@ -20,10 +21,16 @@ function admitsReply(sizeBytes: number): boolean {
   return MEMORY_GUARD.admits({ bufferBytes: sizeBytes, transientBytes: sizeBytes, usesReserve });
 }
 
+/** The values and their encoding exist at the same time. */
+function neverFits(sizeBytes: number): boolean {
+  return MEMORY_GUARD.neverFits(2 * sizeBytes, true);
+}
+
 /** Returns the error if the node has no memory to encode values of this size now. `hasWritten` is true if the request has had effects. */
 export function checkReplyBytes(sizeBytes: number, hasWritten = false): ErrorReply | undefined {
   if (admitsReply(sizeBytes)) return undefined;
-  return hasWritten ? new DroppedReply(sizeBytes) : rejectRead(sizeBytes);
+  if (hasWritten) return new DroppedReply(sizeBytes);
+  return neverFits(sizeBytes) ? READ_TOO_LARGE : rejectRead(sizeBytes);
 }
 
 export function countValueBytes(results: readonly Result[]): number {
@@ -55,6 +62,9 @@ export async function sendWhenItFits<Request, Reply>(
   reply: Reply,
   sizeBytes: number,
 ): Promise<void> {
-  while (!call.cancelled && !admitsReply(sizeBytes)) await delay(MEMORY_POLL_MS);
+  while (!call.cancelled && !admitsReply(sizeBytes)) {
+    if (neverFits(sizeBytes)) throw toQuoinError(READ_TOO_LARGE);
+    await delay(MEMORY_POLL_MS);
+  }
   await sendReply(call, reply);
 }

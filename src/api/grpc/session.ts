@@ -17,6 +17,7 @@
 import type { ServerDuplexStream } from '@grpc/grpc-js';
 import { QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
+import { CALL_ACCOUNTS } from '../../base/memory/stream-accounts.js';
 import type { CommandDefinition } from '../../commands/definition.js';
 import type { Reply } from '../../keyspace/reply.js';
 import type { BucketDescription, RequestId } from '../../keyspace/types.js';
@@ -144,6 +145,8 @@ export class SessionStream {
       submit: (request) =>
         submitFenced(node, request instanceof SessionOperation ? request.fencingToken : undefined, request),
     });
+    const account = CALL_ACCOUNTS.get(call.metadata);
+    if (account !== undefined) account.countQueuedBytes = () => this.#bufferedBytes;
     call.on('data', (request: SessionRequest) => this.#receive(request));
     call.on('drain', () => {
       this.#isWritable = true;

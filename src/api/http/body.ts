@@ -10,8 +10,8 @@ import { allocateWithHeadroom, offerHeadroom } from '../../base/encoding/headroo
 import type { ErrorCode } from '../../base/errors.js';
 import { QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import { MEMORY_GUARD, MEMORY_SHORT_MESSAGE } from '../../base/memory/guard.js';
-import { sendContinue } from './listener.js';
+import { MEMORY_GUARD, rejectInput } from '../../base/memory/guard.js';
+import { findStreamAccount, sendContinue } from './listener.js';
 
 /**
  * After this many bytes a body gets a buffer of its announced size. So large bodies are not copied at their end, and an announcement
@@ -29,6 +29,10 @@ class BodyBuffer {
   /** `announcedBytes` is the Content-Length, or NaN if there was none. */
   constructor(announcedBytes: number) {
     this.#announcedBytes = announcedBytes;
+  }
+
+  get heldBytes(): number {
+    return this.#whole?.length ?? this.#sizeBytes;
   }
 
   /** Returns false if the node has no memory for the body. */
@@ -76,9 +80,12 @@ export class BodyReader {
       let body = new BodyBuffer(announced);
       let sizeBytes = 0;
       let settled = false;
+      const account = findStreamAccount(stream);
+      if (account !== undefined) account.countInputBytes = () => body.heldBytes;
       const settle = (error: QuoinError | undefined): void => {
         if (settled) return;
         settled = true;
+        if (account !== undefined) account.countInputBytes = undefined;
         this.#bufferedBytes -= sizeBytes;
         if (error !== undefined) {
           body = new BodyBuffer(0);
@@ -89,11 +96,12 @@ export class BodyReader {
       stream.on('data', (chunk: Buffer) => {
         if (settled) return;
         sizeBytes += chunk.length;
+        account?.noteReceived(chunk.length);
         this.#bufferedBytes += chunk.length;
         if (sizeBytes > maxBytes) settle(tooLarge());
         else if (this.#bufferedBytes > LIMITS.maxHttpBodyBytes)
           settle(new QuoinError('OVERLOADED', 'too many request bodies are being received'));
-        else if (!body.add(chunk)) settle(new QuoinError('OVERLOADED', MEMORY_SHORT_MESSAGE));
+        else if (!body.add(chunk)) settle(rejectInput(announced || sizeBytes));
       });
       stream.on('end', () => settle(undefined));
       const cut = (): void =>

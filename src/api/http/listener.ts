@@ -17,6 +17,7 @@ import {
 } from 'node:http';
 import type { Socket } from 'node:net';
 import { invariant } from '../../base/errors.js';
+import { ConnectionAccount, type StreamAccount } from '../../base/memory/stream-accounts.js';
 import type { ConnectionSecurity, PortOptions } from '../../base/network/connection-security.js';
 import { isBeyond } from '../../base/network/descriptors.js';
 import type { ConnectionLimiter } from '../connection-limiter.js';
@@ -24,6 +25,18 @@ import { refuseConnection, refuseInsecure, refuseTunnel } from './raw-responses.
 
 /** Requests with `Expect: 100-continue` whose clients are still waiting to send the body. */
 const waiting = new WeakMap<IncomingMessage, ServerResponse>();
+
+const accounts = new WeakMap<Socket, StreamAccount>();
+
+export function findStreamAccount({ socket }: IncomingMessage): StreamAccount | undefined {
+  return accounts.get(socket);
+}
+
+/** Tells the account of a connection how much data its streamed response keeps alive. */
+export function noteStreamedBytes(request: IncomingMessage, sizeBytes: number): void {
+  const account = findStreamAccount(request);
+  if (account !== undefined) account.countQueuedBytes = () => sizeBytes;
+}
 
 /** True while the client waits before it sends the body of this request. */
 export function isAwaitingContinue(request: IncomingMessage): boolean {
@@ -80,7 +93,10 @@ export function createHttpListener(
     respondToProbe,
   }: ListenerOptions = {},
 ): Server {
-  const inOrder = serializeRequests(handler);
+  const inOrder = serializeRequests((request, response) => {
+    noteStreamedBytes(request, 0);
+    handler(request, response);
+  });
   const begin: RequestListener = (request, response) => {
     response.setHeader('cache-control', 'no-store');
     inOrder(request, response);
@@ -97,6 +113,7 @@ export function createHttpListener(
   const startParsing = (socket: Socket): void => {
     // Node.js reads this option when it starts to parse a connection.
     if (getMaxHeaderBytes !== undefined) Object.assign(server, { maxHeaderSize: getMaxHeaderBytes(socket) });
+    accounts.set(socket, new ConnectionAccount('http', socket).addStream(socket));
     httpListener.call(server, socket);
   };
   const serve = (socket: Socket): void => {

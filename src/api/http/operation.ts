@@ -33,7 +33,8 @@ import {
   decodeStoredValue,
   isVersion,
 } from '../operations/keys.js';
-import { bytesToJson, isObject } from './json.js';
+import { isObject } from './json.js';
+import { deferValue } from './json-stream.js';
 import { parseTtlMs } from './routes/kv.js';
 
 /** An operation's position in the list (for error messages) and its fields, as passed to `OperationKind`. */
@@ -104,7 +105,7 @@ const KINDS: Readonly<Record<string, OperationKind>> = {
       const stored = decodeStoredValue(reply);
       return stored === undefined
         ? { found: false }
-        : { found: true, value: bytesToJson(stored.value), version: String(stored.version) };
+        : { found: true, value: deferValue(stored.value), version: String(stored.version) };
     },
   },
   has: {
@@ -144,7 +145,7 @@ const KINDS: Readonly<Record<string, OperationKind>> = {
     mayFail: true,
     toCommands: ({ key }) => [{ definition: getdel, args: [key] }],
     toResult: (reply) =>
-      Buffer.isBuffer(reply) ? { found: true, value: bytesToJson(reply) } : { found: false },
+      Buffer.isBuffer(reply) ? { found: true, value: deferValue(reply) } : { found: false },
   },
   increment: {
     fields: ['by', 'ttl', 'ifAbsent', 'ifVersion'],

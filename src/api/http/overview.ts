@@ -11,8 +11,10 @@ import { quoteBytes } from '../quoted-bytes.js';
 import { maySeeArguments, REDACTED_ARGUMENT, type SlowRequestScope } from '../resp/info/slowlog.js';
 import type { SlowCommand, SlowCommands } from '../status/key-details.js';
 import { buildClusterStatus } from '../status/summary.js';
+import type { HotKey, HotKeys } from '../status/top-keys.js';
 import { computeVerdict } from '../status/verdict.js';
 import { listNodeWarnings } from '../status/warnings.js';
+import { listLocalHotKeys, sumHotKeys } from './hot-keys.js';
 import { parseRateStep, RateSum } from './rates.js';
 import type { HttpGateway } from './route.js';
 import { clusterJson } from './routes/cluster.js';
@@ -28,6 +30,7 @@ const MAX_SLOW_COMMANDS = 128;
 /** A request for a report. A node of an older release responds to an unknown subject with an empty object. */
 type ReportRequest =
   | { readonly about: 'status' | 'bucketBytes' | 'slowLog' }
+  | { readonly about: 'hotKeys'; readonly user: string }
   | { readonly about: 'rates'; readonly from: number };
 
 interface SharedResult {
@@ -109,6 +112,7 @@ function buildReport(gateway: HttpGateway, request: JsonObject): JsonObject {
   if (request.about === 'bucketBytes')
     return { bucketBytes: Object.fromEntries(gateway.node.status.engines.bucketBytes()) };
   if (request.about === 'slowLog') return { slowLog: listSlowCommands(gateway) };
+  if (request.about === 'hotKeys') return { hotKeys: listLocalHotKeys(gateway, String(request.user)) };
   return request.about === 'rates' ? buildRatesReport(gateway, Number(request.from)) : {};
 }
 
@@ -159,17 +163,29 @@ export class ClusterOverview {
 
   #mergeSlowLogs(): Promise<JsonObject> {
     return this.#share('slowLog', async () => {
-      const { node, resp } = this.#gateway;
+      const { resp } = this.#gateway;
       const reports = await this.#fetchReports({ about: 'slowLog' });
       const commands = [...reports.values()].flatMap(({ slowLog }) => asList(slowLog) as SlowCommand[]);
       return {
         commands: commands.sort((left, right) => right.atMs - left.atMs).slice(0, MAX_SLOW_COMMANDS),
         thresholdMs: (resp?.slowLog.thresholdMicros ?? -1000) / 1000,
-        missingNodes: (node.status.map()?.nodes ?? [])
-          .map(({ id }) => id)
-          .filter((id) => reports.get(id)?.slowLog === undefined),
+        missingNodes: this.#listMissingNodes(reports, 'slowLog'),
       } satisfies SlowCommands;
     });
+  }
+
+  /** Returns the busiest keys that the user may read. The result is not shared, because it depends on the user's current rights. */
+  async hotKeys(user: string): Promise<HotKeys> {
+    const reports = await this.#fetchReports({ about: 'hotKeys', user });
+    return {
+      keys: sumHotKeys([...reports.values()].flatMap(({ hotKeys }) => asList(hotKeys) as HotKey[])),
+      missingNodes: this.#listMissingNodes(reports, 'hotKeys'),
+    };
+  }
+
+  #listMissingNodes(reports: ReadonlyMap<NodeId, JsonObject>, field: string): NodeId[] {
+    const nodes = this.#gateway.node.status.map()?.nodes ?? [];
+    return nodes.map(({ id }) => id).filter((id) => reports.get(id)?.[field] === undefined);
   }
 
   #share(name: string, gather: () => Promise<JsonObject>): Promise<JsonObject> {

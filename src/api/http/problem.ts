@@ -27,6 +27,8 @@ export interface Problem {
 }
 
 export const PROBLEM_TYPE = 'application/problem+json; charset=utf-8';
+/** Below this path a problem also has the member `error`, which is the only one that Upstash's clients show. */
+export const UPSTASH_PATH = '/v1/upstash';
 
 /** `CROSS_SLOT` as a title: `Cross slot`. */
 function formatTitle(code: ErrorCode): string {
@@ -91,5 +93,6 @@ export function sendProblem(reply: FastifyReply, problem: Problem): FastifyReply
   reply.code(problem.status).type(PROBLEM_TYPE);
   if (problem.status === 503 && problem.retriable) reply.header('retry-after', '1');
   if (problem.status === 401) reply.header('www-authenticate', chooseChallenge(reply.request));
-  return reply.send(visibleJson(problem));
+  if (!reply.request.url.startsWith(UPSTASH_PATH)) return reply.send(visibleJson(problem));
+  return reply.send(visibleJson({ error: ErrorReply.of(problem.code, problem.detail).text, ...problem }));
 }

@@ -61,8 +61,8 @@ export class ServerState {
   readonly pause = new CommandPause();
   readonly missingCommands: MissingCommands;
   readonly failedSelects: FailedSelectLog;
-  readonly monitors = new Monitors(this);
-  readonly sentinel = new Sentinel(this);
+  readonly monitors = new Monitors();
+  readonly sentinel: Sentinel;
   readonly absences: AbsenceSweeper;
   readonly remoteClients: RemoteClients;
   readonly keyCounter: KeyCounter;
@@ -110,6 +110,7 @@ export class ServerState {
     this.keyCounter = new KeyCounter(node);
     this.remoteClients = new RemoteClients(node, this.sessions);
     this.node = node;
+    this.sentinel = new Sentinel(this);
     this.absences = new AbsenceSweeper(this);
     this.traffic = node.status.traffic.resp;
     this.tracking = new Tracking(node, access);

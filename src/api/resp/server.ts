@@ -4,6 +4,7 @@ import { createServer, type Server, type Socket } from 'node:net';
 import { QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Logger } from '../../base/logger.js';
+import { MEMORY_GUARD } from '../../base/memory/guard.js';
 import { parseAddress } from '../../base/network/address.js';
 import type { AcceptConnection, ConnectionSecurity } from '../../base/network/connection-security.js';
 import { isBeyond } from '../../base/network/descriptors.js';
@@ -44,6 +45,8 @@ export interface RespServerOptions {
   readonly node: NodeServer;
   /** `host:port`; port 0 takes any free one. */
   readonly address: string;
+  /** `host:port` of the Sentinel port. Default: there is none. */
+  readonly sentinelAddress?: string | undefined;
   readonly limits?: Partial<RespLimits>;
   /** Without it, the server creates its own. */
   readonly access?: AccessControl;
@@ -64,6 +67,7 @@ export interface RespServerOptions {
 export interface RunningRespServer {
   /** The bound `host:port`. */
   readonly address: string;
+  readonly sentinelAddress: string | undefined;
   /** Takes a connection that was accepted before the server started, with `SOCKET_OPTIONS`. */
   admit(accepted: Socket): void;
   /** Runs commands for a user who has logged in over another protocol. */
@@ -136,7 +140,7 @@ export class RespServer {
     accepted.end(MAX_CLIENTS, () => accepted.destroy());
   }
 
-  accept(socket: Socket): void {
+  accept(socket: Socket, isOnSentinelPort = false): void {
     const { state } = this;
     const isFull = state.sessions.size >= state.limits.maxConnections;
     if (isFull || state.connectionLimiter?.admit(socket) === false) {
@@ -145,9 +149,12 @@ export class RespServer {
       closeLingering(socket, isFull ? MAX_CLIENTS : MAX_CLIENTS_OF_ADDRESS);
       return;
     }
-    const { session } = new ClientConnection(state, this.#loop, socket, this.#nextConnectionId++);
+    const connection = new ClientConnection(state, this.#loop, socket, this.#nextConnectionId++);
+    if (isOnSentinelPort) connection.serveAsSentinel();
+    const { session, memory } = connection;
     state.sessions.set(session.id, session);
     state.traffic.accept(socket);
+    MEMORY_GUARD.holders.add(memory);
   }
 
   run(request: LocalRequest): Promise<void> {
@@ -187,22 +194,32 @@ export async function listen(create: () => Server, address: string): Promise<Lis
 /** Rejects with `ADDRESS_IN_USE` when another process has the address. */
 export async function startRespServer(options: RespServerOptions): Promise<RunningRespServer> {
   const shared = new RespServer(options);
-  const serve = (socket: Socket): void => shared.accept(socket);
   const refuse = (socket: Socket, reason: string): void => closeLingering(socket, `-ERR ${reason}\r\n`);
-  const accept = options.security?.protect({ serve, refuse }) ?? serve;
-  const create = (): Server => createServer(SOCKET_OPTIONS, (accepted) => shared.receive(accepted, accept));
-  const { servers, address } = await listen(create, options.address);
-  shared.state.address = address;
-  return {
-    address,
-    admit: (accepted) => shared.receive(accepted, accept),
-    run: (request) => shared.run(request),
-    slowLog: shared.state.slowLog,
-    async close(): Promise<void> {
-      const closed = closeAll(servers);
-      await shared.closeConnections();
-      // The server no longer listens. Connections that stay open until the process ends are not awaited.
-      if (!shared.state.keepsConnections) await closed;
-    },
+  const servers: Server[] = [];
+  const openPort = async (wanted: string, isSentinelPort: boolean) => {
+    const serve = (socket: Socket): void => shared.accept(socket, isSentinelPort);
+    const accept = options.security?.protect({ serve, refuse }) ?? serve;
+    const admit = (accepted: Socket): void => shared.receive(accepted, accept);
+    const listening = await listen(() => createServer(SOCKET_OPTIONS, admit), wanted);
+    servers.push(...listening.servers);
+    return { address: listening.address, admit };
   };
+  const close = async (): Promise<void> => {
+    const closed = closeAll(servers);
+    await shared.closeConnections();
+    // The server no longer listens. Connections that stay open until the process ends are not awaited.
+    if (!shared.state.keepsConnections) await closed;
+  };
+  try {
+    const { address, admit } = await openPort(options.address, false);
+    shared.state.address = address;
+    const { sentinel, slowLog } = shared.state;
+    const sentinelAddress =
+      options.sentinelAddress && (await openPort(options.sentinelAddress, true)).address;
+    sentinel.addresses.announce(sentinel.configuration, sentinelAddress);
+    return { address, sentinelAddress, admit, run: (request) => shared.run(request), slowLog, close };
+  } catch (error) {
+    await close();
+    throw error;
+  }
 }

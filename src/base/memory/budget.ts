@@ -29,6 +29,7 @@ const FULL_SIZE_BUDGETS = {
   maxRecentReplyBytes: 4 * GIB,
   maxConnectionInputBytes: 4 * GIB,
   maxConnectionOutputBytes: 4 * GIB,
+  maxReadAheadBytes: 4 * GIB,
   maxTrackedKeyBytes: 4 * GIB,
   maxSubscriptionBytes: 4 * GIB,
   maxScriptMemoryBytes: 4 * GIB,

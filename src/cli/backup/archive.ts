@@ -9,11 +9,11 @@
 import { open, readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { QuoinError } from '../../base/errors.js';
+import { OWNER_ONLY_MODE, toFileError } from '../../embed/replace-file.js';
 import { makeOwnedDirectory } from '../../env/real/permissions.js';
 import { syncDirectory } from '../../env/real/sync-directory.js';
 import { type BackupMoment, readBackup } from '../../services/backup/format.js';
 import type { CliIo } from '../io.js';
-import { OWNER_ONLY_MODE, toFileError } from './output-file.js';
 import { BackupCounter, type BackupSummary, readFileBytes } from './reading.js';
 import { type BackupQuery, requestBackup } from './writing.js';
 

@@ -5,7 +5,7 @@ import { formatTable } from '../table.js';
 import { readLocalLayout } from '../up/layout.js';
 import { runningNodes } from '../up/listeners.js';
 import { isServing } from '../up/probe.js';
-import { findSupervisor } from '../up/state.js';
+import { checkProcessControl, findSupervisor } from '../up/state.js';
 
 const PROBE_TIMEOUT_MS = 2000;
 
@@ -22,6 +22,7 @@ export function addPsCommand(program: Command, { io }: CliContext): void {
     .option('--json', 'print a JSON object')
     .addHelpText('after', '\nExamples:\n  $ quoin ps\n  $ quoin ps --dir /tmp/five --json')
     .action(async ({ dir, json }: PsOptions) => {
+      checkProcessControl();
       const layout = readLocalLayout(dir);
       const pids = runningNodes(layout);
       const nodes = await Promise.all(

@@ -7,7 +7,6 @@ import type { NodeConfiguration, NodeSelection } from '../../config/index.js';
 import { toPeerAddress } from '../../embed/rejoin.js';
 import type { NodeServer } from '../../node/types.js';
 import { isRepairable } from '../../recovery/damaged-store.js';
-import { FOUNDING_RULES } from '../../topology/names.js';
 import { formatFailure } from '../failure.js';
 import { type CliContext, printJson, printLine } from '../io.js';
 import { createLogger } from '../logger.js';
@@ -22,6 +21,7 @@ import { runWithRejoin } from '../start/rejoin.js';
 import { parseSkippedCommands } from '../start/skipped-commands.js';
 import { superviseNode } from '../start/supervise-node.js';
 import { superviseProcesses } from '../start/supervise-processes.js';
+import { readVariableOverrides } from '../start/variable-overrides.js';
 import { withListeners } from '../up/listeners.js';
 
 interface StartOptions {
@@ -87,13 +87,6 @@ function toConfigOverrides(options: StartOptions): string[] {
     ...(dbLocation === undefined ? [] : [`node.dataDir=${JSON.stringify(dbLocation)}`]),
     ...set,
   ];
-}
-
-/** Manifests set `cluster.founding` by a variable, because earlier releases reject the key and must start with the same files. */
-function readFoundingOverride(variable = ''): string[] {
-  if (variable === '') return [];
-  if (FOUNDING_RULES.some((rule) => rule === variable)) return [`cluster.founding=${variable}`];
-  throw new QuoinError('USAGE', `QUOIN_FOUNDING=${variable}: must be ${FOUNDING_RULES.join(' or ')}`);
 }
 
 /** `--replica=true` is accepted as another form of `--replica` without an address. */
@@ -203,7 +196,7 @@ export function addStartCommand(program: Command, context: CliContext): void {
       const count = parseProcessCount(options.processes ?? '1');
       const { configuration: configured, warnings } = loadConfiguration(
         await resolveConfigFile(options),
-        [...readFoundingOverride(io.environment.QUOIN_FOUNDING), ...toConfigOverrides(options)],
+        [...readVariableOverrides(io.environment), ...toConfigOverrides(options)],
         toNodeChoice(options),
       );
       const isChild = options.processNumber !== undefined;

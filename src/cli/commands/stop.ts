@@ -5,7 +5,7 @@ import { QuoinError } from '../../base/errors.js';
 import { type CliContext, printJson, printLine, shortPath } from '../io.js';
 import { readLocalLayout } from '../up/layout.js';
 import { runningNodes } from '../up/listeners.js';
-import { findSupervisor, terminate } from '../up/state.js';
+import { checkProcessControl, findSupervisor, terminate } from '../up/state.js';
 
 const POLL_MS = 50;
 /** Longer than the time after which `quoin up` kills its nodes. */
@@ -36,6 +36,7 @@ export function addStopCommand(program: Command, { io }: CliContext): void {
     .option('--json', 'print {"stopped"}')
     .addHelpText('after', '\nExamples:\n  $ quoin stop\n  $ quoin stop --dir /tmp/five')
     .action(async ({ dir, json }: StopOptions) => {
+      checkProcessControl();
       const layout = readLocalLayout(dir);
       const running = findSupervisor(layout.dir);
       const supervisor = (): number[] => (running?.isAlive() === true ? [running.pid] : []);

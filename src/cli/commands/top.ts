@@ -1,24 +1,37 @@
 /** `quoin top` */
-import type { Command } from 'commander';
-import { type ConnectionOptions, durationWithDefault, withCluster, withHttp } from '../connection.js';
-import { type CliContext, printJson } from '../io.js';
-import { drawTop, PLAIN_MARKS } from '../top/render.js';
+import { type Command, Option } from 'commander';
+import { QuoinError } from '../../base/errors.js';
+import {
+  type ConnectionOptions,
+  durationWithDefault,
+  findBucketName,
+  withCluster,
+  withHttp,
+} from '../connection.js';
+import { type CliContext, printJson, printLine } from '../io.js';
+import { findBigKeys, formatBigKeys, HotKeysView } from '../top/keys.js';
+import { PLAIN_MARKS } from '../top/render.js';
 import { showUntilStopped } from '../top/screen.js';
 import { ClusterStats } from '../top/stats.js';
 
 interface TopOptions extends ConnectionOptions {
   readonly every: number;
+  readonly keys?: boolean;
+  readonly bigKeys?: boolean;
   readonly json?: boolean;
 }
 
-/** Where the output is not a terminal, all nodes are printed. */
-const UNBOUNDED_ROWS = Number.POSITIVE_INFINITY;
+/** Where the output is not a terminal, all nodes and whole keys are printed. */
+const UNBOUNDED = Number.POSITIVE_INFINITY;
 const PRINTED_COLUMNS = 80;
 
 export function addTopCommand(program: Command, { io }: CliContext): void {
   withHttp(program.command('top'))
     .description('show live cluster activity, like the dashboard, until Ctrl-C')
     .addOption(durationWithDefault('--every <duration>', 'refresh interval', 2000))
+    .option('--keys', 'show the keys with the most requests, from samples')
+    .addOption(new Option('--big-keys', 'scan a bucket once, and print its largest keys').conflicts('keys'))
+    .option('--bucket <name>', 'bucket for --big-keys')
     .option('--json', 'print a JSON object on one line, once')
     .addHelpText(
       'after',
@@ -27,19 +40,29 @@ Where the output is not a terminal, it is printed once.
 
 Examples:
   $ quoin top
+  $ quoin top --keys
+  $ quoin top --big-keys --bucket sessions
   $ quoin top --json
   $ quoin top | head`,
     )
     .action(async (options: TopOptions) => {
+      const { keys = false, bigKeys = false, json = false } = options;
+      if (options.bucket !== undefined && !bigKeys)
+        throw new QuoinError('USAGE', '--bucket needs --big-keys');
       await withCluster(options, io, async (cluster) => {
-        const figures = new ClusterStats(cluster);
-        await figures.update();
-        if (options.json === true) printJson(io, figures.json);
+        if (bigKeys) {
+          const found = await findBigKeys(cluster, await findBucketName(options, io, cluster));
+          if (json) printJson(io, found);
+          else printLine(io.stdout, formatBigKeys(found));
+          return;
+        }
+        const view = keys ? new HotKeysView(cluster) : new ClusterStats(cluster);
+        const printedSize = { columns: keys ? UNBOUNDED : PRINTED_COLUMNS, rows: UNBOUNDED };
+        await view.update();
+        if (json) printJson(io, view.json);
         else if (io.terminalSize === undefined)
-          io.stdout.write(
-            `${drawTop(figures, { columns: PRINTED_COLUMNS, rows: UNBOUNDED_ROWS }, PLAIN_MARKS).join('\n')}\n`,
-          );
-        else await showUntilStopped(io, io.terminalSize, figures, options.every);
+          io.stdout.write(`${view.draw(printedSize, PLAIN_MARKS).join('\n')}\n`);
+        else await showUntilStopped(io, io.terminalSize, view, options.every);
       });
     });
 }

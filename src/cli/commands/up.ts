@@ -1,12 +1,22 @@
 /** `quoin up`: runs a cluster on this machine, with one process for each node. */
+
+import { existsSync } from 'node:fs';
 import { type Command, Option } from 'commander';
 import { QuoinError } from '../../base/errors.js';
+import { parseEngine } from '../../config/index.js';
 import { integerOption } from '../connection.js';
 import type { CliContext } from '../io.js';
 import { DEFAULT_RESP_PORT } from '../start/secure-node.js';
 import { runInBackground } from '../up/detach.js';
-import { BASE_PORTS, completeOptions, DEFAULT_PRESET, type GivenOptions } from '../up/layout.js';
-import { PRESET_HELP } from '../up/presets.js';
+import {
+  BASE_PORTS,
+  completeOptions,
+  DEFAULT_PRESET,
+  type GivenOptions,
+  type LayoutOptions,
+} from '../up/layout.js';
+import { getPreset, PRESET_HELP } from '../up/presets.js';
+import { rosterPath } from '../up/roster.js';
 import { runUp, type UpSwitches } from '../up/supervise.js';
 
 const EXAMPLES = `
@@ -25,6 +35,28 @@ Examples:
   $ quoin up --preset memory --coordinators 4
   $ quoin up --ephemeral --base-port 17001 --json
   $ quoin up --set cluster.electionTimeout=500ms`;
+
+/** Turns `--db-type` into a value of `--set`, which the directory remembers. */
+function withEngine<Options extends LayoutOptions>(options: Options, dbType: string | undefined): Options {
+  if (dbType === undefined) return options;
+  if (getPreset(options.preset).isSharded !== true)
+    throw new QuoinError(
+      'USAGE',
+      '--db-type needs --preset simple; other presets take quoin bucket create --engine',
+    );
+  const engine = parseEngine(dbType);
+  const buckets = `buckets=[{ name: default, replication: primary, acks: 0, keys: spread, engine: ${engine} }]`;
+  const { set = [], dir, ephemeral } = options;
+  if (set.includes(buckets)) return options;
+  if (ephemeral !== true && existsSync(rosterPath(dir)))
+    throw new QuoinError(
+      'USAGE',
+      `the store in ${dir} keeps its engine: leave out --db-type, or choose another --dir`,
+    );
+  if (set.some((assignment) => assignment.startsWith('buckets')))
+    throw new QuoinError('USAGE', '--set lists the buckets: name the engine there, and leave out --db-type');
+  return { ...options, set: [...set, buckets] };
+}
 
 export function addUpCommand(program: Command, { io }: CliContext): void {
   program
@@ -52,6 +84,10 @@ export function addUpCommand(program: Command, { io }: CliContext): void {
       `Redis port of the first node (default: ${DEFAULT_RESP_PORT})`,
       integerOption(BASE_PORTS.min, BASE_PORTS.max),
     )
+    .option(
+      '--db-type <engine>',
+      'with the preset simple: the engine of the bucket default, such as lmdb or rocksdb',
+    )
     .option('--tls', 'encrypt all connections and require a login; certificates are stored beside the data')
     .option('--ephemeral', 'keep the data in a temporary directory that is removed at the end')
     .option('--detach', 'return when all nodes serve and leave them running; see ps, logs and stop')
@@ -60,8 +96,8 @@ export function addUpCommand(program: Command, { io }: CliContext): void {
     .option('--set <key=value...>', 'change a key of every node’s configuration')
     .option('--json', 'print one line of JSON when all nodes serve')
     .addHelpText('after', EXAMPLES)
-    .action((given: GivenOptions & UpSwitches, command: Command) => {
-      const options = completeOptions(given);
+    .action(({ dbType, ...given }: GivenOptions & UpSwitches & { dbType?: string }, command: Command) => {
+      const options = withEngine(completeOptions(given), dbType);
       if (options.ephemeral === true && command.getOptionValueSource('dir') !== 'default')
         throw new QuoinError('USAGE', '--ephemeral keeps no data: leave out --dir');
       return options.detach === true ? runInBackground(options, io) : runUp(options, io);

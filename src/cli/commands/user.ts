@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { type Command, Option } from 'commander';
-import { DEFAULT_COMMANDS, DEFAULT_RULES, DEFAULT_USER } from '../../access/user.js';
+import { APPLICATION_COMMANDS, APPLICATION_RULES, DEFAULT_USER } from '../../access/user.js';
 import { LOCAL_ADMINISTRATOR, noRunningNodeError, readLocalAccess } from '../../api/auth/local-login.js';
 import { digestPassword, hashPassword } from '../../api/auth/passwords.js';
 import { QuoinError } from '../../base/errors.js';
@@ -108,9 +108,9 @@ async function readPassword(file: string): Promise<Buffer> {
 
 /** Returns the user's rules. If the given rules name no commands, the usual commands are added. */
 function withDefaultRules(rules: readonly string[]): readonly string[] {
-  if (rules.length === 0) return DEFAULT_RULES;
+  if (rules.length === 0) return APPLICATION_RULES;
   const nameCommands = rules.some((rule) => /^([+-]|allcommands|nocommands|\()/i.test(rule));
-  return nameCommands ? rules : [...DEFAULT_COMMANDS, ...rules];
+  return nameCommands ? rules : [...APPLICATION_COMMANDS, ...rules];
 }
 
 async function addUser(

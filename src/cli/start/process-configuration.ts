@@ -64,7 +64,7 @@ export function deriveProcessConfiguration(
   number: number,
   count: number,
 ): NodeConfiguration {
-  const { node, listen, cluster, storage, security } = configuration;
+  const { node, listen, cluster, storage, security, sentinel } = configuration;
   // The configured id names the machine: it is unique in the cluster and, unlike a host name or an address, never changes.
   const zone = node.zone === '' ? node.id : node.zone;
   if (number === 1)
@@ -89,6 +89,12 @@ export function deriveProcessConfiguration(
       resp: toProcessAddress(listen.resp, number),
       http: toProcessAddress(listen.http, number),
       grpc: toProcessAddress(listen.grpc, number),
+      ...(listen.sentinel === undefined ? {} : { sentinel: toProcessAddress(listen.sentinel, number) }),
+    },
+    sentinel: {
+      ...sentinel,
+      announce: sentinel.announce && toProcessAddress(sentinel.announce, number),
+      announcePort: sentinel.announcePort && sentinel.announcePort + number - 1,
     },
     cluster: isFounder ? cluster : { ...cluster, join: [...new Set([firstAddress, ...cluster.join])] },
     storage:

@@ -6,7 +6,12 @@ import { countStepsBeforeStart, type NodeFigures, type Rates } from '../../api/s
 import { visibleLine } from '../../base/visible-text.js';
 import type { TerminalSize } from '../io.js';
 import { formatTable } from '../table.js';
-import type { ClusterStats } from './stats.js';
+
+interface TopFigures {
+  readonly overview: Overview | undefined;
+  readonly rates: Rates | undefined;
+  readonly failure: string;
+}
 
 type Mark = 'good' | 'bad' | 'faint' | 'plain';
 
@@ -144,7 +149,7 @@ function backupText({ node, doneShare, isFollowing }: Backup): string {
 
 /** Returns lines that are no longer than the terminal is wide, and no more than it has rows. */
 export function drawTop(
-  { overview, rates, failure }: Pick<ClusterStats, 'overview' | 'rates' | 'failure'>,
+  { overview, rates, failure }: TopFigures,
   { columns, rows }: TerminalSize,
   marks: Marks,
 ): string[] {

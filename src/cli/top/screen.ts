@@ -1,8 +1,15 @@
 /** Redraws the display periodically on the terminal's alternate screen, and restores the terminal afterwards. */
 import { asError } from '../../base/errors.js';
 import type { CliIo, TerminalSize } from '../io.js';
-import { COLOURED_MARKS, drawTop, PLAIN_MARKS } from './render.js';
-import type { ClusterStats } from './stats.js';
+import { COLOURED_MARKS, type Marks, PLAIN_MARKS } from './render.js';
+
+/** What `quoin top` shows. */
+export interface TopView {
+  /** Why the latest update failed, or the empty string if it succeeded. */
+  failure: string;
+  update(): Promise<void>;
+  draw(size: TerminalSize, marks: Marks): string[];
+}
 
 /** Escape sequences that enter the alternate screen and hide the cursor, and that undo both. */
 const ENTER = '\u001b[?1049h\u001b[?25l';
@@ -15,7 +22,7 @@ const CLEAR_BELOW = '\u001b[J';
 export async function showUntilStopped(
   io: CliIo,
   sizeNow: () => TerminalSize,
-  stats: ClusterStats,
+  view: TopView,
   everyMs: number,
 ): Promise<void> {
   const marks = (io.environment.NO_COLOR ?? '') === '' ? COLOURED_MARKS : PLAIN_MARKS;
@@ -38,15 +45,15 @@ export async function showUntilStopped(
   io.stdout.write(ENTER);
   try {
     while (!isStopped) {
-      const lines = drawTop(stats, sizeNow(), marks);
+      const lines = view.draw(sizeNow(), marks);
       io.stdout.write(`${TO_TOP}${lines.join(`${CLEAR_REST_OF_LINE}\n`)}${CLEAR_REST_OF_LINE}${CLEAR_BELOW}`);
       await pause();
       if (isStopped) break;
-      const updated = stats.update().then(
+      const updated = view.update().then(
         () => '',
         (error: unknown) => asError(error).message,
       );
-      stats.failure = (await Promise.race([updated, stopped])) ?? '';
+      view.failure = (await Promise.race([updated, stopped])) ?? '';
     }
   } finally {
     io.stdout.write(LEAVE);

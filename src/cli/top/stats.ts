@@ -5,17 +5,19 @@ import { joinRates, type Rates } from '../../api/status/rate-series.js';
 import type { JsonObject } from '../../base/encoding/json-values.js';
 import { QuoinError } from '../../base/errors.js';
 import type { ClusterClient } from '../clients/cluster-client.js';
+import type { TerminalSize } from '../io.js';
+import { drawTop, type Marks } from './render.js';
+import type { TopView } from './screen.js';
 
 /** Ignores NOT_PERMITTED, so that a user who may not read the rates still sees the rest. */
 function unlessForbidden(error: unknown): undefined {
   if (!(error instanceof QuoinError) || error.code !== 'NOT_PERMITTED') throw error;
 }
 
-export class ClusterStats {
+export class ClusterStats implements TopView {
   readonly #cluster: Pick<ClusterClient, 'request'>;
   #overview: Overview | undefined;
   #rates: Rates | undefined;
-  /** Why the latest update failed, or the empty string if it succeeded. */
   failure = '';
 
   constructor(cluster: Pick<ClusterClient, 'request'>) {
@@ -40,6 +42,10 @@ export class ClusterStats {
     ]);
     this.#overview = overview as JsonObject & Overview;
     if (rates !== undefined) this.#rates = joinRates(this.#rates, rates as JsonObject & Rates);
+  }
+
+  draw(size: TerminalSize, marks: Marks): string[] {
+    return drawTop(this, size, marks);
   }
 
   /** The statistics as one JSON object, with only the latest rates. */

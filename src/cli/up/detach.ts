@@ -13,6 +13,7 @@ import { checkLayout, prepareCluster, UP_LOG } from './layout.js';
 import { entryPath } from './node-process.js';
 import { checkPorts } from './ports.js';
 import { printReady } from './ready.js';
+import { checkProcessControl } from './state.js';
 import type { UpOptions } from './supervise.js';
 
 const POLL_MS = 50;
@@ -55,6 +56,7 @@ function toUpArguments(options: UpOptions, dir: string): string[] {
 
 /** `quoin up --detach`. Returns when all nodes serve, or when the command was asked to stop and the nodes have stopped. */
 export async function runInBackground(options: UpOptions, io: CliIo): Promise<void> {
+  checkProcessControl();
   checkLayout(options);
   await checkPorts(options);
   const layout = await prepareCluster(options, (path) => warnOfEditedFile(io, path));

@@ -26,6 +26,15 @@ function readStartTime(pid: number): string | undefined {
   }
 }
 
+/** Windows has neither `ps` nor a signal that stops a node cleanly, so a running cluster would look as if it were stopped. */
+export function checkProcessControl(): void {
+  if (process.platform !== 'win32') return;
+  throw new QuoinError('NOT_SUPPORTED', 'this command cannot find or stop processes on Windows', {
+    remedy:
+      'Run `quoin up` in a terminal, see its nodes with `quoin cluster status`, and end it with Ctrl-C. Or use WSL.',
+  });
+}
+
 export function isRunning(pid: number): boolean {
   return readStartTime(pid) !== undefined;
 }
@@ -65,6 +74,7 @@ export function findSupervisor(dir: string): UpProcess | undefined {
 
 /** Throws when no `quoin up` is running to start the nodes. */
 export function checkSupervisor(dir: string): void {
+  checkProcessControl();
   if (findSupervisor(dir) !== undefined) return;
   throw new QuoinError('NOT_FOUND', `no quoin up runs the cluster in ${shortPath(dir)}`, {
     remedy:

@@ -139,9 +139,13 @@ export class NearBucket extends BucketHandle {
     return await runTransaction(bucket, work, options);
   }
 
-  override async commit(steps: readonly TransactionStep[], options: ChangeOptions): Promise<boolean> {
+  override async commit(
+    steps: readonly TransactionStep[],
+    options: ChangeOptions,
+    isMergeable?: boolean,
+  ): Promise<boolean> {
     const written = steps.filter(isWritingStep).map(({ key }) => toCacheKey(key));
-    return await this.#cache.write(written, () => this.#source.commit(steps, options));
+    return await this.#cache.write(written, () => this.#source.commit(steps, options, isMergeable));
   }
 
   /** Collections are not cached, but a write may create a key that the cache knows as absent. */

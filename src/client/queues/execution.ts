@@ -17,6 +17,11 @@ export class JobExecution<Value> {
   readonly delivery: JobDelivery;
   /** It never rejects: a job whose outcome could not be recorded is claimed when its lease ends. */
   readonly ended: Promise<void>;
+  #onHandled: (() => void) | undefined;
+  /** Resolves when no code of the application is left to run for the job, which is no later than `ended`. */
+  readonly handled = new Promise<void>((resolve) => {
+    this.#onHandled = resolve;
+  });
   readonly #handling: JobHandling<Value>;
   readonly #interruption = new AbortController();
   #attempt: JobAttempt | undefined;
@@ -27,7 +32,9 @@ export class JobExecution<Value> {
   constructor(handling: JobHandling<Value>, delivery: JobDelivery) {
     this.#handling = handling;
     this.delivery = delivery;
-    this.ended = this.#run().catch((error: unknown) => handling.report(error, delivery.id));
+    this.ended = this.#run()
+      .catch((error: unknown) => handling.report(error, delivery.id))
+      .then(this.#onHandled);
   }
 
   /** Aborts the handler, and returns the job to the queue. */
@@ -80,6 +87,7 @@ export class JobExecution<Value> {
     await handler({ id: attempt.id, value, attempt: attempt.attempts, signal, complete });
     // A handler that returns because of its signal has not done its work.
     signal.throwIfAborted();
+    if (this.#completion === undefined) this.#onHandled?.();
     // A failed completion fails the attempt, even if the handler has caught its error or has not awaited it.
     await (this.#completion ?? complete());
   }

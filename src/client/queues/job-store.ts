@@ -10,36 +10,24 @@
  * Invariants:
  * - a job is in the collection that its state names, because one transaction changes both;
  * - a delivery starts a job only if both have the same ticket, so a worker that was paused cannot start it at the wrong time;
+ * - a claim ends only the attempt that it has seen before, so a worker that was paused cannot end that of its successor;
  * - a start writes the job, and only the attempt with the resulting version can end it.
  */
 import { QuoinError } from '../../base/errors.js';
 import type { ChangeOptions } from '../bucket/inputs.js';
 import { hasErrorCode } from '../bucket/key-errors.js';
 import type { TransactionBuffer } from '../transactions/buffer.js';
-import { fetchKeyVersion } from '../transactions/source.js';
 import { type StructureBucket, transactOnBuffer } from '../transactions/structures.js';
 import type { Transaction } from '../transactions/types.js';
+import { type JobContent, type JobRecord, parseJobRecord, toCorruptJob } from './job-record.js';
 import { computeJobBackoffMs, type JobPolicy } from './options.js';
-
-interface JobContent {
-  readonly raw: string;
-  /** The number of starts so far. */
-  readonly attempts: number;
-}
-
-type JobRecord = JobContent &
-  (
-    | { readonly state: 'ready'; readonly ticket: string; readonly isStarted?: boolean }
-    | { readonly state: 'delayed'; readonly dueMs: number }
-    | { readonly state: 'dead'; readonly error: string }
-  );
 
 export interface JobDelivery {
   readonly entryId: string;
   readonly id: string;
   readonly ticket: string;
-  /** Whether it was taken over after a lease had ended. */
-  readonly isClaimed: boolean;
+  /** The version that the job had before its delivery was claimed. A first delivery has none. */
+  readonly claimedVersion?: number;
 }
 
 export interface JobAttempt extends JobDelivery, JobContent {
@@ -48,10 +36,6 @@ export interface JobAttempt extends JobDelivery, JobContent {
 
 export const WORKER_GROUP = 'workers';
 const MAX_ERROR_LENGTH = 1000;
-
-function parseRecord(entry: { readonly value: Buffer } | undefined): JobRecord | undefined {
-  return entry && (JSON.parse(entry.value.toString('utf8')) as JobRecord);
-}
 
 export function explainLostJob(id: string): QuoinError {
   return new QuoinError(
@@ -81,13 +65,14 @@ export class JobStore {
 
   /** Reads past any near cache. */
   async read(id: string): Promise<{ readonly job: JobRecord | undefined; readonly version: number }> {
-    const entry = await this.bucket.transport.call(
-      'getEntry',
-      this.toKey(`job:${id}`),
-      {},
-      this.#options.signal,
-    );
-    return { job: parseRecord(entry), version: entry?.version ?? 0 };
+    const key = this.toKey(`job:${id}`);
+    try {
+      const entry = await this.bucket.transport.call('getEntry', key, {}, this.#options.signal);
+      return { job: entry && parseJobRecord(entry.value), version: entry?.version ?? 0 };
+    } catch (error) {
+      if (!hasErrorCode(error, 'WRONG_TYPE')) throw error;
+      return { job: toCorruptJob(''), version: 0 };
+    }
   }
 
   /** Makes a job ready, or delays it. */
@@ -105,7 +90,7 @@ export class JobStore {
   }
 
   /** Makes delayed jobs ready. It reads only their own keys, so adding other jobs does not conflict with it. */
-  async promote(ids: readonly string[]): Promise<void> {
+  async promote(ids: readonly Buffer[]): Promise<void> {
     try {
       await this.#promoteTogether(ids);
     } catch (error) {
@@ -114,15 +99,17 @@ export class JobStore {
     }
   }
 
-  #promoteTogether(ids: readonly string[]): Promise<void> {
+  /** No id stays due, whatever its key holds, or the workers would promote it forever. */
+  #promoteTogether(members: readonly Buffer[]): Promise<void> {
     return this.#transact(async (buffer) => {
-      const jobs = await Promise.all(ids.map((id) => this.#load(buffer, id)));
-      for (const [at, job] of jobs.entries()) {
-        if (job?.state === 'delayed') {
-          if (job.dueMs > this.bucket.clock.wallMs()) continue;
-          this.schedule(buffer, ids[at]!, job, 0);
-        }
-        buffer.addCommand(this.toKey('delayed'), 'ZREM', [ids[at]!]);
+      const jobs = await Promise.all(members.map((member) => this.#load(buffer, member.toString('utf8'))));
+      for (const [at, member] of members.entries()) {
+        const [id, job] = [member.toString('utf8'), jobs[at]];
+        buffer.addCommand(this.toKey('delayed'), 'ZREM', [member]);
+        if (job?.state === 'dead') this.#listAsDead(buffer, id);
+        if (job?.state !== 'delayed') continue;
+        if (job.dueMs <= this.bucket.clock.wallMs()) this.schedule(buffer, id, job, 0);
+        else buffer.addCommand(this.toKey('delayed'), 'ZADD', [String(job.dueMs), id]);
       }
     });
   }
@@ -131,11 +118,14 @@ export class JobStore {
   async start(delivery: JobDelivery): Promise<JobAttempt | undefined> {
     const { job, version: expected } = await this.read(delivery.id);
     if (job?.state !== 'ready' || job.ticket !== delivery.ticket) {
-      await this.#transact(async (buffer) => this.#acknowledge(buffer, delivery));
+      await this.#transact(async (buffer) => {
+        this.#acknowledge(buffer, delivery);
+        if ((await this.#load(buffer, delivery.id))?.state === 'dead') this.#listAsDead(buffer, delivery.id);
+      });
       return undefined;
     }
-    // This worker was paused before its start, and another has claimed the delivery, which must therefore stay.
-    if (job.isStarted === true && !delivery.isClaimed) return undefined;
+    // Another worker has started the job since this one got the delivery, which must therefore stay.
+    if (job.isStarted === true && delivery.claimedVersion !== expected) return undefined;
     if (job.attempts >= this.policy.attempts) {
       await this.markDead(
         { ...delivery, ...job, version: expected },
@@ -154,20 +144,21 @@ export class JobStore {
   }
 
   async isCurrent({ id, version }: JobAttempt): Promise<boolean> {
-    return (
-      (await fetchKeyVersion(this.bucket, Buffer.from(this.toKey(`job:${id}`)), this.#options.signal)) ===
-      version
-    );
+    return (await this.read(id)).version === version;
   }
 
   complete<Result>(
     attempt: JobAttempt,
     work: (tx: Transaction) => Result | Promise<Result>,
   ): Promise<Result> {
+    const key = this.toKey(`job:${attempt.id}`);
+    let runs = 0;
     return this.#transact(async (buffer, tx) => {
+      if (runs++ === 0)
+        buffer.assume(key, { value: Buffer.alloc(0), version: attempt.version, expiresAt: undefined });
       if (!(await this.#end(buffer, attempt))) throw explainLostJob(attempt.id);
       // The job is deleted first, so that `work` can add another with its id.
-      buffer.delete(this.toKey(`job:${attempt.id}`));
+      buffer.delete(key);
       return await work(tx);
     });
   }
@@ -189,7 +180,7 @@ export class JobStore {
     return this.#transact(async (buffer) => {
       if (!(await this.#end(buffer, attempt))) return;
       this.#save(buffer, id, { raw, attempts, state: 'dead', error: error.slice(0, MAX_ERROR_LENGTH) });
-      buffer.addCommand(this.toKey('dead'), 'ZADD', [String(this.bucket.clock.wallMs()), id]);
+      this.#listAsDead(buffer, id);
     });
   }
 
@@ -233,7 +224,18 @@ export class JobStore {
   }
 
   async #load(buffer: TransactionBuffer, id: string): Promise<JobRecord | undefined> {
-    return parseRecord(await buffer.read(this.toKey(`job:${id}`)));
+    const key = this.toKey(`job:${id}`);
+    try {
+      const entry = await buffer.read(key);
+      return entry && parseJobRecord(entry.value);
+    } catch (error) {
+      if (!hasErrorCode(error, 'WRONG_TYPE')) throw error;
+      return (await buffer.has(key)) ? toCorruptJob('') : undefined;
+    }
+  }
+
+  #listAsDead(buffer: TransactionBuffer, id: string): void {
+    buffer.addCommand(this.toKey('dead'), 'ZADD', ['NX', String(this.bucket.clock.wallMs()), id]);
   }
 
   #save(buffer: TransactionBuffer, id: string, job: JobRecord): void {

@@ -43,7 +43,7 @@ export interface QueueWorker extends AsyncDisposable {
 
 export interface DeadJob<Value> {
   readonly id: string;
-  /** Undefined if the value does not match the schema. */
+  /** The value is undefined if it does not match the schema. */
   readonly value: Value | undefined;
   /** The value as it is stored. */
   readonly raw: string;

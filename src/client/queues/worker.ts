@@ -3,19 +3,21 @@
  * of a pending entry, so it runs on the cluster's clock. Leases only avoid repeated work: versions decide which attempt counts.
  *
  * Invariants:
- * - at most `concurrency` jobs run, not counting handlers whose signal has been aborted;
+ * - at most `concurrency` handlers run, not counting those whose signal has been aborted;
+ * - a worker holds at most twice that many jobs, since it takes the next ones while it records completions;
  * - a loop outlives any error, until the worker stops or its store closes.
  */
 import { invariant } from '../../base/errors.js';
 import { hasErrorCode } from '../bucket/key-errors.js';
 import { CollectionKey } from '../collections/collection-key.js';
+import { decodeListReply, decodeTextReply } from '../collections/command.js';
 import type { StreamEntry } from '../collections/stream-types.js';
 import { isTransientError } from '../locks/lease.js';
 import { abortableDelay, onAbort, unlessAborted } from '../signals.js';
 import type { ApplicationClock } from '../timers.js';
 import { checkStructureBucket } from '../transactions/structures.js';
 import { JobExecution, type JobHandling } from './execution.js';
-import { type JobStore, WORKER_GROUP } from './job-store.js';
+import { type JobDelivery, type JobStore, WORKER_GROUP } from './job-store.js';
 import { parseStopWait } from './options.js';
 import type { QueueWorker } from './types.js';
 
@@ -28,6 +30,10 @@ const PROMOTED_JOBS = 100;
 const PROMOTION_JITTER_MS = 100;
 const TRANSIENT_PAUSE_MS = 100;
 const ERROR_PAUSE_MS = 1000;
+
+function toJobDelivery({ id: entryId, fields: { id = '', ticket = '' } }: StreamEntry): JobDelivery {
+  return { entryId, id, ticket };
+}
 
 export class JobWorker<Value> implements QueueWorker {
   readonly #handling: JobHandling<Value>;
@@ -46,6 +52,7 @@ export class JobWorker<Value> implements QueueWorker {
   #lastTake: Promise<unknown> = Promise.resolve();
   #onFreeSlot: (() => void) | undefined;
   #hasGroup = false;
+  #busySlots = 0;
   #deliveries = 0;
   #claimAtMs = 0;
   #renewedAtMs: number;
@@ -89,6 +96,10 @@ export class JobWorker<Value> implements QueueWorker {
     return this.stop();
   }
 
+  get #freeSlots(): number {
+    return Math.min(this.#concurrency - this.#busySlots, 2 * this.#concurrency - this.#running.size);
+  }
+
   #halt(): void {
     this.#stopping.abort();
     this.#halting.abort();
@@ -116,7 +127,7 @@ export class JobWorker<Value> implements QueueWorker {
   }
 
   async #takeOrWait(signal: AbortSignal): Promise<void> {
-    if (this.#running.size === this.#concurrency) {
+    while (this.#freeSlots === 0) {
       const freed = new Promise<void>((resolve) => {
         this.#onFreeSlot = resolve;
       });
@@ -141,11 +152,11 @@ export class JobWorker<Value> implements QueueWorker {
   /** Fills the free slots, after any earlier call. Returns whether more jobs may be ready. */
   #take(mustClaim: boolean): Promise<boolean> {
     const taking = this.#lastTake.then(async () => {
-      const limit = this.#concurrency - this.#running.size;
+      const limit = this.#freeSlots;
       if (limit === 0 || this.#stopping.signal.aborted) return true;
-      const { entries, isClaimed } = await this.#fetchEntries(limit, mustClaim);
-      for (const entry of entries) this.#execute(entry, isClaimed);
-      return entries.length > 0;
+      const deliveries = await this.#fetchDeliveries(limit, mustClaim);
+      for (const delivery of deliveries) this.#execute(delivery);
+      return deliveries.length > 0;
     });
     this.#lastTake = taking.catch(() => {
       // The bucket may have been emptied.
@@ -155,10 +166,7 @@ export class JobWorker<Value> implements QueueWorker {
   }
 
   /** `stop` does not abort these calls, because an entry whose reply is dropped would wait for its lease to end. */
-  async #fetchEntries(
-    limit: number,
-    mustClaim: boolean,
-  ): Promise<{ entries: StreamEntry[]; isClaimed: boolean }> {
+  async #fetchDeliveries(limit: number, mustClaim: boolean): Promise<JobDelivery[]> {
     const { bucket, policy } = this.#jobs;
     const signal = this.#closing;
     const group = bucket.stream(this.#ready.bytes).group(WORKER_GROUP);
@@ -169,21 +177,49 @@ export class JobWorker<Value> implements QueueWorker {
     }
     const nowMs = this.#clock.monotonicMs();
     if (mustClaim || nowMs >= this.#claimAtMs) {
-      const claimed = await group.claim(CONSUMER, { minIdleMs: policy.leaseMs, limit, signal });
-      if (claimed.length > 0) return { entries: claimed, isClaimed: true };
-      this.#claimAtMs = nowMs + policy.leaseMs / CLAIMS_PER_LEASE;
+      const args = [WORKER_GROUP, 'IDLE', String(policy.leaseMs), '-', '+', String(limit)];
+      const expired = decodeListReply(await this.#ready.read('XPENDING', args, { signal }));
+      if (expired.length === 0) this.#claimAtMs = nowMs + policy.leaseMs / CLAIMS_PER_LEASE;
+      else {
+        const claimed = await this.#claim(expired.map((row) => decodeTextReply(decodeListReply(row)[0])));
+        if (claimed.length > 0) return claimed;
+      }
     }
-    return { entries: await group.read(CONSUMER, { limit, signal }), isClaimed: false };
+    return (await group.read(CONSUMER, { limit, signal })).map(toJobDelivery);
   }
 
-  #execute({ id: entryId, fields: { id = '', ticket = '' } }: StreamEntry, isClaimed: boolean): void {
+  /** Reads the jobs first, so that a successful claim proves that the lease of the attempt with that version has ended. */
+  async #claim(entryIds: readonly string[]): Promise<JobDelivery[]> {
+    const { bucket, policy } = this.#jobs;
+    const signal = this.#closing;
+    const deliveries = await Promise.all(
+      entryIds.map(async (id) => {
+        const fields = await bucket.stream(this.#ready.bytes).get(id, { signal });
+        const delivery = toJobDelivery({ id, fields: fields ?? {} });
+        return { ...delivery, claimedVersion: (await this.#jobs.read(delivery.id)).version };
+      }),
+    );
+    const args = [WORKER_GROUP, CONSUMER, String(policy.leaseMs), ...entryIds, 'JUSTID'];
+    const claimed = new Set(
+      decodeListReply(await this.#ready.write('XCLAIM', args, { signal })).map(decodeTextReply),
+    );
+    return deliveries.filter(({ entryId }) => claimed.has(entryId));
+  }
+
+  #execute(delivery: JobDelivery): void {
+    const { entryId } = delivery;
     this.#deliveries++;
     // A worker that was paused can claim its own job, which only renews the lease.
     if (this.#running.has(entryId)) return;
-    invariant(this.#running.size < this.#concurrency, 'a worker takes no more jobs than it has slots');
-    const execution = new JobExecution(this.#handling, { entryId, id, ticket, isClaimed });
+    invariant(this.#freeSlots > 0, 'a worker takes no more jobs than it has slots');
+    const execution = new JobExecution(this.#handling, delivery);
     this.#running.set(entryId, execution);
+    this.#busySlots++;
     if (this.#halting.signal.aborted) execution.stop();
+    void execution.handled.then(() => {
+      this.#busySlots--;
+      this.#onFreeSlot?.();
+    });
     void execution.ended.then(() => {
       this.#running.delete(entryId);
       this.#onFreeSlot?.();
@@ -192,7 +228,7 @@ export class JobWorker<Value> implements QueueWorker {
 
   /** Returns the time at which the next delayed job is due. */
   async #promoteDue(): Promise<number> {
-    const delayed = this.#jobs.bucket.sortedSet(this.#jobs.toKey('delayed'));
+    const delayed = this.#jobs.bucket.sortedSet(this.#jobs.toKey('delayed')).bytes();
     for (;;) {
       const first = await delayed.slice(0, PROMOTED_JOBS, { signal: this.#closing });
       const due = first.filter(({ score }) => score <= this.#clock.wallMs());

@@ -1,6 +1,6 @@
 /** The handles of a table, inside and outside a transaction. Their methods are described in `types.ts`. */
 import { checkBucketOptions, checkCallback, parseKeptTtl } from '../bucket/arguments.js';
-import type { JsonChange } from '../bucket/bucket.js';
+import type { Entry, JsonChange } from '../bucket/bucket.js';
 import type { Changes } from '../bucket/changes.js';
 import type { CallOptions, ChangeOptions } from '../bucket/inputs.js';
 import type { StandardSchema } from '../json/standard-schema.js';
@@ -31,6 +31,24 @@ const CONCURRENT_ROW_READS = 100;
 function parseRowTtl(options: RowWriteOptions | undefined): RowTtl {
   checkBucketOptions('table.set', options);
   return parseKeptTtl(options);
+}
+
+/** Runs each write as a transaction of its own, whose first run assumes that the catalog is as an earlier write has found it. */
+function createWriteRunner(parts: TableParts): RunWrite {
+  const { catalogKey } = parts.layout;
+  let catalog: Entry | undefined;
+  return (work, options) => {
+    let runs = 0;
+    const run = async (buffer: TransactionBuffer) => {
+      if (runs++ === 0 && catalog !== undefined) buffer.assume(catalogKey, catalog);
+      else {
+        const stored = await buffer.readShared(catalogKey);
+        catalog = stored?.version === undefined ? undefined : { ...stored, version: stored.version };
+      }
+      return await work(new TableWriter(parts, buffer));
+    };
+    return transactOnBuffer(parts.bucket, run, options);
+  };
 }
 
 class TableRows<Shape extends TableShape> implements TransactionTable<Shape> {
@@ -114,9 +132,7 @@ export class BucketTable<Shape extends TableShape> extends TableRows<Shape> impl
       read: (key, signal) => bucket.transport.call('getEntry', key, {}, signal),
       list: (range, signal) => bucket.entries({ ...range, signal }),
     };
-    super(parts, source, (work, choice) =>
-      transactOnBuffer(bucket, (buffer) => work(new TableWriter(parts, buffer)), choice),
-    );
+    super(parts, source, createWriteRunner(parts));
     this.name = name;
     this.bucketName = bucket.name;
     this.#schema = schema;

@@ -163,7 +163,9 @@ export class TableWriter {
         return { removed, added };
       }),
     );
-    const entryTtlMs = ttlMs === 'keep' ? old && this.#computeEntryTtl(old) : ttlMs;
+    // A row that this run has set has no expiry yet if it takes the bucket's TTL.
+    const rowTtl = ttlMs === 'keep' ? await this.#buffer.readKeptTtl(layout.rowPrefix + id) : ttlMs;
+    const entryTtlMs = rowTtl === 'keep' ? old && this.#computeEntryTtl(old) : rowTtl;
     for (const { removed, added } of changes) {
       if (removed !== undefined) this.#buffer.delete(removed);
       if (added !== undefined) this.#setEntry(added, id, entryTtlMs);

@@ -49,6 +49,8 @@ export class TransactionBuffer {
   hasConflict = false;
   /** Whether the run has read a collection or a range, which takes several requests. */
   hasCompoundRead = false;
+  /** Whether the commit may share a request with others, which needs a bucket whose keys live together. */
+  isMergeable = false;
   readonly #ranges: TransactionStep[] = [];
   /** The calls in flight that belong to no single key. */
   readonly #calls = new Set<Promise<unknown>>();
@@ -86,6 +88,16 @@ export class TransactionBuffer {
   readShared(key: Bytes): Promise<TransactionEntry | undefined> {
     this.#getStep(copyToBuffer(key)).isShared = true;
     return this.read(key);
+  }
+
+  /** Saves the fetch of a key that was seen earlier. The commit checks its version, so a rerun must not assume it again. */
+  assume(key: Bytes, entry: Entry): void {
+    this.#getStep(copyToBuffer(key)).fetched ??= Promise.resolve(entry);
+  }
+
+  /** Returns the TTL that a write with `keep` would give the key. Undefined is the bucket's TTL, and `keep` the stored expiry. */
+  readKeptTtl(key: Bytes): Promise<number | 'keep' | undefined> {
+    return this.#enqueue(key, (step) => this.#resolveKeptTtl(step));
   }
 
   /** Resolves when the calls of `runInSequence` so far have ended. */

@@ -9,6 +9,7 @@ import { computeSlot } from '../../base/slots.js';
 import { checkBucketOptions, checkCallback } from '../bucket/arguments.js';
 import type { ChangeOptions } from '../bucket/bucket.js';
 import { hasErrorCode, quoteKeyText, toKeyText } from '../bucket/key-errors.js';
+import { NEVER } from '../collections/waiting.js';
 import { isTransientError } from '../locks/lease.js';
 import { abortableDelay, unlessAborted } from '../signals.js';
 import { TransactionBuffer } from './buffer.js';
@@ -34,7 +35,7 @@ export type TransactionWork<Result> = (tx: Transaction) => Result | Promise<Resu
 
 export interface TransactionalBucket extends BucketIdentity, TransactionSource {
   /** Applies all steps atomically. Resolves to false if a key does not have the expected version. */
-  commit(steps: readonly TransactionStep[], options: ChangeOptions): Promise<boolean>;
+  commit(steps: readonly TransactionStep[], options: ChangeOptions, isMergeable?: boolean): Promise<boolean>;
 }
 
 function explainCrossSlot(steps: readonly TransactionStep[]): QuoinError {
@@ -76,7 +77,7 @@ class TransactionRunner<Result> {
     this.#bucket = bucket;
     this.#work = work;
     this.#options = options;
-    this.#signal = options.signal ?? new AbortController().signal;
+    this.#signal = options.signal ?? NEVER;
   }
 
   async run(): Promise<Result> {
@@ -179,7 +180,7 @@ class TransactionRunner<Result> {
     }
   }
 
-  async #commit({ steps, hasConflict, hasCompoundRead }: TransactionBuffer): Promise<boolean> {
+  async #commit({ steps, hasConflict, hasCompoundRead, isMergeable }: TransactionBuffer): Promise<boolean> {
     if (hasConflict) return false;
     // A single read is atomic by itself and needs no commit.
     if (steps.length < (hasCompoundRead ? 1 : 2) && !steps.some(isWritingStep)) return true;
@@ -190,7 +191,7 @@ class TransactionRunner<Result> {
       this.#reservation = QUEUE.reserve(modified);
     }
     try {
-      return await this.#bucket.commit(steps, this.#options);
+      return await this.#bucket.commit(steps, this.#options, isMergeable);
     } catch (error) {
       throw hasErrorCode(error, 'CROSS_SLOT') ? explainCrossSlot(steps) : error;
     }

@@ -70,6 +70,7 @@ export function transactOnBuffer<Result>(
     (tx) => {
       const buffer = TRANSACTION_BUFFERS.get(tx);
       invariant(buffer !== undefined, 'each transaction has a buffer');
+      buffer.isMergeable = true;
       return work(buffer, tx);
     },
     { signal, ...(token !== undefined && { token }) },

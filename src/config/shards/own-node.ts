@@ -208,7 +208,7 @@ export function applyShards(
     document: {
       ...document,
       node: { ...document.node, id: own.id },
-      listen,
+      listen: { ...document.listen, ...listen },
       advertise: splitAddress(own.http).host,
       cluster: { ...document.cluster, join, replicas, placement: 'modulo' },
     },

@@ -7,6 +7,8 @@
  * - a bound on the bytes of all partly received messages. The library bounds each message separately, and a thousand clients may
  *   send one at a time;
  * - admission of a large message by the length that it announces, so that those which are admitted can also be completed;
+ * - admission of a compressed message by the length that it has afterwards;
+ * - an account of the memory that each connection holds;
  * - windows (RFC 9113, 5.2) that let large values arrive in fewer round trips than the 64 KiB of the protocol's default.
  *
  * The library does not expose the HTTP/2 stream of a call, so it is read from a private field. Without that field there is
@@ -14,11 +16,14 @@
  */
 
 import { constants, type Http2Session, type ServerHttp2Stream } from 'node:http2';
+import type { Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import { Metadata, ServerInterceptingCall, type ServerInterceptor, status } from '@grpc/grpc-js';
-import type { ErrorCode } from '../../base/errors.js';
+import { type ErrorCode, QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import { MEMORY_GUARD, MEMORY_SHORT_MESSAGE } from '../../base/memory/guard.js';
+import { MEMORY_GUARD, rejectInput } from '../../base/memory/guard.js';
+import { Inflater } from '../../base/memory/inflater.js';
+import { CALL_ACCOUNTS, ConnectionAccount } from '../../base/memory/stream-accounts.js';
 
 const STREAM_WINDOW_BYTES = 1024 * 1024;
 const CONNECTION_WINDOW_BYTES = 4 * STREAM_WINDOW_BYTES;
@@ -32,6 +37,8 @@ type EndOfCall = Parameters<ServerInterceptingCall['sendStatus']>[0];
 
 export interface OpenCalls {
   readonly intercept: ServerInterceptor;
+  /** Opens the account of a connection, before the library gets it. */
+  enter(socket: Socket): void;
   /** Whether a unary call is waiting for its response. Streams do not count, since they last as long as their clients want. */
   readonly hasPendingCalls: boolean;
   /**
@@ -77,9 +84,38 @@ function rejection(code: status, quoinCode: ErrorCode, details: string): EndOfCa
  * Rejects a call that arrives after GOAWAY was sent. GOAWAY names the last accepted call, and clients automatically retry later
  * ones elsewhere (RFC 9113, 8.7), so this one must never start.
  */
-function refuse(call: Parameters<ServerInterceptor>[1], stream: ServerHttp2Stream): ServerInterceptingCall {
+function refuse(call: BaseCall, stream: ServerHttp2Stream): ServerInterceptingCall {
   stream.close(constants.NGHTTP2_REFUSED_STREAM);
   return new ServerInterceptingCall(call, { start: () => undefined });
+}
+
+type BaseCall = Parameters<ServerInterceptor>[1];
+
+function toConnectionKey({
+  remoteAddress,
+  remotePort,
+  localAddress,
+}: ReturnType<BaseCall['getConnectionInfo']>): string {
+  return `${remoteAddress} ${remotePort} ${localAddress}`;
+}
+
+/** Replaces a private method of the library, which decompresses any number of messages at once. */
+function guardDecompression(call: BaseCall, inflater: Inflater, isOver: () => boolean): void {
+  const encoding: unknown = Reflect.get(call, 'incomingEncoding');
+  if (encoding !== 'gzip' && encoding !== 'deflate') return;
+  Reflect.set(call, 'decompressMessage', async (message: Buffer, messageEncoding: string) => {
+    const body = message.subarray(PREFIX_BYTES);
+    try {
+      return messageEncoding === 'identity' ? body : await inflater.inflate(body, isOver);
+    } catch (error) {
+      // The library sends what is thrown as the status of the call.
+      const end =
+        error instanceof QuoinError
+          ? rejection(status.RESOURCE_EXHAUSTED, error.code, error.message)
+          : rejection(status.INTERNAL, 'PROTOCOL_ERROR', 'the message cannot be decompressed');
+      throw Object.assign(new Error(end.details), end);
+    }
+  });
 }
 
 /** `limitBytes`: the bound for all partly received messages; tests set a smaller one. */
@@ -87,6 +123,8 @@ export function watchCalls(limitBytes: number = LIMITS.maxGrpcReceivedBytes): Op
   const open = new Set<ServerInterceptingCall>();
   const unary = new Set<ServerInterceptingCall>();
   const sessions = new Set<Http2Session>();
+  const connections = new Map<string, ConnectionAccount>();
+  const inflater = new Inflater();
   let totalBytes = 0;
   let totalReservedBytes = 0;
   let hasSentGoAway = false;
@@ -116,8 +154,16 @@ export function watchCalls(limitBytes: number = LIMITS.maxGrpcReceivedBytes): Op
       partBytes = 0;
     };
     const lengths = new MessageLengths();
+    const connection = connections.get(toConnectionKey(call.getConnectionInfo()));
+    const account = path === PEER_LINK_PATH ? undefined : connection?.addStream(stream);
+    // A paused stream waits for the node, and not for its client.
+    if (account !== undefined)
+      account.countInputBytes = () =>
+        stream.isPaused() || lengths.missingBytes === 0 ? 0 : partBytes + reservedBytes;
+    guardDecompression(call, inflater, () => isOver);
     stream.on('data', (chunk: Buffer) => {
       if (isOver) return;
+      account?.noteReceived(chunk.length);
       partBytes += chunk.length;
       totalBytes += chunk.length;
       reserve(chunk.length < lengths.missingBytes ? Math.max(0, reservedBytes - chunk.length) : 0);
@@ -137,12 +183,18 @@ export function watchCalls(limitBytes: number = LIMITS.maxGrpcReceivedBytes): Op
         if (isLarge) reserve(lengths.missingBytes + announcedBytes);
         return;
       }
-      const details = hasMemory ? 'too many large messages arrive at one time' : MEMORY_SHORT_MESSAGE;
-      call.sendStatus(rejection(status.RESOURCE_EXHAUSTED, 'OVERLOADED', details));
+      const { code, message } = hasMemory
+        ? new QuoinError('OVERLOADED', 'too many large messages arrive at one time')
+        : rejectInput(announcedBytes);
+      call.sendStatus(rejection(status.RESOURCE_EXHAUSTED, code, message));
     });
     const watched = new ServerInterceptingCall(call, {
       start: (next) =>
         next({
+          onReceiveMetadata: (metadata, pass) => {
+            if (account !== undefined && responseStream) CALL_ACCOUNTS.set(metadata, account);
+            pass(metadata);
+          },
           onReceiveMessage: (message, pass) => {
             release();
             pass(message);
@@ -163,6 +215,11 @@ export function watchCalls(limitBytes: number = LIMITS.maxGrpcReceivedBytes): Op
   };
   return {
     intercept,
+    enter: (socket) => {
+      const key = toConnectionKey(socket);
+      connections.set(key, new ConnectionAccount('grpc', socket));
+      socket.once('close', () => connections.delete(key));
+    },
     get hasPendingCalls() {
       return unary.size > 0;
     },

@@ -91,6 +91,7 @@ export class GrpcClientServer {
   }
 
   enter(socket: Socket): void {
+    this.#calls.enter(socket);
     this.#injector.injectConnection(socket);
   }
 

@@ -13,6 +13,8 @@ const MIB = 1024 * 1024;
 const EMBEDDED_SHARE = 1 / 4;
 const UNTUNED_SHARE = 3 / 4;
 const MAX_EMBEDDED_BYTES = 1024 * MIB;
+/** A container's limit can change, but takes several files to read. */
+const LIMIT_CACHE_MS = 1000;
 
 function readMachineBytes(): number {
   return Math.min(totalmem(), OWN_CGROUP.readLimit());
@@ -57,6 +59,13 @@ export function computeEmbeddedBudget(nodeCount = 1): number {
 
 export function createMemoryProbe(budgetBytes: number, countEngineBytes: () => number): MemoryProbe {
   let bufferBytes = 0;
+  let machine = { sizeBytes: 0, untilMs: 0 };
+  const measureUnusedBytes = (): number => {
+    const nowMs = performance.now();
+    if (nowMs >= machine.untilMs)
+      machine = { sizeBytes: readMachineBytes(), untilMs: nowMs + LIMIT_CACHE_MS };
+    return machine.sizeBytes - readPrivateBytes();
+  };
   const measure = (): MemoryUse => {
     try {
       // V8's own figure for external memory would include views of files that LMDB has mapped.
@@ -72,7 +81,7 @@ export function createMemoryProbe(budgetBytes: number, countEngineBytes: () => n
     usableHeapBytes: USABLE_HEAP_BYTES,
     measure,
     countEngineBytes,
-    measureUnusedBytes: () => readMachineBytes() - readPrivateBytes(),
+    measureUnusedBytes,
     collectGarbage,
     monotonicMs: () => performance.now(),
   };

@@ -23,7 +23,7 @@ import { combineReplies, ReplyCollector } from '../../replication/reply-collecto
 import type { Request, Route } from '../../replication/request.js';
 import type { ReplicationRuntime } from '../../replication/runtime.js';
 import { unsupportedCommandError } from '../../store/eventual/commands.js';
-import { SLOT_MOVED } from '../../store/machine/state-machine.js';
+import { SLOT_MOVED } from '../../store/machine/roles.js';
 import { listSlotRanges } from '../../store/slots/slot-ranges.js';
 import { tagOfSlots } from '../../store/slots/slot-table.js';
 import { TICK_MS } from '../tick-scheduler.js';

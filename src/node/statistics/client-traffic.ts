@@ -7,6 +7,7 @@
 import { ERRORS, type ErrorCode } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { Durations } from './durations.js';
+import { KeySampler } from './key-sampler.js';
 
 /** The servers for clients, named as in `listen`. */
 export const SERVER_NAMES = ['resp', 'http', 'grpc'] as const;
@@ -78,6 +79,7 @@ export class ClientTraffic {
   readonly resp = new ServerTraffic();
   readonly http = new ServerTraffic();
   readonly grpc = new ServerTraffic();
+  readonly keys = new KeySampler();
   readonly #buckets = new Map<number, BucketTraffic>();
   /** Caches the last lookup, since most requests are for the same bucket as the one before. */
   #latest = new BucketTraffic(-1);

@@ -40,7 +40,7 @@ import {
 } from '../../store/eventual/commands.js';
 import { exceedsBound } from '../../store/expiry/retention.js';
 import { translateTimes } from '../../store/expiry/times-of-day.js';
-import { SLOT_MOVED } from '../../store/machine/state-machine.js';
+import { SLOT_MOVED } from '../../store/machine/roles.js';
 import type { SlotLoads } from '../../store/slots/slot-loads.js';
 import type { ClientClock } from '../client-clock.js';
 import { type DiskSpaceStatus, needsDiskSpace } from '../disk-space-status.js';

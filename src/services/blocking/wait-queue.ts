@@ -12,8 +12,8 @@ import { type as typeCommand } from '../../commands/keys/type.js';
 import { ErrorReply } from '../../keyspace/reply.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import { CLOSED_KEY_SPACE } from '../../store/buckets/bucket-key-space.js';
-import { CLOCK_BEHIND, type GroupStateMachine } from '../../store/machine/group-state-machine.js';
-import { SLOT_MISSING, SLOT_MOVED } from '../../store/machine/state-machine.js';
+import type { ReadMachine } from '../../store/machine/roles.js';
+import { CLOCK_BEHIND, SLOT_MISSING, SLOT_MOVED } from '../../store/machine/roles.js';
 
 /** The cap on the number of elements that a waiter may request, so that sums are exact. */
 const MAX_COUNT = 2 ** 32;
@@ -93,7 +93,7 @@ export class WaitQueue {
     return this.#getEntry(waiter).demand;
   }
 
-  countAvailable(machine: GroupStateMachine): AvailableCount {
+  countAvailable(machine: ReadMachine): AvailableCount {
     const demand = this.#demand;
     if (!machine.buckets.has(this.#bucketId)) return demand.countAvailable(CLOSED_KEY_SPACE);
     const reply = machine.read(this.#probe, this.#bucketId, [demand.key], machine.logTimeMs);

@@ -2,6 +2,7 @@
  * Determines how much memory a bucket would need after commands that are not in the log yet. Their arguments do not show it:
  * SETRANGE with a one-byte argument may create a value of 100 MB, and APPEND extends the current value. So the commands run on a
  * key space that reads the stored records and keeps writes separate. Commands of one transaction see the writes of earlier ones.
+ * Unlike a script's trial (`store/scripts/trial`), this estimate reads no elements and no chunks, and takes damaged records as absent.
  *
  * Invariant: no stored record changes, and no key counts as used.
  */
@@ -14,7 +15,6 @@ import type { KeySpace } from '../../keyspace/key-space.js';
 import type { UndoList } from '../../keyspace/undo-list.js';
 import { CommandRejection } from '../../types/collections/command-rejection.js';
 import { decodeChunksMetadata, decodeString, encodeString } from '../../types/collections/stored-value.js';
-import type { GroupStateMachine } from '../machine/group-state-machine.js';
 import type { Scripts } from '../scripts/scripts.js';
 import type { RetentionEnforcer } from './retention.js';
 
@@ -24,6 +24,12 @@ const BYTES_OF_RECORD = 128;
 export interface TriedCommand {
   readonly definition: CommandDefinition;
   readonly args: readonly Buffer[];
+}
+
+export interface TriedState {
+  readonly logTimeMs: number;
+  readonly level: number;
+  readonly scripts: Scripts;
 }
 
 export class TrialWrites implements KeySpace, ExecutionContext {
@@ -41,10 +47,7 @@ export class TrialWrites implements KeySpace, ExecutionContext {
   /** The written records by key, as a latin-1 string. Undefined marks a removed key. */
   readonly #written = new Map<string, EngineRecord | undefined>();
 
-  constructor(
-    enforcer: RetentionEnforcer,
-    { logTimeMs, level, scripts }: Pick<GroupStateMachine, 'logTimeMs' | 'level' | 'scripts'>,
-  ) {
+  constructor(enforcer: RetentionEnforcer, { logTimeMs, level, scripts }: TriedState) {
     this.scripts = scripts;
     this.level = level;
     this.#enforcer = enforcer;

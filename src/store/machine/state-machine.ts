@@ -16,7 +16,7 @@
  * - reads change nothing, even those in a log entry, and so need not run where no request waits for the reply.
  */
 
-import { ByteReader, ByteWriter, DecodeError } from '../../base/encoding/bytes.js';
+import { DecodeError } from '../../base/encoding/bytes.js';
 import { invariant } from '../../base/errors.js';
 import { toOwnerBucketId } from '../../base/key-mapping.js';
 import { FIRST_LEVEL } from '../../base/levels.js';
@@ -34,18 +34,16 @@ import {
   quoinEffects,
   TRIAL_OUTDATED,
 } from '../../commands/internal/scripts/quoin-effects.js';
+import { quoinEval } from '../../commands/internal/scripts/quoin-eval.js';
 import { ScriptSources } from '../../commands/internal/scripts/sources.js';
 import { flushall } from '../../commands/keys/flushall.js';
 import { flushdb } from '../../commands/keys/flushdb.js';
 import { commandById } from '../../commands/registry.js';
-import { RecordDamaged, startOfLostRange } from '../../engine/repair/damage.js';
+import { RecordDamaged } from '../../engine/repair/damage.js';
 import type { Engine } from '../../engine/types.js';
 import { ErrorReply, type Reply } from '../../keyspace/reply.js';
 import type { BucketDescription, LogEngineProvider, RequestId } from '../../keyspace/types.js';
-import type { BucketKeySpace, UseOptions } from '../buckets/bucket-key-space.js';
 import { OpenBuckets } from '../buckets/open-buckets.js';
-import { NO_EXPIRY_MS } from '../expiry/expiry-tree.js';
-import type { RetentionEnforcer } from '../expiry/retention.js';
 import { ChangeFeed } from '../feed/change-feed.js';
 import { readSnapshotRecords, type SnapshotRecords } from '../feed/snapshot-records.js';
 import type { StoredHistories } from '../feed/stored-histories.js';
@@ -68,27 +66,22 @@ import { isSlotEntry } from '../slots/slot-entries.js';
 import type { SlotLoads } from '../slots/slot-loads.js';
 import type { SlotRange } from '../slots/slot-ranges.js';
 import { SlotRepairs } from '../slots/slot-repairs.js';
-import { EMPTY_COPY } from '../slots/slot-states.js';
-import { readSlotPart, SlotStream } from '../slots/slot-stream.js';
-import { SlotSummary } from '../slots/slot-summary.js';
 import { SlotTable } from '../slots/slot-table.js';
 import { BatchCursor, sessionToKey } from './batch.js';
-import { COUNTED, GroupCommandRunner, PEEKED, unknownBucket } from './command-runner.js';
+import { GroupCommandRunner, PEEKED, unknownBucket } from './command-runner.js';
 import { nameDamagedKey } from './damage-errors.js';
 import { DamagedRecords } from './damaged-records.js';
-import { CLOCK_BEHIND, type GroupStateMachine } from './group-state-machine.js';
+import { GroupRetention } from './group-retention.js';
+import type { GroupStateMachine } from './group-state-machine.js';
 import { KeyPrefetcher, NO_KEY_HASH } from './key-prefetcher.js';
 import { LogVersions, nextFirstVersion } from './log-versions.js';
 import { GroupCopy, RecordCopies } from './record-copies.js';
+import { CLOCK_BEHIND, SLOT_MISSING, SLOT_MOVED } from './roles.js';
 import { COMMAND_SKIPPED, describeFailure, formatCommandLocation } from './skipped-commands.js';
-import {
-  encodeStateMetadata,
-  readSnapshotSlots,
-  restoreStateMetadata,
-  type SnapshotSlot,
-  type StateMetadataParts,
-} from './state-metadata.js';
+import { SlotTransfers } from './slot-transfers.js';
+import { encodeStateMetadata, restoreStateMetadata, type StateMetadataParts } from './state-metadata.js';
 import { WorkEstimate } from './work-estimate.js';
+import { chooseBySession, type WriteAction } from './write-actions.js';
 
 export interface StateMachineOptions {
   readonly group: number;
@@ -122,17 +115,6 @@ const REPLY_FORGOTTEN = ErrorReply.of(
   'this command was carried out before, and its reply is no longer kept',
 );
 const TOO_MANY_IN_FLIGHT = ErrorReply.of('OVERLOADED', 'the session has too many unacknowledged commands');
-/**
- * The reply to a command on a slot of another group. Only the group's replica sees it, and hands the request back to be routed
- * again.
- */
-export const SLOT_MOVED = ErrorReply.of('NOT_LEADER', 'the slot belongs to another group');
-/**
- * The reply to a command on a slot that is missing here. Only the group's replica sees it, and hands the request back to be
- * routed again.
- */
-export const SLOT_MISSING = ErrorReply.of('NOT_LEADER', 'the slot is being copied from another replica');
-
 /** Commands by which a leader removes keys of any of the group's slots. */
 function isMaintenance(definition: CommandDefinition): boolean {
   return definition === quoinExpire || definition === quoinEvict;
@@ -142,9 +124,6 @@ function isMaintenance(definition: CommandDefinition): boolean {
 function isOnManySlots(definition: CommandDefinition): boolean {
   return isMaintenance(definition) || definition === flushdb || definition === flushall;
 }
-
-const COUNTED_UNLESS_IDLE: UseOptions = { counts: true, hidesIdle: true };
-const PEEKED_UNLESS_IDLE: UseOptions = { counts: false, hidesIdle: true };
 
 class StateMachine implements GroupStateMachine {
   readonly group: number;
@@ -156,12 +135,14 @@ class StateMachine implements GroupStateMachine {
   readonly damagedRecords: DamagedRecords;
   readonly contents: SlotContents;
   readonly feed: ChangeFeed;
+  readonly transfers: SlotTransfers;
+  readonly retention: GroupRetention;
   isAlone = false;
   level = FIRST_LEVEL;
   readonly #nodeLevel: NodeLevel;
   readonly #logNumber: number;
   readonly #sessions: SessionTable;
-  readonly #skipped: ReadonlySet<string> | undefined;
+  readonly #skipped: ReadonlySet<string>;
   readonly #guard = new EntryGuard();
   readonly #loads: SlotLoads | undefined;
   readonly #removed: RemovedVersions = new RemovedVersions(() => this.#runner.version);
@@ -177,8 +158,6 @@ class StateMachine implements GroupStateMachine {
   });
   readonly #buckets: OpenBuckets;
   readonly #late: LateSlots;
-  #leadsSinceMs = -1;
-  idleKeysFound: BucketKeySpace['idleKeysFound'] = [];
   readonly #copies: RecordCopies;
   readonly #keyPrefetcher = new KeyPrefetcher((bucketId) => this.#buckets.get(bucketId)?.keyspace);
   /** The entry that is being applied, and the version of its first command. */
@@ -196,7 +175,7 @@ class StateMachine implements GroupStateMachine {
     this.group = group;
     this.#logNumber = logNumber;
     this.#sessions = new SessionTable(LIMITS.maxSessionsPerGroup, options.recentReplies);
-    this.#skipped = options.skippedCommands;
+    this.#skipped = options.skippedCommands ?? new Set();
     this.#loads = options.loads;
     this.#nodeLevel = options.nodeLevel ?? new NodeLevel();
     this.#copies = options.copies ?? new RecordCopies();
@@ -224,6 +203,15 @@ class StateMachine implements GroupStateMachine {
       heldSlots: () => this.slotTable.heldSlots(),
     });
     this.#runner.setBuckets(this.#buckets);
+    this.retention = new GroupRetention(this, this.#buckets, this.#missing);
+    this.transfers = new SlotTransfers({
+      table: this.slotTable,
+      buckets: this.#buckets,
+      sessions: this.#sessions,
+      removed: this.#removed,
+      copies: this.#copies,
+      nodeLevel: this.#nodeLevel,
+    });
     this.contents = new SlotContents({
       table: this.slotTable,
       buckets: this.#buckets,
@@ -296,14 +284,6 @@ class StateMachine implements GroupStateMachine {
 
   get buckets(): ReadonlyMap<number, BucketDescription> {
     return this.#buckets.descriptions;
-  }
-
-  isFull(bucketId: number): boolean {
-    return this.#buckets.isFull(bucketId);
-  }
-
-  get retention(): ReadonlyMap<number, RetentionEnforcer> {
-    return this.#buckets.enforcers;
   }
 
   // Applying
@@ -500,75 +480,121 @@ class StateMachine implements GroupStateMachine {
     // Keys of one command share a slot, except for expiry and eviction, which look at each key's slot by themselves.
     const slot =
       keyHash === NO_KEY_HASH ? this.#slotOfFirstKey(bucketId, definition, args) : keyHashToSlot(keyHash);
-    const isOwnedHere = this.slotTable.isOwnedHere(slot);
-    const isMissing = this.#missing.has(slot) && !isMaintenance(definition);
-    let rejection = this.#checkWrite(definition, slot, isMissing, session, sequence);
-    if (rejection === undefined && this.scripts.isSourceMissing(definition, args))
-      rejection = SOURCE_FORGOTTEN;
-    if (rejection === undefined && isPlaceholder(definition, args)) rejection = TRIAL_OUTDATED;
-    if (rejection === undefined && this.#skipped?.has(this.#location) === true) {
-      rejection = COMMAND_SKIPPED;
-      session?.remember(sequence, slot, rejection);
+    // A write that hits a damaged record makes that slot missing, which changes what becomes of the write.
+    for (let lostSlots = 0; ; lostSlots++) {
+      invariant(lostSlots <= SLOT_COUNT, 'a write does not read a missing slot');
+      const action = this.#isOrdinary(definition, slot)
+        ? chooseBySession(session, sequence)
+        : this.#chooseAction(cursor, definition, slot, session);
+      if (action !== 'execute') {
+        if (action !== 'execute-partly') return this.#omitWrite(action, cursor, definition, slot, session);
+        this.#missing.skip(NO_SLOT, this.#runner.version);
+      }
+      this.#runner.slot = slot;
+      if (this.#isCollectingReplies) this.#loads?.noteWrite(slot, args);
+      try {
+        const reply = this.#runner.run(bucketId, definition, args, keyHash, false);
+        session?.remember(sequence, slot, reply);
+        return reply;
+      } catch (error) {
+        if (!(error instanceof RecordDamaged)) throw describeFailure(error, definition, this.#location);
+        this.#loseSlot(keyHashToSlot(error.keyHash), definition);
+      }
     }
-    if (rejection !== undefined) {
-      this.#late.noteRefused(this.#runner.version);
-      this.#guard.noteRejected(definition, args, rejection);
-      return rejection;
-    }
-    if ((!isOwnedHere || this.#held.reflects(slot, this.#index)) && !isMaintenance(definition)) {
-      this.feed.missed();
-      const known =
-        session === undefined ? undefined : this.#sessions.snapshotOutcomes(session.key, sequence);
-      session?.remember(sequence, slot, known ?? APPLIED);
-      return known === undefined || known === APPLIED ? REPLY_FORGOTTEN : known;
-    }
-    if (isMissing) {
-      // The command is executed when the slot catches up (`store/slots/late-slots.ts`).
-      this.feed.missed();
-      this.#missing.skip(slot, this.#runner.version);
-      session?.remember(sequence, slot, APPLIED);
-      return SLOT_MISSING;
-    }
-    // A skipped expiry or eviction does not matter, because the leader repeats it.
-    if (isOnManySlots(definition) && !isMaintenance(definition))
-      this.#missing.skip(NO_SLOT, this.#runner.version);
-    this.#runner.slot = slot;
-    if (this.#isCollectingReplies) this.#loads?.noteWrite(slot, args);
-    let reply: Reply;
-    try {
-      reply = this.#runner.run(bucketId, definition, args, keyHash, false);
-    } catch (error) {
-      if (!(error instanceof RecordDamaged)) throw describeFailure(error, definition, this.#location);
-      // The record that the command needs no longer exists anywhere in its old state, because the other replicas have applied the
-      // command. So the slot is copied from them, including the command's effects. If it is damaged there too, the log still has
-      // the command.
-      const { version, logTimeMs: timeMs } = this.#runner;
-      this.#late.begin(this.buckets.values(), { index: this.#index, version: this.#firstVersion, timeMs });
-      // Expiry and eviction can be repeated at any time. Other commands may already have changed some records.
-      const isUnchanged = isMaintenance(definition) || !this.#buckets.haveChangedAt(version);
-      this.declareMissing([keyHashToSlot(error.keyHash)], isUnchanged);
-      return this.#applyWrite(cursor, definition, keyHash, session);
-    }
-    session?.remember(sequence, slot, reply);
-    return reply;
   }
 
-  /** Returns the reply to a command that must not be executed or was executed before, or undefined if it can be executed. */
-  #checkWrite(
+  /** Returns whether no migration, snapshot, damage, script or operator can have a say in a write. */
+  #isOrdinary(definition: CommandDefinition, slot: number): boolean {
+    return (
+      this.slotTable.isOwnedHere(slot) &&
+      this.#held.areAllCurrent &&
+      definition !== quoinEval &&
+      definition !== quoinEffects &&
+      this.#skipped.size === 0
+    );
+  }
+
+  /** Decides what becomes of any write, and changes nothing. The first rule that matches counts. */
+  #chooseAction(
+    { args, sequence }: BatchCursor,
     definition: CommandDefinition,
     slot: number,
-    isMissing: boolean,
     session: Session | undefined,
-    sequence: number,
-  ): Reply | undefined {
-    const { slotTable } = this;
-    if (!slotTable.isOwnedHere(slot) && !slotTable.slots.owns(slot) && !isMaintenance(definition))
-      return SLOT_MOVED;
-    const outcome = session?.recall(sequence);
-    if (outcome !== undefined && isMissing) return SLOT_MISSING;
-    if (outcome === APPLIED) return session?.findRecentReply(sequence) ?? REPLY_FORGOTTEN;
-    if (outcome !== undefined) return outcome;
-    return session?.admits(sequence) === false ? TOO_MANY_IN_FLIGHT : undefined;
+  ): WriteAction {
+    const dependsOnSlot = !isMaintenance(definition);
+    const isElsewhere = dependsOnSlot && !this.slotTable.isOwnedHere(slot);
+    const isMissing = dependsOnSlot && this.#missing.has(slot);
+    if (isElsewhere && !this.slotTable.slots.owns(slot)) return 'slot-moved';
+    const bySession = chooseBySession(session, sequence);
+    if (bySession === 'duplicate' && isMissing) return 'duplicate-on-missing-slot';
+    if (bySession !== 'execute') return bySession;
+    if (this.scripts.isSourceMissing(definition, args)) return 'source-forgotten';
+    if (isPlaceholder(definition, args)) return 'trial-outdated';
+    if (this.#skipped.size > 0 && this.#skipped.has(this.#location)) return 'skip';
+    // An expiry or eviction that misses a slot does not matter, because the leader repeats it.
+    if (!dependsOnSlot) return 'execute';
+    if (isElsewhere || this.#held.reflects(slot, this.#index)) return 'reflected';
+    if (isMissing) return 'defer';
+    return isOnManySlots(definition) ? 'execute-partly' : 'execute';
+  }
+
+  /** Records a write that is not executed now, and returns its reply. */
+  #omitWrite(
+    action: Exclude<WriteAction, 'execute' | 'execute-partly'>,
+    { args, sequence }: BatchCursor,
+    definition: CommandDefinition,
+    slot: number,
+    session: Session | undefined,
+  ): Reply {
+    const reject = (reply: Reply): Reply => {
+      this.#late.noteRefused(this.#runner.version);
+      this.#guard.noteRejected(definition, args, reply);
+      return reply;
+    };
+    switch (action) {
+      case 'defer':
+        this.feed.missed();
+        this.#missing.skip(slot, this.#runner.version);
+        session?.remember(sequence, slot, APPLIED);
+        return SLOT_MISSING;
+      case 'reflected': {
+        this.feed.missed();
+        const known = session && this.#sessions.snapshotOutcomes(session.key, sequence);
+        session?.remember(sequence, slot, known ?? APPLIED);
+        return known === undefined || known === APPLIED ? REPLY_FORGOTTEN : known;
+      }
+      case 'duplicate': {
+        const outcome = session?.recall(sequence);
+        invariant(outcome !== undefined, 'the session knows the outcome of a duplicate');
+        return reject(
+          outcome === APPLIED ? (session?.findRecentReply(sequence) ?? REPLY_FORGOTTEN) : outcome,
+        );
+      }
+      case 'duplicate-on-missing-slot':
+        return reject(SLOT_MISSING);
+      case 'session-full':
+        return reject(TOO_MANY_IN_FLIGHT);
+      case 'slot-moved':
+        return reject(SLOT_MOVED);
+      case 'source-forgotten':
+        return reject(SOURCE_FORGOTTEN);
+      case 'trial-outdated':
+        return reject(TRIAL_OUTDATED);
+      case 'skip':
+        session?.remember(sequence, slot, COMMAND_SKIPPED);
+        return reject(COMMAND_SKIPPED);
+    }
+  }
+
+  /**
+   * Gives up a slot in which a write has hit a damaged record. That record no longer exists anywhere in its old state, because the
+   * other replicas have applied the write. So the slot is copied from them. If it is damaged there too, the log still has the write.
+   */
+  #loseSlot(slot: number, definition: CommandDefinition): void {
+    const { version, logTimeMs: timeMs } = this.#runner;
+    this.#late.begin(this.buckets.values(), { index: this.#index, version: this.#firstVersion, timeMs });
+    // Expiry and eviction can be repeated at any time. Other commands may already have changed some records.
+    this.declareMissing([slot], isMaintenance(definition) || !this.#buckets.haveChangedAt(version));
   }
 
   /** Executes a read. If it hits a damaged record, the reply is `SLOT_MISSING`, and the record is repaired first. */
@@ -625,7 +651,8 @@ class StateMachine implements GroupStateMachine {
     if (slotError !== undefined) return slotError;
     // A key that has expired by log time is expired, whatever this leader's clock says.
     const effectiveMs = Math.max(nowMs, this.#runner.logTimeMs);
-    const use = keyspace.enforcer === undefined ? PEEKED : this.#useByReader(definition, keyspace.enforcer);
+    const use =
+      keyspace.enforcer === undefined ? PEEKED : this.retention.chooseUse(definition, keyspace.enforcer);
     keyspace.prepare(this.#runner.version, effectiveMs, this.#runner.logTimeMs, true, use);
     if (keyHash !== NO_KEY_HASH) keyspace.cacheKeyHash(args[0]!, keyHash);
     context.nowMs = effectiveMs;
@@ -641,7 +668,7 @@ class StateMachine implements GroupStateMachine {
       return this.#readable(() => this.#runner.replyToThrown(named));
     }
     this.#loads?.noteRead(slot, reply);
-    this.idleKeysFound = keyspace.idleKeysFound;
+    this.retention.idleKeysFound = keyspace.idleKeysFound;
     return keyspace.clockBehind || keyspace.idleKeysFound.length > 0 ? CLOCK_BEHIND : reply;
   }
 
@@ -652,37 +679,6 @@ class StateMachine implements GroupStateMachine {
     const isReadable = (slot: number): boolean =>
       this.slotTable.isOwnedHere(slot) && !this.#isUnsettled(slot);
     return readSnapshotRecords({ keyspace, fromKeyHash, maxBytes, isReadable });
-  }
-
-  noteUseTime(nowMs: number, leadsSinceMs: number): void {
-    this.#leadsSinceMs = leadsSinceMs;
-    this.#buckets.noteUseTime(nowMs);
-  }
-
-  #useByReader(definition: CommandDefinition, enforcer: RetentionEnforcer): UseOptions {
-    if (this.#leadsSinceMs < 0) return PEEKED;
-    const peeks = definition.peeks === true;
-    if (!enforcer.isIdleFor(this.#buckets.useTimeMs - this.#leadsSinceMs)) return peeks ? PEEKED : COUNTED;
-    return peeks ? PEEKED_UNLESS_IDLE : COUNTED_UNLESS_IDLE;
-  }
-
-  get mayExpire(): boolean {
-    for (const { keyspace } of this.#buckets.values()) if (keyspace.expiry.dueMs < NO_EXPIRY_MS) return true;
-    return false;
-  }
-
-  findExpired(
-    work: number,
-    nowMs: number,
-    found: (bucketId: number, key: Buffer, version: number) => void,
-  ): boolean {
-    const due = [...this.#buckets.values()]
-      .map(({ keyspace }) => keyspace)
-      .filter(({ expiry }) => expiry.dueMs <= nowMs);
-    for (const { bucket, expiry } of due)
-      for (const { key, version } of expiry.find(work / due.length, nowMs, this.#missing))
-        found(bucket.id, key, version);
-    return due.some(({ expiry }) => expiry.hasBacklog);
   }
 
   // Snapshots
@@ -726,13 +722,6 @@ class StateMachine implements GroupStateMachine {
     };
   }
 
-  listSnapshotSlots(metadata: Buffer): SnapshotSlot[] {
-    const slots = readSnapshotSlots(metadata, (level) =>
-      this.#nodeLevel.reach({ name: 'a snapshot', level }),
-    );
-    return slots.filter(({ slot, arrival }) => this.slotTable.mayClaim(slot, arrival));
-  }
-
   replaceState(metadata: Buffer): Fingerprints {
     this.#copies.replacing(this.#logNumber);
     const openBefore = new Set(this.#buckets.ids());
@@ -757,24 +746,6 @@ class StateMachine implements GroupStateMachine {
     return kept;
   }
 
-  clearSlot(slot: number): void {
-    if (this.#acceptsSlot(slot)) this.#buckets.clearSlot(slot);
-  }
-
-  /** Returns whether records of the slot are installed here, because the group holds it or is still fetching it. */
-  #acceptsSlot(slot: number): boolean {
-    return this.#held.has(slot) || this.#held.getCopy(slot).state === 'fetching';
-  }
-
-  streamSlot(slot: number, heldSections: readonly number[] = []): SlotStream {
-    const engines = this.#buckets.enginesByBucket();
-    return new SlotStream({ slot, engines, copies: this.#copies, heldSections });
-  }
-
-  summarizeSlot(slot: number): SlotSummary | undefined {
-    return SlotSummary.of(slot, this.#buckets);
-  }
-
   beginCopy(bucketIds: ReadonlySet<number>, aheadMs: number, follows: boolean): GroupCopy {
     const engines = new Map<number, Engine>();
     // Open the elements buckets now, since a bucket may get its first elements during the copy.
@@ -794,71 +765,8 @@ class StateMachine implements GroupStateMachine {
     return copy;
   }
 
-  installBucket(bucket: BucketDescription): void {
-    this.#buckets.install(bucket);
-  }
-
-  installSlotPart(slot: number, reader: ByteReader): void {
-    const isHeld = this.#acceptsSlot(slot);
-    this.#held.overwrite(slot);
-    readSlotPart(reader, {
-      clear: () => this.clearSlot(slot),
-      clearSection: (fromKeyHash, toKeyHash) => {
-        if (isHeld) this.#buckets.clearRange(fromKeyHash, toKeyHash);
-      },
-      clearBucket: (bucketId) => {
-        if (isHeld) this.#buckets.target(bucketId)?.clearSlot(slot);
-      },
-      install: ({ bucketId, key, value, version, expiresAtMs }) =>
-        this.installRecord(bucketId, key, value, version, expiresAtMs),
-      remove: (bucketId, key) => {
-        if (isHeld) this.#buckets.target(bucketId)?.uninstall(key);
-      },
-    });
-  }
-
-  installRecord(bucketId: number, key: Buffer, value: Buffer, version: number, expiresAtMs: number): void {
-    const keyspace = this.#buckets.target(bucketId);
-    // The sender was behind, and the bucket has been dropped here since then.
-    if (keyspace === undefined) return;
-    const keyHash = startOfLostRange({ value, version }) ?? keyspace.getKeyHash(key);
-    if (!this.#acceptsSlot(keyHashToSlot(keyHash))) return;
-    keyspace.install(key, value, version, expiresAtMs);
-  }
-
-  slotHistoryEncoder(): (slot: number) => Buffer {
-    const write = this.#sessions.slotWriter();
-    return (slot) => {
-      const writer = new ByteWriter(256);
-      this.#removed.writeSlot(writer, slot);
-      write(writer, slot);
-      return writer.take();
-    };
-  }
-
-  getReflectedIndex(slot: number, appliedIndex: number): number {
-    return Math.max(appliedIndex, this.#held.getReflectedIndex(slot));
-  }
-
   reflectedThrough(appliedIndex: number): number {
     return Math.max(appliedIndex, this.#held.reflectedThrough);
-  }
-
-  leaveSlot(slot: number): void {
-    if (!this.#held.has(slot)) return;
-    this.clearSlot(slot);
-    this.#held.transition('release', slot, EMPTY_COPY);
-  }
-
-  installSlotHistory(slot: number, bytes: Buffer): void {
-    const reader = new ByteReader(bytes);
-    this.#removed.readSlot(reader, slot);
-    this.#sessions.readSnapshotOutcomes(reader);
-  }
-
-  setSlotReflects(slot: number, index: number): void {
-    // A slot that is not held was left out; its content arrives through the log if the slot comes back.
-    if (this.slotTable.isHeld(slot)) this.#held.install(slot, index);
   }
 
   reset(): void {

@@ -5,6 +5,9 @@ import { ErrorReply } from '../../keyspace/reply.js';
 const FLAGS = ['no-writes', 'allow-oom', 'allow-stale', 'no-cluster', 'allow-cross-slot-keys'] as const;
 type ScriptFlag = (typeof FLAGS)[number];
 
+/** From this level on, Upstash's flag `allow-key-locking` and its option `script_name` are accepted, without effect. */
+const UPSTASH_LEVEL = 4;
+
 /** Longest part of the line that an error repeats. */
 const MAX_QUOTED_LENGTH = 128;
 
@@ -42,9 +45,11 @@ export function parseShebang(
   if (engine !== '#!lua') return invalid('Unexpected engine in script shebang: ', engine);
   const flags = new Set<ScriptFlag>();
   for (const option of options) {
+    if (level >= UPSTASH_LEVEL && option.startsWith('script_name=')) continue;
     if (!option.startsWith('flags=')) return invalid('Unknown lua shebang option: ', option);
     const list = option.slice('flags='.length);
     for (const name of list === '' ? [] : list.split(',')) {
+      if (level >= UPSTASH_LEVEL && name === 'allow-key-locking') continue;
       if (!isFlag(name)) return invalid('Unexpected flag in script shebang: ', name);
       flags.add(name);
     }

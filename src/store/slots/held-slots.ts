@@ -56,6 +56,11 @@ export class HeldSlots implements SlotHolder {
     return this.#behind;
   }
 
+  /** Whether no slot is under repair or ahead of the log. */
+  get areAllCurrent(): boolean {
+    return this.#underRepair.size === 0 && this.#ahead.size === 0;
+  }
+
   getCopy(slot: number): SlotCopy {
     return this.node.getHolder(slot) === this ? this.node.getCopy(slot) : EMPTY_COPY;
   }

@@ -1,9 +1,12 @@
-import { expect, test } from 'vitest';
+import { afterAll, expect, test } from 'vitest';
 import type { UserDescription } from '../../../src/access/user.js';
 import { AccessControl } from '../../../src/api/auth/access-control.js';
 import { configuredUsers, ignoredUsers } from '../../../src/api/auth/configured-users.js';
 import { listExposureWarnings } from '../../../src/api/exposure.js';
 import { parseConfiguration } from '../../../src/config/index.js';
+import { useCheapHashes } from '../../support/users.js';
+
+afterAll(useCheapHashes());
 
 const FILE = `
 cluster: { name: shop, join: [10.0.0.1:9001, 10.0.0.2:9001] }

@@ -68,6 +68,21 @@ test('a batch that is too large for the budget is rejected', async () => {
   expect(failure).toMatchObject({ code: 'REQUEST_TOO_LARGE' });
 });
 
+test.each([
+  ['deflate', 1],
+  ['gzip', 2],
+])('a message in %s is admitted by its size after decompression', async (_, algorithm) => {
+  kv.close();
+  kv = clientOf('quoin.v1.KV', server.address, undefined, {
+    'grpc.default_compression_algorithm': algorithm,
+  });
+  const large = Buffer.alloc(8 * MIB, 'abc');
+  expect(await failureOf(call(kv, 'Insert', { key, value: large }))).toMatchObject({ code: 'OVERLOADED' });
+  memory.liveBytes = 0;
+  await call(kv, 'Insert', { key, value: large });
+  expect((await call<{ value: Buffer }>(kv, 'Get', { key })).value.equals(large)).toBe(true);
+});
+
 test('a stream queues no page behind another', async () => {
   memory.liveBytes = 0;
   for (let n = 0; n < 2500; n += 500) {

@@ -112,8 +112,8 @@ describe('a request', () => {
 
   test('with a method that the path does not have names those that it has', async () => {
     const refused = [
-      ['PATCH', KEY, 'DELETE, GET, HEAD, PUT'],
-      ['POST', KEY, 'DELETE, GET, HEAD, PUT'],
+      ['PATCH', KEY, 'DELETE, GET, HEAD, POST, PUT'],
+      ['POST', '/v1/kv/default/', 'DELETE, GET, HEAD, PUT'],
       ['PUT', '/v1/buckets', 'GET, HEAD, POST'],
       ['DELETE', '/metrics', 'GET, HEAD'],
       ['POST', '/put', 'GET'],

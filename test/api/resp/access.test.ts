@@ -1,11 +1,13 @@
 /** Logins and rights over the Redis protocol. */
-import { describe, expect, it } from 'vitest';
+import { afterAll, describe, expect, it } from 'vitest';
 import type { UserDescription } from '../../../src/access/user.js';
 import { ConnectionLimiter } from '../../../src/api/connection-limiter.js';
 import { FakeNode } from '../../support/fakes/fake-node.js';
 import { RespError, type RespSocket } from '../../support/resp-socket.js';
-import { ADMINISTRATOR, CLOSED_DEFAULT, userWith } from '../../support/users.js';
+import { ADMINISTRATOR, CLOSED_DEFAULT, useCheapHashes, userWith } from '../../support/users.js';
 import { openServer, until } from './test-server.js';
+
+afterAll(useCheapHashes());
 
 const READER = userWith('reader', 'reads', '~app:* %R~shared:* +@read +@connection');
 

@@ -23,9 +23,14 @@ async function openProtected(options: Partial<RespServerOptions> = {}): Promise<
   return server;
 }
 
-test.each([false, true])(
-  'ioredis and node-redis find the master over TLS (anonymous: %s)',
-  async (allowAnonymous) => {
+test.each([
+  [false, 'address'],
+  [true, 'address'],
+  [false, 'sentinelAddress'],
+  [true, 'sentinelAddress'],
+] as const)(
+  'ioredis and node-redis find the master over TLS (anonymous: %s, at its %s)',
+  async (allowAnonymous, port) => {
     const authority = new TestAuthority();
     const configuration = tlsConfiguration(authority.files('server'));
     const security = new NodeTls({
@@ -38,8 +43,12 @@ test.each([false, true])(
       security.close();
       authority.remove();
     });
-    const { address } = await openProtected({ security, sentinel: { masterName: 'jobs', allowAnonymous } });
-    const sentinels = [splitAddress(address)];
+    const { running } = await openProtected({
+      security,
+      sentinelAddress: '127.0.0.1:0',
+      sentinel: { masterName: 'jobs', allowAnonymous },
+    });
+    const sentinels = [splitAddress(running[port]!)];
     const tls = { ca: authority.certificate };
     const ioredis = new Redis({
       name: 'jobs',

@@ -1,7 +1,7 @@
 /** Real nodes under virtual time, each with a real Redis-protocol server. Time passes only while a test lets it. */
 import { setImmediate as nextIteration, setTimeout as sleep } from 'node:timers/promises';
 import { onTestFinished } from 'vitest';
-import { startRespServer } from '../../../src/api/resp/server.js';
+import { type RespServerOptions, startRespServer } from '../../../src/api/resp/server.js';
 import type { Node } from '../../../src/node/node.js';
 import { NodeWorld, type StartOptions } from '../../support/nodes/nodes.js';
 import { type Decoded, RespSocket } from '../../support/resp-socket.js';
@@ -10,10 +10,16 @@ const STEP_MS = 5;
 /** After these steps virtual time runs no faster than real time, so that a slow kernel does not let the node's timeouts pass. */
 const FAST_STEPS = 20;
 
-export async function openSimulatedCluster(options: StartOptions, count = 3) {
+export async function openSimulatedCluster(
+  options: StartOptions,
+  count = 3,
+  configure: (index: number) => Partial<RespServerOptions> = () => ({}),
+) {
   const world = new NodeWorld('redis clients', count);
   const nodes = await world.startAll(options);
-  const servers = await Promise.all(nodes.map((node) => startRespServer({ node, address: '127.0.0.1:0' })));
+  const servers = await Promise.all(
+    nodes.map((node, index) => startRespServer({ node, address: '127.0.0.1:0', ...configure(index) })),
+  );
   const sockets: RespSocket[] = [];
   onTestFinished(async () => {
     for (const socket of sockets) socket.close();
@@ -34,12 +40,14 @@ export async function openSimulatedCluster(options: StartOptions, count = 3) {
   };
   const run = (socket: RespSocket, command: string): Promise<Decoded> =>
     settle(socket.command(...command.split(' ')));
-  const connect = async (node: Node, ...commands: readonly string[]): Promise<RespSocket> => {
-    const socket = await RespSocket.connect(servers[nodes.indexOf(node)]!.address);
-    sockets.push(socket);
-    for (const command of commands) await run(socket, command);
-    return socket;
-  };
+  const connectTo =
+    (port: 'address' | 'sentinelAddress') =>
+    async (node: Node, ...commands: readonly string[]): Promise<RespSocket> => {
+      const socket = await RespSocket.connect(servers[nodes.indexOf(node)]![port]!);
+      sockets.push(socket);
+      for (const command of commands) await run(socket, command);
+      return socket;
+    };
   const cutOff = (...some: readonly Node[]): void => {
     const toNumber = (node: Node): number => nodes.indexOf(node);
     world.separate(some.map(toNumber), nodes.filter((node) => !some.includes(node)).map(toNumber));
@@ -48,5 +56,14 @@ export async function openSimulatedCluster(options: StartOptions, count = 3) {
     const bucket = data.bucketByName('default')!;
     return nodes.find(({ id }) => id === data.locate(bucket.slot ?? 0, bucket).leader)!;
   };
-  return { world, nodes, settle, run, connect, cutOff, findLeader };
+  return {
+    world,
+    nodes,
+    settle,
+    run,
+    connect: connectTo('address'),
+    connectToSentinel: connectTo('sentinelAddress'),
+    cutOff,
+    findLeader,
+  };
 }

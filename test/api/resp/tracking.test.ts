@@ -2,9 +2,9 @@
 import { createClient } from 'redis';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { waitFor } from '../../../bench/support/wait.js';
-import { touchedKeys } from '../../../src/api/resp/tracking/touched-keys.js';
 import { TrackedKeys } from '../../../src/api/resp/tracking/tracked-keys.js';
 import { commandByName } from '../../../src/commands/registry.js';
+import { touchedKeys } from '../../../src/node/routing/touched-keys.js';
 import { type RedisServer, startRedisServer } from '../../support/processes/redis-server.js';
 import { type Decoded, RespSocket, textOf } from '../../support/resp-socket.js';
 import { requireTools } from '../../support/tools.js';

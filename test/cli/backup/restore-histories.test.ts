@@ -16,7 +16,7 @@ import { findPolicyDifferences, toNewBucket } from '../../../src/cli/backup/poli
 import { TransferProgress } from '../../../src/cli/backup/progress.js';
 import { type Restored, type RestoreOptions, restoreFile } from '../../../src/cli/backup/restoring.js';
 import type { BucketDescription } from '../../../src/keyspace/types.js';
-import { effort } from '../../support/effort.js';
+import { effort, variants } from '../../support/effort.js';
 import { elementCount, loseElements, removeLeftOvers } from '../../support/elements.js';
 import { plain, recordsOf, TestMachine } from '../../support/nodes/test-machine.js';
 import { evalWords, TrialMachine } from '../../support/nodes/trial-machine.js';
@@ -108,7 +108,9 @@ const LINEARIZABLE = ['raft', 'mencius', 'primary'];
 const SEEDS = Array.from({ length: effort(12) }, (_, seed) => seed);
 
 /** At level 1 no collection is inline. */
-const HISTORIES = [1, HIGHEST_LEVEL].flatMap((level) => SEEDS.map((seed) => [level, seed] as const));
+const HISTORIES = SEEDS.flatMap((seed) =>
+  variants(seed % 3 === 0 ? [1, HIGHEST_LEVEL] : [HIGHEST_LEVEL, 1]).map((level) => [level, seed] as const),
+);
 
 test.each(HISTORIES)('a restored bucket reads as its source did: level %i, seed %i', async (level, seed) => {
   const cluster = startCluster(`history ${seed}`);
@@ -257,6 +259,8 @@ function backUp(fill: (run: Run, store: TestMachine) => void): { cluster: Restor
 
 /** The sizes lie on both sides of the one from which disk engines hash a key, and at the limit. */
 function fillLongNames(run: Run): void {
+  // With tiny chunks, the longest key would be logged once for each of them.
+  restoreLimits();
   for (const length of [1879, 1880, 1887, 1888, 2500, LIMITS.maxKeyBytes])
     for (const name of [Buffer.alloc(length, 'm'), Buffer.alloc(length)]) {
       run('zadd', 'zset', length, name);
@@ -304,7 +308,7 @@ test('an element that an earlier restore has destroyed is left out with a warnin
       store.machine.buckets.get(store.bucketId)!.slot!,
     ).find((record) => record.key.includes('lost'))!;
     loseElements(store, (name) => name.equals(key));
-    store.machine.installRecord(bucketId, Buffer.concat([key], 2500 + 2 ** 17), value, version, 0);
+    store.machine.transfers.installRecord(bucketId, Buffer.concat([key], 2500 + 2 ** 17), value, version, 0);
   });
   expect((await restore(cluster, path, {})).warnings).toEqual([
     expect.stringContaining('counts 2 elements, and the backup has 1'),

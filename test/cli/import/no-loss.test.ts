@@ -163,7 +163,7 @@ async function listItems(server: RespClient): Promise<string[]> {
   return String(replies).match(/item\d+/g) ?? [];
 }
 
-test.each(Array.from({ length: effort(6) }, (_, index) => index + 1))(
+test.each(Array.from({ length: effort(6, 1) }, (_, index) => index + 1))(
   'with restarts, reruns and foreign writes of seed %i, each run ends equal, or with an error and nothing lost',
   async (seed) => {
     const random = new SeededRandom(String(seed));

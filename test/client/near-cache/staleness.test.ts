@@ -97,7 +97,7 @@ async function run(seed: number): Promise<{ reader: Reader; cluster: SlowCluster
 describe('a reader with a near cache', () => {
   test('sees nothing older than the bound, and never goes back behind its own writes or what it has seen', async () => {
     let [reads, asked] = [0, 0];
-    const seeds = Array.from({ length: effort(10) }, (_, index) => index + 1);
+    const seeds = Array.from({ length: effort(10, 1) }, (_, index) => index + 1);
     for (const seed of new Set([...seeds, OVERTAKEN_READ_SEED])) {
       const { reader, cluster } = await run(seed);
       if (reader.failures.length > 0) expect.fail(`seed ${seed}: ${reader.failures.slice(0, 3).join('; ')}`);

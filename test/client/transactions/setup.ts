@@ -3,6 +3,7 @@ import { afterAll, beforeAll, beforeEach } from 'vitest';
 import { getKeyMapping } from '../../../src/base/key-mapping.js';
 import { HIGHEST_LEVEL } from '../../../src/base/levels.js';
 import type { Bucket } from '../../../src/client/index.js';
+import { checkCommandLevel } from '../../../src/commands/command-levels.js';
 import { KeyOrder } from '../../../src/engine/key-order/key-order.js';
 import { MemoryEngine } from '../../../src/engine/memory/memory-engine.js';
 import { type OpenWay, openWay, type Way } from '../../support/bucket-ways.js';
@@ -25,6 +26,10 @@ export function beforeEachWithBucket(way: Way, use: (bucket: Bucket, spread: Buc
     ordered.set(bucket.id, engine);
     return engine;
   };
+  // A node's router checks the level, and fake nodes have none.
+  const execute = store.execute.bind(store);
+  store.execute = (request, slotOwners) =>
+    checkCommandLevel(request.definition, request.args, store.machine.level) ?? execute(request, slotOwners);
   beforeAll(async () => {
     store.machine.level = HIGHEST_LEVEL;
     store.create({ name: 'spread', replication: 'raft', engine: 'memory', ttlMs: 0, keys: 'spread' });

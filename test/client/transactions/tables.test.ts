@@ -1,10 +1,11 @@
 /** Tables over every transport. */
 import { AsyncResource } from 'node:async_hooks';
 import fc from 'fast-check';
-import { describe, expect, expectTypeOf, test } from 'vitest';
+import { describe, expect, expectTypeOf, onTestFinished, test, vi } from 'vitest';
 import { z } from 'zod';
 import type { Bucket, RowEntry } from '../../../src/client/index.js';
 import { decodeTuple, encodeTuple } from '../../../src/client/tables/tuples.js';
+import type { StructureBucket } from '../../../src/client/transactions/structures.js';
 import { WAYS } from '../../support/bucket-ways.js';
 import { beforeEachWithBucket, collect } from './setup.js';
 
@@ -123,6 +124,26 @@ describe.each(WAYS)('a table over %s', (way) => {
       ),
     );
     expect(await listIds(users.entries())).toHaveLength(2);
+  });
+
+  test('needs level 4 only for a range in a transaction, which then writes nothing', async () => {
+    const { level } = store.machine;
+    store.machine.level = 3;
+    onTestFinished(() => void Object.assign(store.machine, { level }));
+    await users.set({ id: 1 });
+    const deleting = bucket.transaction(async (tx) => {
+      for await (const { value } of tx.table(users).entries()) await tx.table(users).delete(value.id);
+    });
+    await expect(deleting).rejects.toMatchObject({ code: 'LEVEL_TOO_LOW' });
+    expect(await listIds(users.index('byTeam').entries())).toEqual([1]);
+  });
+
+  test('reads only the row and its unique value for a write', async () => {
+    await users.prepare();
+    await users.set({ id: 1 });
+    const call = vi.spyOn((bucket as StructureBucket).transport, 'call');
+    await users.set({ id: 2, email: 'b' });
+    expect(call).toHaveBeenCalledTimes(2);
   });
 
   test('fails a transaction that does not await a write', async () => {

@@ -550,8 +550,8 @@ export function testEngine(name: string, open: () => Promise<EngineHarness>, run
       const engine = harness.engine();
       const before = engine.memoryBytes();
       const names = [
-        ...Array.from({ length: 12_000 }, (_, i) => `{one}${i}`),
-        ...Array.from({ length: 12_000 }, (_, i) => `many ${i}`),
+        ...Array.from({ length: effort(12_000, 3000) }, (_, i) => `{one}${i}`),
+        ...Array.from({ length: effort(12_000, 3000) }, (_, i) => `many ${i}`),
       ];
       for (const [i, text] of names.entries()) write(text, key(`value ${i}`), i);
       expect(engine.keyCount()).toBe(names.length);

@@ -33,7 +33,8 @@ describe('a cluster of one node', () => {
     const first = await world.start(0, JOIN_FIRST);
     await world.until('it is ready', () => first.status.ready());
     await write(world, first, 40);
-    const others = [await world.start(1, JOIN_FIRST), await world.start(2, JOIN_FIRST)];
+    const light = { ...JOIN_FIRST, weight: 0.1 };
+    const others = [await world.start(1, light), await world.start(2, light)];
     const nodes = [first, ...others];
     await world.until('every group has three members', () => {
       const groups = first.status.map()?.groups ?? [];
@@ -125,8 +126,8 @@ test('a cluster gives slots to a node that joins, and takes them back when it le
   await write(world, first!, 60);
   const slotsOf = (group: number): number =>
     first!.status.map()!.slotOwners.reduce((count, owner) => count + (owner === group ? 1 : 0), 0);
-  const fourth = await world.start(3, { join });
-  await world.until('it has many slots', () => slotsOf(4) > 1000, 300_000);
+  const fourth = await world.start(3, { join, weight: 0.2 });
+  await world.until('it has many slots', () => slotsOf(4) > 500, 300_000);
   await expectAll(world, fourth, 60);
   expect(await world.run(fourth, ['DBSIZE'])).toBe(60);
   await world.settled(first!.admin.nodes.remove('n4'));

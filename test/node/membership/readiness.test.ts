@@ -2,6 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { addressOfNode } from '../../../sim/env/addresses.js';
 import type { Node } from '../../../src/node/node.js';
+import { effort } from '../../support/effort.js';
 import { EVENTUAL_BUCKET, NodeWorld, SPREAD_BUCKET } from '../../support/nodes/nodes.js';
 
 const BUCKETS = [SPREAD_BUCKET, EVENTUAL_BUCKET];
@@ -51,7 +52,7 @@ const ALL_BUCKETS = [
   { ...SPREAD_BUCKET, name: 'primary', replication: 'primary' },
   { ...SPREAD_BUCKET, name: 'mencius', replication: 'mencius' },
 ] as const;
-const KEY_COUNT = 60;
+const KEY_COUNT = effort(60, 12);
 
 async function writeTo(world: NodeWorld, node: Node, value: string): Promise<void> {
   for (const { name: bucket } of ALL_BUCKETS)

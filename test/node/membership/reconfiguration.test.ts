@@ -3,9 +3,10 @@ import { expect, test } from 'vitest';
 import { SILENT_LOGGER } from '../../../src/base/logger.js';
 import { getVoters } from '../../../src/cluster/map.js';
 import type { Node } from '../../../src/node/node.js';
+import { effort } from '../../support/effort.js';
 import { EVENTUAL_BUCKET, NodeWorld, SPREAD_BUCKET, type StartOptions } from '../../support/nodes/nodes.js';
 
-const KEYS = 40;
+const KEYS = effort(40, 20);
 const BOTH: StartOptions = { buckets: [SPREAD_BUCKET, { ...EVENTUAL_BUCKET, quorum: {} }] };
 
 async function write(world: NodeWorld, node: Node, buckets = ['default', 'eventual']): Promise<void> {

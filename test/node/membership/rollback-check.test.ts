@@ -13,6 +13,7 @@ import type { Hello } from '../../../src/peers/hello.js';
 import type { OtherLog } from '../../../src/protocol/log-core.js';
 import { SeenRaftPromises } from '../../../src/replication/log/leadership/seen-promises.js';
 import { firstRingMap, withChange } from '../../../src/topology/chord/ring-history.js';
+import { testCaughtBugs } from '../../support/caught-bugs.js';
 import { manualEnv } from '../../support/fakes/manual-env.js';
 import {
   EVENTUAL_BUCKET,
@@ -362,3 +363,5 @@ describe('a directory of a version that kept no record of starts', () => {
     await expectLostDisk(world, 1, /has started in a newer copy/);
   });
 });
+
+testCaughtBugs({ 'trusts-its-directory': 'of the whole volume' });

@@ -12,6 +12,7 @@ import { DataReplica } from '../../../src/replication/log/replica/data-replica.j
 import { SlotView } from '../../../src/replication/log/replica/slot-view.js';
 import { SLOT_TRANSFER_KINDS } from '../../../src/replication/log/transfer/slot-transfer-codec.js';
 import { readSlotImport } from '../../../src/store/slots/slot-entries.js';
+import { testCaughtBugs } from '../../support/caught-bugs.js';
 import { NodeWorld, SPREAD_BUCKET, type StartOptions } from '../../support/nodes/nodes.js';
 import { bytes } from '../../support/nodes/test-machine.js';
 
@@ -186,3 +187,5 @@ test('empty slots move in large batches, with the keys that they get meanwhile',
   for (const key of keys) expect(await world.run(first, ['GET', key], { bucket: 'other' })).toBe(key);
   expect(await world.run(first, ['GET', KEY])).toBe('kept');
 });
+
+testCaughtBugs({ 'migration-leaves-one-copy': 'survives the loss of the only member' });

@@ -19,6 +19,7 @@ import {
   readSlotImport,
   SLOT_ENTRY,
 } from '../../../src/store/slots/slot-entries.js';
+import { testCaughtBugs } from '../../support/caught-bugs.js';
 import { NodeWorld, SPREAD_BUCKET, type StartOptions } from '../../support/nodes/nodes.js';
 import { BUCKETS, shardsOn } from '../../support/nodes/shards.js';
 import { bytes } from '../../support/nodes/test-machine.js';
@@ -293,18 +294,8 @@ describe('an elected primary', () => {
   });
 
   test('waits for the first entry of its own term before it announces an inherited freeze', () => {
-    const primary = {
-      appoint: () => false,
-      isFollowerExcused: () => false,
-      storedIndex: () => 7,
-      settledIndex: 0,
-      setReflectedIndex() {},
-      restoreEntries() {},
-      clearContradiction() {},
-      isPersisted: true,
-      waitsForMajority: false,
-    };
-    const witnesses = new SlotWitnesses({ primary }, false, { monotonicMs: () => 0 });
+    const log = { storedIndex: () => 7, settledIndex: 0 };
+    const witnesses = new SlotWitnesses(log, false, { monotonicMs: () => 0 });
     witnesses.beginLeading(9);
     witnesses.note(7);
     expect([witnesses.isApplied(7), witnesses.isSettled]).toEqual([false, false]);
@@ -368,3 +359,5 @@ test.each([
     expect(await world.run(target, ['GET', key])).toBe('after');
   },
 );
+
+testCaughtBugs({ 'adoption-trusts-lost-freeze': 'has frozen a slot and keeps its log' });

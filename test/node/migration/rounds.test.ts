@@ -1,9 +1,12 @@
 /** Slots that move between groups with other members take the replicas of eventual buckets with them. */
-import { expect, test } from 'vitest';
+import { afterAll, expect, test } from 'vitest';
+import { changeLimits } from '../../../sim/limits.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import { computeSlot } from '../../../src/base/slots.js';
 import { EVENTUAL_BUCKET, NodeWorld, SPREAD_BUCKET } from '../../support/nodes/nodes.js';
 import { bytes } from '../../support/nodes/test-machine.js';
+
+afterAll(changeLimits({ maxChangingSlots: 256 }));
 
 const LAST_SLOT = LIMITS.maxChangingSlots + 3 * LIMITS.maxMigratingSlots;
 const KEYS = Array.from({ length: 400 }, (_, i) => `key:${i}`).filter(

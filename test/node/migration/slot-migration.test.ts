@@ -12,6 +12,7 @@ import { DataReplica } from '../../../src/replication/log/replica/data-replica.j
 import { ReplicaSlots } from '../../../src/replication/log/replica/replica-slots.js';
 import { isSlotEntry } from '../../../src/store/slots/slot-entries.js';
 import { MapReplica } from '../../../src/topology/managed/map-replica.js';
+import { variants } from '../../support/effort.js';
 import { NodeWorld } from '../../support/nodes/nodes.js';
 import { bytes } from '../../support/nodes/test-machine.js';
 
@@ -243,11 +244,14 @@ describe('a node that dies while slots move', () => {
     }
   }
 
-  test.each(['who acts', 'the other leader'] as const)('holds up nothing at any step: %s', async (victim) => {
-    let steps = 0;
-    while (await dieAt(steps, victim)) steps++;
-    expect(steps).toBeGreaterThan(4);
-  });
+  test.each(variants(['who acts', 'the other leader'] as const))(
+    'holds up nothing at any step: %s',
+    async (victim) => {
+      let steps = 0;
+      while (await dieAt(steps, victim)) steps++;
+      expect(steps).toBeGreaterThan(4);
+    },
+  );
 });
 
 describe('all members of the receiving group that restart while slots move', () => {

@@ -3,6 +3,7 @@ import { describe, expect, test, vi } from 'vitest';
 import type { BucketSpecification } from '../../../src/cluster/map.js';
 import type { Node } from '../../../src/node/node.js';
 import { QuorumReplica } from '../../../src/replication/quorum/quorum-replica.js';
+import { testCaughtBugs } from '../../support/caught-bugs.js';
 import { NodeWorld, type StartOptions } from '../../support/nodes/nodes.js';
 import { plain } from '../../support/nodes/test-machine.js';
 
@@ -346,3 +347,14 @@ describe('a ring without a master', () => {
     await world.until('all know', () => nodes.every((node) => rateOf(node) > 0));
   });
 });
+
+test('a node drops its successor when that dies', async () => {
+  const world = new NodeWorld('dead successor', 3);
+  const [node] = await world.startAll(RING);
+  const countSuccessors = (): number => node!.status.ringPosition()!.successors.length;
+  await world.until('it knows both others', () => countSuccessors() === 2);
+  for (const number of [1, 2]) world.crash(number);
+  await world.until('it has dropped one', () => countSuccessors() < 2, 20_000);
+});
+
+testCaughtBugs({ 'keeps-dead-successors': 'drops its successor' });

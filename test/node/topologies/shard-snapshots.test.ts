@@ -6,7 +6,7 @@ import { patchHidden } from '../../../sim/patch.js';
 import { THIS_RELEASE } from '../../../src/base/levels.js';
 import type { Node } from '../../../src/node/node.js';
 import { DataReplica } from '../../../src/replication/log/replica/data-replica.js';
-import type { ReplicaState } from '../../../src/replication/log/replica/replica-state.js';
+import type { ReplicaState } from '../../../src/replication/log/replica/state/replica-state.js';
 import { NodeWorld, type StartOptions } from '../../support/nodes/nodes.js';
 import { BUCKETS, expectAll, shardsOn, write } from '../../support/nodes/shards.js';
 
@@ -14,9 +14,9 @@ const OPTIONS = { shards: shardsOn([0, 1]), buckets: BUCKETS, checkpointInterval
 const SHARED_KEYS = 20;
 
 const STEPS: Readonly<Record<string, (state: ReplicaState) => boolean>> = {
-  fetched: ({ isSuspended }) => isSuspended,
+  fetched: ({ current }) => ['spooling', 'diverged', 'converging'].includes(current.name),
   decided: ({ spool }) => spool !== undefined,
-  replayed: ({ spoolToReplay }) => spoolToReplay !== undefined,
+  replayed: ({ current }) => current.name === 'replaying',
 };
 
 async function startShard(options: StartOptions = OPTIONS) {
@@ -101,7 +101,7 @@ test('at level 2 a replica that is appointed during the checkpoint of its snapsh
   await world.pass(500);
   world.commitLatencyMs = 2000;
   const node = await world.start(1, options);
-  await world.until('the checkpoint begins', () => states.get(node.id)!.isInstalling);
+  await world.until('the checkpoint begins', () => states.get(node.id)!.rules.snapshot === 'decided');
   world.crash(0);
   await appoint(world, node);
   await expectAll(world, node, 2 * SHARED_KEYS);

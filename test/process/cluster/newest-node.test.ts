@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
 import { ROOT } from '../../../bench/support/checkout.js';
-import { QuoinCluster } from '../../../bench/support/quoin-cluster.js';
 import { INSTALL_TIMEOUT_MS } from '../../support/processes/installation.js';
+import { QuoinCluster } from '../../support/processes/local-cluster.js';
 import { requireTools } from '../../support/tools.js';
 
 requireTools('npm-registry');

@@ -8,6 +8,7 @@ import { waitFor } from '../../../bench/support/wait.js';
 import type { ClusterStatus } from '../../../src/api/status/summary.js';
 import { type Client, connect } from '../../../src/client/index.js';
 import { quoin } from '../../cli/memory-io.js';
+import { IS_CAMPAIGN } from '../../support/effort.js';
 import { QuoinProcess, TIMEOUT_MS } from '../../support/processes/fleet.js';
 
 const CLEAN_END = { code: 0, signal: null };
@@ -79,69 +80,90 @@ async function spreadDefaultBucket(keys: readonly string[], client: Client): Pro
   );
 }
 
-test('three machines of two processes lose no acknowledged write when one machine is killed', async () => {
-  const file = join(directory, 'quoin.yaml');
-  writeFileSync(file, `cluster: { join: [${[2000, 2002, 2004].map(address).join(', ')}] }`);
-  const machines = ['a', 'b', 'c'].map((id, index) =>
-    start(
-      ...['--config', file, '--processes', '2', '--set', `node.id=${id}`],
-      ...[`node.dataDir=${join(directory, id)}`, ...listenAt(2 * index)],
-    ),
-  );
-  const [victims = []] = await Promise.all(machines.map((machine) => waitForReadyLines(machine, 2)));
-  const { nodes, groups } = await waitUntilSettled(6, { QUOIN_URL: `http://${address(1002)}` });
-  const zones = new Map(nodes.map(({ id, zone }) => [id, zone]));
-  expect([...zones.keys()].sort()).toEqual(['a', 'a+2', 'b', 'b+2', 'c', 'c+2']);
-  expect(groups).toHaveLength(7);
-  const [voters = [], ...replicas] = groups.map(({ members }) => members.map((id) => zones.get(id)).sort());
-  for (const machinesOfGroup of replicas) expect(machinesOfGroup).toEqual(['a', 'b', 'c']);
-  expect(voters.filter((zone, index) => zone === voters[index + 2])).toEqual([]);
+// `test/cli/processes.test.ts` and `test/cluster/node-changes.test.ts` prove the zones and their voters.
+if (IS_CAMPAIGN)
+  test('three machines of two processes lose no acknowledged write when one machine is killed', async () => {
+    const file = join(directory, 'quoin.yaml');
+    writeFileSync(file, `cluster: { join: [${[2000, 2002, 2004].map(address).join(', ')}] }`);
+    const machines = ['a', 'b', 'c'].map((id, index) =>
+      start(
+        ...['--config', file, '--processes', '2', '--set', `node.id=${id}`],
+        ...[`node.dataDir=${join(directory, id)}`, ...listenAt(2 * index)],
+      ),
+    );
+    const [victims = []] = await Promise.all(machines.map((machine) => waitForReadyLines(machine, 2)));
+    const { nodes, groups } = await waitUntilSettled(6, { QUOIN_URL: `http://${address(1002)}` });
+    const zones = new Map(nodes.map(({ id, zone }) => [id, zone]));
+    expect([...zones.keys()].sort()).toEqual(['a', 'a+2', 'b', 'b+2', 'c', 'c+2']);
+    expect(groups).toHaveLength(7);
+    const [voters = [], ...replicas] = groups.map(({ members }) => members.map((id) => zones.get(id)).sort());
+    for (const machinesOfGroup of replicas) expect(machinesOfGroup).toEqual(['a', 'b', 'c']);
+    expect(voters.filter((zone, index) => zone === voters[index + 2])).toEqual([]);
 
-  const client = connect({
-    nodes: [`redis://${address(2)}`, `redis://${address(5)}`],
-    timeoutMs: TIMEOUT_MS,
+    const client = connect({
+      nodes: [`redis://${address(2)}`, `redis://${address(5)}`],
+      timeoutMs: TIMEOUT_MS,
+    });
+    try {
+      const bucket = client.bucket('raft');
+      const acknowledged: string[] = [];
+      const write = async (key: string): Promise<true> => {
+        await bucket.set(key, key);
+        acknowledged.push(key);
+        return true;
+      };
+      const listKeys = (prefix: string): string[] => Array.from({ length: 100 }, (_, i) => `${prefix}:${i}`);
+      await Promise.all(listKeys('before').map(write));
+      await spreadDefaultBucket(listKeys('together'), client);
+      const inFlight = listKeys('during').map(write);
+      await Promise.any(inFlight);
+      // The nodes would stop by themselves without their supervisor, and a running supervisor would restart them.
+      await machines[0]!.pause();
+      for (const { pid } of victims) process.kill(pid, 'SIGKILL');
+      machines[0]!.signal('SIGKILL');
+      await Promise.allSettled(inFlight);
+      await Promise.all(
+        listKeys('after').map((key) => waitFor(`a write of ${key}`, TIMEOUT_MS, () => write(key))),
+      );
+      expect(await Promise.all(acknowledged.map(async (key) => String(await bucket.get(key))))).toEqual(
+        acknowledged,
+      );
+      // Group 0 has kept its majority too.
+      const created = await quoin([
+        'bucket',
+        'create',
+        'later',
+        '--timeout',
+        '90s',
+        '--url',
+        `http://${address(1002)}`,
+      ]);
+      expect(created).toMatchObject({ code: 0, err: '' });
+    } finally {
+      client.close();
+    }
   });
-  try {
-    const bucket = client.bucket('raft');
-    const acknowledged: string[] = [];
-    const write = async (key: string): Promise<true> => {
-      await bucket.set(key, key);
-      acknowledged.push(key);
-      return true;
-    };
-    const listKeys = (prefix: string): string[] => Array.from({ length: 100 }, (_, i) => `${prefix}:${i}`);
-    await Promise.all(listKeys('before').map(write));
-    await spreadDefaultBucket(listKeys('together'), client);
-    const inFlight = listKeys('during').map(write);
-    await Promise.any(inFlight);
-    // The nodes would stop by themselves without their supervisor, and a running supervisor would restart them.
-    await machines[0]!.pause();
-    for (const { pid } of victims) process.kill(pid, 'SIGKILL');
-    machines[0]!.signal('SIGKILL');
-    await Promise.allSettled(inFlight);
-    await Promise.all(
-      listKeys('after').map((key) => waitFor(`a write of ${key}`, TIMEOUT_MS, () => write(key))),
-    );
-    expect(await Promise.all(acknowledged.map(async (key) => String(await bucket.get(key))))).toEqual(
-      acknowledged,
-    );
-    // Group 0 has kept its majority too.
-    const created = await quoin([
-      'bucket',
-      'create',
-      'later',
-      '--timeout',
-      '90s',
-      '--url',
-      `http://${address(1002)}`,
-    ]);
-    expect(created).toMatchObject({ code: 0, err: '' });
-  } finally {
-    client.close();
-  }
-});
 
-test('a secure node grows into processes, which are restarted, joined by a machine, and not left out', async () => {
+/** A further machine joins with two processes, and then gives one of them up. */
+async function joinAndShrink(token: string, environment: Record<string, string>): Promise<void> {
+  const joined = start(
+    ...['--config', join(directory, 'new/quoin.yaml'), '--processes', '2'],
+    ...['--join', address(2001), '--token', token],
+  );
+  await waitForReadyLines(joined, 2);
+  await waitUntilSettled(4, environment);
+  expect((await quoin(['get', 'kept', '--timeout', '90s'], environment)).out).toContain('yes');
+
+  // A removed node ends, and its machine then starts with fewer processes.
+  expect(await quoin(['cluster', 'remove', 'n2+2', '--yes'], environment)).toMatchObject({ code: 0 });
+  await waitFor('n2+2 to end', TIMEOUT_MS, () => joined.stderr.includes('is not started again') || undefined);
+  await waitUntilSettled(3, environment);
+  joined.signal('SIGINT');
+  expect(await joined.end()).toEqual(CLEAN_END);
+  await waitForReadyLines(start('--config', join(directory, 'new/quoin.yaml'), '--processes', '1'), 1);
+}
+
+test('a secure node grows into processes, which are restarted and not left out', async () => {
   const init = [
     'init',
     '--hosts',
@@ -173,21 +195,7 @@ test('a secure node grows into processes, which are restarted, joined by a machi
   await expect.poll(() => machine.stderr).toContain('a node has died, and is started again');
   await expect.poll(() => machine.stderr).toContain('[n1+2] the node serves');
 
-  const joined = start(
-    ...['--config', join(directory, 'new/quoin.yaml'), '--processes', '2'],
-    ...['--join', address(2001), '--token', made.token],
-  );
-  await waitForReadyLines(joined, 2);
-  await waitUntilSettled(4, environment);
-  expect((await quoin(['get', 'kept', '--timeout', '90s'], environment)).out).toContain('yes');
-
-  // A removed node ends, and its machine then starts with fewer processes.
-  expect(await quoin(['cluster', 'remove', 'n2+2', '--yes'], environment)).toMatchObject({ code: 0 });
-  await waitFor('n2+2 to end', TIMEOUT_MS, () => joined.stderr.includes('is not started again') || undefined);
-  await waitUntilSettled(3, environment);
-  joined.signal('SIGINT');
-  expect(await joined.end()).toEqual(CLEAN_END);
-  await waitForReadyLines(start('--config', join(directory, 'new/quoin.yaml'), '--processes', '1'), 1);
+  if (IS_CAMPAIGN) await joinAndShrink(made.token, environment);
 
   machine.signal('SIGTERM');
   expect(await machine.end()).toEqual(CLEAN_END);

@@ -1,6 +1,6 @@
 /**
- * Two parts of a ring that run one after the other, so that neither hears of the other, and then together: of this version, and as
- * version 0.2.0 has left them.
+ * Two parts of a ring, which version 0.2.0 has run one after the other, merge when they run together.
+ * `test/node/topologies/ring-splits.test.ts` proves the same for parts of this version.
  *
  * `fixtures/ring-0.2.tar.gz` has the data directories of three nodes. Together they had the buckets `default` and `ledger` with
  * the keys `early:1` to `early:40`. Then n1 alone made `orders` and `both` with keys `left:*`, the other two `carts` and `both`
@@ -11,32 +11,20 @@ import { execFileSync } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 import { waitFor } from '../../../bench/support/wait.js';
-import { Fleet, type FleetNode, TIMEOUT_MS } from '../../support/processes/fleet.js';
+import { IS_CAMPAIGN } from '../../support/effort.js';
+import { Fleet, type FleetNode, SLOW_ELECTIONS, TIMEOUT_MS } from '../../support/processes/fleet.js';
 import { requireTools } from '../../support/tools.js';
 
 requireTools('tar');
 
 const FIXTURE = fileURLToPath(new URL('../fixtures/ring-0.2.tar.gz', import.meta.url));
 const KEYS = 40;
-const RING = { cluster: { topology: 'chord', name: 'ring' }, sections: { buckets: [] } };
+const RING = { cluster: { topology: 'chord', name: 'ring', ...SLOW_ELECTIONS }, sections: { buckets: [] } };
 
-async function ask(node: FleetNode, path: string, options: RequestInit = {}): Promise<Response> {
+async function ask(node: FleetNode, path: string): Promise<Response> {
   return await fetch(`http://${node.http}/v1/${path}`, {
-    ...options,
     signal: AbortSignal.timeout(TIMEOUT_MS),
   });
-}
-
-async function create(node: FleetNode, name: string, engine: string): Promise<void> {
-  const body = JSON.stringify({ name, engine, replication: 'quorum', r: 1, w: 1, durable: true });
-  expect((await ask(node, 'buckets', { method: 'POST', body })).status).toBe(201);
-}
-
-async function write(node: FleetNode, bucket: string, part: string): Promise<void> {
-  for (let number = 1; number <= KEYS; number++) {
-    const body = `${bucket}-${part}-${number}`;
-    expect((await ask(node, `kv/${bucket}/${part}:${number}`, { method: 'PUT', body })).status).toBe(204);
-  }
 }
 
 /** Every node has all keys of these parts in a bucket, and no others. */
@@ -72,7 +60,7 @@ async function expectWhole(fleet: Fleet): Promise<void> {
 }
 
 async function withRing(work: (fleet: Fleet) => Promise<void>): Promise<void> {
-  const fleet = await Fleet.prepare({ ...RING, hasElections: true });
+  const fleet = await Fleet.prepare(RING);
   try {
     await work(fleet);
   } catch (error) {
@@ -82,31 +70,6 @@ async function withRing(work: (fleet: Fleet) => Promise<void>): Promise<void> {
     await fleet.stop();
   }
 }
-
-test('have all buckets and keys of both when they run together, also after all were killed', () =>
-  withRing(async (fleet) => {
-    const [first, second] = fleet.nodes;
-    await startAll(fleet);
-    await write(first!, 'default', 'early');
-    await fleet.kill('n1', 'n2', 'n3');
-    fleet.startNode('n1');
-    await fleet.untilReady(['n1']);
-    await create(first!, 'orders', 'memory');
-    await create(first!, 'both', 'lmdb');
-    for (const bucket of ['orders', 'both']) await write(first!, bucket, 'left');
-    await fleet.kill('n1');
-    for (const id of ['n2', 'n3']) fleet.startNode(id);
-    await fleet.untilReady(['n2', 'n3']);
-    await create(second!, 'carts', 'lmdb');
-    await create(second!, 'both', 'memory');
-    for (const bucket of ['carts', 'both']) await write(second!, bucket, 'right');
-    await fleet.kill('n2', 'n3');
-    await startAll(fleet);
-    await expectWhole(fleet);
-    await fleet.kill('n1', 'n2', 'n3');
-    await startAll(fleet);
-    await expectWhole(fleet);
-  }));
 
 test('open whole when version 0.2.0 has left them, also on other ports', () =>
   withRing(async (fleet) => {
@@ -118,6 +81,7 @@ test('open whole when version 0.2.0 has left them, also on other ports', () =>
       readonly buckets: readonly { readonly id: number; readonly name: string }[];
     };
     expect(buckets).toEqual(expect.arrayContaining([expect.objectContaining({ id: 4, name: 'ledger' })]));
+    if (!IS_CAMPAIGN) return;
     await fleet.kill('n1', 'n2', 'n3');
     await startAll(fleet);
     await expectWhole(fleet);

@@ -1,65 +1,20 @@
 /** A node that only stores and one that only coordinates make a cluster together. */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { freeBasePort, quoinPortOffsets } from '../../../bench/support/ports.js';
+import { rmSync } from 'node:fs';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { waitFor } from '../../../bench/support/wait.js';
 import { RespClient } from '../../../src/client/transport/resp-client.js';
-import {
-  LONG_ELECTION_TIMEOUT,
-  LONG_QUORUM_TIMEOUT,
-  QuoinProcess,
-  TIMEOUT_MS,
-} from '../../support/processes/fleet.js';
+import { Fleet, portOf, TIMEOUT_MS } from '../../support/processes/fleet.js';
 
 describe('roles', () => {
-  let dir: string;
-  let basePort: number;
-  let processes: QuoinProcess[];
-
-  const http = (index: number): string => `127.0.0.1:${basePort + 1000 + index}`;
-
-  function start(id: string, index: number, role: string): QuoinProcess {
-    const settings = [
-      `node.id=${id}`,
-      `node.roles=${role}`,
-      `node.dataDir=${join(dir, id)}`,
-      `listen.resp=127.0.0.1:${basePort + index}`,
-      `listen.http=${http(index)}`,
-      `listen.grpc=127.0.0.1:${basePort + 2000 + index}`,
-      `cluster.join=127.0.0.1:${basePort + 2000},127.0.0.1:${basePort + 2001}`,
-      `cluster.electionTimeout=${LONG_ELECTION_TIMEOUT}`,
-      `quorum.timeout=${LONG_QUORUM_TIMEOUT}`,
-    ];
-    const process = new QuoinProcess(['start', '--set', ...settings]);
-    processes.push(process);
-    return process;
-  }
-
-  async function ready(index: number): Promise<void> {
-    await waitFor(`node ${index} to serve`, TIMEOUT_MS, async () =>
-      (await fetch(`http://${http(index)}/readyz`)).ok ? true : undefined,
-    );
-  }
-
-  beforeEach(async () => {
-    dir = mkdtempSync(join(tmpdir(), 'quoin-roles-'));
-    basePort = await freeBasePort(quoinPortOffsets(2));
-    processes = [];
+  let fleet: Fleet;
+  beforeAll(async () => {
+    fleet = await Fleet.start({ nodes: 2, roles: { n1: ['storage'], n2: ['coordinator'] } });
   });
+  afterAll(() => fleet?.stop());
 
-  afterEach(async () => {
-    for (const process of processes) process.signal('SIGKILL');
-    await Promise.all(processes.map((process) => process.exited));
-    rmSync(dir, { recursive: true, force: true });
-  });
+  const http = (index: number): string => fleet.nodes[index]!.http;
 
   test('part the work: who stores refuses clients and names who coordinates', async () => {
-    start('store', 0, 'storage');
-    start('front', 1, 'coordinator');
-    await Promise.all([ready(0), ready(1)]);
-
     for (const bucket of ['default', 'quorum']) {
       const put = await fetch(`http://${http(1)}/v1/kv/${bucket}/a`, { method: 'PUT', body: 'b' });
       expect(put.status).toBe(204);
@@ -70,8 +25,12 @@ describe('roles', () => {
         { code: 'NOT_COORDINATOR', retriable: true, detail: expect.stringContaining('127.0.0.1:') },
       ]);
     }
-    const client = await RespClient.connect({ host: '127.0.0.1', port: basePort, timeoutMs: TIMEOUT_MS });
-    await expect(client.command('GET', 'a')).rejects.toThrow(`127.0.0.1:${basePort + 1}`);
+    const client = await RespClient.connect({
+      host: '127.0.0.1',
+      port: portOf(fleet.node('n1').resp),
+      timeoutMs: TIMEOUT_MS,
+    });
+    await expect(client.command('GET', 'a')).rejects.toThrow(fleet.node('n2').resp);
     expect(await client.command('PING')).toBe('PONG');
     client.close();
 
@@ -87,25 +46,22 @@ describe('roles', () => {
       await expect
         .poll(async () => (await fetch(`http://${http(index)}/v1/coordinator`)).json())
         .toMatchObject({
-          id: 'front',
+          id: 'n2',
         });
   });
 
   test('let a coordinator that was away, or has lost its directory, find its cluster again', async () => {
-    start('store', 0, 'storage');
-    const front = start('front', 1, 'coordinator');
-    await Promise.all([ready(0), ready(1)]);
-    await fetch(`http://${http(1)}/v1/kv/default/a`, { method: 'PUT', body: 'kept' });
-    front.signal('SIGKILL');
-    await front.exited;
-    rmSync(join(dir, 'front'), { recursive: true });
-    start('front', 1, 'coordinator');
-    await ready(1);
-    expect(await (await fetch(`http://${http(1)}/v1/kv/default/a`)).text()).toBe('kept');
+    await fleet.kill('n2');
+    rmSync(fleet.node('n2').dataDirectory, { recursive: true });
+    fleet.startNode('n2');
+    await fleet.untilReady();
+    expect(await (await fetch(`http://${http(1)}/v1/kv/default/a`)).text()).toBe('b');
   });
 
   test('must hold one node that stores', async () => {
-    const fronts = [start('a', 0, 'coordinator'), start('b', 1, 'coordinator')];
+    const other = await Fleet.prepare({ nodes: 2, roles: { n1: ['coordinator'], n2: ['coordinator'] } });
+    onTestFinished(() => other.stop());
+    const fronts = other.nodes.map(({ id }) => other.startNode(id));
     // The first node to contact the other reports the error and exits; the other may still be waiting for it.
     const ended = await waitFor('a node to end', TIMEOUT_MS, () => fronts.find(({ alive }) => !alive));
     expect(ended.exit).toEqual({ code: 1, signal: null });

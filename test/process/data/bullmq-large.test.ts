@@ -1,11 +1,11 @@
-/** BullMQ and Bull with queues whose scripts handle many jobs at once, on nodes that speak TLS to each other. */
+/** BullMQ and Bull with queues whose scripts handle many jobs at once. The campaign has three nodes with TLS between them. */
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { startProcess } from '../../../bench/support/processes.js';
 import { installPackages, PACKAGES_FOLDER } from '../../../bench/support/redis-packages.js';
 import { TestAuthority } from '../../support/certificates.js';
 import { IS_CAMPAIGN, variants } from '../../support/effort.js';
-import { Fleet } from '../../support/processes/fleet.js';
+import { Fleet, LONG_ELECTION_TIMEOUT } from '../../support/processes/fleet.js';
 import { requireTools } from '../../support/tools.js';
 
 requireTools('redis-packages');
@@ -15,7 +15,9 @@ const TIMEOUT_MS = 1_800_000;
 async function startFleet(): Promise<Fleet> {
   const authority = new TestAuthority();
   onTestFinished(() => authority.remove());
-  const fleet = await Fleet.prepare({ hasElections: IS_CAMPAIGN });
+  const fleet = await Fleet.prepare(
+    IS_CAMPAIGN ? { hasElections: true } : { nodes: 1, cluster: { electionTimeout: LONG_ELECTION_TIMEOUT } },
+  );
   onTestFinished(() => fleet.stop());
   for (const { id } of fleet.nodes) {
     const tls = JSON.stringify({ ...authority.node(id), optional: true });

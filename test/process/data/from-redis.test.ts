@@ -5,7 +5,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { ROOT } from '../../../bench/support/checkout.js';
 import { consoleExamples } from '../../support/console-examples.js';
 import { DocumentedCluster } from '../../support/processes/documented-cluster.js';
-import { TIMEOUT_MS } from '../../support/processes/fleet.js';
+import { ELECTION_TIMEOUT_MS, TIMEOUT_MS } from '../../support/processes/fleet.js';
 import { type RedisServer, startRedisServer } from '../../support/processes/redis-server.js';
 import { requireTools } from '../../support/tools.js';
 
@@ -15,7 +15,12 @@ let cluster: DocumentedCluster;
 let redis: RedisServer;
 
 beforeAll(async () => {
-  cluster = await DocumentedCluster.start(3, ['--preset', 'redis']);
+  cluster = await DocumentedCluster.start(3, [
+    '--preset',
+    'redis',
+    '--set',
+    `cluster.electionTimeout=${ELECTION_TIMEOUT_MS}ms`,
+  ]);
   redis = await startRedisServer('--dir', cluster.directory, '--repl-diskless-sync-delay', '0');
   await cluster.run(`export XDG_STATE_HOME='${cluster.directory}'`, TIMEOUT_MS);
 });

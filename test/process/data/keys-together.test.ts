@@ -1,14 +1,12 @@
 /** A cluster whose first bucket keeps its keys together, used as a single Redis is, also by cluster clients. */
-import { execFile } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
 import { Cluster } from 'ioredis';
 import { createClient, createCluster } from 'redis';
 import { afterAll, expect, test } from 'vitest';
-import { QUOIN } from '../../../bench/support/checkout.js';
 import { splitAddress } from '../../../src/base/network/address.js';
+import { quoin as runCommand } from '../../cli/memory-io.js';
 import type { QuoinCluster } from '../../support/processes/local-cluster.js';
 import { beforeAllWithCluster } from '../../support/processes/shared-cluster.js';
 
@@ -27,8 +25,9 @@ afterAll(() => {
 
 async function quoin(...words: string[]): Promise<string> {
   const url = `redis://${cluster.nodes[0]!.resp}`;
-  const { stdout } = await promisify(execFile)(process.execPath, [QUOIN, ...words, '--url', url]);
-  return stdout;
+  const { code, out, err } = await runCommand([...words, '--url', url]);
+  expect(code, err).toBe(0);
+  return out;
 }
 
 const SUM = `

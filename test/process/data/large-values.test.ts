@@ -1,43 +1,57 @@
-/**
- * The largest values are written and read while other clients use all nodes, and each leader keeps leading; also while nodes crash
- * and lose their disks. The tests print how long small requests wait meanwhile.
- *
- * `QUOIN_LARGE_MB`: megabytes in all, in values of 100 MB (`npm run campaign`).
- */
-import { rmSync } from 'node:fs';
+/** Large values and responses pass between nodes while small requests are answered. The tests print how long those wait. */
+import { readFileSync } from 'node:fs';
+import { createConnection } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
-import { expect, test } from 'vitest';
-import { waitFor } from '../../../bench/support/wait.js';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { LIMITS } from '../../../src/base/limits.js';
-import { computeSlot } from '../../../src/base/slots.js';
-import { type Fleet, portOf, TIMEOUT_MS, withFleet } from '../../support/processes/fleet.js';
+import { type Change, connect } from '../../../src/client/index.js';
+import { IS_CAMPAIGN } from '../../support/effort.js';
+import {
+  ELECTION_TIMEOUT_MS,
+  Fleet,
+  type FleetNode,
+  portOf,
+  TIMEOUT_MS,
+} from '../../support/processes/fleet.js';
 import { connectRealClient, type RealClient } from '../../support/processes/real-clients.js';
+import { requireTools } from '../../support/tools.js';
 
-interface Leadership {
-  readonly node: string;
-  readonly group: number;
-  readonly leader: string | null;
-  readonly term: number;
+requireTools('linux');
+
+const VALUE_BYTES = 1_000_000;
+const TIMES = 1000;
+/** Even the smaller value takes many chunks, and its zeros would exceed the largest value as JSON text. */
+const LARGE_BYTES = IS_CAMPAIGN ? LIMITS.maxValueBytes : 30 * 1024 * 1024;
+/** An idle node uses 100 MB. The response is a gigabyte. */
+const MOST_MEMORY_BYTES = 600 * 1024 * 1024;
+
+/** The most memory that a process has had. */
+function peakMemoryBytes(pid: number): number {
+  const kilobytes = /VmHWM:\s+(\d+) kB/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1];
+  return Number(kilobytes) * 1024;
 }
 
-/** The groups as a node sees them. Without digests: nodes would read all that they hold. */
-async function groupsOf(fleet: Fleet, node: string): Promise<Awaited<ReturnType<Fleet['groups']>>> {
-  const answer = await fetch(`http://${fleet.node(node).http}/v1/cluster`);
-  const { groups } = (await answer.json()) as { readonly groups: Awaited<ReturnType<Fleet['groups']>> };
-  return groups;
+/** Sends one request and counts the bytes of its answer until there are `minBytes`. */
+function answerBytes(port: number, words: readonly string[], leastBytes: number): Promise<number> {
+  return new Promise((resolve, reject) => {
+    let received = 0;
+    const socket = createConnection({ host: '127.0.0.1', port });
+    socket.on('error', reject);
+    socket.on('close', () => reject(new Error(`the connection ended after ${received} bytes`)));
+    socket.on('data', (chunk) => {
+      if (received === 0 && chunk[0] === 0x2d) reject(new Error(chunk.toString('latin1')));
+      received += chunk.length;
+      if (received < leastBytes) return;
+      resolve(received);
+      socket.destroy();
+    });
+    socket.write(`*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`);
+  });
 }
 
-/** The leader of each group, as all nodes see it; undefined while a group has none yet. */
-async function leaderships(fleet: Fleet): Promise<Leadership[] | undefined> {
-  const seen: Leadership[] = [];
-  for (const { id: node } of fleet.nodes) {
-    for (const { id: group, leader, members, local } of await groupsOf(fleet, node)) {
-      if (leader !== members[0] || local === null) return undefined;
-      seen.push({ node, group, leader, term: local.term });
-    }
-  }
-  return seen;
-}
+let fleet: Fleet;
+let follower: FleetNode;
+let clients: RealClient[] = [];
 
 /** Writes and reads a small key in the slot of the large one until told to stop; returns how long each of these requests took. */
 async function useSameSlot(client: RealClient, key: string, stopped: () => boolean): Promise<number[]> {
@@ -53,17 +67,13 @@ async function useSameSlot(client: RealClient, key: string, stopped: () => boole
       waitsMs.push(performance.now() - begunMs);
     }
     // Leaves the processors to the nodes.
-    await delay(20);
+    await delay(50);
   }
   return waitsMs;
 }
 
 /** Does the work while small requests go to all nodes, and prints how long they wait. */
-async function besideSmallRequests(
-  what: string,
-  clients: readonly RealClient[],
-  work: () => Promise<void>,
-): Promise<void> {
+async function besideSmallRequests(what: string, work: () => Promise<unknown>): Promise<void> {
   let isOver = false;
   const using = Promise.all(clients.map((client, n) => useSameSlot(client, `{large}${n}`, () => isOver)));
   const working = work().finally(() => {
@@ -76,238 +86,55 @@ async function besideSmallRequests(
   );
 }
 
-/** On a busy machine the response may time out, and the next value may arrive while the previous one is still in progress. */
-async function set(client: RealClient, value: Buffer): Promise<unknown> {
-  return await waitFor('room for the value', TIMEOUT_MS, async () => {
-    try {
-      return await client.call('SET', 'large', value);
-    } catch (error) {
-      const message = error instanceof Error ? error.message : String(error);
-      return message.startsWith('OVERLOADED ') ? undefined : message;
-    }
-  });
-}
-
-const CAMPAIGN_MB = Number(process.env.QUOIN_LARGE_MB ?? 0);
-
-/**
- * The time that one event loop iteration may take on a busy machine; a link or a loop blocked by a value takes longer. Beside
- * other campaigns a node may get a twentieth of the processors.
- */
-const ELECTION_TIMEOUT = CAMPAIGN_MB > 0 ? '20s' : '3s';
-
-test('values of the greatest size unseat no leader, and small requests are answered meanwhile', async () => {
-  await withFleet({ cluster: { electionTimeout: ELECTION_TIMEOUT } }, async (fleet) => {
-    const clients = await Promise.all(
-      fleet.nodes.flatMap(({ resp }) => [
-        connectRealClient('ioredis', portOf(resp)),
-        connectRealClient('ioredis', portOf(resp)),
-      ]),
-    );
-    const writers = clients.filter((_, index) => index % 2 === 0);
-    const askers = clients.filter((_, index) => index % 2 === 1);
-    const before = await waitFor('every group to be led by its first member', TIMEOUT_MS, () =>
-      leaderships(fleet),
-    );
-    const value = Buffer.alloc(LIMITS.maxValueBytes, 'v');
-    const leader = await fleet.leaderOf(await fleet.findGroup('large'), 'n1');
-    // The value has to be forwarded.
-    const other = fleet.nodes.findIndex(({ id }) => id !== leader);
-    await besideSmallRequests('128 MiB were written', askers, async () => {
-      expect(await set(writers[other]!, value)).toMatch(/^(OK|UNKNOWN )/);
-      await waitFor('the value to be there', TIMEOUT_MS, async () =>
-        (await writers[0]?.call('STRLEN', 'large')) === value.length ? true : undefined,
-      );
-    });
-    await besideSmallRequests('128 MiB were read', askers, async () => {
-      const answer = await fetch(`http://${fleet.nodes[other]!.http}/v1/kv/default/large`);
-      let readBytes = 0;
-      for await (const part of answer.body ?? []) readBytes += (part as Uint8Array).length;
-      expect(readBytes).toBe(value.length);
-    });
-    expect(await leaderships(fleet)).toEqual(before);
-    for (const client of clients) client.close();
-  });
+beforeAll(async () => {
+  fleet = await Fleet.start({ cluster: { electionTimeout: `${ELECTION_TIMEOUT_MS}ms` } });
+  await fleet.untilPreferredLeaders();
+  const leader = await fleet.leaderOf(await fleet.findGroup('large'), 'n1');
+  follower = fleet.nodes.find(({ id }) => id !== leader)!;
+  clients = await Promise.all(fleet.nodes.map(({ resp }) => connectRealClient('ioredis', portOf(resp))));
 });
 
-const MEBIBYTE = 1024 * 1024;
-const VALUE_BYTES = (CAMPAIGN_MB > 0 ? 100 : 12) * MEBIBYTE;
-const VALUES = CAMPAIGN_MB > 0 ? Math.ceil(CAMPAIGN_MB / 100) : 12;
-/** A busy machine with three nodes takes some seconds for a hundred megabytes, and a node that returns gets all of them. */
-const LONG_MS = TIMEOUT_MS + VALUES * 30_000;
+afterAll(async () => {
+  for (const client of clients) client.close();
+  await fleet?.stop();
+});
 
-/** Writes values at one node after the other, each until it is there. */
-class LargeWriter {
-  readonly #fleet: Fleet;
-  readonly #value = Buffer.alloc(VALUE_BYTES, 'v');
-  #client: RealClient | undefined;
-  #node: number;
-  readonly rejections: string[] = [];
+test('a gigabyte of answer through a node that does not lead the slot disturbs nobody', async () => {
+  expect(await clients[0]!.call('SET', 'large', Buffer.alloc(VALUE_BYTES, 'v'))).toBe('OK');
+  const words = ['MGET', ...new Array<string>(TIMES).fill('large')];
+  await besideSmallRequests('1 GB was read', () =>
+    answerBytes(portOf(follower.resp), words, VALUE_BYTES * TIMES),
+  );
+  for (const { id } of fleet.nodes)
+    expect(peakMemoryBytes(fleet.process(id).pid)).toBeLessThan(MOST_MEMORY_BYTES);
+});
 
-  constructor(fleet: Fleet, node: number) {
-    this.#fleet = fleet;
-    this.#node = node;
-  }
-
-  async write(key: string): Promise<void> {
-    // Makes each value unique, so that a copy without its beginning or its end is detected.
-    this.#value.write(key, 0);
-    this.#value.write(key, VALUE_BYTES - key.length);
-    await waitFor(`${key} to be written`, LONG_MS, async () => {
-      try {
-        this.#client ??= await connectRealClient('ioredis', portOf(this.#fleet.nodes[this.#node]!.resp));
-        return await this.#client.call('SET', key, this.#value);
-      } catch (error) {
-        const message = error instanceof Error ? error.message : String(error);
-        // Distinguishes the node's error replies from a connection that closed because the node died.
-        if (/^[A-Z]{4,} /.test(message)) this.rejections.push(message);
-        else {
-          this.close();
-          this.#node = (this.#node + 1) % this.#fleet.nodes.length;
-        }
-        return undefined;
-      }
-    });
-  }
-
-  close(): void {
-    this.#client?.close();
-    this.#client = undefined;
-  }
-}
-
-/** Errors that a client retries: the write's outcome is unknown, or there was no leader for a while. */
-const UNDECIDED = /^(UNKNOWN|TRYAGAIN|CLUSTERDOWN) /;
-
-interface SmallUse {
-  answers: number;
-  repeats: number;
-  longestMs: number;
-}
-
-/**
- * Writes and reads small values beside the large ones, in the group of a node that stays. Small requests are never refused for the
- * sake of large ones. In the campaign two nodes may be busy for longer than a request may take, while the third is away: then it
- * is tried again.
- */
-async function useSmallKeys(fleet: Fleet, isOver: () => boolean): Promise<SmallUse> {
-  const client = await connectRealClient('ioredis', portOf(fleet.node('n1').resp));
-  const { slots = [] } = (await groupsOf(fleet, 'n1')).find(({ id }) => id === 1) ?? {};
-  const keys = Array.from({ length: 300 }, (_, number) => `small ${number}`).filter((key) => {
-    const slot = computeSlot(Buffer.from(key));
-    return slots.some(({ from, to }) => slot >= from && slot <= to);
+test('a large bitmap unseats no leader, resets no watcher, and is read through busy and idle nodes', async () => {
+  const terms = await fleet.listTerms();
+  const client = connect({
+    nodes: [`http://${follower.http}`],
+    timeoutMs: TIMEOUT_MS,
+    attemptTimeoutMs: TIMEOUT_MS,
   });
-  const use: SmallUse = { answers: 0, repeats: 0, longestMs: 0 };
-  const ask = async (...words: string[]): Promise<unknown> => {
-    const begunMs = performance.now();
-    const answer = await waitFor(`an answer to ${words.join(' ')}`, LONG_MS, async () => {
-      try {
-        return { is: await client.call(...words) };
-      } catch (error) {
-        if (CAMPAIGN_MB === 0 || !(error instanceof Error) || !UNDECIDED.test(error.message))
-          return { error };
-        use.repeats++;
-        return undefined;
-      }
-    });
-    if ('error' in answer) throw answer.error;
-    use.longestMs = Math.max(use.longestMs, Math.round(performance.now() - begunMs));
-    return answer.is;
+  onTestFinished(() => client.close());
+  const bucket = client.bucket();
+  const watchers = ['bitmap', 'other'].map((prefix) => bucket.watch({ prefix }));
+  await Promise.all(watchers.map(({ begun }) => begun));
+  const changes = Promise.all(watchers.map(async (watcher) => (await watcher.next()).value as Change));
+  const bitmap = Buffer.alloc(LARGE_BYTES);
+  // These marks show a chunk in the wrong position.
+  for (let offset = 0; offset < LARGE_BYTES; offset += 65_536) bitmap.writeUInt32BE(offset, offset);
+  await besideSmallRequests(`${LARGE_BYTES} bytes were written`, () => bucket.set('bitmap', bitmap));
+  await bucket.set('other', 'x');
+  const [own, other] = await changes;
+  expect([own!.type, other!.type, own!.value?.equals(bitmap)]).toEqual(['put', 'put', true]);
+  for (const watcher of watchers) await watcher.return?.();
+
+  const read = async ({ http }: FleetNode): Promise<void> => {
+    const response = await fetch(`http://${http}/v1/kv/default/bitmap`);
+    expect([response.status, bitmap.equals(Buffer.from(await response.arrayBuffer()))]).toEqual([200, true]);
   };
-  while (!isOver()) {
-    const key = keys[use.answers % keys.length]!;
-    expect(await ask('SET', key, String(use.answers))).toBe('OK');
-    expect(await ask('GET', key)).toBe(String(use.answers));
-    use.answers++;
-    // Leaves the processors to the nodes.
-    await delay(20);
-  }
-  client.close();
-  return use;
-}
-
-/** Waits until a returning node has applied what the others had committed when it came back. */
-async function untilCaughtUp(fleet: Fleet, id: string): Promise<void> {
-  const others = await groupsOf(fleet, 'n1');
-  const commitOf = new Map(others.map(({ id: group, local }) => [group, local?.commitIndex ?? 0]));
-  await waitFor(`${id} to have what the others had`, LONG_MS, async () => {
-    const groups = await groupsOf(fleet, id);
-    const isThere = groups.every(
-      ({ id: group, local }) => local !== null && local.appliedIndex >= (commitOf.get(group) ?? 0),
-    );
-    return isThere ? true : undefined;
-  });
-}
-
-/** The term in which a node leads its own group. */
-async function termOfFirst(fleet: Fleet): Promise<number | undefined> {
-  const own = (await groupsOf(fleet, 'n1')).find(({ id }) => id === 1);
-  return own?.leader === 'n1' ? own.local?.term : undefined;
-}
-
-test(
-  'large values arrive while one node crashes and another one loses its disk',
-  async () => {
-    await withFleet({ keys: 'spread', cluster: { electionTimeout: ELECTION_TIMEOUT } }, async (fleet) => {
-      const term = await waitFor('n1 to lead its group', TIMEOUT_MS, () => termOfFirst(fleet));
-      // Every second one is in the same slot: that one holds more than any message.
-      const keys = Array.from(
-        { length: VALUES },
-        (_, number) => `${number % 2 === 0 ? 'large' : '{one slot}'} ${String(number).padStart(4, '0')}`,
-      );
-      const writers = fleet.nodes.map((_, node) => new LargeWriter(fleet, node));
-      let next = 0;
-      const untilBegun = (count: number): Promise<true> =>
-        waitFor(`${count} values`, LONG_MS, () => (next >= count ? true : undefined));
-      const writing = Promise.all(
-        writers.map(async (writer) => {
-          while (next < keys.length) await writer.write(keys[next++]!);
-        }),
-      );
-      const disturbing = (async () => {
-        await untilBegun(VALUES / 3);
-        await fleet.kill('n3');
-        fleet.startNode('n3');
-        await fleet.untilReady(['n3']);
-        // Two of three may not be away at the same time.
-        await untilCaughtUp(fleet, 'n3');
-        await untilBegun((VALUES * 2) / 3);
-        await fleet.kill('n2');
-        rmSync(fleet.node('n2').dataDirectory, { recursive: true });
-        fleet.startNode('n2');
-      })();
-      let isOver = false;
-      const large = Promise.all([writing, disturbing]).finally(() => {
-        isOver = true;
-      });
-      const begunMs = performance.now();
-      const [small] = await Promise.all([useSmallKeys(fleet, () => isOver), large]);
-      expect(small.answers).toBeGreaterThan(0);
-      const rejections = writers.flatMap((writer) => writer.rejections);
-      for (const writer of writers) writer.close();
-      const isExpected = (message: string): boolean =>
-        message.startsWith('OVERLOADED ') || (CAMPAIGN_MB > 0 && UNDECIDED.test(message));
-      expect(rejections.filter((message) => !isExpected(message))).toEqual([]);
-      const writtenMs = performance.now();
-      await waitFor('n2 to have everything back', LONG_MS, () => fleet.untilReady(['n2']).then(() => true));
-      const refilledMs = performance.now();
-      for (const { resp } of fleet.nodes) {
-        const reader = await connectRealClient('ioredis', portOf(resp));
-        for (const key of keys) {
-          expect(await reader.call('STRLEN', key)).toBe(VALUE_BYTES);
-          expect(await reader.call('GETRANGE', key, '0', String(key.length - 1))).toBe(key);
-          expect(await reader.call('GETRANGE', key, String(-key.length), '-1')).toBe(key);
-        }
-        reader.close();
-      }
-      if (CAMPAIGN_MB === 0) expect(await termOfFirst(fleet)).toBe(term);
-      const seconds = (ms: number): string => (ms / 1000).toFixed(1);
-      process.stdout.write(
-        `${VALUES} values of ${VALUE_BYTES / MEBIBYTE} MiB written in ${seconds(writtenMs - begunMs)} s, ${rejections.length} times tried again; refilled ${seconds(refilledMs - writtenMs)} s later. ` +
-          `Small requests: ${2 * small.answers} answered, the slowest after ${seconds(small.longestMs)} s, ${small.repeats} tried again. ` +
-          `Term ${term} became ${await termOfFirst(fleet)}\n`,
-      );
-    });
-  },
-  2 * LONG_MS,
-);
+  await besideSmallRequests('they were read', () => read(follower));
+  for (const node of fleet.nodes) if (node !== follower) await read(node);
+  expect(await fleet.listTerms()).toEqual(terms);
+});

@@ -1,12 +1,20 @@
 /** Locks of real processes that are killed and paused. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import ts from 'typescript';
+import { transformSync } from 'esbuild';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import type { RunningProcess } from '../../../bench/support/processes.js';
 import { callOnce } from '../../../bench/support/redis-cli.js';
 import type { Bucket, Client } from '../../../src/client/index.js';
-import { cleanUp, connect, end, ROOT, run, TIMEOUT_MS } from '../../support/processes/applications.js';
+import {
+  cleanUp,
+  connect,
+  end,
+  newDirectory,
+  ROOT,
+  run,
+  TIMEOUT_MS,
+} from '../../support/processes/applications.js';
 import { type QuoinCluster, waitFor } from '../../support/processes/local-cluster.js';
 import { beforeAllWithCluster } from '../../support/processes/shared-cluster.js';
 
@@ -149,9 +157,9 @@ test('the programs of the documentation run as they stand', async () => {
   const page = readFileSync(join(ROOT, 'docs/develop/locks.md'), 'utf8');
   const programs = [...page.matchAll(/^```ts\n(.*?)^```/gms)].map(([, code = '']) => code);
   expect(programs.length).toBeGreaterThan(0);
-  const compilerOptions = { module: ts.ModuleKind.ESNext, target: ts.ScriptTarget.ES2022 };
   for (const code of programs) {
-    const started = await run(ts.transpileModule(code, { compilerOptions }).outputText);
+    const inDirectory = code.replace("'./data'", JSON.stringify(newDirectory()));
+    const started = await run(transformSync(inDirectory, { loader: 'ts', target: 'node20' }).code);
     expect([await end(started), started.output()]).toEqual([0, expect.not.stringContaining('Error')]);
   }
 });

@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { createConnection } from 'node:net';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { waitFor } from '../../../bench/support/wait.js';
+import { IS_CAMPAIGN } from '../../support/effort.js';
 import { Fleet, type FleetNode, portOf, TIMEOUT_MS } from '../../support/processes/fleet.js';
 import { connectRealClient, type RealClient } from '../../support/processes/real-clients.js';
 import { encodeCommand } from '../../support/resp-socket.js';
@@ -37,13 +38,15 @@ describe.each(['leader', 'follower'])('through the %s', (role) => {
   });
   afterAll(() => client?.close());
 
-  test('a transaction returns more values than would fit as objects', async () => {
-    await client.call('MULTI');
-    for (let n = 0; n < READS; n++) await client.call('XRANGE', 'stream', '-', '+');
-    const replies = (await client.call('EXEC')) as unknown[];
-    const expected = JSON.stringify(ENTRIES);
-    expect(replies.filter((reply) => JSON.stringify(reply) === expected).length).toBe(READS);
-  });
+  // The leader also builds the reply that a follower forwards.
+  if (IS_CAMPAIGN || role === 'follower')
+    test('a transaction returns more values than would fit as objects', async () => {
+      await client.call('MULTI');
+      for (let n = 0; n < READS; n++) await client.call('XRANGE', 'stream', '-', '+');
+      const replies = (await client.call('EXEC')) as unknown[];
+      const expected = JSON.stringify(ENTRIES);
+      expect(replies.filter((reply) => JSON.stringify(reply) === expected).length).toBe(READS);
+    });
 
   test('scripts and HTTP return a long range', async () => {
     const script = "redis.call('PUBLISH', 'c', 'm') return redis.call('XRANGE', KEYS[1], '-', '+')";
@@ -57,22 +60,21 @@ describe.each(['leader', 'follower'])('through the %s', (role) => {
     expect(await response.json()).toEqual({ reply: ENTRIES });
   });
 
-  test('clients that do not read get errors once the budget is used, and free it when they leave', async () => {
-    const sockets = Array.from({ length: 20 }, () => createConnection(portOf(node.resp), '127.0.0.1'));
-    const beginnings = new Set<string>();
-    for (const socket of sockets) {
+  test('clients that do not read are disconnected when another needs their memory', async () => {
+    const countEvicted = async () =>
+      Number(/evicted_clients:(\d+)/.exec(String(await client.call('INFO', 'stats')))![1]);
+    const evictedBefore = await countEvicted();
+    for (let count = 0; count < 12; count++) {
+      const socket = createConnection(portOf(node.resp), '127.0.0.1').on('error', () => {});
+      onTestFinished(() => void socket.destroy());
       socket.write(encodeCommand('LRANGE', 'list', '0', '-1'));
       await once(socket, 'readable');
-      beginnings.add(String(socket.read(5)));
     }
-    expect(beginnings).toEqual(new Set([`*${ELEMENTS}`, '-OVER']));
     expect(await client.call('SET', 'small', role)).toBe('OK');
-    expect(await client.call('INFO', 'memory')).toMatch(
-      /quoin_memory_limit:268435456\s+quoin_memory_rejections:[1-9]/,
-    );
-    for (const socket of sockets) socket.destroy();
+    expect(await client.call('INFO', 'memory')).toContain('quoin_memory_limit:268435456');
     const read = () => client.call('LRANGE', 'list', '0', '-1').catch(() => undefined);
     expect(await waitFor('the memory to be free', TIMEOUT_MS, read)).toHaveLength(ELEMENTS);
+    expect(await countEvicted()).toBeGreaterThan(evictedBefore);
   });
 });
 

@@ -1,14 +1,23 @@
-/** Packages made for Redis, each in a bucket of its own of one cluster. `docs/start/redis-libraries.md` lists them. */
+/**
+ * Packages made for Redis, each in a bucket of its own of one cluster, with TLS and as a user of `quoin user add`.
+ * `docs/start/redis-libraries.md` lists them.
+ */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { freeBasePort, quoinPortOffsets } from '../../../bench/support/ports.js';
 import { type RunningProcess, startProcess } from '../../../bench/support/processes.js';
-import { SPREAD_KEYS } from '../../../bench/support/quoin-cluster.js';
 import { installPackages, PACKAGES_FOLDER } from '../../../bench/support/redis-packages.js';
+import { APPLICATION_RULES } from '../../../src/access/user.js';
+import { prepareCluster } from '../../../src/cli/up/layout.js';
+import { localLogin } from '../../../src/cli/up/secured.js';
+import { quoin } from '../../cli/memory-io.js';
+import { IS_CAMPAIGN } from '../../support/effort.js';
 import { cleanUp, end, ROOT, runNode } from '../../support/processes/applications.js';
+import { Fleet, type FleetNode } from '../../support/processes/fleet.js';
 import { INSTALL_TIMEOUT_MS } from '../../support/processes/installation.js';
-import { type ClusterNode, QuoinCluster, waitFor } from '../../support/processes/local-cluster.js';
+import { connectRealClient } from '../../support/processes/real-clients.js';
 import { installedVersions, listedPackages } from '../../support/processes/redis-packages.js';
 import { requireTools } from '../../support/tools.js';
 
@@ -17,6 +26,11 @@ requireTools('redis-packages');
 /** Longer than the deadline in `run.mjs`, which names the program that hangs. */
 const ROUND_TIMEOUT_MS = 330_000;
 const PACKAGES = listedPackages();
+const PASSWORD = 'packages';
+/** The page names the few methods that need these rights. */
+const EXTRA_RULES = ['+keys', '+flushdb', '+client|list'];
+/** A node that stalls for longer closes its connections, and all programs begin their handshakes at once. */
+const ELECTION_TIMEOUT = 'cluster.electionTimeout=4s';
 
 interface Answer {
   readonly round?: number;
@@ -26,7 +40,7 @@ interface Answer {
   readonly stray?: readonly string[];
 }
 
-let cluster: QuoinCluster;
+let fleet: Fleet;
 let programs: RunningProcess;
 /** The number of each package's bucket. */
 const buckets = new Map<string, number>();
@@ -35,17 +49,29 @@ let queuesSlot: number;
 
 beforeAll(async () => {
   await installPackages();
-  // Cluster clients find leaders on several nodes.
-  cluster = await QuoinCluster.start({ args: SPREAD_KEYS });
-  programs = await startProcess(process.execPath, [join(PACKAGES_FOLDER, 'run.mjs')]);
-  const [{ http }] = cluster.nodes as [(typeof cluster.nodes)[0]];
+  const basePort = await freeBasePort(quoinPortOffsets(3));
+  const layout = await prepareCluster({ preset: 'practical', basePort, dir: '', ephemeral: true, tls: true });
+  const ca = layout.nodes[0]!.ca!;
+  const { username, password } = localLogin(layout.dir);
+  fleet = Fleet.fromLayout(layout, { username, password, tls: { ca: readFileSync(ca) } });
+  for (const { id } of fleet.nodes) fleet.startNode(id, { words: ['--set', ELECTION_TIMEOUT] });
+  await fleet.untilReady();
+  programs = await startProcess(process.execPath, [join(PACKAGES_FOLDER, 'run.mjs')], {
+    environment: { NODE_EXTRA_CA_CERTS: ca },
+  });
+  const environment = { QUOIN_URL: `rediss://${username}:${password}@${fleet.nodes[0]!.resp}`, QUOIN_CA: ca };
+  const administer = async (...args: readonly string[]): Promise<void> => {
+    const { code, err } = await quoin([...args, '--timeout', '90s'], environment, Buffer.from(PASSWORD));
+    expect(code, err).toBe(0);
+  };
+  await administer('user', 'add', 'app', '--password-file', '-');
+  const admin = await connectRealClient('ioredis', basePort, fleet.login);
+  await admin
+    .call('ACL', 'SETUSER', 'extra', 'on', `>${PASSWORD}`, ...APPLICATION_RULES, ...EXTRA_RULES)
+    .finally(() => admin.close());
   for (const [index, { name, keys }] of PACKAGES.entries()) {
-    const answer = await fetch(`http://${http}/v1/buckets`, {
-      method: 'POST',
-      headers: { 'content-type': 'application/json' },
-      body: JSON.stringify({ name: `package-${index}`, replication: 'raft', engine: 'memory', keys }),
-    });
-    const { id, slot } = (await answer.json()) as { readonly id: number; readonly slot: number };
+    await administer('bucket', 'create', `package-${index}`, '--engine', 'memory', '--keys', keys);
+    const { id, slot } = await fleet.fetchJson<{ id: number; slot: number }>(`/v1/buckets/package-${index}`);
     buckets.set(name, id);
     if (name === 'bullmq') queuesSlot = slot;
   }
@@ -54,17 +80,19 @@ beforeAll(async () => {
 afterAll(async () => {
   await cleanUp();
   await programs?.stop();
-  await cluster?.stop();
+  await fleet?.stop();
 });
 
 /** Runs all programs at the same time, connected to this node. Returns their problems. */
-async function play(round: number, { resp }: ClusterNode): Promise<Readonly<Record<string, unknown>>> {
+async function play(round: number, { resp }: FleetNode): Promise<Readonly<Record<string, unknown>>> {
   const problems: Record<string, unknown> = {};
   programs.onLine((line) => {
     const answer = JSON.parse(line) as Answer;
     if (answer.round === round && answer.problem !== undefined) problems[answer.name!] = answer.problem;
   });
-  const places = Object.fromEntries([...buckets].map(([name, id]) => [name, `redis://${resp}/${id}`]));
+  const places = Object.fromEntries(
+    [...buckets].map(([name, id]) => [name, `rediss://app:${PASSWORD}@${resp}/${id}`]),
+  );
   programs.write(`${JSON.stringify({ round, places })}\n`);
   const last = await programs.line((line) => line.startsWith(`{"round":${round},"isOver"`), ROUND_TIMEOUT_MS);
   const { stray = [] } = JSON.parse(last) as Answer;
@@ -80,20 +108,26 @@ test('the page lists what is tested, with its version', async () => {
     expect(`${name} ${versions[name]}`).toContain(`${name} ${version}.`);
 });
 
-test(
-  'all of them work',
-  async () => {
-    expect(await play(1, cluster.nodes[0]!)).toEqual({});
-  },
-  2 * ROUND_TIMEOUT_MS,
-);
+// The next test runs the same programs.
+if (IS_CAMPAIGN)
+  test(
+    'all of them work',
+    async () => {
+      expect(await play(1, fleet.nodes[0]!)).toEqual({});
+    },
+    2 * ROUND_TIMEOUT_MS,
+  );
 
 test(
   'all of them work while a leader is killed',
   async () => {
-    const killed = await waitFor('a leader', ROUND_TIMEOUT_MS, () => cluster.leaderOfSlot(queuesSlot));
-    const played = play(2, cluster.nodes.find((node) => node !== killed)!);
-    await cluster.kill(killed);
+    const groups = await fleet.groups('n1');
+    const group = groups.find(({ slots }) =>
+      slots.some(({ from, to }) => from <= queuesSlot && queuesSlot <= to),
+    )!;
+    const killed = await fleet.leaderOf(group.id, 'n1');
+    const played = play(2, fleet.nodes.find(({ id }) => id !== killed)!);
+    await fleet.kill(killed);
     expect(await played).toEqual({});
   },
   2 * ROUND_TIMEOUT_MS,

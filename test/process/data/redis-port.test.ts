@@ -1,27 +1,28 @@
 /** The command line where the nodes' Redis ports can be reached and their HTTP ports cannot. */
 import { expect, test } from 'vitest';
-import { type Fleet, QuoinProcess, withFleet } from '../../support/processes/fleet.js';
+import { quoin as runCommand } from '../../cli/memory-io.js';
+import { ELECTION_TIMEOUT_MS, type Fleet, withFleet } from '../../support/processes/fleet.js';
 import { requireTools } from '../../support/tools.js';
 
 requireTools('linux');
 
 async function quoin(urls: readonly string[], ...words: readonly string[]): Promise<string> {
-  const command = new QuoinProcess([...words, '--url', urls.join(',')]);
-  const { code } = await command.end();
-  expect([code, command.stderr]).toEqual([0, '']);
-  return command.stdout;
+  const { code, out, err } = await runCommand([...words, '--url', urls.join(',')]);
+  expect([code, err]).toEqual([0, '']);
+  return out;
 }
 
 async function rejection(url: string, ...words: readonly string[]): Promise<string> {
-  const command = new QuoinProcess([...words, '--url', url]);
-  expect([(await command.end()).code, command.stdout]).toEqual([1, '']);
-  return command.stderr;
+  const { code, out, err } = await runCommand([...words, '--url', url]);
+  expect([code, out]).toEqual([1, '']);
+  return err;
 }
 
 const urlsOf = (fleet: Fleet): string[] => fleet.nodes.map(({ resp }) => `redis://${resp}`);
 
 test('get, put, del and scan need the Redis port alone, and survive a dead node', async () => {
-  await withFleet({ hasElections: true, keys: 'spread', httpHost: '127.0.0.2' }, async (fleet) => {
+  const cluster = { electionTimeout: `${ELECTION_TIMEOUT_MS}ms` };
+  await withFleet({ cluster, keys: 'spread', httpHost: '127.0.0.2' }, async (fleet) => {
     const urls = urlsOf(fleet);
     // One key from each node's slots.
     const keys = ['a', 'b', 'c'];

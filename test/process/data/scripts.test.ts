@@ -1,9 +1,14 @@
-/** Real nodes with TLS between them: no script causes a leader change or a crash, and a killed leader loses no popped element. */
+/** Real nodes with TLS between them: no script causes a leader change or a crash. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { callOnce } from '../../../bench/support/redis-cli.js';
 import { TestAuthority } from '../../support/certificates.js';
-import { Fleet, portOf } from '../../support/processes/fleet.js';
+import { IS_CAMPAIGN } from '../../support/effort.js';
+import { ELECTION_TIMEOUT_MS, Fleet, portOf } from '../../support/processes/fleet.js';
 import { RespClient, RespError } from '../../support/resp-client.js';
+
+/** Even the smaller number is long work, which nodes announce. */
+const MEMBERS = IS_CAMPAIGN ? 50_000 : 11_000;
 
 const authority = new TestAuthority();
 let fleet: Fleet;
@@ -29,10 +34,10 @@ async function connectToFollower(): Promise<{ client: RespClient; leader: string
 }
 
 beforeAll(async () => {
-  // The election timeout outlasts the delays of a busy machine, but not an endless script.
+  // The election timeout outlasts the delays of a busy machine, but not an endless script. A small budget is used up sooner.
   fleet = await Fleet.prepare({
-    cluster: { electionTimeout: '3s' },
-    sections: { limits: { scriptTimeout: '10s' } },
+    cluster: { electionTimeout: `${ELECTION_TIMEOUT_MS}ms` },
+    sections: { limits: { scriptTimeout: '10s', ...(IS_CAMPAIGN ? {} : { memory: '512mb' }) } },
   });
   await startNodes(fleet.nodes.map(({ id }) => id));
 });
@@ -43,7 +48,7 @@ afterAll(async () => {
 });
 
 test('hostile scripts get an error, change nothing, move no leader, and do not come back after a restart', async () => {
-  const { client } = await connectToFollower();
+  const { client, leader } = await connectToFollower();
   const terms = await fleet.listTerms();
   for (const source of [
     "redis.call('set', KEYS[1], 1) while true do end",
@@ -56,38 +61,21 @@ test('hostile scripts get an error, change nothing, move no leader, and do not c
   expect(await client.call('DBSIZE')).toBe(0);
   const fill =
     "for i = 1, ARGV[1] do redis.call('zadd', KEYS[1], i, i) end return redis.call('zcard', KEYS[1])";
-  expect(await client.call('EVAL', fill, 1, 'large', 50_000)).toBe(50_000);
+  expect(await client.call('EVAL', fill, 1, 'large', MEMBERS)).toBe(MEMBERS);
   expect(await fleet.listTerms()).toEqual(terms);
 
-  const ids = fleet.nodes.map(({ id }) => id);
+  const ids = IS_CAMPAIGN ? fleet.nodes.map(({ id }) => id) : [leader];
   await fleet.kill(...ids);
   await startNodes(ids);
   const again = await connectToFollower();
-  expect([await again.client.call('ZCARD', 'large'), await again.client.call('DBSIZE')]).toEqual([50_000, 1]);
+  expect([await again.client.call('ZCARD', 'large'), await again.client.call('DBSIZE')]).toEqual([
+    MEMBERS,
+    1,
+  ]);
 });
 
-test.each([
-  ['LPOP', ['LPOP', 'jobs']],
-  ['a script', ['EVAL', "return redis.call('lpop', KEYS[1])", 1, 'jobs']],
-] as const)(
-  '%s delivers each large element once although the leader is killed',
-  async (_name, [name, ...words]) => {
-    const { client, leader } = await connectToFollower();
-    const jobs = Array.from({ length: 200 }, (_, number) => String(number).padEnd(70_000, '.'));
-    await Promise.all(jobs.map((job) => client.call('RPUSH', 'jobs', job)));
-    const popped = jobs.map(() => client.call(name, ...words));
-    await popped[0];
-    await fleet.kill(leader);
-    const numbers = (await Promise.all(popped)).map((job) =>
-      Buffer.isBuffer(job) ? Number.parseInt(job.toString('latin1', 0, 4), 10) : job,
-    );
-    expect(numbers).toEqual(jobs.map((_, number) => number));
-    await startNodes([leader]);
-  },
-);
-
 test('a leader whose machine stops during a script is replaced before the announced minute has passed', async () => {
-  const { client, leader } = await connectToFollower();
+  const { leader } = await connectToFollower();
   const port = portOf(fleet.node(leader).resp);
   const [caller, probe] = [await RespClient.open(port), await RespClient.open(port)];
   const fill = "for i = 1, 6000 do redis.call('set', KEYS[1] .. i, i) end";
@@ -99,5 +87,6 @@ test('a leader whose machine stops during a script is replaced before the announ
   await expect.poll(isAnswered, { timeout: 40_000 }).toBe(false);
   fleet.process(leader).signal('SIGSTOP');
   onTestFinished(() => fleet.kill(leader));
-  await expect.poll(() => client.call('INCR', 'after'), { timeout: 45_000 }).toBeTypeOf('number');
+  const follower = portOf(fleet.nodes.find(({ id }) => id !== leader)!.resp);
+  await expect.poll(() => callOnce(follower, 'INCR', 'after'), { timeout: 45_000 }).toBeTypeOf('number');
 });

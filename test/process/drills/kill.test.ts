@@ -2,8 +2,9 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../../sim/env/random.js';
-import { Drill, ELECTION_TIMEOUT_MS } from '../../support/drills/drill.js';
-import { TIMEOUT_MS } from '../../support/processes/fleet.js';
+import { Drill } from '../../support/drills/drill.js';
+import { IS_CAMPAIGN, variants } from '../../support/effort.js';
+import { ELECTION_TIMEOUT_MS, TIMEOUT_MS } from '../../support/processes/fleet.js';
 
 /** The number of further kills, of random nodes (`npm run campaign`). */
 const KILLS = Number(process.env.QUOIN_KILLS ?? 0);
@@ -15,34 +16,26 @@ describe('practical', () => {
     settings: () => [`storage.checkpointInterval=${CHECKPOINT_INTERVAL_MS}ms`],
   });
 
-  test('nothing is lost with a majority, nor when it goes on without the leader that outlived it', async () => {
-    const { leader, followers } = await drill.findLeader();
-    await drill.run({ nodes: 'all', groups: 'all' }, async () => {
-      const client = await drill.connect(leader);
-      await drill.kill(...followers);
-      const alone = client.call('SET', 'alone', 'acknowledged').catch(String);
-      // A leader that waits for no follower would reply within this time.
-      await delay(1000);
-      await drill.fleet.kill(leader);
-      expect(await alone).not.toBe('OK');
-      await drill.start(...followers);
-      await drill.untilAllWork();
-      // This time a node outlives the loss of its majority.
-      await drill.kill(followers[0]!);
-    });
-  });
-
-  test('no engine loses anything when all nodes die at once', async () => {
+  test('no engine loses anything when a majority dies, then the leader, and the majority returns without it', async () => {
     for (const kind of ['raft', 'quorum'])
       await drill.quoin('bucket', 'create', `lsm-${kind}`, '--replication', kind, '--engine', 'rocksdb');
     for (const id of drill.ids)
       await expect.poll(async () => (await drill.fleet.get(id, '/v1/buckets/lsm-quorum')).status).toBe(200);
+    const { leader, followers } = await drill.findLeader();
     await drill.run(
       { nodes: 'all', groups: 'all', buckets: ['quorum', 'lsm-raft', 'lsm-quorum'] },
       async () => {
+        const client = await drill.connect(leader);
         // The engines then have some of the writes, and the log has the others.
         await delay(CHECKPOINT_INTERVAL_MS);
-        await drill.kill(...drill.ids);
+        await drill.kill(...followers);
+        const alone = client.call('SET', 'alone', 'acknowledged').catch(String);
+        // A leader that waits for no follower would reply within this time.
+        await delay(1000);
+        await drill.fleet.kill(leader);
+        expect(await alone).not.toBe('OK');
+        await drill.start(...followers);
+        await drill.untilAllWork();
       },
     );
   });
@@ -64,7 +57,7 @@ describe('practical', () => {
     const fetchTerm = async () =>
       (await drill.fleet.groups(leader)).find(({ id }) => id === group)!.local!.term;
     await drill.run(
-      { nodes: [leader, followers[0]!], buckets: ['primary', 'mencius', 'quorum'] },
+      { nodes: [leader, followers[0]!], buckets: variants(['primary', 'mencius', 'quorum']) },
       async () => {
         await movePrimary([leader, followers[0]!]);
         const term = await fetchTerm();
@@ -110,8 +103,10 @@ describe('memory', () => {
       await drill.untilAllWork();
     }));
 
-  test('nothing is lost when all storage nodes and a coordinator die at once', () =>
-    drill.run({ nodes: 'all', groups: 'all' }, () => drill.kill('n1', 'n2', 'n3', 'c1')));
+  // The drill of `practical` kills all replicas of an eventual bucket too.
+  if (IS_CAMPAIGN)
+    test('nothing is lost when all storage nodes and a coordinator die at once', () =>
+      drill.run({ nodes: 'all', groups: 'all' }, () => drill.kill('n1', 'n2', 'n3', 'c1')));
 });
 
 describe('simple', () => {
@@ -124,14 +119,16 @@ describe('simple', () => {
     await drill.run({ nodes: members, groups: [id] }, async () => {
       await drill.kill(...members);
       // A node that wrongly takes itself for cut off would close its connections within this time.
-      await delay(3 * ELECTION_TIMEOUT_MS);
+      await delay(2 * ELECTION_TIMEOUT_MS);
       await drill.bystanders.untilAllWork();
     });
   });
 });
 
 describe('mencius', () => {
-  const drill = new Drill({ preset: 'mencius', buckets: ['default'] });
+  // Two lost rounds of Paxos cost up to three election timeouts, which must fit into the timeout of a request.
+  const settings = (): string[] => ['cluster.electionTimeout=2s'];
+  const drill = new Drill({ preset: 'mencius', buckets: ['default'], settings });
 
   test('the other nodes serve and change the cluster map while one is dead', () =>
     drill.run({ nodes: ['n1'] }, async () => {
@@ -143,6 +140,16 @@ describe('mencius', () => {
 
 describe('chord', () => {
   const drill = new Drill({ preset: 'chord', buckets: ['default', 'quorum'] });
+
+  test('the status shows each node behind its predecessor', async () => {
+    const isInOrder = async (): Promise<boolean[]> => {
+      const { ring } = JSON.parse(await drill.quoin('cluster', 'status', '--json')) as {
+        ring: { id: string; predecessor?: string }[];
+      };
+      return ring.map(({ predecessor }, index) => predecessor === ring.at(index - 1)!.id);
+    };
+    await expect.poll(isInOrder, { interval: 500 }).toEqual([true, true, true]);
+  });
 
   test('the other nodes serve while one is dead, and when it returns', () =>
     drill.run({ nodes: ['n1'] }, async () => {

@@ -7,6 +7,7 @@ import { splitAddress } from '../../../src/base/network/address.js';
 import { FaultProxy } from '../../../src/cli/faults/fault-proxy.js';
 import type { Faults } from '../../../src/cli/faults/faults.js';
 import { Drill } from '../../support/drills/drill.js';
+import { IS_CAMPAIGN } from '../../support/effort.js';
 import { type Fleet, portOf } from '../../support/processes/fleet.js';
 import { requireTools } from '../../support/tools.js';
 
@@ -92,9 +93,11 @@ describe('with reads through a read index', () => {
     }));
 });
 
-describe('with reads under a lease', () => {
-  const drill = new Drill({ buckets: ['default'], settings: () => ['cluster.leaseReads=true'] });
+// `test/protocol/raft` and the simulator prove leases in virtual time.
+if (IS_CAMPAIGN)
+  describe('with reads under a lease', () => {
+    const drill = new Drill({ buckets: ['default'], settings: () => ['cluster.leaseReads=true'] });
 
-  test('the others serve while a leader is paused, and it serves no stale read afterwards', () =>
-    pauseLeader(drill));
-});
+    test('the others serve while a leader is paused, and it serves no stale read afterwards', () =>
+      pauseLeader(drill));
+  });

@@ -1,22 +1,25 @@
 /** Nodes are restarted while all workloads run. They never sync their logs, which only a power loss may punish. */
 import { test } from 'vitest';
 import { Drill } from '../../support/drills/drill.js';
+import { IS_CAMPAIGN, variants } from '../../support/effort.js';
 
 const drill = new Drill({ buckets: ['default', 'raft'], settings: () => ['storage.sync=never'] });
 
 test('watchers and locks outlast a restart of one node after the other', () =>
   drill.run({ nodes: 'all' }, async () => {
-    for (const id of drill.ids) {
+    for (const id of variants(drill.ids)) {
       await (id === 'n2' ? drill.kill(id) : drill.terminate(id));
       await drill.untilAllWork();
       await drill.start(id);
     }
   }));
 
-test('nothing is lost when all nodes stop at once, nor when they die at once', () =>
+test('nothing is lost when all nodes die at once', () =>
   drill.run({ nodes: 'all', groups: 'all' }, async () => {
-    await drill.terminate(...drill.ids);
-    await drill.start(...drill.ids);
-    await drill.untilAllWork();
+    if (IS_CAMPAIGN) {
+      await drill.terminate(...drill.ids);
+      await drill.start(...drill.ids);
+      await drill.untilAllWork();
+    }
     await drill.kill(...drill.ids);
   }));

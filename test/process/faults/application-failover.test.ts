@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { ROOT } from '../../../bench/support/checkout.js';
+import { IS_CAMPAIGN } from '../../support/effort.js';
 import { FailoverDrill, SERVER_FAULTS } from '../../support/failover/drill.js';
 import { DEADLINE_MS, Site } from '../../support/failover/site.js';
 import { QUOIN_STORE } from '../../support/failover/stores.js';
@@ -35,15 +36,16 @@ afterAll(() => site.close());
 
 test('the clients have the options that the manual gives', () => {
   const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8');
-  const programs = ['sentinel-options.mjs', 'failover.mjs', 'failover.py']
+  const programs = ['sentinel-options.mjs', 'failover.mjs', 'failover.py', 'failover.php']
     .map((name) => read(`test/packages/${name}`))
     .join('');
-  const examples = [...read('docs/start/failover.md').matchAll(/```(?:js|python)\n(.*?)```/gs)];
-  expect(examples).toHaveLength(4);
+  const examples = [...read('docs/start/failover.md').matchAll(/```(?:js|python|php)\n(.*?)```/gs)];
+  expect(examples).toHaveLength(5);
   for (const [, example] of examples) expect(programs).toContain(example);
 });
 
-test.each(SERVER_FAULTS)(
+// `cut-off.test.ts` and `late-writes.test.ts` of `test/api/resp` prove the node's part of the other faults in virtual time.
+test.each(SERVER_FAULTS.filter((fault) => IS_CAMPAIGN || fault === 'killed' || fault === 'unplugged'))(
   'all clients go on at another node when theirs is %s',
   { timeout },
   async (fault) => {

@@ -5,6 +5,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { waitFor } from '../../../bench/support/wait.js';
 import { SeededRandom } from '../../../sim/env/random.js';
+import { effort, IS_CAMPAIGN } from '../../support/effort.js';
 import { Fleet, portOf } from '../../support/processes/fleet.js';
 import { connectRealClient, type RealClient, within } from '../../support/processes/real-clients.js';
 import { RespError, RespSocket } from '../../support/resp-socket.js';
@@ -40,7 +41,7 @@ async function serveWitness(): Promise<number> {
       expect(await within(ANSWER_TIMEOUT_MS, client.call('SET', `witness:${served % 50}`, value))).toBe('OK');
       expect(await within(ANSWER_TIMEOUT_MS, client.call('GET', `witness:${served % 50}`))).toBe(value);
       served++;
-      await delay(5);
+      await delay(IS_CAMPAIGN ? 5 : 50);
     }
   } finally {
     client.close();
@@ -50,6 +51,7 @@ async function serveWitness(): Promise<number> {
 
 beforeAll(async () => {
   fleet = await Fleet.start({
+    nodes: IS_CAMPAIGN ? 3 : 1,
     // Each node then leads some keys and forwards others.
     keys: 'spread',
     sections: { limits: { maxKeyBytes: MAX_KEY_BYTES, maxValueBytes: MAX_VALUE_BYTES } },
@@ -210,26 +212,29 @@ describe('the Redis door', () => {
   });
 });
 
-describe('many clients that ask for large values through another node and never read', () => {
-  test('keep nobody else waiting for their answers', async () => {
-    const keys = Array.from({ length: 12 }, (_, index) => `large:${index}`);
-    const writer = await RespSocket.connect(resp());
-    for (const key of keys) expect(await writer.command('SET', key, 'v'.repeat(MAX_VALUE_BYTES))).toBe('OK');
-    const asks = keys.map((key) => `*2\r\n$3\r\nGET\r\n$${key.length}\r\n${key}\r\n`).join('');
-    const sockets: Socket[] = [];
-    for (let i = 0; i < 40; i++) {
-      const socket = await open(fleet.node('n3').resp);
-      socket.pause();
-      socket.write(asks.repeat(20));
-      sockets.push(socket);
-    }
-    const before = served;
-    await waitFor('the witness to be served on', 400_000, () => (served > before + 200 ? true : undefined));
-    for (const socket of sockets) socket.destroy();
-    for (const key of keys) expect(await writer.command('DEL', key)).toBe(1);
-    writer.close();
+// `test/replication/log/forwarding.test.ts` proves the bound on responses to a peer.
+if (IS_CAMPAIGN)
+  describe('many clients that ask for large values through another node and never read', () => {
+    test('keep nobody else waiting for their answers', async () => {
+      const keys = Array.from({ length: 12 }, (_, index) => `large:${index}`);
+      const writer = await RespSocket.connect(resp());
+      for (const key of keys)
+        expect(await writer.command('SET', key, 'v'.repeat(MAX_VALUE_BYTES))).toBe('OK');
+      const asks = keys.map((key) => `*2\r\n$3\r\nGET\r\n$${key.length}\r\n${key}\r\n`).join('');
+      const sockets: Socket[] = [];
+      for (let i = 0; i < 40; i++) {
+        const socket = await open(fleet.node('n3').resp);
+        socket.pause();
+        socket.write(asks.repeat(20));
+        sockets.push(socket);
+      }
+      const before = served;
+      await waitFor('the witness to be served on', 400_000, () => (served > before + 200 ? true : undefined));
+      for (const socket of sockets) socket.destroy();
+      for (const key of keys) expect(await writer.command('DEL', key)).toBe(1);
+      writer.close();
+    });
   });
-});
 
 describe('the HTTP door', () => {
   test.each([
@@ -283,7 +288,7 @@ describe('the HTTP door', () => {
 describe.each(['resp', 'http', 'grpc'] as const)('the %s door', (door) => {
   test('outlives binary noise', async () => {
     const random = new SeededRandom(`noise at ${door}`);
-    for (let round = 0; round < 40; round++) {
+    for (let round = 0; round < effort(40, 10); round++) {
       const socket = await open(fleet.node('n1')[door]);
       socket.resume();
       await pour(

@@ -4,7 +4,8 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 import { waitFor } from '../../../bench/support/wait.js';
-import { Fleet, portOf } from '../../support/processes/fleet.js';
+import { IS_CAMPAIGN } from '../../support/effort.js';
+import { Fleet, portOf, SLOW_ELECTIONS } from '../../support/processes/fleet.js';
 import { RespClient, RespError, type RespValue } from '../../support/resp-client.js';
 
 const MODULE = fileURLToPath(new URL('../../support/processes/wrong-clock.cjs', import.meta.url));
@@ -60,8 +61,11 @@ async function expectKeysToLive(client: RespClient, name: string): Promise<void>
   const calledMs = performance.now();
   expect(await client.call('SET', lock, 'me', 'PX', TTL_MS)).not.toBeInstanceOf(RespError);
   expect(Number(await client.call('PTTL', lock))).toBeLessThanOrEqual(TTL_MS + CORRECTION_MS);
-  await waitFor(`${lock} to expire`, SOON_MS, async () =>
-    (await client.call('GET', lock)) === null ? true : undefined,
+  await waitFor(
+    `${lock} to expire`,
+    SOON_MS,
+    async () => ((await client.call('GET', lock)) === null ? true : undefined),
+    200,
   );
   expect(performance.now() - calledMs).toBeGreaterThanOrEqual(TTL_MS - CORRECTION_MS);
 
@@ -74,7 +78,12 @@ async function expectKeysToLive(client: RespClient, name: string): Promise<void>
 }
 
 test('keys expire in time and writes go on when all clocks are set back, also after a restart', async () => {
-  const fleet = await Fleet.prepare({ hasElections: true, sections: { buckets: BUCKETS } });
+  // `test/node/clocks.test.ts` proves in virtual time that several nodes agree.
+  const fleet = await Fleet.prepare({
+    nodes: IS_CAMPAIGN ? 3 : 1,
+    cluster: SLOW_ELECTIONS,
+    sections: { buckets: BUCKETS },
+  });
   try {
     const clocks = new ClockFleet(fleet);
     for (const { id } of fleet.nodes) clocks.start(id);
@@ -101,7 +110,7 @@ test('keys expire in time and writes go on when all clocks are set back, also af
       );
     };
     await writeEverywhere('after the step');
-    await fleet.kill('n1', 'n2', 'n3');
+    await fleet.kill(...fleet.nodes.map(({ id }) => id));
     for (const { id } of fleet.nodes) clocks.start(id);
     await fleet.untilReady();
     await writeEverywhere('after the restart');

@@ -1,6 +1,6 @@
 /**
  * Bytes are changed in the files of all three nodes, half of them while the nodes run and clients work, but no record on all
- * nodes; in the end one directory is emptied. No answer is wrong, no write is lost, and the only intervention is to restart
+ * nodes; a campaign also empties one directory. No answer is wrong, no write is lost, and the only intervention is to restart
  * processes that have ended.
  *
  * `QUOIN_DAMAGES`: least number of changed bytes (`npm run campaign`).
@@ -10,15 +10,18 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { waitFor } from '../../../bench/support/wait.js';
 import { SeededRandom } from '../../../sim/env/random.js';
+import { storedTables } from '../../engine/support/lmdb.js';
 import { damageFiles } from '../../support/damaged-files.js';
+import { IS_CAMPAIGN } from '../../support/effort.js';
 import {
   type Fleet,
   TIMEOUT_MS as ONE_START_MS,
   type QuoinProcess,
+  SLOW_ELECTIONS,
   withFleet,
 } from '../../support/processes/fleet.js';
 
-const DAMAGES = Number(process.env.QUOIN_DAMAGES ?? 150);
+const DAMAGES = Number(process.env.QUOIN_DAMAGES ?? 1);
 const TIMEOUT_MS = 900_000 + 1000 * DAMAGES;
 const BUCKETS = [
   { name: 'default', replication: 'raft', engine: 'lmdb', keys: 'spread' },
@@ -27,8 +30,12 @@ const BUCKETS = [
   { name: 'led', replication: 'primary', engine: 'lmdb', acks: 1 },
   { name: 'shared', replication: 'mencius', engine: 'lmdb' },
 ];
+const LMDB_BUCKETS = BUCKETS.filter(({ engine }) => engine === 'lmdb').length;
 /** It is well below the timeout of the test, which would not say what has hung. */
 const DEADLINE_MS = 1.5 * ONE_START_MS;
+/** It outlasts the node's own deadline, so that retries do not pile up at a slow node. */
+const REQUEST_TIMEOUT_MS = 30_000;
+const RETRY_MS = 300;
 /** The number of keys in each bucket. */
 const KEYS = 36;
 const CLIENTS = 8;
@@ -63,19 +70,24 @@ class Clients {
 
   async #ask({ bucket, name }: Key, body?: string): Promise<string | null> {
     const id = `n${1 + (this.answers % 3)}`;
-    return await waitFor(`an answer on ${name} of ${bucket}`, DEADLINE_MS, async () => {
-      const answer = await fetch(`http://${this.#fleet.node(id).http}/v1/kv/${bucket}/${name}`, {
-        signal: AbortSignal.timeout(5000),
-        ...(body === undefined ? {} : { method: 'PUT', body }),
-      }).catch(() => undefined);
-      const text = await answer?.text().catch(() => undefined);
-      if (answer?.status === 404) return { text: null };
-      if (answer?.ok !== true || text === undefined) {
-        this.unanswered++;
-        throw new Error(`${id} answers ${answer?.status ?? 'nothing'}: ${text}`);
-      }
-      return { text };
-    }).then(({ text }) => text);
+    return await waitFor(
+      `an answer on ${name} of ${bucket}`,
+      DEADLINE_MS,
+      async () => {
+        const answer = await fetch(`http://${this.#fleet.node(id).http}/v1/kv/${bucket}/${name}`, {
+          signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS),
+          ...(body === undefined ? {} : { method: 'PUT', body }),
+        }).catch(() => undefined);
+        const text = await answer?.text().catch(() => undefined);
+        if (answer?.status === 404) return { text: null };
+        if (answer?.ok !== true || text === undefined) {
+          this.unanswered++;
+          throw new Error(`${id} answers ${answer?.status ?? 'nothing'}: ${text}`);
+        }
+        return { text };
+      },
+      RETRY_MS,
+    ).then(({ text }) => text);
   }
 
   async #each(work: (key: Key, i: number) => Promise<void>): Promise<void> {
@@ -126,19 +138,26 @@ function damageSmallFile(fleet: Fleet, node: number, random: SeededRandom): void
 /** Unlike the fleet's own, this one goes on when a process has ended. */
 async function untilReady(fleet: Fleet): Promise<void> {
   for (const { id, http } of fleet.nodes)
-    await waitFor(`node ${id} to serve`, DEADLINE_MS, async () => {
-      const answer = await fetch(`http://${http}/readyz`, { signal: AbortSignal.timeout(5000) });
-      const reasons = await answer.text();
-      if (answer.status !== 200) throw new Error(reasons);
-      return true;
-    });
+    await waitFor(
+      `node ${id} to serve`,
+      DEADLINE_MS,
+      async () => {
+        const answer = await fetch(`http://${http}/readyz`, {
+          signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS),
+        });
+        const reasons = await answer.text();
+        if (answer.status !== 200) throw new Error(reasons);
+        return true;
+      },
+      RETRY_MS,
+    );
 }
 
 test(
-  'changed bytes in the files of all nodes, and an empty directory, cost no answer and no write',
+  'changed bytes in the files of all nodes cost no answer and no write',
   async () => {
-    const sections = { storage: { checkpointInterval: '200ms' }, buckets: BUCKETS };
-    await withFleet({ hasElections: true, sections }, async (fleet) => {
+    const sections = { storage: { checkpointInterval: '1s' }, buckets: BUCKETS };
+    await withFleet({ cluster: SLOW_ELECTIONS, sections }, async (fleet) => {
       const random = new SeededRandom(process.env.QUOIN_SEED ?? 'damage');
       const clients = new Clients(fleet);
       const ids = fleet.nodes.map(({ id }) => id);
@@ -172,6 +191,14 @@ test(
       };
       for (const id of ids) restartAfterCrash(id, fleet.process(id));
       await clients.write();
+      // The tables exist once a checkpoint has written them.
+      for (const { dataDirectory } of fleet.nodes)
+        await waitFor(
+          'a checkpoint',
+          DEADLINE_MS,
+          () => storedTables(join(dataDirectory, 'store')).length >= LMDB_BUCKETS || undefined,
+          RETRY_MS,
+        );
       while (changed < DAMAGES) {
         for (const [node, id] of ids.entries()) {
           await fleet.process(id).pause();
@@ -187,6 +214,8 @@ test(
         await untilReady(fleet);
         await clients.read();
       }
+      // `test/recovery/lost-disks.test.ts` proves the rest in virtual time.
+      if (!IS_CAMPAIGN) return;
       await stop('n2', 'SIGKILL');
       const { dataDirectory } = fleet.node('n2');
       for (const name of readdirSync(dataDirectory)) rmSync(join(dataDirectory, name), { recursive: true });

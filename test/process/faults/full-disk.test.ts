@@ -8,7 +8,7 @@ import { LmdbDiskStore } from '../../../src/engine/lmdb/lmdb-disk-store.js';
 import { RealClock } from '../../../src/env/real/clock.js';
 import { RealDisk } from '../../../src/env/real/disk.js';
 import { commit, writeOf } from '../../engine/support/disk-writes.js';
-import { type Fleet, portOf, TIMEOUT_MS, withFleet } from '../../support/processes/fleet.js';
+import { type Fleet, portOf, SLOW_ELECTIONS, TIMEOUT_MS, withFleet } from '../../support/processes/fleet.js';
 import { connectRealClient } from '../../support/processes/real-clients.js';
 import { letFilesGrow, makeSmallDisk } from '../../support/processes/small-disk.js';
 import { RecordedLoad } from '../../support/recorded-load.js';
@@ -51,7 +51,11 @@ test('a node whose disk is full leaves writes to the others, and catches up by i
   const disk = await makeSmallDisk(DISK_MEGABYTES);
   try {
     await withFleet(
-      { hasElections: true, keys: 'spread', dataDirectories: { [VICTIM]: join(disk.directory, 'data') } },
+      {
+        cluster: SLOW_ELECTIONS,
+        keys: 'spread',
+        dataDirectories: { [VICTIM]: join(disk.directory, 'data') },
+      },
       async (fleet) => {
         if (disk.wrapper.length > 0) {
           fleet.process(VICTIM).signal('SIGTERM');

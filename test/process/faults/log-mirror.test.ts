@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import { stringify } from 'yaml';
 import { waitFor } from '../../../bench/support/wait.js';
-import { Fleet, TIMEOUT_MS } from '../../support/processes/fleet.js';
+import { Fleet, fetchMetric, TIMEOUT_MS } from '../../support/processes/fleet.js';
 
 let fleet: Fleet;
 let mirrorDir: string;
@@ -45,10 +45,8 @@ function spoil(directory: string, share: number): void {
   writeFileSync(path, bytes);
 }
 
-async function repairedPlaces(): Promise<number> {
-  const metrics = await (await fetch(`http://${fleet.node('n1').http}/metrics`)).text();
-  return Number(/^quoin_log_repaired_places_total\{.*\} (\d+)$/m.exec(metrics)?.[1]);
-}
+const repairedPlaces = (): Promise<number> =>
+  fetchMetric(fleet.node('n1').http, 'quoin_log_repaired_places_total');
 
 test('either directory brings back the other one, whole or in part', async () => {
   const { dataDirectory } = fleet.node('n1');

@@ -6,12 +6,13 @@ import { cpSync, readdirSync, readFileSync, renameSync, rmSync, truncateSync } f
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { waitFor } from '../../../bench/support/wait.js';
-import { Fleet, TIMEOUT_MS } from '../../support/processes/fleet.js';
+import { IS_CAMPAIGN } from '../../support/effort.js';
+import { Fleet, SLOW_ELECTIONS, TIMEOUT_MS } from '../../support/processes/fleet.js';
 
 let fleet: Fleet;
 
 beforeAll(async () => {
-  fleet = await Fleet.start({ hasElections: true });
+  fleet = await Fleet.start({ cluster: SLOW_ELECTIONS });
 });
 
 afterAll(async () => {
@@ -48,72 +49,51 @@ function putBack(node: string): void {
   cpSync(asideOf(node), directoryOf(node), { recursive: true });
 }
 
-test('a log that is cut short waits for all who may know the rest, and gets it back', async () => {
-  await fleet.kill('n3');
-  await put('n1', 'acknowledged by two');
-  await fleet.kill('n2');
-  const log = join(directoryOf('n2'), 'log');
-  const path = join(log, readdirSync(log).sort().at(-1)!);
-  // The written bytes are followed by zeros.
-  const writtenBytes = readFileSync(path).findLastIndex((byte) => byte !== 0) + 1;
-  truncateSync(path, Math.floor(writtenBytes / 2));
-  const process = fleet.startNode('n2');
-  await waitFor('n2 to wait for n3', TIMEOUT_MS, () =>
-    Promise.resolve(/"waitsFor":\["n3"\]/.test(process.stdout + process.stderr) ? true : undefined),
-  );
-  fleet.startNode('n3');
-  await fleet.untilReady();
-  expect(await get('n3')).toBe('acknowledged by two');
-  expect(await get('n2')).toBe('acknowledged by two');
-});
+// `test/recovery/log-repair.test.ts` repairs logs in virtual time.
+if (IS_CAMPAIGN)
+  test('a log that is cut short waits for all who may know the rest, and gets it back', async () => {
+    await fleet.kill('n3');
+    await put('n1', 'acknowledged by two');
+    await fleet.kill('n2');
+    const log = join(directoryOf('n2'), 'log');
+    const path = join(log, readdirSync(log).sort().at(-1)!);
+    // The written bytes are followed by zeros.
+    const writtenBytes = readFileSync(path).findLastIndex((byte) => byte !== 0) + 1;
+    truncateSync(path, Math.floor(writtenBytes / 2));
+    const process = fleet.startNode('n2');
+    await waitFor('n2 to wait for n3', TIMEOUT_MS, () =>
+      Promise.resolve(/"waitsFor":\["n3"\]/.test(process.stdout + process.stderr) ? true : undefined),
+    );
+    fleet.startNode('n3');
+    await fleet.untilReady();
+    expect(await get('n3')).toBe('acknowledged by two');
+    expect(await get('n2')).toBe('acknowledged by two');
+  });
 
-test('an older copy of one member is refused, and its newest directory opens wherever it was moved', async () => {
-  await fleet.kill('n2');
-  cpSync(directoryOf('n2'), asideOf('n2'), { recursive: true });
-  fleet.startNode('n2');
-  await fleet.untilReady();
-  await fleet.kill('n3');
-  await put('n1', 'newer than the copy');
-  await fleet.kill('n2');
-  const newest = join(fleet.directory, 'newest');
-  renameSync(directoryOf('n2'), newest);
-  cpSync(asideOf('n2'), directoryOf('n2'), { recursive: true });
-  expect(await rejection('n2')).toMatch(/LOST_DISK.*n1 says: this node has started in a newer copy/);
-  rmSync(directoryOf('n2'), { recursive: true });
-  renameSync(newest, directoryOf('n2'));
-  // It is not a copy: no other node need confirm it while n3 is away.
-  fleet.startNode('n2');
-  await fleet.untilReady(['n1', 'n2']);
-  expect(await get('n2')).toBe('newer than the copy');
-  fleet.startNode('n3');
-  await fleet.untilReady();
-  rmSync(asideOf('n2'), { recursive: true });
-});
-
-test('a node that has lost its disk does not help one that was cut off to decide again', async () => {
-  fleet.process('n3').signal('SIGSTOP');
-  await put('n1', 'decided by two');
-  await fleet.kill('n2');
-  rmSync(directoryOf('n2'), { recursive: true });
-  fleet.process('n1').signal('SIGSTOP');
-  fleet.process('n3').signal('SIGCONT');
-  try {
+// `test/node/membership/rollback-check.test.ts` proves this in virtual time.
+if (IS_CAMPAIGN)
+  test('an older copy of one member is refused, and its newest directory opens wherever it was moved', async () => {
+    await fleet.kill('n2');
+    cpSync(directoryOf('n2'), asideOf('n2'), { recursive: true });
     fleet.startNode('n2');
-    await waitFor('n2 to hear from n3 what it has lost', TIMEOUT_MS, async () => {
-      const answer = await fetch(`http://${fleet.node('n2').http}/readyz`);
-      return (await answer.text()).includes('lost its data directory') ? true : undefined;
-    });
-    // The nodes must fail the read instead of reporting that the key does not exist.
-    for (const node of ['n2', 'n3']) {
-      const { status } = await fetch(`http://${fleet.node(node).http}/v1/kv/default/key`);
-      expect([503, 504]).toContain(status);
-    }
-  } finally {
-    fleet.process('n1').signal('SIGCONT');
-  }
-  await fleet.untilReady();
-  for (const node of ['n1', 'n2', 'n3']) expect(await get(node)).toBe('decided by two');
-});
+    await fleet.untilReady();
+    await fleet.kill('n3');
+    await put('n1', 'newer than the copy');
+    await fleet.kill('n2');
+    const newest = join(fleet.directory, 'newest');
+    renameSync(directoryOf('n2'), newest);
+    cpSync(asideOf('n2'), directoryOf('n2'), { recursive: true });
+    expect(await rejection('n2')).toMatch(/LOST_DISK.*n1 says: this node has started in a newer copy/);
+    rmSync(directoryOf('n2'), { recursive: true });
+    renameSync(newest, directoryOf('n2'));
+    // It is not a copy: no other node need confirm it while n3 is away.
+    fleet.startNode('n2');
+    await fleet.untilReady(['n1', 'n2']);
+    expect(await get('n2')).toBe('newer than the copy');
+    fleet.startNode('n3');
+    await fleet.untilReady();
+    rmSync(asideOf('n2'), { recursive: true });
+  });
 
 test('copies of all members open once all are there, and say until then for whom they wait', async () => {
   await put('n1', 'copied');

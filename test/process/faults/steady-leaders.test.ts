@@ -4,14 +4,18 @@
  */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
 import { afterEach, describe, expect, onTestFinished, test } from 'vitest';
-import { waitFor } from '../../../bench/support/wait.js';
 import { cleanUp, connect, end, run, TIMEOUT_MS } from '../../support/processes/applications.js';
-import { Fleet } from '../../support/processes/fleet.js';
+import {
+  ELECTION_TIMEOUT_MS,
+  Fleet,
+  SLOW_ELECTIONS,
+  waitForPreferredLeaders,
+} from '../../support/processes/fleet.js';
 
-const CLUSTER = { electionTimeout: '4s' };
 /** Followers whose heartbeats were late wait for up to two election timeouts. */
-const DISTURBANCE_MS = 9000;
+const DISTURBANCE_MS = 2 * ELECTION_TIMEOUT_MS + 1000;
 
 afterEach(cleanUp);
 
@@ -27,7 +31,10 @@ describe('an application that blocks its own loop', () => {
       const until = Date.now() + ${DISTURBANCE_MS};
       process.stdout.write('blocked\\n');
       let turns = 0;
-      while (Date.now() < until || !existsSync(${JSON.stringify(releasePath)})) turns++;
+      while (Date.now() < until || !existsSync(${JSON.stringify(releasePath)})) {
+        Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 100);
+        turns++;
+      }
       await nodes[0].bucket().set('after', String(turns));
       process.stdout.write('unblocked\\n');
     });`;
@@ -65,17 +72,8 @@ describe('an application that blocks its own loop', () => {
     );
   }
 
-  /** Any member can win the first election. It hands over to the group's first member within seconds, and only then do terms rest. */
-  async function settled(nodes: readonly string[]): Promise<Leadership[]> {
-    return waitFor('the preferred leaders', TIMEOUT_MS, async () => {
-      const views = await leadership(nodes);
-      const groups = views.flatMap((view) => view.groups);
-      return groups.every(({ leader, members }) => leader === members[0]) ? leadership(nodes) : undefined;
-    });
-  }
-
   test('moves no leadership, and the nodes answer others meanwhile', async () => {
-    const fleet = await Fleet.prepare({ cluster: CLUSTER });
+    const fleet = await Fleet.prepare({ cluster: SLOW_ELECTIONS });
     onTestFinished(() => fleet.stop());
     const options = fleet.nodes.map(({ configuration: { node, listen, cluster } }) => ({
       node,
@@ -86,7 +84,8 @@ describe('an application that blocks its own loop', () => {
     const application = await run(writeApplication(options, releasePath));
     const line = await application.line((text) => text.startsWith('{'), TIMEOUT_MS);
     const { http } = JSON.parse(line) as { readonly http: readonly string[] };
-    const before = await settled(http);
+    await waitForPreferredLeaders(fleet.nodes);
+    const before = await leadership(http);
 
     let unblocked = false;
     application.onLine((text) => {
@@ -99,6 +98,7 @@ describe('an application that blocks its own loop', () => {
       const bucket = client.bucket();
       await bucket.set(`meanwhile:${count}`, String(count));
       expect(await bucket.getText(`meanwhile:${count}`)).toBe(String(count));
+      await delay(300);
       if (count === 10) writeFileSync(releasePath, '');
     }
     expect(await leadership(http)).toEqual(before);

@@ -16,6 +16,11 @@ function withLimits<Value>(table: Partial<Record<LimitName, Value>>): [string, n
   return Object.entries(table).map(([name, value]) => [name, LIMITS[name as LimitName], value]);
 }
 
+/** `test/cluster/map-state.test.ts` and `test/types/locks.test.ts` meet two of the limits at less cost. */
+const CHOSEN = withLimits(PROBES).filter(
+  ([name]) => IS_CAMPAIGN || !['maxBuckets', 'maxLockQueue'].includes(name),
+);
+
 beforeAll(async () => {
   node = await ProbedNode.prepare(HEAP_MB, { sections: NEARLY_FULL });
   await node.start();
@@ -23,15 +28,15 @@ beforeAll(async () => {
 afterEach(() => node.expectAlive());
 afterAll(() => node?.fleet.stop());
 
-test.each(withLimits(PROBES))('%s: accepts %i, and rejects one more', async (_, limit, probe) => {
-  await probe.attempt(node, limit);
+test.each(CHOSEN)('%s: the limit is %i', async (_, limit, probe) => {
+  if (IS_CAMPAIGN || !probe.isLarge) await probe.attempt(node, limit);
   await expect(probe.attempt(node, limit + 1).then(() => 'accepted')).rejects.toThrow(probe.error);
 });
 
 test('all of it is there after a checkpoint and a crash', async () => {
   await node.crashAfterCheckpoint();
   await node.start();
-  for (const [, limit, probe] of withLimits(PROBES)) await probe.verify?.(node, limit);
+  for (const [, limit, probe] of CHOSEN) if (IS_CAMPAIGN || !probe.isLarge) await probe.verify?.(node, limit);
 });
 
 test('a request before the login is read up to its limits', async () => {
@@ -52,15 +57,17 @@ test.each(withLimits(SETTINGS))(
   },
 );
 
-test('a new node with all settings at their limits keeps a stream in each database through a crash', async () => {
-  await node.fleet.stop();
-  node = await ProbedNode.prepare(HEAP_MB);
-  const settings = withLimits(SETTINGS).map(([, limit, setting]) => setting.replace('#', `${limit}`));
-  const databases = Array.from({ length: LIMITS.maxDatabases }, (_, number) => `${number}`);
-  await node.start('cluster.placement=ring', ...settings);
-  for (const number of databases) await node.send(['SELECT', number], ['XADD', 's', '1-1', 'db', number]);
-  await node.crashAfterCheckpoint();
-  await node.start('cluster.placement=ring', ...settings);
-  for (const number of databases)
-    expect(String(await node.send(['SELECT', number], ['XRANGE', 's', '-', '+']))).toBe(`1-1,db,${number}`);
-});
+// Hundreds of databases take long to open.
+if (IS_CAMPAIGN)
+  test('a new node with all settings at their limits keeps a stream in each database through a crash', async () => {
+    await node.fleet.stop();
+    node = await ProbedNode.prepare(HEAP_MB);
+    const settings = withLimits(SETTINGS).map(([, limit, setting]) => setting.replace('#', `${limit}`));
+    const databases = Array.from({ length: LIMITS.maxDatabases }, (_, number) => `${number}`);
+    await node.start('cluster.placement=ring', ...settings);
+    for (const number of databases) await node.send(['SELECT', number], ['XADD', 's', '1-1', 'db', number]);
+    await node.crashAfterCheckpoint();
+    await node.start('cluster.placement=ring', ...settings);
+    for (const number of databases)
+      expect(String(await node.send(['SELECT', number], ['XRANGE', 's', '-', '+']))).toBe(`1-1,db,${number}`);
+  });

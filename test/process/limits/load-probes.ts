@@ -13,6 +13,8 @@ import { type ByLimit, filled, MIB, times } from './probes.js';
 interface LoadProbe {
   /** The node's `limits.memory`, if the probe needs more than the others. */
   readonly budgetMb?: number;
+  /** An in-process test proves the limit at a small size, so only a campaign runs the probe. */
+  readonly isVariant?: true;
   /** `limit` is the value that the node derives from its memory budget. */
   run(node: ProbedNode, limit: number): Promise<void>;
   /** Checks after the restart what `run` has stored. */
@@ -144,6 +146,7 @@ const CLIENT_INFLIGHT = 100;
 /** The probes run in this order on one node. Where a limit counts bytes they use small items, which take the most heap. */
 export const LOAD_PROBES: ByLimit<LoadProbe> = {
   maxChangeHistoryBytes: {
+    isVariant: true,
     async run(node, limit) {
       const { position } = await pollChanges(node);
       const valueBytes = 1024 - OVERHEAD_BYTES.change - 'first'.length;
@@ -215,6 +218,7 @@ export const LOAD_PROBES: ByLimit<LoadProbe> = {
     },
   },
   maxSessionWindow: {
+    isVariant: true,
     async run(node, limit) {
       expect(new Set(await pushInSession(node, limit)).size).toBe(limit);
     },
@@ -237,6 +241,7 @@ export const LOAD_PROBES: ByLimit<LoadProbe> = {
       expect(Number(await node.send(['GET', 'queued']))).toBe(CLIENT_INFLIGHT + limit),
   },
   maxSlackCommands: {
+    isVariant: true,
     async run(node, limit) {
       // A connection carries one command at a time, so the server has as many connections.
       const connections = await inBatches(limit, () => RawConnection.open(getSlackAddress(node)));
@@ -255,6 +260,7 @@ export const LOAD_PROBES: ByLimit<LoadProbe> = {
       expect(await node.send(['EXISTS', ...times(limit, (index) => `slack${index}`)])).toBe(limit),
   },
   maxConnections: {
+    isVariant: true,
     async run(node, stated) {
       // A process that may open too few files lowers the limit.
       const limit = Math.min(stated, await node.readInfo('maxclients'));
@@ -273,6 +279,7 @@ export const LOAD_PROBES: ByLimit<LoadProbe> = {
       ),
   },
   maxWaitingRequestBytes: {
+    isVariant: true,
     budgetMb: 2048,
     async run(node, limit) {
       // The node counts four bytes for the length of each argument.

@@ -2,6 +2,7 @@
 import { afterAll, afterEach, beforeAll, describe, test } from 'vitest';
 import { LIMITS, type LimitName } from '../../../src/base/limits.js';
 import { divideMemoryBudget } from '../../../src/base/memory/budget.js';
+import { IS_CAMPAIGN } from '../../support/effort.js';
 import { getSlackAddress, LOAD_PROBES, SLACK_SECRET } from './load-probes.js';
 import { ProbedNode } from './probed-node.js';
 import { MIB } from './probes.js';
@@ -9,13 +10,14 @@ import { MIB } from './probes.js';
 const HEAP_MB = 512;
 /** Up to twice the heap, the budget alone decides the shares. */
 const USUAL_BUDGET_MB = 2 * HEAP_MB;
-const BUDGETS_MB = new Set(Object.values(LOAD_PROBES).map(({ budgetMb = USUAL_BUDGET_MB }) => budgetMb));
+const PROBES = Object.entries(LOAD_PROBES).filter(([, { isVariant }]) => IS_CAMPAIGN || !isVariant);
+const BUDGETS_MB = new Set(PROBES.map(([, { budgetMb = USUAL_BUDGET_MB }]) => budgetMb));
 
 describe.each([...BUDGETS_MB])('with a budget of %i MiB', (budgetMb) => {
   divideMemoryBudget(budgetMb * MIB);
-  const probes = Object.entries(LOAD_PROBES)
-    .filter(([, probe]) => (probe.budgetMb ?? USUAL_BUDGET_MB) === budgetMb)
-    .map(([name, probe]) => [name, LIMITS[name as LimitName], probe] as const);
+  const probes = PROBES.filter(([, probe]) => (probe.budgetMb ?? USUAL_BUDGET_MB) === budgetMb).map(
+    ([name, probe]) => [name, LIMITS[name as LimitName], probe] as const,
+  );
   divideMemoryBudget();
   let node: ProbedNode;
   const start = (): Promise<void> =>

@@ -13,6 +13,8 @@ interface Probe {
   /** Is called with the limit, and then with one more. */
   attempt(node: ProbedNode, size: number): Promise<unknown>;
   readonly error: RegExp;
+  /** The node would handle 100 MiB or a million arguments, so only a campaign makes the first attempt. */
+  readonly isLarge?: true;
   /** Checks after the restart that the first attempt is stored and the second is not. */
   verify?(node: ProbedNode, limit: number): Promise<void>;
 }
@@ -26,8 +28,7 @@ export const times = <Item>(length: number, make: (index: number) => Item): Item
   Array.from({ length }, (_, index) => make(index));
 const sha1 = (source: string): string => createHash('sha1').update(source).digest('hex');
 
-/** Storing a million members takes long, so only a campaign makes all arguments distinct. */
-const MEMBERS = IS_CAMPAIGN ? 1_000_000 : 5000;
+const MEMBERS = 1_000_000;
 
 /** A command's deadline runs while the scripts before it are compiled. */
 const SCRIPTS_PER_PIPELINE = 32;
@@ -60,7 +61,7 @@ async function listBuckets(node: ProbedNode): Promise<string[]> {
  * together has the most tables: keys, elements, and the order of each.
  */
 export const NEARLY_FULL = {
-  buckets: times(1015, (number) => ({ name: `bucket-${number}`, keys: 'together' })),
+  buckets: times(IS_CAMPAIGN ? 1015 : 1, (number) => ({ name: `bucket-${number}`, keys: 'together' })),
   security: {
     users: [
       { name: 'default', rules: '~* &* +@all' },
@@ -95,6 +96,7 @@ export const PROBES: ByLimit<Probe> = {
     },
   },
   maxValueBytes: {
+    isLarge: true,
     attempt: (node, size) => node.send(['SET', 'value', filled(size)]),
     error: /over the limit of 134217728/,
     async verify(node, limit) {
@@ -102,6 +104,7 @@ export const PROBES: ByLimit<Probe> = {
     },
   },
   maxRequestBytes: {
+    isLarge: true,
     attempt: (node, size) =>
       node.send(['MSET', 'a', filled(100 * MIB), 'b', filled(size - 100 * MIB - 'MSETab'.length)]),
     error: /request is over the limit/,
@@ -110,6 +113,7 @@ export const PROBES: ByLimit<Probe> = {
     },
   },
   maxArguments: {
+    isLarge: true,
     attempt: (node, size) =>
       node.send(['SADD', 'members', ...times(size - 2, (index) => `m${index % MEMBERS}`)]),
     error: /invalid multibulk length/,
@@ -133,6 +137,7 @@ export const PROBES: ByLimit<Probe> = {
     error: /about 5000001 elements/,
   },
   maxCombinedBytes: {
+    isLarge: true,
     attempt: (node, size) =>
       node.send(
         ['SET', 'mib', filled(MIB)],
@@ -164,10 +169,12 @@ export const PROBES: ByLimit<Probe> = {
     error: /chunk is too long/,
   },
   maxScriptStringBytes: {
+    isLarge: true,
     attempt: (node, size) => node.send(['EVAL', `return #string.rep('x', ${size})`, '0']),
     error: /memory/,
   },
   maxEffectsBytes: {
+    isLarge: true,
     attempt(node, size) {
       // The limit includes keys and headers, so the values of the first attempt stay 64 KiB below it.
       const eachBytes = size % MIB === 0 ? (size - 65_536) / 256 : Math.ceil(size / 256);
@@ -215,10 +222,11 @@ export const PROBES: ByLimit<Probe> = {
     error: /describes at most/,
   },
   maxListedElements: {
-    attempt: (node, size) => node.http(`/v1/elements/default?key=members&type=set&limit=${size}`),
+    attempt: (node, size) => node.http(`/v1/elements/default?key=set%20of%205000&type=set&limit=${size}`),
     error: /limit.*200/,
   },
   maxPostedReplyBytes: {
+    isLarge: true,
     async attempt(node, size) {
       await node.send(['HSET', 'reply', 'mib', filled(MIB), 'rest', filled(size % MIB)]);
       await node.http('/v1/commands/default', [

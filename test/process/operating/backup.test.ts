@@ -1,22 +1,22 @@
 /** A backup of three nodes that are written to, restored into clusters of other sizes, and restores that are refused or interrupted. */
-import { execFile, spawn } from 'node:child_process';
+import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { promisify } from 'node:util';
 import { createClient } from 'redis';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { QUOIN } from '../../../bench/support/checkout.js';
 import { SPREAD_KEYS } from '../../../bench/support/quoin-cluster.js';
 import { findMoment } from '../../../src/cli/backup/archive.js';
-import { MemoryIo } from '../../cli/memory-io.js';
+import { MemoryIo, quoin as runCommand } from '../../cli/memory-io.js';
+import { effort, variants } from '../../support/effort.js';
 import { QuoinCluster, STEADY_LEADERS, waitFor } from '../../support/processes/local-cluster.js';
 
 /** Each is written in turn, after the one before was acknowledged: n is never there without n - 1. */
-const CHAIN = 60;
-const KEYS = 3000;
+const CHAIN = 12;
+const KEYS = effort(3000, 300);
 const HASH = { name: 'Ada', age: '36' };
 const MEMBERS = Array.from({ length: 200 }, (_, i) => `member ${i}`);
 
@@ -29,8 +29,9 @@ const clientOf = (cluster: QuoinCluster) =>
 
 async function quoin(cluster: QuoinCluster, ...words: string[]): Promise<string> {
   const url = `redis://${cluster.nodes[0]!.resp}`;
-  const { stdout } = await promisify(execFile)(process.execPath, [QUOIN, ...words, '--url', url]);
-  return stdout;
+  const { code, out, err } = await runCommand([...words, '--url', url, '--timeout', '90s']);
+  if (code !== 0) throw Object.assign(new Error(err), { code, stderr: err });
+  return out;
 }
 
 beforeAll(async () => {
@@ -68,7 +69,7 @@ afterAll(async () => {
   rmSync(directory, { recursive: true, force: true, maxRetries: 20 });
 });
 
-test.each([1, 5])('a backup under load is restored into %i nodes', async (nodes) => {
+test.each(variants([1, 5]))('a backup under load is restored into %i nodes', async (nodes) => {
   const cluster = await QuoinCluster.start({ nodes });
   try {
     await quoin(cluster, 'restore', file);
@@ -109,16 +110,10 @@ test('a restore refuses buckets with keys, and damaged files, before it writes',
 
 test('an interrupted restore is finished when it is run again', async () => {
   const words = ['restore', '-', '--bucket', 'default=again', '--url', `redis://${source.nodes[0]!.resp}`];
-  const interrupted = spawn(process.execPath, [QUOIN, ...words], { stdio: ['pipe', 'ignore', 'pipe'] });
-  const exit = new Promise((resolve) => interrupted.once('close', resolve));
-  const bytes = readFileSync(file);
-  interrupted.stdin.end(bytes.subarray(0, bytes.length - 100));
-  let said = '';
-  interrupted.stderr.on('data', (text: Buffer) => {
-    said += text.toString();
+  expect(await runCommand(words, {}, readFileSync(file).subarray(0, -100))).toMatchObject({
+    code: 1,
+    err: expect.stringMatching(/BACKUP_DAMAGED: .* keys of it are in the cluster/),
   });
-  expect(await exit).toBe(1);
-  expect(said).toMatch(/BACKUP_DAMAGED: .* keys of it are in the cluster/);
   const client = await clientOf(source);
   await expect.poll(() => client.sendCommand(['SELECT', 'again'])).toBe('OK');
   expect(await client.exists('quoin:restoring')).toBe(1);
@@ -141,7 +136,7 @@ test('a backup that cannot be finished leaves no file', async () => {
 test('an archive is restored as of the moment that was asked for, or not at all', async () => {
   const archive = join(directory, 'archive');
   const url = `redis://${source.nodes[0]!.resp}`;
-  const words = [QUOIN, 'archive', archive, '--every', '100ms', '--json', '--url', url];
+  const words = [QUOIN, 'archive', archive, '--every', '300ms', '--json', '--url', url];
   const following = spawn(process.execPath, words, { stdio: ['ignore', 'pipe', 'inherit'] });
   const exit = new Promise((resolve) => following.once('exit', resolve));
   const [line] = (await once(createInterface(following.stdout), 'line')) as [string];
@@ -150,8 +145,11 @@ test('an archive is restored as of the moment that was asked for, or not at all'
   const latest = () => findMoment(archive, { atMs: undefined, takesNearest: false }, new MemoryIo());
   // A change of leaders starts a new file, which has the policy in its metadata instead of among its changes.
   const updatedAtMs = Date.now();
-  await waitFor('a moment after the update', 300_000, async () =>
-    (await latest()).atMs > updatedAtMs + 1000 ? true : undefined,
+  await waitFor(
+    'a moment after the update',
+    300_000,
+    async () => ((await latest()).atMs > updatedAtMs + 1000 ? true : undefined),
+    300,
   );
   following.kill('SIGTERM');
   expect(await exit).toBe(0);

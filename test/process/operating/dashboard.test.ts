@@ -3,7 +3,7 @@ import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { quoin } from '../../cli/memory-io.js';
 import { launchBrowser } from '../../support/processes/browser.js';
-import { Fleet, TIMEOUT_MS } from '../../support/processes/fleet.js';
+import { Fleet, SLOW_ELECTIONS, TIMEOUT_MS } from '../../support/processes/fleet.js';
 import { requireTools } from '../../support/tools.js';
 
 requireTools('chromium');
@@ -30,7 +30,7 @@ async function command(words: readonly string[], input?: string): Promise<string
 }
 
 beforeAll(async () => {
-  [fleet, browser] = await Promise.all([Fleet.start({ hasElections: true }), launchBrowser()]);
+  [fleet, browser] = await Promise.all([Fleet.start({ cluster: SLOW_ELECTIONS }), launchBrowser()]);
   page = await browser.newPage();
   page.setDefaultTimeout(TIMEOUT_MS);
   page.on('pageerror', (error) => issues.push(error.message));

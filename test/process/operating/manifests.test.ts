@@ -10,6 +10,7 @@ import { promisify } from 'node:util';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { waitFor } from '../../../bench/support/wait.js';
 import { HIGHEST_LEVEL } from '../../../src/base/levels.js';
+import { variants } from '../../support/effort.js';
 import { kubernetesCommands } from '../../support/manifests.js';
 import { QuoinProcess, TIMEOUT_MS } from '../../support/processes/fleet.js';
 import { Hosts } from '../../support/processes/hosts.js';
@@ -46,7 +47,7 @@ async function probe(pod: number, path: string): Promise<string> {
 
 async function untilReady(...wanted: readonly number[]): Promise<void> {
   for (const pod of wanted)
-    await waitFor(`pod ${pod} to be ready`, TIMEOUT_MS, () => probe(pod, '/readyz'), 200).catch((error) => {
+    await waitFor(`pod ${pod} to be ready`, TIMEOUT_MS, () => probe(pod, '/readyz'), 500).catch((error) => {
       throw new Error(`${error}; it printed: ${pods[pod]?.stderr}`);
     });
 }
@@ -74,7 +75,7 @@ afterAll(async () => {
 test('the pods of the manifest form a cluster, and are replaced one by one', async () => {
   for (const pod of PODS) start(pod);
   await untilReady(...PODS);
-  for (const pod of PODS) {
+  for (const pod of variants(PODS)) {
     pods[pod]!.signal('SIGTERM');
     expect(await pods[pod]!.end()).toEqual({ code: 0, signal: null });
     start(pod);

@@ -5,12 +5,18 @@ import { dirname } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { waitFor } from '../../../bench/support/wait.js';
-import { metricOf } from '../../support/nodes/eventual-fleet.js';
-import { portOf, QuoinProcess, TIMEOUT_MS } from '../../support/processes/fleet.js';
+import { IS_CAMPAIGN } from '../../support/effort.js';
+import {
+  ELECTION_TIMEOUT_MS,
+  fetchMetric,
+  portOf,
+  QuoinProcess,
+  TIMEOUT_MS,
+} from '../../support/processes/fleet.js';
 import { MemorySystem } from '../../support/processes/memory-system.js';
 
 /** Keys enough that every node is the first replica of some. */
-const KEYS = Array.from({ length: 12 }, (_, number) => `client data ${number}`);
+const KEYS = Array.from({ length: 6 }, (_, number) => `client data ${number}`);
 
 const IDS = ['c1', 'c2', 'n1', 'n2', 'n3'];
 
@@ -51,7 +57,11 @@ describe('clients of coordinators and memory nodes', () => {
 
   beforeAll(async () => {
     // A read repairs what it finds and asks no further replicas, so that the cause of a repair is clear.
-    system = await MemorySystem.start(['quorum.readRepairChance=0', 'quorum.timeout=10s']);
+    system = await MemorySystem.start([
+      'quorum.readRepairChance=0',
+      'quorum.timeout=10s',
+      `cluster.electionTimeout=${ELECTION_TIMEOUT_MS}ms`,
+    ]);
     proxy = `http://${system.proxy}`;
   });
   afterAll(() => system?.stop());
@@ -80,7 +90,7 @@ describe('clients of coordinators and memory nodes', () => {
     return answer.status === 404 ? 'nothing' : text;
   }
 
-  const metric = (id: string, name: string): Promise<number> => metricOf(system.node(id).http, name);
+  const metric = (id: string, name: string): Promise<number> => fetchMetric(system.node(id).http, name);
 
   test('the proxy stands before three nodes that store and two that only coordinate', async () => {
     const basePort = portOf(system.node('n1').resp);
@@ -197,27 +207,29 @@ describe('clients of coordinators and memory nodes', () => {
     expect([simple.status, await simple.text()]).toEqual([200, '']);
   });
 
-  test('one of the memory nodes fails which contains the client data', async () => {
-    await putAll('before');
-    await system.kill('n2');
-    // A node that has just lost a peer may answer that it cannot tell; nothing is lost, and no answer is wrong.
-    await system.untilRotation(['c1', 'c2', 'n1', 'n3']);
-    await waitFor('all data to be served', TIMEOUT_MS, async () => {
-      await expectAll('before');
-      return true;
+  // The kill drill loses a storage node of this preset too.
+  if (IS_CAMPAIGN)
+    test('one of the memory nodes fails which contains the client data', async () => {
+      await putAll('before');
+      await system.kill('n2');
+      // A node that has just lost a peer may answer that it cannot tell; nothing is lost, and no answer is wrong.
+      await system.untilRotation(['c1', 'c2', 'n1', 'n3']);
+      await waitFor('all data to be served', TIMEOUT_MS, async () => {
+        await expectAll('before');
+        return true;
+      });
+      await waitFor('writes to be served', TIMEOUT_MS, async () => {
+        await putAll('during');
+        return true;
+      });
+      await expectAll('during');
+      await system.startAgain('n2');
+      await system.untilRotation(['c1', 'c2', 'n1', 'n2', 'n3']);
+      for (const key of KEYS)
+        await waitFor(`n2 to have been told of ${key}`, TIMEOUT_MS, async () =>
+          (await heldBy('n2', key)) === `during of ${key}` ? true : undefined,
+        );
     });
-    await waitFor('writes to be served', TIMEOUT_MS, async () => {
-      await putAll('during');
-      return true;
-    });
-    await expectAll('during');
-    await system.startAgain('n2');
-    await system.untilRotation(['c1', 'c2', 'n1', 'n2', 'n3']);
-    for (const key of KEYS)
-      await waitFor(`n2 to have been told of ${key}`, TIMEOUT_MS, async () =>
-        (await heldBy('n2', key)) === `during of ${key}` ? true : undefined,
-      );
-  });
 
   test('one of the request coordinators fails', async () => {
     await putAll('coordinated');
@@ -304,28 +316,30 @@ describe('clients of coordinators and memory nodes', () => {
     expect(await otherMeans()).toEqual(otherMeansBefore);
   });
 
-  test('a memory node that was added takes the place of one that has died', async () => {
-    await putAll('kept');
-    await system.quoin('cluster', 'add', '--spare', '--dir', dirname(system.node('n1').dir));
-    await system.untilRotation(['c1', 'c2', 'n1', 'n2', 'n3', 'n4']);
-    await system.kill('n1');
-    const url = ['--url', `redis://${system.node('c2').resp}`];
-    await system.quoin('cluster', 'replace', 'n1', 'n4', ...url);
-    const listMembers = async (): Promise<string[]> => {
-      const { nodes } = (await (await fetch(`http://${system.node('c1').http}/v1/cluster`)).json()) as {
-        readonly nodes: readonly { readonly id: string }[];
+  // `test/node/membership/growing.test.ts` replaces a node by a spare in virtual time.
+  if (IS_CAMPAIGN)
+    test('a memory node that was added takes the place of one that has died', async () => {
+      await putAll('kept');
+      await system.quoin('cluster', 'add', '--spare', '--dir', dirname(system.node('n1').dir));
+      await system.untilRotation(['c1', 'c2', 'n1', 'n2', 'n3', 'n4']);
+      await system.kill('n1');
+      const url = ['--url', `redis://${system.node('c2').resp}`];
+      await system.quoin('cluster', 'replace', 'n1', 'n4', ...url);
+      const listMembers = async (): Promise<string[]> => {
+        const { nodes } = (await (await fetch(`http://${system.node('c1').http}/v1/cluster`)).json()) as {
+          readonly nodes: readonly { readonly id: string }[];
+        };
+        return nodes.map(({ id }) => id).sort();
       };
-      return nodes.map(({ id }) => id).sort();
-    };
-    await expect.poll(listMembers).toEqual(['c1', 'c2', 'n2', 'n3', 'n4']);
-    // Two replicas of three are left, and both are needed.
-    await system.kill('n2');
-    await system.untilRotation(['c1', 'c2', 'n3', 'n4']);
-    await waitFor('all data to be served', TIMEOUT_MS, async () => {
-      await expectAll('kept');
-      return true;
+      await expect.poll(listMembers).toEqual(['c1', 'c2', 'n2', 'n3', 'n4']);
+      // Two replicas of three are left, and both are needed.
+      await system.kill('n2');
+      await system.untilRotation(['c1', 'c2', 'n3', 'n4']);
+      await waitFor('all data to be served', TIMEOUT_MS, async () => {
+        await expectAll('kept');
+        return true;
+      });
+      await putAll('written');
+      await expectAll('written');
     });
-    await putAll('written');
-    await expectAll('written');
-  });
 });

@@ -23,7 +23,7 @@ async function without({ nodes }: QuoinCluster, id: string): Promise<string> {
 }
 
 async function startClients({ nodes }: QuoinCluster, buckets: readonly string[]): Promise<SteadyClients> {
-  const clients = new SteadyClients({ nodes, buckets, connect });
+  const clients = new SteadyClients({ nodes, buckets, connect, pauseMs: 400 });
   onTestFinished(() => clients.close());
   await clients.untilAllWork();
   return clients;
@@ -55,7 +55,9 @@ describe('a cluster of three nodes', () => {
   });
 
   test('can do without one node, and not without two', async () => {
-    await expect.poll(() => without(cluster, 'n2'), { timeout: TIMEOUT_MS }).toBe('0 n2 may be taken down');
+    await expect
+      .poll(() => without(cluster, 'n2'), { timeout: TIMEOUT_MS, interval: 500 })
+      .toBe('0 n2 may be taken down');
     expect(await without(cluster, 'n1,n2')).toMatch(/^1 n1 and n2 must not be taken down: .*no majority/);
     expect(await without(cluster, 'n9')).toMatch(/^1 quoin: NOT_FOUND: /);
     expectFailure(await restart(cluster, 'n9'), 2, 'USAGE');
@@ -103,7 +105,7 @@ const OTHERS = [
   { preset: 'mencius', nodes: 3 },
 ];
 
-for (const { preset, nodes } of variants(OTHERS))
+for (const { preset, nodes } of variants(OTHERS, 0))
   test(`a cluster of the preset ${preset} is restarted, and no call fails`, async () => {
     const cluster = await QuoinCluster.start({ nodes, args: ['--preset', preset, ...SLOW_REPLICAS] });
     onTestFinished(() => cluster.stop());

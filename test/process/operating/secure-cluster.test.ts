@@ -15,7 +15,9 @@ import { connect } from '../../../src/client/index.js';
 import { issueCertificate, keyPem, newKey } from '../../../src/security/issue.js';
 import { quoin } from '../../cli/memory-io.js';
 import { type IssuedFiles, TestAuthority } from '../../support/certificates.js';
+import { IS_CAMPAIGN } from '../../support/effort.js';
 import { QuoinProcess, TIMEOUT_MS } from '../../support/processes/fleet.js';
+import { STEADY_LEADERS } from '../../support/processes/local-cluster.js';
 import { requireTools } from '../../support/tools.js';
 
 requireTools('curl', 'python3-grpcio', 'redis-cli');
@@ -66,13 +68,13 @@ beforeAll(async () => {
   made = JSON.parse((await quoin(['init', ...files, '--json'])).out) as Made;
   environment = { QUOIN_URL: made.url, QUOIN_CA: made.ca, QUOIN_PASSWORD: made.password };
   for (const { configuration } of made.nodes)
-    processes.push(new QuoinProcess(['start', '--config', configuration]));
+    processes.push(new QuoinProcess(['start', '--config', configuration, ...STEADY_LEADERS]));
   for (const one of processes)
     await waitFor('the nodes to serve', TIMEOUT_MS, () => /the node serves/.test(one.stderr) || undefined);
 });
 
 afterAll(async () => {
-  for (const one of processes) one.signal('SIGTERM');
+  for (const one of processes) one.signal('SIGKILL');
   await Promise.all(processes.map((one) => one.end()));
   rmSync(directory, { recursive: true, force: true });
 });
@@ -224,7 +226,8 @@ test('a node with an expired certificate does not start, and one with a foreign 
 
 test('a new machine joins with a token, and the same command starts it again', async () => {
   const file = join(directory, 'n4', 'quoin.yaml');
-  const words = ['start', '--config', file, '--join', made.join, '--token', made.token];
+  // A spare joins without a migration of slots.
+  const words = ['start', '--config', file, '--join', made.join, '--token', made.token, '--spare'];
   const start = (): QuoinProcess => {
     const one = new QuoinProcess(words);
     processes.push(one);
@@ -267,9 +270,10 @@ test('a node that has lost its data and reaches no other obeys nobody', async ()
   const at = `https://127.0.0.1:${basePort + 1003}`;
   expect(await run('curl', '-s', '--cacert', made.ca, `${at}/healthz`)).toContain('ok');
   expect(await run('curl', '-s', '--cacert', made.ca, `${at}/v1/nodes`)).toContain('STARTING');
+  if (!IS_CAMPAIGN) return;
   // The administrator can log in as soon as the cluster is there.
   for (const { configuration } of made.nodes)
-    processes.push(new QuoinProcess(['start', '--config', configuration]));
+    processes.push(new QuoinProcess(['start', '--config', configuration, ...STEADY_LEADERS]));
   await waitFor('n4 to serve', TIMEOUT_MS, () => /the node serves/.test(alone.stderr) || undefined);
   const url = `rediss://admin@127.0.0.1:${basePort + 3}`;
   const list = await quoin(['user', 'list', '--url', url, '--timeout', '90s'], environment);

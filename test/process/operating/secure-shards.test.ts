@@ -21,12 +21,12 @@ interface Made {
 }
 
 /** The pause between a client's requests, which leaves most of the processors to the nodes. */
-const PAUSE_MS = IS_CAMPAIGN ? 5 : 50;
+const PAUSE_MS = 5;
 const processes: QuoinProcess[] = [];
 let directory: string;
 let addresses: readonly string[];
 let made: Made;
-const keys = Array.from({ length: 8 }, (_, index) => `key:${index}`);
+const keys = Array.from({ length: IS_CAMPAIGN ? 8 : 2 }, (_, index) => `key:${index}`);
 
 beforeAll(async () => {
   directory = mkdtempSync(join(tmpdir(), 'quoin-secure-shards-'));
@@ -35,7 +35,7 @@ beforeAll(async () => {
 });
 
 afterAll(async () => {
-  for (const one of processes) one.signal('SIGTERM');
+  for (const one of processes) one.signal('SIGKILL');
   await Promise.all(processes.map((one) => one.end()));
   rmSync(directory, { recursive: true, force: true });
 });
@@ -62,7 +62,7 @@ async function done(...words: readonly string[]): Promise<string> {
   return out;
 }
 
-test('each node has a certificate, everybody logs in, and so it is after the shards were doubled', async () => {
+test('each node has a certificate, everybody logs in, and so it is at the nodes of further shards', async () => {
   const [primary = '', replica = '', ...more] = addresses;
   const file = join(directory, 'shards.yaml');
   writeFileSync(file, formatShardFile([{ name: 'shard0', address: primary, replicas: [replica] }]));
@@ -83,6 +83,8 @@ test('each node has a certificate, everybody logs in, and so it is after the sha
   expect(JSON.parse(begun)).toMatchObject({ shards: [{ name: 'shard0' }, { name: 'shard1' }] });
   const added = ['shard1', 'shard1-replica1'].map((id) => join(dir, id, 'quoin.yaml'));
   await untilServing(added.map(start));
+  // `static-store.test.ts` and `fewer-shards.test.ts` of `test/node/topologies` migrate the slots in virtual time.
+  if (!IS_CAMPAIGN) return;
   expect(await done(...reshard)).toContain(`The store has 2 shards, as ${configuration} says.`);
   for (const key of keys) expect(await done('get', key)).toBe(`value of ${key}\n`);
 
@@ -93,41 +95,42 @@ test('each node has a certificate, everybody logs in, and so it is after the sha
   for (const key of keys) expect(await done('get', key)).toBe(`value of ${key}\n`);
 });
 
-test('it has one shard again while clients read and write, and loses nothing', async () => {
-  const client = connect({
-    nodes: [made.url],
-    password: made.password,
-    tls: { ca: readFileSync(made.ca, 'utf8') },
-  });
-  const bucket = client.bucket('default');
-  let isOver = false;
-  let written = 0;
-  const write = async (): Promise<void> => {
-    for (; !isOver; written++) {
-      await bucket.set(`during:${written}`, String(written));
-      await pause(PAUSE_MS);
+if (IS_CAMPAIGN)
+  test('it has one shard again while clients read and write, and loses nothing', async () => {
+    const client = connect({
+      nodes: [made.url],
+      password: made.password,
+      tls: { ca: readFileSync(made.ca, 'utf8') },
+    });
+    const bucket = client.bucket('default');
+    let isOver = false;
+    let written = 0;
+    const write = async (): Promise<void> => {
+      for (; !isOver; written++) {
+        await bucket.set(`during:${written}`, String(written));
+        await pause(PAUSE_MS);
+      }
+    };
+    const read = async (): Promise<void> => {
+      for (let turn = 0; !isOver; turn++) {
+        const key = keys[turn % keys.length]!;
+        const value = String(await bucket.get(key));
+        if (value !== `value of ${key}`) expect.fail(`${key} is ${value}`);
+        await pause(PAUSE_MS);
+      }
+    };
+    const { configuration } = made.nodes[0]!;
+    const halve = done('cluster', 'reshard', '--config', configuration, '--shards', '1').finally(() => {
+      isOver = true;
+    });
+    const [said] = await Promise.all([halve, write(), read()]);
+    expect(said).toContain(`The store has 1 shard, as ${configuration} says.`);
+    // The nodes that have left end by themselves.
+    await Promise.all(processes.slice(-2).map((one) => one.end()));
+    for (let number = 0; number < written; number++) {
+      const value = String(await bucket.get(`during:${number}`));
+      if (value !== String(number)) expect.fail(`during:${number} is ${value}`);
     }
-  };
-  const read = async (): Promise<void> => {
-    for (let turn = 0; !isOver; turn++) {
-      const key = keys[turn % keys.length]!;
-      const value = String(await bucket.get(key));
-      if (value !== `value of ${key}`) expect.fail(`${key} is ${value}`);
-      await pause(PAUSE_MS);
-    }
-  };
-  const { configuration } = made.nodes[0]!;
-  const halve = done('cluster', 'reshard', '--config', configuration, '--shards', '1').finally(() => {
-    isOver = true;
+    client.close();
+    for (const node of made.nodes) expect(new ShardedStoreFile(node.configuration).shards).toHaveLength(1);
   });
-  const [said] = await Promise.all([halve, write(), read()]);
-  expect(said).toContain(`The store has 1 shard, as ${configuration} says.`);
-  // The nodes that have left end by themselves.
-  await Promise.all(processes.slice(-2).map((one) => one.end()));
-  for (let number = 0; number < written; number++) {
-    const value = String(await bucket.get(`during:${number}`));
-    if (value !== String(number)) expect.fail(`during:${number} is ${value}`);
-  }
-  client.close();
-  for (const node of made.nodes) expect(new ShardedStoreFile(node.configuration).shards).toHaveLength(1);
-});

@@ -3,13 +3,14 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { waitFor } from '../../../bench/support/wait.js';
+import { variants } from '../../support/effort.js';
 import { Fleet, portOf, TIMEOUT_MS } from '../../support/processes/fleet.js';
 import { connectRealClient } from '../../support/processes/real-clients.js';
 
 const CLEAN = { code: 0, signal: null };
 
 describe('a start that is interrupted', () => {
-  test.each(['node.json', 'log/0000000001.log', 'store', 'cluster.json'])(
+  test.each(variants(['log/0000000001.log', 'node.json', 'store', 'cluster.json']))(
     'once %s is there, ends cleanly and can be repeated',
     async (file) => {
       const fleet = await Fleet.prepare({ nodes: 1 });
@@ -32,7 +33,7 @@ describe('a start that is interrupted', () => {
   );
 
   test('while it waits for other nodes, ends cleanly', async () => {
-    const fleet = await Fleet.prepare({ hasElections: true });
+    const fleet = await Fleet.prepare({ nodes: 2 });
     try {
       const alone = fleet.startNode('n1');
       await waitFor('the node to wait', TIMEOUT_MS, async () => {

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { freeBasePort, quoinPortOffsets } from '../../../bench/support/ports.js';
 import { waitFor } from '../../../bench/support/wait.js';
+import { quoin } from '../../cli/memory-io.js';
 
 const ROOT = join(import.meta.dirname, '../../..');
 const QUOIN = join(ROOT, 'bin/quoin');
@@ -65,8 +66,11 @@ const gone = (nodes: readonly ReadyNode[]) =>
   );
 
 const serving = (http: string) =>
-  waitFor(`${http} to serve`, TIMEOUT_MS, async () =>
-    (await fetch(`http://${http}/readyz`)).ok ? true : undefined,
+  waitFor(
+    `${http} to serve`,
+    TIMEOUT_MS,
+    async () => ((await fetch(`http://${http}/readyz`)).ok ? true : undefined),
+    200,
   );
 
 describe('quoin up', () => {
@@ -93,7 +97,7 @@ describe('quoin up', () => {
     rmSync(dir, { recursive: true, force: true });
   });
 
-  test('runs three nodes, reports a death, and keeps the data for the next time', async () => {
+  test('runs three nodes, and reports a death', async () => {
     const first = up();
     const nodes = await first.ready();
     expect(nodes.map(({ pid: _pid, ...rest }) => rest)).toEqual(
@@ -134,14 +138,9 @@ describe('quoin up', () => {
     expect(await first.ended).toEqual({ code: 0, signal: null });
     await gone(nodes);
     expect(first.out.trimEnd().split('\n')).toHaveLength(1);
-
-    const second = up();
-    const again = await second.ready();
-    const got = await fetch(`http://${again[2]?.http}/v1/kv/raft/kept`);
-    expect([got.status, await got.text()]).toEqual([200, 'data']);
   });
 
-  test('--restart brings a dead node back', async () => {
+  test('--restart brings a dead node back, and a killed command takes its nodes with it', async () => {
     const running = up('--restart', '--nodes', '1');
     const [victim] = await running.ready();
     if (victim === undefined) throw new Error('a node');
@@ -150,6 +149,12 @@ describe('quoin up', () => {
       running.err.includes('back in 500 ms') ? true : undefined,
     );
     await serving(victim.http);
+    const { nodes } = JSON.parse((await quoin(['ps', '--json', '--dir', join(dir, 'data')])).out) as {
+      nodes: ReadyNode[];
+    };
+    expect(nodes.map(({ pid }) => isAlive(pid))).toEqual([true]);
+    running.child.kill('SIGKILL');
+    await gone(nodes);
   });
 
   test('--ephemeral leaves nothing behind after Ctrl-C', async () => {
@@ -163,13 +168,6 @@ describe('quoin up', () => {
     expect(existsSync(place)).toBe(false);
   });
 
-  test('that is killed takes its nodes with it', async () => {
-    const running = up('--nodes', '1');
-    const nodes = await running.ready();
-    running.child.kill('SIGKILL');
-    await gone(nodes);
-  });
-
   test('stops when npm, which started it, is told to stop', async () => {
     const running = runCommand('npm', 'start', '--silent', '--', '--nodes', '1', ...place());
     const nodes = await running.ready();
@@ -179,7 +177,7 @@ describe('quoin up', () => {
     expect(existsSync(join(nodes[0]?.dir ?? '', 'LOCK'))).toBe(false);
   });
 
-  test('stops even a node that does not listen', async () => {
+  test('stops even a node that does not listen, and says which node could not start, and why', async () => {
     const running = up('--nodes', '1');
     const nodes = await running.ready();
     const pid = nodes[0]?.pid ?? 0;
@@ -189,13 +187,7 @@ describe('quoin up', () => {
     running.child.kill('SIGINT');
     await gone(nodes);
     expect((await running.ended).code).toBe(0);
-  });
 
-  test('says which node could not start, and why, and stops the others', async () => {
-    const first = up('--nodes', '1');
-    await first.ready();
-    first.child.kill('SIGTERM');
-    await first.ended;
     const data = join(dir, 'data', 'n1');
     rmSync(data, { recursive: true });
     writeFileSync(data, 'this is no directory');
@@ -214,6 +206,7 @@ describe('quoin up', () => {
   test('--detach leaves a cluster running that ps, logs and stop find, with TLS too', async () => {
     const data = join(dir, 'data');
     const command = async (...argv: string[]) => {
+      if (argv[0] !== 'up') return await quoin([...argv, '--dir', data]);
       const running = run(...argv, '--dir', data);
       const { code } = await running.ended;
       return { code, out: running.out, err: running.err };

@@ -5,15 +5,19 @@ import { measureThroughput } from '../../../bench/compare/throughput.js';
 import { startMinimalServers } from '../../../bench/minimal/minimal.js';
 import { callOnce } from '../../../bench/support/redis-cli.js';
 import { RespClient } from '../../../src/client/transport/resp-client.js';
+import { variants } from '../../support/effort.js';
 import { requireTools } from '../../support/tools.js';
 
 requireTools('redis-benchmark', 'redis-cli', 'redis-server');
 
-test.each(['redis-cluster', 'redis-replicated'] as const)('a short run measures %s', async (system) => {
-  const options = parseCompareOptions(['--quick', '--only', 'set', '--systems', system])!;
-  const figures = await measureThroughput({ options, say: () => {}, attempt: (_what, work) => work() });
-  expect(figures.set?.[system]?.[0]?.ratePerSecond).toBeGreaterThan(0);
-});
+test.each(variants(['redis-replicated', 'redis-cluster'] as const))(
+  'a short run measures %s',
+  async (system) => {
+    const options = parseCompareOptions(['--quick', '--only', 'set', '--systems', system])!;
+    const figures = await measureThroughput({ options, say: () => {}, attempt: (_what, work) => work() });
+    expect(figures.set?.[system]?.[0]?.ratePerSecond).toBeGreaterThan(0);
+  },
+);
 
 test('the minimal server applies a write, and replies only when a follower has synced it', async () => {
   const { port, followers, stop } = await startMinimalServers();

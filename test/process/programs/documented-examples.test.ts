@@ -4,8 +4,9 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { ROOT } from '../../../bench/support/checkout.js';
 import { consoleExamples } from '../../support/console-examples.js';
+import { IS_CAMPAIGN, variants } from '../../support/effort.js';
 import { DocumentedCluster } from '../../support/processes/documented-cluster.js';
-import { TIMEOUT_MS } from '../../support/processes/fleet.js';
+import { ELECTION_TIMEOUT_MS, TIMEOUT_MS } from '../../support/processes/fleet.js';
 import { requireTools } from '../../support/tools.js';
 
 requireTools('bash', 'curl', 'redis-cli');
@@ -23,42 +24,57 @@ const WITHOUT_EXAMPLE = [
   'A disk is full',
 ];
 
-describe.each([
-  { page: 'docs/develop/consistency.md', isInPart: true },
-  { page: 'docs/internals/eventual-examples.md' },
-  { page: 'docs/develop/watches.md', isInPart: true },
-  { page: 'docs/operate/disaster-recovery.md', isInPart: true },
-  { page: 'docs/operate/operating.md' },
-  // The other examples are for several machines.
-  {
-    page: 'docs/operate/shards.md',
-    isInPart: true,
-    nodes: 4,
-    words: ['--preset', 'simple'],
-    folder: '.quoin-simple',
+/** These sections restart nodes to show what the drills, `test/node/eventual-*.test.ts` and `stored-history.test.ts` prove. */
+const CAMPAIGN_SECTIONS: Readonly<Record<string, readonly string[]>> = {
+  'internals/eventual-examples': [
+    'What survives',
+    'Buckets that evict',
+    'FLUSHDB',
+    'A node that has lost its disk',
+  ],
+  'develop/watches': ['History on disk'],
+};
+
+/** The pages of a session share a cluster. `operating/recover.test.ts` and `operating/secure-shards.test.ts` prove what the last two show. */
+const SESSIONS = [
+  { pages: ['internals/eventual-examples', 'develop/consistency', 'develop/watches'] },
+  { pages: ['operate/operating'] },
+  { pages: ['operate/disaster-recovery'] },
+  { pages: ['operate/shards'], nodes: 4, words: ['--preset', 'simple'], folder: '.quoin-simple' },
+];
+const TIMERS = IS_CAMPAIGN ? [] : ['--set', `cluster.electionTimeout=${ELECTION_TIMEOUT_MS}ms`];
+
+const readPage = (page: string): string => readFileSync(join(ROOT, 'docs', `${page}.md`), 'utf8');
+const listSections = (page: string): string[] => [
+  ...new Set(consoleExamples(readPage(page)).map(({ section }) => section)),
+];
+
+test.each(['internals/eventual-examples', 'operate/operating'])(
+  '%s has an example for every section',
+  (page) => {
+    const headings = [...readPage(page).matchAll(/^## (.+)$/gm)].flatMap(([, name = '']) => name);
+    const shown = headings.filter((heading) => listSections(page).includes(heading));
+    expect(headings.filter((heading) => !WITHOUT_EXAMPLE.includes(heading))).toEqual(shown);
   },
-])('$page', ({ page, isInPart = false, nodes, words, folder }) => {
-  const document = readFileSync(join(ROOT, page), 'utf8');
-  const examples = consoleExamples(document);
-  const sections = [...new Set(examples.map(({ section }) => section))];
+);
+
+describe.each(variants(SESSIONS, 2))('session %#', ({ pages, nodes, words = [], folder }) => {
   let cluster: DocumentedCluster;
 
   beforeAll(async () => {
-    cluster = await DocumentedCluster.start(nodes, words, folder);
+    cluster = await DocumentedCluster.start(nodes, [...words, ...TIMERS], folder);
   });
   afterAll(() => cluster?.stop());
 
-  if (!isInPart)
-    test('has an example for every section', () => {
-      const headings = [...document.matchAll(/^## (.+)$/gm)].flatMap(([, name = '']) => name);
-      const shown = headings.filter((heading) => sections.includes(heading));
-      expect(headings.filter((heading) => !WITHOUT_EXAMPLE.includes(heading))).toEqual(shown);
-    });
+  describe.each(pages)('%s', (page) => {
+    const omitted = IS_CAMPAIGN ? [] : (CAMPAIGN_SECTIONS[page] ?? []);
+    // The next page creates this bucket again.
+    if (page === 'develop/consistency')
+      afterAll(() => cluster.run('quoin bucket drop accounts --yes', TIMEOUT_MS));
 
-  test.each(sections)('%s', async (section) => {
-    await cluster.expectAll(
-      examples.filter((one) => one.section === section),
-      TIMEOUT_MS,
-    );
+    test.each(listSections(page).filter((section) => !omitted.includes(section)))('%s', async (section) => {
+      const examples = consoleExamples(readPage(page)).filter((one) => one.section === section);
+      await cluster.expectAll(examples, TIMEOUT_MS);
+    });
   });
 });

@@ -8,6 +8,7 @@ import { build } from 'esbuild';
 import { beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import { waitFor } from '../../../bench/support/wait.js';
 import { TestAuthority } from '../../support/certificates.js';
+import { IS_CAMPAIGN, variants } from '../../support/effort.js';
 import {
   cleanUp,
   connect,
@@ -24,6 +25,7 @@ import { requireTools } from '../../support/tools.js';
 requireTools('linux');
 
 const DOORS_ANYWHERE = { resp: '127.0.0.1:0', http: '127.0.0.1:0', grpc: '127.0.0.1:0' };
+const NODES = IS_CAMPAIGN ? 3 : 1;
 
 let directory: string;
 beforeEach(() => {
@@ -35,7 +37,7 @@ beforeEach(() => {
 describe('an application with data of its own', () => {
   const KEEPER = `
     import { startCluster } from 'quoin';
-    const cluster = await startCluster({ dir: process.env.DIRECTORY });
+    const cluster = await startCluster({ dir: process.env.DIRECTORY, nodes: ${NODES} });
     const bucket = cluster.bucket();
     for (let count = 0; ; count++) {
       await bucket.set('key:' + count, String(count));
@@ -94,7 +96,7 @@ describe('an application with data of its own', () => {
 
   test('finds its data and its addresses again after a stop, and keeps its directory to itself', async () => {
     // Of two simultaneous starts one fails, and leaves the addresses of the other as they are.
-    const starts = [1, 2].map(() => quoin.startCluster({ dir: directory, nodes: 2 }));
+    const starts = [1, 2].map(() => quoin.startCluster({ dir: directory, nodes: NODES }));
     await expect(Promise.all(starts)).rejects.toThrow('is already open in this process');
     const first = await Promise.any(starts);
     const addresses = first.nodes.map((node) => node.addresses);
@@ -134,29 +136,13 @@ describe('an application with data of its own', () => {
       authority.remove();
     }
   });
-
-  test('goes on with the nodes that are left when one has ended', async () => {
-    const cluster = await quoin.startCluster({ dir: directory });
-    try {
-      const bucket = cluster.bucket();
-      await bucket.set('key', 'value');
-      await cluster.nodes[0]?.stop();
-      await expect(cluster.nodes[0]?.bucket().get('key')).rejects.toMatchObject({ code: 'CLOSED' });
-      expect(await bucket.getText('key')).toBe('value');
-      await bucket.set('key', 'again');
-      expect(await cluster.nodes[2]?.bucket().getText('key')).toBe('again');
-    } finally {
-      await cluster.stop();
-    }
-    await expect(cluster.bucket().get('key')).rejects.toMatchObject({ code: 'CLOSED' });
-  });
 });
 
-describe('an eventual bucket whose nodes end one after the other', () => {
-  test('goes on with as many copies as a call is content with, also without a leader', async () => {
+describe('a cluster whose nodes end one after the other', () => {
+  test('serves and watches with a majority, and then its eventual buckets with as many copies as a call needs', async () => {
     const cluster = await quoin.startCluster();
     try {
-      const [last, ...others] = cluster.nodes;
+      const [first, second, last] = cluster.nodes;
       const bucket = last!.bucket('quorum');
       await bucket.set('key', 'three', { w: 3 });
       const rejection = { code: 'QUORUM_UNREACHABLE', definite: true };
@@ -164,13 +150,30 @@ describe('an eventual bucket whose nodes end one after the other', () => {
       const untilRejected = (r: number): Promise<void> =>
         expect.poll(() => bucket.get('key', { r }).catch((error: unknown) => error)).toMatchObject(rejection);
 
-      await others[0]!.stop();
+      const changes = cluster.bucket().watch({ prefix: 'count' });
+      await changes.begun;
+      const count = async (): Promise<void> => {
+        for (let step = 0; step < 4; step++) {
+          const sum = await cluster.bucket().increment('count');
+          expect((await changes.next()).value).toMatchObject({
+            type: 'put',
+            value: Buffer.from(String(sum)),
+          });
+        }
+      };
+      await count();
+      await Promise.all([first!.stop(), count()]);
+      await count();
+      await changes.return?.();
+      await expect(first!.bucket().get('count')).rejects.toMatchObject({ code: 'CLOSED' });
+      expect(await last!.bucket().getText('count')).toBe('12');
+
       await untilRejected(3);
       await expect(bucket.set('key', 'none', { w: 3 })).rejects.toMatchObject(rejection);
       await bucket.set('key', 'two', { w: 2 });
       expect(await bucket.getText('key', { r: 2 })).toBe('two');
 
-      await others[1]!.stop();
+      await second!.stop();
       await untilRejected(2);
       await expect(bucket.set('key', 'none')).rejects.toMatchObject(rejection);
       await expect(bucket.delete('key', { w: 2 })).rejects.toMatchObject(rejection);
@@ -188,11 +191,12 @@ describe('an eventual bucket whose nodes end one after the other', () => {
     } finally {
       await cluster.stop();
     }
+    await expect(cluster.bucket().get('key')).rejects.toMatchObject({ code: 'CLOSED' });
   });
 });
 
 describe('a node of its own', () => {
-  test('takes free ports, serves alone, and says when its directory or a port is taken', async () => {
+  test('takes free ports, serves alone, and says when a port is taken', async () => {
     const free = { resp: '127.0.0.1:0', http: '127.0.0.1:0', grpc: '127.0.0.1:0' };
     const logged: string[] = [];
     const note = (_fields: object, message: string): void => {
@@ -209,10 +213,7 @@ describe('a node of its own', () => {
       const client = connect({ nodes: [`http://${node.addresses.http}`] });
       expect(await client.bucket().getText('key')).toBe('value');
       expect(logged).toContain('the node serves');
-      await expect(
-        quoin.startNode({ node: { dataDir: join(directory, 'n1') }, listen: free }),
-      ).rejects.toMatchObject({ code: 'DIRECTORY_IN_USE' });
-      for (const door of ['resp', 'http', 'grpc'] as const)
+      for (const door of variants(['grpc', 'resp', 'http'] as const))
         await expect(
           quoin.startNode({
             node: { dataDir: join(directory, 'n2') },
@@ -227,19 +228,6 @@ describe('a node of its own', () => {
     } finally {
       await node.stop();
     }
-  });
-
-  test('starts in an application that was given flags which only a process can have', async () => {
-    const options = { node: { dataDir: join(directory, 'n1') }, listen: DOORS_ANYWHERE };
-    const program = await runNode([
-      ...['--max-old-space-size=2048', '--expose-gc', '-e'],
-      `import('quoin').then(async ({ startNode }) => {
-          const node = await startNode(${JSON.stringify(options)});
-          console.log('started');
-          await node.stop();
-        });`,
-    ]);
-    expect([await end(program), program.output()]).toEqual([0, 'started\n']);
   });
 
   test('that a bundler has taken out of its package says what is missing', async () => {
@@ -297,13 +285,11 @@ describe('a node of its own', () => {
     expect([await end(program), program.output()]).toEqual([0, 'true\nINTERNAL false\nvalue\n']);
   });
 
-  test('leaves the process free to end, however it ended itself', async () => {
-    const program = await run(
-      `
-      import { startNode } from 'quoin';
-      import { connect } from 'quoin/client';
+  test('starts despite flags which only a process can have, and leaves the process free to end', async () => {
+    const code = `import('quoin').then(async ({ startNode }) => {
+      const { connect } = await import('quoin/client');
       const listen = { resp: '127.0.0.1:0', http: '127.0.0.1:0', grpc: '127.0.0.1:0' };
-      const dataDir = process.env.DIRECTORY;
+      const dataDir = ${JSON.stringify(join(directory, 'n1'))};
       await startNode({ listen: { resp: 'nowhere' } }).catch((error) => console.log(error.code));
       const node = await startNode({ node: { dataDir }, listen });
       await startNode({ node: { dataDir }, listen }).catch((error) => console.log(error.code));
@@ -314,9 +300,9 @@ describe('a node of its own', () => {
       const stopping = node.stop();
       console.log(await node.bucket().get('key').catch((error) => error.code));
       await stopping;
-      await node.stop();`,
-      { DIRECTORY: join(directory, 'n1') },
-    );
+      await node.stop();
+    });`;
+    const program = await runNode(['--max-old-space-size=2048', '--expose-gc', '-e', code]);
     expect([await end(program), program.output()]).toEqual([
       0,
       'CONFIG_INVALID\nDIRECTORY_IN_USE\nvalue\nCLOSED\n',

@@ -10,7 +10,7 @@ import { pathToFileURL } from 'node:url';
 import { parse } from 'yaml';
 import type * as Quoin from '../../../src/index.js';
 
-const PAUSE_MS = 50;
+const PAUSE_MS = 200;
 
 const [path = '', folder = ''] = process.argv.slice(-2);
 const { startNode } = (await import(pathToFileURL(join(folder, 'dist/src/index.js')).href)) as typeof Quoin;

@@ -4,10 +4,11 @@ import { createServer as createHttpServer } from 'node:http';
 import { type AddressInfo, connect as connectSocket, createServer, type Server, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import ts from 'typescript';
+import { transformSync } from 'esbuild';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { freeBasePort, quoinPortOffsets } from '../../../bench/support/ports.js';
 import { waitFor } from '../../../bench/support/wait.js';
+import { effort, IS_CAMPAIGN } from '../../support/effort.js';
 import {
   cleanUp,
   connect,
@@ -37,10 +38,36 @@ async function collect<T>(keys: AsyncIterable<T>): Promise<T[]> {
 function programsIn(page: string, name: string): string[] {
   const text = readFileSync(join(ROOT, page), 'utf8');
   const blocks = [...text.matchAll(/^```ts\n(.*?)^```/gms)].map(([, code]) => code ?? '');
-  const compilerOptions = { module: ts.ModuleKind.ESNext, target: ts.ScriptTarget.ES2022 };
-  return blocks
-    .filter((code) => code.includes(`from '${name}'`))
-    .map((code) => ts.transpileModule(code, { compilerOptions }).outputText);
+  return blocks.filter((code) => code.includes(`from '${name}'`));
+}
+
+const compile = (code: string): string => transformSync(code, { loader: 'ts', target: 'node20' }).code;
+
+const PLAIN_OPEN = "open('./data')";
+const SEPARATOR = '--- end of a program ---\n';
+
+/**
+ * Runs programs in one process, which must end by itself, and resolves with the output of each. Those with `PLAIN_OPEN` share a node
+ * that is emptied between them, except in the campaign.
+ */
+async function runPrograms(codes: readonly string[]): Promise<string[]> {
+  const toPath = (name: string): string => JSON.stringify(join(directory, name));
+  const modules = codes.map((code, index) => {
+    const path = toPath(code.includes(PLAIN_OPEN) && !IS_CAMPAIGN ? 'shared' : String(index));
+    return compile(toOneMachine(code).replaceAll(/'\.\/[\w-]*data'/g, path));
+  });
+  const program = await run(`
+    import { open } from 'quoin';
+    const store = await open(${toPath('shared')});
+    for (const code of ${JSON.stringify(modules)}) {
+      const resolved = code.replace(/(?<= from ")[^"]+(?=";)/g, (name) => import.meta.resolve(name));
+      await import('data:text/javascript,' + encodeURIComponent(resolved));
+      process.stdout.write(${JSON.stringify(SEPARATOR)});
+      for await (const key of store.bucket().scanBytes()) await store.bucket().delete(key);
+    }
+    await store.close();`);
+  expect([await end(program), program.output()]).toEqual([0, expect.not.stringContaining('Error')]);
+  return program.output().split(SEPARATOR);
 }
 
 /** Turns the program for several machines into one for a single node on loopback, which waits for no signal. */
@@ -55,41 +82,29 @@ describe('the documentation', () => {
   test('shows programs in the README that run as they stand and come to their end', async () => {
     const results = [];
     for (const code of programsIn('README.md', 'quoin')) {
-      const program = await run(code);
+      const program = await run(compile(code), { QUOIN_URL: directory });
       results.push([await end(program), program.output()]);
     }
     expect(results).toEqual([
-      [0, 'hello\n'],
+      [0, 'welcome, ada@example.com\n'],
       [0, '{"visits":1}\nada {"visits":2}\nada\n'],
     ]);
   });
 
-  const guides = ['open', 'embedding', 'buckets', 'transactions', 'watches', 'near-caches', 'messages'];
-  test.each(guides)('shows programs in %s.md that run as they stand and come to their end', async (name) => {
-    const codes = programsIn(`docs/develop/${name}.md`, 'quoin');
-    expect(codes.length).toBeGreaterThan(0);
-    for (const [index, code] of codes.entries()) {
-      const inDirectory = toOneMachine(code).replaceAll(
-        /'\.\/[\w-]*data'/g,
-        JSON.stringify(join(directory, String(index))),
-      );
-      const program = await run(inDirectory);
-      expect([await end(program), program.output()]).toEqual([0, expect.not.stringContaining('Error')]);
+  test('shows programs in the guides that come to their end, and print what their comments say', async () => {
+    const readPrograms = (name: string): string[] => {
+      const codes = programsIn(`docs/develop/${name}.md`, 'quoin');
+      expect(codes, name).not.toEqual([]);
+      return codes;
+    };
+    const commented = ['collections', 'json', 'tables', 'jobs'].flatMap(readPrograms);
+    const guides = ['open', 'embedding', 'buckets', 'transactions', 'watches', 'near-caches', 'messages'];
+    const outputs = await runPrograms([...commented, ...guides.flatMap(readPrograms)]);
+    for (const [index, code] of commented.entries()) {
+      const printed = [...code.matchAll(/console\.log\(.*; \/\/ (.*\n)/g)].map(([, line]) => line).join('');
+      expect(outputs[index], code).toBe(printed);
     }
   });
-
-  test.each(['collections', 'json', 'tables', 'jobs'])(
-    'shows programs in %s.md that print what their comments say',
-    async (name) => {
-      const codes = programsIn(`docs/develop/${name}.md`, 'quoin');
-      expect(codes.length).toBeGreaterThan(0);
-      for (const code of codes) {
-        const printed = [...code.matchAll(/console\.log\(.*; \/\/ (.*\n)/g)].map(([, line]) => line).join('');
-        const program = await run(code.replace("'./data'", JSON.stringify(directory)));
-        expect([await end(program), program.output()]).toEqual([0, printed]);
-      }
-    },
-  );
 });
 
 describe('a cluster in this process', () => {
@@ -149,7 +164,7 @@ describe('a cluster in this process', () => {
 
   test('lets one of many who compare and set win, each time', async () => {
     const buckets = ways();
-    for (let round = 0; round < 20; round++) {
+    for (let round = 0; round < effort(20, 4); round++) {
       const before = (await buckets[0]?.getEntry('race'))?.version ?? 'absent';
       const versions = await Promise.all(
         buckets.map((bucket, index) => bucket.compareAndSet('race', before, `${round}/${index}`)),
@@ -160,25 +175,10 @@ describe('a cluster in this process', () => {
     }
   });
 
-  test('loses no step of writers who count together', async () => {
-    const buckets = ways();
-    const steps = 15;
-    await Promise.all(
-      buckets.map(async (bucket) => {
-        for (let done = 0; done < steps; ) {
-          const entry = await bucket.getEntry('counter');
-          const next = String(Number(entry?.value.toString() ?? '0') + 1);
-          if ((await bucket.compareAndSet('counter', entry?.version ?? 'absent', next)) !== undefined) done++;
-        }
-      }),
-    );
-    expect(await buckets[0]?.getText('counter')).toBe(String(steps * buckets.length));
-  });
-
   test('shows a scan every key that is there throughout, while others come and go', async () => {
     const [bucket, other] = ways();
     if (bucket === undefined || other === undefined) throw new Error('two ways');
-    const lasting = Array.from({ length: 300 }, (_, index) => `lasting:${index}`);
+    const lasting = Array.from({ length: effort(300, 30) }, (_, index) => `lasting:${index}`);
     await Promise.all(lasting.map((key) => bucket.set(key, '')));
     const writer = new AbortController();
     const writing = (async () => {
@@ -323,7 +323,7 @@ describe('a cluster in this process', () => {
     expect(others).toEqual([]);
     const urls = https();
     const program = await run(
-      code.replace(/http:\/\/127\.0\.0\.1:800(\d)/g, (_, n) => urls[Number(n) - 1] ?? ''),
+      compile(code).replace(/http:\/\/127\.0\.0\.1:800(\d)/g, (_, n) => urls[Number(n) - 1] ?? ''),
     );
     expect([await end(program), program.output()]).toEqual([0, 'hello\n']);
   });

@@ -3,12 +3,21 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { callOnce } from '../../../bench/support/redis-cli.js';
 import { type TemporaryDirectory, temporaryDirectory } from '../../../bench/support/temporary-directory.js';
 import { DEFAULT_WORDS, loadDictionary, verifyDictionary } from '../../../examples/load/dictionary.js';
 import { createSessionApp, type SessionApp } from '../../../examples/sessions/app.js';
+import { LIMITS } from '../../../src/base/limits.js';
 import { computeSlot } from '../../../src/base/slots.js';
-import { effort } from '../../support/effort.js';
-import { type ClusterNode, parsePort, QuoinCluster, waitFor } from '../../support/processes/local-cluster.js';
+import { IS_CAMPAIGN } from '../../support/effort.js';
+import { waitForPreferredLeaders } from '../../support/processes/fleet.js';
+import {
+  type ClusterNode,
+  parsePort,
+  type QuoinCluster,
+  waitFor,
+} from '../../support/processes/local-cluster.js';
+import { beforeAllWithCluster } from '../../support/processes/shared-cluster.js';
 import { requireTools } from '../../support/tools.js';
 
 requireTools('redis-cli', 'word-list');
@@ -16,11 +25,9 @@ requireTools('redis-cli', 'word-list');
 let cluster: QuoinCluster;
 /** The node that an earlier test has killed. */
 let killed: ClusterNode | undefined;
-beforeAll(async () => {
-  // These clients do not reconnect, and a node closes their connections after a stall of 1.5 election timeouts.
-  cluster = await QuoinCluster.start({ args: ['--set', 'cluster.electionTimeout=4s'] });
+beforeAllWithCluster((shared) => {
+  cluster = shared;
 });
-afterAll(() => cluster?.stop());
 
 describe('the dictionary', () => {
   let directory: TemporaryDirectory;
@@ -28,18 +35,21 @@ describe('the dictionary', () => {
   beforeAll(() => {
     directory = temporaryDirectory('quoin-dictionary-');
     dictionary = join(directory.path, 'words');
-    // One word in four; all of them in a campaign.
-    const stride = Math.max(1, 4 / effort(1));
+    const stride = IS_CAMPAIGN ? 1 : 10;
     const words = readFileSync(DEFAULT_WORDS, 'utf8').split('\n');
     writeFileSync(dictionary, words.filter((_, line) => line % stride === 0).join('\n'));
   });
-  afterAll(() => directory.remove());
+  afterAll(async () => {
+    directory.remove();
+    // Other files use words as keys.
+    await callOnce(cluster.respPorts()[0]!, 'FLUSHDB');
+  });
 
   test('goes in through one node and comes out of the others whole', async () => {
     const [first, second, third] = cluster.respPorts() as [number, number, number];
     const loaded = await loadDictionary(dictionary, first);
     expect(loaded.errors).toBe(0);
-    expect(loaded.words).toBeGreaterThan(20_000);
+    expect(loaded.words).toBeGreaterThan(LIMITS.maxConnectionInflight);
     expect(loaded.replies).toBe(loaded.words);
     for (const port of [second, third]) {
       const verified = await verifyDictionary(dictionary, port);
@@ -68,12 +78,12 @@ async function createSessionsBucket(): Promise<number> {
   const [first] = cluster.nodes;
   const created = await fetch(`http://${first?.http}/v1/buckets`, {
     method: 'POST',
-    body: JSON.stringify({ name: 'sessions', replication: 'quorum', engine: 'memory', ttl: '30m' }),
+    body: JSON.stringify({ name: 'logins', replication: 'quorum', engine: 'memory', ttl: '30m' }),
   });
   expect(created.status).toBe(201);
   await waitFor('all nodes to know the bucket', 60_000, async () => {
     for (const { http } of cluster.nodes)
-      if (!(await fetch(`http://${http}/v1/buckets/sessions`)).ok) return undefined;
+      if (!(await fetch(`http://${http}/v1/buckets/logins`)).ok) return undefined;
     return true;
   });
   return ((await created.json()) as { readonly id: number }).id;
@@ -89,6 +99,7 @@ describe.each([
   beforeAll(async () => {
     if (killed !== undefined) await cluster.revive(killed);
     await cluster.waitUntilHealthy();
+    await waitForPreferredLeaders(cluster.nodes);
     const { app, close, ...client } = await createSessionApp(
       cluster.nodes.map(({ resp }) => `redis://127.0.0.1:${parsePort(resp)}`),
       'secret of a test',
@@ -174,7 +185,7 @@ describe.each([
       }
       throw new Error('no node answers');
     };
-    expect(await bucketHolding(eventual ? 'sessions' : 'default')).toBe(200);
+    expect(await bucketHolding(eventual ? 'logins' : 'default')).toBe(200);
     expect(await bucketHolding(eventual ? 'default' : 'quorum')).toBe(404);
   });
 });

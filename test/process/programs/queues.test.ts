@@ -15,6 +15,7 @@ import type { StructureBucket } from '../../../src/client/transactions/structure
 import type { Bucket, JobQueue, RunningJob } from '../../../src/index.js';
 import type { TestStore } from '../../../src/testing/index.js';
 import { collect } from '../../client/transactions/setup.js';
+import { variants } from '../../support/effort.js';
 import { connect } from '../../support/processes/applications.js';
 import { createTestCluster, createTestStore } from '../../support/processes/built-testing.js';
 
@@ -27,6 +28,8 @@ beforeAll(async () => {
   store = await createTestStore({
     buckets: [
       { name: 'expiring', keys: 'together', ttl: '1h' },
+      { name: 'by-mencius', keys: 'together', replication: 'mencius' },
+      { name: 'by-primary', keys: 'together', replication: 'primary' },
       { name: 'evicting', keys: 'together', engine: 'memory', maxIdle: '1h' },
     ],
   });
@@ -50,8 +53,13 @@ async function startHanging(queue: JobQueue<number>) {
   return { worker, job: await starting };
 }
 
-describe.each(['thread', 'network'])('over the %s', (way) => {
-  const open = (name?: string): Bucket =>
+describe.each([
+  ['thread', 'default'],
+  ['network', 'default'],
+  ['thread', 'by-mencius'],
+  ['thread', 'by-primary'],
+])('over the %s, in the bucket %s', (way, usual) => {
+  const open = (name = usual): Bucket =>
     way === 'thread' ? store.bucket(name) : connectBucket(store.url)(name);
 
   test('a job exists only if its transaction commits, and once for each id', async () => {
@@ -192,6 +200,72 @@ test('a worker that was paused before its start leaves the job to its successor'
   await job.complete();
 });
 
+test('a worker that was paused after its claim leaves the last attempt to its successor', async () => {
+  const options = { attempts: 2, leaseMs: 30 * MINUTE_MS };
+  const queue = store.bucket().queue('q', z.number(), options);
+  await queue.add(1);
+  await startHanging(connectBucket(store.url)().queue('q', z.number(), options));
+  await store.clock.advance(31 * MINUTE_MS);
+  const bucket = connectBucket(store.url)() as StructureBucket;
+  const paused = bucket.queue('q', z.number(), options).work(() => undefined);
+  const runCommand = bucket.runCommand.bind(bucket);
+  const resume = await new Promise<() => void>((onPause) => {
+    vi.spyOn(bucket, 'runCommand').mockImplementation(async (...args) => {
+      const reply = await runCommand(...args);
+      if (args[0].name.endsWith('CLAIM')) await new Promise<void>((resolve) => onPause(resolve));
+      return reply;
+    });
+  });
+  await store.clock.advance(31 * MINUTE_MS);
+  const { job } = await startHanging(queue);
+  resume();
+  await paused.stop();
+  expect(await collect(queue.dead())).toEqual([]);
+  await job.complete();
+});
+
+test.each([0, MINUTE_MS])(
+  'corrupt jobs with a delay of %i ms are dead, and hold back no other',
+  async (delayMs) => {
+    const bucket = store.bucket();
+    const queue = bucket.queue('q', z.number());
+    const corrupt = ['', 'null', '{', '{"state":"delayed"}'];
+    for (const [at, raw] of corrupt.entries()) {
+      const key = `queue:q:job:${await queue.add(0, { id: `${at}`, delayMs })}`;
+      await bucket.delete(key);
+      await (raw === '' ? bucket.list(key).push('a') : bucket.set(key, raw));
+    }
+    await queue.add(1, { delayMs });
+    await queue.add(2, { id: 'later', delayMs: 60 * MINUTE_MS });
+    for (const member of ['later', Buffer.of(255)])
+      await bucket.sortedSet('queue:q:delayed').bytes().add(member, 0);
+    await store.clock.advance(MINUTE_MS);
+    const values: number[] = [];
+    await queue.work(({ value }) => values.push(value)).idle();
+    const dead = await collect(queue.dead());
+    expect([values, dead.map(({ raw }) => raw).sort()]).toEqual([[1], corrupt]);
+    for (const { id } of dead) await queue.delete(id);
+    expect(await collect(bucket.scan({ prefix: 'queue:q:job:' }))).toEqual(['queue:q:job:later']);
+  },
+);
+
+test('index entries expire with a row that one transaction sets and updates in a bucket with a TTL', async () => {
+  const bucket = store.bucket('expiring');
+  const table = bucket.table('t', z.object({ id: z.int(), age: z.int() }), {
+    key: ['id'],
+    indexes: { byAge: ['age'] },
+  });
+  await bucket.transaction(async (tx) => {
+    for (const [id, options] of [{}, { ttlMs: MINUTE_MS }, { ttlMs: 0 }].entries()) {
+      await tx.table(table).set({ id, age: 1 }, options);
+      await tx.table(table).update(id, () => ({ id, age: 2 }));
+    }
+  });
+  await store.clock.advance(61 * MINUTE_MS);
+  expect(await collect(bucket.scan({ prefix: 'table:t:index:' }))).toHaveLength(1);
+  expect(await collect(table.index('byAge').entries())).toMatchObject([{ value: { id: 2 } }]);
+});
+
 test('without onError, each failure of a job is a warning', async () => {
   const emitWarning = vi.spyOn(process, 'emitWarning').mockReturnValue();
   onTestFinished(() => emitWarning.mockRestore());
@@ -218,25 +292,29 @@ test('a worker keeps a long job, until the job is deleted or the store is reset'
   expect([second.job.signal.aborted, handler.mock.calls]).toEqual([true, []]);
 });
 
-test('each effect commits once when the leader is killed, and its successor checks ranges alike', async () => {
-  const cluster = await createTestCluster();
-  onTestFinished(() => cluster.stop());
-  const bucket = cluster.bucket();
-  const queue = bucket.queue('q', z.number(), { attempts: 100, leaseMs: 1000, backoffMs: 0 });
-  const values = Array.from({ length: 10 }, (_, value) => value);
-  await Promise.all(values.map((value) => queue.add(value)));
-  const leader = await cluster.leader();
-  queue.work(
-    async ({ value, attempt, complete }) => {
-      if (value === 5 && attempt === 1) await cluster.kill(leader);
-      await complete(async (tx) => {
-        const earlier = await collect(tx.entries({ prefix: 'effect:' }));
-        tx.set(`effect:${earlier.length}`, String(value));
-      });
-    },
-    { ...QUIET, concurrency: 3 },
-  );
-  await expect.poll(() => collect(bucket.scan({ prefix: 'queue:q:job:' })), DEADLINE).toEqual([]);
-  const effects = await collect(bucket.json().entries({ prefix: 'effect:' }));
-  expect(effects.map(({ value }) => value).sort()).toEqual(values);
-});
+test.each(variants(['raft', 'mencius', 'primary'] as const))(
+  'with %s each effect commits once when a node is killed, and replicas check ranges alike',
+  async (replication) => {
+    const name = replication === 'raft' ? 'default' : 'shop';
+    const cluster = await createTestCluster({ buckets: [{ name, replication, keys: 'together' }] });
+    onTestFinished(() => cluster.stop());
+    const bucket = cluster.bucket(name);
+    const queue = bucket.queue('q', z.number(), { attempts: 100, leaseMs: 1000, backoffMs: 0 });
+    const values = Array.from({ length: 10 }, (_, value) => value);
+    await Promise.all(values.map((value) => queue.add(value)));
+    const leader = await cluster.leader();
+    queue.work(
+      async ({ value, attempt, complete }) => {
+        if (value === 5 && attempt === 1) await cluster.kill(leader);
+        await complete(async (tx) => {
+          const earlier = await collect(tx.entries({ prefix: 'effect:' }));
+          tx.set(`effect:${earlier.length}`, String(value));
+        });
+      },
+      { ...QUIET, concurrency: 3 },
+    );
+    await expect.poll(() => collect(bucket.scan({ prefix: 'queue:q:job:' })), DEADLINE).toEqual([]);
+    const effects = await collect(bucket.json().entries({ prefix: 'effect:' }));
+    expect(effects.map(({ value }) => value).sort()).toEqual(values);
+  },
+);

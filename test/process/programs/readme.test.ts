@@ -2,7 +2,7 @@
  * The commands of the README, line by line in one folder, as a reader types them from the top. The literal text in a comment is
  * what the command prints.
  */
-import { readFileSync, symlinkSync } from 'node:fs';
+import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { ROOT } from '../../../bench/support/checkout.js';
@@ -37,6 +37,22 @@ beforeAll(async () => {
   cluster = await DocumentedCluster.start();
 });
 afterAll(() => cluster?.stop());
+
+test('the first program runs on the three nodes', async () => {
+  const modules = join(cluster.directory, 'node_modules');
+  mkdirSync(modules);
+  symlinkSync(ROOT, join(modules, 'quoin'));
+  for (const name of ['tsx', 'zod']) symlinkSync(join(ROOT, 'node_modules', name), join(modules, name));
+  writeFileSync(join(cluster.directory, 'shop.mts'), /^```ts\n(.*?)^```/ms.exec(README)![1]!);
+  const command = /^QUOIN_URL=.*/m.exec(README)![0].replace('npx tsx', 'node --import tsx');
+  expect(await cluster.run(command, TIMEOUT_MS)).toMatch(/^welcome, ada@example.com\n+0$/);
+});
+
+test('ioredis gets the options with which its failover is tested', () => {
+  const page = readFileSync(join(ROOT, 'docs/start/failover.md'), 'utf8');
+  const options = /^const connection = \{\n(.*?),\n\};/ms.exec(page)![1]!.split(',\n');
+  for (const option of options) expect(README).toContain(option.trim());
+});
 
 test('the first session does what it says', async () => {
   symlinkSync(join(ROOT, 'bin'), join(cluster.directory, 'bin'));

@@ -10,6 +10,7 @@ import { freeBasePort } from '../../../bench/support/ports.js';
 import type { RunningProcess } from '../../../bench/support/processes.js';
 import { installPackages, PACKAGES_FOLDER } from '../../../bench/support/redis-packages.js';
 import { waitFor } from '../../../bench/support/wait.js';
+import { IS_CAMPAIGN } from '../../support/effort.js';
 import {
   cleanUp,
   end,
@@ -111,7 +112,7 @@ test('the bank makes its transfers', async () => {
   const program = await runNode([...TSX, 'main.ts'], { directory });
   expect([await end(program), program.output()]).toEqual([
     0,
-    'ada@example.com: 7500\nbob@example.com: 12500\n100 transfers\n',
+    'ada@example.com: 7500\nbob@example.com: 12500\n100 notices\n',
   ]);
 });
 
@@ -138,70 +139,72 @@ test.each(['service', 'bank'])('the %s compiles, and its tests pass', async (exa
   expect([await end(program), program.output()]).toEqual([0, expect.stringContaining('# pass 3')]);
 });
 
-test('every order is shipped once while instances are deployed, added and killed', async ({
-  onTestFinished,
-}) => {
-  install('service');
-  const basePort = await freeBasePort([0, 1, 2, 3]);
-  const QUOIN_JOIN = [0, 1, 2].map((index) => `127.0.0.1:${basePort + index}`).join();
-  const startHolder = (index: number): Promise<Instance> =>
-    startInstance({
-      QUOIN_JOIN,
-      QUOIN_ID: `n${index + 1}`,
-      QUOIN_PORT: String(basePort + index),
-      DASHBOARD_PORT: String(index === 0 ? basePort + 3 : 0),
+// `embedded-lifecycle.test.ts` and `test/node/membership/leave.test.ts` prove each of these steps alone.
+if (IS_CAMPAIGN)
+  test('every order is shipped once while instances are deployed, added and killed', async ({
+    onTestFinished,
+  }) => {
+    install('service');
+    const basePort = await freeBasePort([0, 1, 2, 3]);
+    const QUOIN_JOIN = [0, 1, 2].map((index) => `127.0.0.1:${basePort + index}`).join();
+    const startHolder = (index: number): Promise<Instance> =>
+      startInstance({
+        QUOIN_JOIN,
+        QUOIN_ID: `n${index + 1}`,
+        QUOIN_PORT: String(basePort + index),
+        DASHBOARD_PORT: String(index === 0 ? basePort + 3 : 0),
+      });
+    const instances = await Promise.all([0, 1, 2].map(startHolder));
+    // Without instances the customer stops, also after a failure.
+    onTestFinished(() => void instances.splice(0));
+    const read = async <Answer>(url: string, cookie?: string): Promise<Answer> =>
+      (await (await send(url, 'GET', undefined, cookie)).json()) as Answer;
+    const listMembers = async (): Promise<string[]> => {
+      const { nodes } = await read<{ nodes: { id: string }[] }>(`http://127.0.0.1:${basePort + 3}/v1/nodes`);
+      return nodes.map(({ id }) => id);
+    };
+    const cookie = await waitFor('a login', TIMEOUT_MS, async () => {
+      const answer = await send(`${instances[0]!.address}/login`, 'POST', { user: 'ada' });
+      if (!answer.ok) throw new Error(await answer.text());
+      return answer.headers.get('set-cookie')?.split(';')[0];
     });
-  const instances = await Promise.all([0, 1, 2].map(startHolder));
-  // Without instances the customer stops, also after a failure.
-  onTestFinished(() => void instances.splice(0));
-  const read = async <Answer>(url: string, cookie?: string): Promise<Answer> =>
-    (await (await send(url, 'GET', undefined, cookie)).json()) as Answer;
-  const listMembers = async (): Promise<string[]> => {
-    const { nodes } = await read<{ nodes: { id: string }[] }>(`http://127.0.0.1:${basePort + 3}/v1/nodes`);
-    return nodes.map(({ id }) => id);
-  };
-  const cookie = await waitFor('a login', TIMEOUT_MS, async () => {
-    const answer = await send(`${instances[0]!.address}/login`, 'POST', { user: 'ada' });
-    if (!answer.ok) throw new Error(await answer.text());
-    return answer.headers.get('set-cookie')?.split(';')[0];
+    const customer = new Customer(instances, cookie);
+
+    const deploy = async (index: number): Promise<void> => {
+      const { program } = instances[index]!;
+      program.kill('SIGTERM');
+      expect(await end(program), program.output()).toBe(0);
+      const next = await startHolder(index);
+      instances[index] = next;
+      await customer.untilServedBy(next);
+    };
+    await deploy(0);
+    await deploy(1);
+
+    const added = await Promise.all([startInstance({ QUOIN_JOIN }), startInstance({ QUOIN_JOIN })]);
+    instances.push(...added);
+    for (const instance of added) await customer.untilServedBy(instance);
+    const poll = { timeout: TIMEOUT_MS, interval: POLL_MS };
+    await expect.poll(listMembers, poll).toHaveLength(5);
+    for (const { program } of added) program.kill('SIGKILL');
+    instances.length = 3;
+
+    // Had the two been voters, their loss and this restart would cost a majority.
+    await deploy(2);
+    await expect.poll(listMembers, poll).toEqual(['n1', 'n2', 'n3']);
+    await customer.stop();
+
+    const shipped = customer.accepted.length;
+    for (const { address } of instances)
+      await expect.poll(() => read(`${address}/status`), poll).toEqual({ open: 0, shipped });
+    const parcels = new Set<number>();
+    for (const { id } of customer.accepted) {
+      const { parcel } = await waitFor(`order ${id}`, TIMEOUT_MS, async () => {
+        const order = await read<{ parcel?: number }>(`${instances[1]!.address}/orders/${id}`, cookie);
+        return order.parcel === undefined ? undefined : { parcel: order.parcel };
+      });
+      parcels.add(parcel);
+    }
+    expect(parcels.size).toBe(shipped);
+    expect(customer.statuses).not.toContain(401);
   });
-  const customer = new Customer(instances, cookie);
-
-  const deploy = async (index: number): Promise<void> => {
-    const { program } = instances[index]!;
-    program.kill('SIGTERM');
-    expect(await end(program), program.output()).toBe(0);
-    const next = await startHolder(index);
-    instances[index] = next;
-    await customer.untilServedBy(next);
-  };
-  await deploy(0);
-  await deploy(1);
-
-  const added = await Promise.all([startInstance({ QUOIN_JOIN }), startInstance({ QUOIN_JOIN })]);
-  instances.push(...added);
-  for (const instance of added) await customer.untilServedBy(instance);
-  const poll = { timeout: TIMEOUT_MS, interval: POLL_MS };
-  await expect.poll(listMembers, poll).toHaveLength(5);
-  for (const { program } of added) program.kill('SIGKILL');
-  instances.length = 3;
-
-  // Had the two been voters, their loss and this restart would cost a majority.
-  await deploy(2);
-  await expect.poll(listMembers, poll).toEqual(['n1', 'n2', 'n3']);
-  await customer.stop();
-
-  const shipped = customer.accepted.length;
-  for (const { address } of instances)
-    await expect.poll(() => read(`${address}/status`), poll).toEqual({ open: 0, shipped });
-  const parcels = new Set<number>();
-  for (const { id } of customer.accepted) {
-    const { parcel } = await waitFor(`order ${id}`, TIMEOUT_MS, async () => {
-      const order = await read<{ parcel?: number }>(`${instances[1]!.address}/orders/${id}`, cookie);
-      return order.parcel === undefined ? undefined : { parcel: order.parcel };
-    });
-    parcels.add(parcel);
-  }
-  expect(parcels.size).toBe(shipped);
-  expect(customer.statuses).not.toContain(401);
-});

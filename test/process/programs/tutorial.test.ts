@@ -41,7 +41,8 @@ function createProject(page: string): string {
   const modules = join(project, 'node_modules');
   mkdirSync(modules);
   symlinkSync(ROOT, join(modules, 'quoin'));
-  for (const name of ['tsx', '@types']) symlinkSync(join(ROOT, 'node_modules', name), join(modules, name));
+  for (const name of ['tsx', 'zod', '@types'])
+    symlinkSync(join(ROOT, 'node_modules', name), join(modules, name));
   return project;
 }
 

@@ -1,10 +1,11 @@
-/** Quoin as a project gets it from the packed file, installed by npm into a project that has nothing else. Needs npm's registry. */
+/** Quoin as a project gets it from npm, as a packed file or from a Git URL. Needs npm's registry. */
 
-import { cpSync, readFileSync, writeFileSync } from 'node:fs';
+import { cpSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { build } from 'esbuild';
+import { build, transformSync } from 'esbuild';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { cleanUp, ROOT } from '../../support/processes/applications.js';
+import { IS_CAMPAIGN } from '../../support/effort.js';
+import { cleanUp, newDirectory, ROOT } from '../../support/processes/applications.js';
 import { createTestStore } from '../../support/processes/built-testing.js';
 import {
   EXAMPLE_OUTPUT,
@@ -17,73 +18,111 @@ import {
 } from '../../support/processes/installation.js';
 import { requireTools } from '../../support/tools.js';
 
-requireTools('npm-registry');
+requireTools('git', 'npm-registry');
 
 let tarball: string;
+let project: string;
+
+/** Returns a copy of the checkout in which nothing is built, so that npm has to build it. */
+async function copySources(): Promise<string> {
+  const directory = newDirectory();
+  const listed = await runIn(ROOT, 'git', 'ls-files', '-z', '--cached', '--others', '--exclude-standard');
+  const sources = listed.split('\0').filter((path) => /^(bin|src|sim|bench|scripts|proto|[^/]+$)/.test(path));
+  for (const path of sources) cpSync(join(ROOT, path), join(directory, path));
+  return directory;
+}
 
 beforeAll(async () => {
-  const directory = newProject();
-  const packed = await runIn(ROOT, 'npm', 'pack', '--silent', '--pack-destination', directory);
-  tarball = join(directory, packed.trim().split('\n').at(-1)!);
+  const sources = await copySources();
+  symlinkSync(join(ROOT, 'node_modules'), join(sources, 'node_modules'));
+  const packed = await runIn(sources, 'npm', 'pack', '--silent');
+  tarball = join(sources, packed.trim().split('\n').at(-1)!);
+  project = newProject();
+  const { devDependencies } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as Manifest;
+  await runIn(project, 'npm', ...INSTALL, tarball, `@types/node@${devDependencies['@types/node']}`);
 }, INSTALL_TIMEOUT_MS);
 afterAll(cleanUp);
 
-const TESTING_PROGRAM = `import { createTestStore, type TestStore } from 'quoin/testing';
-const store: TestStore = await createTestStore();
-console.log(String(await store.bucket().increment('visits', 1, { ttlMs: 60_000 })));
-await store.stop();
+const COMMONJS_PROGRAM = `import { open } from 'quoin';
+import { QuoinError } from 'quoin/client';
+import { createTestStore, type TestStore } from 'quoin/testing';
+void createTestStore().then(async (testStore: TestStore) => {
+  const store = await open('./required-data');
+  for (const bucket of [store.bucket(), testStore.bucket()]) {
+    await bucket.list('list').push('a');
+    console.log(await bucket.get('list').catch((error: unknown) => error instanceof QuoinError));
+  }
+  await Promise.all([store.close(), testStore.stop()]);
+});
 `;
 
-test(
-  'installs from the packed file, for strict TypeScript, as an ES module, and for a program of version 0.2',
-  async () => {
-    const project = newProject();
-    const { devDependencies } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as Manifest;
-    const types = `@types/node@${devDependencies['@types/node']}`;
-    await runIn(project, 'npm', ...INSTALL, tarball, types);
+const runNode = (...args: string[]): Promise<string> => runIn(project, process.execPath, ...args);
 
-    writeFileSync(join(project, 'example.mts'), embeddedExample());
-    const compiler = join(ROOT, 'node_modules/typescript-native/bin/tsc');
-    const strict = ['--strict', '--target', 'es2022', '--skipLibCheck', 'false'];
-    const bundler = ['--noEmit', '--module', 'esnext', '--moduleResolution', 'bundler'];
-    await runIn(project, process.execPath, compiler, ...strict, ...bundler, 'example.mts');
-    await runIn(project, process.execPath, compiler, ...strict, '--module', 'nodenext', 'example.mts');
-    expect(await runIn(project, process.execPath, 'example.mjs')).toBe(EXAMPLE_OUTPUT);
+/** Rejects unless the exit code is 0. */
+const runTool = (directory: string, name: string, ...args: string[]): Promise<string> =>
+  runIn(directory, join(directory, 'node_modules/.bin', name), ...args);
 
-    writeFileSync(join(project, 'testing.mts'), TESTING_PROGRAM);
-    await runIn(project, process.execPath, compiler, ...strict, '--module', 'nodenext', 'testing.mts');
-    expect(await runIn(project, process.execPath, 'testing.mjs')).toBe('1\n');
+test('the package serves strict TypeScript, CommonJS without ES modules, and a program of version 0.2', async () => {
+  writeFileSync(join(project, 'example.mts'), embeddedExample());
+  writeFileSync(join(project, 'required.cts'), COMMONJS_PROGRAM);
+  cpSync(join(ROOT, 'test/process/fixtures/program-0.2.mts'), join(project, 'released.mts'));
+  const compiler = [
+    join(ROOT, 'node_modules/typescript-native/bin/tsc'),
+    '--singleThreaded',
+    '--strict',
+    '--target',
+    'es2022',
+  ];
+  const bundler = ['--noEmit', '--skipLibCheck', '--module', 'esnext', '--moduleResolution', 'bundler'];
+  await runNode(...compiler, ...bundler, 'example.mts');
+  const files = ['example.mts', 'required.cts', 'released.mts'];
+  await runNode(...compiler, '--skipLibCheck', 'false', '--module', 'node16', ...files);
+  expect(await runNode('--no-experimental-require-module', 'required.cjs')).toBe('true\ntrue\n');
+  expect(await runNode('released.mjs')).toBe('all of it works\n');
+});
 
-    cpSync(join(ROOT, 'test/process/fixtures/program-0.2.mts'), join(project, 'released.mts'));
-    await runIn(project, process.execPath, compiler, ...strict, '--module', 'nodenext', 'released.mts');
-    expect(await runIn(project, process.execPath, 'released.mjs')).toBe('all of it works\n');
-  },
-  INSTALL_TIMEOUT_MS,
-);
+test('the package has its command', async () => {
+  expect(await runTool(project, 'quoin', 'put', '--help')).toContain('quoin put greeting');
+});
 
-test(
-  'works with jest and esbuild, and passes publint and are-the-types-wrong',
-  async () => {
-    const project = newProject();
-    cpSync(join(ROOT, 'test/process/fixtures/toolchain'), project, { recursive: true });
-    await runIn(project, 'npm', ...INSTALL, '--ignore-scripts', tarball);
-    // Each tool fails the test by its exit code.
-    const runTool = (name: string, ...args: string[]) =>
-      runIn(project, join(project, 'node_modules/.bin', name), ...args);
-    await runTool('publint', '--strict', tarball);
-    await runTool('attw', tarball);
-    await runTool('jest', '--cacheDirectory', join(project, 'cache'));
+async function runBundled(entry: string): Promise<string> {
+  await using store = await createTestStore();
+  const outfile = join(newDirectory(), 'bundle.cjs');
+  const { warnings } = await build({ entryPoints: [entry], bundle: true, platform: 'node', outfile });
+  expect(warnings).toEqual([]);
+  return await runNode(outfile, store.url);
+}
 
-    await using store = await createTestStore();
-    const outfile = join(project, 'bundle.js');
-    const { warnings } = await build({
-      entryPoints: [join(project, 'bundled.mjs')],
-      bundle: true,
-      platform: 'node',
-      outfile,
-    });
-    expect(warnings).toEqual([]);
-    expect(await runIn(project, process.execPath, outfile, store.url)).toBe('1970-01-01T00:00:00.005Z\n');
-  },
-  INSTALL_TIMEOUT_MS,
-);
+test('esbuild bundles the client', async () => {
+  const entry = join(project, 'client.mjs');
+  const code = `import { open } from 'quoin/client';
+    open(process.argv[2]).then((store) => store.bucket().increment('n').then(console.log).then(() => store.close()));`;
+  writeFileSync(entry, code);
+  expect(await runBundled(entry)).toBe('1\n');
+});
+
+if (IS_CAMPAIGN) {
+  test('the package works with jest and superjson, and passes publint and are-the-types-wrong', async () => {
+    const directory = newProject();
+    cpSync(join(ROOT, 'test/process/fixtures/toolchain'), directory, { recursive: true });
+    await runIn(directory, 'npm', ...INSTALL, '--ignore-scripts', tarball);
+    await runTool(directory, 'publint', '--strict', tarball);
+    await runTool(directory, 'attw', tarball);
+    await runTool(directory, 'jest', '--cacheDirectory', join(directory, 'cache'));
+    expect(await runBundled(join(directory, 'bundled.mjs'))).toBe('1970-01-01T00:00:00.005Z\n');
+  });
+
+  test('the package installs from a Git URL', async () => {
+    const repository = await copySources();
+    await runIn(repository, 'git', 'init', '-q');
+    await runIn(repository, 'git', 'add', '--force', '.');
+    const author = ['-c', 'user.name=test', '-c', 'user.email=test@localhost', '-c', 'commit.gpgsign=false'];
+    await runIn(repository, 'git', ...author, 'commit', '-q', '-m', 'sources');
+    const directory = newProject();
+    await runIn(directory, 'npm', ...INSTALL, `git+file://${repository}`);
+    expect(await runTool(directory, 'quoin', 'put', '--help')).toContain('quoin put greeting');
+    const { code } = transformSync(embeddedExample(), { loader: 'ts', target: 'node20' });
+    writeFileSync(join(directory, 'example.mjs'), code);
+    expect(await runIn(directory, process.execPath, 'example.mjs')).toBe(EXAMPLE_OUTPUT);
+  });
+}

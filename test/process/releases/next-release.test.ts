@@ -9,17 +9,16 @@ import { waitFor } from '../../../bench/support/wait.js';
 import { HIGHEST_LEVEL } from '../../../src/base/levels.js';
 import { VERSION } from '../../../src/base/version.js';
 import { buildNextRelease, NEXT_LEVEL, NEXT_VERSION } from '../../support/next-release.js';
-import { Fleet, portOf, TIMEOUT_MS } from '../../support/processes/fleet.js';
+import { ELECTION_TIMEOUT_MS, Fleet, portOf, TIMEOUT_MS } from '../../support/processes/fleet.js';
 
 const TOO_LOW = `command 'quoin.next' needs level ${NEXT_LEVEL}, and the cluster is at level ${HIGHEST_LEVEL}`;
 
 test('a command of the next release is refused until the level has risen; then the older one refuses the directory', async () => {
   const nextQuoin = join(await buildNextRelease(), 'bin', 'quoin');
   const fleet = await Fleet.prepare({
-    hasElections: true,
     keys: 'spread',
     nodes: 2,
-    cluster: { raiseLevelAfter: 'never' },
+    cluster: { raiseLevelAfter: 'never', electionTimeout: `${ELECTION_TIMEOUT_MS}ms` },
   });
   onTestFinished(() => fleet.stop());
   let nextOutput = '';

@@ -21,6 +21,9 @@ import { QUOIN } from '../../../bench/support/checkout.js';
 import { freeBasePort, quoinPortOffsets } from '../../../bench/support/ports.js';
 import { waitFor } from '../../../bench/support/wait.js';
 import { computeSlot } from '../../../src/base/slots.js';
+import { connect } from '../../../src/client/index.js';
+import { quoin } from '../../cli/memory-io.js';
+import { IS_CAMPAIGN } from '../../support/effort.js';
 import { Fleet, type FleetOptions, QuoinProcess, TIMEOUT_MS } from '../../support/processes/fleet.js';
 import { requireTools } from '../../support/tools.js';
 
@@ -61,9 +64,14 @@ class Reader {
     this.#hosts = hosts;
   }
 
+  #pickUrl(): string {
+    return `http://${this.#hosts[this.#reads++ % this.#hosts.length]}`;
+  }
+
   async get(bucket: string, key: string): Promise<Response> {
-    const host = this.#hosts[this.#reads++ % this.#hosts.length];
-    return await fetch(`http://${host}/v1/kv/${bucket}/${key}`, { signal: AbortSignal.timeout(TIMEOUT_MS) });
+    return await fetch(`${this.#pickUrl()}/v1/kv/${bucket}/${key}`, {
+      signal: AbortSignal.timeout(TIMEOUT_MS),
+    });
   }
 
   async text(bucket: string, key: string): Promise<string> {
@@ -73,8 +81,13 @@ class Reader {
   /** The keys `PHASE:1`, `PHASE:2`, ... of a bucket. */
   async #expectNumbered(bucket: string, phase: string, count: number): Promise<void> {
     const numbers = Array.from({ length: count }, (_, index) => index + 1);
-    const texts = await Promise.all(numbers.map((number) => this.text(bucket, `${phase}:${number}`)));
-    expect(texts).toEqual(numbers.map((number) => `${bucket}-${phase}-${number}`));
+    const client = connect({ nodes: [this.#pickUrl()], timeoutMs: TIMEOUT_MS });
+    const keys = numbers.map((number) => `${phase}:${number}`);
+    const values = await client
+      .bucket(bucket)
+      .getMany(keys)
+      .finally(() => client.close());
+    expect(values.map(String)).toEqual(numbers.map((number) => `${bucket}-${phase}-${number}`));
   }
 
   /** The keys `early:*` or `late:*` of a bucket. */
@@ -98,16 +111,16 @@ class Reader {
   }
 }
 
-/** Opens the directories of `source` at other ports, twice, to check that they still open after this version has written to them. */
-async function openTwice(
-  options: FleetOptions,
+/** Opens directories at other ports. A second start checks that they still open after this version has written to them. */
+async function openDirectories(
+  { startsTwice = IS_CAMPAIGN, ...options }: FleetOptions & { readonly startsTwice?: boolean },
   fill: (directory: string) => void,
   read: (reader: Reader, fleet: Fleet) => Promise<void>,
 ): Promise<void> {
   const fleet = await Fleet.prepare({ hasElections: true, ...options });
   try {
     fill(fleet.directory);
-    for (const start of ['first', 'second']) {
+    for (const start of startsTwice ? ['first', 'second'] : ['first']) {
       if (start === 'second') await fleet.kill(...fleet.nodes.map(({ id }) => id));
       for (const { id } of fleet.nodes) fleet.startNode(id);
       await fleet.untilReady();
@@ -143,7 +156,7 @@ async function expectUser(fleet: Fleet): Promise<void> {
 }
 
 test('a cluster of version 0.1', async () => {
-  await openTwice(
+  await openDirectories(
     { cluster: { name: 'released' } },
     (directory) => unpack('version-0.1', directory),
     async (reader, fleet) => {
@@ -167,7 +180,7 @@ test('a cluster of version 0.1', async () => {
 });
 
 test('a managed cluster of version 0.2, each replication on each engine', async () => {
-  await openTwice({ cluster: { name: 'managed' } }, copyOf('managed'), async (reader, fleet) => {
+  await openDirectories({ cluster: { name: 'managed' } }, copyOf('managed'), async (reader, fleet) => {
     await reader.expectContent(content.managed, 'newer');
     await expectUser(fleet);
   });
@@ -182,15 +195,19 @@ test('one node of that cluster, after `quoin recover`', async () => {
   const written = Object.fromEntries(
     Object.entries(content.managed.written).map(([name, count]) => [name, count - 1]),
   );
-  await openTwice({ nodes: 1, cluster: { name: 'managed' } }, recover, async (reader, fleet) => {
-    await reader.expectContent({ ...content.managed, written }, 'newer');
-    await expectUser(fleet);
-  });
+  await openDirectories(
+    { nodes: 1, cluster: { name: 'managed' }, startsTwice: true },
+    recover,
+    async (reader, fleet) => {
+      await reader.expectContent({ ...content.managed, written }, 'newer');
+      await expectUser(fleet);
+    },
+  );
 });
 
 test('a cluster of version 0.2 that was killed while a slot of 30 MB moved', async () => {
   const options = { nodes: 2, cluster: { name: 'moving', replicas: 1 } };
-  await openTwice(
+  await openDirectories(
     options,
     (directory) => unpack('moving-0.2', directory),
     async (reader, fleet) => {
@@ -210,7 +227,7 @@ test('a cluster of version 0.2 that was killed while a slot of 30 MB moved', asy
 
 test('a ring of version 0.2', async () => {
   const options = { cluster: { name: 'ring', topology: 'chord' }, sections: { buckets: [] } };
-  await openTwice(options, copyOf('ring'), async (reader, fleet) => {
+  await openDirectories(options, copyOf('ring'), async (reader, fleet) => {
     await reader.expectContent(content.ring);
     await expectUser(fleet);
   });
@@ -256,21 +273,16 @@ test('a backup and an archive of version 0.2', async () => {
   const fleet = await Fleet.start({ nodes: 1 });
   try {
     const reader = new Reader([fleet.nodes[0]!.http]);
-    const restore = (...words: readonly string[]): string =>
-      execFileSync(
-        process.execPath,
-        [QUOIN, 'restore', ...words, '--url', `redis://${fleet.nodes[0]!.resp}`],
-        {
-          encoding: 'utf8',
-          stdio: ['ignore', 'pipe', 'pipe'],
-        },
-      );
-    restore(join(released, 'backup.quoin'));
+    const restore = async (...words: readonly string[]): Promise<void> => {
+      const { code, err } = await quoin(['restore', ...words, '--url', `redis://${fleet.nodes[0]!.resp}`]);
+      expect(code, err).toBe(0);
+    };
+    await restore(join(released, 'backup.quoin'));
     for (const bucket of content.managed.buckets) await reader.expectPhase(bucket, 'early', 20);
 
     const archive = join(released, 'archive');
-    restore(archive, '--bucket', 'default=latest');
-    restore(archive, '--at', content.managed.moment, '--bucket', 'default=before');
+    await restore(archive, '--bucket', 'default=latest');
+    await restore(archive, '--at', content.managed.moment, '--bucket', 'default=before');
     expect(await reader.text('latest', 'early:replaced')).toBe('newer');
     expect(await reader.text('before', 'early:replaced')).toBe('new');
   } finally {

@@ -5,6 +5,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { ROOT } from '../../../bench/support/checkout.js';
 import { readRelease, unpackRelease } from '../../../bench/support/releases.js';
 import { HIGHEST_LEVEL } from '../../../src/base/levels.js';
+import { IS_CAMPAIGN } from '../../support/effort.js';
 import { Fleet, TIMEOUT_MS } from '../../support/processes/fleet.js';
 import { requireTools } from '../../support/tools.js';
 
@@ -17,6 +18,7 @@ const WRITE = `
 
 async function prepareFleet(raiseLevelAfter: string): Promise<Fleet> {
   const fleet = await Fleet.prepare({
+    nodes: IS_CAMPAIGN ? 3 : 1,
     hasElections: true,
     cluster: { raiseLevelAfter },
     sections: { buckets: [{ name: 'default', keys: 'together' }] },
@@ -47,37 +49,42 @@ async function fetchLevel(fleet: Fleet): Promise<number> {
   return ((await response.json()) as { readonly level: number }).level;
 }
 
-test.each([
-  ['0.4.0', 2],
-  ['0.5.0', 3],
-] as const)(
-  'a cluster of %s is updated node by node at level %i and goes back, after a crash of each node',
-  async (version, level) => {
-    const fleet = await prepareFleet('never');
+// These vary `update.test.ts`.
+if (IS_CAMPAIGN)
+  test.each([
+    ['0.4.0', 2],
+    ['0.5.0', 3],
+  ] as const)(
+    'a cluster of %s is updated node by node at level %i and goes back, after a crash of each node',
+    async (version, level) => {
+      const fleet = await prepareFleet('never');
+      const writeAndRead = trackSteps(fleet);
+      const released = unpackRelease(version, join(fleet.directory, 'released'));
+      for (const { id } of fleet.nodes) fleet.startNode(id, { program: released.program });
+      await writeAndRead('n1', 'start');
+      for (const [step, { program }] of Object.entries({ update: readRelease(ROOT), rollback: released }))
+        for (const { id } of fleet.nodes) {
+          await fleet.kill(id);
+          fleet.startNode(id, { program });
+          await writeAndRead(id, `${step} of ${id}`);
+        }
+      expect(await fetchLevel(fleet)).toBe(level);
+    },
+  );
+
+test.each(['0.3.0', '0.4.0', '0.5.0'] as const)(
+  'the directories of crashed nodes of %s open, and rise to the highest level',
+  async (version) => {
+    const fleet = await prepareFleet('0s');
     const writeAndRead = trackSteps(fleet);
-    const released = unpackRelease(version, join(fleet.directory, 'released'));
-    for (const { id } of fleet.nodes) fleet.startNode(id, { program: released.program });
+    const { program } = unpackRelease(version, join(fleet.directory, 'released'));
+    const ids = fleet.nodes.map(({ id }) => id);
+    for (const id of ids) fleet.startNode(id, { program });
     await writeAndRead('n1', 'start');
-    for (const [step, { program }] of Object.entries({ update: readRelease(ROOT), rollback: released }))
-      for (const { id } of fleet.nodes) {
-        await fleet.kill(id);
-        fleet.startNode(id, { program });
-        await writeAndRead(id, `${step} of ${id}`);
-      }
-    expect(await fetchLevel(fleet)).toBe(level);
+    await fleet.kill(...ids);
+    for (const id of ids) fleet.startNode(id);
+    await writeAndRead(ids.at(-1)!, 'opened');
+    await expect.poll(() => fetchLevel(fleet), { timeout: TIMEOUT_MS, interval: 200 }).toBe(HIGHEST_LEVEL);
+    await writeAndRead('n1', 'raised');
   },
 );
-
-test('the directories of a crashed cluster of 0.3.0 open, and rise from level 1 to the highest', async () => {
-  const fleet = await prepareFleet('0s');
-  const writeAndRead = trackSteps(fleet);
-  const { program } = unpackRelease('0.3.0', join(fleet.directory, 'released'));
-  const ids = fleet.nodes.map(({ id }) => id);
-  for (const id of ids) fleet.startNode(id, { program });
-  await writeAndRead('n1', 'start');
-  await fleet.kill(...ids);
-  for (const id of ids) fleet.startNode(id);
-  await writeAndRead('n2', 'opened');
-  await expect.poll(() => fetchLevel(fleet), { timeout: TIMEOUT_MS, interval: 200 }).toBe(HIGHEST_LEVEL);
-  await writeAndRead('n3', 'raised');
-});

@@ -2,9 +2,9 @@
  * A real cluster is updated node by node, goes back, and is updated for good, while clients work on strings and collections, run
  * scripts, watch keys and process the jobs of BullMQ.
  *
- * `fixtures/release-0.4.0.tar.br` is the package of the earlier release (`scripts/release-fixture.mjs`). Nodes n1 and n2 are
+ * `fixtures/release-0.5.0.tar.br` is the package of the earlier release (`scripts/release-fixture.mjs`). Nodes n1 and n2 are
  * servers, and n3 is inside an application. As `docs/operate/updates.md` says, only `/readyz` decides when the next node stops.
- * Queues work at one node and through HAProxy all the time. Nodes of 0.4 are not Sentinels, so that route starts after the last one.
+ * Queues work at one node. The campaign adds queues behind HAProxy and Sentinel, more load, and the shipped election timers.
  */
 import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -20,7 +20,14 @@ import { waitFor } from '../../../bench/support/wait.js';
 import { HIGHEST_LEVEL } from '../../../src/base/levels.js';
 import * as Client from '../../../src/client/index.js';
 import { quoin } from '../../cli/memory-io.js';
-import { Fleet, portOf, type QuoinProcess, TIMEOUT_MS } from '../../support/processes/fleet.js';
+import { IS_CAMPAIGN } from '../../support/effort.js';
+import {
+  ELECTION_TIMEOUT_MS,
+  Fleet,
+  portOf,
+  type QuoinProcess,
+  TIMEOUT_MS,
+} from '../../support/processes/fleet.js';
 import { buildProgram } from '../../support/processes/program.js';
 import { SteadyClients } from '../../support/processes/steady-clients.js';
 import { SteadyQueues } from '../../support/processes/steady-queues.js';
@@ -41,7 +48,7 @@ const BUCKETS = [
   { name: 'quorum', replication: 'quorum' },
   { name: 'spread', replication: 'raft', keys: 'spread' },
 ];
-const EARLIER_LEVEL = 2;
+const EARLIER_LEVEL = 3;
 /** The files in `deploy/` have this setting. */
 const KEEP_LEVEL = ['--set', 'cluster.raiseLevelAfter=24h'];
 const EMBEDDED = 'n3';
@@ -157,7 +164,10 @@ async function startWorkloads(): Promise<void> {
   const { resp } = fleet.node(REDIS_NODE);
   queuesAtNode = await SteadyQueues.start('node', resp);
   queues.push(queuesAtNode);
-  queues.push(await SteadyQueues.start('HAProxy', await startHaproxy()));
+  if (IS_CAMPAIGN) {
+    queues.push(await SteadyQueues.start('HAProxy', await startHaproxy()));
+    queues.push(await SteadyQueues.start('Sentinel', ...fleet.nodes.map((node) => node.resp)));
+  }
   redis = new Redis(`redis://${resp}`, { maxRetriesPerRequest: null, retryStrategy: () => RECONNECT_MS });
   // A connection that breaks is not a failure. A call that fails rejects.
   redis.on('error', () => undefined);
@@ -168,10 +178,13 @@ async function startWorkloads(): Promise<void> {
 beforeAll(async () => {
   fleet = await Fleet.prepare({
     hasElections: true,
-    cluster: { raiseLevelAfter: '0s' },
+    cluster: {
+      raiseLevelAfter: '0s',
+      ...(IS_CAMPAIGN ? {} : { electionTimeout: `${ELECTION_TIMEOUT_MS}ms` }),
+    },
     sections: { buckets: BUCKETS },
   });
-  earlier = unpackRelease('0.4.0', join(fleet.directory, 'earlier'));
+  earlier = unpackRelease('0.5.0', join(fleet.directory, 'earlier'));
   next = readRelease(ROOT);
   application = await buildProgram(new URL('../programs/embedding-application.ts', import.meta.url));
   for (const { id } of fleet.nodes) start(id, earlier);
@@ -180,7 +193,7 @@ beforeAll(async () => {
   const client = pathToFileURL(join(earlier.folder, 'dist/src/client/index.js')).href;
   const { connect } = (await import(client)) as typeof Client;
   const buckets = BUCKETS.map(({ name }) => name);
-  clients = new SteadyClients({ nodes: fleet.nodes, buckets, connect });
+  clients = new SteadyClients({ nodes: fleet.nodes, buckets, connect, pauseMs: IS_CAMPAIGN ? 60 : 300 });
   await startWorkloads().catch((error: unknown) => {
     process.stderr.write(`the nodes' output:\n${fleet.output()}\n`);
     throw error;
@@ -200,11 +213,14 @@ afterAll(async () => {
   await fleet?.stop();
 });
 
-/** Writes to a collection in a transaction of this release's client, which needs level 3. Resolves with the list. */
+/** Reads a range in a transaction of this release's client, which needs level 4. Resolves with the list that it writes to. */
 async function pushInTransaction(element: string): Promise<string[]> {
   const client = Client.connect({ nodes: fleet.nodes.map(({ resp }) => `redis://${resp}`) });
   try {
-    await client.bucket().transaction((tx) => tx.list('transactions').push(element));
+    await client.bucket().transaction(async (tx) => {
+      for await (const { key } of tx.entries({ prefix: 'absent:' })) expect.fail(key);
+      await tx.list('transactions').push(element);
+    });
     return await client.bucket().list('transactions').slice();
   } finally {
     client.close();
@@ -240,7 +256,6 @@ async function updateForGood(): Promise<void> {
   await install(next, 'n3', 'n2');
   await stop('n1');
   await bringBack('n1', next, ...KEEP_LEVEL);
-  queues.push(await SteadyQueues.start('Sentinel', ...fleet.nodes.map(({ resp }) => resp)));
   await untilAllWork();
 }
 
@@ -276,11 +291,9 @@ async function tryEarlierRelease(): Promise<void> {
     /^quoin: WRONG_VERSION: the cluster /,
   );
   expect(await map()).toEqual(before);
-  await bringBack('n1', next);
 }
 
 async function checkClients(): Promise<void> {
-  await untilAllWork();
   for (const line of applications.flatMap(({ stdout }) => stdout.split('\n').slice(0, -1))) {
     const [, bucket, key] = /^wrote (\S+) (\S+)$/.exec(line) ?? [];
     if (bucket === undefined || key === undefined) expect.fail(`the application: ${line}`);
@@ -305,7 +318,7 @@ test('a cluster is updated, goes back, is updated for good and raised: no call f
   await killOneAndGoBack();
   await updateForGood();
   await raiseLevel();
-  await tryEarlierRelease();
   await checkClients();
   await checkReplicas();
+  await tryEarlierRelease();
 });

@@ -4,6 +4,7 @@ import { LIMITS } from '../../../src/base/limits.js';
 import { computeKeyHash, computeSlot } from '../../../src/base/slots.js';
 import { decodeMutations } from '../../../src/protocol/quorum/codec.js';
 import { DELETED_MS } from '../../../src/protocol/quorum/types.js';
+import { IS_CAMPAIGN } from '../../support/effort.js';
 import { seededRandom } from '../../support/seeded-random.js';
 import { ModelContents } from './model-contents.js';
 import { BUCKET, keyInSlot, RepairPair, versionAt, WALL_START_MS } from './repair-pair.js';
@@ -137,6 +138,7 @@ describe('a comparison of two replicas', () => {
     expect(bytesMoved).toBeLessThan(1500);
   });
 
+  const keyCount = IS_CAMPAIGN ? 100_000 : 20_000;
   const differences = [
     { share: 0.05, what: 'overwritten' },
     { share: 1, what: 'missing' },
@@ -145,13 +147,13 @@ describe('a comparison of two replicas', () => {
     { share: 0.05, what: 'deleted' },
   ];
   it.each(differences)(
-    'moves at most three times the bytes that differ: $share of 100,000 keys $what',
+    'moves at most three times the bytes that differ: $share of the keys $what',
     ({ share, what }) => {
-      const pair = new RepairPair({ initial: contentsOf(100_000) });
+      const pair = new RepairPair({ initial: contentsOf(keyCount) });
       const random = seededRandom(share * 100);
       const [first, second] = pair.nodes as [(typeof pair.nodes)[0], (typeof pair.nodes)[0]];
       let differingBytes = 0;
-      for (let i = 0; i < 100_000; i++) {
+      for (let i = 0; i < keyCount; i++) {
         if (random() >= share) continue;
         differingBytes += 16 + 64;
         if (what === 'missing') second.contents.remove(B, key(i));

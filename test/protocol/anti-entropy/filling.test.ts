@@ -2,6 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { type BucketToFill, Filling } from '../../../src/protocol/anti-entropy/filling.js';
 import type { NodeId } from '../../../src/protocol/quorum/types.js';
+import { testCaughtBugs } from '../../support/caught-bugs.js';
 
 const SETTLED_MS = 1000;
 const MEMBERS = ['n1', 'n2', 'n3', 'n4', 'n5'];
@@ -258,3 +259,5 @@ describe('the rule', () => {
     );
   });
 });
+
+testCaughtBugs({ 'wiped-replica-answers': 'is filled once it was compared with all others' });

@@ -11,7 +11,7 @@ import { effort } from '../../support/effort.js';
 import { ModelContents } from './model-contents.js';
 import { runRepairSeed } from './repair-network.js';
 
-const SEEDS = effort(7);
+const SEEDS = effort(7, 3);
 const MAX_SEEDS = 60;
 
 describe('replicas after faults', () => {

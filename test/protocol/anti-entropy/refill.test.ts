@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { Refill } from '../../../src/protocol/anti-entropy/refill.js';
 import type { RepairGroup } from '../../../src/protocol/anti-entropy/repair-groups.js';
+import { testCaughtBugs } from '../../support/caught-bugs.js';
 
 const HOUR_MS = 3_600_000;
 
@@ -80,4 +81,9 @@ test('a new replica reports slots of which it has everything, after a while also
   for (const peer of slow) compare(refill, 2, peer);
   refill.tick(60_001, () => true);
   expect(reports).toEqual([[slow], []]);
+});
+
+testCaughtBugs({
+  'joins-without-keys': 'waits for a majority of the old ones',
+  'leaves-with-its-keys': 'waits for a majority of the old ones',
 });

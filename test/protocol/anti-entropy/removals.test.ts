@@ -16,12 +16,13 @@ import {
 } from '../../../src/protocol/quorum/types.js';
 import { RemovalBounds } from '../../../src/store/eventual/removal-bounds.js';
 import { bytes, NOW_MS, quorumBucket, StoreMachine } from '../../store/quorum-support.js';
+import { effort } from '../../support/effort.js';
 
 const BUCKET = 1;
 const TICK_MS = 20;
 const MAX_IDLE_MS = 400;
 const TIMEOUT_MS = 100;
-const SEEDS = 12;
+const SEEDS = effort(12, 4);
 /** Two keys in each of a few slots, to check that one key's bounds are distinguished from the other's. */
 const KEYS = Array.from({ length: 8 }, (_, i) => `{${i >> 1}}${i}`);
 
@@ -270,7 +271,7 @@ describe('a bucket that removes records by itself', () => {
         world.pass(5000);
         expect(new Set(world.contents())).toEqual(new Set([KEYS.map(() => 0).join(' ')]));
       }
-      expect(found).toBeGreaterThan(300);
+      expect(found).toBeGreaterThan(25 * SEEDS);
     });
   }
 

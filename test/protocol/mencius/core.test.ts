@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { CHANGE_DISTANCE } from '../../../src/protocol/mencius/configurations.js';
+import { variants } from '../../support/effort.js';
 import { CoreNetwork, ELECTION_TIMEOUT_MS } from './core-network.js';
 import { runSwarm } from './swarm.js';
 
@@ -138,7 +139,7 @@ describe('a log with Mencius', () => {
     expect(runSwarm({ seed, steps: 100, damages: true }).acknowledged).toBeGreaterThan(0);
   });
 
-  it.each([1, 2, 3, 4, 5, 6, 7, 8])(
+  it.each(variants([1, 2, 3, 4, 5, 6, 7, 8], 2))(
     'agrees while members crash, links break and logs are cut (seed %i)',
     (seed) => {
       expect(runSwarm({ seed, steps: 100 }).acknowledged).toBeGreaterThan(0);

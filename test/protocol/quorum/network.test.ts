@@ -5,7 +5,7 @@ import { endsOnce, laterWritesWin, readsNeverGoBack, readsSeeWrites } from './hi
 import { MemoryQuorumStore } from './memory-store.js';
 import { type NetworkFaults, type NetworkOptions, QuorumNetwork, TIMING } from './network.js';
 
-const SEEDS = Array.from({ length: effort(4) }, (_, i) => i + 1);
+const SEEDS = Array.from({ length: effort(4, 1) }, (_, i) => i + 1);
 
 /** Each fault is off in some seeds, and has a random rate up to its maximum in others. */
 function swarm(seed: number, crashesPerSecond: number): NetworkFaults {

@@ -2,6 +2,8 @@ import { describe, expect, it } from 'vitest';
 import { LIMITS } from '../../../src/base/limits.js';
 import type { MutationPurpose, QuorumMessage } from '../../../src/protocol/quorum/types.js';
 import { composeVersion } from '../../../src/protocol/time/hybrid-clock.js';
+import { quorumBucket, StoreMachine } from '../../store/quorum-support.js';
+import { testCaughtBugs } from '../../support/caught-bugs.js';
 import { BenchCore, batchOf, mutation, mutationsOf, replicaSet, TIMING } from './bench-core.js';
 
 function mutate(
@@ -201,4 +203,21 @@ describe('a node that is being filled after the loss of its disk', () => {
       { to: 'n2', message: { kind: 'records', id: 3, responses: [{ what: 'same' }, { what: 'none' }] } },
     ]);
   });
+});
+
+it.each(['hint', 'repair'] as const)('a %s does not replace a newer record of the real store', (purpose) => {
+  const machine = new StoreMachine();
+  machine.store.openBucket(quorumBucket(1));
+  const bench = new BenchCore({ store: machine.store });
+  const [older, newer] = [bench.version(), bench.version()];
+  bench.step('n2', mutate(1, batchOf(mutation('k', 'newer', newer)), { purpose }));
+  bench.step('n3', mutate(1, batchOf(mutation('k', 'older', older)), { purpose }));
+  expect(machine.value(1, 'k')).toBe('newer');
+});
+
+testCaughtBugs({
+  'replicas-acknowledge-unsynced': 'are acknowledged after the journal',
+  'drift-is-not-refused': 'refused and too early ones',
+  'hints-overwrite': 'a hint does not replace',
+  'read-repair-with-the-older': 'a repair does not replace',
 });

@@ -3,6 +3,7 @@ import { changeLimits } from '../../../sim/limits.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import { DELETED_MS, type WriteOutcome } from '../../../src/protocol/quorum/types.js';
 import { versionMs, versionOrdinal } from '../../../src/protocol/time/hybrid-clock.js';
+import { testCaughtBugs } from '../../support/caught-bugs.js';
 import { BenchCore, ELSEWHERE, mutationsOf, replicaSet, THREE, TIMING } from './bench-core.js';
 
 const ALONE = replicaSet('n1');
@@ -657,4 +658,9 @@ describe('callbacks', () => {
     bench.acknowledge('n2', bench.mutateTo('n2'));
     expect(inner).toMatchObject([[{ ok: true }]]);
   });
+});
+
+testCaughtBugs({
+  'coordinator-counts-itself-unsynced': 'counts the local copy only once the journal is synced',
+  'restamp-is-skipped': 'is stamped above it and sent to all again',
 });

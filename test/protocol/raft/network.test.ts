@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
-import { effort } from '../../support/effort.js';
+import { effort, variants } from '../../support/effort.js';
 import type { RaftNetwork } from './network.js';
 import { runSeed, runSeedWithChanges } from './swarm.js';
 
-const SEEDS = effort(30);
-const SEEDS_WITH_CHANGES = effort(20);
+const SEEDS = effort(30, 10);
+const SEEDS_WITH_CHANGES = effort(20, 10);
 
 describe('a faulty network of cores (Raft figure 3)', () => {
   it('keeps elections, logs, state machines and reads safe and goes on after healing', () => {
@@ -49,7 +49,7 @@ describe('a faulty network of cores (Raft figure 3)', () => {
   });
 
   it('leaves the same trace when the same seed is run again', () => {
-    for (const seed of [3, 8, 19]) {
+    for (const seed of variants([3, 8, 19])) {
       const first = runSeed(seed);
       const second = runSeed(seed);
       expect(second.trace).toBe(first.trace);

@@ -3,6 +3,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { InvariantViolation } from '../../../src/base/errors.js';
 import type { RaftMessage } from '../../../src/protocol/raft/types.js';
+import { testCaughtBugs } from '../../support/caught-bugs.js';
 import { accepted, append, Bench, ELECTION_TIMEOUT_MS, entry, plain, voteRequest } from './bench.js';
 
 describe('section 5.1, terms', () => {
@@ -405,3 +406,5 @@ describe('effects', () => {
     ]);
   });
 });
+
+testCaughtBugs({ 'votes-for-anyone': 'a vote is given to the first who asks' });

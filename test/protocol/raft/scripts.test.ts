@@ -4,6 +4,7 @@
  */
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
+import { testCaughtBugs } from '../../support/caught-bugs.js';
 import { runScript } from './script-runner.js';
 
 const FOLDER = new URL('./scripts/', import.meta.url);
@@ -19,4 +20,13 @@ describe('scripted interactions', () => {
       else expect(actual).toBe(text);
     });
   }
+});
+
+testCaughtBugs({
+  'promises-before-sync': 'promises wait for the disk',
+  'leader-counts-itself-unsynced': 'promises wait for the disk',
+  'votes-in-doubt': 'power loss of most',
+  'members-without-joint-phase': 'members change undone',
+  'reads-without-barrier': 'linearizable reads',
+  'leader-never-beats': 'lost appends',
 });

@@ -2,6 +2,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { SWIM_TIMING } from '../../../src/protocol/swim/options.js';
+import { effort } from '../../support/effort.js';
 import { SwimNetwork, TICK_MS } from './network.js';
 
 const { periodMs, suspicionMultiplier, suspicionMaxMultiplier } = SWIM_TIMING;
@@ -19,7 +20,7 @@ describe('a network of members', () => {
   });
 
   test('learns everywhere that one has died, within two rounds and a suspicion', () => {
-    for (let seed = 1; seed <= 10; seed++) {
+    for (let seed = 1; seed <= effort(10, 2); seed++) {
       const network = new SwimNetwork({ seed, nodes: 7 });
       network.run(3000);
       network.crash('n3');
@@ -58,7 +59,7 @@ describe('a network of members', () => {
   });
 
   test('finds together again after each side has declared the other dead', () => {
-    for (let seed = 1; seed <= 10; seed++) {
+    for (let seed = 1; seed <= effort(10, 2); seed++) {
       const network = new SwimNetwork({ seed, nodes: 6 });
       network.run(1000);
       network.partition(['n1', 'n2', 'n3'], ['n4', 'n5', 'n6']);
@@ -185,12 +186,12 @@ describe('after any mischief', () => {
         network.crash(network.ids[seed % nodes]!);
         network.runUntil(() => network.isAgreed(), settledMs(nodes));
       }),
-      { seed: 4, numRuns: 150 },
+      { seed: 4, numRuns: effort(150, 40) },
     );
   });
 
   test('digests of load are the newest everywhere once no more are given', () => {
-    for (let seed = 1; seed <= 5; seed++) {
+    for (let seed = 1; seed <= effort(5, 1); seed++) {
       const network = new SwimNetwork({ seed, nodes: 6 });
       network.faults = { lossRate: 0.2, repeatRate: 0.1, maxDelayMs: 50 };
       for (let round = 1; round <= 5; round++) {

@@ -1,9 +1,10 @@
-/** Failure detection among a thousand nodes: bounds in virtual time. The table of `docs/internals/membership.md` comes from the same code. */
+/** Failure detection among many nodes: bounds in virtual time. The table of `docs/internals/membership.md` comes from the same code. */
 import { describe, expect, test } from 'vitest';
 import { quantile, type SwimReport, simulateSwim } from '../../../sim/swim.js';
 import { SWIM_TIMING } from '../../../src/protocol/swim/options.js';
+import { IS_CAMPAIGN } from '../../support/effort.js';
 
-const NODES = 1000;
+const NODES = IS_CAMPAIGN ? 1000 : 200;
 const { periodMs, suspicionMultiplier, suspicionMaxMultiplier } = SWIM_TIMING;
 const shortestSuspicionMs = suspicionMultiplier * Math.log10(NODES) * periodMs;
 
@@ -19,7 +20,7 @@ const run = (lossRate: number, watchMs: number, crashes: number, nodes = NODES):
     loadIntervalMs: 0,
   });
 
-describe('a thousand members', () => {
+describe(`${NODES} members`, () => {
   test('without loss wrong nobody, and miss a dead one soon and all together', () => {
     const report = run(0, 4000, 4);
     expect(report.suspicionsPerNodeHour).toBe(0);

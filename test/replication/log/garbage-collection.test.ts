@@ -13,10 +13,10 @@ test.each(['noeviction', 'lru'] as const)(
     const retention = { maxIdleMs: 0, maxMemoryBytes: MAX_MEMORY_BYTES, eviction };
     for (const member of world.members) member.buckets.set(0, { ...bucketOf(0), retention });
     const { machine } = world.leader().replica;
-    world.until('the bound is known', () => machine.retention.has(0));
+    world.until('the bound is known', () => machine.retention.enforcers.has(0));
     // The background search would hide whether the writes do it.
-    machine.findExpired = () => false;
-    const keeper = machine.retention.get(0)!;
+    machine.retention.findExpired = () => false;
+    const keeper = machine.retention.enforcers.get(0)!;
     let mostBytes = 0;
     for (let round = 0; round < 20; round++) {
       expect(world.run('HSET', `hash ${round}`, ...FIELDS)).toBe(100);
@@ -38,7 +38,7 @@ test('a new leader applies the entries of its predecessor before it searches for
   for (const member of others) member.mayApply = false;
   expect(world.run('SET', 'key', 1)).toBe('+OK');
   former.crash();
-  const searches = others.map(({ replica }) => vi.spyOn(replica.machine, 'findExpired'));
+  const searches = others.map(({ replica }) => vi.spyOn(replica.machine.retention, 'findExpired'));
   const hasSearched = (): boolean => searches.some(({ mock }) => mock.calls.length > 0);
   world.until('another member leads', () => others.some(({ replica }) => replica.leading));
   world.pass(1000);

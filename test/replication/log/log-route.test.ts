@@ -368,6 +368,33 @@ describe('the end of a request that cannot be answered', () => {
     expect([write.replies, read.replies]).toEqual([['OUTCOME_UNKNOWN'], ['TIMEOUT']]);
   });
 
+  test('is counted from the last reply to an earlier request, and nothing is sent again meanwhile', () => {
+    const fixture = new Fixture();
+    fixture.route.noteLeader('n2', 1);
+    const writes = Array.from({ length: 32 }, () => fixture.submit(set('a')));
+    fixture.sent();
+    for (let sequence = 1; sequence <= 30; sequence++) {
+      fixture.tick(1000);
+      fixture.route.replied('n2', sequence, undefined, null);
+    }
+    expect(fixture.sent()).toEqual([]);
+    fixture.tick(LIMITS.requestTimeoutMs - 1);
+    expect(writes.flatMap(({ replies }) => replies)).toEqual(Array(30).fill(null));
+    fixture.tick(1);
+    expect(writes.slice(30).flatMap(({ replies }) => replies)).toEqual(Array(2).fill('OUTCOME_UNKNOWN'));
+  });
+
+  test('is not put off by replies to later requests', () => {
+    const fixture = new Fixture();
+    fixture.route.noteLeader('n2', 1);
+    const { replies } = fixture.submit(set('a'));
+    fixture.submit(set('b'));
+    fixture.tick(LIMITS.requestTimeoutMs - 1);
+    fixture.route.replied('n2', 2, undefined, null);
+    fixture.tick(1);
+    expect(replies).toEqual(['OUTCOME_UNKNOWN']);
+  });
+
   test('stays OUTCOME_UNKNOWN after a later attempt that certainly did nothing', () => {
     const fixture = new Fixture();
     fixture.route.noteLeader('n2', 1);

@@ -4,6 +4,7 @@ import type { PrimaryPolicy } from '../../../src/keyspace/types.js';
 import { MESSAGE } from '../../../src/peers/frame.js';
 import { PRIMARY } from '../../../src/replication/log/primary-protocol.js';
 import { RAFT } from '../../../src/replication/log/raft-protocol.js';
+import { testCaughtBugs } from '../../support/caught-bugs.js';
 import {
   type Member,
   ReplicaWorld,
@@ -228,4 +229,34 @@ test('a replica does not wait for a read index whose entry the next primary lack
   primary.crash();
   world.leader();
   world.until('both reads have ended', () => reads.every(({ outcomes }) => outcomes.length > 0), 5000);
+});
+
+test('a primary that is replaced does not acknowledge a write that waited for a replica', () => {
+  const world = worldOf('replaced');
+  const primary = world.leader();
+  const write = (): unknown => {
+    const request = world.request(['SET', 'k', 'v'], { bucketId: 1 });
+    primary.replica.enqueue(request);
+    world.until('it is answered or given back', () => request.outcomes.length > 0);
+    return request.outcome;
+  };
+  expect(write()).toBe('+OK');
+  isolate(world, primary);
+  expect(write()).toHaveProperty('refused');
+});
+
+test('the log keeps the entries that are applied while a checkpoint is written', () => {
+  const world = worldOf('slow checkpoints', { checkpointIntervalMs: 100, commitLatencyMs: 50 });
+  const { replica } = world.leader();
+  for (let n = 0; n < 2000 && replica.groupLog.firstIndex() < 30; n++) world.run('SET', 'k', n);
+  expect(replica.groupLog.firstIndex()).toBeGreaterThanOrEqual(30);
+  expect(replica.groupLog.firstIndex()).toBeLessThanOrEqual(replica.durableIndex + 1);
+});
+
+testCaughtBugs({
+  'primary-answers-alone': 'holds up no other',
+  'primary-answers-one-entry-early': 'holds up no other',
+  'primary-takes-all-for-stored': 'holds up no other',
+  'primary-acknowledges-when-replaced': 'a primary that is replaced',
+  'compacts-beyond-checkpoint': 'while a checkpoint is written',
 });

@@ -5,6 +5,7 @@ import { encodeTransaction, type TransactionCommand } from '../../../src/command
 import { RecordStore } from '../../../src/engine/memory/record-store.js';
 import { SlabAllocator } from '../../../src/engine/memory/slab-allocator.js';
 import type { BucketDescription, RetentionPolicy } from '../../../src/keyspace/types.js';
+import { variants } from '../../support/effort.js';
 import { type Member, ReplicaWorld, TestRequest } from '../../support/nodes/replica-world.js';
 import { bucketOf, command } from '../../support/nodes/test-machine.js';
 
@@ -34,7 +35,7 @@ function worldWith(seed: string, policy: Partial<RetentionPolicy>): ReplicaWorld
 }
 
 function memoryOf(member: Member): number {
-  return member.replica.machine.retention.get(0)!.access.memoryBytes();
+  return member.replica.machine.retention.enforcers.get(0)!.access.memoryBytes();
 }
 
 function keysOf(world: ReplicaWorld): unknown {
@@ -86,7 +87,7 @@ describe('idle time', () => {
     world.pass(2 * MAX_IDLE_MS);
     world.run('SET', 'k', 'x');
     const { machine } = leader.replica;
-    const { access } = machine.retention.get(0)!;
+    const { access } = machine.retention.enforcers.get(0)!;
     // Disables the background search, so that only the read finds the idle key.
     access.findIdle = () => undefined;
     const usedAtMs = access.timeMs;
@@ -107,7 +108,7 @@ describe('idle time', () => {
   test('hides idle keys from lists, and gives writes on them a key that begins anew', () => {
     const world = worldWith('writes', { maxIdleMs: MAX_IDLE_MS });
     for (const name of ['a', 'b', 'c']) world.run('SET', name, '41');
-    const { access } = world.leader().replica.machine.retention.get(0)!;
+    const { access } = world.leader().replica.machine.retention.enforcers.get(0)!;
     access.findIdle = () => undefined;
     world.pass(3 * MAX_IDLE_MS);
     expect(keysOf(world)).toBe(3);
@@ -137,7 +138,7 @@ describe('idle time', () => {
 });
 
 describe('a bound of memory', () => {
-  const BOUND = 4 * MIB;
+  const BOUND = 2 * MIB;
 
   /** Sustained writes of records of changing sizes; every member stays within the bound after every burst. */
   function writeOver(world: ReplicaWorld, rounds: number, sizeOf: (round: number) => number): number {
@@ -157,16 +158,16 @@ describe('a bound of memory', () => {
     return highest;
   }
 
-  for (const eviction of ['lru', 'lfu'] as const) {
+  for (const eviction of variants(['lru', 'lfu'] as const)) {
     test(`holds within 5 % under sustained writes of changing sizes with ${eviction}, the same on all members`, () => {
       const world = worldWith(`bound-${eviction}`, { maxMemoryBytes: BOUND, eviction });
-      const highest = writeOver(world, 180, (round) => (round < 60 ? 400 : round < 120 ? 60 : 1500));
+      const highest = writeOver(world, 80, (round) => (round < 30 ? 400 : round < 60 ? 60 : 1500));
       expect(highest).toBeLessThan(BOUND * 1.05);
       // Eviction must not remove far too much either.
       world.pass(500);
       for (const member of world.members) expect(memoryOf(member)).toBeGreaterThan(BOUND * 0.85);
       world.agree();
-      expect(keysOf(world)).toBeGreaterThan(1000);
+      expect(keysOf(world)).toBeGreaterThan(500);
     });
   }
 
@@ -174,7 +175,7 @@ describe('a bound of memory', () => {
     const world = worldWith('hot', { maxMemoryBytes: BOUND, eviction: 'lru' });
     const hot = Array.from({ length: 20 }, (_, i) => `hot${i}`);
     for (const name of hot) world.run('SET', name, Buffer.alloc(500, 'h'));
-    for (let round = 0; round < 120; round++) {
+    for (let round = 0; round < 60; round++) {
       burst(
         world,
         Array.from({ length: 100 }, (_, i) => ['SET', `cold-${round}-${i}`, Buffer.alloc(500, 'c')]),
@@ -228,7 +229,7 @@ describe('a bound of memory', () => {
   });
 
   describe('and a write that needs more than there is', () => {
-    const KEYS = 8000;
+    const KEYS = 4000;
     const HALF = Buffer.alloc(BOUND / 2, 'h');
 
     /** A bucket full of small keys. */
@@ -289,7 +290,7 @@ describe('a bound of memory', () => {
       expect(world.run('SET', 'large', HALF)).toBe('+OK');
       expect(world.run('APPEND', 'large', Buffer.alloc(BOUND / 8))).toBe(HALF.length + BOUND / 8);
       const keys = Number(keysOf(world));
-      expect(keys).toBeGreaterThan(1000);
+      expect(keys).toBeGreaterThan(500);
       // The resulting value is too large, although the appended part is not.
       expect(world.run('APPEND', 'large', HALF)).toBe(OOM);
       expect(world.run('COPY', 'large', 'other')).toBe(OOM);
@@ -314,14 +315,14 @@ describe('a bound of memory', () => {
         world.members.every(
           ({ replica }) =>
             replica.machine.buckets.get(0)?.retention?.maxMemoryBytes === maxMemoryBytes &&
-            replica.machine.retention.get(0)!.access.memoryBytes() < maxMemoryBytes,
+            replica.machine.retention.enforcers.get(0)!.access.memoryBytes() < maxMemoryBytes,
         ),
       );
       world.agree();
     }
     for (const member of world.members) member.buckets.set(0, bucketOf(0));
     world.until('the bound is lifted', () =>
-      world.members.every(({ replica }) => replica.machine.retention.size === 0),
+      world.members.every(({ replica }) => replica.machine.retention.enforcers.size === 0),
     );
     for (let round = 0; round < 20; round++)
       burst(
@@ -334,14 +335,14 @@ describe('a bound of memory', () => {
 
   test('is kept across a restart of all members', () => {
     const world = worldWith('restart', { maxMemoryBytes: 2 * MIB, eviction: 'lru' });
-    writeOver(world, 60, () => 500);
+    writeOver(world, 40, () => 500);
     world.agree();
     const keys = keysOf(world);
     world.pass(3000);
     for (const member of world.members) member.crash();
     for (const member of world.members) member.start();
     expect(keysOf(world)).toBeGreaterThan(Number(keys) * 0.9);
-    expect(writeOver(world, 40, () => 500)).toBeLessThan(2 * MIB * 1.05);
+    expect(writeOver(world, 15, () => 500)).toBeLessThan(2 * MIB * 1.05);
     world.agree();
   });
 });

@@ -33,9 +33,10 @@ function createNode() {
     },
   };
   const machine = createStateMachine({ group: TARGET, slots: [], ...shared });
+  const replica: unknown = { group: TARGET, isReady: true, machine, host };
   return {
-    // eslint-disable-next-line no-restricted-syntax -- The importer uses only this small part of a replica and its host.
-    importer: new SlotImporter({ group: TARGET, isReady: true, machine, host } as unknown as SlotReplica),
+    // The importer uses only this small part of a replica and its host.
+    importer: new SlotImporter(replica as SlotReplica<typeof machine>),
     countRequests: () => sendMessage.mock.calls.filter(([, , kind]) => kind === MESSAGE.slotRequest).length,
     createSource: () => {
       const machine = createStateMachine({ group: SOURCE, slots: [{ first: SLOT, last: SLOT }], ...shared });

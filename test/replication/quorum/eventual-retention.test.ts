@@ -17,6 +17,7 @@ import {
 import { BucketBounds } from '../../../src/store/eventual/bucket-bounds.js';
 import type { QuorumStore } from '../../../src/store/eventual/quorum-store.js';
 import { bytes, NO_VALUE, NOW_MS, quorumBucket, StoreMachine } from '../../store/quorum-support.js';
+import { variants } from '../../support/effort.js';
 import { readable } from '../../support/readable.js';
 
 const MIB = 1024 * 1024;
@@ -262,7 +263,7 @@ describe('news of replicas', () => {
 });
 
 describe('a bound of memory', () => {
-  for (const eviction of ['lru', 'lfu'] as const) {
+  for (const eviction of variants(['lru', 'lfu'] as const)) {
     test(`is held within 5 % by every replica after every write, with ${eviction}, and is used`, () => {
       const bound = 3 * MIB;
       const world = new Replicas(3, { maxMemoryBytes: bound, eviction });

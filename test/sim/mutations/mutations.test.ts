@@ -1,6 +1,10 @@
 /** The list of planted bugs. */
+import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { MUTATIONS } from '../../../sim/mutations/index.js';
+import { MENCIUS_MUTATIONS } from '../../../sim/mutations/mencius.js';
+import { TEST_FILES } from '../../tiers.js';
+import { needsLuck } from '../planted-bugs.js';
 import { SCRIPTED_RUNS } from '../scripted-runs.js';
 
 describe('the list of planted bugs', () => {
@@ -12,5 +16,16 @@ describe('the list of planted bugs', () => {
 
   it('has each bug for which there is a scripted run', () => {
     expect(MUTATIONS.map(({ name }) => name)).toEqual(expect.arrayContaining(Object.keys(SCRIPTED_RUNS)));
+  });
+
+  it('has no bug that only a campaign finds', () => {
+    const calls = TEST_FILES.flatMap(
+      ({ path }) => /^testCaughtBugs\(.*/ms.exec(readFileSync(path, 'utf8')) ?? [],
+    ).join();
+    // `test/protocol/mencius/mutations.test.ts` seeks all bugs of Mencius.
+    const lucky = MUTATIONS.filter(
+      (mutation) => needsLuck(mutation) && !MENCIUS_MUTATIONS.includes(mutation),
+    );
+    expect(lucky.map(({ name }) => name).filter((name) => !calls.includes(`'${name}':`))).toEqual([]);
   });
 });

@@ -4,6 +4,7 @@ import { MEMORY_GUARD } from '../../../src/base/memory/guard.js';
 import { ID_BYTES, toChunksId } from '../../../src/keyspace/element-keys.js';
 import { ChangeFeed } from '../../../src/store/feed/change-feed.js';
 import { encodeChunksMetadata } from '../../../src/types/collections/stored-value.js';
+import { testCaughtBugs } from '../../support/caught-bugs.js';
 import { FakeMemory } from '../../support/fakes/fake-memory.js';
 
 const BUCKET = 7;
@@ -107,4 +108,9 @@ describe('a feed of changes', () => {
     expect(log.after(1, 100)).toBe('gone');
     expect(log.after(1, 112, Number.POSITIVE_INFINITY)).toBe('12 13 14 15 16 17 18 19');
   });
+});
+
+testCaughtBugs({
+  'watch-loses-changes-at-failover': 'at the lost end of the log',
+  'watch-ignores-terms': 'at the lost end of the log',
 });

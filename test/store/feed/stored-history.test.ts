@@ -4,6 +4,7 @@ import { SILENT_LOGGER } from '../../../src/base/logger.js';
 import type { BucketDescription } from '../../../src/keyspace/types.js';
 import { ChangeFeed } from '../../../src/store/feed/change-feed.js';
 import { StoredHistories } from '../../../src/store/feed/stored-histories.js';
+import { testCaughtBugs } from '../../support/caught-bugs.js';
 import { FaultyDisk } from '../../wal/faulty-disk.js';
 import { ManualClock } from '../../wal/manual-clock.js';
 
@@ -177,3 +178,5 @@ describe('a history on disk', () => {
     expect(replica.feed.isKept).toBe(false);
   });
 });
+
+testCaughtBugs({ 'watch-ignores-gaps-in-stored-history': 'begins again when the replica skips a command' });

@@ -89,7 +89,7 @@ function compareRun(seed: number, names: readonly string[]): number {
     }
     tried.nowMs += pick(500);
     direct.nowMs = tried.nowMs;
-    tried.machine.findExpired(1000, tried.nowMs, (bucketId, key, version) =>
+    tried.machine.retention.findExpired(1000, tried.nowMs, (bucketId, key, version) =>
       queue.push({
         ...tried.queue(['quoin.expire', Buffer.from(key), version], bucketId),
         request: undefined,

@@ -5,10 +5,10 @@
 import { readFileSync, rmSync } from 'node:fs';
 import { afterAll, beforeAll, expect, onTestFailed, onTestFinished } from 'vitest';
 import { freeBasePort, quoinPortOffsets } from '../../../bench/support/ports.js';
-import { DEFAULT_RULES } from '../../../src/access/user.js';
+import { APPLICATION_RULES } from '../../../src/access/user.js';
 import { prepareCluster } from '../../../src/cli/up/layout.js';
 import { quoin } from '../../cli/memory-io.js';
-import { Fleet, type FleetNode, portOf } from '../processes/fleet.js';
+import { ELECTION_TIMEOUT_MS, Fleet, type FleetNode, portOf } from '../processes/fleet.js';
 import { connectRealClient, type RealClient, type SecureLogin } from '../processes/real-clients.js';
 import type { FinalCheck } from '../processes/steady-workloads.js';
 import { expectEqualReplicas } from '../recorded-load.js';
@@ -18,10 +18,9 @@ import { BYSTANDERS } from './bystanders.js';
 import { Loops } from './loops.js';
 import { chooseModel } from './models.js';
 import { SESSIONS } from './sessions.js';
+import { STRUCTURES } from './structures.js';
 import { type Context, connectApplication, type Workload } from './workload.js';
 
-/** A busy machine stalls no node for this long, and an election still ends within the timeout of a request. */
-export const ELECTION_TIMEOUT_MS = 4000;
 const TIMERS = [
   `cluster.electionTimeout=${ELECTION_TIMEOUT_MS}ms`,
   'quorum.timeout=8s',
@@ -29,7 +28,6 @@ const TIMERS = [
 ];
 const MAX_NODES = 5;
 const PASSWORD = 'drill';
-const EXTRA_RULE = '+@scripting';
 const ONLY_WORKLOAD = process.env.QUOIN_WORKLOAD;
 
 interface DrillOptions {
@@ -97,14 +95,11 @@ export class Drill {
     this.#users.push({ name: 'admin', passwordHash, rules: '~* &* +@all' });
     // A sharded store takes users only from its configuration.
     const isSharded = layout.shards !== undefined;
-    if (isSharded)
-      this.#users.push({ name: 'app', passwordHash, rules: [...DEFAULT_RULES, EXTRA_RULE].join(' ') });
+    if (isSharded) this.#users.push({ name: 'app', passwordHash, rules: APPLICATION_RULES.join(' ') });
     await this.#options.prepare?.(this.fleet);
     await this.start(...this.ids);
     if (isSharded) return;
     await this.quoin('user', 'add', 'app', '--password-file', '-');
-    const admin = await connectRealClient('ioredis', basePort, this.fleet.login);
-    await admin.call('ACL', 'SETUSER', 'app', EXTRA_RULE).finally(() => admin.close());
   }
 
   /** Runs a command as the administrator, and returns its output. */
@@ -240,6 +235,7 @@ export class Drill {
     const starting = [
       ...start(APPLICATIONS, this.clients, all, tags),
       ...(sparedTags.length === tags.length ? start(SESSIONS, this.clients, all, tags) : []),
+      ...start(STRUCTURES, this.clients, all, tags),
       ...start(BYSTANDERS, this.bystanders, spared, sparedTags),
     ];
     expect(starting, 'workloads that run beside this fault').not.toEqual([]);

@@ -4,11 +4,12 @@
  */
 import { EventEmitter, once } from 'node:events';
 import { waitFor } from '../../../bench/support/wait.js';
+import { IS_CAMPAIGN } from '../effort.js';
 import { TIMEOUT_MS } from '../processes/fleet.js';
 
-const MEAN_PAUSE_MS = 4000;
+const MEAN_PAUSE_MS = IS_CAMPAIGN ? 2000 : 15_000;
 const POLL_MS = 100;
-const ROUNDS_TO_AWAIT = 3;
+const ROUNDS_TO_AWAIT = IS_CAMPAIGN ? 4 : 2;
 
 interface Loop {
   readonly name: string;

@@ -26,7 +26,8 @@ import type { Reply } from '../../../src/keyspace/reply.js';
 import type { BucketDescription, MovedRecord, RequestId } from '../../../src/keyspace/types.js';
 import type { TimeLimit } from '../../../src/lua/meter.js';
 import { BatchBuilder } from '../../../src/store/machine/batch.js';
-import { CLOCK_BEHIND, type GroupStateMachine } from '../../../src/store/machine/group-state-machine.js';
+import type { GroupStateMachine } from '../../../src/store/machine/group-state-machine.js';
+import { CLOCK_BEHIND } from '../../../src/store/machine/roles.js';
 import { createStateMachine } from '../../../src/store/machine/state-machine.js';
 import { EFFECTS_LEVEL, mayRunScript } from '../../../src/store/scripts/trial/runs-script.js';
 import { LocalSlots } from '../../../src/store/slots/local-slots.js';
@@ -184,7 +185,7 @@ export class TestMachine {
 /** Returns the records that other replicas receive for a slot. */
 export function recordsOf(machine: GroupStateMachine, slot: number): MovedRecord[] {
   const writer = new PartsWriter();
-  machine.streamSlot(slot).write(writer, Number.POSITIVE_INFINITY);
+  machine.transfers.streamSlot(slot).write(writer, Number.POSITIVE_INFINITY);
   const records: MovedRecord[] = [];
   readSlotPart(new ByteReader(Buffer.concat(writer.takeParts())), {
     clear: () => {},
@@ -199,7 +200,7 @@ export function recordsOf(machine: GroupStateMachine, slot: number): MovedRecord
 /** Copies a slot's records to another machine. */
 export function copySlot(from: GroupStateMachine, to: GroupStateMachine, slot: number): void {
   for (const { bucketId, key, value, version, expiresAtMs } of recordsOf(from, slot))
-    to.installRecord(bucketId, key, value, version, expiresAtMs);
+    to.transfers.installRecord(bucketId, key, value, version, expiresAtMs);
 }
 
 /** A reply as plain data that reads well in a failed expectation. */

@@ -60,11 +60,11 @@ export class DocumentedCluster {
     return new DocumentedCluster(directory, basePort, cluster);
   }
 
-  /** 7001 to 7009, 8001 to 8009 and 9001 to 9009 stand for this cluster's ports, also as 700$1 and 800$1. */
+  /** 7001 to 7009, 8000 to 8009 and 9001 to 9009 stand for this cluster's ports, also as 700$1 and 800$1. */
   #here(text: string): string {
     return text
       .replaceAll(/\b700(?=[1-9$])/g, String(this.#basePort).slice(0, -1))
-      .replaceAll(/\b800(?=[1-9$])/g, String(this.#basePort + 1000).slice(0, -1))
+      .replaceAll(/\b800(?=[1-9$]|0\/)/g, String(this.#basePort + 1000).slice(0, -1))
       .replaceAll(/(?<=:)900(?=[1-9])/g, String(this.#basePort + 2000).slice(0, -1));
   }
 

@@ -24,6 +24,10 @@ import type { SecureLogin } from './real-clients.js';
 export const TIMEOUT_MS = 240_000;
 /** A busy machine does not delay a heartbeat for this long, so it unseats no leader. */
 export const LONG_ELECTION_TIMEOUT = '10s';
+/** A busy machine stalls no node for this long, and an election still ends within the timeout of a request. */
+export const ELECTION_TIMEOUT_MS = 4000;
+/** The `cluster` section for a test in which leaders fail, but which is not about the shipped timers. */
+export const SLOW_ELECTIONS = { electionTimeout: `${ELECTION_TIMEOUT_MS}ms` };
 /** A busy machine does not delay a replica for this long. A node that has lost its disk waits as long before it counts as filled. */
 export const LONG_QUORUM_TIMEOUT = '6s';
 /** The interval between two polls of a node, which shares the processors with the test. */
@@ -108,7 +112,7 @@ export interface FleetNode {
 
 export interface FleetOptions {
   readonly nodes?: number;
-  /** Keeps the shipped election timers, for a test that stops, pauses or cuts off a leader. Default: `LONG_ELECTION_TIMEOUT`. */
+  /** Keeps the shipped election timers, for a test about failover. Default: `LONG_ELECTION_TIMEOUT`. */
   readonly hasElections?: boolean;
   /** Where the keys of the bucket `default` live. Default: together, as shipped. */
   readonly keys?: 'together' | 'spread';
@@ -144,6 +148,14 @@ export interface GroupView {
 }
 
 export const portOf = (hostAndPort: string): number => splitAddress(hostAndPort).port;
+
+/** Returns one metric of a node. */
+export async function fetchMetric(http: string, name: string): Promise<number> {
+  const text = await (await fetch(`http://${http}/metrics`)).text();
+  const line = text.split('\n').find((candidate) => candidate.startsWith(`${name}{`));
+  if (line === undefined) throw new Error(`${http} has no metric ${name}`);
+  return Number(line.slice(line.lastIndexOf(' ') + 1));
+}
 
 async function fetchGroups(http: string, login = ANONYMOUS_LOGIN, query = ''): Promise<GroupView[]> {
   return (await queryNode(http, `/v1/cluster${query}`, 30_000, { login })).groups as GroupView[];

@@ -28,6 +28,7 @@ interface ProxyView {
 /** Offset of the proxy's port from the base port. */
 const PROXY_OFFSET = 999;
 const NODES = 5;
+const POLL_MS = 200;
 
 export class MemorySystem {
   readonly nodes: readonly SystemNode[];
@@ -93,10 +94,15 @@ export class MemorySystem {
     if (told === undefined) throw new Error(`how to start ${id} was not told: ${this.#up.stderr}`);
     const again = new QuoinProcess(told.split(' '));
     this.#started.set(id, again);
-    await waitFor(`node ${id} to serve`, TIMEOUT_MS, async () => {
-      if (!again.alive) throw new Error(`it ended: ${again.stderr}`);
-      return (await fetch(`http://${http}/readyz`)).ok ? true : undefined;
-    });
+    await waitFor(
+      `node ${id} to serve`,
+      TIMEOUT_MS,
+      async () => {
+        if (!again.alive) throw new Error(`it ended: ${again.stderr}`);
+        return (await fetch(`http://${http}/readyz`)).ok ? true : undefined;
+      },
+      POLL_MS,
+    );
   }
 
   /** The nodes that the proxy considers healthy. */
@@ -108,8 +114,11 @@ export class MemorySystem {
 
   async untilRotation(ids: readonly string[], proxy = this.proxy): Promise<void> {
     const wanted = [...ids].sort().join();
-    await waitFor(`the proxy's rotation to be ${wanted}`, TIMEOUT_MS, async () =>
-      (await this.rotation(proxy)).sort().join() === wanted ? true : undefined,
+    await waitFor(
+      `the proxy's rotation to be ${wanted}`,
+      TIMEOUT_MS,
+      async () => ((await this.rotation(proxy)).sort().join() === wanted ? true : undefined),
+      POLL_MS,
     );
   }
 

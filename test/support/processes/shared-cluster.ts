@@ -1,5 +1,5 @@
 /**
- * One cluster of three real nodes with the shipped defaults, for all files that one worker runs. Each file uses keys or buckets that
+ * One cluster of three real nodes with the defaults of `QuoinCluster`, for all files that one worker runs. Each file uses keys or buckets that
  * no other file uses, and restores the settings that it changes. It may kill nodes with `cluster.kill`: they are restarted before
  * the next file.
  */

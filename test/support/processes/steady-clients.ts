@@ -24,8 +24,6 @@ import { portOf, TIMEOUT_MS } from './fleet.js';
 const PAUSE_MS = 60;
 const COUNTER = 'counter';
 const GRPC = 'grpc';
-/** Nodes of 0.4 can reject the retry of an increment that has no TTL (`docs/reference/earlier-versions.md`). */
-export const COUNTER_OPTIONS = { ttlMs: 86_400_000 };
 
 export interface Addresses {
   readonly resp: string;
@@ -39,6 +37,8 @@ export interface SteadyOptions {
   readonly buckets: readonly string[];
   /** `connect` of the package that the application has. */
   readonly connect: typeof Connect;
+  /** The pause after each round of a client. */
+  readonly pauseMs?: number;
 }
 
 type Unary = (request: object, done: (error: unknown, reply: { readonly value: Buffer }) => void) => void;
@@ -85,7 +85,7 @@ export class SteadyClients {
   /** Also counts in a linearizable bucket, where a write that happens twice shows. */
   count(bucket: string): void {
     this.repeat(COUNTER, async (round) => {
-      const count = await this.#client.bucket(bucket).increment(COUNTER, 1, COUNTER_OPTIONS);
+      const count = await this.#client.bucket(bucket).increment(COUNTER);
       if (count !== round) throw new Error(`increment ${round} answered ${count}`);
     });
   }
@@ -156,7 +156,7 @@ export class SteadyClients {
       for (let round = 1; !this.#isOver; round++) {
         await work(round).catch((error: unknown) => this.#failures.push(`${name}: ${String(error)}`));
         this.#rounds.set(name, round);
-        await delay(PAUSE_MS);
+        await delay(this.#options.pauseMs ?? PAUSE_MS);
       }
     };
     this.#loops.push(loop());

@@ -8,7 +8,6 @@ import { expect } from 'vitest';
 import type { Bucket } from '../../../src/client/index.js';
 import type { Loops } from '../drills/loops.js';
 import { TIMEOUT_MS } from './fleet.js';
-import { COUNTER_OPTIONS } from './steady-clients.js';
 
 export type FinalCheck = () => Promise<void>;
 
@@ -141,7 +140,7 @@ export async function useWatch(clients: Pick<Loops, 'repeat'>, bucket: Bucket): 
   const following = follow().catch((error: unknown) => problems.push(String(error)));
   clients.repeat(`watch of ${bucket.name}`, async (round) => {
     const key = WATCHED_KEYS[round % WATCHED_KEYS.length]!;
-    written.set(key, await bucket.increment(key, 1, COUNTER_OPTIONS));
+    written.set(key, await bucket.increment(key));
     expect(problems.splice(0)).toEqual([]);
   });
   return async () => {

@@ -1,6 +1,6 @@
 /** Runs before each in-process test file, so that its outcome depends neither on chance nor on the earlier files of its worker. */
 import fc from 'fast-check';
-import { afterAll } from 'vitest';
+import { afterAll, vi } from 'vitest';
 import { LIMITS } from '../../../src/base/limits.js';
 import { IS_CAMPAIGN } from '../effort.js';
 
@@ -10,3 +10,6 @@ if (!IS_CAMPAIGN) fc.configureGlobal({ seed: 1 });
 // A node that fails to start leaves the shares of its memory budget behind, and these differ between machines.
 const shippedLimits = { ...LIMITS };
 afterAll(() => void Object.assign(LIMITS, shippedLimits));
+
+// The runner keeps the calls and implementations of all spies, and with them whole clusters, which slow each later garbage collection.
+afterAll(() => void vi.resetAllMocks());

@@ -155,6 +155,12 @@ export const NODE_METRICS: readonly Metric[] = [
     'Requests rejected and replies dropped for lack of memory',
     () => MEMORY_GUARD.rejectionCount,
   ),
+  nodeMetric(
+    'counter',
+    'quoin_clients_evicted_total',
+    'Clients that were disconnected for the memory that they held',
+    () => MEMORY_GUARD.holders.evictionCount,
+  ),
   nodeMetric('gauge', 'quoin_data_bytes', 'Bytes of keys and values', ({ dataBytes }) => dataBytes),
   nodeMetric(
     'gauge',

@@ -1,4 +1,5 @@
 /** Client-facing metrics, read from `ClientTraffic`. */
+import { MEMORY_GUARD } from '../../../base/memory/guard.js';
 import {
   type ClientTraffic,
   isClusterFault,
@@ -44,6 +45,17 @@ export const TRAFFIC_METRICS: readonly Metric[] = [
         ...histogram(DURATIONS, reads, { ...labels, kind: 'read' }),
         ...histogram(DURATIONS, writes, { ...labels, kind: 'write' }),
       ]),
+  },
+  {
+    name: 'quoin_client_memory_bytes',
+    type: 'gauge',
+    help: 'Unread replies and unfinished requests of clients; a shared value counts once for each reader',
+    labels: ['server'],
+    read: () =>
+      SERVER_NAMES.map((server) => ({
+        labels: { server },
+        value: MEMORY_GUARD.holders.sum((holder) => (holder.server === server ? holder.heldBytes : 0)),
+      })),
   },
   {
     name: 'quoin_client_errors_total',

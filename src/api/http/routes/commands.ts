@@ -8,6 +8,7 @@ import { QuoinError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { unpackReply } from '../../../keyspace/packed-replies.js';
 import { isLongerThan } from '../../../keyspace/reply-parts.js';
+import { estimateReplyBytes } from '../../../keyspace/reply-size.js';
 import { checkCommandRights } from '../../auth/access-control.js';
 import { EACH_OPERATION } from '../../auth/requirements.js';
 import { RightsGuard } from '../../auth/rights-guard.js';
@@ -22,9 +23,10 @@ import { executeCommand, requireBucket } from '../../operations/gateway.js';
 import { parseRequestIdHeaders, SESSION } from '../conditions.js';
 import { getCaller } from '../guard.js';
 import { jsonList } from '../json.js';
+import { sendJsonParts } from '../json-stream.js';
 import { FENCING_TOKEN_QUERY, parseFencingTokenQuery } from '../key-options.js';
 import { parseJsonBytes } from '../operation.js';
-import { streamReplyAsJson } from '../reply-json.js';
+import { encodeReplyDocument } from '../reply-json.js';
 import {
   createAbortSignal,
   type HttpRoute,
@@ -101,7 +103,7 @@ export const runCommand: HttpRoute = {
       );
     if (!isLongerThan(reply, MAX_UNSTREAMED_BYTES))
       return { reply: replyToJson(toPlainReply(unpackReply(reply))) };
-    return call.reply.type('application/json; charset=utf-8').send(streamReplyAsJson(reply));
+    return sendJsonParts(call.reply, encodeReplyDocument(reply), estimateReplyBytes(reply));
   },
 };
 

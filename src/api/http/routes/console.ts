@@ -4,11 +4,12 @@ import { LIMITS } from '../../../base/limits.js';
 import { ErrorReply } from '../../../keyspace/reply.js';
 import { EACH_OPERATION } from '../../auth/requirements.js';
 import { requireBucket } from '../../operations/gateway.js';
+import type { LocalRequest } from '../../resp/session/local-connection.js';
 import { getCaller } from '../guard.js';
 import { jsonList } from '../json.js';
 import { parseJsonBytes } from '../operation.js';
 import { formatReply } from '../reply-text.js';
-import { createAbortSignal, type HttpRoute, json, jsonResponse } from '../route.js';
+import { createAbortSignal, type HttpRoute, json, jsonResponse, type RouteContext } from '../route.js';
 import { arraySchema, objectSchema, STRING_SCHEMA, schemaRef, withDescription } from '../schemas.js';
 
 /** Parses a JSON list of commands, each of which is a list of its name and its arguments. */
@@ -27,6 +28,22 @@ export function parseCommands(body: Buffer | undefined): Buffer[][] {
 export const COMMAND_LIST_BODY = json(
   arraySchema(arraySchema({ anyOf: [schemaRef('Bytes'), { type: 'number' }] })),
 );
+
+/** Runs commands as the caller's user, in the bucket that the path names. */
+export function runRedisCommands(
+  { gateway, path, request }: RouteContext,
+  batch: Omit<LocalRequest, 'account' | 'ends' | 'bucket'>,
+): Promise<void> {
+  if (gateway.resp === undefined)
+    throw new QuoinError('NOT_SUPPORTED', 'this node does not serve the Redis protocol');
+  const { account } = getCaller(request);
+  return gateway.resp.run({
+    ...batch,
+    account,
+    ends: request.raw.socket,
+    bucket: requireBucket(gateway, path.bucket),
+  });
+}
 
 export const runConsoleCommands: HttpRoute = {
   method: 'POST',
@@ -50,15 +67,10 @@ export const runConsoleCommands: HttpRoute = {
     ),
   },
   async handle(call) {
-    const { gateway, path, body, request } = call;
-    if (gateway.resp === undefined)
-      throw new QuoinError('NOT_SUPPORTED', 'this node does not serve the Redis protocol');
     const replies: { readonly text: string; readonly error?: string }[] = [];
-    await gateway.resp.run({
-      account: getCaller(request).account,
-      ends: request.raw.socket,
-      bucket: requireBucket(gateway, path.bucket),
-      commands: parseCommands(body),
+    await runRedisCommands(call, {
+      name: 'console',
+      commands: parseCommands(call.body),
       signal: createAbortSignal(call),
       onReply: (reply) =>
         replies.push({ text: formatReply(reply), ...(reply instanceof ErrorReply && { error: reply.code }) }),

@@ -7,6 +7,7 @@ import { requireBucket } from '../../operations/gateway.js';
 import { readRangePage } from '../../operations/listing.js';
 import { getCaller } from '../guard.js';
 import { bytesToJson } from '../json.js';
+import { deferValue, streamIfLong } from '../json-stream.js';
 import { CONSISTENCY_QUERY, parseConsistencyQuery } from '../key-options.js';
 import { type HttpRoute, jsonResponse } from '../route.js';
 import { BOOLEAN_SCHEMA, COUNT_SCHEMA, STRING_SCHEMA, schemaRef, withDescription } from '../schemas.js';
@@ -37,7 +38,7 @@ export const listEntries: HttpRoute = {
     ...CONSISTENCY_QUERY,
   },
   responses: { 200: jsonResponse('A page, which may be short.', schemaRef('Entries')) },
-  async handle({ gateway, path, query, request }) {
+  async handle({ gateway, path, query, request, reply }) {
     const bucket = requireBucket(gateway, path.bucket);
     const consistency = parseConsistencyQuery(query, bucket);
     const [isReverse, withValues] = [query.flag('reverse'), !query.flag('keysOnly')];
@@ -56,13 +57,13 @@ export const listEntries: HttpRoute = {
       { range, isReverse, limit, withValues },
       { consistency, authorize: (need) => checkRights(gateway.access, getCaller(request), need) },
     );
-    return {
+    return streamIfLong(reply, {
       entries: entries.map(({ key, value, version }) => ({
         key: bytesToJson(key),
-        ...(value === undefined ? {} : { value: bytesToJson(value) }),
+        ...(value === undefined ? {} : { value: deferValue(value) }),
         version: String(version),
       })),
       cursor: next === undefined ? null : next.toString('base64url'),
-    };
+    });
   },
 };

@@ -18,7 +18,7 @@ import { listEntries } from './entries.js';
 import { confirmReplicationKey, getNextReplicationKey } from './foreign-replicas.js';
 import { getHealth, getMetrics, getReadiness } from './health.js';
 import { describeKeys } from './key-details.js';
-import { deleteKey, getKey, putKey } from './kv.js';
+import { deleteKey, getKey, postKey, putKey } from './kv.js';
 import { raiseLevel } from './level.js';
 import { listKeys } from './listing.js';
 import { leaveLock, takeLock } from './locks.js';
@@ -28,6 +28,8 @@ import { getMoveProgress, pauseMoves, rebalance, resumeMoves } from './rebalance
 import { doubleShards, listShards } from './shards.js';
 import { getDefault, putDefault, waitUntilClean } from './simple.js';
 import { getSlots, moveSlots } from './slots.js';
+import { listBigKeys, listHotKeys } from './top-keys.js';
+import { runUpstashCommand, runUpstashPipeline, runUpstashTransaction } from './upstash.js';
 import { watchKeys } from './watch.js';
 
 /** Made at the first request, since it never changes. */
@@ -49,6 +51,7 @@ const getDescription: HttpRoute = {
 export const ROUTES: Readonly<Record<string, HttpRoute>> = {
   getKey,
   putKey,
+  postKey,
   deleteKey,
   listKeys,
   listEntries,
@@ -56,9 +59,13 @@ export const ROUTES: Readonly<Record<string, HttpRoute>> = {
   runCommand,
   awaitCommand,
   describeKeys,
+  listBigKeys,
   listElements,
   changeElements,
   runConsoleCommands,
+  runUpstashCommand,
+  runUpstashPipeline,
+  runUpstashTransaction,
   watchKeys,
   takeLock,
   leaveLock,
@@ -76,6 +83,7 @@ export const ROUTES: Readonly<Record<string, HttpRoute>> = {
   getClusterRates,
   getBucketUsage,
   getSlowLog,
+  listHotKeys,
   getSlots,
   moveSlots,
   getMoveProgress,

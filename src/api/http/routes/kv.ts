@@ -190,6 +190,23 @@ export const putKey: HttpRoute = {
   },
 };
 
+export const postKey: HttpRoute = {
+  ...putKey,
+  method: 'POST',
+  summary: 'Write a value, as PUT does',
+  async handle(call) {
+    // A list of operations whose path ends with a slash must not become the value of the empty key.
+    if (parsePutOptions(call).key.length === 0) {
+      call.reply.header('allow', 'DELETE, GET, HEAD, PUT');
+      throw new QuoinError(
+        'METHOD_NOT_ALLOWED',
+        'write the empty key with PUT; a list of operations has no slash after the bucket',
+      );
+    }
+    return putKey.handle(call);
+  },
+};
+
 export const deleteKey: HttpRoute = {
   method: 'DELETE',
   path: '/v1/kv/:bucket/:key',

@@ -25,6 +25,7 @@ import { executeCommand, type Gateway, requireBucket, toQuoinError } from '../..
 import { entityTag, parseRequestIdHeaders, SESSION } from '../conditions.js';
 import { getCaller } from '../guard.js';
 import { jsonList } from '../json.js';
+import { streamIfLong } from '../json-stream.js';
 import {
   FENCING_TOKEN_QUERY,
   parseFencingTokenQuery,
@@ -146,7 +147,7 @@ export const runOperations: HttpRoute = {
     }
     if (operations.length === 0) return { results: [] };
     if (!getReplication(bucket).linearizable)
-      return { results: await runSeparately(gateway, bucket, operations, quorum) };
+      return streamIfLong(call.reply, { results: await runSeparately(gateway, bucket, operations, quorum) });
     const replies = await commitSteps(gateway, bucket, operations, {
       fencingToken,
       session,
@@ -163,8 +164,8 @@ export const runOperations: HttpRoute = {
         `a key is not at the version asked for (${conditions.slice(0, 8).join(', ')}); nothing was done`,
       );
     }
-    return {
+    return streamIfLong(call.reply, {
       results: operations.map((operation, index) => toOperationResult(operation, replies[index]!.at(-1))),
-    };
+    });
   },
 };

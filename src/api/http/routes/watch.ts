@@ -11,6 +11,15 @@ import { requireBucket } from '../../operations/gateway.js';
 import { EventStream, listWatchNeeds, pollEvents, type WatchedKeys } from '../../operations/watch.js';
 import { guardNeeds } from '../guard.js';
 import { bytesToJson } from '../json.js';
+import {
+  type DeferredValue,
+  deferValue,
+  encodeJsonParts,
+  joinIntoSteps,
+  LongValue,
+  streamIfLong,
+} from '../json-stream.js';
+import { noteStreamedBytes } from '../listener.js';
 import { createAbortSignal, type HttpRoute, type RouteContext } from '../route.js';
 import { DURATION, STRING_SCHEMA, withDescription } from '../schemas.js';
 
@@ -46,7 +55,7 @@ export function openStream(call: RouteContext): CallerStream {
 interface ChangeJson {
   readonly type: string;
   readonly key?: ReturnType<typeof bytesToJson>;
-  readonly value?: ReturnType<typeof bytesToJson>;
+  readonly value?: DeferredValue;
   readonly version?: number;
   readonly position: string;
 }
@@ -54,16 +63,16 @@ interface ChangeJson {
 /** JSON needs up to this many bytes for one byte of text. */
 const ESCAPE_BYTES = 6;
 
-/** Like `bytesToJson`, but a value whose escapes would exceed what a client reads, such as a large bitmap, goes in base64. */
-function toJsonValue(value: Buffer): ReturnType<typeof bytesToJson> {
-  if (value.length * ESCAPE_BYTES <= LIMITS.maxRequestBytes) return bytesToJson(value);
+/** Like `deferValue`, but a value whose escapes would exceed what a client reads, such as a large bitmap, goes in base64. */
+function toJsonValue(value: Buffer): DeferredValue {
+  if (value.length * ESCAPE_BYTES <= LIMITS.maxRequestBytes) return deferValue(value);
   let sizeBytes = value.length;
   for (let at = 0; at < value.length && sizeBytes <= LIMITS.maxRequestBytes; at++) {
     const byte = value[at]!;
     if (byte === 0x0a || byte === 0x22 || byte === 0x5c) sizeBytes++;
     else if (byte < 0x20) sizeBytes += ESCAPE_BYTES - 1;
   }
-  return sizeBytes <= LIMITS.maxRequestBytes ? bytesToJson(value) : { base64: value.toString('base64') };
+  return sizeBytes <= LIMITS.maxRequestBytes ? deferValue(value) : new LongValue(value, false);
 }
 
 /** The changes of one event. Changes of one transaction have the same position. */
@@ -79,15 +88,32 @@ function jsonChanges({ kind, changes }: WatchEvent, position: string): readonly 
 }
 
 /** One event for each transaction, with a line of data for each of its changes. */
-async function* serverSentEvents(stream: EventStream): AsyncGenerator<string, void> {
+function* encodeEvents(stream: EventStream, events: readonly WatchEvent[]): Generator<string> {
+  for (const event of events) {
+    const position = stream.formatPosition(event);
+    yield `id: ${position}\n`;
+    for (const change of jsonChanges(event, position)) {
+      yield 'data: ';
+      yield* encodeJsonParts(change);
+      yield '\n';
+    }
+    yield '\n';
+  }
+}
+
+async function* serverSentEvents(
+  stream: EventStream,
+  { request }: RouteContext,
+): AsyncGenerator<string, void> {
   try {
     while (!stream.isClosed) {
       const events = await stream.next(PROGRESS_MS);
-      for (const event of events) {
-        const position = stream.formatPosition(event);
-        const data = jsonChanges(event, position).map((change) => `data: ${JSON.stringify(change)}\n`);
-        yield `id: ${position}\n${data.join('')}\n`;
-      }
+      const changes = events.flatMap((event) => event.changes);
+      noteStreamedBytes(
+        request.raw,
+        changes.reduce((sum, { key, value }) => sum + key.length + value.length, 0),
+      );
+      yield* joinIntoSteps(encodeEvents(stream, events));
       const { position } = stream;
       // A stream that the server closes ends with its position, so that the client continues from a recent one.
       if (events.length === 0) yield position === undefined ? ': waiting\n\n' : `id: ${position}\n\n`;
@@ -133,12 +159,12 @@ export const watchKeys: HttpRoute = {
     const { stream, watched } = openStream(call);
     if (waitMs !== undefined) {
       const { events, position } = await pollEvents(stream, waitMs, watched.after === undefined);
-      return {
+      return streamIfLong(reply, {
         changes: events.flatMap((event) => jsonChanges(event, stream.formatPosition(event))),
         position,
-      };
+      });
     }
     reply.type('text/event-stream').header('cache-control', 'no-store').header('x-accel-buffering', 'no');
-    return reply.send(Readable.from(serverSentEvents(stream), { objectMode: false }));
+    return reply.send(Readable.from(serverSentEvents(stream, call), { objectMode: false }));
   },
 };

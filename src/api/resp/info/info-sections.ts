@@ -158,6 +158,7 @@ function stats(server: ServerState): InfoSection {
       ['pubsub_patterns', subscriptions.countTopics('pattern')],
       ['pubsubshard_channels', subscriptions.countTopics('shard')],
       ['tracking_total_keys', server.tracking.keyCount],
+      ['evicted_clients', MEMORY_GUARD.holders.evictionCount],
       ['client_output_buffer_limit_disconnections', server.slowSubscribers],
       ['quoin_commands', counters.commandsProcessed],
       ['quoin_commands_forwarded', counters.commandsForwarded],

@@ -7,7 +7,6 @@
  */
 import { findRight } from '../../../access/commands.js';
 import { EVERY_BUCKET } from '../../../access/rights.js';
-import { LIMITS } from '../../../base/limits.js';
 import { ONE_KEY } from '../../../commands/shapes.js';
 import { SimpleString } from '../../../keyspace/reply.js';
 import type { CommandEntry } from '../commands/command-entry.js';
@@ -79,17 +78,8 @@ export function isForbiddenForMonitors(entry: CommandEntry): boolean {
   return entry.data !== undefined || entry.movesKeys || /^(s?publish$|quoin\.)/.test(entry.name);
 }
 
-interface MonitorServer {
-  slowSubscribers: number;
-}
-
 export class Monitors {
   readonly #clients = new Set<ClientSession>();
-  readonly #server: MonitorServer;
-
-  constructor(server: MonitorServer) {
-    this.#server = server;
-  }
 
   get isEmpty(): boolean {
     return this.#clients.size === 0;
@@ -123,13 +113,7 @@ export class Monitors {
     const origin = `[${sender.bucket.id} ${sender.link.remoteAddress}]`;
     const line = new MonitorLine(`${formatTime()} ${origin} "${name}"${formatArguments(redact(call))}`);
     const usesChannels = call.entry.right.channels !== undefined;
-    for (const monitor of this.#clients) {
-      const { link, account } = monitor;
-      if (link.unsentBytes > LIMITS.maxSubscriberBacklogBytes) {
-        this.#server.slowSubscribers++;
-        this.remove(monitor);
-        link.destroy();
-      } else if (!usesChannels || account.rights.hasAllChannels) link.push(line);
-    }
+    for (const { link, account } of this.#clients)
+      if (!usesChannels || account.rights.hasAllChannels) link.push(line);
   }
 }

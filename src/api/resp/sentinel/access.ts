@@ -5,6 +5,9 @@ import type { CommandEntry } from '../commands/command-entry.js';
 import { lower } from '../wire/args.js';
 import { isSentinelTopic } from './events.js';
 
+/** On the Sentinel port, Lettuce subscribes to more channels at once than a login has arguments. */
+export const MAX_ANONYMOUS_ARGUMENTS = 32;
+
 const MASTERS_RIGHT = findRight('sentinel|masters')!;
 
 /** The events reveal no more than SENTINEL MASTERS does. */

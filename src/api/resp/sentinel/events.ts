@@ -1,5 +1,5 @@
 /**
- * The events that a node publishes as a Sentinel. A real Sentinel is a server of its own, but here its channels share a port with
+ * The events that a node publishes as a Sentinel. A real Sentinel is a server of its own, but on the Redis port its channels mix with
  * those of applications.
  *
  * Invariant: a subscription to a Sentinel topic gets no published message. So it needs no right to channels, and no client can

@@ -2,14 +2,16 @@
  * Presents the cluster as a Redis Sentinel presents a master and its replicas. The master is the leader of the bucket `default`,
  * or of its first slot if its keys are spread. Every node serves every key, so a client with an outdated master only pays a hop.
  *
- * Invariant: a node names a master only while it knows the leader and has a link to it.
+ * Invariant: a node shows a master as healthy only while it knows the leader and has a link to it.
  */
 import { splitAddress } from '../../../base/network/address.js';
 import type { NodeDescription } from '../../../cluster/map.js';
 import { DEFAULT_SENTINEL } from '../../../config/types.js';
 import type { BucketDescription } from '../../../keyspace/types.js';
 import type { NodeServer } from '../../../node/types.js';
+import { Subscriptions } from '../../../services/pubsub/subscriptions.js';
 import { isCoordinator } from '../info/cluster-view.js';
+import { AnnouncedAddresses } from './addresses.js';
 import { SentinelEvent } from './events.js';
 
 /**
@@ -23,13 +25,16 @@ interface SentinelServer {
   defaultBucket(): BucketDescription | undefined;
 }
 
-function formatEndpoint({ resp }: NodeDescription): string {
-  const { host, port } = splitAddress(resp);
+function formatEndpoint(address: string): string {
+  const { host, port } = splitAddress(address);
   return `${host} ${port}`;
 }
 
 export class Sentinel {
   configuration = DEFAULT_SENTINEL;
+  readonly addresses: AnnouncedAddresses;
+  /** The Sentinel port has its own channels, on which only this class publishes. */
+  readonly subscriptions = new Subscriptions();
   readonly #server: SentinelServer;
   /** The master that subscribers last heard of, and whether they have heard that it is down. */
   #announced: NodeDescription | undefined;
@@ -40,6 +45,28 @@ export class Sentinel {
 
   constructor(server: SentinelServer) {
     this.#server = server;
+    this.addresses = new AnnouncedAddresses(server.node);
+  }
+
+  /** All names stand for one master, because ioredis reconnects at every switch, whatever its name. */
+  get masterNames(): string[] {
+    return [...new Set([this.configuration.masterName].flat())];
+  }
+
+  /** Beside a Sentinel port, the Redis port keeps the advertised addresses for clients within the cluster's network. */
+  findRedisAddress(node: NodeDescription, isForSentinelPort: boolean): string {
+    if (this.addresses.hasSentinelPort && !isForSentinelPort) return node.resp;
+    return this.addresses.find(node).resp ?? node.resp;
+  }
+
+  /** Clients add these to their Sentinels, so each kind of port names only its own kind. */
+  listOtherSentinels(isForSentinelPort: boolean): { node: NodeDescription; address: string }[] {
+    return this.listNodes().flatMap((node) => {
+      const address = isForSentinelPort
+        ? this.addresses.find(node).sentinel
+        : this.findRedisAddress(node, false);
+      return node.id === this.#server.node.id || address === undefined ? [] : { node, address };
+    });
   }
 
   /** Returns the nodes that serve clients. Each is a Sentinel, and each but the master a replica. */
@@ -47,17 +74,30 @@ export class Sentinel {
     return this.#server.node.status.map()?.nodes.filter(isCoordinator) ?? [];
   }
 
-  findMaster(): NodeDescription | undefined {
-    const { data, status } = this.#server.node;
+  #findServedBucket(): BucketDescription | undefined {
+    const { status } = this.#server.node;
     const bucket = this.#server.defaultBucket();
     if (bucket === undefined || status.state().phase !== 'serving') return undefined;
     const { isolation } = status;
-    if (isolation.isCutOffFromLog(bucket, isolation.getLogNumber(bucket, bucket.slot ?? 0))) return undefined;
+    return isolation.isCutOffFromLog(bucket, isolation.getLogNumber(bucket, bucket.slot ?? 0))
+      ? undefined
+      : bucket;
+  }
+
+  findMaster(): NodeDescription | undefined {
+    const { data, status } = this.#server.node;
+    const bucket = this.#findServedBucket();
+    if (bucket === undefined) return undefined;
     const { leader } = data.locate(bucket.slot ?? 0, bucket);
     if (leader === undefined || !status.peerConnected(leader)) return undefined;
     const nodes = this.listNodes();
     // A leader without the role `coordinator` refuses clients.
     return nodes.find(({ id }) => id === leader) ?? nodes.find(({ id }) => this.isUp(id));
+  }
+
+  /** Returns the last master, unless this node is cut off and would not learn of its successor. */
+  findFailedMaster(): NodeDescription | undefined {
+    return this.#findServedBucket() && this.#announced;
   }
 
   isUp(node: string): boolean {
@@ -73,6 +113,7 @@ export class Sentinel {
 
   /** Announces a change of the master, and replies to the requests that have waited for it. */
   tick(nowMs: number): void {
+    this.addresses.tick(nowMs);
     const master = this.findMaster();
     if (master !== undefined) this.#masterSeenAtMs = nowMs;
     else if (nowMs - this.#masterSeenAtMs < ELECTION_WAIT_MS) return;
@@ -83,18 +124,23 @@ export class Sentinel {
   }
 
   #announce(before: NodeDescription, master: NodeDescription | undefined): void {
-    const { masterName } = this.configuration;
     const isDown = master === undefined;
-    if (!isDown && master.resp !== before.resp) {
-      const [from, to] = [before, master].map(formatEndpoint);
-      this.#publish('+switch-master', `${masterName} ${from} ${to}`);
-      // This is the event to which node-redis reacts.
-      this.#publish('+slave', `slave ${before.resp} ${from} @ ${masterName} ${to}`);
-    } else if (isDown !== this.#isAnnouncedDown)
-      this.#publish(isDown ? '+sdown' : '-sdown', `master ${masterName} ${formatEndpoint(before)}`);
-  }
-
-  #publish(channel: string, payload: string): void {
-    this.#server.node.data.channels.subscriptions.deliver(new SentinelEvent(channel, payload));
+    const hasSwitched = !isDown && master.resp !== before.resp;
+    if (!hasSwitched && isDown === this.#isAnnouncedDown) return;
+    for (const subscriptions of [this.#server.node.data.channels.subscriptions, this.subscriptions]) {
+      const isForSentinelPort = subscriptions === this.subscriptions;
+      const publish = (channel: string, payload: string): void =>
+        void subscriptions.deliver(new SentinelEvent(channel, payload));
+      const address = this.findRedisAddress(before, isForSentinelPort);
+      const from = formatEndpoint(address);
+      for (const name of this.masterNames) {
+        if (hasSwitched) {
+          const to = formatEndpoint(this.findRedisAddress(master, isForSentinelPort));
+          publish('+switch-master', `${name} ${from} ${to}`);
+          // This is the event to which node-redis reacts.
+          publish('+slave', `slave ${address} ${from} @ ${name} ${to}`);
+        } else publish(isDown ? '+sdown' : '-sdown', `master ${name} ${from}`);
+      }
+    }
   }
 }

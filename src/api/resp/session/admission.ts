@@ -10,6 +10,7 @@ import type { ErrorReply } from '../../../keyspace/reply.js';
 import type { CommandEntry } from '../commands/command-entry.js';
 import { isForbiddenForMonitors } from '../info/monitors.js';
 import { isSentinelCall } from '../sentinel/access.js';
+import { checkSentinelPortCall } from '../sentinel/port.js';
 import type { ServerState } from '../server-state.js';
 import { lower } from '../wire/args.js';
 import { invalidArgument, NOT_IN_TRANSACTION, notWhileSubscribed, wrongArity } from '../wire/messages.js';
@@ -31,6 +32,12 @@ export function checkCall(
 ): ErrorReply | undefined {
   if (args.length < entry.minArgs || args.length > entry.maxArgs) return wrongArity(entry.name);
   if (entry.allowedUnauthenticated) return checkSubscriberCommand(client, entry, args);
+  if (client.isOnSentinelPort)
+    return (
+      checkSentinelPortCall(client, entry, args, server) ??
+      checkSubscriberCommand(client, entry, args) ??
+      checkMajority(client, entry, server)
+    );
   if (client.isMonitor && isForbiddenForMonitors(entry)) return NOT_FOR_MONITORS;
   if (client.authenticated)
     return (

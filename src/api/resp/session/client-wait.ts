@@ -4,19 +4,14 @@
  *
  * Invariant: no attempt begins after the user has lost its right, but what a write in flight has taken is always sent.
  */
-import { LIMITS } from '../../../base/limits.js';
 import { ErrorReply, NULL_ARRAY, type Reply } from '../../../keyspace/reply.js';
 import type { Completion, Request, Route } from '../../../replication/request.js';
 import type { RunningWait } from '../../../services/blocking/wait.js';
 import type { AccessControl } from '../../auth/access-control.js';
 import type { ServerState } from '../server-state.js';
-import type { RequestParser } from '../wire/parser.js';
 import type { PendingReply } from './pending.js';
 import { checkCommandAccess } from './rights.js';
 import type { WaitingCommand } from './session.js';
-
-/** The memory overhead of a buffered chunk. */
-const CHUNK_BYTES = 128;
 
 const UNBLOCKED = new ErrorReply('WRONG_ARGUMENTS', 'UNBLOCKED client unblocked via CLIENT UNBLOCK');
 /**
@@ -29,18 +24,13 @@ export class ClientWait implements Completion, Route, WaitingCommand {
   /** The wait in progress, or undefined if the command is not waiting. */
   running: RunningWait | undefined;
   readonly #pending: PendingReply;
-  readonly #parser: RequestParser;
-  readonly #chunks: Buffer[] = [];
   readonly #server: ServerState;
-  #bufferedBytes: number;
   /** Set when the command has lost its right or its connection. */
   #failure: ErrorReply | undefined;
 
-  constructor(pending: PendingReply, parser: RequestParser, server: ServerState) {
+  constructor(pending: PendingReply, server: ServerState) {
     this.#server = server;
     this.#pending = pending;
-    this.#parser = parser;
-    this.#bufferedBytes = parser.unreadBytes;
   }
 
   get isBlocked(): boolean {
@@ -49,15 +39,6 @@ export class ClientWait implements Completion, Route, WaitingCommand {
 
   get slot(): number | undefined {
     return this.running?.slot;
-  }
-
-  get hasCapacity(): boolean {
-    return this.#bufferedBytes < LIMITS.maxBytesBehindWait;
-  }
-
-  hold(chunk: Buffer): void {
-    this.#chunks.push(chunk);
-    this.#bufferedBytes += chunk.length + CHUNK_BYTES;
   }
 
   unblock(isError: boolean): boolean {
@@ -122,7 +103,7 @@ export class ClientWait implements Completion, Route, WaitingCommand {
       session.link.closeAfterReply();
       pending.silent = true;
       pending.closes = true;
-    } else if (this.#chunks.length > 0) this.#parser.feed(Buffer.concat(this.#chunks));
+    }
     pending.complete(reply === ENDED ? NULL_ARRAY : reply);
   }
 }

@@ -13,7 +13,7 @@
  *
  * Invariants:
  * - replies are sent in the order of their requests, each in the protocol version that was in use when its request was read;
- * - reading stops while the unanswered requests, their bytes or the unsent replies are at their limit;
+ * - no request runs while the unanswered requests, their bytes or the unsent replies are at their limit;
  * - after a command that replies by a Promise nothing is read until the Promise has settled;
  * - a command that can wait begins after the earlier commands of the store, and later commands begin after it (`client-wait.ts`);
  * - no read sees a later write (`api/operations/pipeline.ts`);
@@ -21,6 +21,8 @@
  */
 
 import type { Socket } from 'node:net';
+import { LIMITS } from '../../../base/limits.js';
+import { MEMORY_GUARD } from '../../../base/memory/guard.js';
 import { formatAddress } from '../../../base/network/address.js';
 import { findFirstKey } from '../../../commands/command-keys.js';
 import { levelTooLow } from '../../../commands/command-levels.js';
@@ -30,18 +32,21 @@ import { ErrorReply, PushReply, QUEUED, type Reply, type SimpleString } from '..
 import type { BucketDescription } from '../../../keyspace/types.js';
 import type { Completion, ReadConsistency, Request } from '../../../replication/request.js';
 import type { ConnectionEnds } from '../../connection-limiter.js';
-import { closeLingering } from '../../lingering-close.js';
 import { Pipeline } from '../../operations/pipeline.js';
 import type { CommandEntry } from '../commands/command-entry.js';
 import { PipelinedReply, runConnectionCommand, SUBMITTED } from '../commands/connection-command.js';
 import { addDatabaseHint } from '../database-hints.js';
+import { MAX_ANONYMOUS_ARGUMENTS } from '../sentinel/access.js';
 import type { ServerState } from '../server-state.js';
+import { ClientInput } from '../wire/client-input.js';
+import { ClientOutput } from '../wire/client-output.js';
 import type { IoLoop, LoopClient } from '../wire/io-loop.js';
 import { transactionDiscarded } from '../wire/messages.js';
 import { COMMAND, INCOMPLETE, MALFORMED, REFUSED, RequestParser } from '../wire/parser.js';
 import type { ReplyWriter } from '../wire/writer.js';
 import { ConnectionGate } from './abandonment.js';
 import { checkCall, isForeignProtocol, queueCommand } from './admission.js';
+import { ClientMemoryHolder } from './client-memory.js';
 import { ClientWait } from './client-wait.js';
 import type { Postponed } from './pause.js';
 import { PendingReply, type ReplyOwner, StoreRequest } from './pending.js';
@@ -66,12 +71,15 @@ const NO_ARGS: readonly Buffer[] = [];
 export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Postponed {
   readonly session: ClientSession;
   readonly gate: ConnectionGate;
+  readonly memory: ClientMemoryHolder;
   readonly remoteAddress: string;
   readonly localAddress: string;
   readonly #server: ServerState;
   readonly #loop: IoLoop;
   readonly #socket: Socket;
   readonly #parser: RequestParser;
+  readonly #input: ClientInput;
+  readonly #output: ClientOutput;
   readonly #pipeline: Pipeline;
 
   pendingWrites = 0;
@@ -86,7 +94,7 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pos
   /** The parser holds a command that waits for earlier ones. */
   #deferredEntry: CommandEntry | undefined;
   #isReading = false;
-  /** Whether input has arrived that cannot be processed yet. The socket is then paused, unless a blocked command buffers the input. */
+  /** Whether input has arrived that cannot be processed yet. The socket is then paused, unless it is read ahead. */
   #isWaiting = false;
   #isPaused = false;
   #inputEnded = false;
@@ -112,6 +120,20 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pos
     this.gate = new ConnectionGate(this.session, server);
     const socket = loop.reads.attach(accepted, (chunk) => loop.arrived(this, chunk));
     this.#socket = socket;
+    this.#output = new ClientOutput(socket);
+    this.#input = new ClientInput(this.#parser, this.#output, () => this.#readRequests());
+    this.memory = new ClientMemoryHolder({
+      session: this.session,
+      parser: this.#parser,
+      input: this.#input,
+      replies: this.#replies,
+      output: this.#output,
+      isWaiting: () => this.#isWaiting,
+      closeSocket: () => {
+        this.#closing = true;
+        socket.destroy();
+      },
+    });
     socket.on('drain', () => this.#onDrain());
     socket.on('end', () => this.#onEnd());
     // The error does not matter: the client has disconnected, and `close` follows.
@@ -121,12 +143,18 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pos
     socket.on('close', () => this.#onClose());
   }
 
+  /** Confines a new connection to the commands of a Sentinel. */
+  serveAsSentinel(): void {
+    this.session.isOnSentinelPort = true;
+    this.#parser.maxUntrustedArguments = MAX_ANONYMOUS_ARGUMENTS;
+  }
+
   get ends(): ConnectionEnds {
     return this.#socket;
   }
 
   get unsentBytes(): number {
-    return this.#socket.writableLength + this.#replies.bufferedBytes;
+    return this.#output.unsentBytes + this.#replies.bufferedBytes;
   }
 
   get hasLeft(): boolean {
@@ -143,8 +171,7 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pos
     // A closing connection accepts no further requests.
     if (this.#closing) return;
     this.session.lastActiveMs = performance.now();
-    if (this.session.wait === undefined) this.#parser.feed(chunk);
-    else this.session.wait.hold(chunk);
+    this.#input.add(chunk, this.#isWaiting);
     this.#readRequests();
   }
 
@@ -162,7 +189,7 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pos
     this.#iterationStartedAtMs = performance.now();
     this.#refreshBucket();
     for (let count = 0; !this.#closing && !this.#isWaiting; count++) {
-      if (this.#isStalled || !this.#replies.hasCapacity(this.#socket.writableLength)) this.#isWaiting = true;
+      if (this.#isStalled || !this.#replies.hasCapacity(this.#output.unsentBytes)) this.#isWaiting = true;
       else if (this.#isPostponed || this.#deferredEntry !== undefined)
         this.#isWaiting = !this.#executePostponed();
       else if (!this.#loop.admitRequest(this, count)) this.#isWaiting = true;
@@ -170,20 +197,25 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pos
     }
     this.#pipeline.flush();
     this.#isReading = false;
-    const mustPause = this.#isWaiting && this.session.wait?.hasCapacity !== true;
-    if (mustPause !== this.#isPaused) {
-      this.#isPaused = mustPause;
-      if (this.#isPaused) this.#socket.pause();
-      else this.#socket.resume();
-    }
-    if (this.#inputEnded) this.#endWhenDone();
+    this.#controlFlow();
+    this.#endWhenDone();
+  }
+
+  #controlFlow(): void {
+    const input = this.#input;
+    const awaitsEnd = this.session.wait !== undefined && input.unreadBytes < LIMITS.maxBytesBehindWait;
+    const mustPause = (this.#isWaiting || input.isRejected) && !awaitsEnd && !input.readsAhead();
+    if (mustPause === this.#isPaused) return;
+    this.#isPaused = mustPause;
+    if (mustPause) this.#socket.pause();
+    else this.#socket.resume();
   }
 
   /** Parses and runs the next request. Returns false if more bytes are needed. */
   #readNext(): boolean {
     const parser = this.#parser;
     parser.isTrusted = this.session.authenticated;
-    const outcome = parser.next();
+    const outcome = this.#input.next();
     if (outcome === INCOMPLETE) return false;
     if (outcome === COMMAND) {
       if (this.#mustPause()) {
@@ -285,7 +317,7 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pos
     );
     this.#replies.append(pending);
     session.tracking?.submitted(session.bucket, definition, args);
-    const wait = new ClientWait(pending, this.#parser, this.#server);
+    const wait = new ClientWait(pending, this.#server);
     const request = this.#createRequest(definition, args, 'linearizable', wait);
     if (isWrite) this.pendingWrites++;
     session.wait = wait;
@@ -358,21 +390,22 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pos
     this.dirty = false;
     this.#pipeline.flush();
     if (this.#closed) return;
-    const socket = this.#socket;
     const server = this.#server;
     const last = this.#replies.write(writer, server, nowMs);
     server.bytesWritten += writer.pendingBytes;
-    writer.sendTo(socket);
+    this.#output.send(writer);
     if (last?.closes === true) {
       this.#finish();
     } else if (this.#replies.ready) {
       // The rest is written after `drain` if the socket is full, otherwise in the next loop iteration.
-      if (this.#replies.mayWrite(socket.writableLength)) this.#loop.willFlush(this);
-    } else if (this.#isWaiting && !this.#awaitsReply) {
-      this.#readRequests();
-    } else if (this.#inputEnded) {
-      this.#endWhenDone();
-    }
+      if (this.#replies.mayWrite(this.#output.unsentBytes)) this.#loop.willFlush(this);
+      else this.#controlFlow();
+    } else this.#proceed();
+  }
+
+  #proceed(): void {
+    if (this.#isWaiting) this.#readRequests();
+    else this.#endWhenDone();
   }
 
   /** Returns whether the parsed command must wait for the end of CLIENT PAUSE. If so, `unpause` is called later. */
@@ -387,10 +420,16 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pos
 
   /** Runs the command that the parser holds. Returns false if it must still wait. */
   #executePostponed(): boolean {
-    if (this.#mustPause()) return false;
+    const { rejection } = this.#input;
+    if (rejection === undefined && this.#mustPause()) return false;
     const entry = this.#deferredEntry;
     this.#isPostponed = false;
     this.#deferredEntry = undefined;
+    // The parser has gone on to count the rest of a rejected pipeline, and no longer has this command.
+    if (rejection !== undefined) {
+      this.#reject(undefined, NO_ARGS, rejection);
+      return true;
+    }
     const { args } = this.#parser;
     // The user may have changed while the command waited for earlier ones.
     const denial = entry && checkCommandAccess(this.session, entry, args, this.#server.access);
@@ -466,7 +505,12 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pos
   }
 
   push(message: PushReply | SimpleString): void {
-    if (!this.#closing) this.#replyNow(undefined, NO_ARGS, message, false);
+    if (this.#closing) return;
+    if (this.memory.admitsMessage()) this.#replyNow(undefined, NO_ARGS, message, false);
+    else {
+      this.#server.slowSubscribers++;
+      this.destroy();
+    }
   }
 
   /** Replies with an error, and marks any open transaction as failed so that its EXEC is rejected too. */
@@ -487,8 +531,9 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pos
   }
 
   #onDrain(): void {
-    if (this.#replies.ready && !this.dirty) this.#loop.willFlush(this);
-    else if (this.#isWaiting && !this.#awaitsReply) this.#readRequests();
+    this.#output.drained();
+    if (!this.#replies.ready) this.#proceed();
+    else if (!this.dirty && this.#replies.mayWrite(this.#output.unsentBytes)) this.#loop.willFlush(this);
   }
 
   /** The client has ended its side. Its requests are still answered. */
@@ -502,13 +547,15 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pos
   }
 
   #endWhenDone(): void {
+    if (this.#inputEnded ? this.#input.isSkipping : !this.#input.isExhausted) return;
     if (this.#replies.length === 0 && !this.#isWaiting && !this.#isReading) this.#finish();
   }
 
   /** Ends the connection after all written bytes are sent. */
   #finish(): void {
     this.#closing = true;
-    closeLingering(this.#socket);
+    this.#input.clear();
+    this.#output.end();
   }
 
   #onClose(): void {
@@ -517,6 +564,9 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pos
     this.#closed = true;
     this.session.wait?.end();
     this.#replies.clear();
+    this.#input.clear();
+    this.#output.clear();
+    MEMORY_GUARD.holders.delete(this.memory);
     this.#parser.release();
     this.session.transaction = undefined;
     this.session.subscriptions?.end();

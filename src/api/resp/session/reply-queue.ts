@@ -68,6 +68,11 @@ export class ReplyQueue {
     return this.#bufferedBytes;
   }
 
+  /** Bytes of the arguments of the requests in the queue. */
+  get requestBytes(): number {
+    return this.#requestBytes;
+  }
+
   /** Whether no request is waiting for the store. */
   get idle(): boolean {
     return this.#waiting === 0;
@@ -78,7 +83,7 @@ export class ReplyQueue {
     return this.#head?.done === true;
   }
 
-  /** Returns whether another request may be read. `unsentBytes` is the size of the socket's write buffer. */
+  /** Returns whether another request may be read. `unsentBytes` are encoded and wait for the client. */
   hasCapacity(unsentBytes: number): boolean {
     const { isShort } = MEMORY_GUARD;
     const maxOutputBytes = isShort ? REPLY_STEP_BYTES : LIMITS.maxConnectionOutputBytes;
@@ -165,8 +170,13 @@ export class ReplyQueue {
 
   /** Drops all requests, after the client has disconnected. */
   clear(): void {
+    // A request that the store still has would keep all later ones alive.
+    while (this.#head !== undefined) {
+      const pending = this.#head;
+      this.#head = pending.next;
+      pending.next = undefined;
+    }
     this.#steps = undefined;
-    this.#head = undefined;
     this.#tail = undefined;
     this.#length = 0;
   }

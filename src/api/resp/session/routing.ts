@@ -62,6 +62,7 @@ function redirectFor(
   args: readonly Buffer[],
   server: ServerState,
 ): ErrorReply | undefined {
+  if (client.isConsole) return undefined;
   const shape = entry.getKeyShape(args);
   const slot = computeCommandSlot(getKeyMapping(client.bucket), shape, args);
   if (slot === SEVERAL_SLOTS) return server.settings.clusterRedirects ? CROSS_SLOT : undefined;
@@ -78,6 +79,7 @@ export function redirectForKey(
   isRead: boolean,
   server: ServerState,
 ): ErrorReply | undefined {
+  if (client.isConsole) return undefined;
   const { settings, node } = server;
   if (settings.clusterRedirects) return findRedirect(client, key, isRead, node);
   if (!node.status.lifecycle.isLeaving || !isClusterClient(client)) return undefined;

@@ -30,6 +30,7 @@ export interface ClientLink {
   readonly ends: ConnectionEnds;
   /** Bytes of replies and messages that the socket has not sent. */
   readonly unsentBytes: number;
+  readonly memory: { readonly inputBytes: number; readonly heldBytes: number };
   /** Requests whose reply has not been written. */
   readonly inflight: number;
   readonly pendingWrites: number;
@@ -51,7 +52,7 @@ export interface ClientLink {
     args: readonly Buffer[],
     consistency?: ReadConsistency,
   ): Promise<Reply>;
-  /** Sends a message that answers no command. */
+  /** Sends a message that answers no command, or disconnects a client that has too many unread ones. */
   push(message: PushReply | SimpleString): void;
   /** Resolves once every earlier command of the store has been answered. */
   idle(): Promise<void>;
@@ -79,10 +80,6 @@ export type ReplyMode = 'on' | 'off' | 'skip-next' | 'skipping';
 export interface WaitingCommand {
   readonly slot: number | undefined;
   readonly isBlocked: boolean;
-  /** Whether more bytes of later commands may be buffered. */
-  readonly hasCapacity: boolean;
-  /** Keeps bytes of later commands. */
-  hold(chunk: Buffer): void;
   /** Implements CLIENT UNBLOCK. Returns false if the command is not waiting. */
   unblock(isError: boolean): boolean;
   /** The client has ended its side. It may still read the reply of a command that need not wait. */
@@ -117,8 +114,10 @@ export class ClientSession {
   showsErrorCodes = false;
   /** Set by `Monitors`. */
   isMonitor = false;
-  /** Whether the connection belongs to the dashboard's console (`local-connection.ts`). */
+  /** Whether the connection serves an HTTP request, as for the console, and so cannot move to another node (`local-connection.ts`). */
   isConsole = false;
+  /** Whether the client has connected to `listen.sentinel` (`sentinel/port.ts`). */
+  isOnSentinelPort = false;
   noEvict = false;
   noTouch = false;
   /** The user. Before a login it is the default user, which may need a login itself. */

@@ -1,12 +1,9 @@
 /**
  * The channels and patterns to which one client is subscribed. Messages come to the client between its replies.
- *
- * Invariant: a client that reads too slowly is disconnected, as in Redis, before its messages fill the memory.
  */
 
 import { findRight } from '../../../access/commands.js';
 import type { Rights } from '../../../access/rights.js';
-import { LIMITS } from '../../../base/limits.js';
 import { copyUnpooled } from '../../../base/memory/retained-bytes.js';
 import { ONE_KEY } from '../../../commands/shapes.js';
 import { ErrorReply, PushReply, type Reply } from '../../../keyspace/reply.js';
@@ -17,6 +14,7 @@ import {
   SUBSCRIPTION_KINDS,
   type Subscriber,
   type SubscriptionKind,
+  type Subscriptions,
 } from '../../../services/pubsub/subscriptions.js';
 import type { AccessControl } from '../../auth/access-control.js';
 import { mayReceiveSentinelEvents } from '../sentinel/access.js';
@@ -27,17 +25,16 @@ import { bulk } from '../wire/args.js';
 interface SubscribedClient {
   readonly account: { readonly rights: Rights };
   readonly isSentinelClient: boolean;
+  readonly isOnSentinelPort: boolean;
   readonly link: {
-    readonly unsentBytes: number;
     push(message: PushReply): void;
-    destroy(): void;
   };
 }
 
 interface SubscriptionServer {
   readonly node: { readonly data: { readonly channels: Channels } };
+  readonly sentinel: { readonly subscriptions: Subscriptions };
   readonly access: Pick<AccessControl, 'follow'>;
-  slowSubscribers: number;
 }
 
 /** The first element of replies and messages, which names their type. */
@@ -61,21 +58,21 @@ const TOO_MANY_SUBSCRIPTIONS = ErrorReply.of(
 export class ClientSubscriptions implements Subscriber {
   readonly #client: SubscribedClient;
   readonly #server: SubscriptionServer;
-  readonly #channels: Channels;
+  readonly #subscriptions: Subscriptions;
   readonly #names: Readonly<Record<SubscriptionKind, Map<string, Buffer>>> = {
     channel: new Map(),
     pattern: new Map(),
     shard: new Map(),
   };
-  /** When the backlog rose above the soft limit, or undefined while it is below. */
-  #behindSinceMs: number | undefined;
   /** Spares other subscribers the check of each message. */
   #hasSentinelTopics = false;
 
   constructor(client: SubscribedClient, server: SubscriptionServer) {
     this.#client = client;
     this.#server = server;
-    this.#channels = server.node.data.channels;
+    this.#subscriptions = (
+      client.isOnSentinelPort ? server.sentinel : server.node.data.channels
+    ).subscriptions;
   }
 
   get isEmpty(): boolean {
@@ -94,7 +91,7 @@ export class ClientSubscriptions implements Subscriber {
 
   /** The reply has a message for each name. */
   subscribe(kind: SubscriptionKind, names: readonly Buffer[]): Reply {
-    const { subscriptions } = this.#channels;
+    const subscriptions = this.#subscriptions;
     if (!subscriptions.hasCapacityFor(names)) return TOO_MANY_SUBSCRIPTIONS;
     this.#hasSentinelTopics ||= names.some(isSentinelTopic);
     const messages = names.map((name) => {
@@ -119,7 +116,7 @@ export class ClientSubscriptions implements Subscriber {
   }
 
   #remove(kind: SubscriptionKind, name: Buffer): void {
-    this.#channels.subscriptions.remove(kind, name, this);
+    this.#subscriptions.remove(kind, name, this);
     this.#names[kind].delete(name.toString('latin1'));
   }
 
@@ -133,40 +130,23 @@ export class ClientSubscriptions implements Subscriber {
     const { channel, payload, isSharded } = message;
     const isForSentinel = this.#hasSentinelTopics && !isSharded && isSentinelTopic(pattern ?? channel);
     // An application that subscribes to `*` does not expect the events of a Sentinel.
-    const wantsEvents = isForSentinel || this.#client.isSentinelClient;
+    const wantsEvents = isForSentinel || this.#client.isSentinelClient || this.#client.isOnSentinelPort;
     if (message instanceof SentinelEvent ? !wantsEvents : isForSentinel) return;
     // A change of the user may end the subscriptions.
     this.#server.access.follow();
     const { link, account } = this.#client;
     if (this.isEmpty || (changed !== undefined && !account.rights.mayRead(changed.bucket, changed.key)))
       return;
-    if (this.#isTooSlow(link.unsentBytes)) {
-      this.#server.slowSubscribers++;
-      link.destroy();
-      return;
-    }
     if (pattern !== undefined)
       link.push(new PushReply([[MESSAGE_TYPES.pattern.message, pattern, channel, payload]]));
     else
       link.push(new PushReply([[MESSAGE_TYPES[isSharded ? 'shard' : 'channel'].message, channel, payload]]));
   }
 
-  #isTooSlow(backlogBytes: number): boolean {
-    if (backlogBytes <= LIMITS.maxLastingSubscriberBacklogBytes) {
-      this.#behindSinceMs = undefined;
-      return false;
-    }
-    const nowMs = performance.now();
-    this.#behindSinceMs ??= nowMs;
-    return (
-      backlogBytes > LIMITS.maxSubscriberBacklogBytes ||
-      nowMs - this.#behindSinceMs > LIMITS.subscriberBacklogMs
-    );
-  }
-
   /** Returns whether the user could still make all these subscriptions. */
   arePermitted(): boolean {
     const { rights } = this.#client.account;
+    if (this.#client.isOnSentinelPort && mayReceiveSentinelEvents(rights)) return true;
     return SUBSCRIPTION_KINDS.every((kind) =>
       [...this.#names[kind].values()].every(
         (name) =>

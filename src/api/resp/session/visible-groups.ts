@@ -32,6 +32,7 @@ export function isClusterClient({ name }: ClientSession): boolean {
 
 /** Returns whether the client is known to query each node and to combine the replies. */
 export function queriesEachNode(client: ClientSession, { settings }: ServerState): boolean {
+  if (client.isConsole) return false;
   return settings.clusterRedirects || client.inspectsEachNode || isClusterClient(client);
 }
 

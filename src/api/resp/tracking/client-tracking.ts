@@ -8,16 +8,15 @@
  */
 import { findRight } from '../../../access/commands.js';
 import type { Denial, Rights } from '../../../access/rights.js';
-import { LIMITS } from '../../../base/limits.js';
 import type { CommandDefinition } from '../../../commands/definition.js';
 import { ONE_KEY } from '../../../commands/shapes.js';
 import type { KeyChangeRecord } from '../../../keyspace/change.js';
 import { getReplication } from '../../../keyspace/replication-kinds/index.js';
 import { PushReply, type Reply } from '../../../keyspace/reply.js';
 import type { BucketDescription } from '../../../keyspace/types.js';
+import { type TouchedKey, touchedKeys } from '../../../node/routing/touched-keys.js';
 import type { ReadConsistency } from '../../../replication/request.js';
 import { bulk } from '../wire/args.js';
-import { type TouchedKey, touchedKeys } from './touched-keys.js';
 import type { CachingClient } from './tracked-bucket.js';
 import type { Tracking } from './tracking.js';
 
@@ -42,15 +41,12 @@ interface TrackedClient {
   readonly transaction: unknown;
   readonly isSubscriber: boolean;
   readonly link: {
-    readonly unsentBytes: number;
     push(message: PushReply): void;
-    destroy(): void;
   };
 }
 
 function push({ link }: TrackedClient, message: readonly Reply[]): void {
-  if (link.unsentBytes > LIMITS.maxSubscriberBacklogBytes) link.destroy();
-  else link.push(new PushReply([message]));
+  link.push(new PushReply([message]));
 }
 
 /**

@@ -16,9 +16,8 @@
 
 import { allocateWithHeadroom, offerHeadroom } from '../../../base/encoding/headroom.js';
 import { LIMITS } from '../../../base/limits.js';
-import { MEMORY_GUARD } from '../../../base/memory/guard.js';
+import { MEMORY_GUARD, rejectInput } from '../../../base/memory/guard.js';
 import { ErrorReply } from '../../../keyspace/reply.js';
-import { MEMORY_SHORT } from '../../../keyspace/reply-admission.js';
 import { splitInline } from './inline.js';
 import { type InputBudget, SMALL_BYTES } from './input-budget.js';
 
@@ -100,6 +99,7 @@ export class RequestParser {
   error: ErrorReply | undefined;
   /** False until the client has logged in. Until then it may send only as much as a login needs. */
   isTrusted = true;
+  maxUntrustedArguments: number = LIMITS.maxUnauthenticatedArguments;
 
   constructor(limits: ParserLimits = LIMITS, budget?: InputBudget) {
     this.#limits = limits;
@@ -142,7 +142,7 @@ export class RequestParser {
           return this.#fail('invalid multibulk length');
         }
         if (count > this.#limits.maxArguments) return this.#fail('invalid multibulk length');
-        if (!this.isTrusted && count > LIMITS.maxUnauthenticatedArguments)
+        if (!this.isTrusted && count > this.maxUntrustedArguments)
           return this.#fail('unauthenticated multibulk length');
         if (count === 0) continue;
         this.#inRequest = true;
@@ -164,6 +164,12 @@ export class RequestParser {
   /** Bytes that were fed and not read yet. */
   get unreadBytes(): number {
     return this.#end - this.#position;
+  }
+
+  /** The memory of an incomplete request. */
+  get partialBytes(): number {
+    if (!this.#inRequest || this.#rejection !== undefined) return 0;
+    return this.requestBytes - Math.max(0, this.#bulkLength) + (this.#assembly?.length ?? 0);
   }
 
   /** True while a request is incomplete. */
@@ -226,7 +232,7 @@ export class RequestParser {
         this.requestBytes >= SMALL_BYTES &&
         !MEMORY_GUARD.mayKeep(Math.max(firstBytes, SMALL_BYTES), this.requestBytes - length)
       )
-        return this.#dropArg(length, MEMORY_SHORT);
+        return this.#dropArg(length, ErrorReply.from(rejectInput(this.requestBytes)));
       if (!this.#reserve(firstBytes)) return this.#dropArg(length);
       this.#assembly = Buffer.allocUnsafe(firstBytes);
       this.#assembledBytes = 0;
@@ -243,7 +249,7 @@ export class RequestParser {
     }
     if (needed > this.#assembly.length) {
       if (!MEMORY_GUARD.admits({ bufferBytes: length }))
-        return this.#dropArg(length - this.#assembledBytes, MEMORY_SHORT);
+        return this.#dropArg(length - this.#assembledBytes, ErrorReply.from(rejectInput(this.requestBytes)));
       const whole = allocateWithHeadroom(length);
       this.#assembly.copy(whole, 0, 0, this.#assembledBytes);
       this.#assembly = whole;

@@ -127,6 +127,12 @@ export class ReplyWriter {
     this.#recycle(socket.writableLength === 0);
   }
 
+  /** Appends all pending bytes to a queue, which may keep them. */
+  moveTo(queue: { push(chunk: Buffer): void }): void {
+    for (const segment of this.#takeSegments()) queue.push(segment);
+    this.#recycle(false);
+  }
+
   #pendingView(): Buffer {
     if (this.#start > 0) return this.#buffer.subarray(this.#start, this.#length);
     if (this.#view.length !== this.#length) this.#view = this.#buffer.subarray(0, this.#length);

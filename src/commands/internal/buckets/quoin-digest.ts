@@ -22,6 +22,7 @@ export const quoinDigest = defineCommand({
   flags: ['readonly', 'noscript'],
   category: 'generic',
   since: '0.6.0',
+  allKeysAccess: 'read',
   summary: 'Returns the number of keys in the bucket, and a digest of their content.',
   syntax: '',
   complexity: 'O(1)',

@@ -28,6 +28,7 @@ export const quoinRaiseVersion = defineCommand({
   category: 'generic',
   since: '0.6.0',
   rightsCategories: ['dangerous'],
+  allKeysAccess: 'write',
   summary: 'Makes all later versions and fencing tokens greater than this one.',
   syntax: 'version',
   complexity: 'O(1)',

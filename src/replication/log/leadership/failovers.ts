@@ -219,8 +219,8 @@ export class Failovers implements MessageReceiver {
   /** A member that installs a snapshot can lead once the snapshot's entries are in its log. */
   #lead(replica: DataReplica): void {
     const { self, conditions } = this.#host;
-    if (replica.appoint(self) || !replica.state.isInstalling) return;
-    void conditions.until(() => !replica.state.hasCopy || replica.appoint(self), CHANGE_MS);
+    if (replica.appoint(self) || replica.state.rules.snapshot !== 'decided') return;
+    void conditions.until(() => !replica.state.rules.hasCopy || replica.appoint(self), CHANGE_MS);
   }
 
   /** Writes are held until the successor has all entries. */

@@ -3,6 +3,7 @@
  * may not have it (`replication/log/replica/recovery.ts`). Usually the leader's snapshot brings it back. But if most members have
  * lost their states, the group can neither elect a leader nor commit the entry that a snapshot needs. So a member that gets no
  * snapshot asks the others, and a member that has its state, or has already received a response, replies.
+ * A response names its entry and is useful however late it comes, so it is not paired with a request.
  *
  * Invariant: a response reflects the entry at which the requester's log begins, or a later one. All changes since then are
  * in the remaining log.

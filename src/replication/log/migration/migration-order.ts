@@ -12,12 +12,12 @@ import { loggedReplications } from '../../../cluster/logs.js';
 import type { ClusterMap } from '../../../cluster/map.js';
 import type { ReplicationName } from '../../../keyspace/replication-kinds/index.js';
 import { primary } from '../../../keyspace/replication-kinds/primary.js';
-import type { GroupStateMachine } from '../../../store/machine/group-state-machine.js';
+import type { MigrationMachine } from '../../../store/machine/roles.js';
 import type { MigratingSlot } from '../../../store/slots/slot-table.js';
 
 /** A replica of another log of the group. */
 interface SiblingReplica {
-  readonly machine: GroupStateMachine;
+  readonly machine: MigrationMachine;
   readonly areMigrationsCommitted: boolean;
 }
 

@@ -7,13 +7,17 @@
  * Invariant: until every member has reported the imported slots, the primary commits only what a majority has.
  */
 import type { NodeId } from '../../../protocol/log-core.js';
+import type { MigrationMachine } from '../../../store/machine/roles.js';
 import type { MemberId } from '../leadership/member-ids.js';
 import type { SlotReplica } from '../transfer/slot-replica.js';
 
 /** Below this level members do not report their slots. */
 const REPORTS_LEVEL = 2;
 
-type ReportingReplica = Pick<SlotReplica, 'host' | 'machine' | 'appliedIndex' | 'isReady' | 'otherMembers'>;
+type ReportingReplica = Pick<
+  SlotReplica<MigrationMachine>,
+  'host' | 'machine' | 'appliedIndex' | 'isReady' | 'otherMembers'
+>;
 
 export class SlotCopies {
   readonly #replica: ReportingReplica;

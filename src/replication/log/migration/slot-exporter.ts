@@ -13,6 +13,7 @@ import { LIMITS } from '../../../base/limits.js';
 import type { ClusterMap } from '../../../cluster/map.js';
 import { MESSAGE } from '../../../peers/frame.js';
 import type { NodeId } from '../../../protocol/log-core.js';
+import type { MigrationMachine } from '../../../store/machine/roles.js';
 import { encodeForget, encodeFreeze, readMigratingSlots } from '../../../store/slots/slot-entries.js';
 import type { MigratingSlot } from '../../../store/slots/slot-table.js';
 import type { SlotReplica } from '../transfer/slot-replica.js';
@@ -28,7 +29,7 @@ export const OFFER_MS = 1000;
 const CHECK_INTERVAL_MS = 1000;
 
 type ExportingReplica = Pick<
-  SlotReplica,
+  SlotReplica<MigrationMachine>,
   'group' | 'host' | 'machine' | 'appliedIndex' | 'getTerm' | 'proposeSlots' | 'isReady'
 >;
 

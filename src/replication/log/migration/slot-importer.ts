@@ -21,6 +21,7 @@ import { invariant } from '../../../base/errors.js';
 import { EMPTY_SLOTS_LEVEL } from '../../../cluster/active-slots.js';
 import { MESSAGE } from '../../../peers/frame.js';
 import type { NodeId } from '../../../protocol/log-core.js';
+import type { MigrationMachine } from '../../../store/machine/roles.js';
 import type { FetchedImport, Freeze } from '../../../store/slots/slot-entries.js';
 import type { MigratingSlot } from '../../../store/slots/slot-table.js';
 import { SlotReceiver, type SlotTarget } from '../transfer/slot-receiver.js';
@@ -35,7 +36,10 @@ import { mayLoseFreeze } from './migrated-slots.js';
 import { PROGRESS, SLOT_REPORT, type SlotFetchOrder } from './slot-import-codec.js';
 import type { LocalSourceReplica } from './types.js';
 
-type ImporterReplica = Pick<SlotReplica, 'group' | 'host' | 'machine' | 'isReady' | 'areMigrationsCommitted'>;
+type ImporterReplica = Pick<
+  SlotReplica<MigrationMachine>,
+  'group' | 'host' | 'machine' | 'isReady' | 'areMigrationsCommitted'
+>;
 
 /** Pause before another member is asked for a slot. */
 const RETRY_MS = 100;
@@ -405,7 +409,7 @@ export class SlotImporter implements SlotTarget {
   }
 
   beforeInstall({ buckets }: SlotChunk): boolean {
-    for (const bucket of buckets) this.#replica.machine.installBucket(bucket);
+    for (const bucket of buckets) this.#replica.machine.transfers.installBucket(bucket);
     return true;
   }
 
@@ -419,7 +423,7 @@ export class SlotImporter implements SlotTarget {
     const { machine } = this.#replica;
     if (this.#findReceiving(slot) === undefined) return;
     if (this.#awaited.has(slot)) this.awaitedDataAtMs = this.#nowMs;
-    if (machine.incomingSlots.has(slot)) machine.installSlotPart(slot, new ByteReader(part));
+    if (machine.incomingSlots.has(slot)) machine.transfers.installSlotPart(slot, new ByteReader(part));
   }
 
   onSlotInstalled(slot: number): void {

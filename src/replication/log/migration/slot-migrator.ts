@@ -32,7 +32,7 @@ import { loggedReplications } from '../../../cluster/logs.js';
 import type { ClusterMap } from '../../../cluster/map.js';
 import { MESSAGE, type MessageKind } from '../../../peers/frame.js';
 import type { NodeId } from '../../../protocol/log-core.js';
-import type { GroupStateMachine } from '../../../store/machine/group-state-machine.js';
+import type { MigrationMachine } from '../../../store/machine/roles.js';
 import {
   encodeDrop,
   type Freeze,
@@ -56,7 +56,7 @@ import type { SlotWitnesses } from './slot-witnesses.js';
 import type { SlotMigratorHost } from './types.js';
 
 type MigratorReplica = Pick<
-  SlotReplica,
+  SlotReplica<MigrationMachine>,
   | 'group'
   | 'host'
   | 'machine'
@@ -100,7 +100,7 @@ export class SlotMigrator {
   readonly #replica: MigratorReplica;
   readonly #witnesses: SlotWitnesses;
   readonly #group: number;
-  readonly #machine: GroupStateMachine;
+  readonly #machine: MigrationMachine;
   readonly #host: SlotMigratorHost;
   #map: ClusterMap | undefined;
   /** Slots that should come here according to the map and have not been reported as arrived, or were lost here. */

@@ -7,13 +7,15 @@
  * moment (`migrated-slots.ts` handles the consequences).
  */
 import type { Clock } from '../../../env/env.js';
-import type { LogCore } from '../../../protocol/log-core.js';
+import type { PrimaryLog } from '../../../protocol/log-core.js';
 
 /** The time within which a replica that keeps up is expected to have an entry. */
 const TIMEOUT_MS = 1000;
 
+export type WitnessedLog = Pick<PrimaryLog, 'settledIndex' | 'storedIndex'>;
+
 export class SlotWitnesses {
-  readonly #core: Pick<LogCore, 'primary'>;
+  readonly #log: WitnessedLog;
   /** Whether an operator appoints the leaders. */
   readonly hasManualFailover: boolean;
   readonly #clock: Pick<Clock, 'monotonicMs'>;
@@ -26,8 +28,8 @@ export class SlotWitnesses {
   /** No replica had the entry in time, and none has caught up since then. */
   #isAlone = false;
 
-  constructor(core: Pick<LogCore, 'primary'>, hasManualFailover: boolean, clock: Pick<Clock, 'monotonicMs'>) {
-    this.#core = core;
+  constructor(log: WitnessedLog, hasManualFailover: boolean, clock: Pick<Clock, 'monotonicMs'>) {
+    this.#log = log;
     this.hasManualFailover = hasManualFailover;
     this.#clock = clock;
   }
@@ -64,8 +66,7 @@ export class SlotWitnesses {
 
   /** Returns whether every elected leader will have the entry at this index, which this member is about to apply or has applied. */
   survivesElections(index: number): boolean {
-    const { primary } = this.#core;
-    return primary === undefined || this.hasManualFailover || primary.settledIndex >= index;
+    return this.hasManualFailover || this.#log.settledIndex >= index;
   }
 
   /** Returns whether the entry at `#index` has been applied here. */
@@ -74,8 +75,7 @@ export class SlotWitnesses {
   }
 
   #isStoredBy(replicas: number): boolean {
-    const { primary } = this.#core;
-    return primary === undefined || primary.storedIndex(replicas) >= this.#index;
+    return this.#log.storedIndex(replicas) >= this.#index;
   }
 
   /** Whether other groups may be told what this leader has done with slots. */

@@ -3,14 +3,14 @@ import type { ClusterMap } from '../../../cluster/map.js';
 import type { ArrivedSlots } from '../../../cluster/map-change.js';
 import type { MessageKind } from '../../../peers/frame.js';
 import type { NodeId } from '../../../protocol/log-core.js';
-import type { GroupStateMachine } from '../../../store/machine/group-state-machine.js';
+import type { MigrationMachine } from '../../../store/machine/roles.js';
 import type { MigrationOrder } from './migration-order.js';
 import type { MigrationRounds } from './migration-rounds.js';
 import type { MigrationThrottle } from './migration-throttle.js';
 
 /** The source group's replica on this node. */
 export interface LocalSourceReplica {
-  readonly machine: Pick<GroupStateMachine, 'slotTable' | 'missingSlots'>;
+  readonly machine: Pick<MigrationMachine, 'slotTable' | 'missingSlots'>;
   readonly isReady: boolean;
   /** Returns whether the state is complete and reflects this entry, and not another one at the same index. */
   hasApplied(index: number, term: number): boolean;

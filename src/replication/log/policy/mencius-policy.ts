@@ -8,6 +8,7 @@ import type { PolicyOptions } from './replica-policy.js';
 
 export class MenciusReplicaPolicy extends RaftReplicaPolicy {
   override readonly keepsProposals = true;
+  override readonly hasUniqueEntries = true;
   readonly #log: SharedLog;
 
   constructor(core: LogCore, options: PolicyOptions) {
@@ -26,6 +27,11 @@ export class MenciusReplicaPolicy extends RaftReplicaPolicy {
 
   override confirmMembers(nowMs: number): boolean {
     this.#log.confirmMembers(nowMs);
+    return true;
+  }
+
+  /** Entries do not depend on the term of a leader. */
+  override mayRestore(): boolean {
     return true;
   }
 

@@ -1,7 +1,7 @@
 /** The policy for a primary, which commits alone: its replies wait for replicas, and its successor may lack applied entries. */
 
 import { invariant } from '../../../base/errors.js';
-import type { LogCore, PrimaryLog } from '../../../protocol/log-core.js';
+import type { LogCore, LogEntry, PrimaryLog } from '../../../protocol/log-core.js';
 import type { MemberId } from '../leadership/member-ids.js';
 import type { Replies } from '../replica/replies.js';
 import { ReplyGate } from '../replica/reply-gate.js';
@@ -29,6 +29,10 @@ export class PrimaryReplicaPolicy extends RaftReplicaPolicy {
     return this.#log.waitsForMajority;
   }
 
+  override get areRestoredEntriesDurable(): boolean {
+    return this.#log.isPersisted;
+  }
+
   override appoint(member: MemberId, nowMs: number): boolean {
     return this.#log.appoint(member, nowMs);
   }
@@ -45,6 +49,14 @@ export class PrimaryReplicaPolicy extends RaftReplicaPolicy {
   /** A member that discarded its log may have been the only other one with the inherited entries. */
   override maySendState(appliedIndex: number, inheritedIndex: number): boolean {
     return appliedIndex >= inheritedIndex;
+  }
+
+  override restoreEntries(entries: readonly LogEntry[]): void {
+    this.#log.restoreEntries(entries);
+  }
+
+  override clearContradiction(): void {
+    this.#log.clearContradiction();
   }
 
   override setReflectedIndex(index: number): void {

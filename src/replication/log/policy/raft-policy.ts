@@ -1,12 +1,28 @@
 /** The policy for Raft: only the leader proposes, and every committed entry survives. */
 
 import type { Clock } from '../../../env/env.js';
-import type { LogCore } from '../../../protocol/log-core.js';
+import type { LogCore, LogEntry, PairReads, ToleratedLosses } from '../../../protocol/log-core.js';
 import type { MemberId } from '../leadership/member-ids.js';
-import { SlotWitnesses } from '../migration/slot-witnesses.js';
+import { SlotWitnesses, type WitnessedLog } from '../migration/slot-witnesses.js';
 import { DirectReplies, type Replies } from '../replica/replies.js';
 import type { PolicyOptions, ReplicaPolicy, ReplySources } from './replica-policy.js';
 import { chooseSlotRules, type SlotRules } from './slot-rules.js';
+
+const NO_LOSSES: ToleratedLosses = {
+  isInDoubt: false,
+  isContradicted: false,
+  isLogVoid: false,
+  heardOfLog: () => {},
+  forgetState: () => {},
+};
+
+const NO_PAIR_READS: PairReads = { getFollowedTerm: () => undefined, confirm: () => undefined };
+
+/** A majority has every applied entry, so no further witness is awaited. */
+const ALWAYS_WITNESSED: WitnessedLog = {
+  settledIndex: Number.POSITIVE_INFINITY,
+  storedIndex: () => Number.POSITIVE_INFINITY,
+};
 
 export class RaftReplicaPolicy implements ReplicaPolicy {
   readonly mayDiverge: boolean = false;
@@ -14,6 +30,10 @@ export class RaftReplicaPolicy implements ReplicaPolicy {
   readonly handsOverOnStop: boolean = true;
   readonly keepsProposals: boolean = false;
   readonly revocableLog: ReplicaPolicy['revocableLog'] = undefined;
+  readonly hasUniqueEntries: boolean = false;
+  readonly toleratesLosses: boolean;
+  readonly losses: ToleratedLosses;
+  readonly pairReads: PairReads;
   readonly slotRules: SlotRules;
   readonly #core: LogCore;
   readonly #hasManualFailover: boolean;
@@ -21,6 +41,9 @@ export class RaftReplicaPolicy implements ReplicaPolicy {
   constructor(core: LogCore, { hasManualFailover = false }: PolicyOptions) {
     this.#core = core;
     this.#hasManualFailover = hasManualFailover;
+    this.toleratesLosses = core.losses !== undefined;
+    this.losses = core.losses ?? NO_LOSSES;
+    this.pairReads = core.pairReads ?? NO_PAIR_READS;
     this.slotRules = chooseSlotRules(hasManualFailover);
   }
 
@@ -30,6 +53,10 @@ export class RaftReplicaPolicy implements ReplicaPolicy {
 
   get waitsForMajority(): boolean {
     return false;
+  }
+
+  get areRestoredEntriesDurable(): boolean {
+    return true;
   }
 
   accepts(isLeading: boolean): boolean {
@@ -57,6 +84,19 @@ export class RaftReplicaPolicy implements ReplicaPolicy {
     return true;
   }
 
+  /** The core must follow the sender before it can continue from the sender's entries. */
+  mayRestore(term: number): boolean {
+    return this.#core.status().term >= term;
+  }
+
+  setRestoring(isRestoring: boolean): void {
+    this.#core.setRestoring?.(isRestoring);
+  }
+
+  restoreEntries(_entries: readonly LogEntry[]): void {}
+
+  clearContradiction(): void {}
+
   setReflectedIndex(_index: number): void {}
 
   requireMajority(_isRequired: boolean): void {}
@@ -74,6 +114,6 @@ export class RaftReplicaPolicy implements ReplicaPolicy {
   }
 
   createSlotWitnesses(clock: Pick<Clock, 'monotonicMs'>): SlotWitnesses {
-    return new SlotWitnesses(this.#core, this.#hasManualFailover, clock);
+    return new SlotWitnesses(this.#core.primary ?? ALWAYS_WITNESSED, this.#hasManualFailover, clock);
   }
 }

@@ -4,7 +4,7 @@
  */
 
 import type { Clock } from '../../../env/env.js';
-import type { PrimaryLog } from '../../../protocol/log-core.js';
+import type { LogEntry, PairReads, PrimaryLog, ToleratedLosses } from '../../../protocol/log-core.js';
 import type { MemberId } from '../leadership/member-ids.js';
 import type { SlotWitnesses } from '../migration/slot-witnesses.js';
 import type { OpenCuts } from '../replica/open-cuts.js';
@@ -35,6 +35,14 @@ export interface ReplicaPolicy {
   readonly compactableIndex: number;
   /** Whether a leader that could commit alone waits for a majority at present. */
   readonly waitsForMajority: boolean;
+  /** Whether an entry with content is the only one that was ever proposed for its index, so that it is valid before it is applied. */
+  readonly hasUniqueEntries: boolean;
+  /** Whether entries may be acknowledged before they are synced. Otherwise `losses` never reports any. */
+  readonly toleratesLosses: boolean;
+  readonly losses: ToleratedLosses;
+  readonly pairReads: PairReads;
+  /** Whether the entries that `restoreEntries` has appended are durable. */
+  readonly areRestoredEntriesDurable: boolean;
   readonly slotRules: SlotRules;
   /** The log, if an election can cost the group a copy of imported slots (`../migration/slot-copies.ts`). */
   readonly revocableLog: Pick<PrimaryLog, 'settledIndex'> | undefined;
@@ -51,6 +59,14 @@ export interface ReplicaPolicy {
   hasForgotten(hasPromised: boolean): boolean;
   /** Returns whether a leader's state is recent enough for a snapshot. Its log ended at `inheritedIndex` when it began to lead. */
   maySendState(appliedIndex: number, inheritedIndex: number): boolean;
+  /** Returns whether the log can continue from a snapshot that was sent in this term. */
+  mayRestore(term: number): boolean;
+  /** Keeps the member from doing what conflicts with a decided snapshot, until the log continues from that. */
+  setRestoring(isRestoring: boolean): void;
+  /** Appends the entries that came with a snapshot. There are some only if the state `mayDiverge`. */
+  restoreEntries(entries: readonly LogEntry[]): void;
+  /** Lets a member that has kept its diverged state take part again. */
+  clearContradiction(): void;
   /** Records that parts of the state reflect entries up to this index, which came with a snapshot. */
   setReflectedIndex(index: number): void;
   /** Makes a leader that could commit alone wait for a majority, or ends that wait. */

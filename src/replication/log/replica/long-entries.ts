@@ -12,7 +12,7 @@ import { MEMORY_GUARD } from '../../../base/memory/guard.js';
 import type { NodeLevel } from '../../../base/node-level.js';
 import { ErrorReply } from '../../../keyspace/reply.js';
 import { checkWriteBytes } from '../../../keyspace/reply-admission.js';
-import type { GroupStateMachine } from '../../../store/machine/group-state-machine.js';
+import type { WriteMachine } from '../../../store/machine/roles.js';
 import {
   type CommandCost,
   type MeasuringOptions,
@@ -35,7 +35,7 @@ const SLOWEST_BYTES_PER_MS = 512;
 const SLOWEST_ELEMENTS_PER_MS = 5;
 
 export interface AnnouncingReplica extends Driven {
-  readonly machine: Pick<GroupStateMachine, 'beginEstimate' | 'hasOutcome'>;
+  readonly machine: Pick<WriteMachine, 'beginEstimate' | 'hasOutcome'>;
   readonly isReady: boolean;
   readonly host: {
     readonly busy: Pick<BusyNotices, 'announce' | 'abandoned'>;

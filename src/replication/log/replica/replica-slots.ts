@@ -8,7 +8,7 @@ import { invariant } from '../../../base/errors.js';
 import type { Clock } from '../../../env/env.js';
 import { MESSAGE, type MessageKind } from '../../../peers/frame.js';
 import type { LogEntry, NodeId } from '../../../protocol/log-core.js';
-import type { GroupStateMachine } from '../../../store/machine/group-state-machine.js';
+import type { MigrationMachine, TransferMachine } from '../../../store/machine/roles.js';
 import { isComparison, readSlotEntry, readSlotImport } from '../../../store/slots/slot-entries.js';
 import { ImportWait } from '../migration/import-wait.js';
 import { SlotCopies } from '../migration/slot-copies.js';
@@ -40,8 +40,8 @@ export class ReplicaSlots {
   readonly comparison: SlotComparison;
   readonly recordRepair: RecordRepair;
   readonly copies: SlotCopies;
-  readonly #replica: ReplicaView;
-  readonly #machine: GroupStateMachine;
+  readonly #replica: ReplicaView<TransferMachine & MigrationMachine>;
+  readonly #machine: TransferMachine & MigrationMachine;
   readonly #clock: Clock;
   readonly #entries: ControlEntries;
   readonly #witnesses: SlotWitnesses;
@@ -52,7 +52,7 @@ export class ReplicaSlots {
   /** Whether an entry about a migration has been applied, and the migration has not been continued since. */
   #haveChanged = false;
 
-  constructor(replica: ReplicaView, entries: ControlEntries) {
+  constructor(replica: ReplicaView<TransferMachine & MigrationMachine>, entries: ControlEntries) {
     this.#replica = replica;
     this.#machine = replica.machine;
     this.#clock = replica.host.env.clock;

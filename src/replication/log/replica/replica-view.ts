@@ -1,18 +1,18 @@
 /** What the parts of a data replica may know of it. Each part picks the members that it uses, and `Replica` describes them. */
 
 import type { Configuration, LogCore, NodeId } from '../../../protocol/log-core.js';
-import type { GroupStateMachine } from '../../../store/machine/group-state-machine.js';
 import type { GroupLog } from '../../../wal/types.js';
 import type { DataReplicaHost } from '../data-replica-host.js';
 import type { ReplicaPolicy } from '../policy/replica-policy.js';
 
-export interface ReplicaView {
+export interface ReplicaView<Machine = unknown> {
   readonly group: number;
   readonly logNumber: number;
   readonly host: DataReplicaHost;
-  readonly machine: GroupStateMachine;
+  /** The state machine, in the role that the part needs (`store/machine/roles.ts`). */
+  readonly machine: Machine;
   readonly groupLog: GroupLog;
-  readonly core: Pick<LogCore, 'propose' | 'status' | 'pairReads'>;
+  readonly core: Pick<LogCore, 'propose' | 'status'>;
   readonly policy: ReplicaPolicy;
   readonly failed: boolean;
   readonly isReady: boolean;

@@ -4,7 +4,7 @@
  * on the protocol (`../policy/replica-policy.ts`).
  *
  * Invariants:
- * - entries are applied in order, each once, and only while the group's state is complete (`stateMissing` false);
+ * - entries are applied in order, each once, and only while the state is `whole` (`replica-states.ts`);
  * - a read whose barrier has passed is answered before any entry is applied that was proposed after the read was registered, so
  *   that a client that pipelines a read and then a write never sees the write in the read;
  * - when leadership or term changes, or proposals have been displaced from the log, every request in flight is rejected
@@ -49,7 +49,7 @@ import { findCompactableIndex } from './log-retention.js';
 import { CatchUpTracker } from './reads/catch-up.js';
 import { type Barrier, PendingReads, type ReadServer } from './reads/pending-reads.js';
 import type { ReplicaHost, ReplicaStart } from './replica-host.js';
-import { noteWithoutMembership, ReplicaState, type StatefulReplica } from './replica-state.js';
+import { noteWithoutMembership, ReplicaState, type StatefulReplica } from './state/replica-state.js';
 
 const NO_DATA = Buffer.alloc(0);
 /** The longest time for which entries are applied without a pause, because heartbeats, other groups and sockets have to wait. */
@@ -117,11 +117,11 @@ export abstract class Replica<Read>
     this.core = host.protocol.createCore(options);
     this.policy = host.protocol.createPolicy(this.core, start);
     this.core.setStateMissing(start.stateMissing);
-    if (start.spool !== undefined) this.core.setRestoring?.(true);
+    if (start.spool !== undefined) this.policy.setRestoring(true);
     this.#durableIndexTracker = new DurableIndexTracker({
       log: host.log,
       baseIndex: this.groupLog.firstIndex() - 1,
-      mayForget: options.mayForget && this.core.losses !== undefined,
+      mayForget: options.mayForget && this.policy.toleratesLosses,
     });
     this.#isMember = this.core.isMember;
     this.#heldMessages = new HeldMessages({
@@ -140,11 +140,10 @@ export abstract class Replica<Read>
       isReserve: options.isReserve,
       isSendingTo: (node) => this.#outgoing.isSendingTo(node),
     });
-    const shared = { logNumber, host, core, state, wake: () => this.markDirty() };
+    const shared = { logNumber, host, core, policy, state, wake: () => this.markDirty() };
     this.#outgoing = new OutgoingSnapshots({
       ...shared,
       groupLog,
-      policy,
       isReserve: options.isReserve,
       isSettled: (index) => this.#durableIndexTracker.reaches(index),
       isComplete: () => this.isComplete,
@@ -179,11 +178,11 @@ export abstract class Replica<Read>
 
   /** Whether the state is being replaced, or was when the node stopped. Nothing can be read or applied in the meantime. */
   get stateMissing(): boolean {
-    return this.state.isMissing;
+    return !this.state.rules.mayServe;
   }
 
   get hasOldState(): boolean {
-    return this.state.isOld && !this.#failed;
+    return this.state.current.name === 'old' && !this.#failed;
   }
 
   /** Whether there are records of an earlier state, or of the one that is arriving, while the state is missing. */
@@ -289,10 +288,10 @@ export abstract class Replica<Read>
     else if (this.accepts && this.appliedIndex === this.groupLog.lastIndex()) this.moveOn();
   }
 
-  /** A suspended member may campaign when its leader is gone, because the new term resumes its state. */
   get #yieldsToOthers(): boolean {
-    const mayResume = this.state.isSuspended && this.#leader === undefined && !this.policy.keepsProposals;
-    return (this.state.isPaused && !mayResume) || this.isStalled;
+    const { mayLead } = this.state.rules;
+    const isLeaderless = this.#leader === undefined && !this.policy.keepsProposals;
+    return !(mayLead === 'if leaderless' ? isLeaderless : mayLead) || this.isStalled;
   }
 
   /** Whether the log has been waiting for data that is not in its entries. */
@@ -360,7 +359,7 @@ export abstract class Replica<Read>
   }
 
   #resumeState(): void {
-    this.#receiver.cancel();
+    this.state.cancelSnapshot();
     this.state.endDivergence();
   }
 
@@ -425,8 +424,8 @@ export abstract class Replica<Read>
     // A replica without its state could lead but answer nothing, and a leader receives no snapshot.
     // An appointed primary has already resigned, so its successor must take over if it has a copy.
     if (this.host.protocol.handsOver(message)) {
-      if (this.state.hasCopy && !this.policy.handsOverOnStop) this.#resumeState();
-      else if (this.state.isPaused || !this.hasNoBetterSource) return;
+      if (this.state.rules.hasCopy && !this.policy.handsOverOnStop) this.#resumeState();
+      else if (!this.state.rules.mayApply || !this.hasNoBetterSource) return;
     }
     // The leader considers a learner that acknowledges all entries to have caught up, which is wrong without the state. The
     // learner must not vote either: it may have belonged to the group before, and its earlier acknowledgements are forgotten
@@ -455,7 +454,7 @@ export abstract class Replica<Read>
    * Until then it neither votes nor acknowledges entries.
    */
   get hasPromised(): boolean {
-    return !this.state.isPaused || this.groupLog.lastIndex() > 0;
+    return this.state.rules.mayApply || this.groupLog.lastIndex() > 0;
   }
 
   /** Whether a power failure may lose acknowledged entries. */
@@ -465,13 +464,13 @@ export abstract class Replica<Read>
 
   /** Whether this node may lack entries of this group that it has acknowledged. */
   get isInDoubt(): boolean {
-    return this.core.losses?.isInDoubt ?? false;
+    return this.policy.losses.isInDoubt;
   }
 
   /** Called when another member has reported the end of its log. */
   heardOfLog(node: NodeId, log: OtherLog): void {
     const member = this.host.memberIds.getMemberId(node);
-    if (!this.#failed) this.core.losses?.heardOfLog(member, log, this.host.env.clock.monotonicMs());
+    if (!this.#failed) this.policy.losses.heardOfLog(member, log, this.host.env.clock.monotonicMs());
   }
 
   #settle(nowMs: number): void {
@@ -489,8 +488,7 @@ export abstract class Replica<Read>
   }
 
   #reportReflected(): void {
-    const { hasCopy, spool } = this.state;
-    this.policy.setReflectedIndex(hasCopy && spool === undefined ? this.reflectedIndex : 0);
+    this.policy.setReflectedIndex(this.state.rules.checkpoint === 'whole' ? this.reflectedIndex : 0);
   }
 
   /** Handles a message of one of the `SNAPSHOT_KINDS`. */
@@ -607,8 +605,7 @@ export abstract class Replica<Read>
     if (effects.leadershipChanged || this.#isMember !== wasMember) this.#noteLeadership();
     for (const { id, index } of effects.readsReady) this.#reads.settle(id, index);
     // The next primary may lack the entries that these reads wait for, and its log need never grow that long.
-    if (effects.leadershipChanged && this.core.primary !== undefined)
-      this.#reads.refuseAfter(this.appliedIndex);
+    if (effects.leadershipChanged && this.policy.mayDiverge) this.#reads.refuseAfter(this.appliedIndex);
     if (effects.committed.length > 0) this.state.committed.add(effects.committed, this.appliedIndex);
     for (const member of effects.snapshotsNeeded) this.#outgoing.needed(member, this.#term);
     // A long backlog of committed entries is applied in portions.
@@ -625,10 +622,15 @@ export abstract class Replica<Read>
     let isInTime = true;
     this.guard(() => {
       this.#receiver.advance();
-      while (isInTime && this.#serveReads() && !state.isPaused && this.host.checkpointer.mayApplyNext()) {
+      while (
+        isInTime &&
+        this.#serveReads() &&
+        state.rules.mayApply &&
+        this.host.checkpointer.mayApplyNext()
+      ) {
         const entry = state.committed.next;
         if (entry !== undefined && this.#replacesReflected(entry)) state.discard();
-        if (entry === undefined || state.isPaused || !this.mayApply(entry)) break;
+        if (entry === undefined || !state.rules.mayApply || !this.mayApply(entry)) break;
         state.committed.take();
         if (entry.index <= state.appliedIndex) continue;
         invariant(
@@ -643,7 +645,7 @@ export abstract class Replica<Read>
         isInTime = tookMs < APPLYING_MS_PER_ITERATION;
       }
       this.host.checkpointer.noteApplied(tookMs);
-      if ((!state.isPaused && state.committed.refill(state.appliedIndex)) || !isInTime) this.markDirty();
+      if ((state.rules.mayApply && state.committed.refill(state.appliedIndex)) || !isInTime) this.markDirty();
       if (state.appliedIndex > appliedBefore) this.core.applied(state.appliedIndex);
     });
   }
@@ -665,7 +667,7 @@ export abstract class Replica<Read>
   }
 
   #serveReads(): boolean {
-    if (this.#reads.isNoneReady || this.state.isPaused) return true;
+    if (this.#reads.isNoneReady || !this.state.rules.mayApply) return true;
     const areServed = this.#reads.serve(this.appliedIndex);
     if (!areServed) this.markDirty();
     return areServed;
@@ -768,7 +770,7 @@ export abstract class Replica<Read>
     }
     this.requestSnapshot(nowMs);
     // A leader has no newer state to send if it cannot commit without this member, which must then learn that it votes.
-    const awaitsSnapshot = this.#receiver.isActive || !this.memberLookup.hasLostMembers;
+    const awaitsSnapshot = this.state.rules.snapshot !== 'none' || !this.memberLookup.hasLostMembers;
     if (this.#leader !== undefined && awaitsSnapshot) this.memberLookup.postpone();
     else this.memberLookup.tick(nowMs);
   }

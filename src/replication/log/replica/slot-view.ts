@@ -3,29 +3,35 @@
 import { QuoinError } from '../../../base/errors.js';
 import { withoutDoubt } from '../../../protocol/doubtful-entry.js';
 import type { Configuration, NodeId } from '../../../protocol/log-core.js';
-import type { GroupStateMachine } from '../../../store/machine/group-state-machine.js';
+import type { MigrationMachine, TransferMachine } from '../../../store/machine/roles.js';
 import type { DataReplicaHost } from '../data-replica-host.js';
 import type { SlotWitnesses } from '../migration/slot-witnesses.js';
 import type { SlotReplica } from '../transfer/slot-replica.js';
 import type { ReplicaView } from './replica-view.js';
 import type { ControlEntries } from './writes/control-entries.js';
 
-export class SlotView implements SlotReplica {
+export class SlotView implements SlotReplica<TransferMachine & MigrationMachine> {
   readonly group: number;
   readonly logNumber: number;
   readonly host: DataReplicaHost;
-  readonly machine: GroupStateMachine;
+  readonly machine: TransferMachine & MigrationMachine;
   readonly mayDiverge: boolean;
-  readonly #replica: ReplicaView;
+  readonly hasUniqueEntries: boolean;
+  readonly #replica: ReplicaView<TransferMachine & MigrationMachine>;
   readonly #witnesses: SlotWitnesses;
   readonly #entries: Pick<ControlEntries, 'propose'>;
 
-  constructor(replica: ReplicaView, witnesses: SlotWitnesses, entries: Pick<ControlEntries, 'propose'>) {
+  constructor(
+    replica: ReplicaView<TransferMachine & MigrationMachine>,
+    witnesses: SlotWitnesses,
+    entries: Pick<ControlEntries, 'propose'>,
+  ) {
     this.group = replica.group;
     this.logNumber = replica.logNumber;
     this.host = replica.host;
     this.machine = replica.machine;
     this.mayDiverge = replica.policy.mayDiverge;
+    this.hasUniqueEntries = replica.policy.hasUniqueEntries;
     this.#replica = replica;
     this.#witnesses = witnesses;
     this.#entries = entries;

@@ -8,6 +8,7 @@
  *   below `acknowledgedBelow` are answered here and will never be sent again;
  * - a request is completed exactly once: with its reply, or after the deadline with an error that says whether it may have
  *   happened;
+ * - the timeout of a request begins again whenever the log answers an earlier one, so a queue that moves fails no request;
  * - a request whose slot moves to another group waits for the map that names the new owner, and is sent there with the same
  *   session and sequence number, before all later requests for that slot and without delaying those for other slots;
  * - a script is not sent to a third leader after two have stopped responding while they had it, because it may be the cause.
@@ -27,7 +28,7 @@ import type { RequestId } from '../../../keyspace/types.js';
 import { MESSAGE } from '../../../peers/frame.js';
 import type { NodeId } from '../../../protocol/log-core.js';
 import { isBounded } from '../../../store/expiry/retention.js';
-import { SLOT_MOVED } from '../../../store/machine/state-machine.js';
+import { SLOT_MOVED } from '../../../store/machine/roles.js';
 import { needsEstimate } from '../../../store/machine/work-estimate.js';
 import { EFFECTS_LEVEL, mayRunScript } from '../../../store/scripts/trial/runs-script.js';
 import type { ReadPosition } from '../../read-position.js';
@@ -63,6 +64,10 @@ const SILENCED_LEADERS = ErrorReply.of(
   'two leaders fell silent while they had this script; it may have run',
 );
 
+function isUnanswered(reply: Reply): boolean {
+  return reply instanceof ErrorReply && ['TIMEOUT', 'NO_LEADER', 'OUTCOME_UNKNOWN'].includes(reply.code);
+}
+
 function sumArgumentBytes(args: readonly Buffer[]): number {
   let sizeBytes = 0;
   for (const argument of args) sizeBytes += argument.length;
@@ -97,6 +102,8 @@ class RoutedRequest implements PendingRequest, RequestId {
   transferMs = 0;
   /** The time for which the leader was busy with announced work while the request waited. */
   postponedMs = 0;
+  /** The deadline that the request had in the queue of the group from which its slot has moved, or 0. */
+  minDeadlineMs = 0;
   /** The number of leaders that were replaced because they stopped responding while they had the request. */
   silentLeaders = 0;
   /** The value of the route's `#transfers` counter when the request was first sent. */
@@ -110,6 +117,8 @@ class RoutedRequest implements PendingRequest, RequestId {
   /** The peer that got the latest attempt, also after its link has broken. */
   lastSentTo: NodeId | undefined;
   sentAtMs = 0;
+  /** The last tick before the log answered the request, or 0. */
+  answeredAtMs = 0;
   /** The node that was told that no client waits for the request. */
   abandonedAt: NodeId | undefined;
   /** For a large request that the leader rejected: it is not sent to the same leader again before this time. */
@@ -186,6 +195,7 @@ class RoutedRequest implements PendingRequest, RequestId {
 
   respond(reply: Reply, position?: ReadPosition): void {
     if (this.done) return;
+    if (this.sentTo !== undefined && !isUnanswered(reply)) this.answeredAtMs = this.#route.tickedAtMs;
     this.done = true;
     this.#route.completed();
     completeRequest(this.request, reply, position);
@@ -213,6 +223,9 @@ export class LogRoute {
   /** Whether requests go to the leader even though this replica could propose them, because scripts were used recently. */
   #isViaLeader = false;
   #tickedAtMs = 0;
+  /** When the log last answered a request that has left the window, and for how long its leader has been busy since. */
+  #advancedAtMs = 0;
+  #busySinceAdvanceMs = 0;
   /** Requests in sequence order, starting at index `#head`. Finished ones stay until all earlier ones are finished. */
   #window: RoutedRequest[] = [];
   #head = 0;
@@ -239,6 +252,10 @@ export class LogRoute {
 
   get leader(): NodeId | undefined {
     return this.#leader;
+  }
+
+  get tickedAtMs(): number {
+    return this.#tickedAtMs;
   }
 
   /** Additional time for the requests in flight because of their size. */
@@ -268,9 +285,16 @@ export class LogRoute {
     this.#submit(request, nowMs, nowMs + LIMITS.requestTimeoutMs, false);
   }
 
-  #submit(request: Request, nowMs: number, deadlineMs: number, mayHaveHappened: boolean): void {
+  #submit(
+    request: Request,
+    nowMs: number,
+    deadlineMs: number,
+    mayHaveHappened: boolean,
+    minDeadlineMs = 0,
+  ): void {
     const routed = new RoutedRequest(this, request, this.#nextSequence++, this.#session, deadlineMs);
     routed.mayHaveHappened = mayHaveHappened;
+    routed.minDeadlineMs = minDeadlineMs;
     invariant(
       this.inflight === 0 || this.#window[this.#head]!.sequence + this.inflight === routed.sequence,
       'the window has consecutive sequence numbers',
@@ -333,6 +357,7 @@ export class LogRoute {
       this.#host.env.clock.monotonicMs(),
       deadlineMs + postponedMs,
       outcomeUnknown,
+      this.#computeQueueDeadline(routed),
     );
   }
 
@@ -446,7 +471,7 @@ export class LogRoute {
     for (let i = this.#head; i < this.#window.length; i++) {
       const routed = this.#window[i]!;
       if (routed.done || routed.sentTo === undefined || routed.sentTo === this.#host.self) continue;
-      const waitedMs = nowMs - routed.sentAtMs;
+      const waitedMs = nowMs - Math.max(routed.sentAtMs, this.#waitingSinceMs);
       // A large request gets more time, because a second copy would need as much space again, on the link and in the log.
       if (waitedMs < RESEND_MS + Math.max(this.#transferMs, routed.transferMs)) break;
       if (this.#host.peers.queuedBytes(routed.sentTo) === 0) this.#unsend(routed);
@@ -477,6 +502,10 @@ export class LogRoute {
 
   /** Extends deadlines and resend timers by the time since the last tick. */
   #postpone(nowMs: number): void {
+    this.#busySinceAdvanceMs = Math.min(
+      MAX_POSTPONED_MS,
+      this.#busySinceAdvanceMs + nowMs - this.#tickedAtMs,
+    );
     for (let i = this.#head; i < this.#window.length; i++) {
       const routed = this.#window[i]!;
       const sinceMs = Math.max(this.#tickedAtMs, routed.sentAtMs);
@@ -486,10 +515,19 @@ export class LogRoute {
     }
   }
 
+  /** Since when the window has stood still without a reason. */
+  get #waitingSinceMs(): number {
+    return this.#advancedAtMs + this.#busySinceAdvanceMs;
+  }
+
+  #computeQueueDeadline({ minDeadlineMs }: RoutedRequest): number {
+    return Math.max(minDeadlineMs, this.#waitingSinceMs + LIMITS.requestTimeoutMs);
+  }
+
   /** Returns when an unanswered request fails. */
   #computeDeadline(routed: RoutedRequest, nowMs: number): number {
     const { transferMs, firstTransfer } = routed;
-    const deadlineMs = routed.deadlineMs + routed.postponedMs;
+    const deadlineMs = Math.max(routed.deadlineMs + routed.postponedMs, this.#computeQueueDeadline(routed));
     // Votes wait for the same disks and links, so a group without a leader gets as much additional time.
     if (nowMs - this.#ledAtMs >= LIMITS.requestTimeoutMs + transferMs) return deadlineMs;
     const repeats = Math.min(Math.max(0, this.#transfers - firstTransfer), MAX_RETRIES);
@@ -549,7 +587,13 @@ export class LogRoute {
     if (this.#redispatching) return;
     const window = this.#window;
     let head = this.#head;
-    while (head < window.length && window[head]!.done) this.#windowBytes -= window[head++]!.sizeBytes;
+    while (head < window.length && window[head]!.done) {
+      const { sizeBytes, answeredAtMs } = window[head++]!;
+      this.#windowBytes -= sizeBytes;
+      if (answeredAtMs <= this.#advancedAtMs) continue;
+      this.#advancedAtMs = answeredAtMs;
+      this.#busySinceAdvanceMs = 0;
+    }
     if (head === window.length) {
       invariant(this.#windowBytes === 0, 'an empty window has no bytes');
       window.length = 0;

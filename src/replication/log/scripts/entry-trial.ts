@@ -14,8 +14,7 @@ import type { BucketCommand } from '../../../commands/definition.js';
 import { quoinWithChunks } from '../../../commands/internal/chunks.js';
 import { quoinEffects } from '../../../commands/internal/scripts/quoin-effects.js';
 import { ErrorReply } from '../../../keyspace/reply.js';
-import type { GroupStateMachine } from '../../../store/machine/group-state-machine.js';
-import type { Evaluation, Trial } from '../../../store/scripts/trial/trial.js';
+import type { Evaluation, ScriptMachine, Trial } from '../../../store/machine/roles.js';
 import { scriptEnded } from '../../../store/scripts/trial/trial-state.js';
 import { sizeOfArguments } from '../../request.js';
 import {
@@ -73,15 +72,17 @@ export function asLogged(queued: QueuedLogCommand): TrialCommand {
 export class EntryTrial {
   readonly logged: TrialCommand[] = [];
   readonly rejected: RejectedCommand[] = [];
-  readonly #machine: GroupStateMachine;
+  readonly #machine: ScriptMachine;
   readonly #watch: ScriptWatch;
   readonly #deadline: Deadline;
   readonly #trial: Trial;
   readonly #isAnnounced: boolean;
   #sizeBytes = 0;
+  /** The bucket of the script that runs, or ran last. */
+  #bucketId = 0;
 
   /** `timeMs` is the time that the entry will carry. */
-  constructor(machine: GroupStateMachine, watch: ScriptWatch, timeMs: number, tier: ScriptTier) {
+  constructor(machine: ScriptMachine, watch: ScriptWatch, timeMs: number, tier: ScriptTier) {
     this.#machine = machine;
     this.#watch = watch;
     this.#isAnnounced = tier !== 'quick';
@@ -89,7 +90,7 @@ export class EntryTrial {
     this.#trial = machine.beginTrial(timeMs, {
       timeLimit: this.#deadline,
       countRecord: (valueBytes) => this.#deadline.countRecord(valueBytes),
-      checkScript: (hash) => watch.checkScript(hash, tier),
+      checkScript: (hash) => watch.checkScript(hash, this.#bucketId, tier),
     });
   }
 
@@ -108,7 +109,12 @@ export class EntryTrial {
     this.#trial.finish();
     const hash = this.#trial.lastScript;
     if (this.#isAnnounced && hash !== undefined)
-      this.#watch.noteRun(hash, this.#machine.buckets.get(commands[0]!.bucketId)?.name, this.#deadline);
+      this.#watch.noteRun(
+        hash,
+        this.#bucketId,
+        this.#machine.buckets.get(this.#bucketId)?.name,
+        this.#deadline,
+      );
     // The commands after the last script need no trial, because no script depends on them.
     if (this.count === scriptsEnd && this.rejected.length === 0)
       this.logged.push(...commands.slice(scriptsEnd).map(asLogged));
@@ -142,6 +148,7 @@ export class EntryTrial {
   }
 
   #evaluate(queued: QueuedLogCommand, position: number): boolean {
+    this.#bucketId = queued.bucketId;
     const evaluation = this.#trial.evaluate(queued, position);
     if (evaluation === undefined) {
       this.rejected.push({ queued, reason: 'moved' });
@@ -179,7 +186,7 @@ export class EntryTrial {
     this.#machine.scripts.resetEngine();
     if (queued === undefined) return;
     const hash = this.#trial.lastScript;
-    if (hasHung && hash !== undefined) this.#watch.block(hash);
+    if (hasHung && hash !== undefined) this.#watch.block(hash, this.#bucketId);
     if (!queued.hasScript) this.#log(asLogged(queued));
     else if (this.#isAnnounced) this.#logEffects(queued, this.#trial.fail(queued, scriptEnded(DID_NOT_STOP)));
     else if (hasHung) this.rejected.push({ queued, reason: STALLED });

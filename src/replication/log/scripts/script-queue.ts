@@ -19,7 +19,7 @@ import type { BucketCommand } from '../../../commands/definition.js';
 import { quoinDeny } from '../../../commands/internal/buckets/quoin-deny.js';
 import { quoinWithChunks } from '../../../commands/internal/chunks.js';
 import { ErrorReply } from '../../../keyspace/reply.js';
-import type { GroupStateMachine } from '../../../store/machine/group-state-machine.js';
+import type { ScriptMachine } from '../../../store/machine/roles.js';
 import { mayRunScript } from '../../../store/scripts/trial/runs-script.js';
 import { DROPPED_READ, DROPPED_WRITE } from '../../abandoned-requests.js';
 import type { BusyNotices } from '../../busy-notices.js';
@@ -43,7 +43,7 @@ import {
 const OVERHEAD_BYTES = 256;
 
 export interface ScriptReplica extends Driven {
-  readonly machine: GroupStateMachine;
+  readonly machine: ScriptMachine;
   readonly leading: boolean;
   /** Whether a trial would see the same state that its entry will be applied to, as far as this member can know. */
   readonly isLogApplied: boolean;

@@ -1,6 +1,7 @@
 /**
  * Repairs records with wrong checksums on this node's disk, from the group's other members (`store/machine/damaged-records.ts`). If a
  * record cannot be repaired individually, the replica fetches its slot from another member (`slot-fetcher.ts`).
+ * A response names its records and is useful however late it comes, so it is not paired with a request.
  *
  * Invariant: a record counts as lost only when every other member has reported that it cannot read the record either, and the log
  * of this node does not contain it.
@@ -24,6 +25,7 @@ type RepairReplica = Pick<
   | 'appliedIndex'
   | 'isReady'
   | 'hasFormerRecords'
+  | 'hasUniqueEntries'
   | 'readPayload'
   | 'otherMembers'
 >;
@@ -129,7 +131,7 @@ export class RecordRepair implements DamageStatistics {
       const response = copies.encodeResponse(body, {
         appliedIndex: isReady ? appliedIndex : undefined,
         hasFormerRecords,
-        readPayload: host.protocol.ownedIndexes !== undefined ? this.#readPayload : () => undefined,
+        readPayload: this.#replica.hasUniqueEntries ? this.#readPayload : () => undefined,
       });
       host.peers.sendLarge(from, MESSAGE.recordsReply, logNumber, [response]);
     } else {

@@ -1,13 +1,13 @@
 /** Installs the fetched content of missing slots, each only when all of it has arrived (`staged-slot.ts`). */
 import { ByteReader } from '../../../base/encoding/bytes.js';
-import type { GroupStateMachine } from '../../../store/machine/group-state-machine.js';
+import type { TransferMachine } from '../../../store/machine/roles.js';
 import type { DataReplicaHost } from '../data-replica-host.js';
 import { StagedSlot } from './staged-slot.js';
 
 export interface RepairStagingOptions {
   readonly logNumber: number;
   readonly host: Pick<DataReplicaHost, 'spools' | 'checkpointer'>;
-  readonly machine: GroupStateMachine;
+  readonly machine: TransferMachine;
   /** Is called before the content of a slot changes. */
   readonly onOverwrite: (slot: number) => void;
 }
@@ -52,7 +52,7 @@ export class RepairStaging {
     const install = (part: Buffer): void => {
       if (!machine.missingSlots.has(slot)) return;
       onOverwrite(slot);
-      machine.installSlotPart(slot, new ByteReader(part));
+      machine.transfers.installSlotPart(slot, new ByteReader(part));
     };
     this.dropIncomplete();
     this.#arriving = new StagedSlot(slot, { spools: host.spools, logNumber, install });

@@ -25,6 +25,7 @@ import { decode, encode } from '../../../base/encoding/codec.js';
 import { invariant } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { MESSAGE } from '../../../peers/frame.js';
+import { PeerRequests } from '../../../peers/peer-requests.js';
 import type { NodeId } from '../../../protocol/log-core.js';
 import { RepairStaging } from './repair-staging.js';
 import { SlotReceiver, type SlotTarget } from './slot-receiver.js';
@@ -71,6 +72,11 @@ const LEADS_WITHOUT_MS = 500;
 /** The maximum number of slots in one request for salvaged records. */
 const MAX_SALVAGE_SLOTS = 256;
 
+interface FetchRequest {
+  readonly transfer: SlotReceiver;
+  readonly body: Buffer;
+}
+
 export class SlotFetcher implements SlotTarget {
   readonly #replica: FetcherReplica;
   /** For each slot, the only members that are known to have the right content. Any member may have a slot that is not listed. */
@@ -78,7 +84,9 @@ export class SlotFetcher implements SlotTarget {
   #snapshot: SnapshotSlots | undefined;
   readonly staging: RepairStaging;
   readonly #summaries: SlotSummaries;
-  #transfer: SlotReceiver | undefined;
+  /** At most one request is open. It has no deadline, because a transfer may take any time as long as it is not silent. */
+  readonly #requests: PeerRequests<FetchRequest>;
+  #transferId = 0;
   /** Position of the member to ask next. */
   #nextMemberIndex = 0;
   /** Number of consecutive empty responses. */
@@ -107,6 +115,21 @@ export class SlotFetcher implements SlotTarget {
       onOverwrite: (slot) => this.#summaries.delete(slot),
     });
     this.#salvager = new SlotSalvager(replica.machine);
+    this.#requests = new PeerRequests({
+      clock: host.env.clock,
+      nextId: ({ transfer }) => transfer.transferId,
+      send: (_id, { transfer, body }) =>
+        body.length > LIMITS.maxFrameBytes
+          ? host.peers.sendLarge(transfer.from, MESSAGE.slotRequest, logNumber, [body])
+          : host.peers.sendMessage(transfer.from, MESSAGE.slotRequest, logNumber, body),
+      onFailure: ({ transfer }) => {
+        this.#nextRequestMs = transfer.begunAtMs + RETRY_MS;
+      },
+    });
+  }
+
+  get #transfer(): SlotReceiver | undefined {
+    return this.#requests.find(this.#transferId)?.transfer;
   }
 
   /**
@@ -155,7 +178,7 @@ export class SlotFetcher implements SlotTarget {
 
   /** Drops the transfer in progress, and content that is not installed yet. */
   stopTransfer(): void {
-    this.#transfer = undefined;
+    this.#requests.take(this.#transferId);
     this.#summaries.clear();
     this.staging.clear();
   }
@@ -214,13 +237,13 @@ export class SlotFetcher implements SlotTarget {
     const transfer = this.#transfer;
     if (transfer?.isOver === true) this.#ended(transfer, nowMs);
     else if (transfer !== undefined && this.#isSilent(transfer, nowMs)) {
-      this.#transfer = undefined;
+      this.#requests.take(this.#transferId);
       this.#timeoutMs = Math.min(2 * this.#timeoutMs, LONGEST_TIMEOUT_MS);
     } else if (transfer !== undefined && this.staging.lacksSpace) this.#waitForSpace(transfer, nowMs);
     if (this.#transfer !== undefined) return;
     this.staging.dropIncomplete();
     if (!this.staging.isInstalling && this.#wantedCount > 0 && nowMs >= this.#nextRequestMs)
-      this.#requestSlots(nowMs);
+      this.#requestSlots();
   }
 
   /** Gives the transfer up after a while, because its spool fills the disk, and the slot may have shrunk since it began. */
@@ -228,7 +251,7 @@ export class SlotFetcher implements SlotTarget {
     if (nowMs - lastInstalledMs < SPACE_TIMEOUT_MS) return;
     const { host, logNumber } = this.#replica;
     host.spools.reportStalledRepair(logNumber);
-    this.#transfer = undefined;
+    this.#requests.take(this.#transferId);
     this.#nextRequestMs = computeRetryTime(begunAtMs, nowMs);
   }
 
@@ -238,7 +261,7 @@ export class SlotFetcher implements SlotTarget {
   }
 
   #ended({ from, received, hasSentSalvage }: SlotReceiver, nowMs: number): void {
-    this.#transfer = undefined;
+    this.#requests.take(this.#transferId);
     this.#timeoutMs = FIRST_TIMEOUT_MS;
     this.#nextRequestMs = nowMs;
     if (received.size > 0) {
@@ -255,7 +278,7 @@ export class SlotFetcher implements SlotTarget {
     if (rounds > 0) this.#nextRequestMs = nowMs + Math.min(RETRY_MS * rounds, LONGEST_RETRY_MS);
   }
 
-  #requestSlots(nowMs: number): void {
+  #requestSlots(): void {
     const { logNumber, host, machine, appliedIndex } = this.#replica;
     const reachable = this.#members.filter((node) => host.peers.connected(node));
     const node = reachable[this.#nextMemberIndex % Math.max(1, reachable.length)];
@@ -280,32 +303,26 @@ export class SlotFetcher implements SlotTarget {
     const { transferId } = transfer;
     const since = this.#snapshot?.baseIndex ?? machine.awaitMissing(appliedIndex);
     const lastChange = machine.slotRepairs.neededChange ?? machine.lastChange;
-    const request = encode(SLOT_REQUEST, {
+    const body = encode(SLOT_REQUEST, {
       ...{ transferId, since, lastChange, wantsSalvage, slots },
       movement: undefined,
     });
-    const isSent =
-      request.length > LIMITS.maxFrameBytes
-        ? host.peers.sendLarge(node, MESSAGE.slotRequest, logNumber, [request])
-        : host.peers.sendMessage(node, MESSAGE.slotRequest, logNumber, request);
-    if (isSent) this.#transfer = transfer;
-    else this.#nextRequestMs = nowMs + RETRY_MS;
+    this.#transferId = this.#requests.start({ transfer, body }, Number.POSITIVE_INFINITY, node);
     host.driver.schedule();
   }
 
   onChunk(from: NodeId, body: Buffer): void {
     const chunk = decodeSlotChunk(body);
-    const transfer = this.#transfer;
-    if (transfer?.transferId !== chunk.transferId || transfer.from !== from) return;
+    const transfer = this.#requests.find(chunk.transferId, from)?.transfer;
+    if (transfer === undefined) return;
     transfer.receive(chunk);
     this.#poll(this.#replica.host.env.clock.monotonicMs());
   }
 
   /** Handles the sender's keepalive, which says that the transfer is still in progress. */
   onKeepalive(from: NodeId, body: Buffer): void {
-    const transfer = this.#transfer;
-    if (transfer?.from === from && transfer.transferId === decode(SLOT_PROGRESS, body).transferId)
-      transfer.lastHeardMs = this.#replica.host.env.clock.monotonicMs();
+    const transfer = this.#requests.find(decode(SLOT_PROGRESS, body).transferId, from)?.transfer;
+    if (transfer !== undefined) transfer.lastHeardMs = this.#replica.host.env.clock.monotonicMs();
   }
 
   /** Called when entries have been applied, since chunks may have been waiting for them. */
@@ -409,7 +426,7 @@ export class SlotFetcher implements SlotTarget {
     const { machine } = this.#replica;
     const move = machine.slotTable.getLatestMigration(slot);
     if (machine.missingSlots.has(slot) && machine.slotTable.isLeaving({ slot, move }))
-      machine.leaveSlot(slot);
+      machine.transfers.leaveSlot(slot);
   }
 
   installSalvage(from: NodeId, chunk: SlotChunk, parts: readonly SlotSalvagePart[]): void {

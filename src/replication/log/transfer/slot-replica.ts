@@ -1,13 +1,13 @@
 /** The view of a data replica that the components for fetching, migrating, comparing and repairing slots use. */
 import type { Configuration, NodeId } from '../../../protocol/log-core.js';
-import type { GroupStateMachine } from '../../../store/machine/group-state-machine.js';
+import type { TransferMachine } from '../../../store/machine/roles.js';
 import type { DataReplicaHost } from '../data-replica-host.js';
 
-export interface SlotReplica {
+export interface SlotReplica<Machine = TransferMachine> {
   readonly group: number;
   readonly logNumber: number;
   readonly host: DataReplicaHost;
-  readonly machine: GroupStateMachine;
+  readonly machine: Machine;
   readonly appliedIndex: number;
   /** Whether this replica has a state. */
   readonly isReady: boolean;
@@ -20,6 +20,8 @@ export interface SlotReplica {
   readonly leadsSlots: boolean;
   /** Whether applied entries can be lost. */
   readonly mayDiverge: boolean;
+  /** See `ReplicaPolicy.hasUniqueEntries`. */
+  readonly hasUniqueEntries: boolean;
   /** Whether this replica has a state, and no election can undo the freezes and imports in it. */
   readonly areMigrationsCommitted: boolean;
   /** Returns whether the state is complete and reflects this entry, and not another one at the same index. */

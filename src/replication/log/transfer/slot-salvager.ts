@@ -9,9 +9,8 @@
  */
 import type { NodeId } from '../../../protocol/log-core.js';
 import type { DamagedRecord } from '../../../store/machine/damaged-records.js';
-import type { GroupStateMachine } from '../../../store/machine/group-state-machine.js';
+import type { SlotSurvey, TransferMachine } from '../../../store/machine/roles.js';
 import { type SalvagePart, SURVEYED_BYTES } from '../../../store/slots/salvaged-records.js';
-import type { SlotSurvey } from '../../../store/slots/slot-survey.js';
 import type { SlotChunk } from './slot-transfer-codec.js';
 
 /** One part of the records that a member has salvaged from a slot. */
@@ -37,14 +36,14 @@ function joined(lost: readonly DamagedRecord[]): DamagedRecord[] {
 }
 
 export class SlotSalvager {
-  readonly #machine: GroupStateMachine;
+  readonly #machine: TransferMachine;
   readonly #surveys = new Map<number, SlotSurvey>();
   /** The members that have sent everything that they can still read of each slot. */
   readonly #sources = new Map<number, Set<NodeId>>();
   /** Slots of which the member that was asked last has sent some parts. */
   readonly #open = new Set<number>();
 
-  constructor(machine: GroupStateMachine) {
+  constructor(machine: TransferMachine) {
     this.#machine = machine;
   }
 

@@ -20,8 +20,8 @@ import { unlessDamaged } from '../../../engine/repair/damage.js';
 import { writeBucket } from '../../../keyspace/bucket-codec.js';
 import { MESSAGE } from '../../../peers/frame.js';
 import type { NodeId } from '../../../protocol/log-core.js';
+import type { SlotStream } from '../../../store/machine/roles.js';
 import { SalvageReader } from '../../../store/slots/salvaged-records.js';
-import type { SlotStream } from '../../../store/slots/slot-stream.js';
 import { OutboxMark } from './outbox-mark.js';
 import type { SlotReplica } from './slot-replica.js';
 import { FINGERPRINT_SHARE } from './slot-summaries.js';
@@ -201,7 +201,7 @@ export class SlotSender {
     let encoder: ((slot: number) => Buffer) | undefined;
     // Creating the encoder walks through all sessions, and most parts of a large slot do not need it.
     const encodeHistory = (slot: number): Buffer => {
-      encoder ??= machine.slotHistoryEncoder();
+      encoder ??= machine.transfers.slotHistoryEncoder();
       return encoder(slot);
     };
     const countAt = writer.lengthBytes;
@@ -255,7 +255,7 @@ export class SlotSender {
     // The slot may have been repaired since its first part was sent.
     this.#salvageReader = undefined;
     const stateNow = (): SlotState => ({
-      reflects: this.#asOf ?? machine.getReflectedIndex(slot, this.#replica.appliedIndex),
+      reflects: this.#asOf ?? machine.transfers.getReflectedIndex(slot, this.#replica.appliedIndex),
       // A target group gets the history with the entry that imports the slot.
       history: movement === undefined ? encodeHistory(slot) : NO_HISTORY,
     });
@@ -268,7 +268,7 @@ export class SlotSender {
       writeState(writer, stateNow());
       return true;
     }
-    this.#open ??= { stream: machine.streamSlot(slot, sections), state: undefined };
+    this.#open ??= { stream: machine.transfers.streamSlot(slot, sections), state: undefined };
     const { stream } = this.#open;
     invariant(stream.slot === slot, 'one slot is sent to its end before the next begins');
     const contentAt = writer.lengthBytes;

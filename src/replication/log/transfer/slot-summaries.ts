@@ -5,8 +5,7 @@
 
 import { TimeBudget } from '../../../base/time-budget.js';
 import type { Clock } from '../../../env/env.js';
-import type { GroupStateMachine } from '../../../store/machine/group-state-machine.js';
-import type { SlotSummary } from '../../../store/slots/slot-summary.js';
+import type { SlotSummary, TransferMachine } from '../../../store/machine/roles.js';
 
 /** The share of the event loop's time for computing fingerprints. */
 export const FINGERPRINT_SHARE = 0.5;
@@ -20,12 +19,12 @@ interface KnownSummary {
 }
 
 export class SlotSummaries {
-  readonly #machine: Pick<GroupStateMachine, 'slotRepairs' | 'summarizeSlot'>;
+  readonly #machine: Pick<TransferMachine, 'slotRepairs' | 'transfers'>;
   readonly #time: TimeBudget;
   readonly #summaries = new Map<number, KnownSummary>();
 
   constructor(
-    machine: Pick<GroupStateMachine, 'slotRepairs' | 'summarizeSlot'>,
+    machine: Pick<TransferMachine, 'slotRepairs' | 'transfers'>,
     clock: Pick<Clock, 'monotonicMs'>,
   ) {
     this.#machine = machine;
@@ -36,7 +35,7 @@ export class SlotSummaries {
   getSections(slot: number): readonly number[] | undefined {
     const since = this.#machine.slotRepairs.getSince(slot);
     const known = this.#summaries.get(slot);
-    const summary = known?.since === since ? known?.summary : this.#machine.summarizeSlot(slot);
+    const summary = known?.since === since ? known?.summary : this.#machine.transfers.summarizeSlot(slot);
     if (summary === undefined) return NO_SECTIONS;
     if (summary !== known?.summary) this.#summaries.set(slot, { since, summary });
     return summary.isComplete ? summary.fingerprints : undefined;

@@ -12,7 +12,7 @@ import { invariant } from '../../../base/errors.js';
 import { isDiskFull } from '../../../env/system-errors.js';
 import { MESSAGE } from '../../../peers/frame.js';
 import type { NodeId } from '../../../protocol/log-core.js';
-import type { GroupStateMachine } from '../../../store/machine/group-state-machine.js';
+import type { TransferMachine } from '../../../store/machine/roles.js';
 import { LARGE_WRITE_BYTES } from '../../disk-space-status.js';
 import type { DecidedSpool } from '../../group-note.js';
 import type { DataReplicaHost } from '../data-replica-host.js';
@@ -34,8 +34,8 @@ import type { Spool } from './spool.js';
 /** The parts of a replica with data that a snapshot replaces or uses. */
 export interface SnapshotTarget {
   readonly logNumber: number;
-  readonly host: Pick<DataReplicaHost, 'log' | 'checkpointer' | 'spools' | 'peers' | 'driver'>;
-  readonly machine: GroupStateMachine;
+  readonly host: Pick<DataReplicaHost, 'env' | 'log' | 'checkpointer' | 'spools' | 'peers' | 'driver'>;
+  readonly machine: TransferMachine;
   readonly fetcher: Pick<SlotFetcher, 'fetchSnapshot' | 'hasFetchedSnapshot'>;
   /** Whether applied entries can be lost. */
   readonly mayDiverge: boolean;
@@ -78,7 +78,7 @@ export class SnapshotDownload {
     if (!keepsState) options.replaceState(snapshot.metadata);
     if (keepsState || (mayDiverge && host.spools.isEnabled))
       this.#spool = host.spools.create(target.logNumber);
-    const held = machine.listSnapshotSlots(snapshot.metadata);
+    const held = machine.transfers.listSnapshotSlots(snapshot.metadata);
     const wanted = held.map(({ slot, arrival }): WantedSlot => {
       return { slot, move: arrival, fingerprint: this.#getFingerprint(slot), sections: [] };
     });
@@ -162,7 +162,7 @@ export class SnapshotDownload {
     fetcher.fetchSnapshot(undefined);
     this.#entriesPosition = sizeBytes;
     const span = { first: snapshot.baseIndex + 1, last: this.#lastIndex, term: snapshot.baseTerm };
-    return new SnapshotEntries(span, (request) => {
+    return new SnapshotEntries(span, host.env.clock, (request) => {
       host.peers.sendMessage(from, MESSAGE.logRequest, logNumber, request);
       host.driver.schedule();
     });
@@ -202,10 +202,12 @@ export class SnapshotDownload {
   /** Whether the spool no longer fits the kept state, because another group of this node has taken or released a slot. */
   get isOutdated(): boolean {
     if (!this.#options.keepsState) return false;
-    return this.#target.machine.listSnapshotSlots(this.#options.snapshot.metadata).some(({ slot }) => {
-      const before = this.#fingerprints.get(slot);
-      return before !== 0 && before !== this.#getFingerprint(slot);
-    });
+    return this.#target.machine.transfers
+      .listSnapshotSlots(this.#options.snapshot.metadata)
+      .some(({ slot }) => {
+        const before = this.#fingerprints.get(slot);
+        return before !== 0 && before !== this.#getFingerprint(slot);
+      });
   }
 
   /** Gives up a kept state. The next checkpoint must record the returned spool, which has the rest of the new one. */

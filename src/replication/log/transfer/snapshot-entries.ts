@@ -5,6 +5,8 @@
  * Invariant: the entries are consecutive and have the term of the base. A primary sends no snapshot from before its own term.
  */
 import { decode, encode } from '../../../base/encoding/codec.js';
+import type { Clock } from '../../../env/env.js';
+import { PeerRequests } from '../../../peers/peer-requests.js';
 import type { LogEntry } from '../../../protocol/log-core.js';
 import type { TermSpan } from '../../../protocol/raft/log-summary.js';
 import { logReply, logRequest } from './log-exchange.js';
@@ -14,26 +16,34 @@ const FIRST_TIMEOUT_MS = 500;
 const LONGEST_TIMEOUT_MS = 8000;
 
 export class SnapshotEntries {
-  readonly #send: (request: Buffer) => void;
+  readonly #requests: PeerRequests<TermSpan>;
   #wanted: TermSpan;
   #timeoutMs = FIRST_TIMEOUT_MS;
-  #nextRequestMs = 0;
 
-  constructor(wanted: TermSpan, send: (request: Buffer) => void) {
+  constructor(wanted: TermSpan, clock: Pick<Clock, 'monotonicMs'>, send: (request: Buffer) => void) {
     this.#wanted = wanted;
-    this.#send = send;
+    this.#requests = new PeerRequests({
+      clock,
+      // The first index identifies a request, so a late response also serves its repetition.
+      nextId: ({ first }) => first,
+      send: (_first, span) => {
+        send(encode(logRequest, { id: 0, span }));
+        return true;
+      },
+      onFailure: () => {
+        this.#timeoutMs = Math.min(2 * this.#timeoutMs, LONGEST_TIMEOUT_MS);
+      },
+    });
   }
 
   get areComplete(): boolean {
     return this.#wanted.first > this.#wanted.last;
   }
 
-  /** Requests the next entries, unless a request is in flight. Index and term identify an entry, so no request id is needed. */
+  /** Requests the next entries, unless a request is in flight. */
   request(nowMs: number): void {
-    if (nowMs < this.#nextRequestMs) return;
-    this.#nextRequestMs = nowMs + this.#timeoutMs;
-    this.#timeoutMs = Math.min(2 * this.#timeoutMs, LONGEST_TIMEOUT_MS);
-    this.#send(encode(logRequest, { id: 0, span: this.#wanted }));
+    this.#requests.tick(nowMs);
+    if (this.#requests.size === 0) this.#requests.start(this.#wanted, this.#timeoutMs);
   }
 
   /** Returns the entries of a response if they are the next ones. */
@@ -46,7 +56,7 @@ export class SnapshotEntries {
     if (!reply.entries.every(isNext)) return undefined;
     this.#wanted = { first: first + reply.entries.length, last, term };
     this.#timeoutMs = FIRST_TIMEOUT_MS;
-    this.#nextRequestMs = 0;
+    this.#requests.take(first);
     return reply.entries;
   }
 }

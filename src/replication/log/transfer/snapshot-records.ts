@@ -10,7 +10,7 @@ import { buffer, type Codec, listOf, record, u16, variants, varint } from '../..
 import { readBucket, writeBucket } from '../../../keyspace/bucket-codec.js';
 import type { BucketDescription } from '../../../keyspace/types.js';
 import type { LogEntry } from '../../../protocol/log-core.js';
-import type { GroupStateMachine } from '../../../store/machine/group-state-machine.js';
+import type { TransferMachine } from '../../../store/machine/roles.js';
 
 export type SlotChange =
   /** Later parts may have records of this bucket, which the log may open only after the snapshot's base. */
@@ -37,20 +37,21 @@ export const LOG_ENTRIES: Codec<readonly LogEntry[]> = listOf(
 );
 
 /** Installs a change in a state machine that has the snapshot's metadata. */
-export function installSlotChange(machine: GroupStateMachine, change: SlotChange): void {
-  if (change.kind === 'bucket') machine.installBucket(change.bucket);
+export function installSlotChange(machine: TransferMachine, change: SlotChange): void {
+  if (change.kind === 'bucket') machine.transfers.installBucket(change.bucket);
   else if (change.kind === 'end') {
-    machine.installSlotHistory(change.slot, change.history);
-    machine.setSlotReflects(change.slot, change.reflects);
+    machine.transfers.installSlotHistory(change.slot, change.history);
+    machine.transfers.setSlotReflects(change.slot, change.reflects);
   }
   // A later owner on this node may have taken the slot over.
   else if (!machine.slotTable.isHeld(change.slot)) return;
-  else if (change.kind === 'part') machine.installSlotPart(change.slot, new ByteReader(change.part));
-  else machine.leaveSlot(change.slot);
+  else if (change.kind === 'part')
+    machine.transfers.installSlotPart(change.slot, new ByteReader(change.part));
+  else machine.transfers.leaveSlot(change.slot);
 }
 
 /** Makes the replica fetch slots that its snapshot lacks, while the log goes on. */
-export function declareLacked(machine: GroupStateMachine, slots: readonly number[]): void {
+export function declareLacked(machine: TransferMachine, slots: readonly number[]): void {
   machine.declareMissing(slots);
   machine.slotRepairs.causes.markUndamaged(slots);
 }

@@ -10,16 +10,18 @@
 import { decode } from '../../../base/encoding/codec.js';
 import { invariant } from '../../../base/errors.js';
 import type { LogCore } from '../../../protocol/log-core.js';
-import type { GroupStateMachine } from '../../../store/machine/group-state-machine.js';
+import type { TransferMachine } from '../../../store/machine/roles.js';
 import type { DecidedSpool } from '../../group-note.js';
 import type { DataReplicaHost } from '../data-replica-host.js';
+import type { ReplicaPolicy } from '../policy/replica-policy.js';
 import { declareLacked, installSlotChange, LOG_ENTRIES, SLOT_CHANGES } from './snapshot-records.js';
 import type { Spool } from './spool.js';
 
 export interface SpoolReplayOptions {
   readonly host: Pick<DataReplicaHost, 'log' | 'checkpointer' | 'spools'>;
-  readonly core: Pick<LogCore, 'primary' | 'setRestoring' | 'status'>;
-  readonly machine: GroupStateMachine;
+  readonly core: Pick<LogCore, 'status'>;
+  readonly policy: Pick<ReplicaPolicy, 'areRestoredEntriesDurable' | 'restoreEntries' | 'setRestoring'>;
+  readonly machine: TransferMachine;
   /** Makes the next loop iteration call `advance`. */
   readonly wake: () => void;
 }
@@ -56,12 +58,12 @@ export class SpoolReplay {
   }
 
   #appendEntries(): void {
-    const { core, wake } = this.#options;
+    const { core, policy, wake } = this.#options;
     const { sizeBytes, lastIndex } = this.#decided;
-    if (core.primary?.isPersisted === false) return;
+    if (!policy.areRestoredEntriesDurable) return;
     if (this.#position < sizeBytes && this.spool.failure === undefined) {
       this.#position = this.spool.readStep(this.#position, sizeBytes, (payload) =>
-        core.primary?.restoreEntries(decode(LOG_ENTRIES, payload)),
+        policy.restoreEntries(decode(LOG_ENTRIES, payload)),
       );
       wake();
       return;
@@ -72,7 +74,7 @@ export class SpoolReplay {
       'the log has the entries of a snapshot before its member may lead',
     );
     this.#position = 0;
-    core.setRestoring?.(false);
+    policy.setRestoring(false);
   }
 
   #installSlots(): void {

@@ -79,7 +79,7 @@ export interface Evaluation {
   readonly reply: Reply;
   /** The memory that the effects add to each bucket; 0 without a memory bound. It is empty if the command only reads and deletes. */
   readonly growthBytes: ReadonlyMap<number, number>;
-  /** False when the command was ended or rolled back. It then has no effects, and the trial is over. */
+  /** This is false when the command was ended or rolled back. It then has no effects, and the trial is over. */
   readonly isComplete: boolean;
 }
 

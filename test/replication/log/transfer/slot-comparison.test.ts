@@ -50,7 +50,7 @@ describe('members that compare their slots', () => {
       world.agree();
       const sound = readRecords();
       for (const { bucketId, key, value, version } of elements)
-        replica.machine.installRecord(bucketId, key, value, version, 0);
+        replica.machine.transfers.installRecord(bucketId, key, value, version, 0);
       expect(readRecords()).toHaveLength(201);
       world.run('QUOIN.RECOUNT', 'set');
       world.until('it is whole again', () => replica.slots.fetcher.repairedSlots === 1);

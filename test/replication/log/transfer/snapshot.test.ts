@@ -124,7 +124,7 @@ describe('a follower that is behind the log', () => {
     follower.crash();
     follower.start();
     expect(follower.replica.appliedIndex).toBeGreaterThanOrEqual(durableIndex);
-    expect(follower.replica.state.hasCopy).toBe(true);
+    expect(follower.replica.state.rules.hasCopy).toBe(true);
     world.agree();
   });
 
@@ -308,7 +308,7 @@ describe('a follower that is behind the log', () => {
 
   test('survives a crash at any point of it', () => {
     const POINTS = 40;
-    for (let tried = 0; tried < Math.min(POINTS, effort(6)); tried++) {
+    for (let tried = 0; tried < Math.min(POINTS, effort(6, 3)); tried++) {
       const point = (tried * 7) % POINTS;
       const world = new ReplicaWorld({ seed: `point-${point}`, checkpointIntervalMs: 50 + point * 3 });
       const follower = laggard(world, 20);

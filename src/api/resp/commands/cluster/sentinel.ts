@@ -11,47 +11,83 @@ import { container, type RunnableSubcommand } from '../container.js';
 /** node-redis tries the next Sentinel after an error, but stays with one that shows its master as down. */
 const NO_MASTER = new ErrorReply('NO_LEADER', 'NOQUORUM this node knows no leader; try another Sentinel');
 
+/** This is the only error after which Predis tries the next Sentinel. */
+const MASTER_UNKNOWN = new ErrorReply(
+  'NO_LEADER',
+  'IDONTKNOW this node knows no leader; try another Sentinel',
+);
+
 type Fields = Readonly<Record<string, string | number>>;
 
-function describeInstance(server: ServerState, node: NodeDescription, role: string, more: Fields): Reply {
-  const { host, port } = splitAddress(node.resp);
+interface QueryContext {
+  readonly server: ServerState;
+  readonly isOnSentinelPort: boolean;
+  readonly master: NodeDescription | undefined;
+}
+
+/** Predis reads the first five fields by their positions. */
+function describeInstance(
+  server: ServerState,
+  node: NodeDescription,
+  address: string,
+  role: string,
+  more: Fields,
+): Reply {
+  const { host, port } = splitAddress(address);
   const flags = role === 'master' || server.sentinel.isUp(node.id) ? role : `s_down,${role},disconnected`;
-  const fields = { name: node.resp, ip: host, port, runid: clusterNodeId(node.id), flags, ...more };
+  const fields = { name: address, ip: host, port, runid: clusterNodeId(node.id), flags, ...more };
   return new MapReply(Object.entries(fields).map(([name, value]) => [bulk(name), bulk(String(value))]));
 }
 
-function describeMaster(server: ServerState, master: NodeDescription): Reply {
-  const count = server.sentinel.listNodes().length;
-  return describeInstance(server, master, 'master', {
-    name: server.sentinel.configuration.masterName,
+function describeMaster({ server, isOnSentinelPort, master }: QueryContext, name: string): Reply {
+  if (master === undefined) return NO_MASTER;
+  const { sentinel } = server;
+  const count = sentinel.listNodes().length;
+  return describeInstance(server, master, sentinel.findRedisAddress(master, isOnSentinelPort), 'master', {
+    name,
     'role-reported': 'master',
     'config-epoch': server.node.status.map()?.epoch ?? 0,
-    'num-slaves': count - 1,
+    'num-slaves': isOnSentinelPort ? 0 : count - 1,
     'num-other-sentinels': count - 1,
     quorum: Math.floor(count / 2) + 1,
   });
 }
 
-function listReplicas(server: ServerState, master: NodeDescription | undefined): Reply {
-  if (master === undefined) return [];
-  const { host, port } = splitAddress(master.resp);
+function listMasters(context: QueryContext): Reply {
+  const { server, master } = context;
+  return master === undefined ? [] : server.sentinel.masterNames.map((name) => describeMaster(context, name));
+}
+
+/** The Sentinel port lists none, because its clients reject a replica whose ROLE is `master`. */
+function listReplicas({ server, isOnSentinelPort, master }: QueryContext): Reply {
+  if (master === undefined || isOnSentinelPort) return [];
+  const { sentinel } = server;
+  const { host, port } = splitAddress(sentinel.findRedisAddress(master, false));
   const fields = { 'master-link-status': 'ok', 'master-host': host, 'master-port': port };
-  const replicas = server.sentinel.listNodes().filter(({ id }) => id !== master.id);
-  return replicas.map((node) => describeInstance(server, node, 'slave', fields));
+  const replicas = sentinel.listNodes().filter(({ id }) => id !== master.id);
+  return replicas.map((node) =>
+    describeInstance(server, node, sentinel.findRedisAddress(node, false), 'slave', fields),
+  );
 }
 
-function listSentinels(server: ServerState): Reply {
-  const others = server.sentinel.listNodes().filter(({ id }) => id !== server.node.id);
-  return others.map((node) => describeInstance(server, node, 'sentinel', { name: clusterNodeId(node.id) }));
+function listSentinels({ server, isOnSentinelPort }: QueryContext): Reply {
+  return server.sentinel
+    .listOtherSentinels(isOnSentinelPort)
+    .map(({ node, address }) =>
+      describeInstance(server, node, address, 'sentinel', { name: clusterNodeId(node.id) }),
+    );
 }
 
-function describeAddress(_server: ServerState, master: NodeDescription | undefined): Reply {
-  if (master === undefined) return NULL_ARRAY;
-  const { host, port } = splitAddress(master.resp);
+/** Predis takes nil for a wrong name and gives up. So during an election the Sentinel port names the failed master, as Redis does. */
+function describeAddress({ server: { sentinel }, isOnSentinelPort, master }: QueryContext): Reply {
+  if (master === undefined && !isOnSentinelPort) return NULL_ARRAY;
+  const named = master ?? sentinel.findFailedMaster();
+  if (named === undefined) return MASTER_UNKNOWN;
+  const { host, port } = splitAddress(sentinel.findRedisAddress(named, isOnSentinelPort));
   return [bulk(host), bulk(String(port))];
 }
 
-function checkQuorum(server: ServerState, master: NodeDescription | undefined): Reply {
+function checkQuorum({ server, master }: QueryContext): Reply {
   const usable = server.sentinel.listNodes().filter(({ id }) => server.sentinel.isUp(id));
   return master === undefined ? NO_MASTER : new SimpleString(`OK ${usable.length} usable Sentinels.`);
 }
@@ -62,7 +98,7 @@ interface MasterQuery {
   readonly summary: string;
   /** The reply to another name than the master's. It is absent if the subcommand takes no name. */
   readonly unknown?: Reply;
-  reply(server: ServerState, master: NodeDescription | undefined): Reply;
+  reply(context: QueryContext, masterName: string): Reply;
 }
 
 const UNKNOWN_MASTER = invalidArgument('No such master with that name');
@@ -78,12 +114,12 @@ const QUERIES: readonly MasterQuery[] = [
     names: ['master', 'primary'],
     summary: 'Describe the master.',
     unknown: UNKNOWN_MASTER,
-    reply: (server, master) => (master === undefined ? NO_MASTER : describeMaster(server, master)),
+    reply: describeMaster,
   },
   {
     names: ['masters', 'primaries'],
     summary: 'Return a list with the master, which is empty while there is none.',
-    reply: (server, master) => (master === undefined ? [] : [describeMaster(server, master)]),
+    reply: listMasters,
   },
   {
     names: ['replicas', 'slaves'],
@@ -114,9 +150,10 @@ function toSubcommands(query: MasterQuery): RunnableSubcommand[] {
     ...(unknown === undefined ? { arity: 2 } : { arity: 3, usage: '<master-name>' }),
     async run(client, args, server) {
       client.isSentinelClient = true;
-      if (unknown !== undefined && !args[0]!.equals(bulk(server.sentinel.configuration.masterName)))
-        return unknown;
-      return query.reply(server, await server.sentinel.awaitMaster());
+      const masterName = args[0]?.toString('latin1') ?? '';
+      if (unknown !== undefined && !server.sentinel.masterNames.includes(masterName)) return unknown;
+      const master = await server.sentinel.awaitMaster();
+      return query.reply({ server, isOnSentinelPort: client.isOnSentinelPort, master }, masterName);
     },
   }));
 }

@@ -24,7 +24,7 @@ function onOff(
     arity: 3,
     since,
     usage: '(ON|OFF)',
-    summary: 'Accepted for compatibility: Quoin evicts no client and keeps no access times.',
+    summary: 'Accepted for compatibility: Quoin exempts no client from eviction and keeps no access times.',
     run(client, args) {
       const arg = lower(args[0]);
       if (arg !== 'on' && arg !== 'off') return SYNTAX_ERROR;

@@ -68,7 +68,7 @@ function greeting(client: ClientSession): Reply {
     [bulk('version'), bulk(COMPATIBLE_VERSION)],
     [bulk('proto'), client.protocol],
     [bulk('id'), client.id],
-    [bulk('mode'), bulk('cluster')],
+    [bulk('mode'), bulk(client.isOnSentinelPort ? 'sentinel' : 'cluster')],
     [bulk('role'), bulk('master')],
     [bulk('modules'), []],
   ]);

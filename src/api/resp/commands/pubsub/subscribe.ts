@@ -22,7 +22,9 @@ function subscribing({ kind, position = KEYLESS, ...details }: Details): Connect
       const rejection = checkChannelNames(args, server.limits);
       if (rejection !== undefined) return rejection;
       client.subscriptions ??= new ClientSubscriptions(client, server);
-      const following = server.node.data.channels.events.follow(kind, args);
+      const following = client.isOnSentinelPort
+        ? undefined
+        : server.node.data.channels.events.follow(kind, args);
       const reply = client.subscriptions.subscribe(kind, args);
       // Delay the reply until keyspace events are being watched, so that every change after the reply is delivered.
       return following === undefined ? reply : new PipelinedReply(following.then(() => reply));

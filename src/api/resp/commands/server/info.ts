@@ -2,6 +2,7 @@
 import { isNumberedDatabase } from '../../../../base/databases.js';
 import { VerbatimReply } from '../../../../keyspace/reply.js';
 import { DEFAULT_SECTIONS, INFO_SECTIONS } from '../../info/info-sections.js';
+import { renderSentinelInfo } from '../../sentinel/port.js';
 import type { ServerState } from '../../server-state.js';
 import type { ClientSession } from '../../session/session.js';
 import { queriesEachNode } from '../../session/visible-groups.js';
@@ -27,6 +28,8 @@ function parseSections(args: readonly Buffer[]): ReadonlySet<string> {
  */
 function presentsCluster(server: ServerState, args: readonly Buffer[], client: ClientSession): boolean {
   if (queriesEachNode(client, server)) return true;
+  // StackExchange.Redis sends SENTINEL and then INFO SERVER to its master, and refuses keys of several slots in a cluster.
+  if (client.isSentinelClient && args.length > 0 && server.sentinel.addresses.hasSentinelPort) return false;
   if (client.isSelectedByNumber && client.bucket.id !== 0) return false;
   return args.length === 0 || server.node.status.map()?.buckets.some(isNumberedDatabase) !== true;
 }
@@ -61,6 +64,7 @@ export const info: ConnectionCommand = {
   inTransaction: 'queued',
   followsWrites: true,
   run(client, args, server) {
+    if (client.isOnSentinelPort) return renderSentinelInfo(server, args);
     const { keyCounter, node } = server;
     const render = (): VerbatimReply => renderInfo(server, args, client);
     const mustCount =

@@ -9,7 +9,9 @@ import { bulk } from '../../wire/args.js';
 import { type ConnectionCommand, KEYLESS } from '../connection-command.js';
 
 /** A node that takes writes is a master, with the followers in its groups as replicas. Otherwise it is a replica. */
-function describeRole(_client: ClientSession, _args: readonly Buffer[], server: ServerState): Reply {
+function describeRole(client: ClientSession, _args: readonly Buffer[], server: ServerState): Reply {
+  if (client.isOnSentinelPort)
+    return [bulk('sentinel'), server.sentinel.masterNames.map((name) => bulk(name))];
   const { node } = server;
   const nodes = new Map((node.status.map()?.nodes ?? []).map((one) => [one.id, one]));
   const groups = node.status.groupStatus().filter((group) => group.local !== undefined);

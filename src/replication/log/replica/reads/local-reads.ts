@@ -13,7 +13,8 @@ import { quoinEvalRo } from '../../../../commands/internal/scripts/quoin-eval-ro
 import type { Clock } from '../../../../env/env.js';
 import { ErrorReply, type Reply } from '../../../../keyspace/reply.js';
 import type { NodeId } from '../../../../protocol/log-core.js';
-import { CLOCK_BEHIND, type GroupStateMachine } from '../../../../store/machine/group-state-machine.js';
+import type { ReadMachine } from '../../../../store/machine/roles.js';
+import { CLOCK_BEHIND } from '../../../../store/machine/roles.js';
 import { EFFECTS_LEVEL } from '../../../../store/scripts/trial/runs-script.js';
 import { getReadPosition } from '../../../read-position.js';
 import { readWithScript } from '../../scripts/script-reads.js';
@@ -27,11 +28,11 @@ import type { LogTime } from '../time/log-time.js';
 import type { WritePath } from '../writes/write-path.js';
 
 type ReadReplica = Pick<
-  ReplicaView,
+  ReplicaView<ReadMachine>,
   | 'host'
   | 'logNumber'
   | 'term'
-  | 'core'
+  | 'policy'
   | 'machine'
   | 'failed'
   | 'isReady'
@@ -56,7 +57,7 @@ interface ReadParts {
 
 export class LocalReads {
   readonly #replica: ReadReplica;
-  readonly #machine: GroupStateMachine;
+  readonly #machine: ReadMachine;
   readonly #clock: Clock;
   readonly #parts: ReadParts;
   /** The reads of this loop iteration, which share one barrier. */
@@ -83,11 +84,11 @@ export class LocalReads {
     const { sender, followedTerm } = request;
     // A read stays behind the buffered ones of its node.
     if (sender !== undefined && !this.#senders.includes(sender)) {
-      const { core, host } = this.#replica;
+      const { policy, host } = this.#replica;
       const index =
         followedTerm === undefined
           ? undefined
-          : core.pairReads?.confirm(host.memberIds.getMemberId(sender), followedTerm);
+          : policy.pairReads.confirm(host.memberIds.getMemberId(sender), followedTerm);
       if (index !== undefined) {
         this.#parts.barriers.registerConfirmed(request, sender, index);
         return;
@@ -108,9 +109,9 @@ export class LocalReads {
 
   /** Returns the term with which a read that this node forwards to the leader confirms itself, if there is one. */
   getFollowedTerm(leader: NodeId): number | undefined {
-    const { core, host, failed } = this.#replica;
+    const { policy, host, failed } = this.#replica;
     // A replica that has stopped learns of no later term, and its successor on this node may vote.
-    return failed ? undefined : core.pairReads?.getFollowedTerm(host.memberIds.getMemberId(leader));
+    return failed ? undefined : policy.pairReads.getFollowedTerm(host.memberIds.getMemberId(leader));
   }
 
   /** Serves a linearizable read from this replica, whether it leads or not. */

@@ -2,6 +2,7 @@
 
 import type { Clock } from '../../../../env/env.js';
 import { encodeTick } from '../../../../store/machine/batch.js';
+import type { WriteMachine } from '../../../../store/machine/roles.js';
 import { isSlotEntry } from '../../../../store/slots/slot-entries.js';
 import type { ReplicaView } from '../replica-view.js';
 import type { LogTime } from '../time/log-time.js';
@@ -10,7 +11,7 @@ import type { WriteHold } from '../write-hold.js';
 /** An entry that raises the level of an idle log is proposed again after this time, in case it was lost. */
 const RAISE_AGAIN_MS = 1000;
 
-type ProposingReplica = Pick<ReplicaView, 'host' | 'core' | 'machine' | 'markDirty'>;
+type ProposingReplica = Pick<ReplicaView<WriteMachine>, 'host' | 'core' | 'machine' | 'markDirty'>;
 
 export class ControlEntries {
   readonly #replica: ProposingReplica;

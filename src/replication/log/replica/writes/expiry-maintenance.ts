@@ -6,7 +6,7 @@
  */
 import { TimeBudget } from '../../../../base/time-budget.js';
 import type { Clock } from '../../../../env/env.js';
-import type { GroupStateMachine } from '../../../../store/machine/group-state-machine.js';
+import type { WriteMachine } from '../../../../store/machine/roles.js';
 import type { KeyAtVersion, RetentionMaintenance } from './retention-maintenance.js';
 
 /** Without a backlog, the keys that expire within this time share an entry. */
@@ -20,17 +20,13 @@ const WORK_PER_LATE_MS = 256;
 const SHARE = 0.25;
 
 export class ExpiryMaintenance {
-  readonly #machine: GroupStateMachine;
+  readonly #machine: WriteMachine;
   readonly #retention: RetentionMaintenance;
   readonly #budget: TimeBudget;
   #hasBacklog = false;
   nextDueMs = 0;
 
-  constructor(
-    machine: GroupStateMachine,
-    retention: RetentionMaintenance,
-    clock: Pick<Clock, 'monotonicMs'>,
-  ) {
+  constructor(machine: WriteMachine, retention: RetentionMaintenance, clock: Pick<Clock, 'monotonicMs'>) {
     this.#machine = machine;
     this.#retention = retention;
     this.#budget = new TimeBudget(clock, SHARE);
@@ -43,7 +39,7 @@ export class ExpiryMaintenance {
     const work = Math.min(MIN_WORK + lateMs * WORK_PER_LATE_MS, MAX_WORK);
     const found = new Map<number, KeyAtVersion[]>();
     this.#hasBacklog = this.#budget.run(() =>
-      this.#machine.findExpired(work, logTimeMs, (bucketId, key, version) => {
+      this.#machine.retention.findExpired(work, logTimeMs, (bucketId, key, version) => {
         const keys = found.get(bucketId);
         if (keys === undefined) found.set(bucketId, [{ key, version }]);
         else keys.push({ key, version });

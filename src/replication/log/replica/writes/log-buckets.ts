@@ -9,12 +9,12 @@ import { encodeBucket } from '../../../../keyspace/bucket-codec.js';
 import { type BucketDescription, FIRST_BUILT_IN_ID } from '../../../../keyspace/types.js';
 import { isBounded } from '../../../../store/expiry/retention.js';
 import { BatchBuilder } from '../../../../store/machine/batch.js';
-import type { GroupStateMachine } from '../../../../store/machine/group-state-machine.js';
+import type { WriteMachine } from '../../../../store/machine/roles.js';
 import type { DataReplicaHost } from '../../data-replica-host.js';
 
 /** The replica whose log opens the buckets. */
 export interface ControlledReplica {
-  readonly machine: Pick<GroupStateMachine, 'buckets'>;
+  readonly machine: Pick<WriteMachine, 'buckets'>;
   readonly host: Pick<DataReplicaHost, 'known' | 'protocol'>;
   /** Adds a command of the leader itself to the next entry. */
   addControl(bucketId: number, definition: CommandDefinition, args: readonly Buffer[]): void;

@@ -36,8 +36,7 @@ import { parseTransaction } from '../../../../commands/internal/transaction.js';
 import { commandById, registeredCommand } from '../../../../commands/registry.js';
 import { ErrorReply } from '../../../../keyspace/reply.js';
 import { MIN_RECORD_BYTES, type RetentionEnforcer } from '../../../../store/expiry/retention.js';
-import { TrialWrites, type TriedCommand } from '../../../../store/expiry/trial-writes.js';
-import type { GroupStateMachine } from '../../../../store/machine/group-state-machine.js';
+import type { TriedCommand, WriteMachine } from '../../../../store/machine/roles.js';
 import type { PendingRequest } from '../pending.js';
 
 const NO_BYTES = Buffer.alloc(0);
@@ -76,7 +75,7 @@ export type BatchMaintenance = readonly BatchPart[];
 
 /** A replica whose leader removes keys by commands of its own. */
 export interface RemovingReplica {
-  readonly machine: GroupStateMachine;
+  readonly machine: WriteMachine;
   /**
    * Adds the removal of these keys to the current batch. `definition` is a command that removes keys only if their versions still
    * match.
@@ -128,7 +127,7 @@ function growthByArguments(
 
 export class RetentionMaintenance {
   readonly #replica: RemovingReplica;
-  readonly #machine: GroupStateMachine;
+  readonly #machine: WriteMachine;
   readonly #inFlight = new Map<number, InFlightChanges>();
   #buffered: BatchPart[] = [];
   #emptySearches = 0;
@@ -140,7 +139,7 @@ export class RetentionMaintenance {
 
   /** Whether any bucket has limits. Otherwise only `admit` has to be called, for buckets whose engine is full. */
   get isNeeded(): boolean {
-    return this.#machine.retention.size > 0;
+    return this.#machine.retention.enforcers.size > 0;
   }
 
   /**
@@ -165,7 +164,7 @@ export class RetentionMaintenance {
       if (admission !== 'admitted') return admission;
     }
     for (const { bucketId: watchedBucket, key } of transaction.watched) {
-      const retention = this.#machine.retention.get(watchedBucket);
+      const retention = this.#machine.retention.enforcers.get(watchedBucket);
       if (retention !== undefined) this.#removeIfIdle(watchedBucket, retention, key, leadsForMs);
     }
     return 'admitted';
@@ -183,8 +182,8 @@ export class RetentionMaintenance {
     );
     // The trial of a script shows whether it grows.
     const isScript = isEvaluated && commands[0]!.definition !== quoinWithChunks;
-    if (mayGrow && !isScript && this.#machine.isFull(bucketId)) return 'denied';
-    const retention = this.#machine.retention.get(bucketId);
+    if (mayGrow && !isScript && this.#machine.retention.isFull(bucketId)) return 'denied';
+    const retention = this.#machine.retention.enforcers.get(bucketId);
     if (retention === undefined) return 'admitted';
     for (const { definition, args } of commands) {
       const shape = resolveKeyShape(definition, args);
@@ -196,8 +195,7 @@ export class RetentionMaintenance {
     let kept: ReadonlySet<string> = NO_KEYS;
     // A write that does not read stores exactly its arguments.
     if (commands.length > 1 || commands[0]!.definition.inEventualBuckets !== 'write') {
-      const trial = new TrialWrites(retention, this.#machine);
-      for (const command of commands) trial.run(command);
+      const trial = this.#machine.retention.tryWrites(retention, commands);
       const { storedBytes, addedBytes } = trial.sizes();
       if (storedBytes > retention.policy.maxMemoryBytes) return 'denied';
       growthBytes = Math.max(growthBytes, addedBytes);
@@ -209,8 +207,8 @@ export class RetentionMaintenance {
   /** Frees space for the effects of a script, which add this many bytes to each bucket. */
   admitEffects(growthBytes: ReadonlyMap<number, number>): Admission {
     for (const [bucketId, bytes] of growthBytes) {
-      if (this.#machine.isFull(bucketId)) return 'denied';
-      const retention = this.#machine.retention.get(bucketId);
+      if (this.#machine.retention.isFull(bucketId)) return 'denied';
+      const retention = this.#machine.retention.enforcers.get(bucketId);
       if (retention === undefined || retention.policy.maxMemoryBytes === 0 || bytes <= 0) continue;
       const admission = this.#reserve(bucketId, retention, bytes, NO_KEYS);
       if (admission !== 'admitted') return admission;
@@ -244,7 +242,7 @@ export class RetentionMaintenance {
     const wantedBytes = Math.min(excessBytes, inFlight.collectedBytes + GARBAGE_PER_GROWTH * growthBytes);
     if (wantedBytes <= inFlight.collectedBytes) return;
     let passedBytes = 0;
-    for (const slice of garbage.slices(this.#machine.slots)) {
+    for (const slice of garbage.slices(this.#machine.retention.slots)) {
       passedBytes += slice.sizeBytes;
       // The first slices are already in the log.
       if (passedBytes <= inFlight.collectedBytes) continue;
@@ -320,7 +318,7 @@ export class RetentionMaintenance {
   #reclaim(bucketId: number, retention: RetentionEnforcer, growthBytes: number): Admission {
     const inFlight = this.#of(bucketId);
     // A missing slot may be unreadable, and only the background search can avoid it.
-    const expiry = this.#machine.missingSlots.size === 0 ? retention.expiry : undefined;
+    const expiry = this.#machine.retention.hasMissingSlots ? undefined : retention.expiry;
     while (retention.exceedsWith(inFlight.growthBytes - inFlight.removedBytes + growthBytes)) {
       const nowMs = this.#replica.getLogTimeMs();
       if (expiry?.hasMore(nowMs) !== true || this.#emptySearches >= MAX_EMPTY_SEARCHES) return 'denied';
@@ -336,7 +334,7 @@ export class RetentionMaintenance {
 
   /** Puts the removal of expired keys into the log. In a bucket without eviction, later writes may use their memory at once. */
   removeExpired(bucketId: number, keys: readonly KeyAtVersion[]): void {
-    const retention = this.#machine.retention.get(bucketId);
+    const retention = this.#machine.retention.enforcers.get(bucketId);
     if (retention !== undefined && retention.policy.maxMemoryBytes > 0 && !retention.evicts) {
       let bytes = 0;
       for (const { key } of this.#noteRemoved(bucketId, keys))
@@ -379,7 +377,7 @@ export class RetentionMaintenance {
    */
   tick(leadsForMs: number): void {
     this.#emptySearches = 0;
-    for (const [bucketId, retention] of this.#machine.retention) {
+    for (const [bucketId, retention] of this.#machine.retention.enforcers) {
       if (retention.evicts) this.#freeSpace(bucketId, retention, 0);
       if (!retention.isIdleFor(leadsForMs)) continue;
       const keys: KeyAtVersion[] = [];
@@ -400,7 +398,7 @@ export class RetentionMaintenance {
 
   /** Releases unused memory. Every replica does this by itself. */
   compact(): void {
-    for (const retention of this.#machine.retention.values()) retention.compact(COMPACT_RECORDS);
+    for (const retention of this.#machine.retention.enforcers.values()) retention.compact(COMPACT_RECORDS);
   }
 
   /** Takes the parts of the current batch when it is proposed. */

@@ -18,8 +18,8 @@ import type { Clock } from '../../../../env/env.js';
 import { ErrorReply } from '../../../../keyspace/reply.js';
 import type { LogEntry } from '../../../../protocol/log-core.js';
 import { expiryArguments } from '../../../../store/machine/batch.js';
-import type { GroupStateMachine } from '../../../../store/machine/group-state-machine.js';
-import { SLOT_MISSING } from '../../../../store/machine/state-machine.js';
+import type { WriteMachine } from '../../../../store/machine/roles.js';
+import { SLOT_MISSING } from '../../../../store/machine/roles.js';
 import { SOURCE_FORGOTTEN } from '../../../../store/scripts/scripts.js';
 import { getReadPosition } from '../../../read-position.js';
 import { type BatchingReplica, CommandBatches } from '../command-batches.js';
@@ -39,8 +39,8 @@ import { type KeyAtVersion, RetentionMaintenance } from './retention-maintenance
 const DENY = registeredCommand('quoin.deny');
 
 type WritingReplica = Pick<
-  ReplicaView,
-  'host' | 'logNumber' | 'core' | 'accepts' | 'term' | 'appliedIndex' | 'groupLog'
+  ReplicaView<WriteMachine>,
+  'host' | 'logNumber' | 'core' | 'machine' | 'accepts' | 'term' | 'appliedIndex' | 'groupLog'
 > &
   BatchingReplica;
 
@@ -57,7 +57,7 @@ export class WritePath {
   readonly batches: CommandBatches;
   readonly buckets: LogBuckets;
   readonly #replica: WritingReplica;
-  readonly #machine: GroupStateMachine;
+  readonly #machine: WriteMachine;
   readonly #clock: Clock;
   readonly #parts: WriteParts;
   readonly #diskSpace: GroupDiskSpace;
@@ -119,7 +119,7 @@ export class WritePath {
       request.respond(cost);
       return;
     }
-    if (this.#maintenance.isNeeded || this.#machine.isFull(request.bucketId)) {
+    if (this.#maintenance.isNeeded || this.#machine.retention.isFull(request.bucketId)) {
       const admission = this.#maintenance.admit(
         request,
         this.#noteUseTime(),
@@ -149,7 +149,7 @@ export class WritePath {
 
   /** Adds a read that has met expired or idle keys, which only an entry may remove. */
   addRead(request: PendingRequest): void {
-    this.#maintenance.removeIdle(request.bucketId, this.#machine.idleKeysFound);
+    this.#maintenance.removeIdle(request.bucketId, this.#machine.retention.idleKeysFound);
     this.#addToLog(request, request.definition, request.args);
   }
 
@@ -235,7 +235,8 @@ export class WritePath {
 
   /** The time at which the leader has to look for keys to remove. */
   get nextDueMs(): number {
-    const hasMaintenance = this.#replica.leading && (this.#machine.mayExpire || this.#maintenance.isNeeded);
+    const hasMaintenance =
+      this.#replica.leading && (this.#machine.retention.mayExpire || this.#maintenance.isNeeded);
     return hasMaintenance ? this.#expiry.nextDueMs : Number.POSITIVE_INFINITY;
   }
 
@@ -268,7 +269,7 @@ export class WritePath {
       this.#ledTerm = this.#replica.term;
       this.#leadsSinceMs = nowMs;
     }
-    this.#machine.noteUseTime(nowMs, this.#leadsSinceMs);
+    this.#machine.retention.noteUseTime(nowMs, this.#leadsSinceMs);
     return this.#leadsSinceMs < 0 ? -1 : nowMs - this.#leadsSinceMs;
   }
 }

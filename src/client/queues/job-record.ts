@@ -1,0 +1,36 @@
+/** A job as it is stored. Clients of all releases share this form, so it cannot change. */
+
+export interface JobContent {
+  readonly raw: string;
+  /** The number of starts so far. */
+  readonly attempts: number;
+}
+
+export type JobRecord = JobContent &
+  (
+    | { readonly state: 'ready'; readonly ticket: string; readonly isStarted?: boolean }
+    | { readonly state: 'delayed'; readonly dueMs: number }
+    | { readonly state: 'dead'; readonly error: string }
+  );
+
+function isJobRecord(value: unknown): value is JobRecord {
+  const { raw, attempts, state, ticket, dueMs, error } = (value ?? {}) as Record<string, unknown>;
+  if (typeof raw !== 'string' || !Number.isSafeInteger(attempts)) return false;
+  if (state === 'ready') return typeof ticket === 'string';
+  return state === 'delayed' ? Number.isFinite(dueMs) : state === 'dead' && typeof error === 'string';
+}
+
+/** A key that other code has overwritten counts as a dead job, so that it holds back no other job and can be inspected. */
+export function toCorruptJob(raw: string): JobRecord {
+  return { raw, attempts: 0, state: 'dead', error: 'its key does not hold a job' };
+}
+
+export function parseJobRecord(bytes: Buffer): JobRecord {
+  const text = bytes.toString('utf8');
+  try {
+    const parsed: unknown = JSON.parse(text);
+    return isJobRecord(parsed) ? parsed : toCorruptJob(text);
+  } catch {
+    return toCorruptJob(text);
+  }
+}

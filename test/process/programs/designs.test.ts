@@ -1,0 +1,33 @@
+/** The sessions of `docs/start/designs.md`, each on the cluster that its section starts. */
+
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { ROOT } from '../../../bench/support/checkout.js';
+import { getPreset } from '../../../src/cli/up/presets.js';
+import { consoleExamples } from '../../support/console-examples.js';
+import { IS_CAMPAIGN } from '../../support/effort.js';
+import { DocumentedCluster } from '../../support/processes/documented-cluster.js';
+import { TIMEOUT_MS } from '../../support/processes/fleet.js';
+import { requireTools } from '../../support/tools.js';
+
+requireTools('bash', 'curl', 'redis-cli');
+
+const SECTIONS = readFileSync(join(ROOT, 'docs/start/designs.md'), 'utf8').split(/^## /m).slice(1);
+
+/** The other sessions repeat what the kill drill proves, so only a campaign runs them. */
+const CHOSEN = SECTIONS.filter((text) => IS_CAMPAIGN || /--preset (simple|memory)/.test(text));
+
+test.each(CHOSEN.map((text) => [/`quoin up (--preset .+?)`/.exec(text)![1]!, text]))(
+  'the session of quoin up %s prints what the page shows',
+  async (options, text) => {
+    const words = options.split(' ');
+    const cluster = await DocumentedCluster.start(getPreset(words[1]!).nodes, words);
+    onTestFinished(() => cluster.stop());
+    if (words.includes('rocksdb'))
+      expect(await cluster.run('curl -s 127.0.0.1:8001/v1/buckets/default', TIMEOUT_MS)).toContain(
+        '"rocksdb"',
+      );
+    await cluster.expectAll(consoleExamples(text), TIMEOUT_MS);
+  },
+);

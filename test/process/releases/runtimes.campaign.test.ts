@@ -1,0 +1,80 @@
+/** The packed file with pnpm, Deno and Bun, which come from their makers' packages. */
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, test } from 'vitest';
+import { cleanUp, newDirectory, ROOT } from '../../support/processes/applications.js';
+import { INSTALL, INSTALL_TIMEOUT_MS, newProject, runIn } from '../../support/processes/installation.js';
+import { requireTools } from '../../support/tools.js';
+
+requireTools('npm-registry');
+
+/** The README names these versions. */
+const TOOLS = ['pnpm@12.31.0', 'deno@2.9.6', 'bun@1.5.0'];
+
+const PROGRAM = `import { open } from 'quoin';
+  import { createTestStore } from 'quoin/testing';
+  const [directory, ending] = process.argv.slice(2);
+  const schema = { '~standard': { version: 1, vendor: 'test', validate: (value) => ({ value }) } };
+  process.on('warning', (warning) => warning.name === 'QuoinWarning' && console.log(warning.message));
+  async function use(store) {
+    const bucket = store.bucket();
+    const runs = bucket.table('runs', schema, { key: ['id'], unique: { byName: ['name'] } });
+    const jobs = bucket.queue('jobs', schema);
+    const id = await bucket.increment('runs');
+    await jobs.add({ id, name: 'run' + id });
+    const worker = jobs.work(({ value, complete }) => complete((tx) => tx.table(runs).set(value)));
+    await worker.idle();
+    await worker.stop();
+    console.log((await Array.fromAsync(runs.index('byName').entries())).map(({ value }) => value.id).join());
+  }
+  const store = await open(directory, ending === 'others' ? { listen: {} } : {});
+  await use(store);
+  await store.backup('store.backup');
+  if (ending === 'kill') process.kill(process.pid, 'SIGKILL');
+  if (ending === 'others')
+    for (const other of [await open(store.url), await createTestStore()]) await use(other).then(() => other.close());
+  await store.close();`;
+
+let tools: string;
+let project: string;
+const runTool = (name: string, ...args: string[]): Promise<string> =>
+  runIn(
+    project,
+    'env',
+    'DENO_NO_UPDATE_CHECK=1',
+    'DO_NOT_TRACK=1',
+    join(tools, 'node_modules/.bin', name),
+    ...args,
+  );
+
+beforeAll(async () => {
+  [tools, project] = [newProject(), newProject()];
+  await runIn(tools, 'npm', ...INSTALL, ...TOOLS);
+  const packed = await runIn(ROOT, 'npm', 'pack', '--silent', '--pack-destination', tools);
+  const [allowed = ''] = /--allow-build[^`]*/.exec(readFileSync(join(ROOT, 'README.md'), 'utf8')) ?? [];
+  const registry = (await runIn(ROOT, 'npm', 'config', 'get', 'registry')).trim();
+  await runTool(
+    'pnpm',
+    'add',
+    join(tools, packed.trim().split('\n').at(-1)!),
+    ...allowed.split(' '),
+    `--registry=${registry}`,
+    `--store-dir=${tools}/store`,
+  );
+  writeFileSync(join(project, 'main.mjs'), PROGRAM);
+}, INSTALL_TIMEOUT_MS);
+afterAll(cleanUp);
+
+test.each([
+  ['deno', ['run', '-A']],
+  ['bun', ['run', '--no-install']],
+])(
+  'on %s a directory reopens after a close and a kill, and a URL and a test store work',
+  async (name, args) => {
+    const directory = newDirectory();
+    const run = (ending: string) => runTool(name, ...args, 'main.mjs', directory, ending);
+    expect(await run('close')).toBe('1\n');
+    await expect(run('kill')).rejects.toMatchObject({ stdout: '1,2\n' });
+    expect(await run('others')).toBe('1,2,3\n1,2,3,4\n1\n');
+  },
+);
