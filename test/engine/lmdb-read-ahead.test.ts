@@ -1,12 +1,12 @@
 /** What the LMDB store reads from the disk when its file is not in the file cache. */
 import { execFileSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { KEY_HASH_END } from '../../src/base/slots.js';
 import type { LmdbDiskStore } from '../../src/engine/lmdb/lmdb-disk-store.js';
 import { commit, writeOf } from './support/disk-writes.js';
-import { openLmdb, removeDirectory, temporaryDirectory } from './support/lmdb.js';
+import { openLmdb, removeDirectory } from './support/lmdb.js';
 
 const PAGE_BYTES = 4096;
 const TABLES = {
@@ -35,7 +35,8 @@ describe.runIf(process.platform === 'linux')('a store that is not in the file ca
   }
 
   beforeAll(async () => {
-    directory = temporaryDirectory();
+    // The usual temporary folder may be in memory, where no read reaches a disk.
+    directory = mkdtempSync('/var/tmp/quoin-lmdb-');
     const writer = openLmdb(directory);
     for (const [name, { count, valueBytes }] of Object.entries(TABLES)) {
       writer.openTable(name);
