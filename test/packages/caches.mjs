@@ -126,7 +126,7 @@ export default {
   },
 
   async '@fastify/redis'(place) {
-    const app = Fastify();
+    const app = Fastify({ pluginTimeout: 0 });
     place.atEnd(() => app.close());
     await app.register(fastifyRedis, place.options);
     const [one, other] = [`${place.name}:one`, `${place.name}:other`];

@@ -75,7 +75,7 @@ export default {
   async '@fastify/rate-limit'(place) {
     const redis = place.ioredis();
     for (const skipOnError of [false, true]) {
-      const app = Fastify();
+      const app = Fastify({ pluginTimeout: 0 });
       place.atEnd(() => app.close());
       const nameSpace = `${place.name}:${skipOnError}:`;
       await app.register(fastifyLimit, { redis, nameSpace, skipOnError, max: 3, timeWindow: WINDOW_MS });

@@ -3,6 +3,9 @@ import { createServer } from 'node:http';
 import { Redis } from 'ioredis';
 import { createClient } from 'redis';
 
+/** All programs begin their handshakes at once. */
+const CONNECT_TIMEOUT_MS = 60_000;
+
 export class Place {
   /** With the bucket as the number of a database. */
   url;
@@ -15,7 +18,12 @@ export class Place {
   constructor(url, name) {
     const { hostname: host, port, pathname, protocol, username, password } = new URL(url);
     this.url = url;
-    this.options = { host, port: Number(port), db: Number(pathname.slice(1)) };
+    this.options = {
+      host,
+      port: Number(port),
+      db: Number(pathname.slice(1)),
+      connectTimeout: CONNECT_TIMEOUT_MS,
+    };
     if (username !== '') Object.assign(this.options, { username, password });
     if (protocol === 'rediss:') this.options.tls = {};
     this.name = name;
@@ -48,7 +56,7 @@ export class Place {
 
   /** A connected client of node-redis. */
   async nodeRedis() {
-    const client = createClient({ url: this.url });
+    const client = createClient({ url: this.url, socket: { connectTimeout: CONNECT_TIMEOUT_MS } });
     client.on('error', () => {});
     await client.connect();
     this.atEnd(() => client.close());

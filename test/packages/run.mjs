@@ -16,7 +16,7 @@ const FILES = [
   './queues.mjs',
   './sessions.mjs',
 ];
-const TIMEOUT_MS = 300_000;
+const TIMEOUT_MS = 150_000;
 
 const programs = {};
 // One after the other, since some CommonJS packages require ES modules, which must not be half loaded then.
@@ -40,10 +40,10 @@ async function run(name, url, round) {
   } catch (error) {
     problem = error.stack ?? String(error);
   }
-  clearTimeout(timer);
-  await place.close().catch((error) => {
+  await Promise.race([place.close(), late]).catch((error) => {
     problem ??= `it does not end: ${error}`;
   });
+  clearTimeout(timer);
   console.log(JSON.stringify({ round, name, problem }));
 }
 

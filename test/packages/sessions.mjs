@@ -46,7 +46,7 @@ export default {
   },
 
   async '@fastify/session'(place) {
-    const app = Fastify();
+    const app = Fastify({ pluginTimeout: 0 });
     place.atEnd(() => app.close());
     const store = new RedisStore({ client: await place.nodeRedis(), prefix: `${place.name}:` });
     await app.register(cookie);

@@ -2,8 +2,11 @@
  * Packages made for Redis, each in a bucket of its own of one cluster, with TLS and as a user of `quoin user add`.
  * `docs/start/redis-libraries.md` lists them.
  */
+import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
+import { request } from 'node:https';
 import { join } from 'node:path';
+import { json } from 'node:stream/consumers';
 import { pathToFileURL } from 'node:url';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { freeBasePort, quoinPortOffsets } from '../../../bench/support/ports.js';
@@ -24,7 +27,7 @@ import { requireTools } from '../../support/tools.js';
 requireTools('redis-packages');
 
 /** Longer than the deadline in `run.mjs`, which names the program that hangs. */
-const ROUND_TIMEOUT_MS = 330_000;
+const ROUND_TIMEOUT_MS = 180_000;
 const PACKAGES = listedPackages();
 const PASSWORD = 'packages';
 /** The page names the few methods that need these rights. */
@@ -47,6 +50,20 @@ const buckets = new Map<string, number>();
 /** The slot of BullMQ's bucket, whose leader is killed. */
 let queuesSlot: number;
 
+/** Node.js keeps the connection for the next call, which spares a handshake for each bucket. */
+async function createBucket(name: string, keys: string): Promise<{ id: number; slot: number }> {
+  const { username, password, tls } = fleet.login!;
+  const sent = request(`https://${fleet.nodes[0]!.http}/v1/buckets`, {
+    method: 'POST',
+    headers: { 'content-type': 'application/json' },
+    auth: `${username}:${password}`,
+    ...tls,
+  }).end(JSON.stringify({ name, replication: 'raft', engine: 'memory', keys }));
+  const [response] = await once(sent, 'response');
+  expect(response.statusCode).toBe(201);
+  return (await json(response)) as { id: number; slot: number };
+}
+
 beforeAll(async () => {
   await installPackages();
   const basePort = await freeBasePort(quoinPortOffsets(3));
@@ -60,18 +77,14 @@ beforeAll(async () => {
     environment: { NODE_EXTRA_CA_CERTS: ca },
   });
   const environment = { QUOIN_URL: `rediss://${username}:${password}@${fleet.nodes[0]!.resp}`, QUOIN_CA: ca };
-  const administer = async (...args: readonly string[]): Promise<void> => {
-    const { code, err } = await quoin([...args, '--timeout', '90s'], environment, Buffer.from(PASSWORD));
-    expect(code, err).toBe(0);
-  };
-  await administer('user', 'add', 'app', '--password-file', '-');
+  const words = ['user', 'add', 'app', '--password-file', '-', '--timeout', '90s'];
+  expect(await quoin(words, environment, Buffer.from(PASSWORD))).toMatchObject({ code: 0 });
   const admin = await connectRealClient('ioredis', basePort, fleet.login);
   await admin
     .call('ACL', 'SETUSER', 'extra', 'on', `>${PASSWORD}`, ...APPLICATION_RULES, ...EXTRA_RULES)
     .finally(() => admin.close());
   for (const [index, { name, keys }] of PACKAGES.entries()) {
-    await administer('bucket', 'create', `package-${index}`, '--engine', 'memory', '--keys', keys);
-    const { id, slot } = await fleet.fetchJson<{ id: number; slot: number }>(`/v1/buckets/package-${index}`);
+    const { id, slot } = await createBucket(`package-${index}`, keys);
     buckets.set(name, id);
     if (name === 'bullmq') queuesSlot = slot;
   }
@@ -128,7 +141,9 @@ test(
     const killed = await fleet.leaderOf(group.id, 'n1');
     const played = play(2, fleet.nodes.find(({ id }) => id !== killed)!);
     await fleet.kill(killed);
-    expect(await played).toEqual({});
+    const problems = await played;
+    if (Object.keys(problems).length > 0) process.stderr.write(fleet.output());
+    expect(problems, JSON.stringify(problems)).toEqual({});
   },
   2 * ROUND_TIMEOUT_MS,
 );

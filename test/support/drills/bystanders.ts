@@ -10,7 +10,7 @@ import { connect as connectTls } from 'node:tls';
 import { Redis } from 'ioredis';
 import { expect, onTestFinished } from 'vitest';
 import { splitAddress } from '../../../src/base/network/address.js';
-import type { FleetNode } from '../processes/fleet.js';
+import { type FleetNode, TIMEOUT_MS } from '../processes/fleet.js';
 import { useScript } from '../processes/steady-workloads.js';
 import { RespSocket } from '../resp-socket.js';
 import type { Context, Workload } from './workload.js';
@@ -20,7 +20,12 @@ const UNREAD_REPLIES = 24;
 const UNREAD_VALUE = 'v'.repeat(256 * 1024);
 
 async function connectOnce({ login, loops }: Context, node: FleetNode, bucket = 'default'): Promise<Redis> {
-  const redis = new Redis({ ...splitAddress(node.resp), ...login, retryStrategy: () => null });
+  const redis = new Redis({
+    ...splitAddress(node.resp),
+    ...login,
+    connectTimeout: TIMEOUT_MS,
+    retryStrategy: () => null,
+  });
   onTestFinished(() => redis.disconnect());
   for (const event of ['error', 'end'])
     redis.on(event, (error: unknown) =>

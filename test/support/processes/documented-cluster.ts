@@ -88,7 +88,7 @@ export class DocumentedCluster {
       const expected = example.expected.map((line) => this.#here(line));
       const printed = await this.#shell.runExample({ ...example, command, expected }, timeoutMs);
       if (!printsAsExpected(expected, printed))
-        expect(printed, `line ${example.line}: ${example.command}`).toEqual(expected);
+        expect(printed, `line ${example.line}: ${example.command}\n${printed.join('\n')}`).toEqual(expected);
     }
     this.#hasFailed = false;
   }
