@@ -210,6 +210,9 @@ export const LIMITS = {
   subscriberBacklogMs: 60_000,
   /** Names of the channels and patterns that the clients of one node subscribe to, plus the overhead of each; past it OVERLOADED. */
   maxSubscriptionBytes: 256 * MIB,
+  /** Channels and patterns of one connection to the Sentinel port, and the length of each: its clients may have no login. */
+  maxSentinelSubscriptions: 64,
+  maxSentinelChannelBytes: 128,
   /** Published messages and subscription queries that await a response from other nodes; past it OVERLOADED. */
   maxChannelRequests: 65_536,
   /** Concurrent requests of one node for the reports of other nodes; past it OVERLOADED. Each completes within seconds. */

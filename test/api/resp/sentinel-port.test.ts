@@ -2,6 +2,7 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { APPLICATION_RULES } from '../../../src/access/user.js';
 import { THIS_RELEASE } from '../../../src/base/levels.js';
+import { LIMITS } from '../../../src/base/limits.js';
 import { splitAddress } from '../../../src/base/network/address.js';
 import { defaultConfiguration } from '../../../src/config/types.js';
 import type { Node } from '../../../src/node/node.js';
@@ -173,8 +174,11 @@ test('a node without a leader names the last master, until it counts as cut off'
     ['SENTINEL MASTERS', []],
     [FIND_MASTER, toMapped(leader)],
   ]);
+  expect(await client.command('HELLO', '2')).toContain('sentinel');
   await world.pass(20_000);
   expect(await run(client, FIND_MASTER)).toEqual(errorWith('IDONTKNOW'));
+  // Lettuce tries the next Sentinel only if its handshake fails.
+  await expect(connectToSentinel(follower, 'HELLO 3')).rejects.toThrow('closed');
 });
 
 test('the port needs the right to query the master, and serves no data', async () => {
@@ -209,10 +213,29 @@ test('allowAnonymous opens all channels of the port, and nothing else', async ()
       '-sdown',
       'fix-slave-config',
     ],
-    ...['+convert-to-slave', '+role-change', '+sentinel', '-odown'],
+    ...[
+      '+convert-to-slave',
+      '+role-change',
+      'failover-end',
+      'failover-end-for-timeout',
+      '+sentinel',
+      '-odown',
+    ],
   ];
   client.send('SUBSCRIBE', ...channels);
   expect(await client.replies(channels.length)).toEqual(
     channels.map((name, index) => ['subscribe', name, index + 1]),
   );
+});
+
+test("a client without a login cannot fill the node's memory with subscriptions", async () => {
+  const client = await (await openProtected(true)).connectToSentinel();
+  const allowed = Array.from({ length: LIMITS.maxSentinelSubscriptions }, (_, index) => `c${index}`);
+  await replay(client, [
+    [`SUBSCRIBE ${'x'.repeat(LIMITS.maxSentinelChannelBytes + 1)}`, errorWith('at most')],
+    ...allowed.map((name, index) => [`SUBSCRIBE ${name}`, ['subscribe', name, index + 1]] as const),
+    ['PSUBSCRIBE *', errorWith('at most')],
+    ['UNSUBSCRIBE c0', ['unsubscribe', 'c0', allowed.length - 1]],
+    ['PSUBSCRIBE *', ['psubscribe', '*', allowed.length]],
+  ]);
 });

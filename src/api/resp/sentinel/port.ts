@@ -4,19 +4,41 @@
  *
  * Invariant: its clients reach no key and no message of an application. So the right to query the master covers all its commands.
  */
+import { LIMITS } from '../../../base/limits.js';
 import { type ErrorReply, VerbatimReply } from '../../../keyspace/reply.js';
 import type { CommandEntry } from '../commands/command-entry.js';
 import { COMPATIBLE_VERSION } from '../compatibility.js';
 import { clusterNodeId } from '../info/cluster-view.js';
 import type { ServerState } from '../server-state.js';
+import { CUT_OFF } from '../session/cut-off.js';
 import { checkCommandAccess } from '../session/rights.js';
 import type { ClientSession } from '../session/session.js';
 import { lower } from '../wire/args.js';
-import { unknownCommand } from '../wire/messages.js';
+import { invalidArgument, unknownCommand } from '../wire/messages.js';
 import { mayReceiveSentinelEvents } from './access.js';
 
 /** The commands that need no login, such as AUTH and HELLO, come on top. */
 const COMMANDS = /^(sentinel|ping|info|role|p?(un)?subscribe|client\|(id|getname|setname|setinfo))$/;
+
+const SUBSCRIPTIONS_EXCEEDED = invalidArgument(
+  `a Sentinel connection has at most ${LIMITS.maxSentinelSubscriptions} subscriptions, of ${LIMITS.maxSentinelChannelBytes} bytes each`,
+);
+
+function exceedsSubscriptionLimits({ subscriptions }: ClientSession, names: readonly Buffer[]): boolean {
+  const count =
+    subscriptions === undefined ? 0 : subscriptions.count('channel') + subscriptions.count('pattern');
+  return (
+    count + names.length > LIMITS.maxSentinelSubscriptions ||
+    names.some(({ length }) => length > LIMITS.maxSentinelChannelBytes)
+  );
+}
+
+/** Lettuce queries only the first Sentinel that completes its handshake, so a node that can name no master must not complete it. */
+function checkHandshake(client: ClientSession, { sentinel }: ServerState): ErrorReply | undefined {
+  if ((sentinel.findMaster() ?? sentinel.findFailedMaster()) !== undefined) return undefined;
+  client.closeWithoutReply();
+  return CUT_OFF;
+}
 
 export function checkSentinelPortCall(
   client: ClientSession,
@@ -25,8 +47,10 @@ export function checkSentinelPortCall(
   server: ServerState,
 ): ErrorReply | undefined {
   const { name, nameBytes } = entry;
+  if (entry.allowedUnauthenticated) return name === 'hello' ? checkHandshake(client, server) : undefined;
   if (!COMMANDS.test(name === 'client' ? `client|${lower(args[0])}` : name))
     return unknownCommand(nameBytes, args);
+  if (entry.subscribes && exceedsSubscriptionLimits(client, args)) return SUBSCRIPTIONS_EXCEEDED;
   if (client.authenticated) {
     const isCovered = name !== 'sentinel' && mayReceiveSentinelEvents(client.account.rights);
     return isCovered ? undefined : checkCommandAccess(client, entry, args, server.access);

@@ -31,13 +31,13 @@ export function checkCall(
   server: ServerState,
 ): ErrorReply | undefined {
   if (args.length < entry.minArgs || args.length > entry.maxArgs) return wrongArity(entry.name);
-  if (entry.allowedUnauthenticated) return checkSubscriberCommand(client, entry, args);
   if (client.isOnSentinelPort)
     return (
       checkSentinelPortCall(client, entry, args, server) ??
       checkSubscriberCommand(client, entry, args) ??
       checkMajority(client, entry, server)
     );
+  if (entry.allowedUnauthenticated) return checkSubscriberCommand(client, entry, args);
   if (client.isMonitor && isForbiddenForMonitors(entry)) return NOT_FOR_MONITORS;
   if (client.authenticated)
     return (
