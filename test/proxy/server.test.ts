@@ -146,6 +146,9 @@ describe('the proxy', () => {
       ]);
       expect(JSON.parse(body)).toMatchObject({ code: 'UNREACHABLE', status: 503, retriable: true });
     }
+    expect(JSON.parse((await raw('POST', '/v1/upstash/default')).body)).toMatchObject({
+      error: expect.stringContaining('no coordinator is healthy'),
+    });
     expect((await raw('GET', '/healthz')).status).toBe(200);
     nodes.health.set('b:80', 'ready');
     await clock.advance(600);

@@ -93,6 +93,6 @@ export function sendProblem(reply: FastifyReply, problem: Problem): FastifyReply
   reply.code(problem.status).type(PROBLEM_TYPE);
   if (problem.status === 503 && problem.retriable) reply.header('retry-after', '1');
   if (problem.status === 401) reply.header('www-authenticate', chooseChallenge(reply.request));
-  if (!reply.request.url.startsWith(UPSTASH_PATH)) return reply.send(visibleJson(problem));
+  if (!reply.request.originalUrl.startsWith(UPSTASH_PATH)) return reply.send(visibleJson(problem));
   return reply.send(visibleJson({ error: ErrorReply.of(problem.code, problem.detail).text, ...problem }));
 }
