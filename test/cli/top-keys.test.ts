@@ -1,6 +1,6 @@
 /** `quoin top --keys` and `--big-keys` on one real node. `runbooks.campaign.test.ts` has three. */
 import { Redis } from 'ioredis';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { sumHotKeys } from '../../src/api/http/hot-keys.js';
 import type { ServedNode } from '../../src/api/serve.js';
 import type { BigKeyPage, HotKeys } from '../../src/api/status/top-keys.js';
@@ -40,6 +40,38 @@ test("--keys counts all protocols, transactions and scripts, within the reader's
   expect(keys.map(({ key }) => key)).toEqual(['secret', 'app:\u001b', long.slice(0, 1024), 'app:vote']);
   expect(keys[0]!.reads / keys[0]!.writes).toBe(2);
   expect(shown).toMatch(/^reads\/s.*\n.* default +app:\\u001b\n$/);
+});
+
+test('--keys names no key to a user that may not list keys', async () => {
+  await redis.call('ACL', 'SETUSER', ...'web on nopass +get +info ~*'.split(' '));
+  await redis.get('session:token');
+  expect(JSON.parse(await run('top --keys --json', 'web:any@'))).toMatchObject({ keys: [] });
+});
+
+test("a user's requests share one poll, whose keys are checked against the current rights", async () => {
+  await redis.call('ACL', 'SETUSER', ...'ops on nopass +@read +info ~a'.split(' '));
+  const hotKeys = ['a', 'b'].map((key) => ({
+    bucket: 'default',
+    key,
+    isTruncated: false,
+    reads: 1,
+    writes: 0,
+  }));
+  // The other node has not learned yet that the user has lost the key `b`.
+  const poll = vi
+    .spyOn(served.node.status.reports, 'queryAll')
+    .mockResolvedValue(new Map([['n2', JSON.stringify({ hotKeys })]]));
+  const clock = vi.spyOn(performance, 'now').mockReturnValue(performance.now());
+  onTestFinished(() => {
+    poll.mockRestore();
+    clock.mockRestore();
+  });
+  const headers = { authorization: 'Bearer ops.any' };
+  for (let round = 0; round < 2; round++) {
+    const response = await fetch(`http://${served.addresses.http}/v1/cluster/hot-keys`, { headers });
+    expect.soft(await response.json()).toMatchObject({ keys: [{ key: 'a' }] });
+  }
+  expect(poll).toHaveBeenCalledOnce();
 });
 
 test('the reports of nodes are summed by bucket and key', () => {

@@ -14,7 +14,7 @@ import { buildClusterStatus } from '../status/summary.js';
 import type { HotKey, HotKeys } from '../status/top-keys.js';
 import { computeVerdict } from '../status/verdict.js';
 import { listNodeWarnings } from '../status/warnings.js';
-import { listLocalHotKeys, sumHotKeys } from './hot-keys.js';
+import { listLocalHotKeys, maySeeHotKey, sumHotKeys } from './hot-keys.js';
 import { parseRateStep, RateSum } from './rates.js';
 import type { HttpGateway } from './route.js';
 import { clusterJson } from './routes/cluster.js';
@@ -174,13 +174,17 @@ export class ClusterOverview {
     });
   }
 
-  /** Returns the busiest keys that the user may read. The result is not shared, because it depends on the user's current rights. */
-  async hotKeys(user: string): Promise<HotKeys> {
-    const reports = await this.#fetchReports({ about: 'hotKeys', user });
-    return {
-      keys: sumHotKeys([...reports.values()].flatMap(({ hotKeys }) => asList(hotKeys) as HotKey[])),
-      missingNodes: this.#listMissingNodes(reports, 'hotKeys'),
-    };
+  /** Returns the busiest keys that the user may see. Its rights are checked again, because a report can predate their change. */
+  async hotKeys(account: Account): Promise<HotKeys> {
+    const { keys, missingNodes } = (await this.#share(`hotKeys ${account.name}`, async () => {
+      const reports = await this.#fetchReports({ about: 'hotKeys', user: account.name });
+      return {
+        keys: sumHotKeys([...reports.values()].flatMap(({ hotKeys }) => asList(hotKeys) as HotKey[])),
+        missingNodes: this.#listMissingNodes(reports, 'hotKeys'),
+      };
+    })) as JsonObject & HotKeys;
+    this.#gateway.access.follow();
+    return { keys: keys.filter((key) => maySeeHotKey(account, key)), missingNodes };
   }
 
   #listMissingNodes(reports: ReadonlyMap<NodeId, JsonObject>, field: string): NodeId[] {

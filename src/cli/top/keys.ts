@@ -44,7 +44,7 @@ export class HotKeysView implements TopView {
     return [
       ...(this.failure === '' ? [] : [`no response, showing earlier statistics: ${this.failure}`]),
       ...(missingNodes.length === 0 ? [] : [`without the requests at ${missingNodes.join(', ')}`]),
-      ...(keys.length === 0 ? ['no key that you may read stands out'] : table.split('\n')),
+      ...(keys.length === 0 ? ['no key that you may list and read stands out'] : table.split('\n')),
     ]
       .slice(0, rows)
       .map((line) => visibleLine(line).slice(0, columns));

@@ -29,7 +29,7 @@ export const listHotKeys: HttpRoute = {
   query: {},
   responses: {
     200: jsonResponse(
-      'Requests per second, for keys that the user may read. The busiest key comes first.',
+      'Requests per second, for keys that the user may list and read. The busiest key comes first.',
       objectSchema({
         keys: arraySchema(
           objectSchema({
@@ -47,7 +47,7 @@ export const listHotKeys: HttpRoute = {
       }),
     ),
   },
-  handle: ({ gateway, request }) => getOverview(gateway).hotKeys(getCaller(request).account.name),
+  handle: ({ gateway, request }) => getOverview(gateway).hotKeys(getCaller(request).account),
 };
 
 export const listBigKeys: HttpRoute = {
