@@ -40,7 +40,7 @@ describe('the dictionary', () => {
     writeFileSync(dictionary, words.filter((_, line) => line % stride === 0).join('\n'));
   });
   afterAll(async () => {
-    directory.remove();
+    await directory.remove();
     // Other files use words as keys.
     await callOnce(cluster.respPorts()[0]!, 'FLUSHDB');
   });

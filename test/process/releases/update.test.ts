@@ -219,7 +219,7 @@ async function pushInTransaction(element: string): Promise<string[]> {
   try {
     await client.bucket().transaction(async (tx) => {
       for await (const { key } of tx.entries({ prefix: 'absent:' })) expect.fail(key);
-      await tx.list('transactions').push(element);
+      tx.list('transactions').push(element);
     });
     return await client.bucket().list('transactions').slice();
   } finally {
