@@ -54,6 +54,7 @@ const LONG_FILES = [
   'test/replication/log/lost-states.test.ts',
   'test/replication/log/mencius.test.ts',
   'test/replication/log/retention.test.ts',
+  'test/replication/log/transfer/contradicted-snapshot.test.ts',
   'test/replication/log/transfer/spooled-snapshot.test.ts',
   'test/replication/quorum/eventual-retention.test.ts',
   'test/store/retention.test.ts',

@@ -454,7 +454,7 @@ export class RaftCore implements LogCore {
     invariant(state.role !== 'leader', 'a leader restores a snapshot');
     if (index > state.appliedIndex) {
       if (state.log.firstIndex() === index + 1 || state.log.term(index) !== term) {
-        invariant(index >= state.commitIndex, 'a committed entry is cut off');
+        if (index < state.commitIndex) state.forgetCommittedAfter(index);
         state.log.reload();
         state.persistedIndex = index;
         state.verifiedIndex = index;

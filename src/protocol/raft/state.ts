@@ -249,6 +249,16 @@ export class RaftState {
     this.rewind(this.log.firstIndex() - 1);
   }
 
+  /**
+   * Gives up committed entries that a snapshot as of `index` contradicts, because a majority has lost them. A leader that has
+   * compacted its log sends no append that would show this first. A contradiction that is known lasts until `forgetState`.
+   */
+  forgetCommittedAfter(index: number): void {
+    invariant(this.options.mayForget === true, 'a committed entry is cut off');
+    this.#commitIndex = index;
+    this.handedIndex = index;
+  }
+
   /** Forgets which entries after `index` were committed, because the state that reflects them is gone. */
   rewind(index: number): void {
     this.#commitIndex = index;

@@ -46,7 +46,7 @@ import { SNAPSHOT_KINDS } from '../../../src/replication/log/transfer/snapshot-c
 import { SpoolDirectory } from '../../../src/replication/log/transfer/spool-directory.js';
 import { ScriptWatch } from '../../../src/replication/script-watch.js';
 import { createStateMachine } from '../../../src/store/machine/state-machine.js';
-import type { WriteAheadLog } from '../../../src/wal/types.js';
+import type { SyncMode, WriteAheadLog } from '../../../src/wal/types.js';
 import { openLog } from '../../../src/wal/write-ahead-log.js';
 import { lonelyTime } from '../fakes/cluster-time.js';
 import { describeNode } from '../fakes/fake-node.js';
@@ -117,7 +117,7 @@ class Life {
   constructor(world: ReplicaWorld, member: Member, env: Env) {
     this.env = env;
     this.contents = member.contents;
-    this.log = openLog(env.disk, env.clock, '/data/log', { syncStrategy: 'blocking' });
+    this.log = openLog(env.disk, env.clock, '/data/log', { syncStrategy: 'blocking', sync: world.sync });
     this.store = new SimulatedDiskStore(member.contents, {
       clock: env.clock,
       commitLatencyMs: () => world.commitLatencyMs,
@@ -352,6 +352,7 @@ export interface WorldOptions {
   readonly protocol?: LogProtocol;
   /** The level in use. Default: that of a new cluster. */
   readonly level?: number;
+  readonly sync?: SyncMode;
 }
 
 export class ReplicaWorld {
@@ -363,6 +364,7 @@ export class ReplicaWorld {
   readonly checkpointIntervalMs: number;
   readonly protocol: LogProtocol;
   readonly level: number;
+  readonly sync: SyncMode;
   readonly compareIntervalMs: number;
   /** What comparisons of slots have found. */
   readonly findings: string[] = [];
@@ -390,6 +392,7 @@ export class ReplicaWorld {
     this.firstMembers = options.firstMembers ?? count;
     this.checkpointIntervalMs = options.checkpointIntervalMs ?? 1000;
     this.level = options.level ?? THIS_RELEASE.highestLevel;
+    this.sync = options.sync ?? 'always';
     this.protocol = options.protocol ?? RAFT;
     this.compareIntervalMs = options.compareIntervalMs ?? 0;
     this.commitLatencyMs = options.commitLatencyMs ?? 1;
