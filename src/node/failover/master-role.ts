@@ -100,7 +100,7 @@ export class MasterRole {
       if (!hasHandedOver && (leader !== self || term > lead.term + 1)) this.#onReplaced();
     }
     // Where all members propose, each names itself as the master.
-    const isMaster = leader === self && replica !== undefined && replica.core.shared === undefined;
+    const isMaster = leader === self && replica?.policy.hasSingleProposer === true;
     this.#lead = isMaster ? { logNumber, term: replica.term, sinceMs: nowMs } : undefined;
     this.#isConfirming = false;
     this.#doubtUntilMs = -Infinity;

@@ -7,6 +7,7 @@ import { RaftReplicaPolicy } from './raft-policy.js';
 import type { PolicyOptions } from './replica-policy.js';
 
 export class MenciusReplicaPolicy extends RaftReplicaPolicy {
+  override readonly hasSingleProposer = false;
   override readonly keepsProposals = true;
   override readonly hasUniqueEntries = true;
   readonly #log: SharedLog;

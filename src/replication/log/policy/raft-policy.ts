@@ -28,6 +28,7 @@ export class RaftReplicaPolicy implements ReplicaPolicy {
   readonly mayDiverge: boolean = false;
   readonly prefersFirstMember: boolean = true;
   readonly handsOverOnStop: boolean = true;
+  readonly hasSingleProposer: boolean = true;
   readonly keepsProposals: boolean = false;
   readonly revocableLog: ReplicaPolicy['revocableLog'] = undefined;
   readonly hasUniqueEntries: boolean = false;

@@ -29,6 +29,8 @@ export interface ReplicaPolicy {
   readonly prefersFirstMember: boolean;
   /** Whether leadership passes to another member when the leader's node stops. */
   readonly handsOverOnStop: boolean;
+  /** Whether only the leader proposes entries. */
+  readonly hasSingleProposer: boolean;
   /** Whether a member's proposals stay valid when it stops leading. */
   readonly keepsProposals: boolean;
   /** The protocol lets the log be compacted up to this index. */
