@@ -1,7 +1,7 @@
 /**
  * Determines how much memory a bucket would need after commands that are not in the log yet. Their arguments do not show it:
- * SETRANGE with a one-byte argument may create a value of 100 MB, and APPEND extends the current value. So the commands run on a
- * key space that reads the stored records and keeps writes separate. Commands of one transaction see the writes of earlier ones.
+ * SETRANGE with a one-byte argument may create a value of 100 MB, and APPEND extends the current value. So the commands run on an
+ * overlay of the stored records. Commands of one transaction see the writes of earlier ones.
  * Unlike a script's trial (`store/scripts/trial`), this estimate reads no elements and no chunks, and takes damaged records as absent.
  *
  * Invariant: no stored record changes, and no key counts as used.
@@ -11,11 +11,13 @@ import type { KeyMapping } from '../../base/key-mapping.js';
 import { checkArity } from '../../commands/arity.js';
 import type { CommandDefinition, ExecutionContext } from '../../commands/definition.js';
 import type { EngineRecord } from '../../engine/record.js';
+import { DamageTracker } from '../../engine/repair/damage.js';
 import type { KeySpace } from '../../keyspace/key-space.js';
 import type { UndoList } from '../../keyspace/undo-list.js';
 import { CommandRejection } from '../../types/collections/command-rejection.js';
 import { decodeChunksMetadata, decodeString, encodeString } from '../../types/collections/stored-value.js';
 import type { Scripts } from '../scripts/scripts.js';
+import { type OverlaidEngine, OverlayEngine, type OverlayHost } from '../scripts/trial/overlay-engine.js';
 import type { RetentionEnforcer } from './retention.js';
 
 /** The bytes that a script is charged per record, in addition to its value. */
@@ -32,6 +34,30 @@ export interface TriedState {
   readonly scripts: Scripts;
 }
 
+const UNMETERED: OverlayHost = { meter: () => {}, countRecord: () => {}, noteEffectBytes: () => {} };
+const NO_DAMAGE = new DamageTracker();
+/** The overlay finds records by their keys. It needs their hashes only for scans and counts, which an estimate does without. */
+const ANY_KEY_HASH = 0;
+
+/** Returns the stored records as an estimate sees them: without expired and damaged ones. */
+function viewLiveRecords(enforcer: RetentionEnforcer, nowMs: number): OverlaidEngine {
+  const get = (_keyHash: number, key: Buffer): EngineRecord | undefined => {
+    const record = enforcer.getRecord(key);
+    if (record === undefined || (record.expiresAtMs !== 0 && record.expiresAtMs <= nowMs)) return undefined;
+    // For a chunked string, the estimate needs only its length. Untouched zero pages take no memory.
+    const length = decodeChunksMetadata(record.value)?.length;
+    return length === undefined ? record : { ...record, value: Buffer.alloc(length) };
+  };
+  return {
+    kind: 'memory',
+    damage: NO_DAMAGE,
+    get,
+    getVersion: (keyHash, key) => get(keyHash, key)?.version ?? 0,
+    scanVersions: () => {},
+    keyCountInSlot: () => 0,
+  };
+}
+
 export class TrialWrites implements KeySpace, ExecutionContext {
   readonly keyspace = this;
   /** Higher than the version of any stored record. */
@@ -44,14 +70,14 @@ export class TrialWrites implements KeySpace, ExecutionContext {
   readonly read = new Set<string>();
   /** The undo list of a running script, through which the script is charged for its writes. */
   #undo: UndoList | undefined;
-  /** The written records by key, as a latin-1 string. Undefined marks a removed key. */
-  readonly #written = new Map<string, EngineRecord | undefined>();
+  readonly #overlay: OverlayEngine;
 
   constructor(enforcer: RetentionEnforcer, { logTimeMs, level, scripts }: TriedState) {
     this.scripts = scripts;
     this.level = level;
     this.#enforcer = enforcer;
     this.nowMs = logTimeMs;
+    this.#overlay = new OverlayEngine(viewLiveRecords(enforcer, logTimeMs), UNMETERED);
   }
 
   run({ definition, args }: TriedCommand): void {
@@ -74,10 +100,10 @@ export class TrialWrites implements KeySpace, ExecutionContext {
   sizes(): { readonly storedBytes: number; readonly addedBytes: number } {
     let storedBytes = 0;
     let currentBytes = 0;
-    for (const [name, record] of this.#written) {
+    for (const { name, record, bytesBefore = 0 } of this.#overlay.pendingWrites) {
       if (record === undefined) continue;
       storedBytes += this.#enforcer.access.recordBytes(name.length + record.value.length);
-      currentBytes += this.#stored(Buffer.from(name, 'latin1'))?.value.length ?? 0;
+      currentBytes += bytesBefore;
     }
     return { storedBytes, addedBytes: Math.max(0, storedBytes - currentBytes) };
   }
@@ -89,19 +115,9 @@ export class TrialWrites implements KeySpace, ExecutionContext {
 
   find(key: Buffer): EngineRecord | undefined {
     const name = key.toString('latin1');
-    if (this.#written.has(name)) return this.#written.get(name);
-    const record = this.#stored(key);
-    if (record !== undefined) this.read.add(name);
+    const record = this.#overlay.get(ANY_KEY_HASH, key);
+    if (record !== undefined && !this.#overlay.hasWritten(name)) this.read.add(name);
     return record;
-  }
-
-  #stored(key: Buffer): EngineRecord | undefined {
-    const record = this.#enforcer.getRecord(key);
-    const isDead = record !== undefined && record.expiresAtMs !== 0 && record.expiresAtMs <= this.nowMs;
-    if (record === undefined || isDead) return undefined;
-    // For a chunked string, the estimate needs only its length. Untouched zero pages take no memory.
-    const length = decodeChunksMetadata(record.value)?.length;
-    return length === undefined ? record : { ...record, value: Buffer.alloc(length) };
   }
 
   put(key: Buffer, value: Buffer, expiresAtMs: number): void {
@@ -110,7 +126,7 @@ export class TrialWrites implements KeySpace, ExecutionContext {
 
   putStored(key: Buffer, value: Buffer, expiresAtMs: number): void {
     this.#undo?.spend(value.length + BYTES_OF_RECORD);
-    this.#written.set(key.toString('latin1'), { value, version: 0, expiresAtMs });
+    this.#overlay.put(ANY_KEY_HASH, key, value, 0, expiresAtMs);
   }
 
   rename(key: Buffer, newKey: Buffer): void {
@@ -127,7 +143,7 @@ export class TrialWrites implements KeySpace, ExecutionContext {
 
   remove(key: Buffer): boolean {
     const exists = this.find(key) !== undefined;
-    this.#written.set(key.toString('latin1'), undefined);
+    this.#overlay.remove(ANY_KEY_HASH, key);
     return exists;
   }
 

@@ -49,6 +49,20 @@ interface WrittenKey {
   change: Effect['change'];
 }
 
+/** The part of an engine that an overlay reads. */
+export type OverlaidEngine = Pick<
+  Engine,
+  | 'kind'
+  | 'damage'
+  | 'access'
+  | 'keyOrder'
+  | 'ranges'
+  | 'get'
+  | 'getVersion'
+  | 'scanVersions'
+  | 'keyCountInSlot'
+>;
+
 export interface OverlayHost {
   /** Called for each access with the number of bytes that it handles. It may end the trial by throwing. */
   meter(bytes: number): void;
@@ -81,7 +95,7 @@ export class OverlayEngine implements Engine {
   readonly ranges: RecordRanges = { read: (request) => this.#readRange(request) };
   readonly previousVersion = 0;
   readonly previousExpiresAtMs = 0;
-  readonly #stored: Engine;
+  readonly #stored: OverlaidEngine;
   readonly #host: OverlayHost;
   readonly #order: OverlayOrder | undefined;
   readonly #written = new Map<string, WrittenKey>();
@@ -103,7 +117,7 @@ export class OverlayEngine implements Engine {
   /** The last key for which the stored engine had no version. Unlike a read, that does not check for hidden damage. */
   #lastAbsent: string | undefined;
 
-  constructor(stored: Engine, host: OverlayHost) {
+  constructor(stored: OverlaidEngine, host: OverlayHost) {
     this.#stored = stored;
     this.#host = host;
     this.kind = stored.kind;
@@ -279,6 +293,16 @@ export class OverlayEngine implements Engine {
     const isFirstChange = this.#markPending(written);
     written.change = { type, commandId };
     if (isFirstChange) this.#host.noteEffectBytes(EFFECT_BYTES + key.length + (written.bytesBefore ?? 0));
+  }
+
+  /** Returns whether the trial has written or removed a key, which is given as a latin-1 string. */
+  hasWritten(name: string): boolean {
+    return this.#written.has(name);
+  }
+
+  /** The keys that the running command has changed. */
+  get pendingWrites(): readonly Pick<WrittenKey, 'name' | 'record' | 'bytesBefore'>[] {
+    return this.#pending;
   }
 
   /** Returns the final state of each key that the running command has changed, and begins the next command. */
