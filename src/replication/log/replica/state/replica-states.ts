@@ -69,7 +69,10 @@ export interface ReplicaRules {
   readonly mayApply: boolean;
   /** Whether it sends snapshots and slots. Otherwise it votes only if its log has all its promises (`ReplicaPolicy.hasForgotten`). */
   readonly mayServe: boolean;
-  /** A suspended member may campaign when its leader is gone, because the new term resumes its state. */
+  /**
+   * Whether it offers to lead. A suspended member does when its leader is gone, because the new term resumes its state. A member that
+   * does not can still be elected, since its log may be the longest, and hands over unless it gets a state (`LogCore.setStateMissing`).
+   */
   readonly mayLead: boolean | 'if leaderless';
   /** Whether it has a state, or can complete one without a peer. An operator can appoint it then. */
   readonly hasCopy: boolean;
