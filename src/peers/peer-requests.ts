@@ -23,6 +23,7 @@ export interface PeerRequestsOptions<Request, Id> {
   readonly timers?: Pick<Clock, 'setTimer'>;
   /** The interval at which a request is sent again, with the same id. By default it is sent once. */
   readonly resendMs?: number;
+  /** Messages without an id are keyed by what they do name, such as their log or their first entry. */
   nextId(request: Request): Id;
   /** Returns false if nothing was sent, which fails a request that is not sent again. */
   send(id: Id, request: Request): boolean;
@@ -94,6 +95,14 @@ export class PeerRequests<Request, Id = number> {
   extendDeadline(id: Id, byMs: number): void {
     const open = this.#open.get(id);
     if (open !== undefined) open.deadlineMs += byMs;
+  }
+
+  /** Makes an open request time out within this time, unless its deadline is earlier. */
+  shortenDeadline(id: Id, withinMs: number): void {
+    const open = this.#open.get(id);
+    if (open === undefined) return;
+    open.deadlineMs = Math.min(open.deadlineMs, this.#options.clock.monotonicMs() + withinMs);
+    this.#wakeAt(open.deadlineMs);
   }
 
   /** Fails the chosen requests, the oldest first. */

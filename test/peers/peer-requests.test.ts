@@ -43,6 +43,16 @@ test('each request fails at its own deadline', () => {
   }
 });
 
+test('a shortened deadline is never later than the first one', () => {
+  const { clock, failed, requests } = createRequests();
+  requests.shortenDeadline(requests.start('long', 300), 50);
+  requests.shortenDeadline(requests.start('short', 100), 200);
+  for (const request of ['long', 'short']) {
+    clock.advance(50);
+    expect(failed.splice(0)).toEqual([`${request} timeout`]);
+  }
+});
+
 test('requests fail without a link, when their peer is reset, and when the node stops', () => {
   const { failed, requests } = createRequests();
   requests.start('a', 100, 'n3');

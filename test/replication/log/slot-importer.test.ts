@@ -16,12 +16,12 @@ const ORDER = {
   slots: [{ slot: SLOT, move: 5, isFrozen: false }],
 };
 
-function createNode() {
+function createNode(draws: number[] = []) {
   const shared = { engines: new TestEngines(), localSlots: new LocalSlots() };
   const sendMessage = vi.fn();
   let source: LocalSourceReplica | undefined;
   const host = {
-    env: { clock: { monotonicMs: () => 0 }, random: { integer: () => 0 } },
+    env: { clock: { monotonicMs: () => 0 }, random: { integer: () => draws.shift() ?? 0 } },
     peers: { connected: () => true },
     driver: { schedule: () => {} },
     checkpointer: { request: () => {} },
@@ -59,5 +59,13 @@ test('a fetch continues when the log of the source begins on this node meanwhile
   expect(countRequests()).toBe(1);
   expect(createSource().isOwnedHere(SLOT)).toBe(false);
   importer.tick(1500);
+  expect(countRequests()).toBe(2);
+});
+
+test('a transfer that draws the id of an open one begins in the next tick', () => {
+  const { importer, countRequests } = createNode([4, 4, 9]);
+  importer.ordered('n3', { ...ORDER, slots: [...ORDER.slots, { slot: SLOT + 1, move: 6, isFrozen: false }] });
+  expect(countRequests()).toBe(1);
+  importer.tick(20);
   expect(countRequests()).toBe(2);
 });

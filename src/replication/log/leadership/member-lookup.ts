@@ -3,13 +3,14 @@
  * may not have it (`replication/log/replica/recovery.ts`). Usually the leader's snapshot brings it back. But if most members have
  * lost their states, the group can neither elect a leader nor commit the entry that a snapshot needs. So a member that gets no
  * snapshot asks the others, and a member that has its state, or has already received a response, replies.
- * A response names its entry and is useful however late it comes, so it is not paired with a request.
+ * A response names its entry, so it is also used after its request has ended.
  *
  * Invariant: a response reflects the entry at which the requester's log begins, or a later one. All changes since then are
  * in the remaining log.
  */
 import { buffer, type Codec, decode, encode, mapped, record, varint } from '../../../base/encoding/codec.js';
 import { MESSAGE, type MessageKind } from '../../../peers/frame.js';
+import { PeerRequests } from '../../../peers/peer-requests.js';
 import { decodeConfiguration, encodeConfiguration } from '../../../protocol/configuration-codec.js';
 import type { KnownMembers, LastEntry, LogCore, NodeId } from '../../../protocol/log-core.js';
 import type { GroupLog } from '../../../wal/types.js';
@@ -53,7 +54,9 @@ export class MemberLookup {
   readonly #host: ReplicaHost;
   /** When a leader that could answer was last known. */
   #ledUntilMs: number;
-  #nextRequestMs: number;
+  #postponedUntilMs: number;
+  /** At most one request is open, under the number of the log. Any node may respond. */
+  readonly #requests: PeerRequests<LastEntry>;
   /** Times at which other members last asked. */
   readonly #requestedMs = new Map<NodeId, number>();
   /** Nodes whose last request this member could not answer. */
@@ -63,7 +66,16 @@ export class MemberLookup {
     this.#replica = replica;
     this.#host = replica.host;
     this.#ledUntilMs = this.#host.env.clock.monotonicMs();
-    this.#nextRequestMs = this.#snapshotDeadlineMs;
+    this.#postponedUntilMs = this.#snapshotDeadlineMs;
+    this.#requests = new PeerRequests({
+      clock: this.#host.env.clock,
+      nextId: () => replica.logNumber,
+      send: (_logNumber, logBase) => {
+        const body = encode(membersRequest, logBase);
+        for (const node of this.#host.peers.linkedIds()) this.#send(node, MESSAGE.membersRequest, body);
+        return true;
+      },
+    });
   }
 
   get #snapshotDeadlineMs(): number {
@@ -73,7 +85,8 @@ export class MemberLookup {
 
   /** Delays the next request, because the leader's snapshot will name the members. */
   postpone(): void {
-    this.#nextRequestMs = this.#snapshotDeadlineMs;
+    this.#requests.take(this.#replica.logNumber);
+    this.#postponedUntilMs = this.#snapshotDeadlineMs;
   }
 
   /** Records that the group has a leader that can answer. */
@@ -99,10 +112,9 @@ export class MemberLookup {
    * members, because the request tells the others that its state is missing (`quorumLoss`).
    */
   tick(nowMs: number): void {
-    if (nowMs < this.#nextRequestMs) return;
-    this.#nextRequestMs = nowMs + REQUEST_INTERVAL_MS;
-    const request = encode(membersRequest, this.#logBase);
-    for (const node of this.#host.peers.linkedIds()) this.#send(node, MESSAGE.membersRequest, request);
+    this.#requests.tick(nowMs);
+    if (this.#requests.size === 0 && nowMs >= this.#postponedUntilMs)
+      this.#requests.start(this.#logBase, REQUEST_INTERVAL_MS);
   }
 
   /** Answers the request of another member, which has lost its state. */

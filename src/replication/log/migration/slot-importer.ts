@@ -20,6 +20,7 @@ import { decode, encode } from '../../../base/encoding/codec.js';
 import { invariant } from '../../../base/errors.js';
 import { EMPTY_SLOTS_LEVEL } from '../../../cluster/active-slots.js';
 import { MESSAGE } from '../../../peers/frame.js';
+import { PeerRequests } from '../../../peers/peer-requests.js';
 import type { NodeId } from '../../../protocol/log-core.js';
 import type { MigrationMachine } from '../../../store/machine/roles.js';
 import type { FetchedImport, Freeze } from '../../../store/slots/slot-entries.js';
@@ -57,7 +58,7 @@ interface IncomingSlot extends MigratingSlot {
   freeze: Freeze;
   /** The last reported progress. */
   progress: number;
-  transfer: SlotReceiver | undefined;
+  transfer: ImportTransfer | undefined;
   /** Position of the member to ask next. */
   nextMemberIndex: number;
   nextRequestMs: number;
@@ -66,6 +67,7 @@ interface IncomingSlot extends MigratingSlot {
 }
 
 interface ImportTransfer {
+  readonly receiver: SlotReceiver;
   /** The slots that still expect their content from this transfer. */
   readonly slots: Set<IncomingSlot>;
   readonly isShared: boolean;
@@ -74,10 +76,10 @@ interface ImportTransfer {
 export class SlotImporter implements SlotTarget {
   readonly #replica: ImporterReplica;
   readonly #incoming = new Map<number, IncomingSlot>();
-  /** The slots that are being fetched, by the number of their transfer. */
-  readonly #fetched = new Map<number, ImportTransfer>();
+  /** A request has no deadline, because its transfer may take any time as long as it is not silent. */
+  readonly #requests: PeerRequests<ImportTransfer>;
   /** The transfer whose chunk is being installed. */
-  #receiving: SlotReceiver | undefined;
+  #receiving: ImportTransfer | undefined;
   /** Slots that have made progress since the last checkpoint began. */
   readonly #reached = new Map<IncomingSlot, number>();
   /** The number of slots that should make progress before the next checkpoint, as of the last tick. */
@@ -92,6 +94,14 @@ export class SlotImporter implements SlotTarget {
 
   constructor(replica: ImporterReplica) {
     this.#replica = replica;
+    this.#requests = new PeerRequests({
+      clock: replica.host.env.clock,
+      nextId: ({ receiver }) => receiver.transferId,
+      send: (_id, transfer) => {
+        this.#sendRequest(transfer, false);
+        return true;
+      },
+    });
   }
 
   get isBusy(): boolean {
@@ -121,10 +131,9 @@ export class SlotImporter implements SlotTarget {
 
   #endTransfer(incoming: IncomingSlot): void {
     if (incoming.transfer === undefined) return;
-    const { transferId } = incoming.transfer;
-    const slots = this.#fetched.get(transferId)?.slots;
-    slots?.delete(incoming);
-    if (slots?.size === 0) this.#fetched.delete(transferId);
+    const { receiver, slots } = incoming.transfer;
+    slots.delete(incoming);
+    if (slots.size === 0) this.#requests.take(receiver.transferId);
     incoming.transfer = undefined;
   }
 
@@ -260,20 +269,16 @@ export class SlotImporter implements SlotTarget {
       this.#importLocally(incoming, incoming.freeze);
       return false;
     }
-    const { transfer } = incoming;
-    if (transfer !== undefined) {
-      transfer.tick(nowMs);
-      if (transfer.isOver || nowMs - transfer.lastHeardMs >= SILENCE_MS) {
+    const receiver = incoming.transfer?.receiver;
+    if (receiver !== undefined) {
+      receiver.tick(nowMs);
+      if (receiver.isOver || nowMs - receiver.lastHeardMs >= SILENCE_MS) {
         this.#endTransfer(incoming);
         incoming.nextRequestMs = nowMs + RETRY_MS;
       }
     }
     // A shared transfer waits for no freeze, so its request need not be repeated.
-    return nowMs >= incoming.nextRequestMs && !this.#sharesTransfer(incoming);
-  }
-
-  #sharesTransfer({ transfer }: IncomingSlot): boolean {
-    return transfer !== undefined && this.#fetched.get(transfer.transferId)?.isShared === true;
+    return nowMs >= incoming.nextRequestMs && incoming.transfer?.isShared !== true;
   }
 
   /** Groups the slots that one freeze has frozen for good. Senders below level 3 expect a single slot. */
@@ -294,36 +299,42 @@ export class SlotImporter implements SlotTarget {
 
   #requestSlots(slots: readonly IncomingSlot[], nowMs: number): void {
     const incoming = slots[0]!;
-    const { from, index, term } = incoming.freeze;
-    const { group, host, machine } = this.#replica;
-    const node = host.slots;
-    const isRepeated = incoming.transfer !== undefined;
-    let { transfer } = incoming;
-    if (transfer === undefined) {
-      const connected = this.#listSources(incoming).filter((member) => host.peers.connected(member));
-      const member = connected[incoming.nextMemberIndex++ % Math.max(1, connected.length)];
-      if (member === undefined) return;
-      transfer = new SlotReceiver(node.getLogNumber(from), host, member, this);
-      this.#fetched.set(transfer.transferId, { slots: new Set(slots), isShared: slots.length > 1 });
-      for (const each of slots) {
-        invariant(
-          !machine.incomingSlots.hasFrozen(each.slot, each.move),
-          'a whole slot is not fetched again',
-        );
-        machine.incomingSlots.begin(each);
-        each.transfer = transfer;
-      }
+    if (incoming.transfer === undefined) this.#beginTransfer(slots);
+    else this.#sendRequest(incoming.transfer, true);
+    if (incoming.transfer !== undefined) incoming.nextRequestMs = nowMs + REPEAT_MS;
+  }
+
+  #beginTransfer(slots: readonly IncomingSlot[]): void {
+    const first = slots[0]!;
+    const { host, machine } = this.#replica;
+    const connected = this.#listSources(first).filter((member) => host.peers.connected(member));
+    const member = connected[first.nextMemberIndex++ % Math.max(1, connected.length)];
+    if (member === undefined) return;
+    const receiver = new SlotReceiver(host.slots.getLogNumber(first.freeze.from), host, member, this);
+    // Ids are random, so this one may be in use. The next tick draws another.
+    if (this.#requests.find(receiver.transferId) !== undefined) return;
+    const transfer = { receiver, slots: new Set(slots), isShared: slots.length > 1 };
+    for (const each of slots) {
+      invariant(!machine.incomingSlots.hasFrozen(each.slot, each.move), 'a whole slot is not fetched again');
+      machine.incomingSlots.begin(each);
+      each.transfer = transfer;
     }
-    incoming.nextRequestMs = nowMs + REPEAT_MS;
+    this.#requests.start(transfer, Number.POSITIVE_INFINITY, member);
+  }
+
+  #sendRequest({ receiver, slots: [...slots] }: ImportTransfer, isRepeated: boolean): void {
+    const { from, index, term } = slots[0]!.freeze;
+    const { group, host } = this.#replica;
+    const node = host.slots;
     const request = encode(SLOT_REQUEST, {
-      transferId: transfer.transferId,
+      transferId: receiver.transferId,
       since: index,
       lastChange: NO_CHANGE,
       wantsSalvage: false,
       slots: slots.map(({ slot, move }) => ({ slot, move, fingerprint: 0, sections: [] })),
       movement: { logNumber: node.getLogNumber(group), term, isRepeated },
     });
-    node.toNode(transfer.from, from, MESSAGE.slotRequest, request);
+    node.toNode(receiver.from, from, MESSAGE.slotRequest, request);
   }
 
   /** How much of the slot is here now, durable or not. */
@@ -336,7 +347,7 @@ export class SlotImporter implements SlotTarget {
     const source = this.#findLocalSource(incoming);
     const hasNearlyAll =
       source === undefined
-        ? transfer?.hasNearlyAll === true && !this.#sharesTransfer(incoming)
+        ? transfer?.receiver.hasNearlyAll === true && !transfer.isShared
         : source.isReady && source.machine.slotTable.isHeld(slot) && !source.machine.missingSlots.has(slot);
     return hasNearlyAll ? PROGRESS.nearlyAll : PROGRESS.little;
   }
@@ -387,21 +398,20 @@ export class SlotImporter implements SlotTarget {
   // Transfers from members of the source group
 
   onChunk(from: NodeId, body: Buffer): void {
-    if (this.#fetched.size === 0) return;
+    if (this.#requests.size === 0) return;
     const chunk = decodeSlotChunk(body);
-    const slots = this.#fetched.get(chunk.transferId)?.slots ?? [];
-    const [first] = slots;
-    if (first?.transfer?.from !== from) return;
-    this.#receiving = first.transfer;
-    first.transfer.receive(chunk);
-    for (const incoming of slots) this.#note(incoming);
+    const transfer = this.#requests.find(chunk.transferId, from);
+    if (transfer === undefined) return;
+    this.#receiving = transfer;
+    transfer.receiver.receive(chunk);
+    for (const incoming of transfer.slots) this.#note(incoming);
     this.#makeDurable(this.#nowMs);
   }
 
   /** Handles the sender's keepalive, which says that the transfer is still in progress. */
   onKeepalive(from: NodeId, body: Buffer): void {
-    const [first] = this.#fetched.get(decode(SLOT_PROGRESS, body).transferId)?.slots ?? [];
-    if (first?.transfer?.from === from) first.transfer.lastHeardMs = this.#nowMs;
+    const transfer = this.#requests.find(decode(SLOT_PROGRESS, body).transferId, from);
+    if (transfer !== undefined) transfer.receiver.lastHeardMs = this.#nowMs;
   }
 
   mayInstall(): boolean {
@@ -436,7 +446,7 @@ export class SlotImporter implements SlotTarget {
   slotLeft(slot: number): void {
     const incoming = this.#findReceiving(slot);
     if (incoming?.transfer !== undefined)
-      incoming.goneAt = [...new Set([...incoming.goneAt, incoming.transfer.from])];
+      incoming.goneAt = [...new Set([...incoming.goneAt, incoming.transfer.receiver.from])];
   }
 
   onChunkInstalled(): void {}

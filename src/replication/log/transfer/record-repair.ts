@@ -1,12 +1,13 @@
 /**
  * Repairs records with wrong checksums on this node's disk, from the group's other members (`store/machine/damaged-records.ts`). If a
  * record cannot be repaired individually, the replica fetches its slot from another member (`slot-fetcher.ts`).
- * A response names its records and is useful however late it comes, so it is not paired with a request.
+ * A response names its records and their versions, so it is also used after its request has timed out.
  *
  * Invariant: a record counts as lost only when every other member has reported that it cannot read the record either, and the log
  * of this node does not contain it.
  */
 import { MESSAGE, type MessageKind } from '../../../peers/frame.js';
+import { PeerRequests } from '../../../peers/peer-requests.js';
 import type { NodeId } from '../../../protocol/log-core.js';
 import type {
   DamagedRecord,
@@ -43,7 +44,8 @@ export class RecordRepair implements DamageStatistics {
   readonly #fetcher: SlotFetcher;
   #nextMemberIndex = 0;
   #rounds = 0;
-  #nextRequestMs = 0;
+  /** At most one request is open, under the number of the log. The next member is asked when it times out. */
+  readonly #requests: PeerRequests<{ readonly node: NodeId; readonly body: Buffer }>;
   #nextCheckMs = 0;
   /** Members that could not supply a record, by bucket and key, with whether it is damaged there too. */
   readonly #rejections = new Map<string, Map<NodeId, boolean>>();
@@ -57,6 +59,17 @@ export class RecordRepair implements DamageStatistics {
   constructor(replica: RepairReplica, fetcher: SlotFetcher) {
     this.#replica = replica;
     this.#fetcher = fetcher;
+    const { host } = replica;
+    this.#requests = new PeerRequests({
+      clock: host.env.clock,
+      nextId: () => replica.logNumber,
+      send: (logNumber, { node, body }) => {
+        host.peers.sendMessage(node, MESSAGE.recordsRequest, logNumber, body);
+        host.driver.schedule();
+        // An unsent request waits for its timeout too, so that a congested link does not use up the rounds.
+        return true;
+      },
+    });
   }
 
   get #copies(): DamagedRecords {
@@ -85,7 +98,7 @@ export class RecordRepair implements DamageStatistics {
     if (this.damagedParts === 0) {
       this.#rejections.clear();
       this.#rounds = 0;
-      this.#nextRequestMs = 0;
+      this.#requests.take(this.#replica.logNumber);
       return;
     }
     if (this.#replica.otherMembers().length === 0) {
@@ -97,16 +110,16 @@ export class RecordRepair implements DamageStatistics {
       return;
     }
     if (slots.size > 0) this.#fetcher.repair(slots, true);
-    if (records.length > 0 && nowMs >= this.#nextRequestMs) this.#requestRecords(records, nowMs);
+    this.#requests.tick(nowMs);
+    if (records.length > 0 && this.#requests.size === 0) this.#requestRecords(records);
   }
 
-  #requestRecords(records: readonly DamagedRecord[], nowMs: number): void {
-    const { logNumber, host, appliedIndex } = this.#replica;
+  #requestRecords(records: readonly DamagedRecord[]): void {
+    const { host, appliedIndex } = this.#replica;
     const reachable = this.#replica.otherMembers().filter((node) => host.peers.connected(node));
     const node = reachable[this.#nextMemberIndex++ % Math.max(1, reachable.length)];
     if (node === undefined) return;
     if (this.#nextMemberIndex % reachable.length === 0) this.#rounds++;
-    this.#nextRequestMs = nowMs + Math.min(FIRST_RETRY_MS * 2 ** this.#rounds, LONGEST_RETRY_MS);
     // The other members have probably moved on and no longer have this version of the record, but they may have the current slot.
     if (this.#rounds >= ROUNDS_BEFORE_SLOT_COPY) this.#copySlots(records);
     // There may be more damaged records than fit into one request.
@@ -114,8 +127,7 @@ export class RecordRepair implements DamageStatistics {
       (damaged) => this.#rejections.get(toRecordKey(damaged))?.has(node) !== true,
     );
     const body = this.#copies.encodeRequest(notRejected.length > 0 ? notRejected : records, appliedIndex);
-    host.peers.sendMessage(node, MESSAGE.recordsRequest, logNumber, body);
-    host.driver.schedule();
+    this.#requests.start({ node, body }, Math.min(FIRST_RETRY_MS * 2 ** this.#rounds, LONGEST_RETRY_MS));
   }
 
   #copySlots(records: readonly DamagedRecord[]): void {
@@ -146,7 +158,7 @@ export class RecordRepair implements DamageStatistics {
       });
       if (slots.size > 0) machine.slotRepairs.recordsRepaired(slots);
       // The next member is asked at once.
-      this.#nextRequestMs = Math.min(this.#nextRequestMs, host.env.clock.monotonicMs() + FIRST_RETRY_MS);
+      this.#requests.shortenDeadline(logNumber, FIRST_RETRY_MS);
     }
     host.driver.schedule();
   }
