@@ -111,6 +111,27 @@ describe('the guard', () => {
     expect(holders.map(({ isEvicted }) => isEvicted)).toEqual([false, false, true, false]);
   });
 
+  test('evicts no connection for a request that can never fit', () => {
+    const node = createGuard(0);
+    const holder = addHolder(node, 20 * MIB);
+    takeSamples(node);
+    expect([node.guard.admits({ bufferBytes: 260 * MIB }), holder.isEvicted]).toEqual([false, false]);
+    node.memory.nowMs += 1000;
+    node.guard.admits({ bufferBytes: 260 * MIB, reservedBytes: 200 * MIB });
+    expect(holder.isEvicted).toBe(true);
+  });
+
+  test('spares a waiting backup and a subscriber that keeps up, which hold next to nothing', () => {
+    const node = createGuard(0);
+    const holders = [MIB, 20 * MIB].map((sizeBytes) => addHolder(node, sizeBytes));
+    takeSamples(node);
+    for (const backlogBytes of [300, 80 * MIB])
+      holders.push(Object.assign(addHolder(node, backlogBytes), { backlogBytes }));
+    node.memory.liveBytes += 260 * MIB;
+    node.guard.noteBacklog(MIB);
+    expect(holders.map(({ isEvicted }) => isEvicted)).toEqual([false, true, false, true]);
+  });
+
   test('evicts and rejects before the container is full, even within the budget', () => {
     const node = createGuard(0);
     const holder = addHolder(node, 50 * MIB);

@@ -22,6 +22,8 @@ const RESERVE_FACTOR = 1.3;
 const SMALL_REQUEST_FACTOR = 1.2;
 /** An eviction frees this share of the limit more than it must, because each one costs collections. */
 const EVICTION_MARGIN = 0.1;
+/** The smallest connections stay while they hold less than this share of the limit together: closing them would not help. */
+const SPARED_SHARE = 1 / 64;
 /** From this share of the limit on, unread messages count as the cause of a shortage. */
 const BACKLOG_SHARE = 1 / 4;
 /** The heap and the buffers of an idle node. */
@@ -63,6 +65,8 @@ interface MemoryDemand {
   /** What the caller is about to allocate as buffers, and as objects. */
   readonly bufferBytes?: number;
   readonly heapBytes?: number;
+  /** The part of `bufferBytes` that other connections have reserved, and that their eviction frees. */
+  readonly reservedBytes?: number;
   /** Buffers that become garbage at once. They only have to fit into the container or machine. */
   readonly transientBytes?: number;
   /** What the caller holds, and releases if it is rejected. */
@@ -208,15 +212,17 @@ export class MemoryGuard {
 
   /** Evicts connections if the demand needs their memory. Returns whether it has evicted any. */
   #evict(probe: MemoryProbe, use: MemoryUse, demand: MemoryDemand, factor: number): boolean {
-    const { bufferBytes = 0, heapBytes = 0, heldBytes = 0 } = demand;
+    const { bufferBytes = 0, heapBytes = 0, heldBytes = 0, reservedBytes = 0 } = demand;
+    if (this.neverFits(bufferBytes - reservedBytes + heapBytes, demand.usesReserve)) return false;
     const excessBytes =
       this.#countExcessBytes(probe, use, demand, SHARE_AFTER_COLLECTION) - this.#releasingBytes;
     if (excessBytes <= 0) return false;
     const wantedBytes = factor * (excessBytes + EVICTION_MARGIN * this.#limitBytes);
-    if (this.holders.evictStalled(wantedBytes)) return true;
+    const sparedBytes = SPARED_SHARE * this.#limitBytes;
+    if (this.holders.evictStalled(wantedBytes, sparedBytes)) return true;
     // A subscriber that still reads does not have to give way to a large request.
     const isShortAnyway = excessBytes > bufferBytes + heapBytes + heldBytes;
-    return isShortAnyway && this.#hasLargeBacklog && this.holders.evictBacklogged(wantedBytes);
+    return isShortAnyway && this.#hasLargeBacklog && this.holders.evictBacklogged(wantedBytes, sparedBytes);
   }
 
   #fits(probe: MemoryProbe, use: MemoryUse, demand: MemoryDemand, share: number): boolean {

@@ -31,6 +31,10 @@ interface Sample {
   repeats: number;
 }
 
+function sumHeldBytes(holders: readonly MemoryHolder[]): number {
+  return holders.reduce((sum, { heldBytes }) => sum + heldBytes, 0);
+}
+
 export class MemoryHolders {
   logger: Logger = SILENT_LOGGER;
   evictionCount = 0;
@@ -69,24 +73,24 @@ export class MemoryHolders {
     return hasFound;
   }
 
-  /** Evicts stalled holders until their accounts add up to `wantedBytes`. Returns whether there was any. */
-  evictStalled(wantedBytes: number): boolean {
+  /** Evicts stalled holders until their accounts add up to `wantedBytes`, or the rest to `sparedBytes`. Returns whether it did. */
+  evictStalled(wantedBytes: number, sparedBytes: number): boolean {
     const stalled = [...this.#samples]
       .filter(([holder, { repeats, progress }]) => repeats >= STALLED_SAMPLES && holder.progress === progress)
       .map(([holder]) => holder);
     return this.#evictLargest(
       stalled,
-      wantedBytes,
+      Math.min(wantedBytes, sumHeldBytes(stalled) - sparedBytes),
       'memory is short, and the client has stopped reading or sending',
     );
   }
 
   /** Does the same for holders with a backlog, even if they make progress. */
-  evictBacklogged(wantedBytes: number): boolean {
+  evictBacklogged(wantedBytes: number, sparedBytes: number): boolean {
     const backlogged = [...this.#samples.keys()].filter(({ backlogBytes }) => backlogBytes > 0);
     return this.#evictLargest(
       backlogged,
-      wantedBytes,
+      Math.min(wantedBytes, sumHeldBytes(backlogged) - sparedBytes),
       'memory is short, and the client reads its messages too slowly',
     );
   }

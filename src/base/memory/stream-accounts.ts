@@ -21,6 +21,7 @@ interface AccountedSocket extends Writable {
   readonly remoteAddress?: string | undefined;
   readonly remotePort?: number | undefined;
   readonly encrypted?: boolean;
+  readonly bytesWritten?: number;
 }
 
 /** Steps are numbered across streams, so that a new stream never looks like a stalled earlier one. */
@@ -105,6 +106,8 @@ export class ConnectionAccount implements MemoryHolder {
   readonly #socket: AccountedSocket;
   readonly #streams = new Set<StreamAccount>();
   #releasingBytes = 0;
+  /** The state in which the largest streams were last found to have completed a step. */
+  #lastStep = { sum: 0, writtenBytes: 0 };
 
   /** The guard knows the account until the socket closes. */
   constructor(server: MemoryHolder['server'], socket: AccountedSocket) {
@@ -135,7 +138,11 @@ export class ConnectionAccount implements MemoryHolder {
   }
 
   get encryptedBytes(): number {
-    if (this.#socket.encrypted !== true) return 0;
+    return this.#socket.encrypted === true ? this.#stepBytes : 0;
+  }
+
+  /** The size of the steps that the streams are sending. */
+  get #stepBytes(): number {
     return this.#sum(({ unsentBytes }) => Math.min(unsentBytes, LIMITS.socketStepBytes));
   }
 
@@ -145,7 +152,12 @@ export class ConnectionAccount implements MemoryHolder {
     let maxBytes = 0;
     for (const { heldBytes } of this.#streams) maxBytes = Math.max(maxBytes, heldBytes);
     if (maxBytes === 0 || this.#socket.destroyed) return undefined;
-    return this.#sum(({ heldBytes, lastStep }) => (2 * heldBytes >= maxBytes ? lastStep : 0));
+    const sum = this.#sum(({ heldBytes, lastStep }) => (2 * heldBytes >= maxBytes ? lastStep : 0));
+    const writtenBytes = this.#socket.bytesWritten ?? 0;
+    if (sum !== this.#lastStep.sum) this.#lastStep = { sum, writtenBytes };
+    // HTTP/2 interleaves its streams, so the client may have to read a step of each before the first step completes.
+    const partialBytes = Math.min(writtenBytes - this.#lastStep.writtenBytes, this.#stepBytes);
+    return sum + partialBytes - (partialBytes % LIMITS.minProgressBytes);
   }
 
   describe(): { client: string } {

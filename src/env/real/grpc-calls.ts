@@ -177,6 +177,7 @@ export function watchCalls(limitBytes: number = LIMITS.maxGrpcReceivedBytes): Op
         !isLarge ||
         MEMORY_GUARD.admits({
           bufferBytes: totalReservedBytes + announcedBytes,
+          reservedBytes: totalReservedBytes,
           transientBytes: announcedBytes,
         });
       if (totalBytes <= limitBytes && hasMemory) {
