@@ -7,20 +7,34 @@
 import { ANY_KEY_HASH, hashKeys } from '../../node/routing/key-hashes.js';
 import type { Request } from '../../replication/request.js';
 
+/** A queue that is never empty begins again after this many requests, so that its array does not grow. */
+const MAX_DEQUEUED = 4096;
+
 export class RequestKeys {
+  /** The latest requests, from `#head` to `#tail`. Most leave in the order in which they came, and a queue is cheaper than a set. */
+  readonly #queue: (Request | undefined)[] = [];
+  #head = 0;
+  #tail = 0;
   readonly #unhashed = new Set<Request>();
   readonly #hashesByRequest = new Map<Request, readonly number[]>();
   readonly #countByHash = new Map<number, number>();
 
   get isEmpty(): boolean {
-    return this.#unhashed.size === 0 && this.#hashesByRequest.size === 0;
+    return this.#tail === 0 && this.#unhashed.size === 0 && this.#hashesByRequest.size === 0;
   }
 
   add(request: Request): void {
-    this.#unhashed.add(request);
+    this.#queue[this.#tail++] = request;
   }
 
   delete(request: Request): void {
+    if (this.#queue[this.#head] === request) {
+      this.#queue[this.#head++] = undefined;
+      if (this.#head === this.#tail || this.#head >= MAX_DEQUEUED) this.#emptyQueue();
+      return;
+    }
+    if (this.#unhashed.delete(request)) return;
+    this.#emptyQueue();
     if (this.#unhashed.delete(request)) return;
     this.#count(this.#hashesByRequest.get(request) ?? [], -1);
     this.#hashesByRequest.delete(request);
@@ -28,6 +42,7 @@ export class RequestKeys {
 
   overlaps(request: Request): boolean {
     if (this.isEmpty) return false;
+    this.#emptyQueue();
     for (const member of this.#unhashed) {
       const hashes = hashKeys(member);
       this.#unhashed.delete(member);
@@ -38,6 +53,15 @@ export class RequestKeys {
     return (
       counts.has(ANY_KEY_HASH) || hashKeys(request).some((hash) => hash === ANY_KEY_HASH || counts.has(hash))
     );
+  }
+
+  #emptyQueue(): void {
+    for (let at = this.#head; at < this.#tail; at++) {
+      this.#unhashed.add(this.#queue[at]!);
+      this.#queue[at] = undefined;
+    }
+    this.#head = 0;
+    this.#tail = 0;
   }
 
   #count(hashes: readonly number[], change: 1 | -1): void {
