@@ -223,6 +223,10 @@ export const LIMITS = {
   maxPeerChannelBytes: 128 * MIB,
   /** Pending requests of one connection before the node stops reading from it. */
   maxConnectionInflight: 10_000,
+  /** The same after a script, because the writes of all other clients wait behind the scripts in flight. */
+  maxConnectionScripts: 512,
+  /** The same in an eventual bucket, whose short timeout also runs while a request waits behind the others. */
+  maxConnectionQuorumRequests: 2048,
   /** Sessions remembered per group; the least recently used goes first. */
   maxSessionsPerGroup: 10_000,
   /** A session that has been unused for this time (by the group's log time) is forgotten. */

@@ -7,7 +7,7 @@ import type { NodeDescription } from '../cluster/map.js';
 import { checkCommandLevel } from '../commands/command-levels.js';
 import { replicasAwaited } from '../keyspace/replication-kinds/primary.js';
 import type { BucketDescription } from '../keyspace/types.js';
-import type { Request, Route } from '../replication/request.js';
+import type { PausedClient, Request, Route } from '../replication/request.js';
 import type { RunningWait } from '../services/blocking/wait.js';
 import type { Watch } from '../services/watch/watch.js';
 import type { NodeLifecycle } from './lifecycle.js';
@@ -94,6 +94,10 @@ export class DataService implements DataApi {
 
   bucketById(id: number): BucketDescription | undefined {
     return this.#parts.known.bucketsById.get(id);
+  }
+
+  holdsPipeline(client: PausedClient): boolean {
+    return this.#lifecycle.phase === 'serving' && this.#parts.eventual.pipelines.holds(client);
   }
 
   recheckRequests(): void {

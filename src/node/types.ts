@@ -11,7 +11,7 @@ import type { IterationParticipant } from '../replication/driver.js';
 import type { GroupStatus } from '../replication/log/group-status.js';
 import type { EventualStatistics } from '../replication/quorum/statistics.js';
 import type { ReadinessReason } from '../replication/readiness-reason.js';
-import type { Request, Route } from '../replication/request.js';
+import type { PausedClient, Request, Route } from '../replication/request.js';
 import type { BackupProgress, BackupRequest } from '../services/backup/index.js';
 import type { RunningWait } from '../services/blocking/wait.js';
 import type { LevelStatus } from '../services/levels/cluster-level.js';
@@ -137,6 +137,8 @@ export interface DataApi {
   watch(bucket: BucketDescription, prefix: Buffer, after: string | undefined, onEvents: () => void): Watch;
   /** Fails the requests that wait for a log and that their clients' gates no longer admit. */
   recheckRequests(): void;
+  /** Returns whether a pipelined write to an eventual bucket must wait for the disk. If so, `unpause` is called later. */
+  holdsPipeline(client: PausedClient): boolean;
   bucketByName(name: string): BucketDescription | undefined;
   bucketById(id: number): BucketDescription | undefined;
   /**

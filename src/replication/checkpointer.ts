@@ -31,6 +31,8 @@ const SPREAD = 1 / 2;
  * progresses.
  */
 const FREE_SHARE = 1 / 2;
+/** Pipelines to eventual buckets may fill this fraction of that budget. */
+const PIPELINE_SHARE = 3 / 4;
 
 /**
  * While the next checkpoint gets this near, the changed pages that the key orders may hold go down from all to none. So its start,
@@ -93,6 +95,7 @@ export class Checkpointer {
   /** The fraction of the current checkpoint that is written; 0 if unknown. */
   #doneShare = 0;
   #isHoldingWrites = false;
+  #hasHeldPipeline = false;
   #waiting: (() => void)[] = [];
   #isFirst = true;
   #running = false;
@@ -141,6 +144,13 @@ export class Checkpointer {
   mayApplyNext(): boolean {
     const mayApply = this.#engines.ledgerBytes() < this.#openLedgerBytes;
     if (!mayApply) this.#isHoldingWrites = true;
+    return mayApply;
+  }
+
+  /** Like `mayApply`, with the lower limit of pipelines. If they have to wait, the checkpoint is written at full speed. */
+  mayApplyPipeline(): boolean {
+    const mayApply = this.#engines.ledgerBytes() < PIPELINE_SHARE * LIMITS.maxLedgerBytes;
+    if (!mayApply) this.#hasHeldPipeline = true;
     return mayApply;
   }
 
@@ -284,6 +294,7 @@ export class Checkpointer {
     this.#lastLedgerBytes = this.#engines.ledgerBytes();
     this.#applyMs = 0;
     this.#doneShare = 0;
+    this.#hasHeldPipeline = false;
     const waiting = this.#waiting;
     this.#waiting = [];
     const replicas = this.#participants
@@ -346,7 +357,7 @@ export class Checkpointer {
    * a stop wait for this one.
    */
   #dueShare(): number {
-    if (this.#waiting.length > 0 || this.#isHoldingWrites || this.#stopped) return 1;
+    if (this.#waiting.length > 0 || this.#isHoldingWrites || this.#hasHeldPipeline || this.#stopped) return 1;
     const timeShare = (this.#clock.monotonicMs() - this.#lastMs) / this.#intervalMs;
     const logShare = this.#logGrowth() / LIMITS.checkpointLogBytes;
     const headroomBytes = Math.max(1, LIMITS.maxLedgerBytes - this.#lastLedgerBytes);

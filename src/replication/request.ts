@@ -44,6 +44,11 @@ export interface RequestClient {
   readonly hasLeft?: boolean;
 }
 
+/** A connection with a command that has to wait before it is submitted. */
+export interface PausedClient {
+  unpause(): void;
+}
+
 /** One command in progress. It has plain fields and no closures, so that each operation needs only one object. */
 export interface Request {
   readonly definition: CommandDefinition;

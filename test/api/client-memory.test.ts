@@ -139,6 +139,39 @@ describe('a stalled client is disconnected when memory is short', () => {
   });
 });
 
+test('a burst of messages does not pile up for a subscriber that reads', async () => {
+  const { node, connect } = await openServer();
+  const subscriber = await connect();
+  await subscriber.command('SUBSCRIBE', 'n');
+  const texts = Array.from({ length: 1000 }, (_, at) => String(at));
+  for (const text of texts)
+    node.data.channels.subscriptions.deliver({
+      channel: Buffer.from('n'),
+      payload: Buffer.from(text),
+      isSharded: false,
+    });
+  expect(countHeldBytes()).toBeLessThan(100_000);
+  expect(await subscriber.replies(texts.length)).toEqual(texts.map((text) => ['message', 'n', text]));
+});
+
+test('a gRPC client that reads many replies side by side makes progress', async () => {
+  const { node, connect } = await openServer();
+  await (await connect()).command('SET', 'k', LARGE.subarray(0, MIB));
+  const grpc = await startGrpcServer(() => node);
+  onTestFinished(() => grpc.close());
+  const session = connectHttp2(`http://${grpc.address}`, { settings: { initialWindowSize: 0 } });
+  onTestFinished(() => session.on('error', () => {}).destroy());
+  const headers = { ':method': 'POST', ':path': '/quoin.v1.KV/Get', 'content-type': 'application/grpc' };
+  const streams = Array.from({ length: 16 }, () => session.request(headers).on('error', () => {}));
+  for (const stream of streams) stream.end(Buffer.from('000000000312016b', 'hex'));
+  await expect.poll(countHeldBytes, POLLING).toBeGreaterThan(16 * MIB);
+  const sumProgress = (): number => holders.sum(({ progress }) => progress ?? 0);
+  const before = sumProgress();
+  session.settings({ initialWindowSize: 3000 });
+  await vi.waitUntil(() => streams.every(({ readableLength }) => readableLength >= 3000), POLLING);
+  expect(sumProgress()).not.toBe(before);
+});
+
 describe('a pipeline', () => {
   const PAIRS = 1500;
   const padding = 'p'.repeat(20_000);

@@ -51,6 +51,7 @@ import { EventualRetention } from './eventual-retention.js';
 import { FirstContact } from './first-contact.js';
 import { HintedHandoff } from './hinted-handoff.js';
 import { Journal } from './journal.js';
+import { PipelineBrake } from './pipeline-brake.js';
 import { QuorumReplica } from './quorum-replica.js';
 import { QuorumRoute } from './quorum-route.js';
 import { RemoteQueries } from './remote-queries.js';
@@ -157,6 +158,9 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
   readonly #queries: RemoteQueries;
   readonly #early = new EarlyMessages();
   readonly firstContact: FirstContact;
+  readonly pipelines = new PipelineBrake(
+    () => this.#opened?.replica.isJournalHalfFull === true || !this.#options.checkpointer.mayApplyPipeline(),
+  );
   readonly #cleanupTime: TimeBudget;
   #opened: Opened | undefined;
   #map: ClusterMap | undefined;
@@ -536,6 +540,7 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
     this.#queries.tick(nowMs);
     this.#early.tick(nowMs);
     this.firstContact.tick(nowMs);
+    this.pipelines.tick(nowMs);
     this.#opened?.replica.tick(nowMs);
     this.#opened?.transition.tick(nowMs);
     this.#cleanupTime.run(this.#cleanUp);
@@ -558,7 +563,7 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
   isIdle(): boolean {
     const opened = this.#opened;
     if (opened === undefined || this.#postponed.length > 0 || !opened.store.hasJoined) return false;
-    if (opened.store.isSweeping) return false;
+    if (opened.store.isSweeping || !this.pipelines.isIdle) return false;
     return opened.antiEntropy.isIdle && opened.replica.isIdle && opened.transition.isIdle;
   }
 

@@ -137,6 +137,10 @@ export class QuorumReplica implements Driven {
     return this.#lazyBytes === 0;
   }
 
+  get isJournalHalfFull(): boolean {
+    return this.#unsyncedBytes >= LIMITS.maxUnsyncedJournalBytes / 2;
+  }
+
   /** Returns false when too much data already waits for the disk. */
   get takesMutations(): boolean {
     return this.#unsyncedBytes < LIMITS.maxUnsyncedJournalBytes && this.#checkpointer.mayApply();

@@ -138,6 +138,7 @@ function createData(node: FakeNode): DataApi {
       return { group, leader: node.leaders.get(group) };
     },
     recheckRequests: () => {},
+    holdsPipeline: () => false,
     keysWritten: () => undefined,
     leadsKey: () => true,
     waitForReplicas: async () => 0,

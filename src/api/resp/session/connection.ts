@@ -30,7 +30,7 @@ import type { CommandDefinition } from '../../../commands/definition.js';
 import { DEFAULT_ENGINE } from '../../../engine/engines.js';
 import { ErrorReply, PushReply, QUEUED, type Reply, type SimpleString } from '../../../keyspace/reply.js';
 import type { BucketDescription } from '../../../keyspace/types.js';
-import type { Completion, ReadConsistency, Request } from '../../../replication/request.js';
+import type { Completion, PausedClient, ReadConsistency, Request } from '../../../replication/request.js';
 import type { ConnectionEnds } from '../../connection-limiter.js';
 import { Pipeline } from '../../operations/pipeline.js';
 import type { CommandEntry } from '../commands/command-entry.js';
@@ -48,7 +48,6 @@ import { ConnectionGate } from './abandonment.js';
 import { checkCall, isForeignProtocol, queueCommand } from './admission.js';
 import { ClientMemoryHolder } from './client-memory.js';
 import { ClientWait } from './client-wait.js';
-import type { Postponed } from './pause.js';
 import { PendingReply, type ReplyOwner, StoreRequest } from './pending.js';
 import { ReplyQueue } from './reply-queue.js';
 import { checkCommandAccess } from './rights.js';
@@ -68,7 +67,7 @@ const NO_BUCKET: BucketDescription = {
 
 const NO_ARGS: readonly Buffer[] = [];
 
-export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Postponed {
+export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, PausedClient {
   readonly session: ClientSession;
   readonly gate: ConnectionGate;
   readonly memory: ClientMemoryHolder;
@@ -91,7 +90,7 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pos
   #awaitsReply = false;
   /** The parser holds a command that waits for the end of CLIENT PAUSE. */
   #isPostponed = false;
-  /** The parser holds a command that waits for earlier ones. */
+  /** The parser holds a command that waits for earlier ones, or for the disk. */
   #deferredEntry: CommandEntry | undefined;
   #isReading = false;
   /** Whether input has arrived that cannot be processed yet. The socket is then paused, unless it is read ahead. */
@@ -161,6 +160,10 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pos
     return this.#inputEnded || this.#closed;
   }
 
+  get hasOnlyReads(): boolean {
+    return this.pendingWrites === 0 && !this.#replies.idle;
+  }
+
   get inflight(): number {
     return this.#replies.length;
   }
@@ -192,7 +195,7 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pos
       if (this.#isStalled || !this.#replies.hasCapacity(this.#output.unsentBytes)) this.#isWaiting = true;
       else if (this.#isPostponed || this.#deferredEntry !== undefined)
         this.#isWaiting = !this.#executePostponed();
-      else if (!this.#loop.admitRequest(this, count)) this.#isWaiting = true;
+      else if (this.#input.hasMore && !this.#loop.admitRequest(this, count)) this.#isWaiting = true;
       else if (!this.#readNext()) break;
     }
     this.#pipeline.flush();
@@ -298,10 +301,18 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pos
       if (definition.isWrite) session.tracking?.invalidate(undefined);
       return;
     }
-    if (definition.getBlockingRequest?.(args) === undefined)
+    if (definition.isWrite && this.#mustWaitForDisk()) this.#deferredEntry = entry;
+    else if (definition.getBlockingRequest?.(args) === undefined)
       this.submit(entry, definition, this.#server.settings.argumentsFor(definition, args), undefined);
     else if (!this.#replies.idle) this.#deferredEntry = entry;
     else this.#wait(entry, definition, args);
+  }
+
+  /** A log queues the writes that it cannot apply yet, whereas an eventual bucket would reject them. */
+  #mustWaitForDisk(): boolean {
+    if (this.session.bucket.quorum === undefined) return false;
+    const isPipelined = this.#replies.length > 0 || this.#input.unreadBytes > 0;
+    return isPipelined && this.#server.node.data.holdsPipeline(this);
   }
 
   #wait(entry: CommandEntry, definition: CommandDefinition, args: readonly Buffer[]): void {
@@ -390,17 +401,21 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pos
     this.dirty = false;
     this.#pipeline.flush();
     if (this.#closed) return;
-    const server = this.#server;
-    const last = this.#replies.write(writer, server, nowMs);
-    server.bytesWritten += writer.pendingBytes;
-    this.#output.send(writer);
-    if (last?.closes === true) {
+    if (this.#writeReplies(writer, nowMs)?.closes === true) {
       this.#finish();
     } else if (this.#replies.ready) {
       // The rest is written after `drain` if the socket is full, otherwise in the next loop iteration.
       if (this.#replies.mayWrite(this.#output.unsentBytes)) this.#loop.willFlush(this);
       else this.#controlFlow();
     } else this.#proceed();
+  }
+
+  /** Returns the last reply that it has written. */
+  #writeReplies(writer: ReplyWriter, nowMs: number): PendingReply | undefined {
+    const last = this.#replies.write(writer, this.#server, nowMs);
+    this.#server.bytesWritten += writer.pendingBytes;
+    this.#output.send(writer);
+    return last;
   }
 
   #proceed(): void {
@@ -506,11 +521,13 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pos
 
   push(message: PushReply | SimpleString): void {
     if (this.#closing) return;
-    if (this.memory.admitsMessage()) this.#replyNow(undefined, NO_ARGS, message, false);
-    else {
+    if (!this.memory.admitsMessage()) {
       this.#server.slowSubscribers++;
       this.destroy();
+      return;
     }
+    this.#replyNow(undefined, NO_ARGS, message, false);
+    if (this.dirty && this.#replies.hasMessageBurst) this.#writeReplies(this.#loop.writer, performance.now());
   }
 
   /** Replies with an error, and marks any open transaction as failed so that its EXEC is rejected too. */
@@ -604,7 +621,7 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pos
     this.#endWhenDone();
   }
 
-  /** Continues after CLIENT PAUSE. */
+  /** Continues after CLIENT PAUSE, or after a wait for the disk. */
   unpause(): void {
     if (this.#isWaiting && !this.#awaitsReply) this.#readRequests();
   }

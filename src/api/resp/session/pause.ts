@@ -1,14 +1,10 @@
 /** CLIENT PAUSE: commands, or only those that write, wait until the time is up. */
+import type { PausedClient } from '../../../replication/request.js';
 import type { CommandEntry } from '../commands/command-entry.js';
-
-/** A connection with a command that waits for the end of the pause. */
-export interface Postponed {
-  unpause(): void;
-}
 
 export class CommandPause {
   /** The connections to resume when the pause ends. */
-  readonly postponed = new Set<Postponed>();
+  readonly postponed = new Set<PausedClient>();
   #untilMs = 0;
   #writesOnly = false;
   #timer: NodeJS.Timeout | undefined;

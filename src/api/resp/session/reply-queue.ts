@@ -12,6 +12,7 @@ import { LIMITS } from '../../../base/limits.js';
 import { MEMORY_GUARD } from '../../../base/memory/guard.js';
 import { ErrorReply, isArrayReply, PushReply, type Reply } from '../../../keyspace/reply.js';
 import { estimateReplyBytes } from '../../../keyspace/reply-size.js';
+import { mayRunScript } from '../../../store/scripts/trial/runs-script.js';
 import { MonitorLine } from '../info/monitors.js';
 import type { ServerState } from '../server-state.js';
 import { REPLY_STEP_BYTES, type ReplyWriter } from '../wire/writer.js';
@@ -23,6 +24,10 @@ const LINE_BYTES = 128;
 const FADE = 8;
 /** Limit of requests in flight before the first reply. Each reply doubles it up to `maxConnectionInflight`. */
 const FIRST_WINDOW = 16;
+/** The share of a replica's unsynced journal that the requests of one connection may fill. */
+const JOURNAL_SHARE = 1 / 8;
+/** A queued message takes several objects for each receiver, so this many are written before the loop iteration ends. */
+const BURST_MESSAGES = 64;
 
 const BUFFER_FULL = ErrorReply.of(
   'OVERLOADED',
@@ -83,6 +88,11 @@ export class ReplyQueue {
     return this.#head?.done === true;
   }
 
+  /** Whether many messages can be written. No request may be among them, since it could be in the middle of its completion. */
+  get hasMessageBurst(): boolean {
+    return this.#length >= BURST_MESSAGES && this.#requestBytes === 0 && this.#steps === undefined;
+  }
+
   /** Returns whether another request may be read. `unsentBytes` are encoded and wait for the client. */
   hasCapacity(unsentBytes: number): boolean {
     const { isShort } = MEMORY_GUARD;
@@ -91,7 +101,19 @@ export class ReplyQueue {
     return (
       this.#length < (isShort ? FIRST_WINDOW : this.#window) &&
       this.#requestBytes < LIMITS.maxConnectionInputBytes &&
-      unsentBytes + this.#bufferedBytes + this.#length * this.#expectedReplyBytes < maxOutputBytes
+      unsentBytes + this.#bufferedBytes + this.#length * this.#expectedReplyBytes < maxOutputBytes &&
+      this.#mayFollow(this.#tail)
+    );
+  }
+
+  /** Scripts and eventual buckets have lower limits. */
+  #mayFollow(last: PendingReply | undefined): boolean {
+    if (!(last instanceof StoreRequest)) return true;
+    if (last.bucket.quorum === undefined)
+      return this.#waiting < LIMITS.maxConnectionScripts || !mayRunScript(last.definition, last.args);
+    return (
+      this.#waiting < LIMITS.maxConnectionQuorumRequests &&
+      this.#requestBytes < JOURNAL_SHARE * LIMITS.maxUnsyncedJournalBytes
     );
   }
 

@@ -57,6 +57,11 @@ export class ClientInput {
     return this.#queue.sizeBytes + this.#parser.unreadBytes;
   }
 
+  /** Whether `next` may find another request. */
+  get hasMore(): boolean {
+    return this.unreadBytes > 0 || this.#rejectedCount > 0;
+  }
+
   get rejection(): ErrorReply | undefined {
     return this.#rejection;
   }

@@ -18,19 +18,24 @@ const MAX_ARRIVED_BYTES = 256 * 1024;
 const MAX_ITERATION_REQUESTS = 512;
 /** Each connection may still run this many requests, so that none starves. */
 const MIN_CONNECTION_REQUESTS = 32;
+/** A read counts this much. It is cheap, and each division of its pipeline costs a system call. */
+const READ_WEIGHT = 1 / 4;
 
 /** A connection as the loop sees it. */
 export interface LoopClient extends ThrottledClient {
   /** Whether the connection is queued for this iteration's flush. */
   dirty: boolean;
+  /** Whether the connection has reads in flight, and no writes. */
+  readonly hasOnlyReads: boolean;
   receive(chunk: Buffer): void;
   flush(writer: ReplyWriter, nowMs: number): void;
 }
 
 export class IoLoop {
   readonly reads = new SharedReads();
+  /** All connections share this writer, and leave it empty. */
+  readonly writer = new ReplyWriter();
   readonly #node: NodeServer;
-  readonly #writer = new ReplyWriter();
   readonly #spacing: IterationThrottle;
   readonly #defer: (callback: () => void) => void;
   /** The chunks read in this loop iteration, and their connections. */
@@ -78,7 +83,10 @@ export class IoLoop {
 
   /** Returns whether a connection that has just run `count` requests may run another. If not, it continues when it is flushed. */
   admitRequest(client: LoopClient, count: number): boolean {
-    if (this.#iterationRequests++ < MAX_ITERATION_REQUESTS || count < MIN_CONNECTION_REQUESTS) return true;
+    const weight = client.hasOnlyReads ? READ_WEIGHT : 1;
+    this.#iterationRequests += weight;
+    if (this.#iterationRequests <= MAX_ITERATION_REQUESTS || count * weight < MIN_CONNECTION_REQUESTS)
+      return true;
     if (!client.dirty) this.willFlush(client);
     return false;
   }
@@ -118,7 +126,7 @@ export class IoLoop {
     this.#toFlush = this.#flushing;
     this.#flushing = clients;
     const nowMs = performance.now();
-    for (const client of clients) client.flush(this.#writer, nowMs);
+    for (const client of clients) client.flush(this.writer, nowMs);
     clients.length = 0;
   }
 }
