@@ -6,15 +6,20 @@ import { Writable } from 'node:stream';
 import { setTimeout as delay } from 'node:timers/promises';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { changeLimits } from '../../sim/limits.js';
+import { sendWhenItFits } from '../../src/api/grpc/replies.js';
 import { startHttpServer } from '../../src/api/http/index.js';
 import { deferValue, encodeJsonParts, JSON_STEP_BYTES } from '../../src/api/http/json-stream.js';
+import { ClientInput } from '../../src/api/resp/wire/client-input.js';
 import { ClientOutput } from '../../src/api/resp/wire/client-output.js';
 import { ReplyWriter } from '../../src/api/resp/wire/writer.js';
 import { LIMITS } from '../../src/base/limits.js';
 import { SILENT_LOGGER } from '../../src/base/logger.js';
 import { MEMORY_GUARD, rejectInput } from '../../src/base/memory/guard.js';
-import { StreamAccount } from '../../src/base/memory/stream-accounts.js';
+import { ConnectionAccount, StreamAccount } from '../../src/base/memory/stream-accounts.js';
+import { ID_BYTES, toChunksId } from '../../src/keyspace/element-keys.js';
 import { admitReply } from '../../src/keyspace/reply-admission.js';
+import { encodeChunksMetadata } from '../../src/types/collections/stored-value.js';
+import { FakeStore } from '../support/fake-store.js';
 import { FakeMemory } from '../support/fakes/fake-memory.js';
 import { encodeCommand, RespError, type RespSocket, textOf } from '../support/resp-socket.js';
 import { startGrpcServer } from './grpc/grpc-fixture.js';
@@ -43,13 +48,14 @@ function sendAndStall(address: string, ...parts: (string | Buffer)[]): Socket {
 const countHeldBytes = (): number => holders.sum(({ heldBytes }) => heldBytes);
 
 /** Waits until a client holds much memory, and then keeps memory short until a client is evicted. Returns the fields of the log line. */
-async function evict(memory: FakeMemory, minHeldBytes = 4 * MIB): Promise<unknown> {
+async function evict(memory: FakeMemory, minHeldBytes = 4 * MIB, isDue = () => true): Promise<unknown> {
   const warn = vi.fn();
   holders.logger = { ...SILENT_LOGGER, warn };
   onTestFinished(() => void Object.assign(holders, { logger: SILENT_LOGGER }));
   await expect.poll(countHeldBytes, POLLING).toBeGreaterThan(minHeldBytes);
   memory.liveBytes = 280 * MIB;
   await vi.waitUntil(() => {
+    if (!isDue()) return false;
     memory.nowMs += 250;
     MEMORY_GUARD.refresh();
     return warn.mock.calls.length > 0;
@@ -137,6 +143,49 @@ describe('a stalled client is disconnected when memory is short', () => {
     stall();
     await expectEviction({ server: 'grpc' });
   });
+});
+
+test('stalled gRPC watchers leave memory to requests, also while they replace evicted ones', () => {
+  const memory = attachMemory();
+  const calls = Array.from({ length: 60 }, () => {
+    const call = new Writable({
+      write: () => {
+        memory.liveBytes += LARGE.length;
+      },
+    });
+    new ConnectionAccount('grpc', call).addStream(call);
+    onTestFinished(async () => {
+      if (!call.closed) await once(call.destroy(), 'close');
+      Object.assign(call, { cancelled: true }).emit('cancelled');
+    });
+    return call;
+  });
+  const send = (call: Writable): void => void sendWhenItFits(call as never, LARGE, LARGE.length);
+  calls.slice(0, 30).forEach(send);
+  expect(MEMORY_GUARD.admits({ bufferBytes: 2 * LARGE.length })).toBe(true);
+  for (let sample = 0; sample < 4; sample++) {
+    memory.nowMs += 250;
+    MEMORY_GUARD.refresh();
+  }
+  calls.slice(30).forEach(send);
+  expect(calls.some(({ destroyed }) => destroyed)).toBe(true);
+  expect(MEMORY_GUARD.admits({ bufferBytes: 2 * LARGE.length })).toBe(true);
+  expect(memory.collections).toBeLessThan(6);
+});
+
+test("a watcher's snapshot takes all memory that no client holds, except the reserve", () => {
+  const memory = attachMemory();
+  const store = new FakeStore();
+  const id = toChunksId(Buffer.alloc(ID_BYTES));
+  const metadata = encodeChunksMetadata({ id, length: 8 * MIB, chunkBytes: LIMITS.valueChunkBytes });
+  const keyspace = store.keyspace();
+  keyspace.prepare(++store.version, 0, 0, false);
+  keyspace.putStored(Buffer.from('k'), metadata, 0);
+  const counts = [240, 280].map((usedMib) => {
+    memory.liveBytes = usedMib * MIB;
+    return store.presentRecords(0).length;
+  });
+  expect(counts).toEqual([1, 0]);
 });
 
 test('a burst of messages does not pile up for a subscriber that reads', async () => {
@@ -231,6 +280,33 @@ describe('a pipeline', () => {
     expect([...(await readErrors(client, other))]).toEqual([
       expect.stringMatching(/^OVERLOADED .* this pipeline/),
     ]);
+  });
+
+  describe('that is evicted with less input than output, while its client cannot send the rest,', () => {
+    async function evictSender() {
+      const memory = attachMemory();
+      const readsAhead = vi.spyOn(ClientInput.prototype, 'readsAhead');
+      onTestFinished(() => readsAhead.mockRestore());
+      const pipeline = await begin({
+        maxReadAheadBytes: MIB,
+        maxConnectionOutputBytes: 10 * MIB,
+        pipelineDeadlockMs: 2 * POLLING.timeout,
+      });
+      const inputs = readsAhead.mock.contexts as ClientInput[];
+      await evict(memory, 8 * MIB, () => inputs.some(({ isDeadlocked }) => isDeadlocked));
+      await pipeline.sent;
+      return { ...pipeline, memory };
+    }
+
+    test('gets the reason', async () => {
+      const { client, other } = await evictSender();
+      expect([...(await readErrors(client, other))]).toEqual([expect.stringMatching(/was not run/)]);
+    });
+
+    test('is closed if its client never reads', async () => {
+      await evict((await evictSender()).memory);
+      await expect.poll(countHeldBytes, POLLING).toBe(0);
+    });
   });
 });
 

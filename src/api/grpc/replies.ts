@@ -13,12 +13,13 @@ import type { Result } from './messages.js';
 
 const MEMORY_POLL_MS = 100;
 
-function admitsReply(sizeBytes: number): boolean {
+function admitsReply(sizeBytes: number, isForWatcher = false): boolean {
   if (sizeBytes <= LIMITS.maxShortResponseBytes) return true;
   if (sizeBytes <= LIMITS.maxSmallRequestBytes) return MEMORY_GUARD.mayKeep(sizeBytes);
   // The copy replaces the values once it is made, so a very large one may use the reserve meanwhile.
   const usesReserve = MEMORY_GUARD.isTooLarge(2 * sizeBytes);
-  return MEMORY_GUARD.admits({ bufferBytes: sizeBytes, transientBytes: sizeBytes, usesReserve });
+  const demand = { bufferBytes: sizeBytes, transientBytes: sizeBytes, usesReserve };
+  return isForWatcher ? MEMORY_GUARD.admitsWatcher(demand) : MEMORY_GUARD.admits(demand);
 }
 
 /** The values and their encoding exist at the same time. */
@@ -62,7 +63,7 @@ export async function sendWhenItFits<Request, Reply>(
   reply: Reply,
   sizeBytes: number,
 ): Promise<void> {
-  while (!call.cancelled && !admitsReply(sizeBytes)) {
+  while (!call.cancelled && !admitsReply(sizeBytes, true)) {
     if (neverFits(sizeBytes)) throw toQuoinError(READ_TOO_LARGE);
     await delay(MEMORY_POLL_MS);
   }

@@ -20,6 +20,8 @@ const RUNTIME_BYTES = 64 * MIB;
 const RESERVE_FACTOR = 1.3;
 /** Small requests may use a part of that reserve, so that they are served while it is unknown which clients have stalled. */
 const SMALL_REQUEST_FACTOR = 1.2;
+/** While clients hold more than this share of the limit, watchers leave as much free for requests. */
+const REQUEST_SHARE = 1 / 4;
 /** An eviction frees this share of the limit more than it must, because each one costs collections. */
 const EVICTION_MARGIN = 0.1;
 /** The smallest connections stay while they hold less than this share of the limit together: closing them would not help. */
@@ -73,6 +75,8 @@ interface MemoryDemand {
   readonly heldBytes?: number;
   readonly usesReserve?: boolean;
   readonly isSmall?: boolean;
+  /** Whether the caller waits, and so leaves memory to requests, which would fail. */
+  readonly yields?: boolean;
 }
 
 export class MemoryGuard {
@@ -152,6 +156,18 @@ export class MemoryGuard {
     return false;
   }
 
+  /** Like `admits`, for a watcher. Watchers try again and again, and would take all that an eviction has freed. */
+  admitsWatcher(demand: MemoryDemand): boolean {
+    const probe = this.#probe;
+    const yielding = { ...demand, yields: true };
+    if (probe === undefined || this.#fits(probe, probe.measure(), yielding, 1)) return true;
+    // Clients either read or are evicted, whereas a wait for other memory might never end.
+    const clientBytes = this.holders.sum(({ progress, heldBytes, releasingBytes }) =>
+      progress === undefined ? releasingBytes : heldBytes,
+    );
+    return this.admits(clientBytes > REQUEST_SHARE * this.#limitBytes ? yielding : demand);
+  }
+
   /** Call this regularly: V8 knows no budget for buffers, and lets dead ones pile up. */
   refresh(): void {
     if (this.#probe !== undefined && this.holders.sample(this.#probe.monotonicMs()))
@@ -189,6 +205,7 @@ export class MemoryGuard {
     const startedAtMs = probe.monotonicMs();
     const known = this.#shortage;
     const isRecent = known !== undefined && startedAtMs < known.untilMs;
+    if (isRecent && demand.yields === true) return false;
     if (isRecent && !this.#fits(probe, known.use, demand, SHARE_AFTER_COLLECTION)) return false;
     let use = collect(probe);
     const pauseMs = PAUSE_FACTOR * (probe.monotonicMs() - startedAtMs);
@@ -221,7 +238,7 @@ export class MemoryGuard {
     const sparedBytes = SPARED_SHARE * this.#limitBytes;
     if (this.holders.evictStalled(wantedBytes, sparedBytes)) return true;
     // A subscriber that still reads does not have to give way to a large request.
-    const isShortAnyway = excessBytes > bufferBytes + heapBytes + heldBytes;
+    const isShortAnyway = demand.yields !== true && excessBytes > bufferBytes + heapBytes + heldBytes;
     return isShortAnyway && this.#hasLargeBacklog && this.holders.evictBacklogged(wantedBytes, sparedBytes);
   }
 
@@ -239,7 +256,8 @@ export class MemoryGuard {
     );
   }
 
-  #getLimitBytes({ usesReserve = false, isSmall = false }: MemoryDemand): number {
+  #getLimitBytes({ usesReserve = false, isSmall = false, yields = false }: MemoryDemand): number {
+    if (yields) return (1 - REQUEST_SHARE) * this.#limitBytes;
     if (usesReserve) return RESERVE_FACTOR * this.#limitBytes;
     return (isSmall ? SMALL_REQUEST_FACTOR : 1) * this.#limitBytes;
   }

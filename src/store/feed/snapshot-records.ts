@@ -114,7 +114,9 @@ function readBatch(
 function copyValue(keyspace: BucketKeySpace, key: Buffer, record: EngineRecord): Buffer | undefined {
   const chunks = decodeChunksMetadata(record.value);
   if (chunks === undefined) return Buffer.from(readDisplayValue(keyspace, key, record));
+  // Small requests depend on the reserve, so it is only for a value that might never fit otherwise.
+  const usesReserve = MEMORY_GUARD.isTooLarge(2 * chunks.length);
   // Joined chunks are a copy already.
-  const fits = MEMORY_GUARD.admits({ bufferBytes: chunks.length, usesReserve: true });
+  const fits = MEMORY_GUARD.admitsWatcher({ bufferBytes: chunks.length, usesReserve });
   return fits ? readDisplayValue(keyspace, key, record) : undefined;
 }

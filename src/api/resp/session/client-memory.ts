@@ -102,7 +102,9 @@ export class ClientMemoryHolder implements MemoryHolder {
   evict(): void {
     const { input, output, replies, closeSocket } = this.#parts;
     // A client that is still sending its pipeline will read afterwards, and can then learn the reason.
-    if (!input.isRejected && output.isBlocked && input.unreadBytes > this.#outputBytes) {
+    // If it stalls again instead, the next eviction closes it.
+    const mayBeSending = input.isDeadlocked || input.unreadBytes > this.#outputBytes;
+    if (!input.isRejected && output.isBlocked && mayBeSending) {
       input.reject();
       return;
     }

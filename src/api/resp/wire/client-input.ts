@@ -62,6 +62,11 @@ export class ClientInput {
     return this.unreadBytes > 0 || this.#rejectedCount > 0;
   }
 
+  /** Whether the node has stopped reading ahead, so that the client may be unable to finish sending. */
+  get isDeadlocked(): boolean {
+    return this.#deadlockMs > 0;
+  }
+
   get rejection(): ErrorReply | undefined {
     return this.#rejection;
   }
