@@ -40,12 +40,13 @@ function createWriteRunner(parts: TableParts): RunWrite {
   return (work, options) => {
     let runs = 0;
     const run = async (buffer: TransactionBuffer) => {
-      if (runs++ === 0 && catalog !== undefined) buffer.assume(catalogKey, catalog);
+      const isFirstRun = runs++ === 0;
+      if (isFirstRun && catalog !== undefined) buffer.assume(catalogKey, catalog);
       else {
         const stored = await buffer.readShared(catalogKey);
         catalog = stored?.version === undefined ? undefined : { ...stored, version: stored.version };
       }
-      return await work(new TableWriter(parts, buffer));
+      return await work(new TableWriter(parts, buffer, isFirstRun));
     };
     return transactOnBuffer(parts.bucket, run, options);
   };

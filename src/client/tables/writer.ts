@@ -45,8 +45,11 @@ export class TableWriter {
   readonly #layout: TableLayout;
   readonly #format: RowFormat;
   readonly #buffer: TransactionBuffer;
+  readonly #assumesFree: boolean;
 
-  constructor({ bucket, layout, format }: TableParts, buffer: TransactionBuffer) {
+  /** With `assumesFree`, only the commit checks that a new unique value is free, which saves a round trip. A rerun must read it. */
+  constructor({ bucket, layout, format }: TableParts, buffer: TransactionBuffer, assumesFree = false) {
+    this.#assumesFree = assumesFree;
     this.#bucket = bucket;
     this.#layout = layout;
     this.#format = format;
@@ -203,7 +206,9 @@ export class TableWriter {
 
   /** Returns the id of another row that holds a unique value. */
   async #findOtherOwner(index: ListedIndex, key: string, id: string): Promise<string | undefined> {
-    const entry = index.isUnique ? await this.#buffer.read(key) : undefined;
+    if (!index.isUnique) return undefined;
+    if (this.#assumesFree) this.#buffer.assume(key, undefined);
+    const entry = await this.#buffer.read(key);
     const owner = entry && parseIndexEntry(entry.value);
     if (owner === undefined || owner === id) return undefined;
     const row = await this.readRow(owner);

@@ -90,8 +90,8 @@ export class TransactionBuffer {
     return this.read(key);
   }
 
-  /** Saves the fetch of a key that was seen earlier. The commit checks its version, so a rerun must not assume it again. */
-  assume(key: Bytes, entry: Entry): void {
+  /** Saves the fetch of a key whose state is likely known. The commit checks its version, so a rerun must not assume it again. */
+  assume(key: Bytes, entry: Entry | undefined): void {
     this.#getStep(copyToBuffer(key)).fetched ??= Promise.resolve(entry);
   }
 

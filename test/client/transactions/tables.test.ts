@@ -138,12 +138,12 @@ describe.each(WAYS)('a table over %s', (way) => {
     expect(await listIds(users.index('byTeam').entries())).toEqual([1]);
   });
 
-  test('reads only the row and its unique value for a write', async () => {
+  test('reads only the row for a write', async () => {
     await users.prepare();
     await users.set({ id: 1 });
     const call = vi.spyOn((bucket as StructureBucket).transport, 'call');
     await users.set({ id: 2, email: 'b' });
-    expect(call).toHaveBeenCalledTimes(2);
+    expect(call).toHaveBeenCalledTimes(1);
   });
 
   test('fails a transaction that does not await a write', async () => {
