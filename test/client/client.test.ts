@@ -2,8 +2,9 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { z } from 'zod';
 import { type HttpServer, startHttpServer } from '../../src/api/http/index.js';
-import type { ErrorCode } from '../../src/base/errors.js';
+import type { ErrorCode, QuoinError } from '../../src/base/errors.js';
 import { type Client, type ConnectOptions, connect } from '../../src/client/index.js';
 import { ErrorReply } from '../../src/keyspace/reply.js';
 import { FakeNode } from '../support/fakes/fake-node.js';
@@ -236,8 +237,8 @@ describe('a client', () => {
     const queued = rejection(bucket.set('queued', 'value'));
     await new Promise<void>((resolve) => {
       let arrived = 0;
-      servers[0]?.on('request', () => {
-        if (++arrived === 2) resolve();
+      servers[0]?.on('request', ({ url }) => {
+        if (url !== '/v1/cluster' && ++arrived === 2) resolve();
       });
     });
     made.close();
@@ -311,11 +312,52 @@ describe('a write whose answer is lost', () => {
   });
 
   test.each(['set', 'delete'] as const)(
-    'by a %s in an eventual bucket is not sent again, and its outcome is unknown',
+    'by the first %s of a client in an eventual bucket is sent again with its version',
+    async (method) => {
+      node.store.create({ name: 'eventual', replication: 'quorum', engine: 'memory', ttlMs: 0 });
+      const versions: number[] = [];
+      const losing = await fakeHttp(({ headers, socket }) => {
+        versions.push(Number(headers['quoin-version']));
+        socket.destroy();
+      });
+      const bucket = client([losing, doorUrl()], { attemptTimeoutMs: 120_000 }).bucket('eventual');
+      await (method === 'set' ? bucket.set('key', 'value') : bucket.delete('key'));
+      expect(node.requests.map(({ session }) => session?.version)).toEqual(versions);
+    },
+  );
+
+  test.each([
+    [200, 'added'],
+    [403, 'OUTCOME_UNKNOWN'],
+  ])(
+    'at a load balancer keeps its sequence in a shared commit, whose retry gets %i',
+    async (status, outcome) => {
+      const sequences: unknown[] = [];
+      const balancer = await fakeHttp(({ method, headers }, response) => {
+        if (method === 'GET') response.end('{"keys":"together","ttlMs":0,"linearizable":true}');
+        else if (sequences.push(headers['quoin-sequence']) === 2) response.writeHead(502).end('<html>');
+        else if (sequences.length === 3 && status === 403) problem(response, status, 'NOT_PERMITTED');
+        else response.end('{"results":[{}]}');
+      });
+      const queue = client([balancer], { attemptTimeoutMs: 120_000 }).bucket().queue('q', z.int());
+      await queue.add(0);
+      const adding = [1, 2].map((value) =>
+        queue.add(value).then(
+          () => 'added',
+          ({ code }: QuoinError) => code,
+        ),
+      );
+      expect(await Promise.all(adding)).toEqual([outcome, outcome]);
+      expect(sequences).toEqual(['1', '2', '2']);
+    },
+  );
+
+  test.each(['set', 'delete'] as const)(
+    'by a %s in an eventual bucket is not sent again if no node reports the time',
     async (method) => {
       node.store.create({ name: 'eventual', replication: 'quorum', engine: 'memory', ttlMs: 0 });
       const { url, passed } = await lossy(1);
-      const bucket = client([url, doorUrl()]).bucket('eventual');
+      const bucket = client([url]).bucket('eventual');
       const error = await rejection(method === 'set' ? bucket.set('key', 'value') : bucket.delete('key'));
       expect(error).toMatchObject({ code: 'OUTCOME_UNKNOWN', definite: false });
       expect(String(error)).toMatch(/may have happened; it is not sent again: .*'eventual'/);
@@ -324,7 +366,7 @@ describe('a write whose answer is lost', () => {
     },
   );
 
-  test('in an eventual bucket does not overwrite what another client has written since', async () => {
+  test('without a version does not overwrite what another client has written since', async () => {
     node.store.create({ name: 'eventual', replication: 'quorum', engine: 'memory', ttlMs: 0 });
     const other = client([doorUrl()]).bucket('eventual');
     const losing = await fakeHttp((request, _response) => {
@@ -333,17 +375,25 @@ describe('a write whose answer is lost', () => {
         .then(() => other.set('key', 'newer'))
         .then(() => request.socket.destroy());
     });
-    const error = await rejection(client([losing, doorUrl()]).bucket('eventual').set('key', 'mine'));
+    const error = await rejection(
+      client([losing, (await lossy(0)).url])
+        .bucket('eventual')
+        .set('key', 'mine'),
+    );
     expect(error).toMatchObject({ code: 'OUTCOME_UNKNOWN' });
     expect(await other.getText('key')).toBe('newer');
   });
 
   test.each<ErrorCode>(['SYNC_FAILED', 'DISK_FULL', 'OUTCOME_UNKNOWN', 'INTERNAL'])(
-    'or answered by %s in an eventual bucket is not sent again',
+    'or answered by %s in an eventual bucket is not sent again without a version',
     async (code) => {
       node.store.create({ name: 'eventual', replication: 'quorum', engine: 'memory', ttlMs: 0 });
       const troubled = await fakeHttp((_request, response) => problem(response, 500, code));
-      const error = await rejection(client([troubled, doorUrl()]).bucket('eventual').set('key', 'value'));
+      const error = await rejection(
+        client([troubled, (await lossy(0)).url])
+          .bucket('eventual')
+          .set('key', 'value'),
+      );
       expect(error).toMatchObject({
         definite: false,
         message: expect.stringContaining(`because of ${code}`),

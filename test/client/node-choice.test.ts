@@ -21,6 +21,18 @@ describe('the choice of a node', () => {
     expect([1, 2, 3].map(() => choice.next(NONE, 5000))).toEqual([B, C, A]);
   });
 
+  test('avoids a node for longer if it was silent for long, even a preferred one', () => {
+    const choice = new NodeSelector([A, B]);
+    choice.markFailed(B, 0, 4000);
+    expect([39_000, 39_000, 40_000, 40_000].map((nowMs) => choice.next(NONE, nowMs, B))).toEqual([
+      A,
+      A,
+      B,
+      B,
+    ]);
+    expect(choice.next(new Set([B]), 40_000, B)).toBe(A);
+  });
+
   test('stays with a node until it fails, when it does not go round', () => {
     const choice = new NodeSelector([A, B, C], false);
     expect([1, 2].map(() => choice.next(NONE, 0))).toEqual([A, A]);

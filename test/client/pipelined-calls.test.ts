@@ -158,6 +158,12 @@ describe('a client', () => {
     expect(await rejection(bucket.get('a'))).toMatchObject({ code: 'CLOSED' });
   });
 
+  test('sends commits to the leader, so that a paused follower delays none', async () => {
+    const bucket = await start({ timeoutMs: 120_000, attemptTimeoutMs: 120_000 });
+    for (const value of 'abc') await bucket.transaction((tx) => tx.set('a', value));
+    expect(open.nodes.map((node) => node.requests.length)).toEqual([0, 0, 3]);
+  });
+
   test('goes to the new leader after the old one has gone', async () => {
     const bucket = await start();
     await bucket.set('a', 'value');

@@ -3,7 +3,7 @@ import { QuoinError } from '../../base/errors.js';
 import type { NodeSelector } from '../discovery/node-selector.js';
 import type { Attempt } from '../transport/attempts.js';
 import { parseProblemResponse } from '../transport/http-errors.js';
-import type { HttpRequest, HttpResponse } from '../transport/http-exchange.js';
+import { type HttpRequest, type HttpResponse, NoResponseError } from '../transport/http-exchange.js';
 import type { HttpTransport } from '../transport/http-transport.js';
 import type { RedisTransport } from '../transport/resp-transport.js';
 
@@ -33,6 +33,11 @@ export abstract class ClientCall<Result> {
 
   /** Whether the write is idempotent. */
   get isIdempotent(): boolean {
+    return false;
+  }
+
+  /** Whether an eventual bucket would take the write, and recognize a retry by its version. */
+  get needsVersion(): boolean {
     return false;
   }
 
@@ -68,6 +73,9 @@ export abstract class HttpApiCall<Result> extends ClientCall<Result> {
     const response = await http.send(node, { ...request, headers }, idleTimeoutMs, signal);
     if (response.status >= 300) {
       const problem = parseProblemResponse(response, node.url);
+      // A load balancer sends such a response when its node has failed, which may be after the write.
+      if (problem.code === 'PROTOCOL_ERROR' && response.status >= 500)
+        throw new NoResponseError(`status ${response.status} without a reason`, true, problem);
       if (problem.code !== 'NOT_FOUND') throw problem;
     }
     return this.decodeResponse(response, node.url);

@@ -2,6 +2,7 @@
 
 import type { JsonObject } from '../../base/encoding/json-values.js';
 import { QuoinError } from '../../base/errors.js';
+import { computeSlot } from '../../base/slots.js';
 import type { TransactionStep } from '../transactions/step.js';
 import type { Attempt } from '../transport/attempts.js';
 import type { HttpRequest, HttpResponse } from '../transport/http-exchange.js';
@@ -49,11 +50,13 @@ function toOperations(step: TransactionStep): JsonObject[] {
 }
 
 export class CommitCall extends HttpApiCall<true> {
+  readonly slot: number;
   readonly #bucket: string;
   readonly #request: HttpRequest;
 
   constructor(bucket: string, steps: readonly TransactionStep[], fencingToken: number | undefined) {
     super();
+    this.slot = steps[0] === undefined ? 0 : computeSlot(steps[0].key);
     this.#bucket = bucket;
     this.#request = operationsRequest(bucket, steps.flatMap(toOperations), { token: fencingToken });
   }

@@ -201,6 +201,10 @@ export class WriteCall extends KeyCall<number> {
     return 'set';
   }
 
+  override get needsVersion(): boolean {
+    return this.#choice.expected === undefined;
+  }
+
   get isWrite(): boolean {
     return true;
   }
@@ -255,6 +259,10 @@ export class RemoveCall extends KeyCall<boolean> {
 
   override get operation(): string {
     return 'delete';
+  }
+
+  override get needsVersion(): boolean {
+    return this.#choice.expected === undefined;
   }
 
   get isWrite(): boolean {

@@ -8,8 +8,10 @@ import { QuoinError } from '../../base/errors.js';
 import { formatAddress, type HostAndPort } from '../../base/network/address.js';
 import { ENCODED_LOGIN, isLoginCut, withoutLogin } from './url-credentials.js';
 
-/** How long a failed node is avoided. */
-const AVOID_FAILED_MS = 1000;
+/** A failed node is avoided for this multiple of the time that it has cost, so that a paused one delays few calls. */
+const AVOIDANCE_FACTOR = 10;
+const MIN_AVOIDANCE_MS = 1000;
+const MAX_AVOIDANCE_MS = 60_000;
 
 export interface NodeAddress {
   /** `http://host:port` or `https://host:port`; `redis://` or `rediss://` where the Redis port alone is known. */
@@ -70,8 +72,10 @@ export class NodeSelector {
     this.#avoidUntilMs.push(0);
   }
 
-  /** A node that is not among `tried`; undefined when all are. */
-  next(tried: ReadonlySet<NodeAddress>, nowMs: number): NodeAddress | undefined {
+  /** Returns a node that is not among `tried`, or undefined when all are. `preferred` comes first, unless it is avoided. */
+  next(tried: ReadonlySet<NodeAddress>, nowMs: number, preferred?: NodeAddress): NodeAddress | undefined {
+    if (preferred && !tried.has(preferred) && this.#avoidUntilMs[this.#nodes.indexOf(preferred)]! <= nowMs)
+      return preferred;
     let fallback: number | undefined;
     for (let step = 0; step < this.#nodes.length; step++) {
       const index = (this.#nextIndex + step) % this.#nodes.length;
@@ -87,9 +91,11 @@ export class NodeSelector {
     return this.#nodes[index]!;
   }
 
-  markFailed(node: NodeAddress, nowMs: number): void {
+  markFailed(node: NodeAddress, nowMs: number, waitedMs = 0): void {
     const index = this.#nodes.indexOf(node);
-    this.#avoidUntilMs[index] = nowMs + AVOID_FAILED_MS;
+    if (index < 0) return;
+    this.#avoidUntilMs[index] =
+      nowMs + Math.min(MAX_AVOIDANCE_MS, Math.max(MIN_AVOIDANCE_MS, AVOIDANCE_FACTOR * waitedMs));
     if (!this.#roundRobin) this.#nextIndex = index + 1;
   }
 

@@ -19,6 +19,13 @@ const NODE_FAULT_CODES: ReadonlySet<ErrorCode> = new Set([
   'LOST_DISK',
 ]);
 
+/** These errors arise before a node looks for the reply of an earlier attempt, so they say nothing about that attempt. */
+const ADMISSION_CODES: ReadonlySet<ErrorCode> = new Set([
+  'NOT_AUTHENTICATED',
+  'NOT_PERMITTED',
+  'PROTOCOL_ERROR',
+]);
+
 export function isNodeFault({ code }: QuoinError): boolean {
   return NODE_FAULT_CODES.has(code);
 }
@@ -62,6 +69,8 @@ export class Attempts {
     this.last = failure;
     if (failure.code === 'OVERTAKEN' && this.requestId !== undefined)
       return this.#handleOvertaken(failure, this.requestId);
+    if (this.ambiguousFailure !== undefined && ADMISSION_CODES.has(failure.code))
+      return this.toFinalError(this.ambiguousFailure, false);
     if (this.isWrite && !failure.definite) {
       this.ambiguousFailure = failure;
       if (!this.#mayRepeat) return failure;

@@ -12,6 +12,7 @@
 import { QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { ClientCall, Transports } from '../calls/call.js';
+import { CommitCall } from '../calls/commit-call.js';
 import { KeyCall, VALUE_TOO_LONG } from '../calls/key-call.js';
 import { ClusterChannelConnector } from '../channels/connector.js';
 import { KnownNodes } from '../discovery/known-nodes.js';
@@ -58,7 +59,7 @@ export interface CallDispatcherOptions {
   readonly maxInflight?: number | undefined;
   /** Whether writes carry idempotency keys, by which nodes recognize a retry. Default: true. */
   readonly exactlyOnce?: boolean;
-  /** Whether to connect to all leaders. That is not worth its cost for a client that makes only a few calls. Default: true. */
+  /** Whether to fetch the cluster view and connect to all leaders. That is not worth its cost for a client that makes only a few calls. Default: true. */
   readonly connectsToLeaders?: boolean;
 }
 
@@ -357,6 +358,9 @@ export class CallDispatcher implements Transports {
           ? this.#options.timeoutMs
           : (call.idleTimeoutMs ?? this.attemptTimeoutMs),
         signal: ending.signal,
+        preferred:
+          call instanceof CommitCall ? this.links?.findLeaderAddress(call, performance.now()) : undefined,
+        timeSource: call.needsVersion && this.#options.connectsToLeaders !== false ? this.nodes : undefined,
       }).run();
     } finally {
       clearTimeout(deadline);

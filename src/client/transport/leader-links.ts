@@ -7,6 +7,7 @@
  */
 import type { ClusterView, NodeView } from '../discovery/cluster-view.js';
 import type { KnownNodes } from '../discovery/known-nodes.js';
+import type { NodeAddress } from '../discovery/node-selector.js';
 import type { Login } from './login.js';
 import { NodeLink } from './node-link.js';
 import type { RespClient } from './resp-client.js';
@@ -35,6 +36,8 @@ interface LinkedNode {
   /** The cluster id, node id and addresses for which the link was created. */
   readonly key: string;
   readonly link: NodeLink;
+  /** The address under which the application has named the node, if it has. */
+  readonly address: NodeAddress | undefined;
 }
 
 export class LeaderLinks {
@@ -53,10 +56,19 @@ export class LeaderLinks {
   }
 
   /** Returns the connection for a call: to the leader of its key, or else to any node. Returns undefined if none is available. */
-  choose({ bucket, slot, isWrite }: RoutedCall, nowMs: number): RespClient | undefined {
+  choose(call: RoutedCall, nowMs: number): RespClient | undefined {
+    const { isWrite } = call;
+    return this.#findLeader(call, nowMs)?.link.connection(isWrite, nowMs) ?? this.#any(isWrite, nowMs);
+  }
+
+  /** Returns the address at which a call over HTTP need not be forwarded. */
+  findLeaderAddress(call: RoutedCall, nowMs: number): NodeAddress | undefined {
+    return this.#findLeader(call, nowMs)?.address;
+  }
+
+  #findLeader({ bucket, slot }: RoutedCall, nowMs: number): LinkedNode | undefined {
     if (nowMs >= this.#nextRefreshMs && !this.#isRefreshing) void this.#refresh();
-    const leader = this.#nodes[this.#leaders?.[this.#bucketSlots.get(bucket) ?? slot] ?? -1];
-    return leader?.link.connection(isWrite, nowMs) ?? this.#any(isWrite, nowMs);
+    return this.#nodes[this.#leaders?.[this.#bucketSlots.get(bucket) ?? slot] ?? -1];
   }
 
   #any(isWrite: boolean, nowMs: number): RespClient | undefined {
@@ -99,7 +111,8 @@ export class LeaderLinks {
       const key = JSON.stringify([view.clusterId, node.id, node.resp]);
       const existing = known.get(key);
       known.delete(key);
-      return existing ?? { key, link: this.#linkTo(node, view.clusterId) };
+      const link = existing?.link ?? this.#linkTo(node, view.clusterId);
+      return { key, link, address: this.#options.nodes.findAddress(node) };
     });
     this.#leaders = view.leaders;
     this.#bucketSlots = view.bucketSlots;

@@ -11,8 +11,9 @@
  */
 import { asError, QuoinError } from '../../base/errors.js';
 import type { ClientCall, Transports } from '../calls/call.js';
+import type { KnownNodes } from '../discovery/known-nodes.js';
 import type { NodeAddress, NodeSelector } from '../discovery/node-selector.js';
-import { abortableDelay } from '../signals.js';
+import { abortableDelay, unlessAborted } from '../signals.js';
 import { type Attempts, isNodeFault } from './attempts.js';
 import { parseJsonObject, parseProblemResponse } from './http-errors.js';
 import { NoResponseError, unreachable } from './http-exchange.js';
@@ -26,6 +27,10 @@ export interface RetryLoopOptions {
   readonly idleTimeoutMs: number;
   /** Aborts the call, with a `QuoinError` as its reason. */
   readonly signal: AbortSignal;
+  /** The node to try first. */
+  readonly preferred: NodeAddress | undefined;
+  /** If it is given, a write that lacks a version waits for the cluster's time. */
+  readonly timeSource: Pick<KnownNodes, 'learnTime'> | undefined;
 }
 
 export class RetryLoop<Result> {
@@ -36,6 +41,7 @@ export class RetryLoop<Result> {
   /** Nodes that were asked in this round. */
   readonly #tried = new Set<NodeAddress>();
   #pauseMs = INITIAL_BACKOFF_MS;
+  #chosenAtMs = 0;
   /** Whether the bucket is known to deduplicate retries, or the call is idempotent. */
   #recognizesRepeats: boolean;
 
@@ -49,9 +55,11 @@ export class RetryLoop<Result> {
 
   /** Rejects with `QuoinError`. */
   async run(): Promise<Result> {
-    const { signal } = this.#options;
+    const { signal, preferred, timeSource } = this.#options;
     for (;;) {
-      const node = this.#nodes.next(this.#tried, performance.now());
+      if (timeSource !== undefined && this.#tried.size === 0) await this.#assignVersion(timeSource);
+      this.#chosenAtMs = performance.now();
+      const node = this.#nodes.next(this.#tried, this.#chosenAtMs, preferred);
       if (node === undefined) {
         this.#tried.clear();
         await this.#pause();
@@ -68,6 +76,22 @@ export class RetryLoop<Result> {
       }
       if (signal.aborted) throw this.#givenUp(false);
     }
+  }
+
+  /** The first writes of a client begin before it knows the time. A write that may have been applied must stay as it is. */
+  async #assignVersion(timeSource: Pick<KnownNodes, 'learnTime'>): Promise<void> {
+    const { signal } = this.#options;
+    const { requestId, ambiguousFailure } = this.#attempts;
+    if (requestId?.hasVersion !== false || ambiguousFailure !== undefined) return;
+    // The write itself meets and reports an error such as a wrong password.
+    await unlessAborted(timeSource.learnTime(), signal).catch(() => undefined);
+    if (signal.aborted) throw this.#givenUp(false);
+    requestId.putAbove(0);
+  }
+
+  #markSilent(node: NodeAddress): void {
+    const nowMs = performance.now();
+    this.#nodes.markFailed(node, nowMs, nowMs - this.#chosenAtMs);
   }
 
   async #attemptOn(node: NodeAddress): Promise<Result> {
@@ -87,7 +111,7 @@ export class RetryLoop<Result> {
     const { signal } = this.#options;
     if (error instanceof NoResponseError) {
       if (signal.aborted) return this.#givenUp(error.mayHaveArrived);
-      this.#nodes.markFailed(node, performance.now());
+      this.#markSilent(node);
       return this.#attempts.recordNoResponse(unreachable(node, error), error.mayHaveArrived);
     }
     if (!(error instanceof QuoinError)) return asError(error);
@@ -134,7 +158,7 @@ export class RetryLoop<Result> {
       if (!(error instanceof NoResponseError)) throw error;
       // A timeout in this lookup is less informative than the earlier failure, so report that one.
       if (signal.aborted) throw this.#givenUp(false);
-      this.#nodes.markFailed(node, performance.now());
+      this.#markSilent(node);
       return unreachable(node, error);
     }
   }
