@@ -38,8 +38,9 @@ function wrap(command: ModelledCommand, random: SeededRandom): SentCommand[] {
   const { argv, isWrite, allowed } = command;
   const [name, key, ...args] = argv;
   if (random.chance(0.85)) return [command];
-  if (random.chance(0.5))
-    return [{ ...command, argv: [isWrite ? 'EVAL' : 'EVAL_RO', SCRIPT, '1', key, name, ...args] }];
+  // A script that names a read command skips the log.
+  const script = isWrite ? SCRIPT : `return redis.call('${name}', KEYS[1], unpack(ARGV, 2))`;
+  if (random.chance(0.5)) return [{ ...command, argv: ['EVAL', script, '1', key, name, ...args] }];
   return [
     { argv: ['MULTI'], isWrite: true, allowed: ['OK'] },
     { argv, isWrite, allowed: ['QUEUED'] },

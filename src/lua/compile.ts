@@ -22,7 +22,7 @@ import type {
 import type { Chunk } from './call-stack.js';
 import { type CompilerOptions, ExpressionCompiler, isCall } from './expressions.js';
 import type { Machine } from './machine.js';
-import { parse } from './parse.js';
+import { type Parsed, parse } from './parse.js';
 import { FunctionScope } from './scope.js';
 import { LuaTable } from './table.js';
 import { all, first, isTruthy, type LuaFunction, NOTHING } from './values.js';
@@ -308,13 +308,17 @@ export interface CompiledChunk {
   readonly main: LuaFunction;
 }
 
-/** Throws `LuaSyntaxError`. */
-export function compile(source: string, machine: Machine, options: CompilerOptions): CompiledChunk {
+/** Throws `LuaSyntaxError`. The tree is large, so callers do not keep it. */
+export function compile(
+  source: string,
+  machine: Machine,
+  options: CompilerOptions,
+): CompiledChunk & Pick<Parsed, 'tree'> {
   const { name, level } = options;
   const { tree, parenthesesBefore } = parse(source, name, level);
   const compiler = new Compiler(options, parenthesesBefore);
   const code = `'use strict';return ${compiler.main(tree)}`;
   const instantiate = compileFunction(code, ['m', 'F', 'A', 'T', 'L', 'N']) as Instantiate;
   const main = instantiate(machine, first, all, isTruthy, LuaTable, NOTHING);
-  return { chunk: { name, sites: compiler.sites }, main };
+  return { chunk: { name, sites: compiler.sites }, main, tree };
 }

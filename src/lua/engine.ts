@@ -5,7 +5,10 @@
  * same result; whatever a script does, the engine throws only `ScriptFailure`, `LuaSyntaxError`, `ScriptEnded` and errors of the
  * host.
  */
+
+import { copyUnpooled } from '../base/memory/retained-bytes.js';
 import { isStackOverflow, type RunOptions } from './call-stack.js';
+import { listCalledCommands } from './called-commands.js';
 import { type CompiledChunk, compile } from './compile.js';
 import { addBase } from './library/base.js';
 import { addBit } from './library/bit.js';
@@ -77,6 +80,13 @@ class GuardedHost implements ScriptHost {
   }
 }
 
+interface PreparedScript extends CompiledChunk {
+  /** The first line with its newline if it is a shebang, and otherwise empty. */
+  readonly shebang: Buffer;
+  /** All commands that the script can call, or undefined if its source does not show them. */
+  readonly commands: readonly string[] | undefined;
+}
+
 export class ScriptEngine {
   readonly #machine = new Machine();
   readonly #random = new RandomNumbers();
@@ -84,9 +94,9 @@ export class ScriptEngine {
   readonly #oldJsonLibrary: LuaTable;
   readonly #jsonLibrary: LuaTable;
   readonly #runState: RunState = { host: undefined, protocol: 2 };
-  readonly #compiled = new Map<string, CompiledChunk>();
+  readonly #compiled = new Map<string, PreparedScript>();
   /** The newest entry of `#compiled`. Calls of one script mostly come in a row. */
-  #latest: { readonly hash: string; readonly level: number; readonly compiled: CompiledChunk } | undefined;
+  #latest: { readonly hash: string; readonly level: number; readonly compiled: PreparedScript } | undefined;
 
   constructor() {
     const machine = this.#machine;
@@ -119,12 +129,12 @@ export class ScriptEngine {
     return this.#compiled.size;
   }
 
-  isPrepared(hash: string, level: number): boolean {
-    return this.#compiled.has(hash + level);
+  findPrepared(hash: string, level: number): PreparedScript | undefined {
+    return this.#compiled.get(hash + level);
   }
 
   /** Compiles a script, or takes it from the cache. Throws `LuaSyntaxError`. */
-  prepare(hash: string, source: Buffer, level: number): CompiledChunk {
+  prepare(hash: string, source: Buffer, level: number): PreparedScript {
     if (this.#latest?.hash === hash && this.#latest.level === level) return this.#latest.compiled;
     const key = hash + level;
     const compiled = this.#compiled.get(key) ?? this.#compile(source, level);
@@ -136,16 +146,22 @@ export class ScriptEngine {
     return compiled;
   }
 
-  #compile(source: Buffer, level: number): CompiledChunk {
+  #compile(source: Buffer, level: number): PreparedScript {
     try {
       resetParser();
       const text = source.toString('latin1');
       // The store reads the flags of a shebang line. Its newline is kept, so that line numbers do not shift.
-      return compile(level >= 2 ? text.replace(/^#![^\n]*/, '') : text, this.#machine, {
-        name: CHUNK_NAME,
-        firstSite: 0,
-        level,
-      });
+      const { chunk, main, tree } = compile(
+        level >= 2 ? text.replace(/^#![^\n]*/, '') : text,
+        this.#machine,
+        {
+          name: CHUNK_NAME,
+          firstSite: 0,
+          level,
+        },
+      );
+      const shebang = copyUnpooled(source.subarray(0, text.startsWith('#!') ? text.indexOf('\n') + 1 : 0));
+      return { chunk, main, shebang, commands: listCalledCommands(tree) };
     } catch (error) {
       if (error instanceof LuaSyntaxError) throw error;
       const problem = isStackOverflow(error) ? 'chunk has too many syntax levels' : String(error);

@@ -26,7 +26,7 @@ import { ReplyStatistics } from './info/reply-statistics.js';
 import { SlowLog } from './info/slowlog.js';
 import { Sentinel } from './sentinel/sentinel.js';
 import { CommandPause } from './session/pause.js';
-import type { PendingReply } from './session/pending.js';
+import { type PendingReply, StoreRequest } from './session/pending.js';
 import { auditCommand } from './session/rights.js';
 import type { ClientSession } from './session/session.js';
 import { Settings } from './settings.js';
@@ -159,7 +159,7 @@ export class ServerState {
     entry.totalMs += durationMs;
     entry.durations[32 - Math.clz32(durationMs * 1000)]!++;
     if (entry.isWrite || pending.isWrite) this.traffic.writes.add(durationMs);
-    else if (entry.data !== undefined) this.traffic.reads.add(durationMs);
+    else if (entry.data !== undefined || pending instanceof StoreRequest) this.traffic.reads.add(durationMs);
     if (durationMs >= this.settings.minSlowMs) this.#accountSlow(pending, entry, durationMs, nowMs);
   }
 

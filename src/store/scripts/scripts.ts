@@ -10,6 +10,7 @@ import { keyCount, keyIndex, resolveKeyShape } from '../../commands/command-keys
 import { levelTooLow } from '../../commands/command-levels.js';
 import type { CommandDefinition, ExecutionContext, ScriptRunner } from '../../commands/definition.js';
 import { quoinEval } from '../../commands/internal/scripts/quoin-eval.js';
+import { quoinEvalRo } from '../../commands/internal/scripts/quoin-eval-ro.js';
 import { quoinExec } from '../../commands/internal/scripts/quoin-exec.js';
 import { quoinFlushScripts } from '../../commands/internal/scripts/quoin-flush-scripts.js';
 import { quoinLoadScript } from '../../commands/internal/scripts/quoin-load-script.js';
@@ -17,6 +18,7 @@ import {
   decodeCall,
   getCallHash,
   getCallSource,
+  isCallImplicitRead,
   reliesOnSource,
   type ScriptCall,
   withoutSource,
@@ -30,6 +32,7 @@ import { type ScriptInvocation as EngineCall, ScriptEngine, ScriptFailure } from
 import type { ScriptHost } from '../../lua/library/redis.js';
 import { type Budget, FULL_BUDGET, MAX_STEPS, ScriptEnded, type TimeLimit } from '../../lua/meter.js';
 import { LuaSyntaxError } from '../../lua/parse.js';
+import { deriveSeed } from '../../types/picks.js';
 import { withMessages } from './published.js';
 import type { ScriptNode } from './script-node.js';
 import { toReply, toSingleLine } from './script-replies.js';
@@ -93,12 +96,18 @@ export class Scripts implements ScriptRunner {
     return this.#sources.has(hash);
   }
 
+  /** Returns whether a call of `quoin.eval-ro` needs an entry, because the client expects the group to keep its source. */
+  mustLogUse(args: readonly Buffer[]): boolean {
+    return isCallImplicitRead(args) && !this.#sources.isRetained(getCallHash(args));
+  }
+
   /**
    * Updates the known sources for a log command that carries, uses or flushes one. It is called for every command, whatever its
-   * outcome.
+   * outcome. An implicit read gets here only in a trial, whose effects carry the use.
    */
   follow(definition: CommandDefinition, args: readonly Buffer[], version: number): void {
-    if (definition === quoinEval) this.#sources.use(getCallHash(args), getCallSource(args), version);
+    if (definition === quoinEval || (definition === quoinEvalRo && isCallImplicitRead(args)))
+      this.#sources.use(getCallHash(args), getCallSource(args), version);
     else if (definition === quoinLoadScript) this.#sources.use(computeScriptHash(args[0]!), args[0], version);
     else if (definition === quoinFlushScripts) this.#sources.flush(version);
     else if (definition === quoinExec) this.#followTransaction(args, version);
@@ -144,7 +153,8 @@ export class Scripts implements ScriptRunner {
     const flags = parseShebang(source, level);
     if (flags instanceof ErrorReply) return flags;
     const isReadOnly = flags?.has('no-writes') === true;
-    if (isReading && flags !== undefined && !isReadOnly) return WRITE_FLAG;
+    const { isImplicitRead = false } = call;
+    if (isReading && !isImplicitRead && flags !== undefined && !isReadOnly) return WRITE_FLAG;
     if (flags?.has('no-cluster') === true && keyspace.keyMapping?.areTogether !== true) return NO_CLUSTER;
     const shared = this.#transactionBudget;
     // What a script learns from its node must not affect what other replicas compute.
@@ -167,7 +177,8 @@ export class Scripts implements ScriptRunner {
       keys,
       args: call.args,
       host: run,
-      seed: context.seed ?? 0,
+      // The seeds of reads repeat on other replicas and after a restart, which those of EVAL must not.
+      seed: isImplicitRead ? deriveSeed(context.nowMs, context.seed ?? 0) : (context.seed ?? 0),
       level,
       budget,
       timeLimit,
@@ -249,7 +260,7 @@ export function findFirstScriptKey(
   { hash, source, args }: Pick<ScriptCall, 'hash' | 'source' | 'args'>,
   level: number,
 ): Buffer | undefined {
-  if (source === undefined && !engine.isPrepared(hash, level)) return undefined;
+  if (source === undefined && engine.findPrepared(hash, level) === undefined) return undefined;
   try {
     engine.run(
       {
@@ -283,4 +294,13 @@ export function checkSource(hash: string, source: Buffer, level: number): ErrorR
     if (error instanceof LuaSyntaxError) return compileError(error);
     throw error;
   }
+}
+
+/** Returns whether no run of a script can write or publish. It is false for a script that this process has not compiled. */
+export function isReadOnlyScript(hash: string, level: number): boolean {
+  const script = engine.findPrepared(hash, level);
+  if (script === undefined) return false;
+  if (script.commands?.every((name) => commandByName(name)?.isWrite === false) === true) return true;
+  const flags = parseShebang(script.shebang, level);
+  return !(flags instanceof ErrorReply) && flags?.has('no-writes') === true;
 }

@@ -8,12 +8,15 @@
  *   further  the keys, then the arguments
  *
  * The time ahead is how far the log's clock is ahead of the client's. The engine number identifies the language: replicas
- * of one log must all run a script in the same way.
+ * of one log must all run a script in the same way. From level 4 on, 128 is added to it for an *implicit read*: an EVAL or EVALSHA
+ * that is sent as `quoin.eval-ro` because its script cannot write.
  */
 import { ByteReader, ByteWriter, DecodeError } from '../../../base/encoding/bytes.js';
 import type { TranslatedCommand } from '../../definition.js';
 
 const ENGINE = 1;
+/** @level 4 */
+const IMPLICIT_READ = 0x80;
 const HASH_BYTES = 20;
 const NO_SOURCE = Buffer.alloc(0);
 /** No script begins with a zero byte. */
@@ -32,17 +35,19 @@ export interface ScriptCall {
   readonly args: readonly Buffer[];
   /** The encoded rights of the user. Empty means unrestricted. */
   readonly rights: Buffer;
+  readonly isImplicitRead?: boolean;
 }
 
-export function encodeCall({ routingKey, hash, source, keys, args, rights }: ScriptCall): Buffer[] {
-  return [routingKey, source ?? NO_SOURCE, encodeHeader(hash, keys.length, 0, rights), ...keys, ...args];
+export function encodeCall(call: ScriptCall): Buffer[] {
+  const { routingKey, source, keys, args } = call;
+  return [routingKey, source ?? NO_SOURCE, encodeHeader(call, 0), ...keys, ...args];
 }
 
-function encodeHeader(hash: string, keyCount: number, aheadMs: number, rights: Buffer): Buffer {
+function encodeHeader({ hash, keys, rights, isImplicitRead }: ScriptCall, aheadMs: number): Buffer {
   const writer = new ByteWriter(32 + rights.length);
-  writer.u8(ENGINE);
+  writer.u8(isImplicitRead === true ? ENGINE | IMPLICIT_READ : ENGINE);
   writer.raw(Buffer.from(hash, 'hex'));
-  writer.varint(keyCount);
+  writer.varint(keys.length);
   writer.f64(aheadMs);
   writer.raw(rights);
   return writer.take();
@@ -56,7 +61,7 @@ export interface DecodedCall extends ScriptCall {
 
 export function decodeCall(args: readonly Buffer[]): DecodedCall {
   const reader = new ByteReader(args[HEADER]!);
-  const engine = reader.u8();
+  const engine = reader.u8() & ~IMPLICIT_READ;
   if (engine !== ENGINE) throw new DecodeError(`script engine ${engine} is not known`);
   const hash = reader.raw(HASH_BYTES).toString('hex');
   const keyCount = reader.varint();
@@ -68,6 +73,7 @@ export function decodeCall(args: readonly Buffer[]): DecodedCall {
     hash,
     source: source.length === 0 || isSourceKnown ? undefined : source,
     isSourceKnown,
+    isImplicitRead: isCallImplicitRead(args),
     keys: args.slice(FIRST_KEY, FIRST_KEY + keyCount),
     args: args.slice(FIRST_KEY + keyCount),
     aheadMs,
@@ -78,6 +84,10 @@ export function decodeCall(args: readonly Buffer[]): DecodedCall {
 /** Returns the hash without decoding the rest of the call, since it is needed for every log entry with a script. */
 export function getCallHash(args: readonly Buffer[]): string {
   return args[HEADER]!.toString('hex', 1, 1 + HASH_BYTES);
+}
+
+export function isCallImplicitRead(args: readonly Buffer[]): boolean {
+  return (args[HEADER]![0]! & IMPLICIT_READ) !== 0;
 }
 
 /** Returns the source, if the call carries it. */
@@ -106,6 +116,6 @@ export function callOnOtherClock(
   aheadMs: number,
 ): TranslatedCommand {
   const call = decodeCall(args);
-  const header = encodeHeader(call.hash, call.keys.length, call.aheadMs + aheadMs, call.rights);
+  const header = encodeHeader(call, call.aheadMs + aheadMs);
   return { definition, args: [...args.slice(0, HEADER), header, ...args.slice(FIRST_KEY)] };
 }

@@ -39,6 +39,8 @@ export class ScriptSources {
   /** In the order of their last use. */
   readonly #known = new Map<string, KnownSource>();
   #sizeBytes = 0;
+  /** The known sources that were used since the last one was added. Replicas need not agree on them. */
+  readonly #recent = new Set<string>();
   /** Removed sources that commands of earlier entries may still need. */
   #forgotten: ForgottenSource[] = [];
   readonly #keepsForgotten: () => boolean;
@@ -56,6 +58,13 @@ export class ScriptSources {
     return this.#known.has(hash);
   }
 
+  /** Returns whether the table needs no record of another use: it has the source, and is not about to evict it. */
+  isRetained(hash: string): boolean {
+    const isHalfEmpty =
+      2 * this.#sizeBytes <= LIMITS.maxKnownScriptBytes && 2 * this.#known.size <= LIMITS.maxKnownScripts;
+    return this.has(hash) && (isHalfEmpty || this.#recent.has(hash));
+  }
+
   /** The source as it was known to the command with this version. */
   find(hash: string, version: number): Buffer | undefined {
     const known = this.#known.get(hash);
@@ -70,10 +79,13 @@ export class ScriptSources {
     if (known !== undefined) {
       this.#known.delete(hash);
       this.#known.set(hash, known);
+      this.#recent.add(hash);
     } else if (source !== undefined) {
       // Copy the source, so that it does not keep the whole log entry in memory.
       this.#known.set(hash, { version, source: copyUnpooled(source) });
       this.#sizeBytes += source.length;
+      this.#recent.clear();
+      this.#recent.add(hash);
       this.#evictOldest(version);
     }
   }
@@ -114,6 +126,7 @@ export class ScriptSources {
 
   clear(): void {
     this.#known.clear();
+    this.#recent.clear();
     this.#sizeBytes = 0;
     this.#forgotten = [];
   }

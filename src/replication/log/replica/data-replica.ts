@@ -19,6 +19,7 @@ import { LongWork } from './long-entries.js';
 import { OpenCuts } from './open-cuts.js';
 import type { PendingRequest } from './pending.js';
 import { LocalReads } from './reads/local-reads.js';
+import type { LaterReads } from './reads/pending-reads.js';
 import { Replica } from './replica.js';
 import type { ReplicaStart } from './replica-host.js';
 import { ReplicaSlots } from './replica-slots.js';
@@ -126,8 +127,8 @@ export class DataReplica extends Replica<PendingRequest> implements ReplicaView 
     this.#writes.batches.propose(nowMs);
   }
 
-  override serveRead(request: PendingRequest): void {
-    this.reads.serve(request);
+  override serveRead(request: PendingRequest, later: LaterReads<PendingRequest>): void {
+    this.reads.serve(request, later);
   }
 
   override refuseRead(request: PendingRequest): void {

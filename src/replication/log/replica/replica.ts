@@ -47,7 +47,7 @@ import { KeptLog } from './kept-log.js';
 import { sendLogMessage } from './log-messages.js';
 import { findCompactableIndex } from './log-retention.js';
 import { CatchUpTracker } from './reads/catch-up.js';
-import { type Barrier, PendingReads, type ReadServer } from './reads/pending-reads.js';
+import { type Barrier, type LaterReads, PendingReads, type ReadServer } from './reads/pending-reads.js';
 import type { ReplicaHost, ReplicaStart } from './replica-host.js';
 import { noteWithoutMembership, ReplicaState, type StatefulReplica } from './state/replica-state.js';
 
@@ -716,7 +716,7 @@ export abstract class Replica<Read>
   protected mayApply(_entry: LogEntry): boolean {
     return true;
   }
-  abstract serveRead(read: Read): void;
+  abstract serveRead(read: Read, later: LaterReads<Read>): void;
   abstract refuseRead(read: Read): void;
   /** Rejects every request that waits for an entry. */
   protected abstract refusePending(): void;

@@ -8,28 +8,39 @@ import { CLOCK_BEHIND } from '../../../store/machine/roles.js';
 import { scriptEnded } from '../../../store/scripts/trial/trial-state.js';
 import { NO_DESCRIPTORS, type ScriptWatch } from '../../script-watch.js';
 
-/** Returns `CLOCK_BEHIND` when the script has to go through the log. */
-export function readWithScript(
+/** No further script begins after this time, because heartbeats and other groups wait. */
+const BATCH_MS = 5;
+
+/**
+ * Runs at least the first of the scripts, and returns the replies of those that ran. They share a watchdog, which costs more than a
+ * short script. The last reply is `CLOCK_BEHIND` if its script has to go through the log.
+ */
+export function readWithScripts(
   machine: ReadMachine,
   watch: ScriptWatch,
-  { definition, bucketId, args }: BucketCommand,
+  scripts: readonly BucketCommand[],
   nowMs: number,
-): Reply | typeof CLOCK_BEHIND {
-  const hash = getCallHash(args);
-  const error = watch.checkScript(hash, bucketId, 'quick');
-  if (error !== undefined) return error;
+): (Reply | typeof CLOCK_BEHIND)[] {
+  const replies: (Reply | typeof CLOCK_BEHIND)[] = [];
   const deadline = watch.createDeadline('quick');
-  let reply: Reply | typeof CLOCK_BEHIND = CLOCK_BEHIND;
   machine.scripts.timeLimit = deadline;
   try {
     const outcome = watch.run(deadline, () => {
-      reply = machine.read(definition, bucketId, args, nowMs);
+      for (const { definition, bucketId, args } of scripts) {
+        if (replies.length > 0 && (replies.at(-1) === CLOCK_BEHIND || deadline.restart() > BATCH_MS)) return;
+        const reply =
+          watch.checkScript(getCallHash(args), bucketId, 'quick') ??
+          (machine.scripts.mustLogUse(args) ? CLOCK_BEHIND : machine.read(definition, bucketId, args, nowMs));
+        replies.push(deadline.hasExpired ? CLOCK_BEHIND : reply);
+      }
     });
-    if (outcome === 'not-run') return NO_DESCRIPTORS;
-    if (outcome !== 'done') machine.abandonRead(bucketId);
-    if (outcome !== 'hung') return deadline.hasExpired ? CLOCK_BEHIND : reply;
-    watch.block(hash, bucketId);
-    return scriptEnded('it did not stop at its time limit');
+    if (outcome === 'not-run') return [NO_DESCRIPTORS];
+    const interrupted = scripts[replies.length];
+    if (outcome === 'done' || interrupted === undefined) return replies;
+    machine.abandonRead(interrupted.bucketId);
+    if (outcome === 'paused') return [...replies, CLOCK_BEHIND];
+    watch.block(getCallHash(interrupted.args), interrupted.bucketId);
+    return [...replies, scriptEnded('it did not stop at its time limit')];
   } finally {
     machine.scripts.timeLimit = undefined;
   }

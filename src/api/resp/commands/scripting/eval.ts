@@ -13,7 +13,12 @@ import { computeScriptHash } from '../../../../commands/internal/scripts/sources
 import { NOT_AN_INTEGER } from '../../../../keyspace/arguments.js';
 import { getReplication } from '../../../../keyspace/replication-kinds/index.js';
 import { ErrorReply } from '../../../../keyspace/reply.js';
-import { checkSource, findFirstScriptKey, NO_SCRIPT } from '../../../../store/scripts/scripts.js';
+import {
+  checkSource,
+  findFirstScriptKey,
+  isReadOnlyScript,
+  NO_SCRIPT,
+} from '../../../../store/scripts/scripts.js';
 import type { ServerState } from '../../server-state.js';
 import { checkKeys } from '../../session/routing.js';
 import { ScriptMessages } from '../../session/script-messages.js';
@@ -21,6 +26,7 @@ import type { ClientSession } from '../../session/session.js';
 import { lower, parseIntegerArg } from '../../wire/args.js';
 import { CROSS_SLOT, invalidArgument, notSupported } from '../../wire/messages.js';
 import { type ConnectionCommand, KEYLESS, type StoreCall, SUBMITTED } from '../connection-command.js';
+import { maySendAsRead } from '../implicit-reads.js';
 
 const HASH = /^[0-9a-f]{40}$/;
 /** The number of arguments before the keys: the script and the key count. */
@@ -50,12 +56,19 @@ function getKeyShape(args: readonly Buffer[]): KeyShape {
   return { firstKey: 3, lastKey: ARGS_BEFORE_KEYS + count, keyStep: 1 };
 }
 
+interface CallForm {
+  readonly isHash: boolean;
+  readonly isReading: boolean;
+  /** Whether a script that cannot write is sent as a read, although the command would allow writes. */
+  readonly prefersRead?: boolean;
+}
+
 function toStore(
   client: ClientSession,
   args: readonly Buffer[],
   sharedKey: Buffer | undefined,
   server: ServerState,
-  { isHash, isReading }: { readonly isHash: boolean; readonly isReading: boolean },
+  { isHash, isReading, prefersRead = false }: CallForm,
 ): StoreCall | ErrorReply {
   const level = server.node.status.level.inUse;
   const count = parseIntegerArg(args[1]);
@@ -81,8 +94,9 @@ function toStore(
     sharedKey ??
     findFirstScriptKey({ hash, source, args: scriptArgs }, level) ??
     Buffer.from(hash);
-  const call = encodeCall({ routingKey, hash, source, keys, args: scriptArgs, rights });
-  return { definition: isReading ? quoinEvalRo : quoinEval, args: call };
+  const isImplicitRead = prefersRead && isReadOnlyScript(hash, level);
+  const call = encodeCall({ routingKey, hash, source, keys, args: scriptArgs, rights, isImplicitRead });
+  return { definition: isReading || isImplicitRead ? quoinEvalRo : quoinEval, args: call };
 }
 
 function evalLike(name: string, since: string, summary: string): ConnectionCommand {
@@ -112,9 +126,10 @@ function evalLike(name: string, since: string, summary: string): ConnectionComma
     run(client, args, server) {
       const rejection = checkKeys(client, server.table.byName(nameBytes)!, args, server);
       if (rejection !== undefined) return rejection;
-      const call = toStore(client, args, undefined, server, { isHash, isReading });
+      const prefersRead = !isReading && maySendAsRead(client, args, server);
+      const call = toStore(client, args, undefined, server, { isHash, isReading, prefersRead });
       if (call instanceof ErrorReply) return call;
-      if (!isReading) client.lastWrittenKey = call.args[0];
+      if (call.definition.isWrite) client.lastWrittenKey = call.args[0];
       client.link.submit(client.lastCommand, call.definition, call.args, new ScriptMessages(server));
       return SUBMITTED;
     },

@@ -17,7 +17,7 @@ import type { ReadMachine } from '../../../../store/machine/roles.js';
 import { CLOCK_BEHIND } from '../../../../store/machine/roles.js';
 import { EFFECTS_LEVEL } from '../../../../store/scripts/trial/runs-script.js';
 import { getReadPosition } from '../../../read-position.js';
-import { readWithScript } from '../../scripts/script-reads.js';
+import { readWithScripts } from '../../scripts/script-reads.js';
 import type { LongWork } from '../long-entries.js';
 import { isMoved } from '../moved-slots.js';
 import { type PendingRequest, TranslatedRequest } from '../pending.js';
@@ -26,6 +26,10 @@ import type { Replies } from '../replies.js';
 import type { ClientTimes } from '../time/client-times.js';
 import type { LogTime } from '../time/log-time.js';
 import type { WritePath } from '../writes/write-path.js';
+import type { LaterReads } from './pending-reads.js';
+
+/** The replies of the scripts that share a watchdog are held until the last one has run. */
+const MAX_BATCHED_SCRIPTS = 64;
 
 type ReadReplica = Pick<
   ReplicaView<ReadMachine>,
@@ -170,15 +174,42 @@ export class LocalReads {
   #read(request: PendingRequest, nowMs: number): Reply | typeof CLOCK_BEHIND {
     invariant(this.#replica.isReady, 'only a complete state is read');
     const { definition, bucketId, args } = request;
-    if (definition !== quoinEvalRo || this.#replica.host.level.inUse < EFFECTS_LEVEL)
-      return this.#machine.read(definition, bucketId, args, nowMs);
-    return readWithScript(this.#machine, this.#replica.host.scriptWatch, request, nowMs);
+    if (!this.#isTimedScript(request)) return this.#machine.read(definition, bucketId, args, nowMs);
+    return readWithScripts(this.#machine, this.#replica.host.scriptWatch, [request], nowMs)[0] ?? null;
   }
 
-  /** Answers a read whose barrier has passed. */
-  serve(request: PendingRequest): void {
-    if (this.#parts.longWork.isShort(request)) this.#serveCurrent(request);
+  #isTimedScript({ definition }: PendingRequest): boolean {
+    return definition === quoinEvalRo && this.#replica.host.level.inUse >= EFFECTS_LEVEL;
+  }
+
+  #isBatchable(request: PendingRequest): boolean {
+    return (
+      this.#isTimedScript(request) &&
+      request.done !== true &&
+      this.#machine.buckets.has(request.bucketId) &&
+      this.#parts.longWork.isShort(request)
+    );
+  }
+
+  /** Answers a read whose barrier has passed. A script takes the scripts along that directly follow it. */
+  serve(request: PendingRequest, later?: LaterReads<PendingRequest>): void {
+    if (later !== undefined && this.#isBatchable(request)) this.#serveScripts(request, later);
+    else if (this.#parts.longWork.isShort(request)) this.#serveCurrent(request);
     else this.#parts.longWork.deferRead(request, () => this.#serveCurrent(request));
+  }
+
+  #serveScripts(first: PendingRequest, later: LaterReads<PendingRequest>): void {
+    invariant(this.#replica.isReady, 'only a complete state is read');
+    const scripts = [first];
+    for (const request of later.reads.slice(later.next, later.next + MAX_BATCHED_SCRIPTS - 1)) {
+      if (!this.#isBatchable(request)) break;
+      scripts.push(request);
+    }
+    this.#parts.writes.noteAccess();
+    const nowMs = this.#parts.time.at(this.#clock.monotonicMs());
+    const replies = readWithScripts(this.#machine, this.#replica.host.scriptWatch, scripts, nowMs);
+    later.next += replies.length - 1;
+    for (const [index, reply] of replies.entries()) this.#respondOrLog(scripts[index]!, reply);
   }
 
   #serveCurrent(request: PendingRequest): void {
@@ -192,7 +223,10 @@ export class LocalReads {
     }
     this.#parts.writes.noteAccess();
     const nowMs = this.#parts.time.at(this.#clock.monotonicMs());
-    const reply = this.#read(request, nowMs);
+    this.#respondOrLog(request, this.#read(request, nowMs));
+  }
+
+  #respondOrLog(request: PendingRequest, reply: Reply | typeof CLOCK_BEHIND): void {
     if (reply !== CLOCK_BEHIND) {
       const position = getReadPosition(this.#replica);
       if (isMoved(this.#machine, request, reply)) request.refuse('moved');

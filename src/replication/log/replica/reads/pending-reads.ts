@@ -33,9 +33,12 @@ interface ReadyReads<Read> extends ReadBatch<Read> {
   next: number;
 }
 
+/** The reads from `next` on are ready too. A server that answers some of them advances `next`. */
+export type LaterReads<Read> = Pick<ReadyReads<Read>, 'reads' | 'next'>;
+
 /** The replica that answers or rejects the reads. */
 export interface ReadServer<Read> {
-  serveRead(read: Read): void;
+  serveRead(read: Read, later: LaterReads<Read>): void;
   refuseRead(read: Read): void;
 }
 
@@ -126,7 +129,7 @@ export class PendingReads<Read> {
       const { index, reads } = batch;
       if (index <= appliedIndex) {
         while (isInTime && batch.next < reads.length) {
-          this.#server.serveRead(reads[batch.next++]!);
+          this.#server.serveRead(reads[batch.next++]!, batch);
           isInTime = clock.monotonicMs() < untilMs;
         }
         if (batch.next === reads.length) {
