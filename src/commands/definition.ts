@@ -44,6 +44,8 @@ export interface GroupControl {
   applyEffects(effects: Buffer): void;
   /** Runs another command at the same point of the log. `position` is its index in a transaction. */
   execute(bucketId: number, commandId: number, args: readonly Buffer[], position?: number): Reply;
+  /** Runs a read as a part of the running read of this bucket, on the same state and at the same time. */
+  read(bucketId: number, commandId: number, args: readonly Buffer[]): Reply;
 }
 
 /** What commands need of the scripts of their group (`store/scripts/scripts.ts`). */

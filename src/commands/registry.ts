@@ -48,6 +48,7 @@ import { quoinEffects, quoinGuard } from './internal/scripts/quoin-effects.js';
 import { quoinEval } from './internal/scripts/quoin-eval.js';
 import { quoinEvalRo } from './internal/scripts/quoin-eval-ro.js';
 import { quoinExec } from './internal/scripts/quoin-exec.js';
+import { quoinExecRo } from './internal/scripts/quoin-exec-ro.js';
 import { quoinFlushScripts } from './internal/scripts/quoin-flush-scripts.js';
 import { quoinHasScripts } from './internal/scripts/quoin-has-scripts.js';
 import { quoinLoadScript } from './internal/scripts/quoin-load-script.js';
@@ -196,6 +197,7 @@ export const ALL_COMMANDS: readonly CommandDefinition[] = [
   quoinRaiseVersion,
   quoinDigest,
   quoinCheckRange,
+  quoinExecRo,
   ...HASH_COMMANDS,
   ...SET_COMMANDS,
   ...LIST_COMMANDS,

@@ -37,11 +37,11 @@ export function isRejectedForMemory(reply: Reply): boolean {
 }
 
 /** Returns the reply, or the error that replaces it. Short replies are always kept. */
-export function admitReply(reply: Reply, isWrite: boolean): Reply {
+export function admitReply(reply: Reply, isWrite: boolean, usesReserve = isWrite): Reply {
   if (reply instanceof DroppedReply) return isWrite ? reply : rejectRead(reply.estimatedBytes);
   const sizeBytes = estimateReplyBytes(reply);
   if (sizeBytes <= (isWrite ? LIMITS.maxRememberedReplyBytes : LIMITS.maxShortResponseBytes)) return reply;
-  if (MEMORY_GUARD.mayKeep(sizeBytes, sizeBytes, isWrite)) return reply;
+  if (MEMORY_GUARD.mayKeep(sizeBytes, sizeBytes, usesReserve)) return reply;
   return isWrite ? new DroppedReply(sizeBytes) : rejectRead(sizeBytes);
 }
 

@@ -173,6 +173,15 @@ export function createMakers(test: TestMachine, listNames: () => readonly string
         commands.unshift({ bucketId: 0, definition: command('quoin.atomic'), args: [target] });
       return encodeTransaction(target, watched, commands);
     },
+    'quoin.exec-ro': (pick) => {
+      const args = [bytes(key(pick))];
+      const commands = ['get', 'pttl', 'llen'].map((name) => ({
+        bucketId: 0,
+        definition: command(name),
+        args,
+      }));
+      return encodeTransaction(args[0]!, [], commands);
+    },
     'quoin.open-bucket': otherBucket,
     'quoin.update-bucket': otherBucket,
     'quoin.drop-bucket': otherBucket,

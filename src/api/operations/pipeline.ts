@@ -23,6 +23,7 @@ import { MEMORY_GUARD } from '../../base/memory/guard.js';
 import { computeCommandSlot, findFirstKey } from '../../commands/command-keys.js';
 import { quoinEvalRo } from '../../commands/internal/scripts/quoin-eval-ro.js';
 import { quoinExec } from '../../commands/internal/scripts/quoin-exec.js';
+import { quoinExecRo } from '../../commands/internal/scripts/quoin-exec-ro.js';
 import { encodeTransaction } from '../../commands/internal/transaction.js';
 import { unpackOutermost } from '../../keyspace/packed-replies.js';
 import { getReplication } from '../../keyspace/replication-kinds/index.js';
@@ -142,7 +143,7 @@ export class Pipeline {
     // The write behind a logged read could not be held back if the reply had to be dropped.
     if (MEMORY_GUARD.isShort) return false;
     if (!getReplication(bucket).linearizable || (consistency !== 'linearizable' && !ordered)) return false;
-    if (definition.scope !== 'keys' || definition === quoinEvalRo) return false;
+    if (definition.scope !== 'keys' || definition === quoinEvalRo || definition === quoinExecRo) return false;
     if (definition.estimateElements !== undefined && this.#queue.length < MIN_RUN_LENGTH) return false;
     return (
       sizeOfArguments(args) <= LIMITS.maxKeyBytes &&

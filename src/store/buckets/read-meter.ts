@@ -1,10 +1,11 @@
 /**
  * Stops a read that fills the node's memory, whichever command it is: all of them get their data through the key space.
  *
- * Invariant: it is active only during commands that change nothing. A read inside a transaction may remove expired keys.
+ * Invariant: it is active only during commands that change nothing. A read inside a logged transaction may remove expired keys.
  */
 import { MEASURING_STEP_BYTES, MEMORY_GUARD } from '../../base/memory/guard.js';
 import type { CommandDefinition, ExecutionContext } from '../../commands/definition.js';
+import { quoinExecRo } from '../../commands/internal/scripts/quoin-exec-ro.js';
 import { commandById } from '../../commands/registry.js';
 import type { Reply } from '../../keyspace/reply.js';
 import { admitReply, rejectRead } from '../../keyspace/reply-admission.js';
@@ -15,6 +16,7 @@ const RECORD_HEAP_BYTES = 160;
 
 export class ReadMeter {
   #isActive = false;
+  #usesReserve = false;
   #readBytes = 0;
   #checkedBytes = 0;
 
@@ -23,14 +25,20 @@ export class ReadMeter {
     return this.#isActive;
   }
 
-  /** Runs a read. Throws `CommandRejection` if it is stopped. */
-  run(definition: CommandDefinition, context: ExecutionContext, args: readonly Buffer[]): Reply {
+  /** Runs a read. Throws `CommandRejection` if it is stopped. A transaction has as much memory as in the log. */
+  run(
+    definition: CommandDefinition,
+    context: ExecutionContext,
+    args: readonly Buffer[],
+    isTransaction = definition === quoinExecRo,
+  ): Reply {
     // The node's own probes are not registered, and would take a rejection for a fact about the data.
     this.#isActive = commandById(definition.id) === definition;
+    this.#usesReserve = isTransaction;
     this.#readBytes = 0;
     this.#checkedBytes = 0;
     try {
-      return admitReply(definition.execute(context, args), false);
+      return admitReply(definition.execute(context, args), false, isTransaction);
     } finally {
       this.stop();
     }
@@ -51,7 +59,8 @@ export class ReadMeter {
     if (this.#readBytes - this.#checkedBytes >= MEASURING_STEP_BYTES) {
       const heldBytes = this.#readBytes;
       this.#checkedBytes = heldBytes;
-      if (!MEMORY_GUARD.admits({ heldBytes })) throw new CommandRejection(rejectRead(heldBytes));
+      if (!MEMORY_GUARD.admits({ heldBytes, usesReserve: this.#usesReserve }))
+        throw new CommandRejection(rejectRead(heldBytes));
     }
     this.#readBytes += sizeBytes + count * RECORD_HEAP_BYTES;
   }

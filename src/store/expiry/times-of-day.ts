@@ -9,6 +9,7 @@
 
 import type { CommandDefinition, TranslatedCommand } from '../../commands/definition.js';
 import { quoinExec } from '../../commands/internal/scripts/quoin-exec.js';
+import { quoinExecRo } from '../../commands/internal/scripts/quoin-exec-ro.js';
 import {
   encodeTransaction,
   parseTransaction,
@@ -34,7 +35,7 @@ export class ClockDifference {
 
 /** Returns whether the command or its reply may contain a wall-clock time. Called for each request. */
 export function concernsTimes(definition: CommandDefinition, args: readonly Buffer[]): boolean {
-  if (definition.onOtherClock === undefined) return definition === quoinExec;
+  if (definition.onOtherClock === undefined) return isTransaction(definition);
   return args.length >= (definition.timedFromArguments ?? 0);
 }
 
@@ -49,11 +50,19 @@ export function translateTimes(
 ): TranslatedCommand | undefined {
   if (aheadMs === 0) return undefined;
   if (definition.onOtherClock !== undefined) return definition.onOtherClock(args, aheadMs);
-  return definition === quoinExec ? translateTransaction(args, aheadMs) : undefined;
+  return isTransaction(definition) ? translateTransaction(definition, args, aheadMs) : undefined;
 }
 
-function translateTransaction(args: readonly Buffer[], aheadMs: number): TranslatedCommand | undefined {
-  const transaction = parseTransaction(args[1]!);
+function isTransaction(definition: CommandDefinition): boolean {
+  return definition === quoinExec || definition === quoinExecRo;
+}
+
+function translateTransaction(
+  outer: CommandDefinition,
+  args: readonly Buffer[],
+  aheadMs: number,
+): TranslatedCommand | undefined {
+  const transaction = parseTransaction(args.at(-1)!);
   if (transaction instanceof ErrorReply) return undefined;
   const translations: (TranslatedCommand | undefined)[] = [];
   const commands: TransactionCommand[] = [];
@@ -69,9 +78,10 @@ function translateTransaction(args: readonly Buffer[], aheadMs: number): Transla
     });
   }
   if (translations.every((translated) => translated === undefined)) return undefined;
+  const [, encoded] = encodeTransaction(args[0]!, transaction.watched, commands, transaction.fencingToken);
   return {
-    definition: quoinExec,
-    args: encodeTransaction(args[0]!, transaction.watched, commands, transaction.fencingToken),
+    definition: outer,
+    args: [...args.slice(0, -1), encoded!],
     restore: (reply) => {
       const replies = unpackOutermost(reply);
       if (!isArrayReply(replies)) return replies;

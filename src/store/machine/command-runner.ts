@@ -123,6 +123,7 @@ export class GroupCommandRunner {
         }),
       execute: (bucketId, commandId, args, position = 0) =>
         this.#runNested(bucketId, commandId, args, position),
+      read: (bucketId, commandId, args) => this.#readNested(bucketId, commandId, args),
     };
   }
 
@@ -189,6 +190,26 @@ export class GroupCommandRunner {
         : keyHashToSlot(keyMapping.firstKeyHash);
     if (slot !== NO_KEYS && slot !== this.slot) return NOT_IN_ONE_SLOT;
     return this.run(bucketId, definition, args, NO_KEY_HASH, false, position);
+  }
+
+  /** The key space is not prepared again, so it keeps its time, and remembers the expired keys that earlier parts have met. */
+  #readNested(bucketId: number, commandId: number, args: readonly Buffer[]): Reply {
+    const open = this.#buckets.get(bucketId);
+    if (open === undefined) return unknownBucket(bucketId);
+    const { keyspace, context } = open;
+    const definition = commandById(commandId);
+    if (
+      definition?.isWrite !== false ||
+      definition.internal ||
+      !isForTransactions(definition, keyspace.keyMapping)
+    )
+      return NOT_IN_TRANSACTION;
+    context.seed = deriveSeed(context.seed ?? 0, 1);
+    try {
+      return checkArity(definition, args.length) ?? keyspace.readMeter.run(definition, context, args, true);
+    } catch (error) {
+      return this.replyToThrown(nameDamagedKey(error, context, definition, args));
+    }
   }
 
   /** Runs a command of an earlier entry, with that entry's version, time and level. */

@@ -10,6 +10,7 @@ import { checkArity } from '../../commands/arity.js';
 import type { BucketCommand, CommandDefinition } from '../../commands/definition.js';
 import { quoinWithChunks } from '../../commands/internal/chunks.js';
 import { quoinExec } from '../../commands/internal/scripts/quoin-exec.js';
+import { quoinExecRo } from '../../commands/internal/scripts/quoin-exec-ro.js';
 import { parseTransaction } from '../../commands/internal/transaction.js';
 import { commandById } from '../../commands/registry.js';
 import { RecordDamaged } from '../../engine/repair/damage.js';
@@ -31,7 +32,10 @@ function countArguments(argumentCount: number): number {
 /** Returns whether a command can do more work than its arguments show. */
 export function needsEstimate(definition: CommandDefinition): boolean {
   return (
-    definition.estimateElements !== undefined || definition === quoinExec || definition === quoinWithChunks
+    definition.estimateElements !== undefined ||
+    definition === quoinExec ||
+    definition === quoinExecRo ||
+    definition === quoinWithChunks
   );
 }
 
@@ -114,8 +118,9 @@ export class WorkEstimate {
   #listCommands(request: BucketCommand): readonly BucketCommand[] {
     const command = request.definition === quoinWithChunks ? this.#join(request) : request;
     if (command === undefined) return [];
-    if (command.definition !== quoinExec) return [command];
-    const transaction = command.args[1] && parseTransaction(command.args[1]);
+    if (command.definition !== quoinExec && command.definition !== quoinExecRo) return [command];
+    const encoded = command.args.at(-1);
+    const transaction = encoded && parseTransaction(encoded);
     if (transaction === undefined || transaction instanceof ErrorReply) return [];
     const commands: BucketCommand[] = [];
     for (const { bucketId, commandId, args } of transaction.commands) {

@@ -1,5 +1,5 @@
 /**
- * Carries out a transaction (MULTI/EXEC) as one command of the log, with the queued commands of the store and the versions of the watched
+ * Carries out a transaction (MULTI/EXEC) as one request, with the queued commands of the store and the versions of the watched
  * keys. The group runs all of them or none. So all keys, watched ones included, must be in one slot. A command that its `validate` refuses,
  * or whose right the user has lost since MULTI, is not sent to the log: its error becomes its reply, as in Redis.
  *

@@ -33,7 +33,7 @@ import { quoinEvalRo } from './quoin-eval-ro.js';
 const ALWAYS_KEPT_BYTES = 256;
 
 /** Runs the commands, and keeps each reply in its smallest form, as long as there is memory for it. */
-function collectReplies(
+export function collectReplies(
   commands: DecodedTransaction['commands'],
   run: (command: DecodedTransaction['commands'][number], position: number) => Reply,
 ): Reply[] {

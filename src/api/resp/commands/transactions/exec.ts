@@ -1,16 +1,25 @@
 /** EXEC: see `api/resp/session/transaction.ts`. */
 
-import { findFirstKey, NO_KEYS, SEVERAL_SLOTS } from '../../../../commands/command-keys.js';
+import {
+  findFirstKey,
+  keyCount,
+  keyIndex,
+  NO_KEYS,
+  resolveKeyShape,
+  SEVERAL_SLOTS,
+} from '../../../../commands/command-keys.js';
 import { quoinRemoveAll } from '../../../../commands/internal/buckets/quoin-remove-all.js';
+import { quoinExecRo } from '../../../../commands/internal/scripts/quoin-exec-ro.js';
 import { encodeTransaction } from '../../../../commands/internal/transaction.js';
 import { commandByName } from '../../../../commands/registry.js';
 import { EMPTY } from '../../../../keyspace/arguments.js';
 import { ErrorReply, type Reply } from '../../../../keyspace/reply.js';
+import { isBounded } from '../../../../store/expiry/retention.js';
 import type { ServerState } from '../../server-state.js';
 import { ExecutionPlan } from '../../session/execution-plan.js';
 import { redirectForKey } from '../../session/routing.js';
 import type { ClientSession } from '../../session/session.js';
-import { commonSlot } from '../../session/transaction.js';
+import { commonSlot, type QueuedCall } from '../../session/transaction.js';
 import { CROSS_SLOT, invalidArgument, notSupported } from '../../wire/messages.js';
 import {
   type CommandOutcome,
@@ -19,6 +28,10 @@ import {
   type StoreCall,
   SUBMITTED,
 } from '../connection-command.js';
+import { maySendAsRead } from '../implicit-reads.js';
+
+/** Other commands of the connection, such as PUBLISH, rely on the order that their transaction has as a write. */
+const WITHOUT_EFFECT: ReadonlySet<string> = new Set(['echo', 'ping', 'time']);
 
 const WITHOUT_MULTI = invalidArgument('EXEC without MULTI');
 const ABORTED = new ErrorReply(
@@ -28,6 +41,22 @@ const ABORTED = new ErrorReply(
 
 function flushes({ nested }: ExecutionPlan): boolean {
   return nested.some(({ definition }) => definition === quoinRemoveAll);
+}
+
+function isPlainRead({ entry: { data, name } }: QueuedCall, { bucket }: ClientSession): boolean {
+  if (data === undefined) return WITHOUT_EFFECT.has(name);
+  // A read counts as a use of all its keys, and TTL and its relatives must not keep a key from being evicted.
+  return !data.isWrite && !(data.peeks === true && isBounded(bucket.retention));
+}
+
+/** Converts the arguments of `quoin.exec` to those of `quoin.exec-ro`. */
+function toReadArguments({ nested }: ExecutionPlan, encoded: readonly Buffer[]): readonly Buffer[] {
+  const keys: Buffer[] = [];
+  for (const { definition, args } of nested) {
+    const shape = resolveKeyShape(definition, args);
+    for (let n = 0; n < keyCount(shape, args.length); n++) keys.push(args[keyIndex(shape, n)]!);
+  }
+  return keys.length === 0 ? encoded : [...keys, encoded[1]!];
 }
 
 /** Submits the transaction once the commands that precede it have been answered. The connection reads nothing meanwhile. */
@@ -70,7 +99,11 @@ function execute(client: ClientSession, _args: readonly Buffer[], server: Server
   }
   const encoded = encodeTransaction(routingKey, watched, commands);
   if (plan.preceding.length > 0) return submitLater(client, { definition, args: encoded }, plan);
-  client.link.submit(client.lastCommand, definition, encoded, plan);
+  const onlyReads = watched.length === 0 && transaction.queued.every((call) => isPlainRead(call, client));
+  const readArgs = onlyReads ? toReadArguments(plan, encoded) : undefined;
+  if (readArgs !== undefined && maySendAsRead(client, readArgs, server))
+    client.link.submit(client.lastCommand, quoinExecRo, readArgs, plan);
+  else client.link.submit(client.lastCommand, definition, encoded, plan);
   if (flushes(plan)) client.tracking?.invalidate(undefined);
   return SUBMITTED;
 }
