@@ -53,7 +53,7 @@ class Comparison implements Run {
     for (const part of parts)
       if (this.options.only.has(part.name))
         await this.attempt(part.name, async () => {
-          const reason = part.findReasonToSkip?.();
+          const reason = part.findReasonToSkip?.(this.options);
           if (reason !== undefined) {
             this.#skipped.push(`${part.name}: skipped, because ${reason}`);
             return;

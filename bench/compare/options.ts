@@ -8,6 +8,7 @@ import type { SyncMode } from '../../src/wal/types.js';
 import { EVALUATION } from '../evaluation/evaluation.js';
 import { supervisorLogin } from '../load/machines.js';
 import { parseSupervisors, UsageError } from '../load/options.js';
+import { RELEASE_ROW_NAMES } from '../release/release.js';
 import { SYSTEM_NAMES } from '../systems/system.js';
 import { SCRIPT_MEASURES, THROUGHPUT_MEASURES } from './measures.js';
 import { PARTS } from './parts.js';
@@ -44,13 +45,13 @@ Measures Quoin on this machine, side by side with other stores. Results are kept
 docs/benchmarks.md is written: see bench/README.md.
 
   --quick             one short round, few kills and seeds: does it run, not how fast is it
-  --rounds N          rounds (default 5)
+  --rounds N          rounds (default 5; in release 80 of 0.4 s, and 240 for writes)
   --requests N        requests of a run (default 200000; four times as many when pipelined); more where that took less than
                       ten seconds, unless --quick or without a warm-up
   --warm-up N         requests of each kind before any are counted (default: as many as are counted; 0: none);
                       in scale-out for each node (default 60000)
   --seconds N         duration of each load of strings, types, sizes and valkey, and of the trial in soak (default 10);
-                      other short loads last a share or a multiple of it
+                      other short loads last a share or a multiple of it; in release the warm-up of each row
   --duration TIME     duration of the steady load of soak, such as 90s or 2h (default 30m)
   --checkpoint-interval N
                       seconds between Quoin's checkpoints in types and sizes (default: as long as a load),
@@ -60,6 +61,9 @@ docs/benchmarks.md is written: see bench/README.md.
                       scripts: ${MEASURE_SETS.scripts!.join(',')}
                       manual: all that docs/benchmarks.md shows
   --systems LIST      of: ${SYSTEM_NAMES.join(',')}
+  --rows LIST         rows of release, of: ${RELEASE_ROW_NAMES.join(',')}
+  --release DIR       a built checkout or package for release (default: the last release)
+  --against-itself    release compares that release with itself, which shows the noise
   --keys LIST         sizes that the measure growth fills nodes to (default 100000,1000000,10000000)
   --nodes LIST        cluster sizes of the measure scale-out (default 3,6,9,12)
   --engines LIST      of: ${ENGINES.join(',')} (growth; default: all, and Redis beside them)
@@ -115,6 +119,9 @@ export function parseCompareOptions(args: readonly string[]): CompareOptions | u
         duration: { type: 'string' },
         only: { type: 'string' },
         systems: { type: 'string' },
+        rows: { type: 'string' },
+        release: { type: 'string' },
+        'against-itself': { type: 'boolean' },
         keys: { type: 'string' },
         nodes: { type: 'string' },
         engines: { type: 'string' },
@@ -205,6 +212,12 @@ export function parseCompareOptions(args: readonly string[]): CompareOptions | u
       checkpointSeconds: count('checkpoint-interval', quick ? 2 : 6 * seconds),
       // A node looks every ten seconds whether it was idle, so this rest has at least one whole interval.
       restSeconds: quick ? 1 : 22,
+    },
+    release: {
+      rows: list('rows', RELEASE_ROW_NAMES),
+      rounds: quick || values.rounds !== undefined ? count('rounds', 1) : undefined,
+      folder: text('release'),
+      isAgainstItself: values['against-itself'] === true,
     },
     coldKeys: quick ? 30_000 : 150_000,
     restart: quick

@@ -22,7 +22,7 @@ export interface Part<Figures = unknown> {
   /** Further Debian packages that it needs. */
   packages?(options: CompareOptions): readonly string[];
   /** Returns why the part is left out on this machine, if it is. That is not a failure, and its stored results stay. */
-  findReasonToSkip?(): string | undefined;
+  findReasonToSkip?(options: CompareOptions): string | undefined;
   /** `Stats` are stored as JSON. */
   measure(run: Run): Promise<Figures>;
   tables(figures: Figures): readonly Table[];

@@ -19,6 +19,7 @@ import { measureSlotMigration, slotMigrationTable } from '../moving/moving.js';
 import { optimizations } from '../optimizations/optimizations.js';
 import { measureRingLoad, ringLoadTable, ringPlots } from '../placement/ring-load.js';
 import { ranges } from '../ranges/ranges.js';
+import { lastRelease } from '../release/release.js';
 import { measureRepair, REPAIR_MODES, type RepairFigures } from '../repair/repair.js';
 import { repairTables, slowReplicaTable } from '../repair/repair-tables.js';
 import { measureSlowReplica } from '../repair/slow-replica.js';
@@ -110,6 +111,7 @@ export const PARTS = [
   minimal,
   deployed,
   tail,
+  lastRelease,
   cold,
   restart,
   footprint,

@@ -98,8 +98,9 @@ function formatSample(sample: unknown): string {
 /**
  * Says after how much the next contender runs. With `load`, the two figures of a ratio are measured closest together. It suits only
  * loads with few writes, because the checkpoint that follows many writes would slow down the next contender.
+ * With `mirrored`, every second round has the opposite order, so that a steady drift of the machine favours no contender.
  */
-type Alternation = 'round' | 'load';
+type Alternation = 'round' | 'load' | 'mirrored';
 
 type ContenderLoads<Sample> = readonly [Contender<Sample>, readonly Load<Sample>[]];
 
@@ -132,7 +133,9 @@ export async function measureInRounds<Sample = number>(
       });
     const schedule = alternation === 'load' ? splitByLoad(warm) : warm;
     for (let round = 1; round <= rounds; round++)
-      for (const [contender, loads] of schedule)
+      for (const [contender, loads] of alternation === 'mirrored' && round % 2 === 0
+        ? schedule.toReversed()
+        : schedule)
         await measureLoads(run, contender, loads, (load, sample) => {
           const { name } = contender;
           samples[name] = { ...samples[name], [load]: [...(samples[name]?.[load] ?? []), sample] };

@@ -60,6 +60,14 @@ export interface CompareOptions {
   readonly results: string | undefined;
   /** Duration of each measurement of `client` and `grpc`. */
   readonly clientRoundMs: number;
+  readonly release: {
+    readonly rows: ReadonlySet<string>;
+    /** Without it, each row has its own number of rounds. */
+    readonly rounds: number | undefined;
+    /** A built release. Without it, the checkout's package of the last release is unpacked. */
+    readonly folder: string | undefined;
+    readonly isAgainstItself: boolean;
+  };
   readonly kills: number;
   readonly etcdKills: number;
   /** Number of keys of the measure `repair`, and how long it waits for equal replicas. */

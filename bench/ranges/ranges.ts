@@ -18,6 +18,7 @@ import {
   tabulateRatios,
 } from '../compare/rounds.js';
 import type { Table } from '../compare/table.js';
+import { QUOIN } from '../support/checkout.js';
 import { QuoinCluster } from '../support/quoin-cluster.js';
 import { callOnce } from '../support/redis-cli.js';
 import { median } from '../support/statistics.js';
@@ -61,7 +62,7 @@ const listCollections = (prefix: string, count: number): Collections[] =>
 const UNCHANGED = listCollections('unchanged', FEW_COLLECTIONS);
 const CHANGED = listCollections('changed', FEW_COLLECTIONS);
 
-function createRead(findPort: FindPort, collections: Collections): Load {
+export function createRead(findPort: FindPort, collections: Collections): Load {
   const { command, args } = collections.kind;
   const commands = listCollectionKeys(collections).map((key) => [command, key, ...args]);
   return {
@@ -129,7 +130,20 @@ async function startFilledReplicas(): ReturnType<Contender['start']> {
   return { loads: createCachedLoads(() => Promise.resolve(servers.port)), stop: () => servers.stop() };
 }
 
-/** The nodes are filled with the default budget, because checkpoints of the smallest one would take minutes. */
+/** Leaves the node stopped. It is filled with the default budget, because checkpoints of the smallest one would take minutes. */
+export async function storeCollections(
+  node: StoredNode,
+  collections: Collections,
+  script: string,
+): Promise<void> {
+  await node.start({ script });
+  await fillCollections(node.port, collections);
+  await node.stop();
+  await node.start({ ...FILLING, script });
+  await node.waitUntilStored();
+  await node.stop();
+}
+
 async function startSmallNodes(all: readonly Collections[]): ReturnType<Contender['start']> {
   const nodes: StoredNode[] = [];
   while (nodes.length < all.length) nodes.push(await StoredNode.create());
@@ -137,12 +151,7 @@ async function startSmallNodes(all: readonly Collections[]): ReturnType<Contende
     await Promise.all(nodes.map((node) => node.remove()));
   };
   const loads = nodes.map(async (node, index) => {
-    await node.start();
-    await fillCollections(node.port, all[index]!);
-    await node.stop();
-    await node.start(FILLING);
-    await node.waitUntilStored();
-    await node.stop();
+    await storeCollections(node, all[index]!, QUOIN);
     await node.start({ memoryBytes: LIMITS.minMemoryBytes });
     return createRead(() => Promise.resolve(node.port), all[index]!);
   });
@@ -162,7 +171,7 @@ async function startFilledRedis(all: readonly Collections[]): ReturnType<Contend
   return { loads, stop: () => redis.stop() };
 }
 
-function computeSmallestCacheBytes(): number {
+export function computeSmallestCacheBytes(): number {
   divideMemoryBudget(LIMITS.minMemoryBytes);
   const cacheBytes = LIMITS.maxCachedOrderBytes + LIMITS.maxCachedRangeBytes;
   divideMemoryBudget();

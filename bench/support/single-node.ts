@@ -27,6 +27,8 @@ export interface SingleNodeOptions {
   readonly storage?: Readonly<Record<string, unknown>>;
   /** `limits.memory`. */
   readonly memoryBytes?: number;
+  /** The script of the command `quoin`, for a node of another build. */
+  readonly script?: string;
   /** Additional flags for Node.js. */
   readonly flags?: readonly string[];
   /** A switch of `bench/without.ts`. */
@@ -56,7 +58,15 @@ export function startSingleNode(options: SingleNodeOptions): Promise<RunningProc
   };
   return startProcess(
     process.execPath,
-    [...buildNodeFlags(memoryBytes), COLLECT_FLAG, ...flags, QUOIN, 'start', '--config', path],
+    [
+      ...buildNodeFlags(memoryBytes),
+      COLLECT_FLAG,
+      ...flags,
+      options.script ?? QUOIN,
+      'start',
+      '--config',
+      path,
+    ],
     {
       environment,
     },

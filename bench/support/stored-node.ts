@@ -54,7 +54,9 @@ export class StoredNode {
   }
 
   /** Resolves when the node answers a read, and rejects as soon as it ends instead. */
-  async start(settings: Pick<SingleNodeOptions, 'storage' | 'memoryBytes' | 'without'> = {}): Promise<void> {
+  async start(
+    settings: Pick<SingleNodeOptions, 'storage' | 'memoryBytes' | 'without' | 'script'> = {},
+  ): Promise<void> {
     const { port, dataDirectory } = this;
     const buckets = [{ name: 'default', replication: 'raft', keys: 'together' }];
     const started = await startSingleNode({

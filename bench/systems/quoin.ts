@@ -5,10 +5,15 @@
  */
 import { computeSlot } from '../../src/base/slots.js';
 import type { SyncMode } from '../../src/wal/types.js';
+import { QUOIN } from '../support/checkout.js';
 import { HOT_KEY } from '../support/limiter-script.js';
+import { freeBasePort, quoinPortOffsets } from '../support/ports.js';
 import { parsePort, QuoinCluster, SPREAD_KEYS } from '../support/quoin-cluster.js';
 import { redisBenchmark } from '../support/redis-benchmark.js';
 import type { RunningSystem, System, Workload } from './system.js';
+
+/** The preset `memory` has a proxy, just below the HTTP ports of its nodes. */
+const PROXY_PORT_OFFSET = 999;
 
 /** The clients of a single key know which node leads it. */
 async function portFor(cluster: QuoinCluster, { keys }: Workload): Promise<number> {
@@ -48,8 +53,10 @@ export const quoinDefault: System = {
 };
 
 /** The default bucket of the preset `memory`, with its r and w changed. */
-async function startEventual(replicas: number, sync: SyncMode): Promise<RunningSystem> {
+export async function startEventual(replicas: number, sync: SyncMode, script = QUOIN): Promise<QuoinCluster> {
   const cluster = await QuoinCluster.start({
+    script,
+    basePort: await freeBasePort([...quoinPortOffsets(3), PROXY_PORT_OFFSET]),
     args: ['--preset', 'memory', '--coordinators', '0', '--set', `storage.sync=${sync}`],
   });
   try {
@@ -58,19 +65,19 @@ async function startEventual(replicas: number, sync: SyncMode): Promise<RunningS
     await cluster.stop();
     throw error;
   }
-  return running(cluster);
+  return cluster;
 }
 
 export const eventualOne: System = {
   name: 'eventual-r1w1',
   description: '3 nodes, n = 3 in memory, eventual: one replica answers a read and has a write',
   packages: ['redis-tools'],
-  start: (sync) => startEventual(1, sync),
+  start: (sync) => startEventual(1, sync).then(running),
 };
 
 export const eventualTwo: System = {
   name: 'eventual-r2w2',
   description: '3 nodes, n = 3 in memory, eventual: two replicas answer a read and have synced a write',
   packages: ['redis-tools'],
-  start: (sync) => startEventual(2, sync),
+  start: (sync) => startEventual(2, sync).then(running),
 };

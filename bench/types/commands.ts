@@ -16,6 +16,8 @@ export interface Commands {
   readonly range: number;
   /** Default: `CLIENTS`. */
   readonly clients?: number;
+  /** Requests in flight for each client. Default: 1. */
+  readonly pipeline?: number;
 }
 
 /** Returns the port for clients. It is looked up for each run, because the leader of a cluster may change. */
@@ -24,11 +26,11 @@ export type FindPort = () => Promise<number>;
 /** Returns the requests a second. An error reply ends redis-benchmark, and so rejects. */
 export async function sendCommands(
   port: number,
-  { commands, range, clients: allClients = CLIENTS }: Commands,
+  { commands, range, clients: allClients = CLIENTS, pipeline = 1 }: Commands,
   requests: number,
 ): Promise<number> {
   const [clients, each] = [allClients, requests].map((count) => Math.ceil(count / commands.length));
-  const options = `-p ${port} -c ${clients} -n ${each} -r ${range} --csv`.split(' ');
+  const options = `-p ${port} -c ${clients} -n ${each} -r ${range} -P ${pipeline} --csv`.split(' ');
   const outputs = await Promise.all(
     commands.map((args) => runProcess('redis-benchmark', [...options, ...args])),
   );

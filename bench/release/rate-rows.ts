@@ -1,0 +1,175 @@
+/** The rows of the part `release` that measure requests a second. */
+import { setTimeout as delay } from 'node:timers/promises';
+import { LIMITS } from '../../src/base/limits.js';
+import { sizeRunsByRate } from '../compare/rounds.js';
+import type { CompareOptions } from '../compare/types.js';
+import { encodeRequest } from '../load/connection.js';
+import { withPipelinedLoad } from '../load/pipelined-load.js';
+import { COLLECTION_KINDS, type CollectionKind, ELEMENT_BYTES, ELEMENTS } from '../ranges/collections.js';
+import {
+  computeSmallestCacheBytes,
+  createRead,
+  FEW_COLLECTIONS,
+  storeCollections,
+} from '../ranges/ranges.js';
+import { type DataType, fillTo, formatNumber, VALUE } from '../support/elements.js';
+import { parsePort, QuoinCluster } from '../support/quoin-cluster.js';
+import { StoredNode } from '../support/stored-node.js';
+import { startEventual } from '../systems/quoin.js';
+import { measureJobRate } from '../types/bullmq.js';
+import { CLIENTS, FIRST_REQUESTS, RANDOM, sendCommands } from '../types/commands.js';
+import { type ReleaseRow, type RowLoad, withUsage } from './row.js';
+
+const READ_ROUNDS = 80;
+/** These rounds take more than three of the default intervals between checkpoints. */
+const WRITE_ROUNDS = 240;
+const PIPELINE = 16;
+const FIRST_JOBS = 50;
+const READ_KEYS = 10_000;
+const SET = ['SET', `key:${RANDOM}`, VALUE];
+const GET = ['GET', `key:${RANDOM}`];
+
+/** Writes the data of a load, and returns the load. `port` is the leader's. */
+type PrepareLoad = (port: number, options: CompareOptions, cluster: QuoinCluster) => Promise<RowLoad>;
+
+function countRequests(firstCount: number, measureRate: (count: number) => Promise<number>): RowLoad {
+  let amount = 0;
+  const run = sizeRunsByRate(firstCount, (count) => {
+    amount = count;
+    return measureRate(count);
+  });
+  return async (seconds) => {
+    const rate = await run(seconds);
+    return { amount, weight: amount / rate };
+  };
+}
+
+function repeatCommand(type: DataType, args: readonly string[], pipeline = 1): PrepareLoad {
+  return async (port, { overwrittenKeys: range }) => {
+    await fillTo(port, type, 'key', range);
+    return countRequests(FIRST_REQUESTS, (count) =>
+      sendCommands(port, { commands: [args], range, pipeline }, count),
+    );
+  };
+}
+
+/** The commands for one key are sent together, and count as one request. */
+function repeatReads(build: (key: string) => readonly string[][]): PrepareLoad {
+  return async (port) => {
+    await fillTo(port, 'string', 'key', READ_KEYS);
+    const pipelines = Array.from({ length: READ_KEYS }, (_, number) =>
+      Buffer.concat(build(`key:${formatNumber(number)}`).map(encodeRequest)),
+    );
+    const clients = { bucket: 'default', connections: CLIENTS, pipeline: build('').length };
+    return (seconds) =>
+      withPipelinedLoad(
+        [{ target: { host: '127.0.0.1', port }, pipelines }],
+        clients,
+        async (countReplies) => {
+          const [before, startedMs] = [countReplies(), performance.now()];
+          await delay(seconds * 1000);
+          return {
+            amount: (countReplies() - before) / clients.pipeline,
+            weight: (performance.now() - startedMs) / 1000,
+          };
+        },
+      );
+  };
+}
+
+function completeJobs(workers: number): PrepareLoad {
+  return (port) =>
+    Promise.resolve(countRequests(FIRST_JOBS, (count) => measureJobRate(port, workers, count)));
+}
+
+/** Every node has all keys, so clients need not route. */
+const setAtAllNodes: PrepareLoad = (_port, { overwrittenKeys: range }, cluster) => {
+  const ports = cluster.respPorts();
+  const load = { commands: [SET], range, clients: CLIENTS / ports.length };
+  const measureRate = async (count: number): Promise<number> =>
+    ports.length *
+    Math.min(...(await Promise.all(ports.map((port) => sendCommands(port, load, count / ports.length)))));
+  return Promise.resolve(countRequests(FIRST_REQUESTS, measureRate));
+};
+
+function createClusterRow(
+  name: string,
+  rounds: number,
+  prepare: PrepareLoad,
+  { isEventual = false } = {},
+): ReleaseRow {
+  return {
+    name,
+    unit: '1/s',
+    rounds,
+    async start({ script }, options) {
+      const { sync } = options;
+      const cluster = await (isEventual
+        ? startEventual(1, sync, script)
+        : QuoinCluster.start({ script, args: ['--set', `storage.sync=${sync}`] }));
+      try {
+        const port = await cluster.findLeaderPort();
+        const { pid } = cluster.nodes.find(({ resp }) => parsePort(resp) === port)!;
+        const followerPids = cluster.nodes.map((node) => node.pid).filter((other) => other !== pid);
+        const load = withUsage(await prepare(port, options, cluster), { pid, port }, followerPids);
+        const run: RowLoad = async (seconds) => {
+          const sample = await load(seconds);
+          if ((await cluster.findLeaderPort()) !== port) throw new Error('the leader has changed');
+          return sample;
+        };
+        return { loads: [{ name, run }], stop: () => cluster.stop() };
+      } catch (error) {
+        await cluster.stop();
+        throw error;
+      }
+    },
+  };
+}
+
+function createRangeRow(kind: CollectionKind, isCached: boolean): ReleaseRow {
+  const name = `${kind.command.toLowerCase()}-${isCached ? 'cached' : 'uncached'}`;
+  return {
+    name,
+    unit: '1/s',
+    rounds: READ_ROUNDS,
+    async start({ script }, { ranges: { timesCache } }) {
+      const count = isCached
+        ? FEW_COLLECTIONS
+        : Math.ceil((timesCache * computeSmallestCacheBytes()) / (ELEMENTS * ELEMENT_BYTES));
+      const collections = { kind, prefix: 'range', count };
+      const node = await StoredNode.create();
+      try {
+        await storeCollections(node, collections, script);
+        await node.start({ script, ...(!isCached && { memoryBytes: LIMITS.minMemoryBytes }) });
+        const read = createRead(() => Promise.resolve(node.port), collections);
+        const load: RowLoad = async (seconds) => ({
+          amount: (await read.run(seconds)) * seconds,
+          weight: seconds,
+        });
+        return { loads: [{ ...read, name, run: withUsage(load, node, []) }], stop: () => node.remove() };
+      } catch (error) {
+        await node.remove();
+        throw error;
+      }
+    },
+  };
+}
+
+const readByScript = repeatReads((key) => [['EVAL', "return redis.call('GET', KEYS[1])", '1', key]]);
+const readByTransaction = repeatReads((key) => [['MULTI'], ['GET', key], ['PTTL', key], ['EXEC']]);
+
+export const RATE_ROWS: readonly ReleaseRow[] = [
+  createClusterRow('set', WRITE_ROUNDS, repeatCommand('string', SET)),
+  createClusterRow('hset', WRITE_ROUNDS, repeatCommand('hash', ['HSET', 'key', RANDOM, VALUE])),
+  createClusterRow('zadd', WRITE_ROUNDS, repeatCommand('sorted set', ['ZADD', 'key', RANDOM, RANDOM])),
+  createClusterRow('eval-read', READ_ROUNDS, readByScript),
+  createClusterRow('multi-read', READ_ROUNDS, readByTransaction),
+  ...COLLECTION_KINDS.map((kind) => createRangeRow(kind, false)),
+  createClusterRow('set-pipelined', WRITE_ROUNDS, repeatCommand('string', SET, PIPELINE)),
+  createClusterRow('set-eventual', WRITE_ROUNDS, setAtAllNodes, { isEventual: true }),
+  createClusterRow('bullmq-1', WRITE_ROUNDS, completeJobs(1)),
+  createClusterRow('bullmq-50', WRITE_ROUNDS, completeJobs(50)),
+  createClusterRow('get', READ_ROUNDS, repeatCommand('string', GET)),
+  createClusterRow('get-pipelined', READ_ROUNDS, repeatCommand('string', GET, PIPELINE)),
+  ...COLLECTION_KINDS.map((kind) => createRangeRow(kind, true)),
+];

@@ -1,0 +1,54 @@
+/** One row of the part `release`. Each starts its own nodes, so that no row pays for the checkpoints of another. */
+import type { Contender } from '../compare/rounds.js';
+import type { CompareOptions } from '../compare/types.js';
+import { processorSeconds } from '../support/single-node.js';
+import { countCheckpoints } from '../support/stored-node.js';
+import type { Build } from '../tail/builds.js';
+
+/** The figure of a row is the sum of its amounts divided by the sum of its weights: for a rate, requests by seconds. */
+export interface RowSample {
+  readonly amount: number;
+  readonly weight: number;
+  readonly leaderSeconds?: number;
+  readonly followerSeconds?: number;
+  readonly checkpoints?: number;
+}
+
+export type RowLoad = (seconds: number) => Promise<RowSample>;
+
+export interface ReleaseRow {
+  readonly name: string;
+  /** More is better only for `1/s`. */
+  readonly unit: '1/s' | 'ms' | 'MB';
+  /** The default of `--rounds`, and for a row that is not a rate also its limit. */
+  readonly rounds: number;
+  /** Whether one build runs all its rounds before the other starts. */
+  readonly isSequential?: boolean;
+  start(build: Build, options: CompareOptions): ReturnType<Contender<RowSample>['start']>;
+}
+
+/** Adds what the nodes have used since the previous run. That includes their checkpoints while the other build was loaded. */
+export function withUsage(
+  load: RowLoad,
+  leader: { readonly pid: number; readonly port: number },
+  followerPids: readonly number[],
+): RowLoad {
+  let before = { leader: 0, followers: 0, checkpoints: 0 };
+  return async (seconds) => {
+    const sample = await load(seconds);
+    const now = {
+      leader: processorSeconds(leader.pid),
+      followers: followerPids.reduce((sum, pid) => sum + processorSeconds(pid), 0),
+      checkpoints: await countCheckpoints(leader.port),
+    };
+    const usage = {
+      leaderSeconds: now.leader - before.leader,
+      checkpoints: now.checkpoints - before.checkpoints,
+      ...(followerPids.length > 0 && {
+        followerSeconds: (now.followers - before.followers) / followerPids.length,
+      }),
+    };
+    before = now;
+    return { ...sample, ...usage };
+  };
+}
