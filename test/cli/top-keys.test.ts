@@ -33,7 +33,7 @@ test("--keys counts all protocols, transactions and scripts, within the reader's
   await run('scan --values');
   const long = 'x'.repeat(2000);
   await redis.multi().get('secret').get('secret').get('app:\u001b').exec();
-  await redis.eval('return 1', 2, 'secret', long);
+  await redis.eval("return redis.call('DEL', KEYS[1])", 2, 'secret', long);
   await (await fetch(`http://${served.addresses.http}/v1/kv/votes/app:vote`)).text();
   const [json, shown] = await Promise.all([run('top --keys --json'), run('top --keys', AS_APP)]);
   const { keys } = JSON.parse(json) as HotKeys;

@@ -83,7 +83,7 @@ test("top --keys sums the requests at all nodes, within the reader's rights", as
   await Promise.all([
     repeat(20, () => first.get('app:\u001b')),
     repeat(50, () => second.multi().get('secret').exec()),
-    repeat(50, () => third.eval('return 1', 1, 'secret')),
+    repeat(50, () => third.eval("return redis.call('DEL', KEYS[1])", 1, 'secret')),
   ]);
   // A report leaves out a node that has not responded within two seconds.
   const { keys } = await waitFor('the reports of all nodes', TIMEOUT_MS, async () => {
