@@ -1,6 +1,7 @@
 /** Scripts and transactions that only read skip the log, and otherwise behave as if they had not. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { changeLimits } from '../../sim/limits.js';
+import { MEMORY_GUARD } from '../../src/base/memory/guard.js';
 import type { BucketSpecification } from '../../src/cluster/map.js';
 import { computeScriptHash } from '../../src/commands/internal/scripts/sources.js';
 import { CommandBatches } from '../../src/replication/log/replica/command-batches.js';
@@ -109,4 +110,27 @@ test('their keys are tracked', async () => {
     await send(client, 'INCR k');
     expect(JSON.stringify(await settle(caching.next()))).toContain('["invalidate",["k"]]');
   }
+});
+
+test('their replies may use the reserve of memory, also on the node that forwards them', async () => {
+  const { client, send } = await open();
+  const value = 'x'.repeat(70_000);
+  await send(client, `SET k ${value}`);
+  vi.spyOn(MEMORY_GUARD, 'mayKeep').mockImplementation(
+    (addedBytes, _heldBytes, usesReserve = false) => usesReserve || addedBytes < value.length,
+  );
+  const { replies } = await send(client, EVAL, ...multi('GET k'), 'GET k');
+  expect(replies.flat().map((reply) => reply === value)).toEqual([true, true, false]);
+});
+
+test('a script cannot catch a lack of memory', async () => {
+  const { client, send } = await open();
+  const count = "EVAL return(#redis.pcall('MGET',unpack(ARGV))) 1 k";
+  await send(client, `${count} k`, `SET k ${'x'.repeat(70_000)}`);
+  vi.spyOn(MEMORY_GUARD, 'admits').mockImplementation(({ heldBytes = 0 }) => {
+    if (heldBytes < 2 ** 20) return true;
+    MEMORY_GUARD.rejectionCount++;
+    return false;
+  });
+  expect((await send(client, count + ' k'.repeat(50))).replies).toEqual([expect.any(RespError)]);
 });

@@ -5,7 +5,7 @@
  */
 import { MEASURING_STEP_BYTES, MEMORY_GUARD } from '../../base/memory/guard.js';
 import type { CommandDefinition, ExecutionContext } from '../../commands/definition.js';
-import { quoinExecRo } from '../../commands/internal/scripts/quoin-exec-ro.js';
+import { mayUseReserve } from '../../commands/internal/scripts/implicit-read.js';
 import { commandById } from '../../commands/registry.js';
 import type { Reply } from '../../keyspace/reply.js';
 import { admitReply, rejectRead } from '../../keyspace/reply-admission.js';
@@ -25,20 +25,20 @@ export class ReadMeter {
     return this.#isActive;
   }
 
-  /** Runs a read. Throws `CommandRejection` if it is stopped. A transaction has as much memory as in the log. */
+  /** Runs a read. Throws `CommandRejection` if it is stopped. */
   run(
     definition: CommandDefinition,
     context: ExecutionContext,
     args: readonly Buffer[],
-    isTransaction = definition === quoinExecRo,
+    usesReserve = mayUseReserve(definition, args),
   ): Reply {
     // The node's own probes are not registered, and would take a rejection for a fact about the data.
     this.#isActive = commandById(definition.id) === definition;
-    this.#usesReserve = isTransaction;
+    this.#usesReserve = usesReserve;
     this.#readBytes = 0;
     this.#checkedBytes = 0;
     try {
-      return admitReply(definition.execute(context, args), false, isTransaction);
+      return admitReply(definition.execute(context, args), false, usesReserve);
     } finally {
       this.stop();
     }

@@ -21,6 +21,7 @@ import { LIMITS } from '../../../base/limits.js';
 import { keyHashToSlot, SLOT_COUNT } from '../../../base/slots.js';
 import { computeCommandSlot } from '../../../commands/command-keys.js';
 import type { CommandDefinition } from '../../../commands/definition.js';
+import { mayUseReserve } from '../../../commands/internal/scripts/implicit-read.js';
 import { ErrorReply, type Reply } from '../../../keyspace/reply.js';
 import { admitReply } from '../../../keyspace/reply-admission.js';
 import { isLongerThan } from '../../../keyspace/reply-parts.js';
@@ -426,7 +427,7 @@ export class LogRoute {
     if (routed === undefined || routed.done) return;
     if (rejection === undefined)
       routed.respond(
-        admitReply(reply, routed.definition.isWrite),
+        admitReply(reply, routed.definition.isWrite, mayUseReserve(routed.definition, routed.args)),
         position ?? this.#inferPosition(from, routed, reply),
       );
     // A former leader rejects requests that may already be on their way to the next one.

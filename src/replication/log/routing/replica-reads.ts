@@ -15,6 +15,7 @@ import { ByteReader } from '../../../base/encoding/bytes.js';
 import { invariant } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import type { GroupDescription } from '../../../cluster/map.js';
+import { mayUseReserve } from '../../../commands/internal/scripts/implicit-read.js';
 import { admitReply } from '../../../keyspace/reply-admission.js';
 import { MESSAGE } from '../../../peers/frame.js';
 import { countIdsFrom, PeerRequests } from '../../../peers/peer-requests.js';
@@ -174,7 +175,11 @@ export class ReplicaReads {
     }
     const read = this.#inFlight.take(response.sequence);
     if (read === undefined) return;
-    if (response.rejection === undefined) completeRequest(read.request, admitReply(response.reply, false));
+    if (response.rejection === undefined)
+      completeRequest(
+        read.request,
+        admitReply(response.reply, false, mayUseReserve(read.request.definition, read.request.args)),
+      );
     else this.#sendOn(read);
   }
 
