@@ -333,7 +333,7 @@ export const LIMITS = {
   /** A group whose whole retained log is smaller than this is copied forward rather than pinning old segments. */
   logRelocationBytes: 1 * MIB,
   /**
-   * Size of a node's log up to which groups with log replicas keep entries for data nodes that are away. Its index costs some tens
+   * Size of a node's log up to which its groups keep entries for members that are away. Its index costs some tens
    * of megabytes of memory, and it is read at the next start.
    */
   keptLogBytes: 1024 * MIB,
@@ -454,9 +454,14 @@ export const LIMITS = {
   maxClientQueue: 10_000,
   /** Outstanding writes of one client session. A state machine always remembers at least this many. */
   maxSessionWindow: 1024,
-  /** Entries kept behind a checkpoint, so that a follower that was away for a moment needs no snapshot. */
-  retainedLogEntries: 2000,
-  /** Bytes kept behind a checkpoint: under load an entry has thousands of commands. */
+  /**
+   * The most entries that a log keeps behind a checkpoint, for a member that is away: 16 minutes of 1,000 single writes a second.
+   * Each costs some 30 bytes of memory, and is read at the next start.
+   */
+  retainedLogEntries: 1_000_000,
+  /** Entries kept behind a checkpoint while all members keep up. They cover the time until an absence is noticed. */
+  recentLogEntries: 2000,
+  /** Bytes of these recent entries: under load an entry has thousands of commands. */
   retainedLogBytes: 64 * MIB,
   /** Growth of the node's log after which such entries are dropped: all groups share its segments, and these go only in order. */
   retainedLogAgeBytes: 256 * MIB,

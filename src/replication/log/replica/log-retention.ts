@@ -1,10 +1,21 @@
-/** Decides how many entries a log retains although a checkpoint reflects them, so that members can catch up without a snapshot. */
+/**
+ * Decides how many entries a log retains although a checkpoint reflects them, so that members can catch up without a snapshot.
+ *
+ * A long log costs memory, disk space and time at each start, so it is short while all members keep up. While one is away, all others
+ * keep their logs, since any of them may lead when it returns. Once a bound forces them to drop an entry that the member may need,
+ * the rest is of no use to it, and the logs are short again.
+ */
 
 import { LIMITS } from '../../../base/limits.js';
+import type { LogStatus } from '../../../protocol/log-core.js';
+import type { MemberId } from '../leadership/member-ids.js';
 import type { ReplicaHost } from './replica-host.js';
 
+/** A member that is silent for this long counts as away. Even idle nodes hear from each other once a second. */
+const SILENT_MS = 1500;
+
 interface CheckpointedLog {
-  readonly logNumber: number;
+  readonly status: LogStatus;
   readonly durableIndex: number;
   /** The durable index of the checkpoint before. */
   readonly durableBefore: number;
@@ -12,24 +23,76 @@ interface CheckpointedLog {
   readonly staleIndex: number;
   /** Whether the state has all its slots. */
   readonly isComplete: boolean;
-  /** Whether the group has no other member. */
-  readonly isAlone: boolean;
 }
 
-export function findCompactableIndex(
-  host: Pick<ReplicaHost, 'log' | 'diskSpace'>,
-  { logNumber, durableIndex, durableBefore, staleIndex, isComplete, isAlone }: CheckpointedLog,
-): number {
-  const { retainedLogEntries, retainedForMissingEntries } = LIMITS;
-  const retainedEntries = host.diskSpace.isLowHere ? 0 : retainedLogEntries;
-  const retainedBytes = isAlone ? LIMITS.retainedLogBytesAlone : LIMITS.retainedLogBytes;
-  return Math.min(
+export class LogRetention {
+  readonly #host: ReplicaHost;
+  readonly #logNumber: number;
+  readonly #member: MemberId;
+  /** The members that were away at the last checkpoint. */
+  #away: readonly MemberId[] = [];
+  /** The members that are behind, and for which the log is no longer kept. */
+  #abandoned: readonly MemberId[] = [];
+
+  constructor(host: ReplicaHost, logNumber: number, member: MemberId) {
+    this.#host = host;
+    this.#logNumber = logNumber;
+    this.#member = member;
+  }
+
+  /** Called after each checkpoint. Returns the last entry that may be dropped. */
+  checkpointed({ status, durableIndex, durableBefore, staleIndex, isComplete }: CheckpointedLog): number {
+    const { log, diskSpace } = this.#host;
+    const { voters, outgoing, learners } = status.configuration;
+    const others = [...voters, ...outgoing, ...learners].filter((member) => member !== this.#member);
+    const isAlone = others.length === 0;
+    const maxEntries = diskSpace.isLowHere ? 0 : LIMITS.retainedLogEntries;
+    const recentEntries = Math.min(maxEntries, LIMITS.recentLogEntries);
+    const recentBytes = isAlone ? LIMITS.retainedLogBytesAlone : LIMITS.retainedLogBytes;
     // The missing slots would be absent from a snapshot, which would remove them from members that still have them. So these
     // members must be able to catch up from the log.
-    isComplete
-      ? Math.max(staleIndex, host.log.startOfLast(logNumber, durableIndex, retainedEntries, retainedBytes))
-      : durableIndex - retainedForMissingEntries,
+    const usualIndex = isComplete
+      ? Math.max(staleIndex, log.startOfLast(this.#logNumber, durableIndex, recentEntries, recentBytes))
+      : durableIndex - LIMITS.retainedForMissingEntries;
     // If the last checkpoint is unreadable, no other node has the entries since the one before.
-    isAlone && retainedEntries > 0 ? durableBefore : Number.MAX_SAFE_INTEGER,
-  );
+    if (isAlone) return maxEntries > 0 ? Math.min(usualIndex, durableBefore) : usualIndex;
+
+    const minIndex =
+      log.statistics().sizeBytes > LIMITS.keptLogBytes
+        ? usualIndex
+        : log.startOfLast(this.#logNumber, durableIndex, maxEntries, LIMITS.keptLogBytes);
+    return this.#keepForMembers(others, status, minIndex, usualIndex);
+  }
+
+  /** Lowers `usualIndex` for the members that are behind, unless they need entries up to `minIndex`. */
+  #keepForMembers(
+    members: readonly MemberId[],
+    { role, matchIndexes }: LogStatus,
+    minIndex: number,
+    usualIndex: number,
+  ): number {
+    const { log, memberIds, peers, diskSpace } = this.#host;
+    const baseIndex = log.group(this.#logNumber).firstIndex() - 1;
+    const away: MemberId[] = [];
+    const abandoned: MemberId[] = [];
+    let index = usualIndex;
+    for (const member of members) {
+      const node = memberIds.getNodeId(member);
+      // A member with a full disk has no space for a long log, whereas a snapshot shrinks when keys are deleted.
+      if (node === undefined || !diskSpace.hasFreeSpace(node)) continue;
+      const isAway = !peers.connected(node) || peers.silentMs(node) > SILENT_MS;
+      if (isAway) away.push(member);
+      // Only the leader knows how far a member is. The others give one that has returned the time until their next checkpoint.
+      const isAwaited = isAway || this.#away.includes(member);
+      const matchIndex = role === 'leader' ? (matchIndexes.get(member) ?? 0) : usualIndex;
+      const neededAfter = isAwaited ? baseIndex : Math.max(baseIndex, matchIndex);
+      if (!isAwaited && neededAfter >= usualIndex) continue;
+      if (this.#abandoned.includes(member) || neededAfter < Math.min(minIndex, usualIndex))
+        abandoned.push(member);
+      else index = Math.min(index, neededAfter);
+    }
+    this.#away = away;
+    this.#abandoned = abandoned;
+    return index;
+  }
 }

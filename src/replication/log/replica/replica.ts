@@ -45,7 +45,7 @@ import { DurableIndexTracker } from './durable-index-tracker.js';
 import { HeldMessages } from './held-messages.js';
 import { KeptLog } from './kept-log.js';
 import { sendLogMessage } from './log-messages.js';
-import { findCompactableIndex } from './log-retention.js';
+import { LogRetention } from './log-retention.js';
 import { CatchUpTracker } from './reads/catch-up.js';
 import { type Barrier, type LaterReads, PendingReads, type ReadServer } from './reads/pending-reads.js';
 import type { ReplicaHost, ReplicaStart } from './replica-host.js';
@@ -82,6 +82,7 @@ export abstract class Replica<Read>
   readonly seenPromises: SeenPromises;
   /** The part of the log that other members need. */
   readonly keptLog: KeptLog;
+  readonly #retention: LogRetention;
   /** Waiting syncs, the oldest first. */
   readonly #unsynced: Unsynced[] = [];
   protected readonly leadershipTransfer: LeadershipTransfer;
@@ -109,6 +110,7 @@ export abstract class Replica<Read>
     this.member = host.memberIds.getMemberId(host.self);
     this.logNumber = toLogNumber(host.protocol, start.group);
     this.keptLog = new KeptLog(host);
+    this.#retention = new LogRetention(host, this.logNumber, this.member);
     this.seenPromises = host.protocol.createSeenPromises();
     this.groupLog = host.log.group(this.logNumber);
     this.groupLog.readIndex = () => this.#readIndex();
@@ -544,22 +546,13 @@ export abstract class Replica<Read>
     const { logNumber, durableIndex, isComplete } = this;
     const staleIndex = Math.min(durableIndex, this.host.log.findLastStale(logNumber));
     this.#staleIndex = staleIndex;
-    const { configuration } = this.core.status();
-    const { voters, outgoing, learners } = configuration;
-    const isAlone = [...voters, ...outgoing, ...learners].every((member) => member === this.member);
+    const status = this.core.status();
     return Math.min(
-      findCompactableIndex(this.host, {
-        logNumber,
-        durableIndex,
-        durableBefore,
-        staleIndex,
-        isComplete,
-        isAlone,
-      }),
+      this.#retention.checkpointed({ status, durableIndex, durableBefore, staleIndex, isComplete }),
       this.#outgoing.compactableIndex,
       this.#durableIndexTracker.index,
       this.policy.compactableIndex,
-      this.keptLog.compactableIndex(this.members, configuration),
+      this.keptLog.compactableIndex(this.members, status.configuration),
     );
   }
 

@@ -1,0 +1,106 @@
+/** How long the members of a group keep their logs for one that is away. */
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { changeLimits, type LimitChanges } from '../../../sim/limits.js';
+import { LIMITS } from '../../../src/base/limits.js';
+import { defaultConfiguration } from '../../../src/config/types.js';
+import { SnapshotReceiver } from '../../../src/replication/log/transfer/snapshot-receiver.js';
+import { IS_CAMPAIGN, variants } from '../../support/effort.js';
+import { NodeWorld } from '../../support/nodes/nodes.js';
+
+/** An entry has about 1 kB, so 100 of them fill 6 segments. */
+const SMALL_LOG: LimitChanges = { recentLogEntries: 5, logSegmentBytes: 16_384, logFillBytes: 1024 };
+const SHORT_LOG_SEGMENTS = 3;
+const TWO_CHECKPOINTS_MS = 2200;
+
+async function startCluster(limits: LimitChanges, replication: 'raft' | 'mencius' | 'primary' = 'raft') {
+  onTestFinished(changeLimits(limits));
+  const world = new NodeWorld('absent members', 3);
+  const options = { buckets: [{ ...defaultConfiguration().buckets[0]!, replication }] };
+  await world.startAll(options);
+  const snapshots = vi.spyOn(SnapshotReceiver.prototype, 'receive');
+  onTestFinished(() => snapshots.mockRestore());
+  let keyCount = 0;
+  return {
+    world,
+    snapshots,
+    start: (number: number) => world.start(number, options),
+    countSegments: () =>
+      Math.max(...[0, 1].map((number) => world.machines[number]!.disk.list('/data/log').length)),
+    async write(count: number): Promise<void> {
+      await world.pass(TWO_CHECKPOINTS_MS);
+      for (let left = count; left > 0; left--)
+        expect(await world.run(world.nodes.get(0)!, ['SET', keyCount++, 'v'.repeat(1000)])).toBe('+OK');
+      await world.pass(TWO_CHECKPOINTS_MS);
+    },
+    async expectCaughtUp(): Promise<void> {
+      const node = world.nodes.get(2)!;
+      await world.pass(TWO_CHECKPOINTS_MS);
+      await world.until('the member is ready', () => node.status.ready());
+      expect(await world.run(node, ['STRLEN', keyCount - 1], { consistency: 'stale' })).toBe(1000);
+    },
+  };
+}
+
+test.each(variants(['raft', 'primary', 'mencius'] as const))(
+  'a member of a %s log catches up without a snapshot, and then the logs are short again',
+  async (replication) => {
+    const cluster = await startCluster(SMALL_LOG, replication);
+    cluster.world.crash(2);
+    await cluster.write(replication === 'mencius' ? 400 : 100);
+    const segments = cluster.countSegments();
+    await cluster.start(2);
+    await cluster.expectCaughtUp();
+    expect(cluster.snapshots).not.toHaveBeenCalled();
+    await cluster.world.until('the logs shrink', () => cluster.countSegments() < segments);
+  },
+);
+
+test.each([0, 1])(
+  'node %i alone has the log for a member that was cut off, also after its restart',
+  async (number) => {
+    const cluster = await startCluster(SMALL_LOG);
+    const { world } = cluster;
+    world.separate([0, 1], [2]);
+    await cluster.write(20);
+    world.crash(number);
+    await cluster.start(number);
+    await cluster.write(20);
+    world.crash(1 - number);
+    world.fabric.healAll();
+    await cluster.expectCaughtUp();
+    expect(cluster.snapshots).not.toHaveBeenCalled();
+  },
+);
+
+test.each(variants([{ keptLogBytes: 140_000 }, { retainedLogEntries: 100 }]))(
+  'beyond %o the logs stay short until the member has had its snapshot',
+  async (bound) => {
+    const cluster = await startCluster({ ...SMALL_LOG, ...bound });
+    cluster.world.crash(2);
+    for (const count of [150, 70]) {
+      await cluster.write(count);
+      expect(cluster.countSegments()).toBeLessThanOrEqual(SHORT_LOG_SEGMENTS);
+    }
+    await cluster.start(2);
+    await cluster.expectCaughtUp();
+    expect(cluster.snapshots).toHaveBeenCalled();
+
+    await cluster.write(1);
+    cluster.snapshots.mockClear();
+    cluster.world.crash(2);
+    await cluster.write(30);
+    await cluster.start(2);
+    await cluster.expectCaughtUp();
+    expect(cluster.snapshots).not.toHaveBeenCalled();
+  },
+);
+
+if (IS_CAMPAIGN)
+  test('the shipped limits keep more than the recent entries', async () => {
+    const cluster = await startCluster({});
+    cluster.world.crash(2);
+    await cluster.write(5 * LIMITS.recentLogEntries);
+    await cluster.start(2);
+    await cluster.expectCaughtUp();
+    expect(cluster.snapshots).not.toHaveBeenCalled();
+  });
