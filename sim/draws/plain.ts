@@ -88,6 +88,7 @@ export function drawPlainSwarm(
     ...NAMES.map((name) => SWITCHES[name].off ?? {}),
     ...switches.map((name) => SWITCHES[name].on(random.fork(`settings/${name}`), setup.nodes)),
     deriveSettings(setup, switches),
+    { limits: { backgroundRedoBytes: random.fork('redo').pick([1, LIMITS.backgroundRedoBytes]) } },
   ];
   return { swarm: withClockDriftAllowance(applySettings(drawSwarm(random), settings)), switches };
 }

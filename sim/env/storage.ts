@@ -6,7 +6,7 @@
  */
 import { invariant } from '../../src/base/errors.js';
 import { DiskStores } from '../../src/engine/disk/disk-stores.js';
-import { RedoFiles } from '../../src/engine/disk/redo-files.js';
+import { REDO_FILES_NOTE, RedoFiles } from '../../src/engine/disk/redo-files.js';
 import { RetryingSideStore } from '../../src/engine/disk/retrying-side-store.js';
 import { RetryingStore } from '../../src/engine/disk/retrying-store.js';
 import type { TransactionSize } from '../../src/engine/disk/write-splitter.js';
@@ -105,6 +105,11 @@ export class NodeStorage {
   rebuild(clock: Clock): Promise<RebuildReport> {
     this.rebuilds++;
     return rebuildContents(this.#contents, this.#sideContents, clock);
+  }
+
+  /** Whether a checkpoint has reached its commit point, and the stores are still applying its redo. */
+  get hasRedo(): boolean {
+    return this.#contents.notes.has(REDO_FILES_NOTE);
   }
 
   /** All stores, each of which may be damaged. */

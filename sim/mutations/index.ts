@@ -7,6 +7,7 @@
  */
 
 import { DiskStores } from '../../src/engine/disk/disk-stores.js';
+import { InterruptedCheckpoint } from '../../src/engine/ledger/interrupted-checkpoint.js';
 import { PartWriter } from '../../src/engine/sequential/part.js';
 import type { Env } from '../../src/env/env.js';
 import { RollbackCheck } from '../../src/node/directory/rollback-check.js';
@@ -58,7 +59,14 @@ import { PRIMARY_MUTATIONS } from './primary.js';
 import { QUEUE_MUTATIONS } from './queues.js';
 import { REPLACEMENT_MUTATIONS } from './replacements.js';
 import { REPLICA_MUTATIONS } from './replicas.js';
-import { campaignBehind, isolateEach, restartAll, restartEach, runFor } from './scenarios.js';
+import {
+  campaignBehind,
+  interruptCheckpoint,
+  isolateEach,
+  restartAll,
+  restartEach,
+  runFor,
+} from './scenarios.js';
 import { SCRIPT_MUTATIONS } from './scripts.js';
 import { FAILOVER_MUTATIONS } from './serving/failovers.js';
 import { NOTICE_MUTATIONS } from './serving/notices.js';
@@ -602,6 +610,20 @@ export const RAFT_MUTATIONS: readonly Mutation[] = [
     nodes: 3,
     scenario: restartAll('lose', 1000),
     apply: () => patchMethod(DiskStores.prototype, 'recover', () => async () => {}),
+  },
+  {
+    name: 'resumed-checkpoint-unwritten',
+    sentence: 'A node that serves from the redo of an interrupted checkpoint never writes it to the store.',
+    checker: 'acknowledged writes',
+    focus: { ...WRITERS, engine: 'lmdb', limits: { backgroundRedoBytes: 1 } },
+    nodes: 1,
+    scenario: interruptCheckpoint,
+    apply: () =>
+      patchMethod(
+        InterruptedCheckpoint.prototype,
+        'complete',
+        () => (_throttle, onDurable) => onDurable(undefined),
+      ),
   },
   {
     name: 'memory-files-miss-records',

@@ -46,6 +46,15 @@ export function restartAll(mode: CrashMode, afterMs: number): Scenario {
   };
 }
 
+/** The first node loses power just after the commit point of a checkpoint. */
+export const interruptCheckpoint: Scenario = async (cluster, until) => {
+  const node = cluster.nodes[0]!;
+  await wait(until, 500);
+  await reach(until, 'the last checkpoint is applied', () => !node.storage.hasRedo);
+  await reach(until, 'the next checkpoint is committed', () => node.storage.hasRedo);
+  cluster.kill(node, 'lose');
+};
+
 /** One node after the other is down for a while. */
 export function restartEach(downMs: number, upMs: number): Scenario {
   return async (cluster, until) => {

@@ -292,6 +292,8 @@ export const LIMITS = {
   checkpointApplyMs: 3000,
   /** How long a stopping node waits for its last checkpoint. `quoin up` kills a node after ten seconds. */
   stopCheckpointMs: 5000,
+  /** An interrupted checkpoint with this much redo is completed while the node serves. A smaller one hardly delays the start. */
+  backgroundRedoBytes: 1 * MIB,
   /**
    * The first checkpoint of a process comes earlier. The code that it runs is new to V8, which then discards much of its
    * optimized code for the write path: under full load, a minute after the start, the rate halved for three seconds.

@@ -19,6 +19,7 @@ import { ENGINES, isEngine } from './engines.js';
 import { ElementOrder } from './key-order/element-order.js';
 import { KeyOrder } from './key-order/key-order.js';
 import { PageCache } from './key-order/page-cache.js';
+import { InterruptedCheckpoint } from './ledger/interrupted-checkpoint.js';
 import type { LedgeredEngine } from './ledger/ledger.js';
 import {
   DAMAGE_NOTE,
@@ -37,6 +38,7 @@ import type {
   DiskWrite,
   Engine,
   EngineKind,
+  InterruptedCommit,
   StoredCounts,
   WriteThrottle,
 } from './types.js';
@@ -95,6 +97,7 @@ export class EngineHost {
   #openedAgain = new Set<string>();
   #opened: DiskStore | undefined;
   #checkpointing = false;
+  #interrupted: InterruptedCheckpoint | undefined;
   #failure: Error | undefined;
   #closed = false;
 
@@ -104,9 +107,42 @@ export class EngineHost {
     this.#clock = options.clock;
   }
 
-  /** Completes a checkpoint that a crash interrupted. Must be called before anything else. */
-  async recover(): Promise<void> {
-    await this.#store().recover?.();
+  /**
+   * Completes a checkpoint that a crash interrupted. Must be called before anything else. With `mayDefer`, a large checkpoint is only
+   * loaded into the ledgers, and counts as in flight until `resumeCheckpoint` has ended.
+   */
+  async recover({ mayDefer = false } = {}): Promise<void> {
+    const defer = (commit: InterruptedCommit): void => {
+      this.#interrupted = new InterruptedCheckpoint(commit);
+      this.#checkpointing = true;
+    };
+    await this.#store().recover?.(mayDefer ? defer : undefined);
+  }
+
+  /** Whether the stores still lack writes of a checkpoint that `recover` has deferred. */
+  get isInterrupted(): boolean {
+    return this.#interrupted !== undefined;
+  }
+
+  /** Writes that checkpoint back. */
+  resumeCheckpoint(throttle: WriteThrottle, onDurable: (error: Error | undefined) => void): void {
+    const interrupted = this.#interrupted;
+    invariant(interrupted !== undefined, 'only an interrupted checkpoint is resumed');
+    interrupted.complete(throttle, (error) => {
+      this.#checkpointing = false;
+      if (error === undefined) {
+        this.#interrupted = undefined;
+        for (const name of interrupted.generations.keys()) this.#engines.get(name)?.writtenBack();
+      } else this.#failure = error;
+      onDurable(error);
+    });
+  }
+
+  /** Returns the tables of the last checkpoint, including those that it has yet to create. */
+  #listTables(): string[] {
+    const stored = this.#store().tables();
+    if (this.#interrupted === undefined) return stored;
+    return [...new Set([...stored, ...this.#interrupted.generations.keys()])];
   }
 
   /** Loads the records of a memory bucket before it is opened, over many event loop iterations. */
@@ -162,7 +198,7 @@ export class EngineHost {
   has(bucket: HostedBucket): boolean {
     const name = formatTableName(bucket);
     if (this.#engines.has(name) || this.#loaded.has(name)) return true;
-    return !this.#dropped.has(name) && !this.#dropping.has(name) && this.#store().tables().includes(name);
+    return !this.#dropped.has(name) && !this.#dropping.has(name) && this.#listTables().includes(name);
   }
 
   /** Cancels a pending drop of the table. Returns whether the table was dropped and may still be on disk. */
@@ -214,7 +250,8 @@ export class EngineHost {
   #makeLedgerEngine(kind: EngineKind, name: string, options: LedgerEngineOptions): LedgerEngine {
     const store = this.#store();
     const note = (own: string): Buffer | undefined => store.note(noteName(name, own));
-    return new LedgerEngine(kind, store.openTable(name, kind), note, options);
+    const frozen = this.#interrupted?.generations.get(name);
+    return new LedgerEngine(kind, store.openTable(name, kind), note, { ...options, frozen });
   }
 
   #make(bucket: HostedBucket, name: string, isDropped: boolean): LedgerEngine | PersistentMemoryEngine {
@@ -258,7 +295,7 @@ export class EngineHost {
   /** Drops the engines of a bucket and of its collections' elements. The next checkpoint removes their tables. */
   drop({ id }: { readonly id: number }): void {
     const orders = [id, toElementsBucketId(id)].map(formatOrderTableName);
-    for (const name of [...this.#engines.keys(), ...this.#store().tables()]) {
+    for (const name of [...this.#engines.keys(), ...this.#listTables()]) {
       const bucketId = parseBucketId(name);
       const belongsToBucket = bucketId !== undefined && toOwnerBucketId(bucketId) === id;
       if (!belongsToBucket && !orders.includes(name)) continue;
@@ -270,8 +307,7 @@ export class EngineHost {
 
   /** Ids of the buckets that have a table on disk. */
   storedBuckets(): number[] {
-    return this.#store()
-      .tables()
+    return this.#listTables()
       .flatMap((name) => parseBucketId(name) ?? [])
       .filter((id) => !isElementsBucket(id));
   }

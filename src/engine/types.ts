@@ -282,8 +282,11 @@ export interface DiskStore {
   readonly blockingError?: Error | undefined;
   /** Makes a commit without disk space fail instead of waiting from now on. */
   stopWaiting?(): void;
-  /** Completes work that a crash has interrupted. If present, it is called once, before the first read. */
-  recover?(): Promise<void>;
+  /**
+   * Completes work that a crash has interrupted. If present, it is called once, before the first read. With `defer`, the store may
+   * leave the writes of its last commit to the caller.
+   */
+  recover?(defer?: (commit: InterruptedCommit) => void): Promise<void>;
   /** Names of the tables (one for each bucket) that exist. */
   tables(): string[];
   /** `kind`: the engine that the table is for, where the store has several. Default: `this.kind`. */
@@ -297,6 +300,16 @@ export interface DiskStore {
   /** Commits one batch at a time: the next call must wait for `onDurable`. */
   commit(batch: DiskBatch, onDurable: (error: Error | undefined) => void): void;
   close(): Promise<void>;
+}
+
+/** A durable commit whose writes the tables may still lack. Its notes, drops and cleared ranges are in effect. */
+export interface InterruptedCommit {
+  readonly tables: DiskBatch['tables'];
+  /** Applies the caller's copy of these writes. No other commit may begin before `onDurable`. */
+  complete(
+    batch: Pick<DiskBatch, 'tables' | 'throttle'>,
+    onDurable: (error: Error | undefined) => void,
+  ): void;
 }
 
 /** Keys and bytes of a table, by slot. */

@@ -214,7 +214,7 @@ async function openNode(
         {},
         'the machine has restarted, and the latest writes may not have been synced: the other nodes are asked for them',
       );
-    await engines.recover();
+    await engines.recover({ mayDefer: true });
     const stored = new KnownMap(env.disk, directory).stored()?.newest;
     if (stored !== undefined)
       await loadMemoryBuckets({

@@ -125,6 +125,23 @@ export class Checkpointer {
     this.#mirror = options.mirror;
     this.#onFailure = options.onFailure;
     this.#lastMs = options.clock.monotonicMs();
+    if (options.engines.isInterrupted) this.#resume();
+  }
+
+  /** Completes the checkpoint of the last process, without a rate limit. Replicas have started from its notes, so they are not told. */
+  #resume(): void {
+    this.#running = true;
+    const dueShare = (doneShare = 0): number => {
+      this.#noteDone(doneShare);
+      return 1;
+    };
+    this.#engines.resumeCheckpoint({ dueShare }, (error) => {
+      this.#running = false;
+      this.#doneShare = 0;
+      if (this.#stopped) this.#afterStop?.(error);
+      else if (error !== undefined) this.#fail(error);
+      else this.#admitWrites();
+    });
   }
 
   /** Includes the replicas of this part in checkpoints from now on. */
@@ -157,6 +174,8 @@ export class Checkpointer {
   get #openLedgerBytes(): number {
     const { maxLedgerBytes } = LIMITS;
     if (!this.#running || this.#doneShare === 0) return maxLedgerBytes;
+    // The replay needs all the memory that the last process had admitted by its end.
+    if (this.#engines.isInterrupted) return maxLedgerBytes;
     // Writes during this checkpoint belong to the next one, and must leave as much memory for the writes that arrive during that
     // one.
     const headroomBytes = Math.max(0, Math.min(maxLedgerBytes - this.#lastLedgerBytes, maxLedgerBytes / 2));

@@ -11,11 +11,12 @@
  *
  * Invariants:
  * - no store has any part of a checkpoint that has not reached its commit point;
- * - before the first read each store has the whole last checkpoint.
+ * - before the first read each store has the whole last checkpoint, unless the caller of `recover` has taken over its writes.
  *
  * While a commit is in flight, reads may show a part of it.
  */
 import { asError, QuoinError } from '../../base/errors.js';
+import { LIMITS } from '../../base/limits.js';
 import { KEY_HASH_END } from '../../base/slots.js';
 import type { Clock } from '../../env/env.js';
 import { isTransientDiskError } from '../../env/system-errors.js';
@@ -26,7 +27,14 @@ import { readRedoTable } from '../legacy/redo-table.js';
 import type { KeyHashRange } from '../record.js';
 import type { DamageTracker, RecordDamaged } from '../repair/damage.js';
 import { commitTo } from '../repair/salvaged-store.js';
-import type { BatchThrottle, DiskBatch, DiskStore, DiskTable, EngineKind } from '../types.js';
+import type {
+  BatchThrottle,
+  DiskBatch,
+  DiskStore,
+  DiskTable,
+  EngineKind,
+  InterruptedCommit,
+} from '../types.js';
 import { decodeRedoNote, encodeRedoNote, REDO, type RedoNote, type StoreRedo } from './redo-codec.js';
 import { REDO_FILES_NOTE, type RedoFiles, type TableRedo } from './redo-files.js';
 import type { SideStore, SideWrite } from './side-store.js';
@@ -114,19 +122,52 @@ export class DiskStores implements DiskStore {
     for (const side of this.#sides.values()) side.stopWaiting?.();
   }
 
-  async recover(): Promise<void> {
+  async recover(defer?: (commit: InterruptedCommit) => void): Promise<void> {
     const note = this.#home.note(REDO);
     this.#redo = note && decodeRedoNote(note);
     await this.#requireKnown();
     const filesNote = this.#home.note(REDO_FILES_NOTE);
     const redone = this.#redoFiles.open(filesNote);
+    const tables = new Map([...redone].map(([table, { writes }]) => [table, writes]));
+    if (defer !== undefined && this.#mayDefer([...redone.values()])) {
+      defer({
+        tables,
+        complete: (batch, onDurable) => {
+          this.#committing = this.#complete(batch).then(() => onDurable(undefined), onDurable);
+        },
+      });
+      return;
+    }
     const notes = await this.#clearDamaged(redone);
-    await this.#apply(new Map([...redone].map(([table, { writes }]) => [table, writes])));
+    await this.#apply(tables);
     if (this.#home.tables().includes(REDO)) this.#home.dropTable(REDO);
     if (filesNote !== undefined || this.#redo?.isApplied === false) await this.#noteApplied(notes);
     this.#redoFiles.removeAll();
     for (const side of this.#sides.values())
       for (const table of side.tables()) this.#sideOfTable.set(table, side);
+  }
+
+  /**
+   * Returns whether the redo can be applied while the stores are read. A side store may still lack drops and cleared ranges, and
+   * damage changes the notes. The redo must also fit into memory, whose budget may have been larger when it was written.
+   */
+  #mayDefer(tables: readonly TableRedo[]): boolean {
+    if (this.#redo !== undefined || this.#sides.size > 0) return false;
+    if (tables.some(({ damage }) => damage.size > 0)) return false;
+    const sizeBytes = tables.reduce((sum, table) => sum + table.sizeBytes, 0);
+    return sizeBytes >= LIMITS.backgroundRedoBytes && sizeBytes <= LIMITS.maxLedgerBytes;
+  }
+
+  async #complete({ tables, throttle }: Pick<DiskBatch, 'tables' | 'throttle'>): Promise<void> {
+    try {
+      await this.#apply(tables, throttle);
+      if (this.#closed) return;
+      await this.#noteApplied();
+      this.#redoFiles.removeAll();
+    } catch (error) {
+      this.#failure = asError(error);
+      throw error;
+    }
   }
 
   /** Rejects side stores that the home store does not know: they were written together with a different home store. */

@@ -34,6 +34,7 @@ export interface TableRedo {
   readonly writes: Iterable<DiskWrite>;
   /** The parts of the redo that cannot be read. */
   readonly damage: DamageTracker;
+  readonly sizeBytes: number;
 }
 
 export class RedoFiles {
@@ -100,6 +101,7 @@ export class RedoFiles {
         redo.set(table, {
           writes: { [Symbol.iterator]: () => readWrites(part) },
           damage: findPartDamage(part),
+          sizeBytes: part.sizeBytes,
         });
       }
     }

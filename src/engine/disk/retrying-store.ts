@@ -8,7 +8,7 @@
 import { QuoinError } from '../../base/errors.js';
 import type { Clock, Timer } from '../../env/env.js';
 import { isTransientDiskError } from '../../env/system-errors.js';
-import type { DiskBatch, DiskStore, DiskTable, EngineKind } from '../types.js';
+import type { DiskBatch, DiskStore, DiskTable, EngineKind, InterruptedCommit } from '../types.js';
 
 /** Initial and maximum backoff before a commit is retried. Each retry writes the whole batch. */
 const FIRST_WAIT_MS = 250;
@@ -46,8 +46,8 @@ export class RetryingStore implements DiskStore {
     return this.#blockingError ?? this.#store.blockingError;
   }
 
-  async recover(): Promise<void> {
-    await this.#store.recover?.();
+  async recover(defer?: (commit: InterruptedCommit) => void): Promise<void> {
+    await this.#store.recover?.(defer);
   }
 
   tables(): string[] {

@@ -67,6 +67,8 @@ export interface LedgerEngineOptions {
   readonly hasArbitraryKeyHashes?: boolean;
   /** How keys map to slots. Default: they are spread over all slots. */
   readonly keyMapping?: KeyMapping;
+  /** The writes of an interrupted checkpoint. The notes include them, and the disk may lack them until `writtenBack`. */
+  readonly frozen?: LedgerGeneration | undefined;
 }
 
 export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
@@ -77,7 +79,7 @@ export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
   /** Key hashes are not derived from the keys. */
   readonly #hasArbitraryKeyHashes: boolean;
   readonly #keyMapping: KeyMapping;
-  readonly #ledger = new Ledger({ keepsWritten: true });
+  readonly #ledger: Ledger;
   readonly #statistics = new SlotStatistics();
   readonly #recount = new SlotRecount(this.#statistics, this);
   /** The statistics in memory differ from the persisted ones. */
@@ -110,10 +112,12 @@ export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
       isExpendable = false,
       hasArbitraryKeyHashes = isExpendable,
       keyMapping = SPREAD,
+      frozen,
     }: LedgerEngineOptions = {},
   ) {
     this.kind = kind;
     this.#disk = disk;
+    this.#ledger = new Ledger({ keepsWritten: true, frozen });
     this.#isExpendable = isExpendable;
     this.#hasArbitraryKeyHashes = hasArbitraryKeyHashes;
     this.#keyMapping = keyMapping;
@@ -137,15 +141,10 @@ export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
   /** Computes the statistics from the records: the store was rebuilt without some of them. */
   #countAll(): void {
     this.#statistics.clear();
-    this.#disk.scanSummaries(
-      0,
-      KEY_HASH_END,
-      (keyHash, _key, { digest, dataBytes }) => {
-        this.#statistics.add(keyHashToSlot(keyHash), 1, digest, dataBytes);
-        return true;
-      },
-      this.#noteDamaged,
-    );
+    this.visitCounted(0, KEY_HASH_END, (keyHash, digest, dataBytes) => {
+      this.#statistics.add(keyHashToSlot(keyHash), 1, digest, dataBytes);
+      return true;
+    });
     this.#recount.clear();
     this.#isRecounted = true;
   }

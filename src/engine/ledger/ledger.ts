@@ -116,8 +116,9 @@ export class Ledger {
   below: LedgerGeneration | undefined;
   #isBelowDurable = false;
 
-  /** `keepsWritten`: keep the last written generation for reading. */
-  constructor(options: { readonly keepsWritten: boolean }) {
+  /** `keepsWritten`: keep the last written generation for reading. `frozen`: the writes of an interrupted checkpoint. */
+  constructor(options: { readonly keepsWritten: boolean; readonly frozen?: LedgerGeneration | undefined }) {
+    this.below = options.frozen;
     this.#keepsWritten = options.keepsWritten;
   }
 

@@ -18,7 +18,14 @@ import { isTransientDiskError } from '../../env/system-errors.js';
 import { copyFiles } from '../disk/copy-files.js';
 import { throttleForRemainder, WriteSlices } from '../disk/write-slices.js';
 import { LOST_NOTES_NOTE } from '../engine-host.js';
-import type { BatchThrottle, DiskBatch, DiskStore, DiskTable, EngineKind } from '../types.js';
+import type {
+  BatchThrottle,
+  DiskBatch,
+  DiskStore,
+  DiskTable,
+  EngineKind,
+  InterruptedCommit,
+} from '../types.js';
 import {
   createPart,
   decodeFilesNote,
@@ -86,8 +93,8 @@ export class SequentialStore implements DiskStore {
     this.#home.stopWaiting?.();
   }
 
-  async recover(): Promise<void> {
-    await this.#home.recover?.();
+  async recover(defer?: (commit: InterruptedCommit) => void): Promise<void> {
+    await this.#home.recover?.(defer);
     this.#readNote();
     const named = new Set([...this.#tables.values()].flatMap(({ parts }) => parts.map(({ path }) => path)));
     for (const name of this.#disk.list(this.#directory)) {

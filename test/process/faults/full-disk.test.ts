@@ -3,6 +3,7 @@ import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { waitFor } from '../../../bench/support/wait.js';
+import { RespClient } from '../../../src/client/transport/resp-client.js';
 import { REDO_FILES_NOTE, RedoFiles } from '../../../src/engine/disk/redo-files.js';
 import { LmdbDiskStore } from '../../../src/engine/lmdb/lmdb-disk-store.js';
 import { RealClock } from '../../../src/env/real/clock.js';
@@ -143,10 +144,10 @@ test('a node that cannot write the files of a start waits for room', async () =>
   });
 });
 
-/** Leaves a store as a kill does after the commit point of a checkpoint of 8 MB. */
-async function leaveRedo(directory: string): Promise<void> {
+/** Leaves a store as a kill does after the commit point of a checkpoint of this many large values. */
+async function leaveRedo(directory: string, values: number): Promise<void> {
   const options = { directory, clock: new RealClock(), disk: new RealDisk() };
-  const writes = Array.from({ length: 40 }, (_, number) => writeOf(`key-${number}`, VALUE));
+  const writes = Array.from({ length: values }, (_, number) => writeOf(`key-${number}`, VALUE));
   const redo = new RedoFiles({ ...options, directory: join(directory, 'redo') });
   const { note } = await redo.write(new Map([['ballast', writes]]), undefined);
   const store = new LmdbDiskStore(options);
@@ -154,11 +155,12 @@ async function leaveRedo(directory: string): Promise<void> {
   await store.close();
 }
 
-test('a node that cannot complete an interrupted checkpoint at its start waits for space', async () => {
+test('a start without space waits for a small interrupted checkpoint, and serves beside a large one', async () => {
   await withFleet({ nodes: 1 }, async (fleet) => {
     await fleet.kill('n1');
-    await leaveRedo(join(fleet.node('n1').dataDirectory, 'store'));
-    const process = fleet.startNode('n1', { wrapper: ['prlimit', '--fsize=4000000:unlimited'] });
+    const store = join(fleet.node('n1').dataDirectory, 'store');
+    await leaveRedo(store, 5);
+    const process = fleet.startNode('n1', { wrapper: ['prlimit', '--fsize=900000:unlimited'] });
     await waitFor(
       'the node to wait or exit',
       TIMEOUT_MS,
@@ -167,5 +169,20 @@ test('a node that cannot complete an interrupted checkpoint at its start waits f
     expect(process.stderr).toContain('cannot commit');
     await letFilesGrow(process.pid);
     await fleet.untilReady();
+
+    await fleet.kill('n1');
+    await leaveRedo(store, 40);
+    const next = fleet.startNode('n1', { wrapper: ['prlimit', '--fsize=4000000:unlimited'] });
+    await waitFor('the full disk', TIMEOUT_MS, () => next.stderr.includes('takes no writes') || undefined);
+    const client = await waitFor('the port', TIMEOUT_MS, () =>
+      RespClient.connect({ host: '127.0.0.1', port: portOf(fleet.node('n1').resp), timeoutMs: TIMEOUT_MS }),
+    );
+    const keyCount = await waitFor('a read', TIMEOUT_MS, () => client.command('EXISTS', 'key')).finally(() =>
+      client.close(),
+    );
+    const countRedoFiles = (): number => readdirSync(join(store, 'redo')).length;
+    expect([keyCount, countRedoFiles()]).toEqual([0, 1]);
+    await letFilesGrow(next.pid);
+    await waitFor('the end of the checkpoint', TIMEOUT_MS, () => countRedoFiles() === 0 || undefined);
   });
 });
