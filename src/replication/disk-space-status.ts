@@ -1,5 +1,6 @@
 /** Which nodes have free disk space, as far as this node knows. Replicas and routes check this before they accept a write. */
 
+import { LIMITS } from '../base/limits.js';
 import type { CommandDefinition } from '../commands/definition.js';
 import type { NodeId } from '../protocol/log-core.js';
 
@@ -10,6 +11,8 @@ export interface DiskSpaceStatus {
   readonly isLowHere: boolean;
   /** Returns false when the disk of that node is full. */
   hasFreeSpace(node: NodeId): boolean;
+  /** Returns how much of the log another node can catch up on, by the free space that it has last reported. */
+  getMaxCatchUpBytes(node: NodeId): number;
   /** Returns whether this node's disk has space for a write of this size. */
   hasSpaceFor(sizeBytes: number): boolean;
 }
@@ -19,6 +22,7 @@ export const UNLIMITED_DISK_SPACE: DiskSpaceStatus = {
   isLowAnywhere: false,
   isLowHere: false,
   hasFreeSpace: () => true,
+  getMaxCatchUpBytes: () => LIMITS.keptLogBytes,
   hasSpaceFor: () => true,
 };
 

@@ -1,8 +1,11 @@
 /**
  * Tracks which nodes of the cluster have free disk space. A node with a full disk reports it once a second, and reports once when
  * it has space again. A node without recent reports either has space or is down, which its links show.
+ *
+ * From level 4 on, a node also reports while its space would not do for the longest log that the others may keep for it.
  */
-import { ByteReader } from '../../base/encoding/bytes.js';
+import { type Codec, decode, encode, flag, fromLevel, record, varint } from '../../base/encoding/codec.js';
+import { LIMITS } from '../../base/limits.js';
 import type { Clock } from '../../env/env.js';
 import { MESSAGE } from '../../peers/frame.js';
 import type { PeerHub } from '../../peers/peer-hub.js';
@@ -14,14 +17,26 @@ const REPORT_MS = 1000;
 /** A report is valid for this long. */
 const REPORT_TTL_MS = 5000;
 
-const FULL = Buffer.from([1]);
-const HAS_SPACE = Buffer.from([0]);
+/** A node that catches up writes the data to its log, to a checkpoint's redo and to its store. */
+const CATCH_UP_COPIES = 3;
+const FREE_BYTES_LEVEL = 4;
+
+interface SpaceReport {
+  readonly isFull: boolean;
+  readonly freeBytes: number | undefined;
+}
+
+/** Earlier levels have only the first field, which they wrote without this table. @level 4 */
+const SPACE_REPORT: Codec<SpaceReport> = record({
+  isFull: flag,
+  freeBytes: fromLevel(FREE_BYTES_LEVEL, varint),
+});
 
 export interface ClusterDiskSpaceOptions {
   readonly self: NodeId;
   readonly clock: Pick<Clock, 'monotonicMs'>;
-  readonly peers: Pick<PeerHub, 'linkedIds' | 'sendMessage'>;
-  readonly watch: Pick<DiskSpaceMonitor, 'state' | 'hasSpaceFor' | 'tick'>;
+  readonly peers: Pick<PeerHub, 'level' | 'linkedIds' | 'sendMessage'>;
+  readonly watch: Pick<DiskSpaceMonitor, 'state' | 'space' | 'hasSpaceFor' | 'tick'>;
 }
 
 export class ClusterDiskSpace implements DiskSpaceStatus {
@@ -31,8 +46,10 @@ export class ClusterDiskSpace implements DiskSpaceStatus {
   readonly #watch: ClusterDiskSpaceOptions['watch'];
   /** Other nodes with a full disk, with the times at which their reports expire. */
   readonly #full = new Map<NodeId, number>();
+  /** The free space of other nodes that have little. It does not expire, because it matters while they are away. */
+  readonly #freeBytes = new Map<NodeId, number>();
   #nextReportMs = 0;
-  #hasReported = false;
+  #reported: 'nothing' | 'little' | 'full' = 'nothing';
 
   constructor({ self, clock, peers, watch }: ClusterDiskSpaceOptions) {
     this.#self = self;
@@ -53,6 +70,12 @@ export class ClusterDiskSpace implements DiskSpaceStatus {
     return node === this.#self ? this.#watch.state !== 'full' : !this.#full.has(node);
   }
 
+  getMaxCatchUpBytes(node: NodeId): number {
+    if (!this.hasFreeSpace(node)) return 0;
+    const freeBytes = this.#freeBytes.get(node);
+    return freeBytes === undefined ? LIMITS.keptLogBytes : freeBytes / CATCH_UP_COPIES;
+  }
+
   hasSpaceFor(sizeBytes: number): boolean {
     return this.#watch.hasSpaceFor(sizeBytes);
   }
@@ -61,16 +84,27 @@ export class ClusterDiskSpace implements DiskSpaceStatus {
     this.#watch.tick(nowMs);
     for (const [node, untilMs] of this.#full) if (nowMs >= untilMs) this.#full.delete(node);
     const isFull = this.#watch.state === 'full';
-    if (isFull ? nowMs < this.#nextReportMs : !this.#hasReported) return;
+    const { level } = this.#peers;
+    const freeBytes = this.#watch.space?.freeBytes ?? Number.POSITIVE_INFINITY;
+    const isLittle = level >= FREE_BYTES_LEVEL && freeBytes < CATCH_UP_COPIES * LIMITS.keptLogBytes;
+    const unlessFull = isLittle ? 'little' : 'nothing';
+    const report = isFull ? 'full' : unlessFull;
+    if (report === this.#reported && (report === 'nothing' || nowMs < this.#nextReportMs)) return;
     this.#nextReportMs = nowMs + REPORT_MS;
-    this.#hasReported = isFull;
-    for (const peer of this.#peers.linkedIds())
-      this.#peers.sendMessage(peer, MESSAGE.diskSpace, 0, isFull ? FULL : HAS_SPACE);
+    this.#reported = report;
+    const body = encode(
+      SPACE_REPORT,
+      { isFull, freeBytes: isLittle ? Math.max(0, Math.floor(freeBytes)) : undefined },
+      level,
+    );
+    for (const peer of this.#peers.linkedIds()) this.#peers.sendMessage(peer, MESSAGE.diskSpace, 0, body);
   }
 
   receive(from: NodeId, body: Buffer): void {
-    const reader = new ByteReader(body);
-    if (reader.u8() === 0) this.#full.delete(from);
+    const { isFull, freeBytes } = decode(SPACE_REPORT, body);
+    if (freeBytes === undefined) this.#freeBytes.delete(from);
+    else this.#freeBytes.set(from, freeBytes);
+    if (!isFull) this.#full.delete(from);
     else this.#full.set(from, this.#clock.monotonicMs() + REPORT_TTL_MS);
   }
 }

@@ -95,6 +95,18 @@ test.each(variants([{ keptLogBytes: 140_000 }, { retainedLogEntries: 100 }]))(
   },
 );
 
+test('no log is kept that the disk of the absent member has no space for', async () => {
+  const cluster = await startCluster(SMALL_LOG);
+  const space = { freeBytes: 200_000, totalBytes: 200_000 };
+  vi.spyOn(cluster.world.machines[2]!.disk, 'space', 'get').mockReturnValue(space);
+  await cluster.world.pass(TWO_CHECKPOINTS_MS);
+  cluster.world.crash(2);
+  // A report of a full disk expires meanwhile.
+  await cluster.world.pass(TWO_CHECKPOINTS_MS);
+  await cluster.write(80);
+  expect(cluster.countSegments()).toBeLessThanOrEqual(SHORT_LOG_SEGMENTS);
+});
+
 if (IS_CAMPAIGN)
   test('the shipped limits keep more than the recent entries', async () => {
     const cluster = await startCluster({});

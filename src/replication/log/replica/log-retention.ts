@@ -57,10 +57,7 @@ export class LogRetention {
     // If the last checkpoint is unreadable, no other node has the entries since the one before.
     if (isAlone) return maxEntries > 0 ? Math.min(usualIndex, durableBefore) : usualIndex;
 
-    const minIndex =
-      log.statistics().sizeBytes > LIMITS.keptLogBytes
-        ? usualIndex
-        : log.startOfLast(this.#logNumber, durableIndex, maxEntries, LIMITS.keptLogBytes);
+    const minIndex = log.startOfLast(this.#logNumber, durableIndex, maxEntries, Number.POSITIVE_INFINITY);
     return this.#keepForMembers(others, status, minIndex, usualIndex);
   }
 
@@ -78,8 +75,7 @@ export class LogRetention {
     let index = usualIndex;
     for (const member of members) {
       const node = memberIds.getNodeId(member);
-      // A member with a full disk has no space for a long log, whereas a snapshot shrinks when keys are deleted.
-      if (node === undefined || !diskSpace.hasFreeSpace(node)) continue;
+      if (node === undefined) continue;
       const isAway = !peers.connected(node) || peers.silentMs(node) > SILENT_MS;
       if (isAway) away.push(member);
       // Only the leader knows how far a member is. The others give one that has returned the time until their next checkpoint.
@@ -87,8 +83,10 @@ export class LogRetention {
       const matchIndex = role === 'leader' ? (matchIndexes.get(member) ?? 0) : usualIndex;
       const neededAfter = isAwaited ? baseIndex : Math.max(baseIndex, matchIndex);
       if (!isAwaited && neededAfter >= usualIndex) continue;
-      if (this.#abandoned.includes(member) || neededAfter < Math.min(minIndex, usualIndex))
-        abandoned.push(member);
+      // A log that does not fit would fill the member's disk, whereas a snapshot waits, and shrinks when keys are deleted.
+      const fits =
+        neededAfter >= minIndex && log.statistics().sizeBytes <= diskSpace.getMaxCatchUpBytes(node);
+      if (this.#abandoned.includes(member) || (!fits && neededAfter < usualIndex)) abandoned.push(member);
       else index = Math.min(index, neededAfter);
     }
     this.#away = away;
