@@ -158,7 +158,15 @@ export const ROWS: readonly Row[] = [
           { ...each('quoin_memory_bytes'), legend: 'engines, {{node}}' },
         ],
       },
-      { title: 'Keys and values', unit: 'bytes', queries: [each('quoin_data_bytes')] },
+      {
+        title: 'Keys and values',
+        unit: 'bytes',
+        queries: [
+          each('quoin_data_bytes'),
+          { ...each('quoin_store_file_bytes'), legend: 'data file, {{node}}' },
+          { ...each('quoin_store_reclaimable_bytes'), legend: 'reclaimable, {{node}}' },
+        ],
+      },
       { title: 'Free disk space', unit: 'bytes', queries: [each('quoin_disk_free_bytes')] },
       {
         title: 'Sync of the log',

@@ -142,7 +142,7 @@ const TABLE: readonly (readonly [categories: string, commands: string, traits?: 
   [ADMIN, 'cluster(flushslots forget meet replicas replicate reset saveconfig set-config-epoch)'],
   [ADMIN, 'cluster(setslot slaves)'],
   [ADMIN, 'quoin.bucket(create drop update)', AUDITED],
-  [ADMIN, 'quoin.cluster(failover move pause raise-level rebalance remove replace reshard)', AUDITED],
+  [ADMIN, 'quoin.cluster(compact failover move pause raise-level rebalance remove replace reshard)', AUDITED],
   [ADMIN, 'quoin.backup', { ...AUDITED, readsAllKeys: true }],
   [ADMIN, 'quoin.supervisor'],
 ];

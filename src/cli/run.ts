@@ -39,6 +39,7 @@ const SECTIONS: Readonly<Record<string, Readonly<Record<string, LoadCommand>>>> 
     top: async () => (await import('./commands/top.js')).addTopCommand,
     bucket: async () => (await import('./commands/bucket.js')).addBucketCommand,
     user: async () => (await import('./commands/user.js')).addUserCommand,
+    compact: async () => (await import('./commands/compact.js')).addCompactCommand,
   },
   'Backups:': {
     backup: async () => (await import('./commands/backup.js')).addBackupCommand,

@@ -40,6 +40,7 @@ import type {
   EngineKind,
   InterruptedCommit,
   StoredCounts,
+  StoreFile,
   WriteThrottle,
 } from './types.js';
 
@@ -339,6 +340,17 @@ export class EngineHost {
   /** The out-of-space error that is blocking the checkpoint in flight, if any. */
   get blockingError(): Error | undefined {
     return this.#opened?.blockingError;
+  }
+
+  get storeFile(): StoreFile | undefined {
+    return this.#opened?.file;
+  }
+
+  /** Whether all records go to `storeFile`, and none to the files of another engine. */
+  get usesOnlyStoreFile(): boolean {
+    return [...this.#engines.values()].every(
+      (engine) => engine.kind === this.#opened?.kind || engine.dataBytes() === 0,
+    );
   }
 
   get checkpointing(): boolean {

@@ -280,6 +280,8 @@ export interface DiskStore {
   readonly failure?: Error | undefined;
   /** The out-of-space error that is blocking the commit in flight, if any. */
   readonly blockingError?: Error | undefined;
+  /** The data file of the home store. A store that only lives in memory has none. */
+  readonly file?: StoreFile | undefined;
   /** Makes a commit without disk space fail instead of waiting from now on. */
   stopWaiting?(): void;
   /**
@@ -393,4 +395,25 @@ export interface DiskTable {
    * the method or returns undefined.
    */
   load?(sink: RecordSink): Iterable<number> | undefined;
+}
+
+/** The sizes of a data file after its last commit. Each is 0 if the file cannot be read. */
+export interface StoreUsage {
+  measureFileBytes(): number;
+  /** Returns the size of the free pages, which later commits use before the file grows. */
+  measureReusableBytes(): number;
+  /** Returns by how much a compaction would shrink the file. */
+  estimateReclaimableBytes(): number;
+}
+
+export interface CompactedSizes {
+  readonly beforeBytes: number;
+  readonly afterBytes: number;
+}
+
+/** A data file that keeps its size when records are removed. */
+export interface StoreFile {
+  readonly usage: StoreUsage;
+  /** Replaces the file by a dense copy while reads and commits go on, one call at a time. Rejects with DISK_FULL if that does not fit. */
+  compact(): Promise<CompactedSizes>;
 }

@@ -93,6 +93,8 @@ export interface DiskFile {
    */
   sync(callback: (error: Error | undefined) => void): void;
   truncate(sizeBytes: number): void;
+  /** Closes an idle file off the event loop, because that takes long for a large one that has been removed. */
+  closeInBackground?(): Promise<void>;
   close(): void;
 }
 

@@ -1,6 +1,7 @@
 /** Collects the parts of a node that change its cluster. */
 
 import { QuoinError } from '../base/errors.js';
+import { Compactor } from '../recovery/disk-space/compactor.js';
 import type { TopologyName } from '../topology/names.js';
 import type { ShardAdministration } from '../topology/topology.js';
 import { waitUntilHandedOver } from './cleaning.js';
@@ -48,6 +49,7 @@ export function createAdminApi(
     failovers,
     backups,
     level: clusterLevel,
+    compactor: new Compactor(parts),
     clean: () => waitUntilHandedOver(parts),
   };
 }

@@ -241,7 +241,7 @@ export class NodeParts {
       phase: hash32(Buffer.from(self.id)) / 2 ** 32,
       onFailure: (error) => lifecycle.fail(error),
     });
-    diskSpaceMonitor.serve({ engines, checkpointer: this.checkpointer });
+    diskSpaceMonitor.serve({ engines, log, checkpointer: this.checkpointer });
     const disk = new DiskWatch(this.driver, this.checkpointer, cluster.electionTimeoutMs, logger);
     const damageLog = new DamageLog(logger, this.known);
     const shared = {

@@ -2,10 +2,12 @@
 
 import type { KnownUsers } from '../access/user.js';
 import type { ClusterMap, NodeDescription } from '../cluster/map.js';
+import type { StoreFile } from '../engine/types.js';
 import type { BucketDescription } from '../keyspace/types.js';
 import type { NodeId } from '../protocol/log-core.js';
 import type { LoadDigest } from '../protocol/swim/types.js';
 import type { DamageCounters } from '../recovery/damage-monitor.js';
+import type { Compactor } from '../recovery/disk-space/compactor.js';
 import type { DiskSpaceState } from '../recovery/disk-space/disk-space-monitor.js';
 import type { IterationParticipant } from '../replication/driver.js';
 import type { GroupStatus } from '../replication/log/group-status.js';
@@ -194,6 +196,7 @@ export interface AdminApi {
     /** The backups that this node is making. */
     readonly running: readonly BackupProgress[];
   };
+  readonly compactor: Pick<Compactor, 'start' | 'status'>;
   /** Resolves when this node has no keys left that belong to other nodes (`cleaning.ts`). */
   clean(): Promise<void>;
 }
@@ -254,6 +257,7 @@ export interface StatusApi {
     digestOfSlot(slot: number): number;
   };
   readonly engines: {
+    readonly storeFile?: Pick<StoreFile, 'usage'> | undefined;
     /** Returns the bytes of keys and values that this node stores, by bucket id. */
     bucketBytes(): ReadonlyMap<number, number>;
   };

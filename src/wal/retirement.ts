@@ -27,6 +27,8 @@ export interface RetirementPlan {
   /** The oldest existing segment. */
   readonly oldest: number;
   readonly relocationBytes: number;
+  /** Whether disk space is short, so that small groups are copied however recent their segments are. */
+  readonly isUrgent: boolean;
 }
 
 /** An entry that has been copied into the batch. */
@@ -59,7 +61,8 @@ export function retire(groups: Iterable<GroupState>, plan: RetirementPlan): Reti
     if (table.isEmpty) continue;
     const first = table.segment(table.base + 1);
     const isMovable =
-      table.retainedBytes <= plan.relocationBytes && batchSegment - first >= RELOCATION_AGE_SEGMENTS;
+      table.retainedBytes <= plan.relocationBytes &&
+      batchSegment - first >= (plan.isUrgent ? 1 : RELOCATION_AGE_SEGMENTS);
     if (isMovable) small.push(state);
     else keepFrom = Math.min(keepFrom, first);
   }

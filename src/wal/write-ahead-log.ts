@@ -76,6 +76,9 @@ export function openLog(
   return new SegmentedLog(disk, clock, directory, options);
 }
 
+/** A smaller segment is not ended early, since the next one would begin with nearly as many zeros. */
+const MIN_ENDED_BYTES = 512 * 1024;
+
 type OnDurable = (error: Error | undefined) => void;
 
 /** idle: nothing in flight; scheduled: a flush is deferred; working: a batch or a new segment is being written or synced. */
@@ -120,6 +123,10 @@ class SegmentedLog implements WriteAheadLog {
   #retirementDue = false;
   /** Segments below this number may be deleted once the batch being gathered is durable. */
   #deleteBelow = 0;
+  /** The last segment that `shrink` has ended. */
+  #endedSegment: number | undefined;
+  /** The size from which `shrink` ends the current segment. Copies of small groups do not count, or they would be copied for ever. */
+  #shrinkFromBytes = MIN_ENDED_BYTES;
 
   #syncs = 0;
   #totalSyncMs = 0;
@@ -302,6 +309,23 @@ class SegmentedLog implements WriteAheadLog {
     this.#forgetIfFailed();
   }
 
+  shrink(): void {
+    const { number, tail } = this.#segments.active;
+    if (tail < this.#shrinkFromBytes || this.#endedSegment === number) return;
+    this.#endedSegment = number;
+    // The batch being gathered already has its position, so only the one after it begins a segment.
+    this.#forceBatch(() => this.#forceBatch(() => {}));
+  }
+
+  /** Writes a batch even if nothing is queued, by repeating a group's mark. Without any mark, no entry has been dropped. */
+  #forceBatch(onDurable: OnDurable): void {
+    const state = [...this.#groups.values()].find(({ markSegment }) => markSegment !== 0);
+    if (state === undefined || this.#closed || this.#failure !== undefined) return;
+    state.markSegment = this.#batchSegment;
+    this.#writer.compaction(state.number, state.table.base, state.table.baseTerm);
+    this.commit(onDurable);
+  }
+
   demandSync(): void {
     this.#demandsSync = true;
   }
@@ -387,7 +411,7 @@ class SegmentedLog implements WriteAheadLog {
   /** Determines the position of the batch being gathered, so that entries know their position from the start. */
   #locate(): void {
     const { active } = this.#segments;
-    const isFull = active.tail >= this.#segmentBytes;
+    const isFull = active.tail >= this.#segmentBytes || active.number === this.#endedSegment;
     this.#batchSegment = isFull ? active.number + 1 : active.number;
     this.#batchStart = isFull ? SEGMENT_HEADER_BYTES : active.tail;
   }
@@ -469,6 +493,7 @@ class SegmentedLog implements WriteAheadLog {
     }
     this.#segments.makeNext(this.#sequence, (error) => {
       this.#phase = 'idle';
+      this.#shrinkFromBytes = MIN_ENDED_BYTES;
       this.#retirementDue = true;
       if (error !== undefined) this.#fail(error, 'write', []);
       else if (!this.#closed) this.#flush();
@@ -592,13 +617,17 @@ class SegmentedLog implements WriteAheadLog {
     this.#retirementDue = false;
     const { oldest } = this.#segments;
     if (oldest === this.#batchSegment) return undefined;
-    return retire(this.#groups.values(), {
+    const queuedBytes = this.#writer.lengthBytes;
+    const retirement = retire(this.#groups.values(), {
       writer: this.#writer,
       oldest,
       batchSegment: this.#batchSegment,
       batchStart: this.#batchStart,
       relocationBytes: this.#relocationBytes,
+      isUrgent: this.#endedSegment === this.#batchSegment - 1,
     });
+    this.#shrinkFromBytes += this.#writer.lengthBytes - queuedBytes;
+    return retirement;
   }
 
   #checkOpen(): void {

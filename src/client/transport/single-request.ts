@@ -30,6 +30,8 @@ export function parseJsonResponse(response: HttpResponse, url: string): JsonObje
 
 interface QueryOptions {
   readonly login?: Login;
+  /** Default: GET. */
+  readonly method?: HttpRequest['method'];
   /** Aborts the request. */
   readonly signal?: AbortSignal;
 }
@@ -41,7 +43,7 @@ interface NodeResponse {
 }
 
 /**
- * Sends one GET request to one server on a dedicated connection. Rejects with `NoResponseError` if there is no response. `signal` aborts
+ * Sends one request without a body to one server on a dedicated connection. Rejects with `NoResponseError` if there is no response. `signal` aborts
  * the request.
  */
 export async function getOnce(
@@ -50,9 +52,10 @@ export async function getOnce(
   login: Login,
   timeoutMs: number,
   signal = AbortSignal.timeout(timeoutMs),
+  method: HttpRequest['method'] = 'GET',
 ): Promise<HttpResponse> {
   const agent = createAgent(login.tls);
-  const request: HttpRequest = { method: 'GET', path, headers: loginHeaders(login), body: undefined };
+  const request: HttpRequest = { method, path, headers: loginHeaders(login), body: undefined };
   try {
     return await exchange(agent, node, request, timeoutMs, signal);
   } finally {
@@ -64,17 +67,17 @@ async function getJson(
   address: string,
   path: string,
   timeoutMs: number,
-  { login = ANONYMOUS_LOGIN, signal }: QueryOptions,
+  { login = ANONYMOUS_LOGIN, signal, method }: QueryOptions,
 ): Promise<NodeResponse> {
   let node = parseNodeUrl(`${httpScheme(login.tls)}://${address}`);
   const ending = new AbortController();
   const unlink = linkSignals(ending, [AbortSignal.timeout(timeoutMs), signal]);
   try {
-    let response = await getOnce(node, path, login, timeoutMs, ending.signal);
+    let response = await getOnce(node, path, login, timeoutMs, ending.signal, method);
     const coordinator = parseRedirect(node, response);
     if (coordinator !== undefined) {
       node = coordinator;
-      response = await getOnce(node, path, login, timeoutMs, ending.signal);
+      response = await getOnce(node, path, login, timeoutMs, ending.signal, method);
     }
     return { node, json: parseJsonResponse(response, node.url) };
   } catch (error) {

@@ -67,6 +67,7 @@ export interface DiskStoresOptions {
 
 export class DiskStores implements DiskStore {
   readonly kind: EngineKind;
+  readonly file: DiskStore['file'];
   readonly #home: DiskStore;
   readonly #clock: Clock;
   readonly #openSide: (kind: EngineKind) => SideStore;
@@ -97,6 +98,7 @@ export class DiskStores implements DiskStore {
     transactionSize = TRANSACTION_SIZE,
   }: DiskStoresOptions) {
     this.kind = home.kind;
+    this.file = home.file;
     this.#home = home;
     this.#clock = clock;
     this.#openSide = openSide;

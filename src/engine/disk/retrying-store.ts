@@ -23,6 +23,7 @@ export interface RetryingStoreOptions {
 
 export class RetryingStore implements DiskStore {
   readonly kind: EngineKind;
+  readonly file: DiskStore['file'];
   readonly #store: DiskStore;
   readonly #clock: RetryingStoreOptions['clock'];
   readonly #hasFreeSpace: () => boolean;
@@ -33,6 +34,7 @@ export class RetryingStore implements DiskStore {
 
   constructor({ store, clock, hasFreeSpace = () => true }: RetryingStoreOptions) {
     this.kind = store.kind;
+    this.file = store.file;
     this.#store = store;
     this.#clock = clock;
     this.#hasFreeSpace = hasFreeSpace;

@@ -17,7 +17,7 @@
  */
 import { type Database, open, type RootDatabase } from 'lmdb';
 import { ScratchBuffer } from '../../base/encoding/scratch-buffer.js';
-import { invariant, QuoinError } from '../../base/errors.js';
+import { asError, invariant, QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { KEY_HASH_END } from '../../base/slots.js';
 import type { Clock, Disk } from '../../env/env.js';
@@ -26,8 +26,10 @@ import { syncFile } from '../disk/copy-files.js';
 import { decodeNote, diskKey, encodeKeyHash, encodeNote, encodeRecord } from '../disk/record-codec.js';
 import { SLICE_BYTES, WriteSlices } from '../disk/write-slices.js';
 import type { KeyHashRange } from '../record.js';
-import type { DiskBatch, DiskStore, DiskTable, EngineKind } from '../types.js';
+import type { CompactedSizes, DiskStore, EngineKind, StoreFile } from '../types.js';
+import { appendRecords, getCompactionDirectory, type LmdbBatch, LmdbCompaction } from './compaction.js';
 import { checkSpaceToOpen, dataFilePath, isBadPageNumberError, isOutOfSpace } from './data-file.js';
+import { type CommittedTrees, FileUsage } from './file-usage.js';
 import { lmdbError } from './lmdb-errors.js';
 import { LmdbTable, parseDatabaseName, toDatabaseName } from './lmdb-table.js';
 import { checkDataFile, type PageGuard } from './page-guard.js';
@@ -70,6 +72,7 @@ export interface LmdbDiskStoreOptions {
 
 export class LmdbDiskStore implements DiskStore {
   readonly kind: EngineKind = 'lmdb';
+  readonly file: StoreFile = { usage: new FileUsage(() => this.readTrees()), compact: () => this.#compact() };
   readonly #clock: Clock;
   readonly #disk: Disk;
   readonly #directory: string;
@@ -77,15 +80,18 @@ export class LmdbDiskStore implements DiskStore {
   readonly #guard: PageGuard | undefined;
   readonly #search: PageSearch;
   readonly #readAhead: ReadAhead;
-  readonly #root: RootDatabase<Buffer, Buffer>;
-  readonly #notes: Binary;
+  #root: RootDatabase<Buffer, Buffer>;
+  #notes: Binary;
   readonly #tables = new Map<string, LmdbTable>();
   /** Tables that the next commit removes. */
   readonly #pendingDrops = new Set<string>();
   #committing = false;
   /** Slices of the commit in flight. */
   #slices: WriteSlices | undefined;
-  #whenIdle: (() => void) | undefined;
+  #lastCommit: Promise<void> = Promise.resolve();
+  /** Resolves when no `copyTo` reads the environment any more. */
+  #lastCopy: Promise<unknown> = Promise.resolve();
+  #compaction: LmdbCompaction<LmdbDiskStore> | undefined;
   #failure: Error | undefined;
   #closed = false;
 
@@ -95,6 +101,8 @@ export class LmdbDiskStore implements DiskStore {
     this.#directory = options.directory;
     const { directory } = options;
     options.disk.makeDirectory(directory);
+    // A crash may have left an incomplete copy.
+    options.disk.removeDirectory(getCompactionDirectory(directory));
     checkSpaceToOpen(options.disk, directory);
     this.#search = new PageSearch(options.disk, directory);
     this.#readAhead = new ReadAhead(options.disk, directory, this.#search);
@@ -158,7 +166,7 @@ export class LmdbDiskStore implements DiskStore {
       .map((table) => table.name);
   }
 
-  openTable(name: string): DiskTable {
+  openTable(name: string): LmdbTable {
     let table = this.#tables.get(name);
     if (table === undefined) {
       table = new LmdbTable(name, undefined, this.#guard, this.#search, this.#readAhead);
@@ -187,11 +195,25 @@ export class LmdbDiskStore implements DiskStore {
     return stored === undefined ? undefined : decodeNote(name, stored);
   }
 
-  commit(batch: DiskBatch, onDurable: (error: Error | undefined) => void): void {
+  /** Returns the notes of the store's users. */
+  readNotes(): Map<string, Buffer | undefined> {
+    const names = this.noteNames().filter((name) => name !== TABLES_NOTE && name !== FORMAT_KEY.toString());
+    return new Map(names.map((name) => [name, this.note(name)]));
+  }
+
+  readTrees(): CommittedTrees {
+    if (this.#closed) throw createClosedError();
+    return this.#search.readTrees();
+  }
+
+  commit(batch: LmdbBatch, onDurable: (error: Error | undefined) => void): void {
     invariant(!this.#committing, 'a commit begins while another one is in flight');
     invariant(!this.#closed, 'a closed store is written to');
     this.#committing = true;
-    void this.#commit(batch).then(
+    const drops = [...this.#pendingDrops];
+    this.#pendingDrops.clear();
+    const run = (): Promise<void> => this.#commit(batch, drops);
+    this.#lastCommit = (this.#compaction?.enqueue(run) ?? run()).then(
       () => this.#finish(undefined, onDurable),
       (error: Error) => this.#finish(error, onDurable),
     );
@@ -201,22 +223,26 @@ export class LmdbDiskStore implements DiskStore {
     this.#committing = false;
     this.#slices = undefined;
     if (!isTransientDiskError(error)) this.#failure ??= error;
-    this.#whenIdle?.();
     onDurable(error);
   }
 
-  async #commit(batch: DiskBatch): Promise<void> {
+  async #commit(batch: LmdbBatch, pendingDrops: readonly string[]): Promise<void> {
     if (this.#failure !== undefined) throw this.#failure;
-    const pendingDrops = [...this.#pendingDrops];
-    this.#pendingDrops.clear();
     for (const name of pendingDrops)
       invariant(
         !batch.tables.has(name) && batch.cleared?.has(name) !== true,
         'a dropped table is written to',
       );
     const opened = new Map<string, Binary>();
+    // A commit that rests would hold up a compaction.
     const transact = (isExiting: () => boolean): Promise<unknown> =>
-      this.#root.childTransaction(() => this.#write(hurryWhen(isExiting, batch), pendingDrops, opened));
+      this.#root.childTransaction(() =>
+        this.#write(
+          hurryWhen(() => isExiting() || this.#compaction !== undefined, batch),
+          pendingDrops,
+          opened,
+        ),
+      );
     try {
       await (this.#clock.holdLoop?.(transact) ?? transact(() => false));
     } catch (error) {
@@ -230,6 +256,7 @@ export class LmdbDiskStore implements DiskStore {
     for (const [name, database] of opened) this.#table(name).database = database;
     // The table itself stays, empty: a caller that has opened it meanwhile may write to it again.
     for (const name of pendingDrops) this.#table(name).database = undefined;
+    if (this.#compaction !== undefined) await this.#compaction.follow(batch, pendingDrops);
   }
 
   #toCommitError(cause: unknown): QuoinError {
@@ -257,7 +284,7 @@ export class LmdbDiskStore implements DiskStore {
   }
 
   async #write(
-    batch: DiskBatch,
+    batch: LmdbBatch,
     pendingDrops: readonly string[],
     opened: Map<string, Binary>,
   ): Promise<void> {
@@ -314,6 +341,9 @@ export class LmdbDiskStore implements DiskStore {
         if (slices.isOver(sizeBytes)) await slices.pause(written);
       }
     }
+    const { appended } = batch;
+    if (appended !== undefined)
+      await appendRecords(getOrCreateDatabase(appended.table), appended.records, slices);
     const notes = new Map(batch.notes);
     if (opened.size > 0 || pendingDrops.length > 0) {
       const names = [...this.tables().filter((name) => !pendingDrops.includes(name)), ...opened.keys()];
@@ -367,7 +397,9 @@ export class LmdbDiskStore implements DiskStore {
     try {
       // A copy ignores `FILE_MODE`, so its directory is closed to other users first.
       this.#disk.protectFiles?.(directory);
-      await this.#root.backup(directory, false);
+      const backup = this.#root.backup(directory, false);
+      this.#lastCopy = Promise.allSettled([this.#lastCopy, backup]).then(ignore);
+      await backup;
       // LMDB syncs nothing of a copy.
       const copy = this.#disk.open(dataFilePath(directory), { create: false });
       await syncFile(copy).finally(() => copy.close());
@@ -380,15 +412,58 @@ export class LmdbDiskStore implements DiskStore {
     }
   }
 
+  async #compact(): Promise<CompactedSizes> {
+    invariant(this.#compaction === undefined, 'a compaction begins while another one is running');
+    if (this.#closed) throw createClosedError();
+    const options = { directory: this.#directory, disk: this.#disk, clock: this.#clock };
+    // The last handle of a removed file frees its blocks, which must not happen on the event loop.
+    const oldFile = this.#disk.open(dataFilePath(this.#directory), { create: false });
+    this.#compaction = new LmdbCompaction<LmdbDiskStore>({
+      ...options,
+      source: this,
+      after: this.#lastCommit,
+      openCopy: (directory) => new LmdbDiskStore({ ...options, directory }),
+      install: (copy) => this.#exchangeFiles(copy),
+    });
+    try {
+      await this.#compaction.done;
+      return { beforeBytes: oldFile.sizeBytes(), afterBytes: this.file.usage.measureFileBytes() };
+    } finally {
+      this.#compaction = undefined;
+      await oldFile.closeInBackground?.();
+      oldFile.close();
+    }
+  }
+
+  /** Continues with the environment of an equal store, and leaves the old one to that store to close. No commit is in flight. */
+  #exchangeFiles(copy: LmdbDiskStore): void {
+    if (this.#failure !== undefined) throw this.#failure;
+    const copyPath = dataFilePath(copy.#directory);
+    try {
+      this.#disk.move(copyPath, dataFilePath(this.#directory));
+    } catch (error) {
+      // If only the sync has failed, a start may find either file, so neither may get another commit.
+      if (!this.#disk.exists(copyPath))
+        this.#failure = new QuoinError('SYNC_FAILED', asError(error).message, { cause: error });
+      throw error;
+    }
+    [this.#root, copy.#root] = [copy.#root, this.#root];
+    copy.#lastCopy = this.#lastCopy;
+    this.#notes = copy.#notes;
+    this.openTable(NOTE_COPIES_TABLE);
+    for (const [name, table] of this.#tables) table.database = copy.openTable(name).database;
+    this.#guard?.close();
+    this.#search.close();
+    // A crash before this move is harmless: the first process that opens a store resets its lock file.
+    this.#disk.move(`${copy.#directory}/lock.mdb`, `${this.#directory}/lock.mdb`);
+  }
+
   async close(): Promise<void> {
     if (this.#closed) return;
     this.#closed = true;
-    if (this.#committing) {
-      this.#slices?.disableThrottle();
-      await new Promise<void>((resolve) => {
-        this.#whenIdle = resolve;
-      });
-    }
+    this.#slices?.disableThrottle();
+    this.#compaction?.abort(createClosedError());
+    await Promise.allSettled([this.#compaction?.done, this.#lastCommit, this.#lastCopy]);
     this.#guard?.close();
     this.#search.close();
     await this.#root.close();
@@ -408,7 +483,7 @@ class RecordScratch extends ScratchBuffer {
 }
 
 /** Returns the batch with a rate limit that ends when the condition holds. */
-function hurryWhen(isUrgent: () => boolean, batch: DiskBatch): DiskBatch {
+function hurryWhen(isUrgent: () => boolean, batch: LmdbBatch): LmdbBatch {
   const { throttle } = batch;
   if (throttle === undefined) return batch;
   const dueShare = (doneShare?: number): number => (isUrgent() ? 1 : throttle.dueShare(doneShare));
@@ -417,6 +492,10 @@ function hurryWhen(isUrgent: () => boolean, batch: DiskBatch): DiskBatch {
 
 function isEverything({ fromKeyHash, toKeyHash }: KeyHashRange): boolean {
   return fromKeyHash <= 0 && toKeyHash >= KEY_HASH_END;
+}
+
+function createClosedError(): QuoinError {
+  return new QuoinError('SHUTTING_DOWN', 'the store was closed');
 }
 
 function ignore(): void {}

@@ -74,6 +74,11 @@ export class LmdbTable extends StoredTable {
     this.#search.requireAbsent(this.#databaseName, diskKey(keyHash, key), keyMapping);
   }
 
+  /** Visits the records from `start` on, without decoding or checking them. The visitor may keep the buffers. */
+  walkStored(start: Buffer, visit: StoredVisitor): void {
+    this.walk(start, undefined, visit);
+  }
+
   protected walk(start: Buffer, end: Buffer | undefined, visit: StoredVisitor): void {
     const range = { start, ...(end === undefined ? {} : { end }) };
     const guardKey = this.#lookAheadFrom(start);

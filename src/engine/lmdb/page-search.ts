@@ -17,6 +17,7 @@ import type { KeyMapping } from '../../base/key-mapping.js';
 import type { Disk, DiskFile } from '../../env/env.js';
 import { isStoredKeyIntact } from '../disk/record-codec.js';
 import { dataFilePath, type MetaPage, readMetaPage } from './data-file.js';
+import type { CommittedTrees } from './file-usage.js';
 import { databaseTrees } from './page-check.js';
 import { checkPage, PageDamageError, readPage, type Tree, TreePage } from './pages.js';
 
@@ -130,6 +131,13 @@ export class PageSearch {
       yield* this.#listLeaves(metaPage, tree, page.child(index), level + 1, key);
   }
 
+  readTrees(): CommittedTrees {
+    this.#reporting(() => {
+      if (this.#readNewestMetaPage() === undefined) throw new PageDamageError('it is empty');
+    });
+    return { metaPage: this.#metaPage!, trees: this.#trees };
+  }
+
   #reporting(check: () => void): void {
     try {
       check();
@@ -232,14 +240,16 @@ export class PageSearch {
   #readNewestMetaPage(): MetaPage | undefined {
     if (this.#metaPage === undefined) {
       this.#file ??= this.#disk.open(dataFilePath(this.#directory), { create: false });
-      this.#metaPage = readMetaPage(this.#file);
-      this.#trees =
-        this.#metaPage === undefined ? new Map() : databaseTrees(this.#metaPage, this.#metaPage.trees);
+      const metaPage = readMetaPage(this.#file);
+      this.#trees = metaPage === undefined ? new Map() : databaseTrees(metaPage, metaPage.trees);
+      this.#metaPage = metaPage;
     }
     return this.#metaPage;
   }
 
+  /** A later search opens the file again. */
   close(): void {
+    this.committed();
     this.#file?.close();
     this.#file = undefined;
   }

@@ -8,7 +8,8 @@
  * - node: three u16 and the key's length (u16), then the key. In a branch the three are the number of the page below, in a leaf
  *   the data's length (two) and flags (one), and the data follows the key. Data too large for a page is on pages of its own: the
  *   node then has the first page's number, a transaction and the number of pages (u64 each);
- * - tree: depth (u16, at 6), number of entries (u64, at 32), root (u64, at 40), in a record of 48 bytes.
+ * - tree: depth (u16, at 6), numbers of branch, leaf and overflow pages (u64 each, from 8 on), number of entries (u64, at 32),
+ *   root (u64, at 40), in a record of 48 bytes.
  *
  * The nodes of a page lie without a gap up to its end, each of an even size, and their keys ascend.
  */
@@ -39,6 +40,9 @@ const TREE_FLAGS_AT = 4;
 /** Keys are numbers of the machine's byte order, as in the free list. */
 const NUMBERS = 0x08;
 const DEPTH_AT = 6;
+const BRANCH_PAGES_AT = 8;
+const LEAF_PAGES_AT = 16;
+const TREE_OVERFLOW_PAGES_AT = 24;
 const ENTRIES_AT = 32;
 const ROOT_AT = 40;
 const NO_ROOT = 2n ** 64n - 1n;
@@ -51,6 +55,9 @@ export interface Tree {
   readonly depth: number;
   readonly entries: number;
   readonly root: number;
+  /** The number of pages of all kinds. */
+  readonly pages: number;
+  readonly leafPages: number;
   /** False: the keys are numbers. */
   readonly hasBytes: boolean;
 }
@@ -69,12 +76,15 @@ export class PageDamageError extends Error {}
 
 export function treeAt(name: string, bytes: Buffer, at: number): Tree | undefined {
   const root = bytes.readBigUInt64LE(at + ROOT_AT);
+  const count = (offset: number): number => Number(bytes.readBigUInt64LE(at + offset));
   return root === NO_ROOT
     ? undefined
     : {
         name,
         depth: bytes.readUInt16LE(at + DEPTH_AT),
-        entries: Number(bytes.readBigUInt64LE(at + ENTRIES_AT)),
+        entries: count(ENTRIES_AT),
+        pages: count(BRANCH_PAGES_AT) + count(LEAF_PAGES_AT) + count(TREE_OVERFLOW_PAGES_AT),
+        leafPages: count(LEAF_PAGES_AT),
         root: Number(root),
         hasBytes: (bytes.readUInt16LE(at + TREE_FLAGS_AT) & NUMBERS) === 0,
       };
@@ -88,6 +98,13 @@ export class TreePage {
   constructor(bytes: Buffer) {
     this.bytes = bytes;
     this.nodeCount = bytes.readUInt16LE(LOWER_AT) / 2;
+  }
+
+  /** The number of nodes that would fit, at the average size of the existing ones. */
+  get capacity(): number {
+    const usableBytes = this.bytes.length - HEADER_BYTES;
+    const unusedBytes = this.bytes.readUInt16LE(UPPER_AT) - this.bytes.readUInt16LE(LOWER_AT);
+    return Math.floor((this.nodeCount * usableBytes) / (usableBytes - unusedBytes));
   }
 
   #node(index: number): number {

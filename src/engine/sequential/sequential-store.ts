@@ -52,6 +52,7 @@ export interface SequentialStoreOptions {
 
 export class SequentialStore implements DiskStore {
   readonly kind: EngineKind;
+  readonly file: DiskStore['file'];
   readonly #home: DiskStore;
   readonly #directory: string;
   readonly #clock: Clock;
@@ -73,6 +74,7 @@ export class SequentialStore implements DiskStore {
 
   constructor(home: DiskStore, { directory, clock, disk, slackBytes = SLACK_BYTES }: SequentialStoreOptions) {
     this.kind = home.kind;
+    this.file = home.file;
     this.#home = home;
     this.#directory = directory;
     this.#clock = clock;

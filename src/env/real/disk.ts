@@ -6,6 +6,7 @@
  * descriptor is never written to or synced by mistake.
  */
 import {
+  close,
   closeSync,
   existsSync,
   fdatasync,
@@ -150,6 +151,13 @@ class RealFile implements DiskFile {
     if (this.#closed) return;
     this.#closed = true;
     if (this.#inFlight === 0) closeSync(this.#descriptor);
+  }
+
+  closeInBackground(): Promise<void> {
+    this.#checkOpen();
+    invariant(this.#inFlight === 0, 'a file is idle when it is closed in the background');
+    this.#closed = true;
+    return new Promise((resolve) => close(this.#descriptor, () => resolve()));
   }
 
   #ended(): void {

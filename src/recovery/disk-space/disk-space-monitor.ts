@@ -6,12 +6,16 @@
  * reserve files. One is removed when any write is rejected, and must be recreated before the disk counts as having space again.
  * This proves that there is space even under a quota, which the system does not report. The other one provides space for the
  * small files that a node must replace to continue, which hardly grow.
+ *
+ * Free pages of the store count as free space, so deleting keys ends a full disk. They only stand in for what the store would grow by: the
+ * log, redo files and spools need space of the file system. While that is short, frequent checkpoints keep these small.
  */
 import { LIMITS } from '../../base/limits.js';
 import type { Logger } from '../../base/logger.js';
 import type { EngineHost } from '../../engine/engine-host.js';
 import type { Clock, Disk, DiskSpace } from '../../env/env.js';
 import type { Checkpointer } from '../../replication/checkpointer.js';
+import type { WriteAheadLog } from '../../wal/types.js';
 import { Reserve } from './reserve.js';
 import { RetryingDisk } from './retrying-disk.js';
 
@@ -27,6 +31,16 @@ const MEASURE_MS = 1000;
  * flap.
  */
 const REGAINED_SHARE = 5 / 4;
+/** Free pages can stand in for this fraction of the minimum of free space. */
+const REUSABLE_SHARE = 3 / 4;
+/**
+ * A write can need its size four times: in the log, in a redo file, and on half-empty pages. So the space is measured early once the log
+ * has grown by the first fraction of what is left, and a checkpoint is requested at the second.
+ */
+const MEASURE_SHARE = 1 / 16;
+const CHECKPOINT_SHARE = 1 / 8;
+/** With less free space, a new segment could block the log. */
+const NEW_SEGMENT_BYTES = 1 << 20;
 
 export interface DiskSpaceMonitorOptions {
   readonly disk: Disk;
@@ -38,7 +52,8 @@ export interface DiskSpaceMonitorOptions {
 
 /** The parts of the node that fill the disk. */
 export interface DiskSpaceUser {
-  readonly engines: Pick<EngineHost, 'ledgerBytes' | 'blockingError'>;
+  readonly engines: Pick<EngineHost, 'ledgerBytes' | 'blockingError' | 'storeFile' | 'usesOnlyStoreFile'>;
+  readonly log: Pick<WriteAheadLog, 'statistics' | 'shrink'>;
   readonly checkpointer: Pick<Checkpointer, 'request'>;
 }
 
@@ -57,6 +72,12 @@ export class DiskSpaceMonitor {
   /** Size of large writes that were accepted since the last measurement. */
   #reservedBytes = 0;
   #nextMeasureMs = 0;
+  /** Size of the free pages that are left for large writes. */
+  #reusableBytes = 0;
+  /** The bytes that the log had written at the last measurement, and at the last request for a checkpoint. */
+  #measuredLogBytes = 0;
+  #checkpointedLogBytes = 0;
+  #isCheckpointing = false;
   /** The error of the last rejected write. It is cleared once the reserve exists again. */
   #rejection: Error | undefined;
   #isStopped = false;
@@ -110,15 +131,21 @@ export class DiskSpaceMonitor {
   hasSpaceFor(sizeBytes: number): boolean {
     if (this.#space === undefined) return true;
     const leftBytes = this.#space.freeBytes - this.#floorBytes - this.#reservedBytes;
-    if (2 * sizeBytes > leftBytes) return false;
-    this.#reservedBytes += 2 * sizeBytes;
+    const reusedBytes = Math.min(sizeBytes, this.#reusableBytes);
+    if (2 * sizeBytes - reusedBytes > leftBytes) return false;
+    this.#reservedBytes += 2 * sizeBytes - reusedBytes;
+    this.#reusableBytes -= reusedBytes;
     return true;
   }
 
   /** Call this in every tick. */
   tick(nowMs: number): void {
     const user = this.#user;
-    if (user === undefined || nowMs < this.#nextMeasureMs || this.#isStopped) return;
+    if (user === undefined || this.#isStopped) return;
+    const logBytes = user.log.statistics().bytesWritten;
+    const hasGrown = logBytes - this.#measuredLogBytes > this.#freeBytes * MEASURE_SHARE;
+    if (nowMs < this.#nextMeasureMs && (!hasGrown || this.#state === 'full')) return;
+    this.#measuredLogBytes = logBytes;
     this.#nextMeasureMs = nowMs + MEASURE_MS;
     const rejection = user.engines.blockingError;
     if (rejection !== undefined) this.#refused(rejection);
@@ -127,6 +154,9 @@ export class DiskSpaceMonitor {
       this.#space = space;
       this.#reservedBytes = 0;
       this.#updateState(user);
+      // On a full disk any entry may be a deletion.
+      const dueBytes = this.#state === 'full' ? 0 : this.#freeBytes * CHECKPOINT_SHARE;
+      if (this.#state !== 'ample' && logBytes - this.#checkpointedLogBytes > dueBytes) this.#checkpoint();
     });
   }
 
@@ -136,14 +166,37 @@ export class DiskSpaceMonitor {
     this.#retryingDisk?.stop();
   }
 
+  get #freeBytes(): number {
+    return this.#space?.freeBytes ?? Number.POSITIVE_INFINITY;
+  }
+
+  /** A checkpoint frees the pages of deleted keys, and lets the log shrink. */
+  #checkpoint(): void {
+    const user = this.#user;
+    if (user === undefined || this.#isCheckpointing) return;
+    this.#isCheckpointing = true;
+    this.#checkpointedLogBytes = user.log.statistics().bytesWritten;
+    user.checkpointer.request(() => {
+      this.#isCheckpointing = false;
+      if (this.#freeBytes >= NEW_SEGMENT_BYTES) user.log.shrink();
+    });
+  }
+
   #updateState(user: DiskSpaceUser): void {
     const { freeBytes, totalBytes } = this.#space ?? {
       freeBytes: Number.POSITIVE_INFINITY,
       totalBytes: Number.POSITIVE_INFINITY,
     };
     // A large checkpoint first writes the data to files, and then to its final place.
-    const unwrittenBytes = 2 * user.engines.ledgerBytes();
-    this.#floorBytes = Math.min(LIMITS.minFreeDiskBytes, totalBytes / 16) + unwrittenBytes;
+    const ledgerBytes = user.engines.ledgerBytes();
+    const unwrittenBytes = 2 * ledgerBytes;
+    const minFreeBytes = Math.min(LIMITS.minFreeDiskBytes, totalBytes / 16);
+    const { storeFile, usesOnlyStoreFile } = user.engines;
+    const reusableBytes = storeFile?.usage.measureReusableBytes() ?? 0;
+    const storeShareBytes = minFreeBytes * REUSABLE_SHARE + (usesOnlyStoreFile ? ledgerBytes : 0);
+    const creditedBytes = Math.min(reusableBytes, storeShareBytes);
+    this.#reusableBytes = usesOnlyStoreFile ? reusableBytes - creditedBytes : 0;
+    this.#floorBytes = minFreeBytes + unwrittenBytes - creditedBytes;
     const lowBytes = Math.min(LIMITS.lowDiskBytes, totalBytes / 8) + unwrittenBytes;
     const neededBytes = this.#state === 'full' ? this.#floorBytes * REGAINED_SHARE : this.#floorBytes;
     const isRefused = user.engines.blockingError !== undefined || this.#retryingDisk?.isWaiting === true;
@@ -165,8 +218,7 @@ export class DiskSpaceMonitor {
 
   #enter(state: DiskSpaceState): void {
     if (state === this.#state) return;
-    // A checkpoint lets the log shrink.
-    if (this.#state === 'ample') this.#user?.checkpointer.request(() => {});
+    if (this.#state === 'ample') this.#checkpoint();
     this.#state = state;
     const facts = { directory: this.#directory, freeBytes: this.#space?.freeBytes };
     if (state === 'full') {

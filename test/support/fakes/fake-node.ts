@@ -209,6 +209,7 @@ function createAdmin(node: FakeNode): AdminApi {
     shards: { reshard: async () => throwNotSupported() },
     failovers: { getPrimary: () => undefined, order: async () => throwNotSupported() },
     backups: { make: throwNotSupported, running: [] },
+    compactor: { start: () => {}, status: { state: 'none' } },
     clean: async () => {},
   };
 }

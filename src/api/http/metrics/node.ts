@@ -193,6 +193,18 @@ export const NODE_METRICS: readonly Metric[] = [
     read: ({ node }) => (node.status.disk().state === 'full' ? 1 : 0),
   },
   {
+    name: 'quoin_store_file_bytes',
+    type: 'gauge',
+    help: 'Size of the data file of LMDB',
+    read: ({ node }) => node.status.engines.storeFile?.usage.measureFileBytes() ?? 0,
+  },
+  {
+    name: 'quoin_store_reclaimable_bytes',
+    type: 'gauge',
+    help: 'Estimate of the disk space that quoin compact would free, as of the last checkpoint',
+    read: ({ node }) => node.status.engines.storeFile?.usage.estimateReclaimableBytes() ?? 0,
+  },
+  {
     name: 'quoin_node_role',
     type: 'gauge',
     help: '1 for each role of the node',

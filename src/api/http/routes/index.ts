@@ -10,6 +10,7 @@ import { createBucket, dropBucket, getBucket, listBuckets, putBucket, updateBuck
 import { listChangedKeys } from './changed.js';
 import { getCluster, listNodes, removeNode, replaceNode } from './cluster.js';
 import { awaitCommand, runCommand } from './commands.js';
+import { getCompaction, startCompaction } from './compaction.js';
 import { runConsoleCommands } from './console.js';
 import { getCoordinator } from './coordinator.js';
 import { getBucketUsage, getClusterRates, getClusterStatus, getDashboard, getSlowLog } from './dashboard.js';
@@ -101,6 +102,8 @@ export const ROUTES: Readonly<Record<string, HttpRoute>> = {
   getCoordinator,
   backUp,
   waitUntilClean,
+  getCompaction,
+  startCompaction,
   getDashboard,
   getHealth,
   getReadiness,

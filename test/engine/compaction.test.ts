@@ -1,0 +1,197 @@
+/** A compaction shrinks LMDB's file while commits go on, and neither a crash nor an error at any of its steps loses a record. */
+import { cpSync, readdirSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { QuoinError } from '../../src/base/errors.js';
+import { KEY_HASH_END } from '../../src/base/slots.js';
+import { findDamage } from '../../src/engine/lmdb/find-damage.js';
+import { LmdbDiskStore } from '../../src/engine/lmdb/lmdb-disk-store.js';
+import type { DiskWrite } from '../../src/engine/types.js';
+import { RealClock } from '../../src/env/real/clock.js';
+import { RealDisk } from '../../src/env/real/disk.js';
+import { commit, contents, writeOf } from './support/disk-writes.js';
+import { hideLastKeys, openLmdb, removeDirectory, temporaryDirectory } from './support/lmdb.js';
+
+const VALUE = 'v'.repeat(100);
+const STORE_FILES = ['data.mdb', 'lock.mdb'];
+
+function makeDirectory(): string {
+  const directory = temporaryDirectory();
+  onTestFinished(() => removeDirectory(directory));
+  return directory;
+}
+
+function listWrites(count: number, value: string | undefined, first = 0): DiskWrite[] {
+  return Array.from({ length: count }, (_, number) => writeOf(`key-${first + number}`, value));
+}
+
+function write(store: LmdbDiskStore, table: string, writes: readonly DiskWrite[]): Promise<void> {
+  store.openTable(table);
+  return commit(store, {
+    tables: new Map([[table, writes]]),
+    notes: new Map([[table, Buffer.from(`${writes.length}`)]]),
+  });
+}
+
+async function openFilled(count: number) {
+  const directory = makeDirectory();
+  const disk = new RealDisk();
+  const store = new LmdbDiskStore({ directory, disk, clock: new RealClock() });
+  onTestFinished(() => store.close());
+  await write(store, 't', listWrites(count, VALUE));
+  return { directory, disk, store };
+}
+
+function dump(store: LmdbDiskStore): string {
+  const tables = store
+    .tables()
+    .sort()
+    .map((name) => [name, contents(store.openTable(name))]);
+  return JSON.stringify([tables, [...store.readNotes()]]);
+}
+
+async function dumpDirectory(directory: string): Promise<string> {
+  const store = openLmdb(directory);
+  const found = dump(store);
+  await store.close();
+  expect(readdirSync(directory)).toEqual(STORE_FILES);
+  return found;
+}
+
+test('half-empty pages are merged as estimated, and keep space for new keys', async () => {
+  const { directory, store } = await openFilled(10_000);
+  const { usage } = store.file;
+  const filledBytes = usage.measureFileBytes();
+  await write(store, 't', listWrites(5000, undefined));
+  expect(usage.measureReusableBytes()).toBeGreaterThan(filledBytes * 0.9);
+  const expectedBytes = usage.measureFileBytes() - usage.estimateReclaimableBytes();
+  const { afterBytes } = await store.file.compact();
+  expect(statSync(join(directory, 'data.mdb'))).toMatchObject({ size: afterBytes, mode: 0o100640 });
+  expect(afterBytes).toBeLessThan(filledBytes * 0.55);
+  const liveBytes = afterBytes - usage.measureReusableBytes();
+  expect(Math.abs(expectedBytes / liveBytes - 1)).toBeLessThan(0.2);
+  await write(store, 't', listWrites(150, VALUE));
+  expect(usage.measureFileBytes() - usage.measureReusableBytes()).toBeLessThan(liveBytes * 1.2);
+});
+
+test('writes, clears, drops and notes between the steps all reach the new file', async () => {
+  const [{ directory, store }, { store: control }] = [await openFilled(17_000), await openFilled(17_000)];
+  const change = async (one: LmdbDiskStore, round: number): Promise<void> => {
+    const fromKeyHash = (((round * 37) % 128) * KEY_HASH_END) / 128;
+    const long = writeOf(`${'k'.repeat(3000)}${round}`, VALUE.repeat(100));
+    one.dropTable(`u${(round + 1) % 3}`);
+    one.openTable(`u${round % 3}`);
+    await commit(one, {
+      cleared: new Map([['t', [{ fromKeyHash, toKeyHash: fromKeyHash + KEY_HASH_END / 128 }]]]),
+      tables: new Map([
+        [
+          't',
+          [...listWrites(20, `${round}`, round * 40), ...listWrites(20, undefined, round * 40 + 20), long],
+        ],
+        [`u${round % 3}`, listWrites(3, VALUE, round)],
+      ]),
+      notes: new Map([
+        [`n${round}`, Buffer.from('x')],
+        [`n${round - 2}`, undefined],
+      ]),
+    });
+  };
+  let rounds = 0;
+  const inFlight = change(store, rounds++);
+  let isDone = false;
+  const compaction = store.file.compact().finally(() => {
+    isDone = true;
+  });
+  await inFlight;
+  while (!isDone && rounds < 8) await change(store, rounds++);
+  await compaction;
+  expect(rounds).toBeGreaterThan(4);
+  await change(store, rounds++);
+  for (let round = 0; round < rounds; round++) await change(control, round);
+  const expected = dump(control);
+  expect(dump(store) === expected).toBe(true);
+  await store.close();
+  expect(findDamage(new RealDisk(), directory)).toEqual([]);
+  expect((await dumpDirectory(directory)) === expected).toBe(true);
+});
+
+test('the files that a kill leaves at each step open with all records', async () => {
+  const { directory, disk, store } = await openFilled(200);
+  const images: string[] = [];
+  for (const method of ['measureSpace', 'syncDirectory', 'move', 'removeDirectory'] as const) {
+    const original = disk[method].bind(disk) as (...args: unknown[]) => void;
+    disk[method] = (...args: unknown[]): void => {
+      images.push(makeDirectory());
+      cpSync(directory, images.at(-1)!, { recursive: true });
+      original(...args);
+    };
+  }
+  const expected = dump(store);
+  await store.file.compact();
+  expect(images.length).toBeGreaterThan(7);
+  for (const image of images) expect(await dumpDirectory(image)).toBe(expected);
+});
+
+test.each([0, 1])('a disk without space at step %i keeps the store as it is', async (step) => {
+  const { directory, disk, store } = await openFilled(200);
+  const expected = dump(store);
+  let steps = 0;
+  disk.measureSpace = (_path, callback) =>
+    callback({ freeBytes: steps++ === step ? 1e6 : 1e9, totalBytes: 1e9 });
+  await expect(store.file.compact()).rejects.toMatchObject({ code: 'DISK_FULL' });
+  expect(readdirSync(directory)).toEqual(STORE_FILES);
+  await store.file.compact();
+  expect(dump(store)).toBe(expected);
+});
+
+test('commits go on after a failed rename, but not after one that may not be durable', async () => {
+  const { disk, store } = await openFilled(200);
+  const fail = (): never => {
+    throw new QuoinError('DISK_FAILED', 'planted');
+  };
+  const move = vi.spyOn(disk, 'move').mockImplementationOnce(fail);
+  await expect(store.file.compact()).rejects.toThrow('planted');
+  await write(store, 't', listWrites(1, 'new'));
+  move.mockImplementationOnce((from, to) => {
+    new RealDisk().move(from, to);
+    fail();
+  });
+  await expect(store.file.compact()).rejects.toThrow('planted');
+  await expect(write(store, 't', listWrites(1, 'lost'))).rejects.toMatchObject({ code: 'SYNC_FAILED' });
+});
+
+test('a store whose pages hide keys is not replaced', async () => {
+  const { directory, disk, store } = await openFilled(200);
+  // The damage comes after the estimate, whose sample would find it.
+  vi.spyOn(disk, 'measureSpace').mockImplementationOnce((_path, callback) => {
+    hideLastKeys(directory, 'table/t');
+    callback(undefined);
+  });
+  await expect(store.file.compact()).rejects.toThrow('table t cannot be read in full');
+});
+
+test('closing the store ends a compaction', async () => {
+  const { directory, disk, store } = await openFilled(200);
+  const expected = dump(store);
+  let closed: Promise<void> | undefined;
+  disk.measureSpace = (_path, callback) => {
+    closed ??= store.close();
+    callback(undefined);
+  };
+  await expect(store.file.compact()).rejects.toMatchObject({ code: 'SHUTTING_DOWN' });
+  await closed;
+  expect(await dumpDirectory(directory)).toBe(expected);
+});
+
+test("the mirror's copy completes although its file is replaced", async () => {
+  const { disk, store } = await openFilled(200);
+  const mirror = makeDirectory();
+  let copied: Promise<void> | undefined;
+  vi.spyOn(disk, 'move').mockImplementationOnce((from, to) => {
+    copied = store.copyTo(mirror);
+    disk.move(from, to);
+  });
+  await store.file.compact();
+  await copied;
+  expect(await dumpDirectory(mirror)).toBe(dump(store));
+});
