@@ -414,6 +414,8 @@ export interface CompactedSizes {
 /** A data file that keeps its size when records are removed. */
 export interface StoreFile {
   readonly usage: StoreUsage;
+  /** A checkpoint with more writes is split. The monitor of the disk sets this, because a transaction copies each page that it changes. */
+  maxTransactionWrites: number;
   /** Replaces the file by a dense copy while reads and commits go on, one call at a time. Rejects with DISK_FULL if that does not fit. */
   compact(): Promise<CompactedSizes>;
 }

@@ -9,7 +9,7 @@ import type { NodeConfiguration } from '../config/types.js';
 import { EngineHost } from '../engine/engine-host.js';
 import type { Env } from '../env/env.js';
 import { DAMAGED_STORE_FILE, isStoreDamage } from '../recovery/damaged-store.js';
-import { DiskSpaceMonitor } from '../recovery/disk-space/disk-space-monitor.js';
+import { DiskSpaceMonitor, limitTransactions } from '../recovery/disk-space/disk-space-monitor.js';
 import { LogAbandonedError, repairLog } from '../recovery/log-repair/log-repair.js';
 import { lacksRecords } from '../recovery/log-repair/lost-records.js';
 import { repairSmallFiles } from '../recovery/log-repair/small-files.js';
@@ -207,6 +207,7 @@ async function openNode(
       log = open();
     }
     if (lacksRecords(host, log)) readStarts().loseRecords();
+    if (host.storeFile !== undefined) await limitTransactions(host.storeFile, env.disk, directory);
     const starts = readStarts();
     starts.begin({ syncsLater: log.syncsLater });
     if (starts.isInDoubt)

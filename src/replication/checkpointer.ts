@@ -106,6 +106,11 @@ export class Checkpointer {
   readonly #stall = new StallWatch();
   /** The number of checkpoints that have become durable since the start. */
   completedCount = 0;
+  /**
+   * Writes wait once this much has been applied during a checkpoint. The monitor of the disk sets it: deletions are never rejected, and
+   * their log would otherwise take the space that their checkpoint needs.
+   */
+  maxBacklogBytes = Number.POSITIVE_INFINITY;
 
   constructor(options: {
     clock: Clock;
@@ -159,7 +164,8 @@ export class Checkpointer {
    * timeout, so these writes do not all wait for its end: they are admitted gradually as it progresses.
    */
   mayApplyNext(): boolean {
-    const mayApply = this.#engines.ledgerBytes() < this.#openLedgerBytes;
+    const ledgerBytes = this.#engines.ledgerBytes();
+    const mayApply = ledgerBytes < this.#openLedgerBytes && !this.#exceedsBacklog(ledgerBytes);
     if (!mayApply) this.#isHoldingWrites = true;
     return mayApply;
   }
@@ -169,6 +175,12 @@ export class Checkpointer {
     const mayApply = this.#engines.ledgerBytes() < PIPELINE_SHARE * LIMITS.maxLedgerBytes;
     if (!mayApply) this.#hasHeldPipeline = true;
     return mayApply;
+  }
+
+  #exceedsBacklog(ledgerBytes: number): boolean {
+    if (!this.#running || ledgerBytes - this.#lastLedgerBytes <= this.maxBacklogBytes) return false;
+    // A checkpoint that waits for space may never end, and reads wait for the writes before them.
+    return this.#engines.blockingError === undefined;
   }
 
   get #openLedgerBytes(): number {

@@ -70,8 +70,8 @@ export interface WriteAheadLog {
   findLastStale(group: number): number;
   /** Entries up to and including `index` are unlikely to be read again, so they need not stay in memory. */
   uncache(group: number, index: number): void;
-  /** Ends the current segment early, so that the space of its compacted entries is freed. It is meant for a disk with little space. */
-  shrink(): void;
+  /** Ends the current segment early if it has `minBytes`, since only whole segments can be deleted. It is meant for a disk with little space. */
+  shrink(minBytes: number): void;
   /** Removes all data of a group that has left this node. */
   removeGroup(group: number): void;
   /**

@@ -309,9 +309,9 @@ class SegmentedLog implements WriteAheadLog {
     this.#forgetIfFailed();
   }
 
-  shrink(): void {
+  shrink(minBytes: number): void {
     const { number, tail } = this.#segments.active;
-    if (tail < this.#shrinkFromBytes || this.#endedSegment === number) return;
+    if (tail < Math.max(minBytes, this.#shrinkFromBytes) || this.#endedSegment === number) return;
     this.#endedSegment = number;
     // The batch being gathered already has its position, so only the one after it begins a segment.
     this.#forceBatch(() => this.#forceBatch(() => {}));

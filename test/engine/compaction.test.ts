@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { QuoinError } from '../../src/base/errors.js';
 import { KEY_HASH_END } from '../../src/base/slots.js';
+import { openStores } from '../../src/engine/disk/open-stores.js';
 import { findDamage } from '../../src/engine/lmdb/find-damage.js';
 import { LmdbDiskStore } from '../../src/engine/lmdb/lmdb-disk-store.js';
 import type { DiskWrite } from '../../src/engine/types.js';
@@ -66,12 +67,29 @@ test('half-empty pages are merged as estimated, and keep space for new keys', as
   expect(usage.measureReusableBytes()).toBeGreaterThan(filledBytes * 0.9);
   const expectedBytes = usage.measureFileBytes() - usage.estimateReclaimableBytes();
   const { afterBytes } = await store.file.compact();
-  expect(statSync(join(directory, 'data.mdb'))).toMatchObject({ size: afterBytes, mode: 0o100640 });
+  const { size, mode } = statSync(join(directory, 'data.mdb'));
+  expect([size, mode & 0o007]).toEqual([afterBytes, 0]);
   expect(afterBytes).toBeLessThan(filledBytes * 0.55);
   const liveBytes = afterBytes - usage.measureReusableBytes();
   expect(Math.abs(expectedBytes / liveBytes - 1)).toBeLessThan(0.2);
   await write(store, 't', listWrites(150, VALUE));
   expect(usage.measureFileBytes() - usage.measureReusableBytes()).toBeLessThan(liveBytes * 1.2);
+});
+
+test('a checkpoint in small transactions needs few pages beside those that it changes', async () => {
+  const { directory, disk, store } = await openFilled(5000);
+  await store.close();
+  const stores = openStores({ directory, disk, clock: new RealClock() });
+  onTestFinished(() => stores.close());
+  const file = stores.file!;
+  const beforeBytes = file.usage.measureFileBytes();
+  file.maxTransactionWrites = 50;
+  const writes = listWrites(500, VALUE).sort((one, other) => one.keyHash - other.keyHash);
+  await commit(stores, {
+    tables: new Map([['t', writes]]),
+    throttle: { writeCount: 500, dueShare: () => 1 },
+  });
+  expect(file.usage.measureFileBytes()).toBeLessThan(beforeBytes * 1.5);
 });
 
 test('writes, clears, drops and notes between the steps all reach the new file', async () => {

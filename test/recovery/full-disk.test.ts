@@ -1,9 +1,11 @@
 /** Nodes with full disks reject only requests that need space, and only when too few other nodes have any. */
 
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { SimulatedDisk } from '../../sim/env/disk.js';
 import { LIMITS } from '../../src/base/limits.js';
 import { encodeTransaction } from '../../src/commands/internal/transaction.js';
+import { EngineHost } from '../../src/engine/engine-host.js';
+import type { StoreFile } from '../../src/engine/types.js';
 import type { Node } from '../../src/node/node.js';
 import { EVENTUAL_BUCKET, NodeWorld } from '../support/nodes/nodes.js';
 import { bytes, command } from '../support/nodes/test-machine.js';
@@ -96,6 +98,35 @@ describe('a cluster of three', () => {
     await world.pass(30_000);
     expect(await world.run(second!, ['GET', 'key'], { ...options, quorum: { r: 1 } })).toBe('x');
   });
+});
+
+test('a deletion on a full disk is checkpointed at once, and free pages count while the log has space', async () => {
+  let reusableBytes = 0;
+  const file = { usage: { measureReusableBytes: () => reusableBytes } } as StoreFile;
+  const spy = vi.spyOn(EngineHost.prototype, 'storeFile', 'get');
+  onTestFinished(() => spy.mockRestore());
+  const world = new NodeWorld('free pages', 1);
+  const node = (await world.startAll())[0]!;
+  spy.mockReturnValue(file);
+  const { disk } = world.machines[0]!;
+  expect(await world.run(node, ['SET', 'a', 'x'.repeat(900_000)])).toBe('+OK');
+  disk.freeBytes = LIMITS.minFreeDiskBytes / 2;
+  await world.pass(5000);
+  expect(await world.run(node, ['SET', 'b', 'x'])).toMatch(/^-MISCONF/);
+  expect(file.maxTransactionWrites).toBeLessThan(1000);
+  const { checkpoints, logBytes } = node.status.counters();
+  expect(logBytes).toBeLessThan(900_000);
+  await world.pass(3000);
+  expect(node.status.counters().checkpoints).toBe(checkpoints);
+  expect(await world.run(node, ['DEL', 'a'])).toBe(1);
+  await world.pass(3000);
+  expect(node.status.counters().checkpoints).toBeGreaterThan(checkpoints);
+  reusableBytes = 2 ** 30;
+  await world.pass(3000);
+  expect(await world.run(node, ['SET', 'b', 'x'])).toBe('+OK');
+  disk.freeBytes = LIMITS.minFreeDiskBytes / 8;
+  await world.pass(3000);
+  expect(await world.run(node, ['SET', 'b', 'x'])).toMatch(/^-MISCONF/);
 });
 
 describe('a node with an empty directory', () => {

@@ -3,6 +3,25 @@ import { LIMITS } from '../../src/base/limits.js';
 import { contents, DIRECTORY, entries, entry, LogHarness, segmentPath } from './log-harness.js';
 
 describe('A log', () => {
+  it('frees its current segment on request, and copies a small group forward only once', () => {
+    const harness = new LogHarness();
+    const { log } = harness;
+    log.saveHardState(1, { term: 2, votedFor: 'a' });
+    log.append(1, [entry(1, 2, Buffer.alloc(2_000_000))]);
+    log.append(2, [entry(1, 1, 'x'.repeat(600_000))]);
+    log.compact(1, 1);
+    harness.commit();
+    const before = [contents(log, 1), contents(log, 2)];
+    for (let round = 0; round < 2; round++) {
+      log.shrink(0);
+      harness.settle();
+      expect([1, 2, 3].filter((number) => harness.disk.exists(segmentPath(number)))).toEqual([2]);
+    }
+    const restarted = harness.restart();
+    expect([contents(restarted, 1), contents(restarted, 2)]).toEqual(before);
+    expect(restarted.group(1).recovered.hardState).toEqual({ term: 2, votedFor: 'a' });
+  });
+
   it('begins empty, and knows no group', () => {
     const { log } = new LogHarness();
     expect(log.groups()).toEqual([]);

@@ -27,7 +27,14 @@ export async function compactNode(
     throw new QuoinError('UNREACHABLE', `another node answers at ${address}`, {
       remedy: 'Name the node, and give its HTTP address with --http.',
     });
-  let status = await queryNode(address, PATH, timeoutMs, { login, method: 'POST' });
+  let status = await queryNode(address, PATH, timeoutMs, { login, method: 'POST' }).catch(
+    (error: unknown) => {
+      if (!(error instanceof QuoinError) || error.code !== 'NOT_FOUND') throw error;
+      throw new QuoinError('NOT_SUPPORTED', 'its version cannot compact while it serves', {
+        remedy: 'Update the node, or stop it and use --dir.',
+      });
+    },
+  );
   while (status.state === 'running') {
     await sleep(POLL_MS);
     status = await queryNode(address, PATH, timeoutMs, { login });

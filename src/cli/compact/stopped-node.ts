@@ -9,6 +9,7 @@ import { RealDisk } from '../../env/real/disk.js';
 import { checkPathAccess } from '../../env/real/permissions.js';
 import { requireReadable } from '../../node/directory/identity.js';
 import { DAMAGED_STORE_FILE } from '../../recovery/damaged-store.js';
+import { limitTransactions } from '../../recovery/disk-space/disk-space-monitor.js';
 
 export async function compactDirectory(directory: string): Promise<CompactedSizes> {
   const store = `${directory}/store`;
@@ -30,6 +31,7 @@ export async function compactDirectory(directory: string): Promise<CompactedSize
     const stores = openStores({ disk, clock: new RealClock(), directory: store });
     try {
       stores.stopWaiting?.();
+      await limitTransactions(stores.file!, disk, directory);
       // An interrupted checkpoint may have the deletions whose space is wanted.
       await stores.recover?.();
       return await stores.file!.compact();

@@ -274,13 +274,20 @@ export class DiskStores implements DiskStore {
       [...batch.tables.keys(), ...(batch.cleared?.keys() ?? [])].some((name) => this.#sideOfTable.has(name));
     const isUnhurried = (batch.throttle?.dueShare() ?? 1) < 1;
     const maxWrites = Math.min(
-      this.#transactionSize.writes,
+      this.#maxWrites,
       isUnhurried ? MAX_UNHURRIED_WRITES : Number.POSITIVE_INFINITY,
     );
     const isLarge = batch.tables.size > 0 && (batch.throttle?.writeCount ?? 0) > maxWrites;
     if (affectsSides || isLarge || this.#failure !== undefined)
       this.#committing = this.#commitWithRedo(batch, dropped).then(() => onDurable(undefined), onDurable);
     else this.#home.commit(batch, onDurable);
+  }
+
+  get #maxWrites(): number {
+    return Math.min(
+      this.#transactionSize.writes,
+      this.file?.maxTransactionWrites ?? Number.POSITIVE_INFINITY,
+    );
   }
 
   async #commitWithRedo(batch: DiskBatch, dropped: ReadonlySet<string>): Promise<void> {
@@ -340,11 +347,14 @@ export class DiskStores implements DiskStore {
       throttle ? { throttle: throttleForRemainder(throttle, batches.written) } : {};
     this.#slices = new WriteSlices(this.#clock, throttle);
     while (batches.hasMore) {
-      if (countDueWrites(rest().throttle) < this.#transactionSize.writes)
+      if (countDueWrites(rest().throttle) < this.#maxWrites)
         await this.#slices.rest(batches.written + MIN_THROTTLED_WRITES);
       if (this.#closed) return;
       const remainder = rest();
-      const maxWrites = Math.max(MIN_THROTTLED_WRITES, countDueWrites(remainder.throttle));
+      const maxWrites = Math.min(
+        this.#maxWrites,
+        Math.max(MIN_THROTTLED_WRITES, countDueWrites(remainder.throttle)),
+      );
       await commitTo(this.#home, { tables: batches.next(maxWrites), notes: new Map(), ...remainder });
     }
     for (const { kind, number, dropped, cleared, tables: names } of stores) {

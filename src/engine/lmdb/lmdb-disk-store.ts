@@ -72,7 +72,11 @@ export interface LmdbDiskStoreOptions {
 
 export class LmdbDiskStore implements DiskStore {
   readonly kind: EngineKind = 'lmdb';
-  readonly file: StoreFile = { usage: new FileUsage(() => this.readTrees()), compact: () => this.#compact() };
+  readonly file: StoreFile = {
+    usage: new FileUsage(() => this.readTrees()),
+    maxTransactionWrites: Number.POSITIVE_INFINITY,
+    compact: () => this.#compact(),
+  };
   readonly #clock: Clock;
   readonly #disk: Disk;
   readonly #directory: string;

@@ -13,6 +13,7 @@
 import { LIMITS } from '../../base/limits.js';
 import type { Logger } from '../../base/logger.js';
 import type { EngineHost } from '../../engine/engine-host.js';
+import type { StoreFile } from '../../engine/types.js';
 import type { Clock, Disk, DiskSpace } from '../../env/env.js';
 import type { Checkpointer } from '../../replication/checkpointer.js';
 import type { WriteAheadLog } from '../../wal/types.js';
@@ -34,13 +35,27 @@ const REGAINED_SHARE = 5 / 4;
 /** Free pages can stand in for this fraction of the minimum of free space. */
 const REUSABLE_SHARE = 3 / 4;
 /**
- * A write can need its size four times: in the log, in a redo file, and on half-empty pages. So the space is measured early once the log
- * has grown by the first fraction of what is left, and a checkpoint is requested at the second.
+ * A write can need its size four times: in the log, in a redo file, and on half-empty pages. Once the log has grown by the first
+ * fraction of the free space, its segment ends and the space is measured again. At the second, a checkpoint is requested.
  */
 const MEASURE_SHARE = 1 / 16;
 const CHECKPOINT_SHARE = 1 / 8;
 /** With less free space, a new segment could block the log. */
-const NEW_SEGMENT_BYTES = 1 << 20;
+const NEW_SEGMENT_BYTES = 384 * 1024;
+/** A write copies about two pages, whose originals are not reused for two transactions. That may take a quarter of the free space. */
+const FREE_BYTES_PER_WRITE = 64 * 1024;
+const MIN_TRANSACTION_WRITES = 16;
+
+function countAffordableWrites(space: DiskSpace | undefined): number {
+  const freeBytes = space?.freeBytes ?? Number.POSITIVE_INFINITY;
+  return Math.max(MIN_TRANSACTION_WRITES, Math.floor(freeBytes / FREE_BYTES_PER_WRITE));
+}
+
+/** Fits the transactions of a store to the free space, for a recovery that runs before the monitor does. */
+export async function limitTransactions(file: StoreFile, disk: Disk, directory: string): Promise<void> {
+  const space = await new Promise<DiskSpace | undefined>((resolve) => disk.measureSpace(directory, resolve));
+  file.maxTransactionWrites = countAffordableWrites(space);
+}
 
 export interface DiskSpaceMonitorOptions {
   readonly disk: Disk;
@@ -54,7 +69,7 @@ export interface DiskSpaceMonitorOptions {
 export interface DiskSpaceUser {
   readonly engines: Pick<EngineHost, 'ledgerBytes' | 'blockingError' | 'storeFile' | 'usesOnlyStoreFile'>;
   readonly log: Pick<WriteAheadLog, 'statistics' | 'shrink'>;
-  readonly checkpointer: Pick<Checkpointer, 'request'>;
+  readonly checkpointer: Pick<Checkpointer, 'request' | 'maxBacklogBytes'>;
 }
 
 export class DiskSpaceMonitor {
@@ -143,8 +158,9 @@ export class DiskSpaceMonitor {
     const user = this.#user;
     if (user === undefined || this.#isStopped) return;
     const logBytes = user.log.statistics().bytesWritten;
-    const hasGrown = logBytes - this.#measuredLogBytes > this.#freeBytes * MEASURE_SHARE;
-    if (nowMs < this.#nextMeasureMs && (!hasGrown || this.#state === 'full')) return;
+    const hasGrown =
+      logBytes - this.#measuredLogBytes > Math.max(NEW_SEGMENT_BYTES, this.#freeBytes) * MEASURE_SHARE;
+    if (nowMs < this.#nextMeasureMs && !hasGrown) return;
     this.#measuredLogBytes = logBytes;
     this.#nextMeasureMs = nowMs + MEASURE_MS;
     const rejection = user.engines.blockingError;
@@ -153,10 +169,14 @@ export class DiskSpaceMonitor {
       if (this.#isStopped) return;
       this.#space = space;
       this.#reservedBytes = 0;
+      const { storeFile } = user.engines;
+      if (storeFile !== undefined) storeFile.maxTransactionWrites = countAffordableWrites(space);
       this.#updateState(user);
+      user.checkpointer.maxBacklogBytes = Math.max(NEW_SEGMENT_BYTES, this.#freeBytes / 2);
+      this.#shrinkLog(this.#freeBytes * MEASURE_SHARE);
       // On a full disk any entry may be a deletion.
       const dueBytes = this.#state === 'full' ? 0 : this.#freeBytes * CHECKPOINT_SHARE;
-      if (this.#state !== 'ample' && logBytes - this.#checkpointedLogBytes > dueBytes) this.#checkpoint();
+      if (this.#isShort && logBytes - this.#checkpointedLogBytes > dueBytes) this.#checkpoint();
     });
   }
 
@@ -178,8 +198,17 @@ export class DiskSpaceMonitor {
     this.#checkpointedLogBytes = user.log.statistics().bytesWritten;
     user.checkpointer.request(() => {
       this.#isCheckpointing = false;
-      if (this.#freeBytes >= NEW_SEGMENT_BYTES) user.log.shrink();
+      if (this.#state !== 'ample') this.#shrinkLog(0);
     });
+  }
+
+  /** Whether the usual sizes of segments and checkpoints are too large. On a small disk that is so from the start. */
+  get #isShort(): boolean {
+    return this.#state !== 'ample' || this.#freeBytes < LIMITS.lowDiskBytes;
+  }
+
+  #shrinkLog(minBytes: number): void {
+    if (this.#isShort && this.#freeBytes >= NEW_SEGMENT_BYTES) this.#user?.log.shrink(minBytes);
   }
 
   #updateState(user: DiskSpaceUser): void {

@@ -1,0 +1,54 @@
+/** `quoin compact` on real nodes. `test/engine/compaction.test.ts` has the crashes and the errors of each step. */
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { unpackRelease } from '../../../bench/support/releases.js';
+import { expectFailure, quoin } from '../../cli/memory-io.js';
+import { Fleet, fetchMetric, portOf } from '../../support/processes/fleet.js';
+import { connectRealClient } from '../../support/processes/real-clients.js';
+import { requireTools } from '../../support/tools.js';
+
+requireTools('tar');
+
+const VALUE = 'x'.repeat(500_000);
+
+test('shrinks the file of a serving node and of a stopped one, and 0.5 opens the result', async () => {
+  const fleet = await Fleet.prepare({ nodes: 1, cluster: { raiseLevelAfter: 'never' } });
+  onTestFinished(() => fleet.stop());
+  const { http, resp, dataDirectory } = fleet.node('n1');
+  const released = unpackRelease('0.5.0', join(fleet.directory, 'released'));
+  const compact = (...words: string[]) =>
+    quoin(['compact', ...words, '--url', `http://${http}`, '--timeout', '2m']);
+  const start = async (options = {}) => {
+    fleet.startNode('n1', options);
+    await fleet.untilReady();
+    const client = await connectRealClient('ioredis', portOf(resp));
+    onTestFinished(() => client.close());
+    return client;
+  };
+
+  let client = await start(released);
+  for (const key of 'abcdef') await client.call('SET', key, VALUE);
+  expectFailure(await compact(), 1, 'NOT_SUPPORTED');
+  client.close();
+  await fleet.kill('n1');
+
+  client = await start();
+  expectFailure(await compact('n9'), 2, 'USAGE');
+  expectFailure(await quoin(['compact', '--dir', dataDirectory]), 1, 'DIRECTORY_IN_USE');
+  expectFailure(await quoin(['compact', '--dir', fleet.directory]), 1, 'FOREIGN_DIRECTORY');
+  expect(await client.call('DBSIZE')).toBe(6);
+  expect((await compact('n1')).out).toMatch(/^n1: compacted from /);
+  await client.call('DEL', 'a', 'b', 'c', 'd');
+  const [{ beforeBytes, afterBytes }] = JSON.parse((await compact('--json')).out).nodes;
+  expect(beforeBytes - afterBytes).toBeGreaterThan(3 * VALUE.length);
+  expect(await fetchMetric(http, 'quoin_store_file_bytes')).toBeLessThan(4 * VALUE.length);
+  expect(await fetchMetric(http, 'quoin_store_reclaimable_bytes')).toBeLessThan(VALUE.length);
+  await client.call('SET', 'e', 'new');
+  client.close();
+  await fleet.kill('n1');
+
+  expect(await quoin(['compact', '--dir', dataDirectory])).toMatchObject({ code: 0 });
+  expect(await quoin(['verify', dataDirectory])).toMatchObject({ code: 0 });
+  client = await start(released);
+  expect(await client.call('MGET', 'a', 'e', 'f')).toEqual([null, 'new', VALUE]);
+});
