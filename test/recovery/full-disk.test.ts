@@ -7,6 +7,7 @@ import { encodeTransaction } from '../../src/commands/internal/transaction.js';
 import { EngineHost } from '../../src/engine/engine-host.js';
 import type { StoreFile } from '../../src/engine/types.js';
 import type { Node } from '../../src/node/node.js';
+import { Checkpointer } from '../../src/replication/checkpointer.js';
 import { EVENTUAL_BUCKET, NodeWorld } from '../support/nodes/nodes.js';
 import { bytes, command } from '../support/nodes/test-machine.js';
 
@@ -104,7 +105,11 @@ test('a deletion on a full disk is checkpointed at once, and free pages count wh
   let reusableBytes = 0;
   const file = { usage: { measureReusableBytes: () => reusableBytes } } as StoreFile;
   const spy = vi.spyOn(EngineHost.prototype, 'storeFile', 'get');
-  onTestFinished(() => spy.mockRestore());
+  const request = vi.spyOn(Checkpointer.prototype, 'request');
+  onTestFinished(() => {
+    spy.mockRestore();
+    request.mockRestore();
+  });
   const world = new NodeWorld('free pages', 1);
   const node = (await world.startAll())[0]!;
   spy.mockReturnValue(file);
@@ -114,13 +119,13 @@ test('a deletion on a full disk is checkpointed at once, and free pages count wh
   await world.pass(5000);
   expect(await world.run(node, ['SET', 'b', 'x'])).toMatch(/^-MISCONF/);
   expect(file.maxTransactionWrites).toBeLessThan(1000);
-  const { checkpoints, logBytes } = node.status.counters();
-  expect(logBytes).toBeLessThan(900_000);
+  expect(node.status.counters().logBytes).toBeLessThan(900_000);
+  request.mockClear();
   await world.pass(3000);
-  expect(node.status.counters().checkpoints).toBe(checkpoints);
+  expect(request).not.toHaveBeenCalled();
   expect(await world.run(node, ['DEL', 'a'])).toBe(1);
   await world.pass(3000);
-  expect(node.status.counters().checkpoints).toBeGreaterThan(checkpoints);
+  expect(request).toHaveBeenCalled();
   reusableBytes = 2 ** 30;
   await world.pass(3000);
   expect(await world.run(node, ['SET', 'b', 'x'])).toBe('+OK');

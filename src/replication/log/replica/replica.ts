@@ -550,10 +550,21 @@ export abstract class Replica<Read>
     return Math.min(
       this.#retention.checkpointed({ status, durableIndex, durableBefore, staleIndex, isComplete }),
       this.#outgoing.compactableIndex,
+      Math.max(durableBefore, this.#findLaggingIndex()),
       this.#durableIndexTracker.index,
       this.policy.compactableIndex,
       this.keptLog.compactableIndex(this.members, status.configuration),
     );
+  }
+
+  /**
+   * On a low disk checkpoints follow each other closely and retain nothing. The leader then waits one more for its slowest follower, which
+   * may have no space for a snapshot.
+   */
+  #findLaggingIndex(): number {
+    if (!this.#leading || !this.host.diskSpace.isLowHere) return Number.POSITIVE_INFINITY;
+    const { matchIndexes, activePeers } = this.core.status();
+    return Math.min(...[...activePeers].map((member) => matchIndexes.get(member) ?? Number.POSITIVE_INFINITY));
   }
 
   gather(nowMs: number): void {
