@@ -496,3 +496,15 @@ describe('the note of a group', () => {
     expect(() => decodeGroupNote(3, newer)).toThrow(expect.objectContaining({ code: 'LOG_TOO_NEW' }));
   });
 });
+
+test('writes wait for a checkpoint when the disk has no space for their backlog, unless it is blocked', () => {
+  const fixture = new Fixture();
+  const { checkpointer, engines } = fixture;
+  checkpointer.maxBacklogBytes = 10_000;
+  fixture.beginSecond(20_000);
+  expect(checkpointer.mayApplyNext()).toBe(true);
+  fixture.write(200_000);
+  expect(checkpointer.mayApplyNext()).toBe(false);
+  vi.spyOn(engines, 'blockingError', 'get').mockReturnValue(new Error('full'));
+  expect(checkpointer.mayApplyNext()).toBe(true);
+});
