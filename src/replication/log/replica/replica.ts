@@ -564,7 +564,9 @@ export abstract class Replica<Read>
   #findLaggingIndex(): number {
     if (!this.#leading || !this.host.diskSpace.isLowHere) return Number.POSITIVE_INFINITY;
     const { matchIndexes, activePeers } = this.core.status();
-    return Math.min(...[...activePeers].map((member) => matchIndexes.get(member) ?? Number.POSITIVE_INFINITY));
+    return Math.min(
+      ...[...activePeers].map((member) => matchIndexes.get(member) ?? Number.POSITIVE_INFINITY),
+    );
   }
 
   gather(nowMs: number): void {

@@ -10,8 +10,8 @@ import { LmdbDiskStore } from '../../src/engine/lmdb/lmdb-disk-store.js';
 import type { DiskWrite } from '../../src/engine/types.js';
 import { RealClock } from '../../src/env/real/clock.js';
 import { RealDisk } from '../../src/env/real/disk.js';
-import { commit, contents, writeOf } from './support/disk-writes.js';
-import { hideLastKeys, openLmdb, removeDirectory, temporaryDirectory } from './support/lmdb.js';
+import { commit, contents, writeOf } from '../engine/support/disk-writes.js';
+import { hideLastKeys, openLmdb, removeDirectory, temporaryDirectory } from '../engine/support/lmdb.js';
 
 const VALUE = 'v'.repeat(100);
 const STORE_FILES = ['data.mdb', 'lock.mdb'];
