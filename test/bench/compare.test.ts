@@ -453,7 +453,7 @@ describe('Debian packages', () => {
   const ETCD = 'etcd-server golang-etcd-server-dev golang-go';
   const ALL = `${ETCD} nats-server ${REDIS}`;
   const MEASURES_BY_PACKAGES = {
-    '': 'limits scale-out disk latency shards shards-unsynced optimizations repair slow-replica near grpc memory simulator ring-load scale soak cold restart',
+    '': 'limits scale-out disk latency shards shards-unsynced optimizations repair slow-replica near application grpc memory simulator ring-load scale soak cold restart',
     [TOOLS]:
       'set-plain get-plain set-plain-pipelined engines users tls sizes valkey minimal deployed tail release',
     [REDIS]: 'set-pipelined get-pipelined script-hot script-spread types footprint client moving',
