@@ -15,6 +15,7 @@ const FULL_SIZE_BUDGETS = {
   maxCachedOrderBytes: GIB / 2,
   maxChangeHistoryBytes: GIB,
   readLogCacheBytes: GIB,
+  retainedLogEntries: GIB,
   maxLedgerBytes: 2 * GIB,
   maxCachedRangeBytes: 2 * GIB,
   logCacheBytes: 2 * GIB,
