@@ -11,7 +11,7 @@ export interface DiskSpaceStatus {
   readonly isLowHere: boolean;
   /** Returns false when the disk of that node is full. */
   hasFreeSpace(node: NodeId): boolean;
-  /** Returns how much of the log another node can catch up on, by the free space that it has last reported. */
+  /** Returns how much log may be kept for another node, by the free space of both. It is 0 if that node's is unknown. */
   getMaxCatchUpBytes(node: NodeId): number;
   /** Returns whether this node's disk has space for a write of this size. */
   hasSpaceFor(sizeBytes: number): boolean;

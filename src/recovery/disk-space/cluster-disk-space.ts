@@ -2,7 +2,8 @@
  * Tracks which nodes of the cluster have free disk space. A node with a full disk reports it once a second, and reports once when
  * it has space again. A node without recent reports either has space or is down, which its links show.
  *
- * From level 4 on, a node also reports while its space would not do for the longest log that the others may keep for it.
+ * From level 4 on, a node also reports while its space would not do for the longest log that the others may keep for it. So a node
+ * has enough if it is present at that level and reports nothing. No log is kept for a node whose space is unknown.
  */
 import { type Codec, decode, encode, flag, fromLevel, record, varint } from '../../base/encoding/codec.js';
 import { LIMITS } from '../../base/limits.js';
@@ -32,10 +33,18 @@ const SPACE_REPORT: Codec<SpaceReport> = record({
   freeBytes: fromLevel(FREE_BYTES_LEVEL, varint),
 });
 
+interface KnownSpace {
+  readonly freeBytes: number;
+  /** When the report expires. That is put off while the node is away. */
+  untilMs: number;
+}
+
+const ENOUGH_SPACE: KnownSpace = { freeBytes: Number.POSITIVE_INFINITY, untilMs: Number.POSITIVE_INFINITY };
+
 export interface ClusterDiskSpaceOptions {
   readonly self: NodeId;
   readonly clock: Pick<Clock, 'monotonicMs'>;
-  readonly peers: Pick<PeerHub, 'level' | 'linkedIds' | 'sendMessage'>;
+  readonly peers: Pick<PeerHub, 'level' | 'linkedIds' | 'connected' | 'silentMs' | 'sendMessage'>;
   readonly watch: Pick<DiskSpaceMonitor, 'state' | 'space' | 'hasSpaceFor' | 'tick'>;
 }
 
@@ -46,8 +55,8 @@ export class ClusterDiskSpace implements DiskSpaceStatus {
   readonly #watch: ClusterDiskSpaceOptions['watch'];
   /** Other nodes with a full disk, with the times at which their reports expire. */
   readonly #full = new Map<NodeId, number>();
-  /** The free space of other nodes that have little. It does not expire, because it matters while they are away. */
-  readonly #freeBytes = new Map<NodeId, number>();
+  /** The free space of other nodes when they were last present. */
+  readonly #knownSpace = new Map<NodeId, KnownSpace>();
   #nextReportMs = 0;
   #reported: 'nothing' | 'little' | 'full' = 'nothing';
 
@@ -71,9 +80,24 @@ export class ClusterDiskSpace implements DiskSpaceStatus {
   }
 
   getMaxCatchUpBytes(node: NodeId): number {
-    if (!this.hasFreeSpace(node)) return 0;
-    const freeBytes = this.#freeBytes.get(node);
-    return freeBytes === undefined ? LIMITS.keptLogBytes : freeBytes / CATCH_UP_COPIES;
+    if (this.#peers.level < FREE_BYTES_LEVEL) return 0;
+    // The log must not bring this node's own disk close to full either.
+    const freeBytes = Math.min(this.#knownSpace.get(node)?.freeBytes ?? 0, this.#ownFreeBytes);
+    return Math.min(LIMITS.keptLogBytes, freeBytes / CATCH_UP_COPIES);
+  }
+
+  get #ownFreeBytes(): number {
+    return this.#watch.space?.freeBytes ?? Number.POSITIVE_INFINITY;
+  }
+
+  #noteNodesWithSpace(nowMs: number): void {
+    for (const node of this.#peers.linkedIds()) {
+      const known = this.#knownSpace.get(node);
+      if (known === ENOUGH_SPACE) continue;
+      const isPresent = this.#peers.connected(node) && this.#peers.silentMs(node) < 2 * REPORT_MS;
+      if (isPresent && nowMs >= (known?.untilMs ?? 0)) this.#knownSpace.set(node, ENOUGH_SPACE);
+      else if (!isPresent && known !== undefined) known.untilMs = nowMs + REPORT_TTL_MS;
+    }
   }
 
   hasSpaceFor(sizeBytes: number): boolean {
@@ -85,7 +109,8 @@ export class ClusterDiskSpace implements DiskSpaceStatus {
     for (const [node, untilMs] of this.#full) if (nowMs >= untilMs) this.#full.delete(node);
     const isFull = this.#watch.state === 'full';
     const { level } = this.#peers;
-    const freeBytes = this.#watch.space?.freeBytes ?? Number.POSITIVE_INFINITY;
+    if (level >= FREE_BYTES_LEVEL) this.#noteNodesWithSpace(nowMs);
+    const freeBytes = this.#ownFreeBytes;
     const isLittle = level >= FREE_BYTES_LEVEL && freeBytes < CATCH_UP_COPIES * LIMITS.keptLogBytes;
     const unlessFull = isLittle ? 'little' : 'nothing';
     const report = isFull ? 'full' : unlessFull;
@@ -101,10 +126,11 @@ export class ClusterDiskSpace implements DiskSpaceStatus {
   }
 
   receive(from: NodeId, body: Buffer): void {
-    const { isFull, freeBytes } = decode(SPACE_REPORT, body);
-    if (freeBytes === undefined) this.#freeBytes.delete(from);
-    else this.#freeBytes.set(from, freeBytes);
+    const { isFull, freeBytes = Number.POSITIVE_INFINITY } = decode(SPACE_REPORT, body);
+    const untilMs = this.#clock.monotonicMs() + REPORT_TTL_MS;
+    // Under a quota a disk is full although it has free bytes.
+    this.#knownSpace.set(from, { freeBytes: isFull ? 0 : freeBytes, untilMs });
     if (!isFull) this.#full.delete(from);
-    else this.#full.set(from, this.#clock.monotonicMs() + REPORT_TTL_MS);
+    else this.#full.set(from, untilMs);
   }
 }

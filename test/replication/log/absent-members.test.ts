@@ -5,17 +5,22 @@ import { LIMITS } from '../../../src/base/limits.js';
 import { defaultConfiguration } from '../../../src/config/types.js';
 import { SnapshotReceiver } from '../../../src/replication/log/transfer/snapshot-receiver.js';
 import { IS_CAMPAIGN, variants } from '../../support/effort.js';
-import { NodeWorld } from '../../support/nodes/nodes.js';
+import { NodeWorld, type StartOptions } from '../../support/nodes/nodes.js';
 
 /** An entry has about 1 kB, so 100 of them fill 6 segments. */
 const SMALL_LOG: LimitChanges = { recentLogEntries: 5, logSegmentBytes: 16_384, logFillBytes: 1024 };
+const SMALL_DISK = { freeBytes: 200_000, totalBytes: 200_000 };
 const SHORT_LOG_SEGMENTS = 3;
 const TWO_CHECKPOINTS_MS = 2200;
 
-async function startCluster(limits: LimitChanges, replication: 'raft' | 'mencius' | 'primary' = 'raft') {
+async function startCluster(
+  limits: LimitChanges,
+  replication: 'raft' | 'mencius' | 'primary' = 'raft',
+  more: StartOptions = {},
+) {
   onTestFinished(changeLimits(limits));
   const world = new NodeWorld('absent members', 3);
-  const options = { buckets: [{ ...defaultConfiguration().buckets[0]!, replication }] };
+  const options = { buckets: [{ ...defaultConfiguration().buckets[0]!, replication }], ...more };
   await world.startAll(options);
   const snapshots = vi.spyOn(SnapshotReceiver.prototype, 'receive');
   onTestFinished(() => snapshots.mockRestore());
@@ -23,6 +28,8 @@ async function startCluster(limits: LimitChanges, replication: 'raft' | 'mencius
   return {
     world,
     snapshots,
+    shrinkDisk: (number: number) =>
+      vi.spyOn(world.machines[number]!.disk, 'space', 'get').mockReturnValue(SMALL_DISK),
     start: (number: number) => world.start(number, options),
     countSegments: () =>
       Math.max(...[0, 1].map((number) => world.machines[number]!.disk.list('/data/log').length)),
@@ -55,22 +62,16 @@ test.each(variants(['raft', 'primary', 'mencius'] as const))(
   },
 );
 
-test.each([0, 1])(
-  'node %i alone has the log for a member that was cut off, also after its restart',
-  async (number) => {
-    const cluster = await startCluster(SMALL_LOG);
-    const { world } = cluster;
-    world.separate([0, 1], [2]);
-    await cluster.write(20);
-    world.crash(number);
-    await cluster.start(number);
-    await cluster.write(20);
-    world.crash(1 - number);
-    world.fabric.healAll();
-    await cluster.expectCaughtUp();
-    expect(cluster.snapshots).not.toHaveBeenCalled();
-  },
-);
+test.each(variants([0, 1]))('node %i alone has the log for a member that was cut off', async (number) => {
+  const cluster = await startCluster(SMALL_LOG);
+  const { world } = cluster;
+  world.separate([0, 1], [2]);
+  await cluster.write(20);
+  world.crash(1 - number);
+  world.fabric.healAll();
+  await cluster.expectCaughtUp();
+  expect(cluster.snapshots).not.toHaveBeenCalled();
+});
 
 test.each(variants([{ keptLogBytes: 140_000 }, { retainedLogEntries: 100 }]))(
   'beyond %o the logs stay short until the member has had its snapshot',
@@ -95,16 +96,36 @@ test.each(variants([{ keptLogBytes: 140_000 }, { retainedLogEntries: 100 }]))(
   },
 );
 
-test('no log is kept that the disk of the absent member has no space for', async () => {
+test.each(['reported', 'forgotten in a restart', 'unknown at level 3'])(
+  'no log is kept for a member whose small disk is %s',
+  async (kind) => {
+    const release = { version: 'older', lowestLevel: 1, highestLevel: 3 };
+    const cluster = await startCluster(SMALL_LOG, 'raft', kind === 'unknown at level 3' ? { release } : {});
+    cluster.shrinkDisk(2);
+    await cluster.world.pass(TWO_CHECKPOINTS_MS);
+    cluster.world.crash(2);
+    if (kind === 'forgotten in a restart') {
+      cluster.world.crash(1);
+      await cluster.start(1);
+    }
+    // A report of a full disk expires meanwhile.
+    await cluster.world.pass(TWO_CHECKPOINTS_MS);
+    await cluster.write(80);
+    expect(cluster.countSegments()).toBeLessThanOrEqual(SHORT_LOG_SEGMENTS);
+  },
+);
+
+test('the log is kept again for a member that has returned with a larger disk', async () => {
   const cluster = await startCluster(SMALL_LOG);
-  const space = { freeBytes: 200_000, totalBytes: 200_000 };
-  vi.spyOn(cluster.world.machines[2]!.disk, 'space', 'get').mockReturnValue(space);
+  const smallDisk = cluster.shrinkDisk(2);
   await cluster.world.pass(TWO_CHECKPOINTS_MS);
   cluster.world.crash(2);
-  // A report of a full disk expires meanwhile.
-  await cluster.world.pass(TWO_CHECKPOINTS_MS);
+  smallDisk.mockRestore();
+  await cluster.start(2);
+  await cluster.world.pass(4 * TWO_CHECKPOINTS_MS);
+  cluster.world.crash(2);
   await cluster.write(80);
-  expect(cluster.countSegments()).toBeLessThanOrEqual(SHORT_LOG_SEGMENTS);
+  expect(cluster.countSegments()).toBeGreaterThan(SHORT_LOG_SEGMENTS);
 });
 
 if (IS_CAMPAIGN)
