@@ -23,10 +23,7 @@ export async function compactNode(
   const found = asList(view.nodes)
     .map(asObject)
     .find(({ self }) => self === true);
-  if (view.id !== cluster.map.id || found?.id !== node.id)
-    throw new QuoinError('UNREACHABLE', `another node answers at ${address}`, {
-      remedy: 'Name the node, and give its HTTP address with --http.',
-    });
+  if (view.id !== cluster.map.id || found?.id !== node.id) throw createOtherNodeError(address);
   let status = await queryNode(address, PATH, timeoutMs, { login, method: 'POST' }).catch(
     (error: unknown) => {
       if (!(error instanceof QuoinError) || error.code !== 'NOT_FOUND') throw error;
@@ -35,15 +32,23 @@ export async function compactNode(
       });
     },
   );
-  while (status.state === 'running') {
+  while (status.node === node.id && status.state === 'running') {
     await sleep(POLL_MS);
     status = await queryNode(address, PATH, timeoutMs, { login });
   }
+  // A load balancer may give each request to another node.
+  if (status.node !== node.id) throw createOtherNodeError(address);
   const { state, beforeBytes, afterBytes, code, detail, remedy } = status;
   if (state === 'done') return { beforeBytes: Number(beforeBytes), afterBytes: Number(afterBytes) };
   if (state === 'failed')
     throw new QuoinError(isErrorCode(code) ? code : 'INTERNAL', String(detail), { remedy: String(remedy) });
   throw new QuoinError('UNREACHABLE', 'the node has restarted meanwhile', {
     remedy: 'Run the command again.',
+  });
+}
+
+function createOtherNodeError(address: string): QuoinError {
+  return new QuoinError('UNREACHABLE', `another node answers at ${address}`, {
+    remedy: 'Name the node, and give its HTTP address with --http.',
   });
 }

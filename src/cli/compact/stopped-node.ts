@@ -8,6 +8,7 @@ import { RealClock } from '../../env/real/clock.js';
 import { RealDisk } from '../../env/real/disk.js';
 import { checkPathAccess } from '../../env/real/permissions.js';
 import { requireReadable } from '../../node/directory/identity.js';
+import { checkNoRecovery } from '../../node/directory/new-cluster/marker.js';
 import { DAMAGED_STORE_FILE } from '../../recovery/damaged-store.js';
 import { limitTransactions } from '../../recovery/disk-space/disk-space-monitor.js';
 
@@ -24,6 +25,7 @@ export async function compactDirectory(directory: string): Promise<CompactedSize
     });
   const disk = new RealDisk();
   requireReadable(disk, directory);
+  checkNoRecovery(disk, directory);
   const lock = disk.lock(directory);
   // The timers of the stores do not keep the process alive.
   const keepAlive = setInterval(() => {}, 60_000);
