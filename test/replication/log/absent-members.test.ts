@@ -3,6 +3,8 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { changeLimits, type LimitChanges } from '../../../sim/limits.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import { defaultConfiguration } from '../../../src/config/types.js';
+import { Checkpointer } from '../../../src/replication/checkpointer.js';
+import { Replica } from '../../../src/replication/log/replica/replica.js';
 import { SnapshotReceiver } from '../../../src/replication/log/transfer/snapshot-receiver.js';
 import { IS_CAMPAIGN, variants } from '../../support/effort.js';
 import { NodeWorld, type StartOptions } from '../../support/nodes/nodes.js';
@@ -126,6 +128,35 @@ test('the log is kept again for a member that has returned with a larger disk', 
   cluster.world.crash(2);
   await cluster.write(80);
   expect(cluster.countSegments()).toBeGreaterThan(SHORT_LOG_SEGMENTS);
+});
+
+test('a leader on a low disk keeps the entries that a follower lacks for one more checkpoint', async () => {
+  const { world, write } = await startCluster(SMALL_LOG);
+  const requests = vi.spyOn(Checkpointer.prototype, 'request');
+  const checkpointed = vi.spyOn(Replica.prototype, 'checkpointed');
+  onTestFinished(() => {
+    requests.mockRestore();
+    checkpointed.mockRestore();
+  });
+  for (const { disk } of world.machines) disk.freeBytes = LIMITS.lowDiskBytes / 2;
+  await write(30);
+  const leader = (checkpointed.mock.contexts as Replica<unknown>[]).find(
+    (replica) => replica.status().role === 'leader' && replica.appliedIndex >= 30,
+  )!;
+  const [number, node] = [...world.nodes].find(([, { status }]) =>
+    status.groupStatus().some(({ local }) => local?.member === leader.member),
+  )!;
+  const checkpointAndGetDropped = async (): Promise<unknown> => {
+    for (const checkpointer of new Set(requests.mock.contexts as Checkpointer[]))
+      checkpointer.request(() => {});
+    await world.pass(50);
+    return checkpointed.mock.results[checkpointed.mock.contexts.lastIndexOf(leader)]!.value;
+  };
+  const sharedIndex = await checkpointAndGetDropped();
+  world.separate([number], [(number + 1) % 3]);
+  expect(await world.run(node, ['SET', 'missed', 'x'])).toBe('+OK');
+  expect(await checkpointAndGetDropped()).toBe(sharedIndex);
+  expect(await checkpointAndGetDropped()).toBe(leader.appliedIndex);
 });
 
 if (IS_CAMPAIGN)
