@@ -125,6 +125,12 @@ export class EngineHost {
     return this.#interrupted !== undefined;
   }
 
+  /** The memory that these writes take in the ledgers. */
+  get interruptedBytes(): number {
+    const generations = [...(this.#interrupted?.generations.values() ?? [])];
+    return generations.reduce((sum, { memoryBytes }) => sum + memoryBytes, 0);
+  }
+
   /** Writes that checkpoint back. */
   resumeCheckpoint(throttle: WriteThrottle, onDurable: (error: Error | undefined) => void): void {
     const interrupted = this.#interrupted;

@@ -97,6 +97,7 @@ export class Checkpointer {
   #isHoldingWrites = false;
   #hasHeldPipeline = false;
   #waiting: (() => void)[] = [];
+  #isJournalWanted = false;
   #isFirst = true;
   #running = false;
   #failed = false;
@@ -136,6 +137,7 @@ export class Checkpointer {
   /** Completes the checkpoint of the last process, without a rate limit. Replicas have started from its notes, so they are not told. */
   #resume(): void {
     this.#running = true;
+    this.#lastLedgerBytes = this.#engines.interruptedBytes;
     const dueShare = (doneShare = 0): number => {
       this.#noteDone(doneShare);
       return 1;
@@ -247,8 +249,9 @@ export class Checkpointer {
     for (const participant of this.#participants) participant.onMemoryFreed?.();
   }
 
-  /** Calls back when a checkpoint that began after this call is durable. */
-  request(onDurable: () => void): void {
+  /** Calls back when a checkpoint that began after this call is durable. Without `includesJournal`, the journal waits until it is due. */
+  request(onDurable: () => void, { includesJournal = false } = {}): void {
+    this.#isJournalWanted ||= includesJournal;
     this.#waiting.push(onDurable);
     if (!this.#running && !this.#failed && !this.#stopped) this.#start();
   }
@@ -330,7 +333,8 @@ export class Checkpointer {
     this.#waiting = [];
     const replicas = this.#participants
       .flatMap((participant) => [...participant.checkpointed()])
-      .filter((replica) => (replica.isDue?.(this.#lastMs) ?? true) || this.#stopped);
+      .filter((replica) => (replica.isDue?.(this.#lastMs) ?? true) || this.#isJournalWanted || this.#stopped);
+    this.#isJournalWanted = false;
     const includesMerged = replicas.some((replica) => replica.isDue !== undefined);
     const taken = replicas.map((replica) => ({ replica, note: replica.note() }));
     const notes = new Map(

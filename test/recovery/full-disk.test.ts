@@ -134,6 +134,19 @@ test('a deletion on a full disk is checkpointed at once, and free pages count wh
   expect(await world.run(node, ['SET', 'b', 'x'])).toMatch(/^-MISCONF/);
 });
 
+test('the journal of eventual buckets does not keep the log on a full disk', async () => {
+  const world = new NodeWorld('journal on a full disk', 1);
+  const node = (await world.startAll())[0]!;
+  await world.settled(node.admin.buckets.create({ ...EVENTUAL_BUCKET, quorum: { n: 1, r: 1, w: 1 } }));
+  await world.pass(3000);
+  const value = 'x'.repeat(900_000);
+  for (const key of 'ab')
+    expect(await world.run(node, ['SET', key, value], { bucket: 'eventual' })).toBe('+OK');
+  world.machines[0]!.disk.freeBytes = LIMITS.minFreeDiskBytes / 2;
+  await world.pass(5000);
+  expect(node.status.counters().logBytes).toBeLessThan(value.length);
+});
+
 describe('a node with an empty directory', () => {
   test('joins although its disk has filled up since its start', async () => {
     const world = new NodeWorld('full while joining', 2, { keys: 'spread' });

@@ -3,9 +3,10 @@ import { SimulatedDiskContents, SimulatedDiskStore } from '../../sim/env/disk-st
 import { changeLimits } from '../../sim/limits.js';
 import { getKeyMapping } from '../../src/base/key-mapping.js';
 import { LIMITS } from '../../src/base/limits.js';
+import { formatTableName } from '../../src/engine/disk/table-names.js';
 import { EngineHost } from '../../src/engine/engine-host.js';
 import { TreePages } from '../../src/engine/key-order/page-cache.js';
-import type { WriteThrottle } from '../../src/engine/types.js';
+import type { DiskStore, WriteThrottle } from '../../src/engine/types.js';
 import { Checkpointer } from '../../src/replication/checkpointer.js';
 import {
   decodeGroupNote,
@@ -14,6 +15,7 @@ import {
   groupNoteName,
 } from '../../src/replication/group-note.js';
 import { openLog } from '../../src/wal/write-ahead-log.js';
+import { writeOf } from '../engine/support/disk-writes.js';
 import { manualEnv } from '../support/fakes/manual-env.js';
 import { bucketOf } from '../support/nodes/test-machine.js';
 
@@ -507,4 +509,27 @@ test('writes wait for a checkpoint when the disk has no space for their backlog,
   expect(checkpointer.mayApplyNext()).toBe(false);
   vi.spyOn(engines, 'blockingError', 'get').mockReturnValue(new Error('full'));
   expect(checkpointer.mayApplyNext()).toBe(true);
+});
+
+test('the writes of an interrupted checkpoint are no backlog', async () => {
+  const { env, log, store } = new Fixture();
+  const tables = new Map([[formatTableName(bucketOf(0)), [writeOf('frozen', 'x'.repeat(200_000))]]]);
+  const recover: DiskStore['recover'] = async (defer) => defer?.({ tables, complete: () => {} });
+  const engines = new EngineHost({
+    openDiskStore: () => Object.assign(store, { recover }),
+    clock: env.clock,
+  });
+  await engines.recover({ mayDefer: true });
+  const checkpointer = new Checkpointer({
+    clock: env.clock,
+    engines,
+    log,
+    intervalMs: INTERVAL_MS,
+    onFailure: () => {},
+  });
+  checkpointer.maxBacklogBytes = 100_000;
+  const engine = engines.open({ ...bucketOf(0), engine: 'lmdb' });
+  expect(checkpointer.mayApplyNext()).toBe(true);
+  engine.put(0, Buffer.from('new'), Buffer.alloc(200_000), 1, 0);
+  expect(checkpointer.mayApplyNext()).toBe(false);
 });

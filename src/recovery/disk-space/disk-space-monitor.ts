@@ -196,10 +196,12 @@ export class DiskSpaceMonitor {
     if (user === undefined || this.#isCheckpointing) return;
     this.#isCheckpointing = true;
     this.#checkpointedLogBytes = user.log.statistics().bytesWritten;
-    user.checkpointer.request(() => {
+    const onDurable = (): void => {
       this.#isCheckpointing = false;
       if (this.#state !== 'ample') this.#shrinkLog(0);
-    });
+    };
+    // The journal of eventual buckets would otherwise keep all segments for a minute.
+    user.checkpointer.request(onDurable, { includesJournal: true });
   }
 
   /** Whether the usual sizes of segments and checkpoints are too large. On a small disk that is so from the start. */
