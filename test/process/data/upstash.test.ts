@@ -39,7 +39,7 @@ test('they work over TLS, as the user of quoin user add', async () => {
     node.signal('SIGKILL');
     await node.end();
   });
-  await waitFor('the node to serve', TIMEOUT_MS, () => /the node serves/.test(node.stderr) || undefined);
+  await waitFor('the node to listen', TIMEOUT_MS, () => node.stdout.includes(' ready: ') || undefined);
   const admin = { QUOIN_URL: made.url, QUOIN_CA: made.ca, QUOIN_PASSWORD: made.password };
   const { password } = JSON.parse((await quoin(['user', 'add', 'app', '--json'], admin)).out);
   const variables = {

@@ -28,6 +28,7 @@ async function start(id: string): Promise<void> {
   const node = new QuoinProcess(['start', '--config', join(directory, id, 'quoin.yaml')]);
   nodes.set(id, node);
   await waitForLog(node, 'the node serves');
+  await expect.poll(() => node.stdout).toContain(' ready: ');
 }
 
 async function run(line: string, environment = admin): Promise<string> {

@@ -50,7 +50,7 @@ async function untilServing(nodes: readonly QuoinProcess[]): Promise<void> {
   for (const one of nodes)
     await waitFor('the node to serve', TIMEOUT_MS, () => {
       if (!one.alive) throw new Error(one.stderr);
-      return /the node serves/.test(one.stderr) || undefined;
+      return (/the node serves/.test(one.stderr) && one.stdout.includes(' ready: ')) || undefined;
     });
 }
 
