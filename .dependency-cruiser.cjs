@@ -88,8 +88,8 @@ const PUBLIC_FILES = {
     key-events map-barrier subscriptions) rebalance/(periodic-balance rebalancer types) watch/(index watch)`,
   node: `
     create-node ensure-bucket lifecycle node types written-keys directory/(empty-directory identity)
-    directory/new-cluster/(recovery report) routing/(key-hashes touched-keys) statistics/(client-traffic durations
-    rate-history)`,
+    directory/new-cluster/(marker recovery report) routing/(key-hashes touched-keys) statistics/(client-traffic
+    durations rate-history)`,
   api: `
     quoted-bytes serve auth/(access-control configured-users local-login passwords) grpc/(admission errors schema)
     http/(host-header index listener problem raw-responses server url without-schemas) operations/(blocking

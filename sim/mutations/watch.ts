@@ -9,7 +9,7 @@ import { IDLE, withoutSlowFaults } from './focus.js';
 import type { Mutation } from './mutation.js';
 import { isolateEach } from './scenarios.js';
 
-export const WATCHED: Focus = {
+const WATCHED: Focus = {
   watchClients: 4,
   counterClients: 6,
   registerClients: 3,

@@ -131,7 +131,8 @@ test('the log is kept again for a member that has returned with a larger disk', 
 });
 
 test('a leader on a low disk keeps the entries that a follower lacks for one more checkpoint', async () => {
-  const { world, write } = await startCluster(SMALL_LOG);
+  const cluster = await startCluster(SMALL_LOG);
+  const { world } = cluster;
   const requests = vi.spyOn(Checkpointer.prototype, 'request');
   const checkpointed = vi.spyOn(Replica.prototype, 'checkpointed');
   onTestFinished(() => {
@@ -139,7 +140,7 @@ test('a leader on a low disk keeps the entries that a follower lacks for one mor
     checkpointed.mockRestore();
   });
   for (const { disk } of world.machines) disk.freeBytes = LIMITS.lowDiskBytes / 2;
-  await write(30);
+  await cluster.write(30);
   const leader = (checkpointed.mock.contexts as Replica<unknown>[]).find(
     (replica) => replica.status().role === 'leader' && replica.appliedIndex >= 30,
   )!;
