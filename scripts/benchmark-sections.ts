@@ -218,7 +218,8 @@ export const SECTIONS: readonly Section[] = [
     ],
     conclusion: [
       'With ten times the keys a write costs the disk four times as much, since nearly every record of a checkpoint then changes a page of its own.',
-      'A start after a kill at the worst moment repeats the interrupted checkpoint, and replays the writes since it began.',
+      'In these measurements a start completed the interrupted checkpoint before it served, as only a node with `rocksdb` now does.',
+      'After a kill at the worst moment it also replays the writes since that checkpoint began.',
       'Both are [bounded](reference/engines.md), so ten times the keys take less than twice as long.',
       'In the larger store, a stop after writes at full speed uses up its five seconds, and the next start completes the checkpoint.',
       'The disk bytes come from one cycle for each size, and the times from two rounds and from one.',
