@@ -1,10 +1,11 @@
 /**
- * Preloaded into nodes (`node --import`) by benchmarks: switches off the feature that `QUOIN_BENCH_WITHOUT` names and that
- * has no option of its own. The modules that it changes are those that the node uses, because all are built together.
+ * Preloaded into nodes (`node --import`) by benchmarks: switches off the features that `QUOIN_BENCH_WITHOUT` lists and that
+ * have no option of their own. The modules that it changes are those that the node uses, because all are built together.
  */
 import { syncBuiltinESMExports } from 'node:module';
 import zlib from 'node:zlib';
 import { LIMITS } from '../src/base/limits.js';
+import { CacheMisses } from '../src/engine/lmdb/cache-misses.js';
 import { SWIM_TIMING } from '../src/protocol/swim/options.js';
 import { ExpiryMaintenance } from '../src/replication/log/replica/writes/expiry-maintenance.js';
 
@@ -17,10 +18,13 @@ const SWITCHES: Readonly<Record<string, () => void>> = {
   expiry: () => {
     ExpiryMaintenance.prototype.tick = () => {};
   },
+  preloading: () => {
+    CacheMisses.prototype.beginLookup = () => undefined;
+  },
   checksums: () => {
     zlib.crc32 = () => 0;
     syncBuiltinESMExports();
   },
 };
 
-SWITCHES[process.env.QUOIN_BENCH_WITHOUT ?? '']?.();
+for (const name of process.env.QUOIN_BENCH_WITHOUT?.split(',') ?? []) SWITCHES[name]?.();

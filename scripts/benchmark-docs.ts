@@ -1,31 +1,66 @@
 /**
- * Writes `docs/benchmarks.md` and all plots from the stored results of the benchmarks: `npm run docs:benchmarks`. What was not
- * measured is left out. A test keeps page and results equal.
+ * Writes the pages of benchmarks, their plots and the README's figures from the stored results: `npm run docs:benchmarks`. What was
+ * not measured is left out. A test keeps pages and results equal.
  */
 import { createHash } from 'node:crypto';
-import { writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { Part } from '../bench/compare/part.js';
 import { PARTS } from '../bench/compare/parts.js';
 import { RESULTS_DIRECTORY, storedResult } from '../bench/compare/results.js';
 import { renderMarkdownTable } from '../bench/compare/table.js';
+import { ROOT } from '../bench/support/checkout.js';
 import { plot } from '../bench/support/plot.js';
-import { SECTIONS, type Section } from './benchmark-sections.js';
+import { EXPERIMENT_SECTIONS } from './benchmark-experiments.js';
+import { MANUAL_SECTIONS } from './benchmark-manual.js';
+import type { Section } from './benchmark-section.js';
+import { MEASUREMENT_SECTIONS } from './benchmark-sections.js';
+import { renderReadmeFigures, renderSummary } from './benchmark-summary.js';
 
-const DOCS = fileURLToPath(new URL('../docs/', import.meta.url));
-const PAGE = join(DOCS, 'benchmarks.md');
+const README_FIGURES = /(?<=<!-- npm run docs:benchmarks -->\n).*?(?=<!-- end -->)/s;
 
-const INTRODUCTION = [
-  'The servers and their clients share one machine, so compare the figures within a table.',
+const HOW_TO_READ = [
+  'The servers and their clients share one machine, and each section names its version: compare the figures within a table.',
   'A difference is *within noise* if it is smaller than the variation between rounds.',
-  'For figures to plan with, [measure where you mean to run Quoin](../bench/README.md).',
 ];
 
-/** Returns a sentence for each command and machine that the stored results come from. */
-function listSources(results: readonly string[], directory: string): string[] {
-  const stored = results.flatMap((name) => storedResult(name, directory) ?? []);
-  return [...new Set(stored.map(({ command, machine }) => `Measured by \`${command}\`\non ${machine}.`))];
+const EXPERIMENTS_INTRODUCTION = [
+  '# The experiments of the papers',
+  '',
+  '| design | experiments |',
+  '| --- | --- |',
+  '| [Building a Practical Key-Value Store](designs.md#building-a-practical-key-value-store) | [optimizations](#optimizations), [safeguards](#the-cost-of-safeguards), [repair](#repair) |',
+  '| [A Simple Distributed Key-Value Store in Go](designs.md#a-simple-distributed-key-value-store-in-go) | [shards](#shards), [without syncs](#shards-without-syncs) |',
+  '| [TaiKV](designs.md#taikv-a-distributed-kv-store) | [the shares of a ring](../internals/ring.md#how-even-the-shares-are) |',
+  '| [SPS](designs.md#sps-an-efficient-persistent-key-value-store) | [syncing](#syncing-to-disk), [latency](#latency), [messages](../internals/mencius.md#messages) |',
+  '',
+];
+
+const MEASUREMENTS_INTRODUCTION = [
+  '# Further measurements',
+  '',
+  'These tables add to the [benchmarks](../benchmarks.md), and are not measured for each release.',
+];
+
+/** Returns the version, command and machine of each run that the results of the sections come from, with the names of its parts. */
+function renderSources(sections: readonly Section[], directory: string): string[] {
+  const stored = sections
+    .flatMap(({ results }) => results)
+    .flatMap((name) => {
+      const result = storedResult(name, directory);
+      return result === undefined
+        ? []
+        : { ...result, name, run: `Quoin ${result.version}, by \`${result.command}\`` };
+    });
+  return [...new Set(stored.map(({ machine }) => machine))].map((machine) => {
+    const own = stored.filter((result) => result.machine === machine);
+    const runs = [...new Set(own.map(({ run }) => run))].map((run) => {
+      const names = own.filter((result) => result.run === run).map(({ name }) => `\`${name}\``);
+      return `- ${names.join(', ')}:\n  ${run}`;
+    });
+    return `Measured on ${machine}:\n\n${runs.join('\n')}`;
+  });
 }
 
 function readFigures({ results }: Section, directory: string): Record<string, unknown> {
@@ -47,16 +82,16 @@ function isOutdated({ writtenFor }: Section, figures: object): boolean {
 
 /** Returns what to do for each conclusion that was written for other figures than the stored ones. */
 export function listOutdatedConclusions(directory = RESULTS_DIRECTORY): string[] {
-  return SECTIONS.flatMap((section) => {
+  return [...EXPERIMENT_SECTIONS, ...MEASUREMENT_SECTIONS].flatMap((section) => {
     const figures = readFigures(section, directory);
     if (Object.keys(figures).length === 0 || !isOutdated(section, figures)) return [];
-    return `${section.heading}: revise its conclusion in scripts/benchmark-sections.ts, and set writtenFor to '${computeChecksum(figures)}'`;
+    return `${section.heading}: revise its conclusion in scripts/benchmark-*.ts, and set writtenFor to '${computeChecksum(figures)}'`;
   });
 }
 
 /** Returns the paragraphs of a section, or none if nothing of it was measured. */
 function renderSection(section: Section, directory: string): string[] {
-  const { heading, method, present, conclusion } = section;
+  const { heading, method, present, conclusion = [] } = section;
   const figures = readFigures(section, directory);
   if (Object.keys(figures).length === 0) return [];
   const { tables, plots = {} } = present(figures);
@@ -65,24 +100,56 @@ function renderSection(section: Section, directory: string): string[] {
     `## ${heading}`,
     method.join('\n'),
     ...tables.map(renderMarkdownTable),
-    ...Object.entries(plots).map(([name, { title }]) => `![${title}](images/${name}.svg)`),
+    ...Object.entries(plots).map(([name, { title }]) => `![${title}](../images/${name}.svg)`),
     isOutdated(section, figures) ? '' : conclusion.join('\n'),
   ].filter((paragraph) => paragraph !== '');
 }
 
-/** Returns the page; `directory` has the results. The source of most sections stands once at the top, and any other in its section. */
-export function renderBenchmarks(directory = RESULTS_DIRECTORY): string {
-  const shown = SECTIONS.map((section) => ({
-    paragraphs: renderSection(section, directory),
-    source: listSources(section.results, directory).join('\n\n'),
-  })).filter(({ paragraphs }) => paragraphs.length > 0);
-  const common = shown.find(
-    (one) => 2 * shown.filter(({ source }) => source === one.source).length > shown.length,
-  )?.source;
-  const sections = shown.flatMap(({ paragraphs, source }) =>
-    source === common ? paragraphs : [...paragraphs, source],
-  );
-  return `${['# Benchmarks', INTRODUCTION.join('\n'), ...(common === undefined ? [] : [common]), ...sections].join('\n\n')}\n`;
+const joinParagraphs = (paragraphs: readonly string[]): string => `${paragraphs.join('\n\n')}\n`;
+
+function renderManual(directory: string): string {
+  return joinParagraphs([
+    '# Benchmarks',
+    renderSummary(directory),
+    [
+      'Even the ratios depend on the processor, so [measure your own machine](../bench/README.md).',
+      "Compared stores alternate, and one's checkpoint can slow the other's run: [that favours Quoin's writes](../bench/README.md#short-runs-and-totals).",
+      "See also [further measurements](internals/measurements.md) and [the papers' experiments](start/experiments.md).",
+    ].join('\n'),
+    ...MANUAL_SECTIONS.flatMap((section) => renderSection(section, directory)),
+    ...renderSources(MANUAL_SECTIONS, directory),
+  ]);
+}
+
+/** Returns a page on which each section names its own run. */
+function renderDetails(
+  introduction: readonly string[],
+  sections: readonly Section[],
+  directory: string,
+): string {
+  return joinParagraphs([
+    [...introduction, ...HOW_TO_READ].join('\n'),
+    ...sections.flatMap((section) => {
+      const paragraphs = renderSection(section, directory);
+      return paragraphs.length === 0 ? [] : [...paragraphs, ...renderSources([section], directory)];
+    }),
+  ]);
+}
+
+/** Returns the pages by their paths; `directory` has the results. */
+export function renderBenchmarks(directory = RESULTS_DIRECTORY) {
+  const readme = readFileSync(join(ROOT, 'README.md'), 'utf8');
+  if (!README_FIGURES.test(readme)) throw new Error('README.md lacks the comments around its figures');
+  return {
+    'README.md': readme.replace(README_FIGURES, () => `\n${renderReadmeFigures(directory)}\n\n`),
+    'docs/benchmarks.md': renderManual(directory),
+    'docs/start/experiments.md': renderDetails(EXPERIMENTS_INTRODUCTION, EXPERIMENT_SECTIONS, directory),
+    'docs/internals/measurements.md': renderDetails(
+      MEASUREMENTS_INTRODUCTION,
+      MEASUREMENT_SECTIONS,
+      directory,
+    ),
+  };
 }
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
@@ -91,8 +158,8 @@ if (process.argv[1] === fileURLToPath(import.meta.url)) {
     const figures = storedResult(part.name)?.figures;
     const plots = figures === undefined ? {} : (part.plots?.(figures) ?? {});
     for (const [name, drawn] of Object.entries(plots))
-      writeFileSync(join(DOCS, 'images', `${name}.svg`), plot(drawn));
+      writeFileSync(join(ROOT, 'docs', 'images', `${name}.svg`), plot(drawn));
   }
-  writeFileSync(PAGE, renderBenchmarks());
+  for (const [path, page] of Object.entries(renderBenchmarks())) writeFileSync(join(ROOT, path), page);
   for (const advice of listOutdatedConclusions()) console.warn(advice);
 }

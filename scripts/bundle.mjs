@@ -8,7 +8,7 @@
  * licences of the others are gathered in `dist/THIRD-PARTY-LICENSES.txt`.
  */
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 import { buildDashboard } from './dashboard.mjs';
@@ -16,25 +16,60 @@ import { buildDashboard } from './dashboard.mjs';
 const ROOT = join(dirname(fileURLToPath(import.meta.url)), '..');
 const OUTPUT = join(ROOT, 'dist');
 
-/** What is imported or run by its path. */
-const ENTRIES = [
-  'src/index.ts',
-  'src/cli/main.ts',
-  'src/embed/worker.ts',
-  'src/testing/index.ts',
-  'src/testing/worker.ts',
-  'sim/main.ts',
-  'bench/main.ts',
-  'bench/apply.ts',
-  'bench/bare-resp-server.ts',
-  'bench/memory-engine.ts',
-  'bench/minimal-server.ts',
-  'bench/slow-node.ts',
-  'bench/slow-sync.ts',
-  'bench/without.ts',
-];
-
 const { dependencies, peerDependencies } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
+
+/** Fastify requires these for schemas, `inject` and its own log, none of which Quoin's servers use. */
+const UNUSED_BY_FASTIFY = /^(@fastify\/(ajv|fast-json-stringify)-compiler|light-my-request|pino)$/;
+
+/** A thread parses and keeps the whole text of each file that it loads, including code that never runs. */
+const omitUnusedPackages = {
+  name: 'omit-unused-packages',
+  setup({ onResolve, onLoad }) {
+    onResolve({ filter: UNUSED_BY_FASTIFY }, ({ path, importer }) =>
+      /node_modules[\\/]fastify[\\/]/.test(importer) ? { path, namespace: 'omitted' } : undefined,
+    );
+    onLoad({ filter: /./, namespace: 'omitted' }, ({ path }) => ({
+      contents: `throw new Error('the build of Quoin omits ${path}');`,
+    }));
+    // This package does not declare that importing it has no effect, so it would stay where nothing calls it.
+    onResolve({ filter: /^yaml$/ }, ({ path }) => ({
+      path: fileURLToPath(import.meta.resolve(path)),
+      sideEffects: false,
+    }));
+  },
+};
+
+/**
+ * These load faster by `require`. The CommonJS build of `lmdb` has fewer files. An import of a module of Node.js calls all its getters,
+ * which load the root certificates, Web Crypto and the WebSocket client.
+ */
+const REQUIRED_MODULES = /^(lmdb|node:(crypto|http|tls))$/;
+
+const preferRequire = {
+  name: 'prefer-require',
+  setup({ onResolve, onLoad }) {
+    onResolve({ filter: REQUIRED_MODULES }, ({ path, kind }) =>
+      kind === 'import-statement' ? { path, namespace: 'required' } : undefined,
+    );
+    onLoad({ filter: /./, namespace: 'required' }, ({ path }) => ({
+      contents: `module.exports = require('${path}');`,
+    }));
+  },
+};
+
+/** Leaves the other commands out of a build of the command line. */
+function keepCommands(names) {
+  return {
+    name: 'keep-commands',
+    setup({ onResolve }) {
+      onResolve({ filter: /^\.\/commands\// }, ({ path, kind }) =>
+        kind === 'dynamic-import' && !names.includes(basename(path, '.js'))
+          ? { path: `omitted:${path}`, external: true }
+          : undefined,
+      );
+    },
+  };
+}
 
 /** What all that Node.js runs has in common. */
 const SHARED = {
@@ -49,52 +84,82 @@ const SHARED = {
   banner: {
     js: "import { createRequire as createRequireOfChunk } from 'node:module'; const require = createRequireOfChunk(import.meta.url);",
   },
+  plugins: [omitUnusedPackages],
+  // Names stay for stack traces, and lines stay short because Node.js prints the line of an uncaught error.
+  minifyWhitespace: true,
+  lineLimit: 120,
   sourcemap: true,
   sourcesContent: false,
   logLevel: 'warning',
 };
 
-const { metafile } = await build({
-  ...SHARED,
-  entryPoints: ENTRIES,
-  outdir: OUTPUT,
-  outbase: ROOT,
-  chunkNames: 'src/chunks/[name]-[hash]',
-  splitting: true,
-  metafile: true,
-});
+const KEY_COMMANDS = ['get', 'put', 'del', 'scan'];
+const toCommandLine = (name) => ({ in: 'src/cli/main.ts', out: `src/cli/${name}` });
 
 /**
- * The command line with the commands on keys alone, in one file: they are over sooner than Node.js loads the many files that their parts share with
- * other commands. `bin/quoin` chooses it.
+ * The files that are imported or run by their paths. Entries of one program share their modules, in a chunk for each set of entries
+ * and dynamic imports that use them. So whatever must start quickly is a program of its own, which has few chunks.
  */
-const KEY_COMMANDS = 'dist/src/cli/keys.js';
-await build({
-  ...SHARED,
-  entryPoints: ['src/cli/main.ts'],
-  outfile: KEY_COMMANDS,
-  plugins: [
-    {
-      name: 'commands-on-keys',
-      setup({ onResolve }) {
-        onResolve({ filter: /^\.\/commands\// }, ({ path, kind }) =>
-          kind === 'dynamic-import' && !/\/(get|put|del|scan)\.js$/.test(path)
-            ? { path, external: true }
-            : undefined,
-        );
-      },
-    },
-  ],
-});
+const PROGRAMS = [
+  { entryPoints: ['src/index.ts', 'src/testing/index.ts'] },
+  {
+    // Benchmarks preload the last three into a node, whose modules they change.
+    entryPoints: [
+      toCommandLine('start'),
+      'src/embed/worker.ts',
+      'bench/checkpoint-signal.ts',
+      'bench/lifecycle-probe.ts',
+      'bench/without.ts',
+    ],
+    plugins: [omitUnusedPackages, preferRequire, keepCommands(['start'])],
+  },
+  {
+    entryPoints: [toCommandLine('keys')],
+    plugins: [omitUnusedPackages, keepCommands(KEY_COMMANDS)],
+    splitting: false,
+  },
+  { entryPoints: ['src/env/real/pulse-worker.ts'] },
+  {
+    entryPoints: [
+      toCommandLine('all'),
+      'src/testing/worker.ts',
+      'sim/main.ts',
+      'bench/main.ts',
+      'bench/apply.ts',
+      'bench/bare-resp-server.ts',
+      'bench/lifecycle.ts',
+      'bench/cold/slow-file-server.ts',
+      'bench/memory-engine.ts',
+      'bench/minimal-server.ts',
+      'bench/slow-node.ts',
+      'bench/slow-sync.ts',
+    ],
+  },
+];
 
-/** The pulse thread shares no chunks, so that it loads only what it needs. */
-const PULSE_WORKER = 'dist/src/env/real/pulse-worker.js';
-await build({
-  ...SHARED,
-  entryPoints: ['src/env/real/pulse-worker.ts'],
-  outfile: PULSE_WORKER,
-  sourcemap: false,
-});
+const metafiles = [];
+for (const program of PROGRAMS) {
+  const { metafile } = await build({
+    ...SHARED,
+    outdir: OUTPUT,
+    outbase: ROOT,
+    chunkNames: 'src/chunks/[name]-[hash]',
+    splitting: true,
+    metafile: true,
+    ...program,
+  });
+  metafiles.push(metafile);
+}
+
+const COMMAND_LINE = 'dist/src/cli/main.js';
+writeFileSync(
+  join(ROOT, COMMAND_LINE),
+  `const command = process.argv[2];
+if (command === 'start') await import('./start.js');
+else if (${JSON.stringify(KEY_COMMANDS)}.includes(command)) await import('./keys.js');
+else await import('./all.js');
+`,
+);
 
 /** Applications bundle the client, so each of its builds is one file without `import.meta` or `createRequire`. */
 const CLIENTS = [
@@ -149,10 +214,8 @@ const dashboard = await buildDashboard(ROOT);
 function removeStaleFiles() {
   const written = new Set(
     [
-      ...Object.keys(metafile.outputs),
-      PULSE_WORKER,
-      KEY_COMMANDS,
-      `${KEY_COMMANDS}.map`,
+      ...metafiles.flatMap(({ outputs }) => Object.keys(outputs)),
+      COMMAND_LINE,
       ...CLIENTS.map(({ outfile }) => outfile),
     ].map((path) => join(ROOT, path)),
   );
@@ -165,7 +228,7 @@ function removeStaleFiles() {
 /** The folders of the packages that were bundled. */
 function bundledPackages() {
   const folders = new Set();
-  for (const { inputs } of [metafile, dashboard].flatMap(({ outputs }) => Object.values(outputs)))
+  for (const { inputs } of [...metafiles, dashboard].flatMap(({ outputs }) => Object.values(outputs)))
     for (const path of Object.keys(inputs)) {
       const folder = /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(path)?.[0];
       if (folder !== undefined) folders.add(folder);

@@ -29,6 +29,12 @@ const SIZES = {
   damages: { min: 300, max: 3000, variable: 'QUOIN_DAMAGES', meaning: 'bytes that are changed in files' },
   large: { min: 300, max: 4000, variable: 'QUOIN_LARGE_MB', meaning: 'megabytes in values of 100 MB' },
   slot: { min: 100, max: 5000, variable: 'QUOIN_SLOT_MB', meaning: 'megabytes in the slot that migrates' },
+  keys: {
+    min: 10,
+    max: 5000,
+    variable: 'QUOIN_THOUSAND_KEYS',
+    meaning: 'thousands of keys in the step lifecycle',
+  },
 };
 
 /** Matches the source of a test file that does more, or something else, in a campaign. */
@@ -92,6 +98,11 @@ function nodeVersionStep(version) {
   return { weight: 1, listRuns };
 }
 
+function listLifecycleRuns({ environment }) {
+  const keys = `${environment[SIZES.keys.variable]}000`;
+  return [{ name: `the lifecycle of ${keys} keys`, args: ['dist/bench/lifecycle.js', '--keys', keys] }];
+}
+
 /** The steps divide the remaining time by their weights. */
 const STEPS = {
   simulator: simulatorStep(8),
@@ -100,6 +111,7 @@ const STEPS = {
   static: simulatorStep(1, '--topology', 'static'),
   chord: simulatorStep(1, '--topology', 'chord'),
   processes: { weight: 6, listRuns: (options) => listSearches(options, isProcessTest) },
+  lifecycle: { weight: 6, listRuns: listLifecycleRuns },
   ...Object.fromEntries(TESTED_VERSIONS.map((version) => [`node-${version}`, nodeVersionStep(version)])),
   'in-process': { weight: 4, listRuns: (options) => listSearches(options, (path) => !isProcessTest(path)) },
   image: {

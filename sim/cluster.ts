@@ -107,6 +107,7 @@ export class SimulatedCluster implements ClusterGateway {
         machine.disk,
         files,
       );
+      storage.coldReadMs = swarm.coldReadMs;
       return {
         index,
         id: swarm.topology === 'static' ? findShardNodeId(index, options.nodes) : `n${index + 1}`,

@@ -224,16 +224,21 @@ export function observeWrites(submitting: () => { version: number | undefined } 
   return undoAll([undoSubmit, undoHold]);
 }
 
-/** Reports when two newly started nodes that cannot reach the others adopt the later of two clocks that are far apart. */
-export function observeTime(tookLater: () => void): () => void {
+/**
+ * Calls `tookLater` when two newly started nodes that cannot reach the others adopt the later of two clocks that are far apart, and
+ * `onFirstReport` when a node first hears the time of a peer's process.
+ */
+export function observeTime(tookLater: () => void, onFirstReport?: () => void): () => void {
   return patchMethod(
     ClusterTime.prototype,
     'receive',
     (original) =>
       function (this: ClusterTime, from, boot, report, monotonicMs) {
         const hadAgreed = this.isAgreed;
-        const ownMs = this.reportTo(from, monotonicMs).voteMs + monotonicMs;
+        const { voteMs, measuredBoot } = this.reportTo(from, monotonicMs);
+        const ownMs = voteMs + monotonicMs;
         original.call(this, from, boot, report, monotonicMs);
+        if (this.reportTo(from, monotonicMs).measuredBoot !== measuredBoot) onFirstReport?.();
         if (hadAgreed || !this.isAgreed || report.isAgreed) return;
         const earlierMs = Math.min(ownMs, report.voteMs + report.monotonicMs);
         if (this.at(monotonicMs) - earlierMs > FAR_APART_MS) tookLater();

@@ -125,6 +125,8 @@ export interface Swarm {
   readonly eviction: EvictionPolicy;
   /** Size of the history that the default bucket keeps on disk; 0: none. */
   readonly historyBytes: number;
+  /** Half of the preloads wait for the disk, for this long on average. With 0 the stores are warm. */
+  readonly coldReadMs: number;
   readonly eventualClients: number;
   readonly looseClients: number;
   /** 0: there is no bucket that evicts. */

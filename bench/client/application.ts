@@ -2,7 +2,7 @@
  * Tables beside the plain calls, and the queue beside BullMQ, from one process against three nodes. The two loads of a pair
  * alternate in short runs, so that a change in the machine's speed meets both.
  */
-import { z } from 'zod';
+import * as z from 'zod';
 import { type Bucket, open } from '../../src/client/index.js';
 import type { Part } from '../compare/part.js';
 import { QuoinCluster } from '../support/quoin-cluster.js';

@@ -1,4 +1,5 @@
 /** `npm run bench`: runs the selected benchmarks in sequence, prints their tables and stores their results. */
+import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { UsageError } from '../load/options.js';
 import type { SystemName } from '../systems/system.js';
@@ -23,7 +24,11 @@ const PACKAGE_FILES: Readonly<Record<string, string>> = {
 /** Returns an error message that lists the packages that are not installed, or undefined if all are. */
 function describeMissing(packages: readonly string[]): string | undefined {
   const absent = packages.filter((one) => !existsSync(PACKAGE_FILES[one] ?? '/'));
-  return absent.length === 0 ? undefined : `Debian packages missing: ${absent.join(' ')}`;
+  if (absent.length > 0) return `Debian packages missing: ${absent.join(' ')}`;
+  if (!packages.includes('redis-server')) return undefined;
+  // Valkey installs a link of that name, and its figures must not be reported as those of Redis.
+  const version = String(spawnSync('redis-server', ['--version']).stdout);
+  return version.startsWith('Valkey') ? 'the first redis-server on the PATH is Valkey' : undefined;
 }
 
 class Comparison implements Run {

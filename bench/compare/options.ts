@@ -9,6 +9,7 @@ import { EVALUATION } from '../evaluation/evaluation.js';
 import { supervisorLogin } from '../load/machines.js';
 import { parseSupervisors, UsageError } from '../load/options.js';
 import { RELEASE_ROW_NAMES } from '../release/release.js';
+import { DATA_TYPES } from '../support/elements.js';
 import { SYSTEM_NAMES } from '../systems/system.js';
 import { SCRIPT_MEASURES, THROUGHPUT_MEASURES } from './measures.js';
 import { PARTS } from './parts.js';
@@ -25,9 +26,8 @@ const MEASURE_SETS: Readonly<Record<string, readonly string[]>> = {
   security: ['users', 'tls'],
   // The manual shows these in `docs/benchmarks.md`.
   manual: [
-    ...['set', 'get', 'limits', 'strings', 'types', 'sizes', 'valkey', 'footprint', 'scale-out'],
-    ...['disk', 'latency', 'shards', 'optimizations', 'repair', 'failover', 'near', 'tls', 'soak'],
-    ...['ranges', 'minimal', 'deployed', 'tail', 'cold', 'restart'],
+    ...['limits', 'strings', 'types', 'valkey', 'deployed', 'failover'],
+    ...['ranges-brief', 'sizes-brief', 'footprint-brief', 'scale-out-brief'],
   ],
 };
 
@@ -37,6 +37,13 @@ const MEASURE_SETS: Readonly<Record<string, readonly string[]>> = {
  */
 const MIN_SECONDS = 10;
 
+/** The defaults that decide how long a run takes. `manual` is meant to fit into a quarter of an hour. */
+const EFFORTS = {
+  quick: { rounds: 1, shortRounds: 1, valkeyRounds: 1, seconds: 1, kills: 3, etcdKills: 1 },
+  manual: { rounds: 3, shortRounds: 14, valkeyRounds: 40, seconds: 3, kills: 10, etcdKills: 5 },
+  full: { rounds: 5, shortRounds: 80, valkeyRounds: 240, seconds: 10, kills: 30, etcdKills: 10 },
+} as const;
+
 const SYNC_MODES: readonly SyncMode[] = ['always', 'interval', 'never'];
 
 export const COMPARE_USAGE = `Usage: npm run bench -- [options]
@@ -45,28 +52,29 @@ Measures Quoin on this machine, side by side with other stores. Results are kept
 docs/benchmarks.md is written: see bench/README.md.
 
   --quick             one short round, few kills and seeds: does it run, not how fast is it
-  --rounds N          rounds (default 5; in release 80 of 0.4 s, and 240 for writes)
+  --rounds N          rounds (default 5; of runs of 0.4 s 80, and 240 in valkey and for the writes of release)
   --requests N        requests of a run (default 200000; four times as many when pipelined); more where that took less than
                       ten seconds, unless --quick or without a warm-up
   --warm-up N         requests of each kind before any are counted (default: as many as are counted; 0: none);
                       in scale-out for each node (default 60000)
-  --seconds N         duration of each load of strings, types, sizes and valkey, and of the trial in soak (default 10);
-                      other short loads last a share or a multiple of it; in release the warm-up of each row
+  --seconds N         duration of each load of sizes and minimal, and of the trial in soak (default 10);
+                      warm-ups and some other loads last a share or a multiple of it
   --duration TIME     duration of the steady load of soak, such as 90s or 2h (default 30m)
   --checkpoint-interval N
-                      seconds between Quoin's checkpoints in types and sizes (default: as long as a load),
+                      seconds between Quoin's checkpoints in sizes (default: as long as a load),
                       and in tail (default: six times as long)
   --only LIST         of: ${MEASURE_NAMES.join(',')};
                       evaluation: ${MEASURE_SETS.evaluation!.join(',')}
                       scripts: ${MEASURE_SETS.scripts!.join(',')}
-                      manual: all that docs/benchmarks.md shows
+                      manual: all that docs/benchmarks.md shows; on its own it has fewer rounds and seconds
   --systems LIST      of: ${SYSTEM_NAMES.join(',')}
   --rows LIST         rows of release, of: ${RELEASE_ROW_NAMES.join(',')}
   --release DIR       a built checkout or package for release (default: the last release)
   --against-itself    release compares that release with itself, which shows the noise
-  --keys LIST         sizes that the measure growth fills nodes to (default 100000,1000000,10000000)
+  --keys LIST         sizes of growth (default 100000,1000000,10000000) and of restart (default 300000,3000000)
   --nodes LIST        cluster sizes of the measure scale-out (default 3,6,9,12)
-  --engines LIST      of: ${ENGINES.join(',')} (growth; default: all, and Redis beside them)
+  --engines LIST      of: ${ENGINES.join(',')} (growth; default: all)
+  --stores DIR        growth keeps its filled stores there, and reuses those that it finds
   --sync MODE         storage.sync of Quoin's nodes: ${SYNC_MODES.join(', ')} (default always), for
                       rates and failover
   --on ADDRESSES      supervisors, host:port with commas: the evaluation runs on their machines (see quoin bench --help)
@@ -125,6 +133,7 @@ export function parseCompareOptions(args: readonly string[]): CompareOptions | u
         keys: { type: 'string' },
         nodes: { type: 'string' },
         engines: { type: 'string' },
+        stores: { type: 'string' },
         sync: { type: 'string' },
         on: { type: 'string' },
         'base-port': { type: 'string' },
@@ -180,7 +189,8 @@ export function parseCompareOptions(args: readonly string[]): CompareOptions | u
   const requests = count('requests', quick ? 20_000 : 200_000);
   const countWarmUp = (fallback: number): number =>
     values['warm-up'] === '0' ? 0 : count('warm-up', fallback);
-  const seconds = count('seconds', quick ? 1 : 10);
+  const effort = quick ? EFFORTS.quick : EFFORTS[values.only === 'manual' ? 'manual' : 'full'];
+  const seconds = count('seconds', effort.seconds);
   return {
     only: measures(values.only),
     machines,
@@ -192,13 +202,18 @@ export function parseCompareOptions(args: readonly string[]): CompareOptions | u
     results: text('results') ?? (quick || !existsSync(RESULTS_DIRECTORY) ? undefined : RESULTS_DIRECTORY),
     systems: list('systems', SYSTEM_NAMES),
     sync,
-    rounds: count('rounds', quick ? 1 : 5),
+    rounds: count('rounds', effort.rounds),
+    shortRuns: {
+      rounds: count('rounds', effort.shortRounds),
+      valkeyRounds: count('rounds', effort.valkeyRounds),
+    },
+    dataTypes: DATA_TYPES,
     requests,
     leastSeconds: quick ? 0 : MIN_SECONDS,
     warmUpRequests: countWarmUp(requests),
     clientRoundMs: quick ? 300 : 3000,
-    kills: quick ? 3 : 30,
-    etcdKills: quick ? 1 : 10,
+    kills: effort.kills,
+    etcdKills: effort.etcdKills,
     repairKeys: quick ? 4000 : 20_000,
     repairLimitMs: quick ? 8000 : 30_000,
     slowReplicaSeconds: quick ? 4 : 10,
@@ -222,14 +237,13 @@ export function parseCompareOptions(args: readonly string[]): CompareOptions | u
     coldKeys: quick ? 30_000 : 150_000,
     restart: quick
       ? { sizes: [10_000], storage: { checkpointInterval: '2s' } }
-      : { sizes: [300_000, 3_000_000], storage: {} },
+      : { sizes: parseSizes('keys', values.keys) ?? [300_000, 3_000_000], storage: {} },
     growth: {
       sizes: parseSizes('keys', values.keys) ?? (quick ? [1000, 20_000] : [100_000, 1_000_000, 10_000_000]),
-      fillLimitMs: 200_000,
-      checkpointMs: quick ? 500 : 10_000,
-      restMs: quick ? 400 : 6000,
-      ...(values.engines === undefined ? {} : { engines: [...list('engines', ENGINES)] }),
+      engines: [...list('engines', ENGINES)],
+      storesDirectory: text('stores'),
     },
+    footprint: quick ? { checkpointMs: 500, restMs: 400 } : { checkpointMs: 10_000, restMs: 6000 },
     scale: quick
       ? { connections: 500, buckets: 50, simulatedNodes: [3, 9], simulatedSteps: 1000, idleMs: 1000 }
       : {

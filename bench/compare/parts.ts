@@ -5,6 +5,7 @@ import { clientRatesTable, measureClientRates } from '../client/client-rates.js'
 import { grpcRatesTable, measureGrpcRates } from '../client/grpc-rates.js';
 import { measureNearRates, nearRatesTable } from '../client/near-rates.js';
 import { cold } from '../cold/cold.js';
+import { coldClients } from '../cold/cold-clients.js';
 import { deployed } from '../deployed/deployed.js';
 import { enginesTable, measureEngines } from '../engines/engines.js';
 import { EVALUATION } from '../evaluation/evaluation.js';
@@ -12,7 +13,7 @@ import { startEtcdFailover } from '../failover/etcd.js';
 import { failoverTable, measureFailover, type Outages } from '../failover/failover.js';
 import { startQuoinFailover } from '../failover/quoin.js';
 import { footprint } from '../footprint/footprint.js';
-import { type GrowthFigures, growthTable, measureGrowth } from '../growth/growth.js';
+import { growth } from '../growth/growth.js';
 import { limitsTable, measureLimits } from '../limits/limits.js';
 import { minimal } from '../minimal/minimal.js';
 import { measureSlotMigration, slotMigrationTable } from '../moving/moving.js';
@@ -34,6 +35,7 @@ import { tail } from '../tail/tail.js';
 import { sizes } from '../types/sizes.js';
 import { types } from '../types/types.js';
 import { valkey } from '../valkey/valkey.js';
+import { briefFootprint, briefRanges, briefScaleOut, briefSizes } from './brief.js';
 import type { Part } from './part.js';
 import { memoryEngine, simulator } from './programs.js';
 
@@ -113,9 +115,14 @@ export const PARTS = [
   tail,
   lastRelease,
   cold,
+  coldClients,
   restart,
   footprint,
   scaleOut,
+  briefRanges,
+  briefSizes,
+  briefFootprint,
+  briefScaleOut,
   ...EVALUATION,
   optimizations,
   repair,
@@ -160,16 +167,7 @@ export const PARTS = [
     measure: ({ options, say }) => measureEngines(options.engineKeys, say),
     tables: enginesTable,
   }),
-  part({
-    name: 'growth',
-    packages: ({ growth }) => (growth.engines === undefined ? ['redis-server'] : []),
-    measure: async ({ options, attempt, say }) => {
-      const figures: GrowthFigures[] = [];
-      await attempt('growth', () => measureGrowth(options.growth, say, figures));
-      return figures;
-    },
-    tables: growthTable,
-  }),
+  growth,
   part({
     name: 'scale',
     measure: async ({ options, attempt, say }) => {

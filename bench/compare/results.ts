@@ -4,6 +4,7 @@
  */
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { VERSION } from '../../src/base/version.js';
 import { ROOT } from '../support/checkout.js';
 import { machineLine } from '../support/machine.js';
 import { THROUGHPUT_MEASURES } from './measures.js';
@@ -16,6 +17,7 @@ export const RESULTS_DIRECTORY = join(ROOT, 'bench', 'results');
 
 /** The results of one run. */
 export interface Results {
+  readonly version: string;
   readonly machine: string;
   readonly command: string;
   /** By the name of the part, or of a measure of throughput. */
@@ -24,26 +26,34 @@ export interface Results {
   readonly missing: readonly string[];
 }
 
+/** A checkout keeps the number of the last release until the next one, so only its changelog tells them apart. */
+function describeVersion(): string {
+  const path = join(ROOT, 'CHANGELOG.md');
+  const isChanged = existsSync(path) && /^## Unreleased$/m.test(readFileSync(path, 'utf8'));
+  return isChanged ? `${VERSION} with later changes` : VERSION;
+}
+
 export function createResults(
   args: readonly string[],
   figures: Results['figures'],
   missing: readonly string[],
 ): Results {
   const command = ['npm run bench', ...(args.length > 0 ? ['--', ...args] : [])].join(' ');
-  return { machine: machineLine(), command, figures, missing };
+  return { version: describeVersion(), machine: machineLine(), command, figures, missing };
 }
 
 /** Overwrites the stored results of these benchmarks. */
-export function storeResults({ machine, command, figures }: Results, directory: string): void {
+export function storeResults({ version, machine, command, figures }: Results, directory: string): void {
   mkdirSync(directory, { recursive: true });
   for (const [name, measured] of Object.entries(figures))
     writeFileSync(
       join(directory, `${name}.json`),
-      `${JSON.stringify({ machine, command, figures: measured })}\n`,
+      `${JSON.stringify({ version, machine, command, figures: measured })}\n`,
     );
 }
 
 export interface StoredResult {
+  readonly version: string;
   readonly machine: string;
   readonly command: string;
   readonly figures: unknown;
@@ -67,12 +77,13 @@ function buildTables(figures: Results['figures']): Table[] {
 }
 
 export function renderResults(
-  { machine, command, figures, missing }: Results,
+  { version, machine, command, figures, missing }: Results,
   format: 'text' | 'markdown',
 ): string {
   const isMarkdown = format === 'markdown';
   const bullet = isMarkdown ? '- ' : '  ';
   const sections = [
+    `Version: ${version}`,
     `Machine: ${machine}`,
     `Command: ${isMarkdown ? `\`${command}\`` : command}`,
     ...buildTables(figures).map(isMarkdown ? renderMarkdownTable : renderTextTable),

@@ -96,11 +96,10 @@ function formatSample(sample: unknown): string {
 }
 
 /**
- * Says after how much the next contender runs. With `load`, the two figures of a ratio are measured closest together. It suits only
- * loads with few writes, because the checkpoint that follows many writes would slow down the next contender.
- * With `mirrored`, every second round has the opposite order, so that a steady drift of the machine favours no contender.
+ * Says after how much the next contender runs. With `load`, the two figures of a ratio are measured closest together, and every second
+ * round has the contenders in the opposite order, so that a steady drift of the machine favours none.
  */
-type Alternation = 'round' | 'load' | 'mirrored';
+type Alternation = 'round' | 'load';
 
 type ContenderLoads<Sample> = readonly [Contender<Sample>, readonly Load<Sample>[]];
 
@@ -131,11 +130,9 @@ export async function measureInRounds<Sample = number>(
         stops.push(() => running.stop());
         warm.push([contender, await warmUp(run, contender, running.loads)]);
       });
-    const schedule = alternation === 'load' ? splitByLoad(warm) : warm;
+    const schedules = alternation === 'load' ? [warm, warm.toReversed()].map(splitByLoad) : [warm];
     for (let round = 1; round <= rounds; round++)
-      for (const [contender, loads] of alternation === 'mirrored' && round % 2 === 0
-        ? schedule.toReversed()
-        : schedule)
+      for (const [contender, loads] of schedules[(round - 1) % schedules.length]!)
         await measureLoads(run, contender, loads, (load, sample) => {
           const { name } = contender;
           samples[name] = { ...samples[name], [load]: [...(samples[name]?.[load] ?? []), sample] };

@@ -1,13 +1,17 @@
 /** The settings of a comparison, as `options.ts` reads them from the command line. */
+
+import type { BucketEngine } from '../../src/engine/engines.js';
 import type { SyncMode } from '../../src/wal/types.js';
-import type { GrowthOptions } from '../growth/growth.js';
 import type { Machines } from '../load/machine-cluster.js';
 import type { ScaleOptions } from '../scale/scale.js';
+import type { DataType } from '../support/elements.js';
 import type { SystemName } from '../systems/system.js';
 
 interface ScaleOutOptions {
   /** The cluster sizes, in ascending order. */
   readonly nodeCounts: readonly number[];
+  /** The name of the loads to measure. Absent: all are measured. */
+  readonly onlyLoad?: string;
   readonly keysPerNode: number;
   /** Uncounted requests of each load for each node, at full speed. */
   readonly warmUpRequests: number;
@@ -16,7 +20,7 @@ interface ScaleOutOptions {
 interface RangesOptions {
   /** The size of the large data of each type, as a multiple of the node's cache. */
   readonly timesCache: number;
-  /** Members of the result of ZUNIONSTORE. */
+  /** Members of the result of ZUNIONSTORE. With 0 it is left out. */
   readonly unionMembers: number;
 }
 
@@ -40,6 +44,10 @@ export interface CompareOptions {
   /** `storage.sync` of Quoin's nodes, for the rates and the failover. */
   readonly sync: SyncMode;
   readonly rounds: number;
+  /** Rounds of the comparisons by totals. `valkey` has few loads, so it needs more rounds to span several checkpoints. */
+  readonly shortRuns: { readonly rounds: number; readonly valkeyRounds: number };
+  /** The types that `ranges`, `sizes` and `footprint` measure. */
+  readonly dataTypes: readonly DataType[];
   /** Requests of an unpipelined run; pipelined runs take four times as many. */
   readonly requests: number;
   /** A run gets more requests if it would take less time, as estimated from its warm-up. */
@@ -50,11 +58,11 @@ export interface CompareOptions {
   readonly machines?: Machines | undefined;
   /** Duration of each load of `scale-out`, the evaluation, the optimizations and the limits. */
   readonly loadMs: number;
-  /** Duration of each load of `strings`, `types`, `sizes` and `valkey`. */
+  /** Duration of each load of `sizes` and `minimal`. Warm-ups last a multiple of it. */
   readonly seconds: number;
-  /** `storage.checkpointInterval` of Quoin's nodes in `types` and `sizes`. */
+  /** `storage.checkpointInterval` of Quoin's nodes in `sizes`. */
   readonly checkpointSeconds: number;
-  /** Number of keys, fields or members that the loads of `strings`, `types` and `valkey` overwrite. */
+  /** Number of keys, fields or members that the loads of `strings` and `valkey` overwrite. */
   readonly overwrittenKeys: number;
   /** Directory for the results. Absent: they are only printed. */
   readonly results: string | undefined;
@@ -89,10 +97,20 @@ export interface CompareOptions {
   readonly coldKeys: number;
   readonly restart: RestartOptions;
   readonly growth: GrowthOptions;
+  /** Intervals between checkpoints, and between the checks whether a node is idle. The second must exceed half of the first. */
+  readonly footprint: { readonly checkpointMs: number; readonly restMs: number };
   readonly scale: ScaleOptions;
   readonly scaleOut: ScaleOutOptions;
   readonly seeds: number;
   readonly seedSteps: number;
   readonly format: 'text' | 'json' | 'markdown';
   readonly progress: boolean;
+}
+
+interface GrowthOptions {
+  /** Numbers of keys in ascending order. */
+  readonly sizes: readonly number[];
+  readonly engines: readonly BucketEngine[];
+  /** Filled stores are kept here for later runs. */
+  readonly storesDirectory: string | undefined;
 }

@@ -19,7 +19,7 @@ import { waitFor } from '../support/wait.js';
 import type { Sample } from '../systems/system.js';
 import { DelayLine } from './delay-line.js';
 
-export const DEPLOYED = { roundTripMs: 1, syncMs: 1.5, longRoundTripMs: 30 } as const;
+const DEPLOYED = { roundTripMs: 1, syncMs: 1.5, longRoundTripMs: 30 } as const;
 const KEYS = 1000;
 const MIN_REQUESTS = 10;
 const LEADER_TIMEOUT_MS = 30_000;

@@ -52,6 +52,11 @@ func load() {
 	pool := make([]*clientv3.Client, *connections)
 	for i := range pool {
 		pool[i] = connect(addresses[i%len(addresses)])
+		// A client connects in the background, which must not take a part of a short run.
+		if _, err := pool[i].Get(context.Background(), key(0)); err != nil {
+			fmt.Fprintln(os.Stderr, "cannot read:", err)
+			os.Exit(1)
+		}
 	}
 	value := strings.Repeat("x", *valueBytes)
 	latencies := make([][]time.Duration, *clients)
@@ -63,7 +68,8 @@ func load() {
 		go func(i int) {
 			defer group.Done()
 			client := pool[i%len(pool)]
-			random := rand.New(rand.NewSource(int64(i)))
+			// With fixed seeds, all short runs would use the same few keys.
+			random := rand.New(rand.NewSource(start.UnixNano() + int64(i)))
 			for atomic.AddInt64(&left, -1) >= 0 {
 				begin := time.Now()
 				var err error

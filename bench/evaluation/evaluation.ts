@@ -172,7 +172,7 @@ export const shards: Part<Point[]> = {
   }),
 };
 
-const unsyncedShards: Part<Point[]> = {
+export const unsyncedShards: Part<Point[]> = {
   name: 'shards-unsynced',
   measure: (run) => measureShards(run, { sync: 'never' }),
   tables: (points) => [

@@ -50,7 +50,7 @@ async function measureFootprint(
   type: DataType,
   onFilled: () => void,
 ): Promise<Footprint> {
-  const { typeElements: elements, growth } = options;
+  const { typeElements: elements } = options;
   const port = await freeBasePort(quoinPortOffsets(1));
   const directory = temporaryDirectory('quoin-footprint-');
   const server = await start(directory.path, port);
@@ -59,7 +59,7 @@ async function measureFootprint(
     const [emptyPrivate, emptyResident] = [readPrivateBytes(server.pid), readResidentBytes(server.pid)];
     await fillTo(port, type, 'key', elements);
     onFilled();
-    await waitUntilIdle(directory.path, server.pid, growth.restMs);
+    await waitUntilIdle(directory.path, server.pid, options.footprint.restMs);
     return {
       privateBytes: Math.round((readPrivateBytes(server.pid) - emptyPrivate) / elements),
       residentBytes: Math.round((readResidentBytes(server.pid) - emptyResident) / elements),
@@ -75,7 +75,7 @@ export const footprint: Part<FootprintFigures> = {
   systems: ['quoin', 'redis-replicated'],
   async measure({ options, attempt, say }) {
     const figures: FootprintFigures = { elements: options.typeElements, quoin: {}, redis: {} };
-    const storage = { checkpointInterval: `${options.growth.checkpointMs}ms` };
+    const storage = { checkpointInterval: `${options.footprint.checkpointMs}ms` };
     const starts = new Map<'quoin' | 'redis', Start>();
     if (options.systems.has('quoin'))
       starts.set('quoin', (directory, port) =>
@@ -90,7 +90,7 @@ export const footprint: Part<FootprintFigures> = {
     // Servers are filled one after the other, and wait side by side until they are idle.
     const measurements: Promise<void>[] = [];
     for (const [system, start] of starts)
-      for (const type of DATA_TYPES)
+      for (const type of options.dataTypes)
         await new Promise<void>((startNext) => {
           const measurement = attempt(`footprint of ${type} on ${system}`, async () => {
             say(`${system}: ${type} ...`);
@@ -110,7 +110,7 @@ export const footprint: Part<FootprintFigures> = {
       title: `Bytes of memory for each of ${elements.toLocaleString('en-US')} keys, or elements of one collection`,
       rows: [
         ['', 'quoin, private', 'quoin, with mapped files', 'redis'],
-        ...DATA_TYPES.map((type) => [
+        ...DATA_TYPES.filter((type) => type in quoin || type in redis).map((type) => [
           ELEMENT_NAMES[type],
           ...[quoin[type]?.privateBytes, quoin[type]?.residentBytes, redis[type]?.residentBytes].map(
             (bytes) => String(bytes ?? '–'),

@@ -1,7 +1,7 @@
 /** The collections that the part `ranges` reads: one kind for each type, with the commands that fill, read and change it. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { RespClient } from '../../src/client/transport/resp-client.js';
-import { formatNumber, sendInBatches, VALUE } from '../support/elements.js';
+import { type DataType, formatNumber, sendInBatches, VALUE } from '../support/elements.js';
 import { callOnce } from '../support/redis-cli.js';
 
 /** With 64 bytes each, they are too many for an inline collection. */
@@ -13,6 +13,7 @@ const COLLECTIONS_PER_BATCH = 10;
 const REPLY_TIMEOUT_MS = 60_000;
 
 export interface CollectionKind {
+  readonly type: DataType;
   /** The command that reads all elements, and its arguments after the key. */
   readonly command: string;
   readonly args: readonly string[];
@@ -32,6 +33,7 @@ const createEntryId = (): string => `${++lastEntryMs}-0`;
 
 export const COLLECTION_KINDS: readonly CollectionKind[] = [
   {
+    type: 'list',
     command: 'LRANGE',
     args: ['0', '-1'],
     replyLength: ELEMENTS,
@@ -39,6 +41,7 @@ export const COLLECTION_KINDS: readonly CollectionKind[] = [
     change: (key) => [['LMOVE', key, key, 'LEFT', 'RIGHT']],
   },
   {
+    type: 'hash',
     command: 'HGETALL',
     args: [],
     replyLength: 2 * ELEMENTS,
@@ -48,6 +51,7 @@ export const COLLECTION_KINDS: readonly CollectionKind[] = [
     ],
   },
   {
+    type: 'sorted set',
     command: 'ZRANGE',
     args: ['0', '-1'],
     replyLength: ELEMENTS,
@@ -55,6 +59,7 @@ export const COLLECTION_KINDS: readonly CollectionKind[] = [
     change: (key, element) => [['ZINCRBY', key, '7', MEMBERS[element]!]],
   },
   {
+    type: 'set',
     command: 'SMEMBERS',
     args: [],
     replyLength: ELEMENTS,
@@ -62,6 +67,7 @@ export const COLLECTION_KINDS: readonly CollectionKind[] = [
     change: (key, element) => ['SREM', 'SADD'].map((command) => [command, key, MEMBERS[element]!]),
   },
   {
+    type: 'stream',
     command: 'XRANGE',
     args: ['-', '+'],
     replyLength: ELEMENTS,

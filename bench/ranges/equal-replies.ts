@@ -4,6 +4,7 @@
  */
 import { connect, type Socket } from 'node:net';
 import type { Load } from '../compare/rounds.js';
+import type { Tally } from '../compare/totals.js';
 import { encodeRequest } from '../load/connection.js';
 import { ReplyCounter } from '../load/reply-counter.js';
 import { CLIENTS, type FindPort } from '../types/commands.js';
@@ -86,11 +87,11 @@ function runClient(
   });
 }
 
-/** Returns a function that sends the commands in random order for some time, and returns the replies a second. */
+/** Returns a function that sends the commands in random order for some time, and returns the replies and their seconds. */
 export function createEqualRepliesRunner(
   findPort: FindPort,
   commands: readonly (readonly string[])[],
-): Load['run'] {
+): Load<Tally>['run'] {
   const requests = commands.map(encodeRequest);
   return async (seconds) => {
     const port = await findPort();
@@ -107,7 +108,10 @@ export function createEqualRepliesRunner(
       const counts = await Promise.all(
         Array.from({ length: CLIENTS }, () => runClient(port, requests, computeSize, endMs, sockets)),
       );
-      return (1000 * counts.reduce((sum, count) => sum + count)) / (performance.now() - startedMs);
+      return {
+        amount: counts.reduce((sum, count) => sum + count),
+        weight: (performance.now() - startedMs) / 1000,
+      };
     } finally {
       clearTimeout(timer);
       close();

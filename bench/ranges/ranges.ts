@@ -9,7 +9,6 @@ import { LIMITS } from '../../src/base/limits.js';
 import { divideMemoryBudget } from '../../src/base/memory/budget.js';
 import type { Part } from '../compare/part.js';
 import {
-  type Contender,
   formatMedian,
   type Load,
   measureInRounds,
@@ -18,6 +17,7 @@ import {
   tabulateRatios,
 } from '../compare/rounds.js';
 import type { Table } from '../compare/table.js';
+import { compareRates, type TalliedContender, type Tally } from '../compare/totals.js';
 import { QUOIN } from '../support/checkout.js';
 import { QuoinCluster } from '../support/quoin-cluster.js';
 import { callOnce } from '../support/redis-cli.js';
@@ -28,6 +28,7 @@ import { startReplicated } from '../systems/redis.js';
 import { CLIENTS, type FindPort } from '../types/commands.js';
 import {
   COLLECTION_KINDS,
+  type CollectionKind,
   type Collections,
   checkCollections,
   ELEMENT_BYTES,
@@ -42,10 +43,12 @@ import { startQuietRedis } from './single-redis.js';
 import { listUnionContenders, type UnionSample } from './union.js';
 
 export const FEW_COLLECTIONS = 100;
-/** The part has twenty loads for each system, so each gets only this share of `--seconds`. */
-const SHARE_OF_SECONDS = 1 / 3;
+/** A union takes many seconds and keeps its result, so it cannot have as many rounds as the reads. */
+const MAX_UNIONS = 5;
 
 export interface RangesFigures {
+  /** How the rates were measured. */
+  readonly method: string;
   readonly cached: Rates;
   /** The node's cache, and the elements of each type that are read through it. */
   readonly cacheBytes: number;
@@ -55,14 +58,16 @@ export interface RangesFigures {
   readonly union: Samples<UnionSample>;
 }
 
-const listCollections = (prefix: string, count: number): Collections[] =>
-  COLLECTION_KINDS.map((kind) => ({ kind, prefix, count }));
+type Kinds = readonly CollectionKind[];
+
+const listCollections = (kinds: Kinds, prefix: string, count: number): Collections[] =>
+  kinds.map((kind) => ({ kind, prefix, count }));
 
 /** The changed collections are others than those that are only read, which must stay as the checkpoint stored them. */
-const UNCHANGED = listCollections('unchanged', FEW_COLLECTIONS);
-const CHANGED = listCollections('changed', FEW_COLLECTIONS);
+const listUnchanged = (kinds: Kinds): Collections[] => listCollections(kinds, 'unchanged', FEW_COLLECTIONS);
+const listChanged = (kinds: Kinds): Collections[] => listCollections(kinds, 'changed', FEW_COLLECTIONS);
 
-export function createRead(findPort: FindPort, collections: Collections): Load {
+export function createRead(findPort: FindPort, collections: Collections): Load<Tally> {
   const { command, args } = collections.kind;
   const commands = listCollectionKeys(collections).map((key) => [command, key, ...args]);
   return {
@@ -72,7 +77,7 @@ export function createRead(findPort: FindPort, collections: Collections): Load {
   };
 }
 
-function createScriptRead(findPort: FindPort, collections: Collections): Load {
+function createScriptRead(findPort: FindPort, collections: Collections): Load<Tally> {
   const { command, args } = collections.kind;
   const source = `return #redis.call('${command}', KEYS[1], unpack(ARGV))`;
   const hash = createHash('sha1').update(source).digest('hex');
@@ -86,7 +91,7 @@ function createScriptRead(findPort: FindPort, collections: Collections): Load {
   };
 }
 
-function createReadBetweenWrites(findPort: FindPort, collections: Collections): Load {
+function createReadBetweenWrites(findPort: FindPort, collections: Collections): Load<Tally> {
   const read = createRead(findPort, collections);
   return {
     ...read,
@@ -95,10 +100,10 @@ function createReadBetweenWrites(findPort: FindPort, collections: Collections): 
   };
 }
 
-const createCachedLoads = (findPort: FindPort): Load[] => [
-  ...UNCHANGED.map((collections) => createRead(findPort, collections)),
-  ...UNCHANGED.map((collections) => createScriptRead(findPort, collections)),
-  ...CHANGED.map((collections) => createReadBetweenWrites(findPort, collections)),
+const createCachedLoads = (kinds: Kinds, findPort: FindPort): Load<Tally>[] => [
+  ...listUnchanged(kinds).map((collections) => createRead(findPort, collections)),
+  ...listUnchanged(kinds).map((collections) => createScriptRead(findPort, collections)),
+  ...listChanged(kinds).map((collections) => createReadBetweenWrites(findPort, collections)),
 ];
 
 async function fillAll(port: number, all: readonly Collections[]): Promise<void> {
@@ -106,28 +111,28 @@ async function fillAll(port: number, all: readonly Collections[]): Promise<void>
 }
 
 /** The cluster is filled with frequent checkpoints, and then started again with its defaults. */
-async function startStoredCluster(): ReturnType<Contender['start']> {
+async function startStoredCluster(kinds: Kinds): ReturnType<TalliedContender['start']> {
   const directory = temporaryDirectory('quoin-bench-ranges-');
   const args = ['--set', `storage.checkpointInterval=${FILLING.storage.checkpointInterval}`];
   const filled = await QuoinCluster.start({ directory: directory.path, args });
   try {
     const port = await filled.findLeaderPort();
-    await fillAll(port, [...UNCHANGED, ...CHANGED]);
+    await fillAll(port, [...listUnchanged(kinds), ...listChanged(kinds)]);
     await waitUntilStored(filled.respPorts());
   } finally {
     await filled.stop();
   }
   const cluster = await QuoinCluster.start({ directory: directory.path, basePort: filled.basePort });
   return {
-    loads: createCachedLoads(() => cluster.findLeaderPort()),
+    loads: createCachedLoads(kinds, () => cluster.findLeaderPort()),
     stop: () => cluster.stop().then(() => directory.remove()),
   };
 }
 
-async function startFilledReplicas(): ReturnType<Contender['start']> {
+async function startFilledReplicas(kinds: Kinds): ReturnType<TalliedContender['start']> {
   const servers = await startReplicated();
-  await fillAll(servers.port, [...UNCHANGED, ...CHANGED]);
-  return { loads: createCachedLoads(() => Promise.resolve(servers.port)), stop: () => servers.stop() };
+  await fillAll(servers.port, [...listUnchanged(kinds), ...listChanged(kinds)]);
+  return { loads: createCachedLoads(kinds, () => Promise.resolve(servers.port)), stop: () => servers.stop() };
 }
 
 /** Leaves the node stopped. It is filled with the default budget, because checkpoints of the smallest one would take minutes. */
@@ -144,7 +149,7 @@ export async function storeCollections(
   await node.stop();
 }
 
-async function startSmallNodes(all: readonly Collections[]): ReturnType<Contender['start']> {
+async function startSmallNodes(all: readonly Collections[]): ReturnType<TalliedContender['start']> {
   const nodes: StoredNode[] = [];
   while (nodes.length < all.length) nodes.push(await StoredNode.create());
   const stop = async (): Promise<void> => {
@@ -164,7 +169,7 @@ async function startSmallNodes(all: readonly Collections[]): ReturnType<Contende
   }
 }
 
-async function startFilledRedis(all: readonly Collections[]): ReturnType<Contender['start']> {
+async function startFilledRedis(all: readonly Collections[]): ReturnType<TalliedContender['start']> {
   const redis = await startQuietRedis();
   await fillAll(redis.port, all);
   const loads = all.map((collections) => createRead(() => Promise.resolve(redis.port), collections));
@@ -199,41 +204,51 @@ export const ranges: Part<RangesFigures> = {
   packages: () => ['redis-server'],
   async measure(run) {
     const { timesCache, unionMembers } = run.options.ranges;
-    const seconds = run.options.seconds * SHARE_OF_SECONDS;
+    const kinds = COLLECTION_KINDS.filter(({ type }) => run.options.dataTypes.includes(type));
+    const warmUpSeconds = kinds.length * run.options.seconds;
+    const [quoin, redis] = [
+      { name: 'quoin', warmUpSeconds },
+      { name: 'redis', warmUpSeconds: warmUpSeconds / 10 },
+    ];
     const cacheBytes = computeSmallestCacheBytes();
     const count = Math.ceil((timesCache * cacheBytes) / (ELEMENTS * ELEMENT_BYTES));
-    const large = listCollections('large', count);
-    const cached = await measureInRounds(
-      run,
-      [
-        { name: 'quoin', seconds, warmUpSeconds: 15 * seconds, start: startStoredCluster },
-        { name: 'redis', seconds, warmUpSeconds: 2 * seconds, start: startFilledReplicas },
-      ],
-      'load',
-    );
-    const uncached = await measureInRounds(
-      run,
-      [
-        { name: 'quoin', seconds, warmUpSeconds: 15 * seconds, start: () => startSmallNodes(large) },
-        { name: 'redis', seconds, warmUpSeconds: seconds, start: () => startFilledRedis(large) },
-      ],
-      'load',
-    );
-    const union = await measureInRounds(run, listUnionContenders(unionMembers));
-    return { cached, cacheBytes, dataBytes: count * ELEMENTS * ELEMENT_BYTES, uncached, unionMembers, union };
+    const large = listCollections(kinds, 'large', count);
+    const { method, rates: cached } = await compareRates(run, [
+      { ...quoin, start: () => startStoredCluster(kinds) },
+      { ...redis, start: () => startFilledReplicas(kinds) },
+    ]);
+    const { rates: uncached } = await compareRates(run, [
+      { ...quoin, start: () => startSmallNodes(large) },
+      { ...redis, start: () => startFilledRedis(large) },
+    ]);
+    const unionRun = {
+      ...run,
+      options: { ...run.options, rounds: Math.min(run.options.rounds, MAX_UNIONS) },
+    };
+    const union =
+      unionMembers === 0 ? {} : await measureInRounds(unionRun, listUnionContenders(unionMembers));
+    return {
+      method,
+      cached,
+      cacheBytes,
+      dataBytes: count * ELEMENTS * ELEMENT_BYTES,
+      uncached,
+      unionMembers,
+      union,
+    };
   },
   tables: (figures) => {
     const reads = `Reads a second of ${ELEMENTS} elements by ${CLIENTS} clients`;
     const [data, cache] = [figures.dataBytes, figures.cacheBytes].map((bytes) => (bytes / 1e6).toFixed(0));
     return [
       ...tabulateRatios(
-        `${reads}, from three servers: medians (between writes: ${WRITES_PER_SECOND} a second)`,
+        `${reads}, from three servers: ${figures.method} (between writes: ${WRITES_PER_SECOND} a second)`,
         figures.cached,
         'quoin',
         'redis',
       ),
       ...tabulateRatios(
-        `${reads}, from a single server with ${data} MB of them: medians (Quoin caches ${cache} MB)`,
+        `${reads}, from a single server with ${data} MB of them: ${figures.method} (Quoin caches ${cache} MB)`,
         figures.uncached,
         'quoin',
         'redis',

@@ -1,7 +1,7 @@
 /** The rows of the part `release` that measure requests a second. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { LIMITS } from '../../src/base/limits.js';
-import { sizeRunsByRate } from '../compare/rounds.js';
+import { countRequests } from '../compare/totals.js';
 import type { CompareOptions } from '../compare/types.js';
 import { encodeRequest } from '../load/connection.js';
 import { withPipelinedLoad } from '../load/pipelined-load.js';
@@ -25,24 +25,14 @@ const READ_ROUNDS = 80;
 const WRITE_ROUNDS = 240;
 const PIPELINE = 16;
 const FIRST_JOBS = 50;
-const READ_KEYS = 10_000;
+const TIMED_KEYS = 10_000;
+const COLD_ROUNDS = 3;
+const COLD_SECONDS = 2;
 const SET = ['SET', `key:${RANDOM}`, VALUE];
 const GET = ['GET', `key:${RANDOM}`];
 
 /** Writes the data of a load, and returns the load. `port` is the leader's. */
 type PrepareLoad = (port: number, options: CompareOptions, cluster: QuoinCluster) => Promise<RowLoad>;
-
-function countRequests(firstCount: number, measureRate: (count: number) => Promise<number>): RowLoad {
-  let amount = 0;
-  const run = sizeRunsByRate(firstCount, (count) => {
-    amount = count;
-    return measureRate(count);
-  });
-  return async (seconds) => {
-    const rate = await run(seconds);
-    return { amount, weight: amount / rate };
-  };
-}
 
 function repeatCommand(type: DataType, args: readonly string[], pipeline = 1): PrepareLoad {
   return async (port, { overwrittenKeys: range }) => {
@@ -54,26 +44,26 @@ function repeatCommand(type: DataType, args: readonly string[], pipeline = 1): P
 }
 
 /** The commands for one key are sent together, and count as one request. */
+function createTimedLoad(port: number, build: (key: string) => readonly string[][]): RowLoad {
+  const pipelines = Array.from({ length: TIMED_KEYS }, (_, number) =>
+    Buffer.concat(build(`key:${formatNumber(number)}`).map(encodeRequest)),
+  );
+  const clients = { bucket: 'default', connections: CLIENTS, pipeline: build('').length };
+  return (seconds) =>
+    withPipelinedLoad([{ target: { host: '127.0.0.1', port }, pipelines }], clients, async (countReplies) => {
+      const [before, startedMs] = [countReplies(), performance.now()];
+      await delay(seconds * 1000);
+      return {
+        amount: (countReplies() - before) / clients.pipeline,
+        weight: (performance.now() - startedMs) / 1000,
+      };
+    });
+}
+
 function repeatReads(build: (key: string) => readonly string[][]): PrepareLoad {
   return async (port) => {
-    await fillTo(port, 'string', 'key', READ_KEYS);
-    const pipelines = Array.from({ length: READ_KEYS }, (_, number) =>
-      Buffer.concat(build(`key:${formatNumber(number)}`).map(encodeRequest)),
-    );
-    const clients = { bucket: 'default', connections: CLIENTS, pipeline: build('').length };
-    return (seconds) =>
-      withPipelinedLoad(
-        [{ target: { host: '127.0.0.1', port }, pipelines }],
-        clients,
-        async (countReplies) => {
-          const [before, startedMs] = [countReplies(), performance.now()];
-          await delay(seconds * 1000);
-          return {
-            amount: (countReplies() - before) / clients.pipeline,
-            weight: (performance.now() - startedMs) / 1000,
-          };
-        },
-      );
+    await fillTo(port, 'string', 'key', TIMED_KEYS);
+    return createTimedLoad(port, build);
   };
 }
 
@@ -126,6 +116,30 @@ function createClusterRow(
   };
 }
 
+/** Starts a new node for each round, and measures its first seconds, in which V8 has yet to compile its code. */
+const coldSet: ReleaseRow = {
+  name: 'set-cold',
+  unit: '1/s',
+  rounds: COLD_ROUNDS,
+  isCold: true,
+  start({ script }) {
+    const run: RowLoad = async () => {
+      const node = await StoredNode.create();
+      try {
+        const write = createTimedLoad(node.port, (key) => [['SET', key, VALUE]]);
+        await node.start({ script });
+        const load = withUsage(write, node, []);
+        // The first sample includes the processor time of the start.
+        await load(0);
+        return await load(COLD_SECONDS);
+      } finally {
+        await node.remove();
+      }
+    };
+    return Promise.resolve({ loads: [{ name: 'set-cold', run }], stop: () => Promise.resolve() });
+  },
+};
+
 function createRangeRow(kind: CollectionKind, isCached: boolean): ReleaseRow {
   const name = `${kind.command.toLowerCase()}-${isCached ? 'cached' : 'uncached'}`;
   return {
@@ -142,10 +156,7 @@ function createRangeRow(kind: CollectionKind, isCached: boolean): ReleaseRow {
         await storeCollections(node, collections, script);
         await node.start({ script, ...(!isCached && { memoryBytes: LIMITS.minMemoryBytes }) });
         const read = createRead(() => Promise.resolve(node.port), collections);
-        const load: RowLoad = async (seconds) => ({
-          amount: (await read.run(seconds)) * seconds,
-          weight: seconds,
-        });
+        const load: RowLoad = (seconds) => read.run(seconds);
         return { loads: [{ ...read, name, run: withUsage(load, node, []) }], stop: () => node.remove() };
       } catch (error) {
         await node.remove();
@@ -167,6 +178,7 @@ export const RATE_ROWS: readonly ReleaseRow[] = [
   ...COLLECTION_KINDS.map((kind) => createRangeRow(kind, false)),
   createClusterRow('set-pipelined', WRITE_ROUNDS, repeatCommand('string', SET, PIPELINE)),
   createClusterRow('set-eventual', WRITE_ROUNDS, setAtAllNodes, { isEventual: true }),
+  coldSet,
   createClusterRow('bullmq-1', WRITE_ROUNDS, completeJobs(1)),
   createClusterRow('bullmq-50', WRITE_ROUNDS, completeJobs(50)),
   createClusterRow('get', READ_ROUNDS, repeatCommand('string', GET)),

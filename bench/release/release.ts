@@ -1,11 +1,8 @@
-/**
- * The part `release`: this build beside the last release. The speed of a shared machine drifts within seconds, so the two alternate
- * in many short runs, and their totals are compared.
- */
+/** The part `release`: this build beside the last release, by the totals of many short runs. */
 import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import type { Part, Run } from '../compare/part.js';
-import { measureInRounds, type Samples } from '../compare/rounds.js';
+import { measureTotals } from '../compare/totals.js';
 import { QUOIN } from '../support/checkout.js';
 import { findReleasePackage, readRelease, unpackRelease } from '../support/releases.js';
 import { temporaryDirectory } from '../support/temporary-directory.js';
@@ -15,7 +12,6 @@ import { RATE_ROWS } from './rate-rows.js';
 import type { ReleaseRow, RowSample } from './row.js';
 
 const LAST_RELEASE = '0.5.0';
-const RUN_SECONDS = 0.4;
 const ROWS = [...RATE_ROWS, ...COST_ROWS];
 export const RELEASE_ROW_NAMES = ROWS.map(({ name }) => name);
 
@@ -29,33 +25,24 @@ export interface ReleaseFigures {
   readonly rows: readonly RowFigures[];
 }
 
-function sumSamples(samples: readonly RowSample[]): RowSample {
-  const total: { -readonly [Field in keyof RowSample]: RowSample[Field] } = { amount: 0, weight: 0 };
-  for (const sample of samples)
-    for (const field of Object.keys(sample) as (keyof RowSample)[])
-      total[field] = (total[field] ?? 0) + (sample[field] ?? 0);
-  return total;
-}
-
 async function measureRow(run: Run, row: ReleaseRow, builds: readonly Build[]): Promise<RowFigures> {
   const { options } = run;
-  const isRate = row.unit === '1/s';
+  const isWarmRate = row.unit === '1/s' && row.isCold !== true;
   const { rounds: wanted = row.rounds } = options.release;
-  const rounds = isRate ? wanted : Math.min(wanted, row.rounds);
+  const rounds = isWarmRate ? wanted : Math.min(wanted, row.rounds);
   const contenders = builds.map((build) => ({
     name: build.name,
-    seconds: RUN_SECONDS,
-    warmUpSeconds: isRate ? options.seconds : 0,
+    warmUpSeconds: isWarmRate ? options.seconds : 0,
     start: () => row.start(build, options),
   }));
-  const quietRun = { options: { ...options, rounds }, attempt: run.attempt, say: () => {} };
-  const samples: Samples<RowSample> = {};
+  const quietRun = { ...run, say: () => {} };
+  const byBuild: Record<string, Record<string, RowSample>> = {};
   for (const together of row.isSequential === true ? contenders.map((one) => [one]) : [contenders])
-    Object.assign(samples, await measureInRounds(quietRun, together, 'mirrored'));
+    Object.assign(byBuild, await measureTotals(quietRun, together, rounds));
   const totals = builds.map(({ name }) => {
-    const own = samples[name]?.[row.name] ?? [];
-    if (own.length < rounds) throw new Error(`${name} has completed ${own.length} of ${rounds} rounds`);
-    return sumSamples(own);
+    const total = byBuild[name]?.[row.name];
+    if (total === undefined) throw new Error(`${name} has not completed all ${rounds} rounds`);
+    return total;
   });
   return { name: row.name, unit: row.unit, totals };
 }

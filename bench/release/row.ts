@@ -1,14 +1,12 @@
 /** One row of the part `release`. Each starts its own nodes, so that no row pays for the checkpoints of another. */
 import type { Contender } from '../compare/rounds.js';
+import type { Tally } from '../compare/totals.js';
 import type { CompareOptions } from '../compare/types.js';
 import { processorSeconds } from '../support/single-node.js';
 import { countCheckpoints } from '../support/stored-node.js';
 import type { Build } from '../tail/builds.js';
 
-/** The figure of a row is the sum of its amounts divided by the sum of its weights: for a rate, requests by seconds. */
-export interface RowSample {
-  readonly amount: number;
-  readonly weight: number;
+export interface RowSample extends Tally {
   readonly leaderSeconds?: number;
   readonly followerSeconds?: number;
   readonly checkpoints?: number;
@@ -20,10 +18,12 @@ export interface ReleaseRow {
   readonly name: string;
   /** More is better only for `1/s`. */
   readonly unit: '1/s' | 'ms' | 'MB';
-  /** The default of `--rounds`, and for a row that is not a rate also its limit. */
+  /** The default of `--rounds`, and for a row that is cold or not a rate also its limit. */
   readonly rounds: number;
   /** Whether one build runs all its rounds before the other starts. */
   readonly isSequential?: boolean;
+  /** Whether a rate is measured without a warm-up. */
+  readonly isCold?: boolean;
   start(build: Build, options: CompareOptions): ReturnType<Contender<RowSample>['start']>;
 }
 

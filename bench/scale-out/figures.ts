@@ -48,6 +48,12 @@ function groupByLoad(figures: readonly LoadFigures[]): LoadFigures[][] {
 const computeRatio = (load: LoadFigures, smallest: LoadFigures): number =>
   findMedian(load, 'ratePerSecond') / findMedian(smallest, 'ratePerSecond');
 
+/** Returns the rate of a command's first load in the largest cluster, as a multiple of that in the smallest. */
+export function computeSpeedup(figures: readonly LoadFigures[], command: Command): number {
+  const [row] = groupByLoad(figures.filter((load) => load.command === command));
+  return row === undefined ? Number.NaN : computeRatio(row.at(-1)!, row[0]!);
+}
+
 function formatCell(load: LoadFigures, smallest: LoadFigures): string {
   const rate = thousands(findMedian(load, 'ratePerSecond'));
   const cell = `${rate}, ${computeRatio(load, smallest).toFixed(2)} ×, ${findMedian(load, 'processorMicros').toFixed(0)} µs`;

@@ -93,11 +93,12 @@ async function takeSample(
 }
 
 async function measureCluster(cluster: MachineCluster, { options, say }: Run): Promise<LoadFigures[]> {
-  const { keysPerNode, warmUpRequests } = options.scaleOut;
+  const { keysPerNode, warmUpRequests, onlyLoad } = options.scaleOut;
+  const loads = LOADS.filter(({ name }) => onlyLoad === undefined || name === onlyLoad);
   const nodes = cluster.nodes.length;
   // The leaders do not change, so the requests are encoded once, and the nodes are hardly idle between two loads.
   const requests = new Map<Load, readonly NodeRequests[]>();
-  for (const load of LOADS)
+  for (const load of loads)
     requests.set(
       load,
       encodePipelines(await findTargets(cluster, load.route), [load.command], keysPerNode * nodes),
@@ -109,13 +110,13 @@ async function measureCluster(cluster: MachineCluster, { options, say }: Run): P
 
   say(`  warming up ${nodes} nodes`);
   for (let pass = 0; pass < WARM_UP_PASSES; pass++)
-    for (const load of LOADS)
+    for (const load of loads)
       await runLoad(load, async (countReplies) => {
         while (countReplies() < (warmUpRequests * nodes) / WARM_UP_PASSES) await delay(WARM_UP_POLL_MS);
       });
 
   const pids = await slowDownNodes(cluster);
-  const samples = new Map(LOADS.map((load) => [load, [] as ScaleOutSample[]]));
+  const samples = new Map(loads.map((load) => [load, [] as ScaleOutSample[]]));
   for (let round = 1; round <= options.rounds; round++)
     for (const [load, taken] of samples) {
       const sample = await runLoad(load, (countReplies) => takeSample(pids, options.loadMs, countReplies));

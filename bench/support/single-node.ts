@@ -31,8 +31,8 @@ export interface SingleNodeOptions {
   readonly script?: string;
   /** Additional flags for Node.js. */
   readonly flags?: readonly string[];
-  /** A switch of `bench/without.ts`. */
-  readonly without?: 'expiry';
+  /** Switches of `bench/without.ts`. */
+  readonly without?: 'expiry' | 'expiry,preloading';
 }
 
 export const WITHOUT_FLAG = `--import=${pathToFileURL(join(ROOT, 'dist', 'bench', 'without.js')).href}`;
@@ -102,6 +102,11 @@ export function processorSeconds(pid: number): number {
 export function readDiskBytes(pid: number, direction: 'read' | 'write'): number {
   const counters = readFileSync(`/proc/${pid}/io`, 'utf8');
   return Number(new RegExp(`^${direction}_bytes: (\\d+)`, 'm').exec(counters)?.[1]);
+}
+
+/** Returns the number of system calls with which a process has written so far, to files and to sockets. */
+export function countWriteCalls(pid: number): number {
+  return Number(/^syscw: (\d+)/m.exec(readFileSync(`/proc/${pid}/io`, 'utf8'))?.[1]);
 }
 
 function readStatusBytes(pid: number, field: string): number {

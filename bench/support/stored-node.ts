@@ -1,5 +1,6 @@
 /** A single node that keeps its data over restarts, and the checkpoints of a node. */
 import { join } from 'node:path';
+import type { BucketEngine } from '../../src/engine/engines.js';
 import { freeBasePort, quoinPortOffsets } from './ports.js';
 import type { RunningProcess } from './processes.js';
 import { infoField } from './redis-cli.js';
@@ -30,6 +31,11 @@ export async function waitUntilStored(ports: readonly number[]): Promise<void> {
   await waitFor('two checkpoints', CHECKPOINT_TIMEOUT_MS, poll, POLL_MS);
 }
 
+interface StartSettings
+  extends Pick<SingleNodeOptions, 'storage' | 'memoryBytes' | 'without' | 'script' | 'flags'> {
+  readonly engine?: BucketEngine;
+}
+
 /** The node has the bucket `default`, as `quoin up` creates it. */
 export class StoredNode {
   readonly port: number;
@@ -48,17 +54,19 @@ export class StoredNode {
     return new StoredNode(await freeBasePort(quoinPortOffsets(1)));
   }
 
-  get pid(): number {
+  get process(): RunningProcess {
     if (this.#process === undefined) throw new Error('the node is not running');
-    return this.#process.pid;
+    return this.#process;
+  }
+
+  get pid(): number {
+    return this.process.pid;
   }
 
   /** Resolves when the node answers a read, and rejects as soon as it ends instead. */
-  async start(
-    settings: Pick<SingleNodeOptions, 'storage' | 'memoryBytes' | 'without' | 'script'> = {},
-  ): Promise<void> {
+  async start({ engine, ...settings }: StartSettings = {}): Promise<void> {
     const { port, dataDirectory } = this;
-    const buckets = [{ name: 'default', replication: 'raft', keys: 'together' }];
+    const buckets = [{ name: 'default', replication: 'raft', keys: 'together', engine }];
     const started = await startSingleNode({
       directory: this.#directory.path,
       dataDirectory,

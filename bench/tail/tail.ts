@@ -1,9 +1,9 @@
-/** The part `tail`: the slow moments of a cluster, during a checkpoint and after a rest, beside those of an earlier release. */
+/** The part `tail`: the slow moments of a cluster, during a checkpoint and after a rest. */
 import type { Part } from '../compare/part.js';
 import { formatMedian, measureInRounds, type Samples } from '../compare/rounds.js';
 import type { Table } from '../compare/table.js';
+import { QUOIN } from '../support/checkout.js';
 import { CLIENTS } from '../types/commands.js';
-import { withBuilds } from './builds.js';
 import { createRestedScripter, type RestSample } from './rested-scripts.js';
 import { createSteadyWriter, SETS_PER_SECOND, type TailSample } from './steady-writes.js';
 
@@ -55,21 +55,13 @@ function tabulateScripts({ restSeconds, scripts }: TailFigures): Table {
 export const tail: Part<TailFigures> = {
   name: 'tail',
   packages: () => ['redis-tools'],
-  measure: (run) =>
-    withBuilds(async (builds) => {
-      const { keys, checkpointSeconds, restSeconds } = run.options.tail;
-      const writes: Samples<TailSample> = {};
-      // The builds do not alternate: a pause would leave a checkpoint little to write, and move it into the other's round.
-      for (const build of builds)
-        Object.assign(
-          writes,
-          await measureInRounds(run, [createSteadyWriter(build, keys, checkpointSeconds)]),
-        );
-      const rested = builds.map((build) =>
-        createRestedScripter(build, restSeconds * 1000, run.options.seconds / 2),
-      );
-      return { keys, checkpointSeconds, writes, restSeconds, scripts: await measureInRounds(run, rested) };
-    }),
+  async measure(run) {
+    const { keys, checkpointSeconds, restSeconds } = run.options.tail;
+    const build = { name: 'quoin', script: QUOIN };
+    const writes = await measureInRounds(run, [createSteadyWriter(build, keys, checkpointSeconds)]);
+    const rested = createRestedScripter(build, restSeconds * 1000, run.options.seconds / 2);
+    return { keys, checkpointSeconds, writes, restSeconds, scripts: await measureInRounds(run, [rested]) };
+  },
   tables: (figures) =>
     [tabulateWrites(figures), tabulateScripts(figures)].filter(({ rows }) => rows.length > 1),
 };

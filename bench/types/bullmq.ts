@@ -29,8 +29,13 @@ interface BullMqPackage {
 
 let queueCount = 0;
 
-/** Each call uses a new queue, whose jobs are added before the clock starts. */
-export async function measureJobRate(port: number, workerCount: number, jobCount: number): Promise<number> {
+/** Each call uses a new queue, whose jobs are added before the clock starts. It starts when `untimedCount` further jobs are completed. */
+export async function measureJobRate(
+  port: number,
+  workerCount: number,
+  jobCount: number,
+  untimedCount = 0,
+): Promise<number> {
   await installPackages();
   const { Queue, Worker } = createRequire(join(PACKAGES_FOLDER, 'package.json'))('bullmq') as BullMqPackage;
   const name = `bench-${++queueCount}`;
@@ -42,18 +47,24 @@ export async function measureJobRate(port: number, workerCount: number, jobCount
   );
   try {
     const job = { name: 'job', data: { to: 'ada' }, opts: { removeOnComplete: true } };
-    for (let left = jobCount; left > 0; left -= ADDED_AT_ONCE)
+    for (let left = jobCount + untimedCount; left > 0; left -= ADDED_AT_ONCE)
       await queue.addBulk(Array.from({ length: Math.min(left, ADDED_AT_ONCE) }, () => job));
     await Promise.all(workers.map((worker) => worker.waitUntilReady()));
-    const startedMs = performance.now();
-    await complete(workers, jobCount);
+    let startedMs = performance.now();
+    await complete(workers, jobCount + untimedCount, (left) => {
+      if (left === jobCount) startedMs = performance.now();
+    });
     return (jobCount * 1000) / (performance.now() - startedMs);
   } finally {
     await Promise.all([queue, ...workers].map((each) => each.close()));
   }
 }
 
-function complete(workers: readonly JobWorker[], jobCount: number): Promise<void> {
+function complete(
+  workers: readonly JobWorker[],
+  jobCount: number,
+  onCompleted: (left: number) => void,
+): Promise<void> {
   let timer: NodeJS.Timeout | undefined;
   return new Promise<void>((resolve, reject) => {
     let left = jobCount;
@@ -64,7 +75,8 @@ function complete(workers: readonly JobWorker[], jobCount: number): Promise<void
     for (const worker of workers) {
       worker.on('error', reject);
       worker.on('completed', () => {
-        if (--left === 0) resolve();
+        onCompleted(--left);
+        if (left === 0) resolve();
       });
       worker.run().catch(reject);
     }

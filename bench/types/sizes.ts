@@ -3,22 +3,24 @@
  *
  * Each size has a single node of its own. Replication costs the same at any size, and would hide a part of the difference. The
  * collections of a bucket share one index, so large ones would slow down small ones in the same node.
+ *
+ * A load of a few seconds would miss a checkpoint that comes once a minute, so by default the nodes begin one during each load.
  */
 import type { Part } from '../compare/part.js';
-import { type Contender, type Load, measureInRounds, tabulateRatios } from '../compare/rounds.js';
+import { type Contender, type Load, measureInRounds, type Rates, tabulateRatios } from '../compare/rounds.js';
 import type { CompareOptions } from '../compare/types.js';
 import { type DataType, fillTo, VALUE } from '../support/elements.js';
-import {
-  type CheckpointedRates,
-  describeTiming,
-  hasCheckpointInEachLoad,
-  startCheckpointing,
-} from './checkpoints.js';
+import { QuoinCluster } from '../support/quoin-cluster.js';
 import { CLIENTS, type Commands, createCommandRunner, RANDOM } from './commands.js';
 
 const FEW_ELEMENTS = 100;
 
-export interface SizeFigures extends CheckpointedRates {
+export interface SizeFigures {
+  /** Duration of each load of a large collection. */
+  readonly seconds: number;
+  /** `storage.checkpointInterval` of the nodes. */
+  readonly checkpointSeconds: number;
+  readonly rates: Rates;
   /** Elements of each large collection. */
   readonly elements: number;
 }
@@ -50,10 +52,20 @@ function createContender(options: CompareOptions, size: number): Contender {
     // Small collections leave almost nothing for a checkpoint, so their loads need not wait for one.
     seconds: isLarge ? options.seconds : options.seconds / 2,
     warmUpSeconds: 2 * options.seconds,
-    countsCheckpoints: isLarge && hasCheckpointInEachLoad(options),
+    countsCheckpoints: isLarge && options.checkpointSeconds <= options.seconds,
     start: async () => {
-      const node = await startCheckpointing(options, 1);
-      return { loads: createLoads(node.basePort, size), stop: () => node.stop() };
+      const settings = [
+        `storage.sync=${options.sync}`,
+        `storage.checkpointInterval=${options.checkpointSeconds}s`,
+      ];
+      const node = await QuoinCluster.start({
+        nodes: 1,
+        args: settings.flatMap((setting) => ['--set', setting]),
+      });
+      const loads = createLoads(node.basePort, size).filter(({ name }) =>
+        options.dataTypes.some((type) => type === name),
+      );
+      return { loads, stop: () => node.stop() };
     },
   };
 }
@@ -68,7 +80,7 @@ export const sizes: Part<SizeFigures> = {
   },
   tables: (figures) =>
     tabulateRatios(
-      `Changes a second of one collection by ${CLIENTS} clients: medians (${describeTiming(figures)})`,
+      `Changes a second of one collection by ${CLIENTS} clients: medians (loads of ${figures.seconds} s, a checkpoint every ${figures.checkpointSeconds} s)`,
       figures.rates,
       nameSize(figures.elements),
       nameSize(FEW_ELEMENTS),

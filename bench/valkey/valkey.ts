@@ -5,7 +5,8 @@
 import { existsSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import type { Part } from '../compare/part.js';
-import { type Contender, type Load, measureInRounds, type Rates, tabulateRatios } from '../compare/rounds.js';
+import { type Load, tabulateRatios } from '../compare/rounds.js';
+import { type ComparedRates, compareRates, type TalliedContender, type Tally } from '../compare/totals.js';
 import { type DataType, fillTo, formatNumber, VALUE } from '../support/elements.js';
 import { runProcess } from '../support/processes.js';
 import { QuoinCluster } from '../support/quoin-cluster.js';
@@ -14,15 +15,14 @@ import { CLIENTS, measureDurableWrites } from './durable-writes.js';
 
 const PROGRAM = 'valkey-server';
 
-export interface ValkeyFigures {
+export interface ValkeyFigures extends ComparedRates {
   /** The name of Valkey in `rates`, with its version. */
   readonly valkey: string;
-  readonly rates: Rates;
 }
 
-function createLoads(findPort: () => Promise<number>, needsWaitAof: boolean, keys: number): Load[] {
+function createLoads(findPort: () => Promise<number>, needsWaitAof: boolean, keys: number): Load<Tally>[] {
   const random = (): string => formatNumber(Math.floor(Math.random() * keys));
-  const load = (name: string, type: DataType, key: string, nextWrite: () => string[]): Load => ({
+  const load = (name: string, type: DataType, key: string, nextWrite: () => string[]): Load<Tally> => ({
     name,
     prepare: async () => await fillTo(await findPort(), type, key, keys),
     run: async (seconds) =>
@@ -48,10 +48,9 @@ export const valkey: Part<ValkeyFigures> = {
       ? undefined
       : `${PROGRAM} is not on the PATH`,
   async measure(run) {
-    const { seconds, sync, overwrittenKeys: keys } = run.options;
-    const ours: Contender = {
+    const { seconds, sync, shortRuns, overwrittenKeys: keys } = run.options;
+    const ours: TalliedContender = {
       name: 'quoin',
-      seconds,
       warmUpSeconds: 4 * seconds,
       start: async () => {
         const cluster = await QuoinCluster.start({ args: ['--set', `storage.sync=${sync}`] });
@@ -61,10 +60,9 @@ export const valkey: Part<ValkeyFigures> = {
         };
       },
     };
-    const theirs: Contender = {
+    const theirs: TalliedContender = {
       name: `valkey ${await readVersion()}`,
-      seconds,
-      warmUpSeconds: seconds,
+      warmUpSeconds: seconds / 2,
       start: async () => {
         const servers = await startReplicated(PROGRAM);
         return {
@@ -73,11 +71,11 @@ export const valkey: Part<ValkeyFigures> = {
         };
       },
     };
-    return { valkey: theirs.name, rates: await measureInRounds(run, [ours, theirs]) };
+    return { valkey: theirs.name, ...(await compareRates(run, [ours, theirs], shortRuns.valkeyRounds)) };
   },
   tables: (figures) =>
     tabulateRatios(
-      `Writes a second that two of three servers have synced, by ${CLIENTS} clients: medians`,
+      `Writes a second that two of three servers have synced, by ${CLIENTS} clients: ${figures.method}`,
       figures.rates,
       'quoin',
       figures.valkey,

@@ -16,6 +16,8 @@ export class TimeRules implements ExpiryRules {
   readonly #swarm: Swarm;
   /** The last time at which two isolated nodes agreed on the later of their clocks, which may be the wrong one. */
   #acceptedLaterClockAtMs = Number.NEGATIVE_INFINITY;
+  /** The last time at which a node first heard a peer's process. A partition can delay that long beyond the start. */
+  #firstReportAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(cluster: SimulatedCluster, swarm: Swarm) {
     this.#cluster = cluster;
@@ -23,9 +25,14 @@ export class TimeRules implements ExpiryRules {
   }
 
   observe(): () => void {
-    return observeTime(() => {
-      this.#acceptedLaterClockAtMs = this.#cluster.nowMs;
-    });
+    return observeTime(
+      () => {
+        this.#acceptedLaterClockAtMs = this.#cluster.nowMs;
+      },
+      () => {
+        this.#firstReportAtMs = this.#cluster.nowMs;
+      },
+    );
   }
 
   /** Wall clocks matter only if most members of the key's group have started, or cluster time has leapt, while the key lived. */
@@ -37,8 +44,9 @@ export class TimeRules implements ExpiryRules {
 
   /** Any node may coordinate a request, and one that has started uses its wall clock until it reaches another that has not. */
   eventualTtlToleranceMs(writtenMs: number): number {
-    const areAllUp = this.#cluster.areAllUpSince(writtenMs - STARTED_FOR_MS);
-    return this.#computeToleranceMs(writtenMs) + (areAllUp ? 0 : this.#clockDifferenceMs);
+    const haveAllMet =
+      this.#cluster.areAllUpSince(writtenMs - STARTED_FOR_MS) && this.#firstReportAtMs < writtenMs;
+    return this.#computeToleranceMs(writtenMs) + (haveAllMet ? 0 : this.#clockDifferenceMs);
   }
 
   checkVersion(version: number, w: number): void {

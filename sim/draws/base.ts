@@ -183,6 +183,7 @@ export function drawSwarm(random: SeededRandom): Swarm {
     backupClients: 0,
     cacheClients: 0,
     eviction: 'noeviction',
+    coldReadMs: 0,
     historyBytes: random.fork('history').pick([0, 16 * KIB, 16 * MIB]),
     eventualClients: 2 + eventual.integer(4),
     looseClients: eventual.integer(3),

@@ -204,6 +204,7 @@ const EXCLUSIONS: readonly Exclusion[] = [
       'primary',
       'mencius',
       'stored history',
+      'cold stores',
       'second log protocol',
       'log replicas',
       'lease reads',

@@ -39,6 +39,7 @@ export const FEATURES = {
     (random) => random.pick([16 * KIB, 16 * KIB * KIB]),
     [],
   ),
+  'cold stores': numericSwitch(0.15, 'coldReadMs', (random) => random.pick([0.5, 3]), []),
   'second log protocol': {
     chance: 0.12,
     on: (random) => ({ secondReplication: random.pick(['primary', 'mencius'] as const) }),

@@ -89,6 +89,7 @@ export function drawPlainSwarm(
     ...switches.map((name) => SWITCHES[name].on(random.fork(`settings/${name}`), setup.nodes)),
     deriveSettings(setup, switches),
     { limits: { backgroundRedoBytes: random.fork('redo').pick([1, LIMITS.backgroundRedoBytes]) } },
+    { limits: { maxUnsortedKeys: random.fork('sorted runs').pick([1, LIMITS.maxUnsortedKeys]) } },
   ];
   return { swarm: withClockDriftAllowance(applySettings(drawSwarm(random), settings)), switches };
 }

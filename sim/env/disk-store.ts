@@ -17,10 +17,12 @@ import type {
   DiskStore,
   DiskTable,
   EngineKind,
+  PreloadOutcome,
   RecordSummary,
   ScanVisitor,
 } from '../../src/engine/types.js';
 import type { Clock } from '../../src/env/env.js';
+import { SimulatedFileCache } from './file-cache.js';
 
 /** The content of the disk: tables and notes after the last durable commit, with any damage since. */
 export class SimulatedDiskContents {
@@ -127,6 +129,7 @@ export interface SimulatedDiskStoreOptions {
 }
 
 export class SimulatedDiskStore implements DiskStore {
+  readonly fileCache: SimulatedFileCache;
   readonly kind: EngineKind;
   readonly #contents: SimulatedDiskContents;
   readonly #options: SimulatedDiskStoreOptions;
@@ -141,6 +144,7 @@ export class SimulatedDiskStore implements DiskStore {
   constructor(contents: SimulatedDiskContents, options: SimulatedDiskStoreOptions) {
     this.#contents = contents;
     this.#options = options;
+    this.fileCache = new SimulatedFileCache(options.clock);
     this.kind = options.kind ?? 'lmdb';
   }
 
@@ -151,6 +155,7 @@ export class SimulatedDiskStore implements DiskStore {
 
   /** Ends the process. A commit in flight does not happen, and its callback is never called. */
   crash(): void {
+    this.fileCache.isClosed = true;
     this.#dead = true;
   }
 
@@ -161,7 +166,7 @@ export class SimulatedDiskStore implements DiskStore {
   openTable(name: string): DiskTable {
     let table = this.#tables.get(name);
     if (table === undefined) {
-      table = new SimulatedDiskTable(name, this.#contents);
+      table = new SimulatedDiskTable(name, this.#contents, this.kind === 'lmdb' ? this.fileCache : undefined);
       this.#tables.set(name, table);
     }
     return table;
@@ -252,6 +257,7 @@ export class SimulatedDiskStore implements DiskStore {
   }
 
   async close(): Promise<void> {
+    this.fileCache.isClosed = true;
     if (this.#committing && !this.#dead) {
       await new Promise<void>((resolve) => {
         this.#whenIdle = resolve;
@@ -262,12 +268,24 @@ export class SimulatedDiskStore implements DiskStore {
 }
 
 export class SimulatedDiskTable implements DiskTable {
+  readonly fileCache: SimulatedFileCache | undefined;
   readonly #name: string;
   readonly #contents: SimulatedDiskContents;
 
-  constructor(name: string, contents: SimulatedDiskContents) {
+  constructor(name: string, contents: SimulatedDiskContents, fileCache?: SimulatedFileCache) {
+    this.fileCache = fileCache;
     this.#name = name;
     this.#contents = contents;
+  }
+
+  preload(
+    keyHash: number,
+    key: Buffer,
+    onLoaded: (outcome: PreloadOutcome) => void,
+  ): PreloadOutcome | 'loading' {
+    const outcome =
+      (this.#contents.tables.get(this.#name)?.find(keyHash, key) ?? 0) === 0 ? 'absent' : 'ready';
+    return this.fileCache?.load(key, () => onLoaded(outcome)) === true ? 'loading' : outcome;
   }
 
   #summary(table: RecordTable, reference: number, keyHash: number, key: Buffer): RecordSummary {

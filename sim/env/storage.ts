@@ -50,6 +50,8 @@ export class NodeStorage {
   readonly #disk: SimulatedDisk;
   #store: SimulatedDiskStore | undefined;
   #sides: SimulatedSideStore[] = [];
+  /** See `Swarm.coldReadMs`. */
+  coldReadMs = 0;
   commits = 0;
   rebuilds = 0;
 
@@ -65,6 +67,9 @@ export class NodeStorage {
     const latencyMs = (): number => 0.1 + this.#random.exponential(this.#meanLatencyMs);
     const isFull = (): boolean => this.#disk.freeBytes < COMMIT_BYTES;
     this.#store = new SimulatedDiskStore(this.#contents, { clock, commitLatencyMs: latencyMs, isFull });
+    if (this.coldReadMs > 0)
+      this.#store.fileCache.drawLoadMs = () =>
+        this.#random.chance(0.5) ? this.#random.exponential(this.coldReadMs) : 0;
     const transactionSize = { ...FIRST_TRANSACTION };
     const store = new LateStore(this.#store, clock, latencyMs, ({ notes }, error) => {
       this.commits++;

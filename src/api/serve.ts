@@ -30,11 +30,10 @@ import { LocalLogin } from './auth/local-login.js';
 import { ConnectionLimiter } from './connection-limiter.js';
 import { listExposureWarnings } from './exposure.js';
 import { createNodeOrWait, createNodeUnlessFull } from './full-disk-start.js';
-import { startHttpServer } from './http/index.js';
 import { SAME_ORIGIN_ONLY } from './http/origins.js';
 import { checkListenAddresses } from './listen-addresses.js';
-import { RespServer, startRespServer } from './resp/server.js';
-import { WaitingClients } from './resp/waiting-clients.js';
+import { createPortlessResp } from './portless-resp.js';
+import type { WaitingClients } from './resp/waiting-clients.js';
 import { checkSlackServer, startSlackServer } from './slack/index.js';
 
 /** `host:port` of each of a node's servers. */
@@ -141,6 +140,8 @@ export async function serveNode(
     createdBuckets,
   }: ServeOptions = {},
 ): Promise<ServedNode> {
+  // Loading blocks the thread, so it comes before the node has peers that wait for it.
+  const serverModule = opensPorts ? await import('./servers.js') : undefined;
   let end: (error: Error | undefined) => void = () => {};
   const ended = new Promise<Error | undefined>((resolve) => {
     end = resolve;
@@ -204,8 +205,8 @@ export async function serveNode(
       if (configuration.slack !== undefined) await checkSlackServer(configuration.slack);
     },
     beforeLoading: async (isAlone) => {
-      if (isAlone && opensPorts)
-        waiting ??= await WaitingClients.at(configuration.listen.resp, limits.maxConnections);
+      if (isAlone && serverModule !== undefined)
+        waiting ??= await serverModule.WaitingClients.at(configuration.listen.resp, limits.maxConnections);
     },
   }).catch((error: unknown) => {
     waiting?.refuse();
@@ -247,15 +248,15 @@ export async function serveNode(
   };
   try {
     const { listen } = configuration;
-    if (!opensPorts) {
-      const local = new RespServer({ node, limits, access, logger });
-      servers.push({ close: () => local.closeConnections() });
+    if (serverModule === undefined) {
+      const local = createPortlessResp({ node, limits, access, logger });
+      servers.push(local);
       localLogin.open(listen.resp, false, logger);
-      const acceptResp = (socket: Socket): void => local.accept(socket);
+      const acceptResp = local.accept;
       return { node, addresses: listen, ended, reloadCertificates: undefined, acceptResp, stop: close };
     }
     const descriptorBound = descriptorBounds().clients;
-    const resp = await startRespServer({
+    const resp = await serverModule.startRespServer({
       node,
       address: listen.resp,
       sentinelAddress: listen.sentinel,
@@ -272,7 +273,7 @@ export async function serveNode(
     servers.push(resp);
     localLogin.open(resp.address, security !== undefined, logger);
     for (const socket of early) resp.admit(socket);
-    const http = await startHttpServer({
+    const http = await serverModule.startHttpServer({
       node,
       address: listen.http,
       limits,

@@ -144,6 +144,10 @@ export const LIMITS = {
   maxBufferedSlotBytes: 16 * MIB,
   /** Average number of keys in a section of a large slot. Replicas compare such slots section by section. */
   sectionKeys: 1024,
+  /** The key order of more keys than this outgrows its cache, so they are copied and restored in sorted runs. */
+  maxUnsortedKeys: 1024 * 1024,
+  /** The keys and values of such a run. It is about as large as a checkpoint, which then writes each page once for many keys. */
+  sortedRunBytes: 64 * MIB,
   /** Records of one group that writes have replaced before a backup has read them; past it the backup fails. */
   maxCopyBacklogBytes: 64 * MIB,
   /** Keys of one slot that commands have changed while it is copied to another node; past it the copy starts again. */
@@ -163,6 +167,8 @@ export const LIMITS = {
   maxUnwrittenValueBytes: 192 * MIB,
   /** Changes or snapshot records in one response to a node that watches a bucket. */
   maxChangesReadBytes: 1 * MIB,
+  /** An idle watch reports its position this often, so that proxies keep it open and its client can resume from there. */
+  watchProgressMs: 10_000,
   /** Events queued for one watcher; past it the watcher reads them from the history instead. */
   maxWaitingEvents: 1024,
   /** Total size of the keys and values of those events. */
@@ -282,14 +288,18 @@ export const LIMITS = {
    * keys.
    */
   maxCachedOrderBytes: 16 * MIB,
+  /** This many keys may wait to be read off the event loop. Further lookups block it, which slows their clients down. */
+  maxPreloadedKeys: 16_384,
   /** Cached ranges of elements on one node, for all buckets together. An element takes about 40 bytes besides its own. */
   maxCachedRangeBytes: 32 * MIB,
-  /** The block cache of RocksDB. */
-  rocksDbCacheBytes: 64 * MIB,
+  /** The block cache of RocksDB. A lookup that misses it takes three times as long. */
+  rocksDbCacheBytes: 256 * MIB,
+  /** The write buffers of RocksDB, which become one sorted file. With smaller ones it rewrites its files more often. */
+  rocksDbWriteBufferBytes: 128 * MIB,
   /** Applied writes are checkpointed when the log has grown by this much, which keeps the replay after a crash short. */
   checkpointLogBytes: 256 * MIB,
   /** They are also checkpointed when applying them has taken this long, since a replay repeats that work. */
-  checkpointApplyMs: 3000,
+  checkpointApplyMs: 4500,
   /** How long a stopping node waits for its last checkpoint. `quoin up` kills a node after ten seconds. */
   stopCheckpointMs: 5000,
   /** An interrupted checkpoint with this much redo is completed while the node serves. A smaller one hardly delays the start. */

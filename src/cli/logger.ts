@@ -3,7 +3,6 @@
  * readable line with time, level, message and fields. Lines are written synchronously, so that the last lines before a crash are
  * not lost.
  */
-import { pino } from 'pino';
 import type { LogFields, Logger } from '../base/logger.js';
 import { visibleLine } from '../base/visible-text.js';
 import type { LogLevel, NodeConfiguration } from '../config/index.js';
@@ -41,11 +40,17 @@ export function textLogger(lowest: LogLevel, output: Output, prefix = ''): Logge
 }
 
 /** Creates the logger of a node that runs in this process. If other nodes share the output, text lines name the node too. */
-export function createLogger(configuration: NodeConfiguration, output: Output, isShared = false): Logger {
+export async function createLogger(
+  configuration: NodeConfiguration,
+  output: Output,
+  isShared = false,
+): Promise<Logger> {
   const { level, format } = configuration.log;
   if (format === 'text') return textLogger(level, output, isShared ? `[${configuration.node.id}] ` : '');
-  return pino(
+  const { default: pino } = await import('pino');
+  const logger: Logger = pino(
     { level, base: { node: configuration.node.id }, timestamp: pino.stdTimeFunctions.isoTime },
     { write: (line: string) => output.write(`${visibleLine(line.trimEnd())}\n`) },
   );
+  return logger;
 }

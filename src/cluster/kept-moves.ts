@@ -7,7 +7,7 @@
  * - a kept slot does not migrate again (`active-slots.ts`), because that could overwrite the frozen copy.
  */
 import type { NodeId } from '../protocol/log-core.js';
-import { storesData } from './arrangement.js';
+import { pruneMap, storesData } from './arrangement.js';
 import type { ClusterMap } from './map.js';
 
 export const KEPT_MOVES_LEVEL = 3;
@@ -16,6 +16,12 @@ export const KEPT_MOVES_LEVEL = 3;
 export function listConfirmingMembers({ groups, nodes }: ClusterMap, group: number): NodeId[] {
   const members = groups.find(({ id }) => id === group)?.members ?? [];
   return nodes.filter((node) => storesData(node) && members.includes(node.id)).map(({ id }) => id);
+}
+
+/** Returns the groups that leave the map as soon as their migrations are confirmed. */
+export function listEmptiedGroups(map: ClusterMap): number[] {
+  const staying = new Set(pruneMap({ ...map, keptMoves: undefined }).groups);
+  return map.groups.filter((group) => !staying.has(group)).map(({ id }) => id);
 }
 
 export function countKeptSlots({ keptMoves = [] }: ClusterMap): number {

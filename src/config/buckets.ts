@@ -109,15 +109,6 @@ function withKeys(bucket: BucketDocument, databaseNames: readonly string[]): Buc
   return { ...bucket, keys: bucket.keys ?? (isUsual ? 'together' : 'spread') };
 }
 
-/** Returns the names of buckets that a configuration describes and a cluster lacks. Buckets that every cluster starts with are left out. */
-export function missingBuckets(
-  configured: readonly BucketSpecification[],
-  existing: readonly Pick<BucketSpecification, 'name'>[],
-): string[] {
-  const known = new Set([...FIRST_BUCKETS, ...STANDING_BUCKETS, ...existing].map(({ name }) => name));
-  return configured.map(({ name }) => name).filter((name) => !known.has(name));
-}
-
 /** Checks the rules between the keys of a bucket, and between buckets. `groupSize` is the largest possible size of a group. */
 export function checkBucketRules(documents: readonly BucketDocument[], groupSize: number): ConfigIssue[] {
   const issues: ConfigIssue[] = [];

@@ -1,6 +1,5 @@
 /** Configuration of a node. `types.ts` describes the result, `schema.ts` the accepted input. */
 
-export { findNearestWord } from '../base/suggestion.js';
 export { parseBucket, parseBucketChanges, parseWantedBucket } from './buckets.js';
 export { checkConfiguration, parseConfiguration, parseEngine } from './parse.js';
 export { toConfigurationDocument } from './render.js';

@@ -61,15 +61,15 @@ export function parseConfiguration(
  * file. Variables are not expanded. Throws CONFIG_INVALID.
  */
 export function checkConfiguration(value: unknown, origin: string): NodeConfiguration {
-  return buildConfiguration(ConfigurationSource.fromValue(value, origin), value);
+  return buildConfiguration({ fileName: origin, locate: () => origin }, value);
 }
 
-function buildConfiguration(
-  source: ConfigurationSource,
-  value: unknown,
-  choice?: NodeSelection,
-): NodeConfiguration {
-  const parsed = configurationSchema.safeParse(value);
+/** A value needs no more than this, so applications do not load the YAML parser. */
+type IssueLocator = Pick<ConfigurationSource, 'fileName' | 'locate'>;
+
+function buildConfiguration(source: IssueLocator, value: unknown, choice?: NodeSelection): NodeConfiguration {
+  // Compiling the schema would take longer than checking one value.
+  const parsed = configurationSchema.safeParse(value, { jitless: true });
   if (!parsed.success) throw invalid(source, toIssues(parsed.error, configurationSchema, value));
   const unsupported = unsupportedInConfiguration(parsed.data);
   if (unsupported.length > 0) throw invalid(source, unsupported);
@@ -81,7 +81,7 @@ function buildConfiguration(
   return configuration;
 }
 
-function invalid(source: ConfigurationSource, issues: readonly ConfigIssue[]): QuoinError {
+function invalid(source: IssueLocator, issues: readonly ConfigIssue[]): QuoinError {
   const texts = issues.map((issue) => `${source.locate(issue.path)}: ${keyAndMessage(issue)}`);
   return new QuoinError('CONFIG_INVALID', joinIssues(texts));
 }

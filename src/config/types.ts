@@ -300,3 +300,12 @@ export function defaultConfiguration(changes: Partial<NodeConfiguration> = {}): 
     ...changes,
   };
 }
+
+/** Returns the names of buckets that a configuration describes and a cluster lacks. Buckets that every cluster starts with are left out. */
+export function missingBuckets(
+  configured: readonly BucketSpecification[],
+  existing: readonly Pick<BucketSpecification, 'name'>[],
+): string[] {
+  const known = new Set([...FIRST_BUCKETS, ...STANDING_BUCKETS, ...existing].map(({ name }) => name));
+  return configured.map(({ name }) => name).filter((name) => !known.has(name));
+}

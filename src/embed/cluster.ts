@@ -9,6 +9,7 @@ import { REDIS_DATABASES } from '../base/databases.js';
 import { QuoinError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import type { Logger } from '../base/logger.js';
+import { findNearestWord } from '../base/suggestion.js';
 import { checkBucketName } from '../client/bucket/arguments.js';
 import type { Bucket, Bytes, CallOptions } from '../client/bucket/bucket.js';
 import { BucketHandle } from '../client/bucket/bucket-handle.js';
@@ -20,7 +21,6 @@ import { NearCaches } from '../client/near-cache/near-caches.js';
 import type { HandleOptions } from '../client/near-cache/options.js';
 import type { Store } from '../client/store.js';
 import { SYSTEM_CLOCK } from '../client/timers.js';
-import { findNearestWord } from '../config/index.js';
 import type { NodeConfiguration } from '../config/types.js';
 import { EmbeddedChannelConnector } from './channel-connector.js';
 import {
@@ -246,24 +246,26 @@ async function startOnce(options: StartClusterOptions, layout: ClusterLayout): P
   const members = layout.nodes.map(({ grpc }) => grpc);
   // Checked before any file is created.
   const configurations = (directory: string) =>
-    layout.nodes.map((listen, index) =>
-      toNodeConfiguration(
-        {
-          node: { id: `n${index + 1}`, dataDir: nodeDirectory(directory, index) },
-          listen,
-          cluster: {
-            name: layout.name,
-            join: members,
-            ...(layout.preset === 'redis' ? { databases: REDIS_DATABASES } : {}),
+    Promise.all(
+      layout.nodes.map((listen, index) =>
+        toNodeConfiguration(
+          {
+            node: { id: `n${index + 1}`, dataDir: nodeDirectory(directory, index) },
+            listen,
+            cluster: {
+              name: layout.name,
+              join: members,
+              ...(layout.preset === 'redis' ? { databases: REDIS_DATABASES } : {}),
+            },
+            ...(options.buckets === undefined ? {} : { buckets: options.buckets }),
+            ...(options.security === undefined ? {} : { security: options.security }),
+            ...(options.log === undefined ? {} : { log: options.log }),
           },
-          ...(options.buckets === undefined ? {} : { buckets: options.buckets }),
-          ...(options.security === undefined ? {} : { security: options.security }),
-          ...(options.log === undefined ? {} : { log: options.log }),
-        },
-        'startCluster',
+          'startCluster',
+        ),
       ),
     );
-  const [first] = configurations(dir ?? tmpdir());
+  const [first] = await configurations(dir ?? tmpdir());
   const temporary = dir === undefined ? new TemporaryDirectory('quoin-') : undefined;
   const directory = dir ?? temporary?.path ?? '';
   const lock = dir === undefined ? undefined : lockLayout(dir);
@@ -273,7 +275,7 @@ async function startOnce(options: StartClusterOptions, layout: ClusterLayout): P
     // Written before the cluster can form: a formed cluster cannot be used without it.
     if (dir !== undefined) await writeLayout(dir, layout);
     const wantedBuckets = options.buckets?.map(({ name }) => name);
-    const members = configurations(directory);
+    const members = await configurations(directory);
     for (const configuration of members)
       nodes.push(
         new EmbeddedNode(configuration, {

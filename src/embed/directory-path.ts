@@ -15,7 +15,7 @@ const EXPLICIT_PATH = /^(?!\/\/[^/]*[:@])(\.{0,2}[/\\]|[a-z]:[/\\])/i;
 /** A URL has no relative path: `file:./data` would be `/data`. */
 const ABSOLUTE_FILE_URL = /^file:([a-z]:)?[/\\]/i;
 /** Matches words of any script with the punctuation of file names, which leaves out `:`, `=`, `$` and enclosing quotes. */
-const PLAIN_NAME = /^[\p{L}\p{N}\p{So}_.@+([-][\p{L}\p{N}\p{M}\p{So}\p{Pd}_.@+()[\] ,'’&#!~%]*(?<! )$/u;
+const PLAIN_NAME = /^[\p{L}\p{N}\p{So}_.@+([-][\p{L}\p{N}\p{M}\p{So}\p{Pd}_.@+()[\] ,'\u2019&#!~%]*(?<! )$/u;
 /** These have only the characters of a plain name. */
 const LOOKALIKES = [
   // JavaScript writes a missing value this way.

@@ -16,7 +16,6 @@ import { isEphemeralId } from '../base/ephemeral-ids.js';
 import { type ErrorCode, QuoinError } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
 import type { BucketSpecification } from '../cluster/map.js';
-import { parseWantedBucket } from '../config/index.js';
 import type { NodeConfiguration } from '../config/types.js';
 import { ensureBucket } from '../node/ensure-bucket.js';
 import type { Node } from '../node/node.js';
@@ -30,6 +29,8 @@ import { explainNotLeft, explainNotReady } from './wait-reasons.js';
 import { workerLogger } from './worker-logger.js';
 
 const POLL_MS = 20;
+/** A node without ports waits for nothing but its disk. */
+const PORTLESS_POLL_MS = 2;
 /** A wait counts as lasting after this time. Elections and the start of other nodes usually take less. */
 const LASTING_MS = 10_000;
 /** An ephemeral node that stops waits this long for its removal. After that the cluster removes it by itself. */
@@ -176,7 +177,11 @@ export class NodeRunner {
       else if (request.kind === 'backup')
         for (const warning of await writeBackupFile(node, request.file, ending.signal))
           this.#post({ kind: 'warning', message: `${request.file}: ${warning}` });
-      else await ensureBucket(node, parseWantedBucket(request.policy));
+      else {
+        // Nothing else on this thread needs the schemas, which take long to load.
+        const { parseWantedBucket } = await import('../config/buckets.js');
+        await ensureBucket(node, parseWantedBucket(request.policy));
+      }
       this.#post({ kind: 'reply', id });
     } catch (error) {
       this.#post({ kind: 'reply', id, error: toFailure(error) });
@@ -199,7 +204,7 @@ export class NodeRunner {
   }
 
   #startPolling(node: Node): void {
-    this.#poll ??= setInterval(() => this.#check(node), POLL_MS);
+    this.#poll ??= setInterval(() => this.#check(node), this.#opensPorts ? POLL_MS : PORTLESS_POLL_MS);
   }
 
   #stopPolling(): void {

@@ -19,8 +19,9 @@ import { readLayout } from './cluster-layout.js';
 import { parseDirectoryPath } from './directory-path.js';
 import { createDirectoryStore, type OpenedStore } from './directory-store.js';
 import { EmbeddedNode, type EmbeddedNodeOptions } from './embedded-node.js';
-import { referenceNode } from './shared-nodes.js';
+import { hasSharedNodes, referenceNode } from './shared-nodes.js';
 import { ANY_PORT, type StartNodeOptions, toNodeConfiguration, withPorts } from './start.js';
+import { withEarlyWorker } from './start-worker.js';
 
 /**
  * A directory takes the options of `startNode`, and a URL those of `connect`. Each ignores the other's, so that an environment
@@ -47,7 +48,7 @@ function omitOptions(options: OpenOptions, names: object): OpenOptions {
   return Object.fromEntries(Object.entries(options).filter(([name]) => !Object.hasOwn(names, name)));
 }
 
-function configure(dataDir: string, options: StartNodeOptions): NodeConfiguration {
+function configure(dataDir: string, options: StartNodeOptions): Promise<NodeConfiguration> {
   const { node, listen, cluster, buckets } = options;
   if (node?.dataDir !== undefined)
     throw new QuoinError('CONFIG_INVALID', 'open: node.dataDir: the directory is the first argument');
@@ -105,7 +106,7 @@ async function startReadyNode(
 }
 
 async function openDirectory(path: string, options: StartNodeOptions): Promise<OpenedStore> {
-  const checked = configure(path, options);
+  const checked = await configure(path, options);
   const dataDir = await resolveDirectory(path);
   const configuration = { ...checked, node: { ...checked.node, dataDir } };
   const { buckets, logger, ...settings } = options;
@@ -136,5 +137,8 @@ export async function open(urlOrDirectory: string | URL, options: OpenOptions = 
   if (isClusterAddress(location))
     return { ...(await openUrl(location, omitOptions(options, NODE_OPTION_NAMES))), backup: rejectBackup };
   const { nodes: _, ...clientOptions } = CONNECT_OPTION_NAMES;
-  return await openDirectory(parseDirectoryPath(location), omitOptions(options, clientOptions));
+  const path = parseDirectoryPath(location);
+  const start = (): Promise<OpenedStore> => openDirectory(path, omitOptions(options, clientOptions));
+  // After a hot reload the directory has its node already.
+  return await (hasSharedNodes() ? start() : withEarlyWorker(options, start));
 }

@@ -9,7 +9,7 @@ import type { LogFields } from '../base/logger.js';
 import type { LogLevel, NodeConfiguration } from '../config/types.js';
 import type { Packet, WorkerFailure } from './packet.js';
 
-/** The settings with which the node's thread starts. */
+/** The first message to the node's thread. A thread that gets null instead ends without a node. */
 export interface WorkerStart {
   readonly configuration: NodeConfiguration;
   /** Log lines of at least this level are sent to the application; 'silent': none. */

@@ -28,6 +28,10 @@ function getTable(): Map<string, SharedNode> {
   return holder[TABLE];
 }
 
+export function hasSharedNodes(): boolean {
+  return getTable().size > 0;
+}
+
 /** Returns the running node of a directory, which must be given by its real path, or starts one. */
 export async function referenceNode(
   directory: string,

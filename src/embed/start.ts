@@ -2,12 +2,12 @@
 import { QuoinError } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
 import { warn } from '../client/known-options.js';
-import { checkConfiguration } from '../config/index.js';
 import type { NodeConfiguration } from '../config/types.js';
 import { EmbeddedNode } from './embedded-node.js';
 import { isEphemeral, newEphemeralId } from './ephemeral.js';
 import type { NodeSettings } from './node-settings.js';
 import { freePorts } from './ports.js';
+import { withEarlyWorker } from './start-worker.js';
 import { TemporaryDirectory } from './temporary-directory.js';
 
 /** The keys, values and defaults of the configuration file, and a logger. Missing `buckets` are created before `ready()` resolves. */
@@ -16,8 +16,11 @@ export interface StartNodeOptions extends NodeSettings {
   readonly logger?: Logger;
 }
 
-/** Checks options by the rules of the configuration file. Throws CONFIG_INVALID, naming each wrong key. */
-export function toNodeConfiguration(options: StartNodeOptions, origin: string): NodeConfiguration {
+/** Checks options by the rules of the configuration file. Rejects with CONFIG_INVALID, naming each wrong key. */
+export async function toNodeConfiguration(
+  options: StartNodeOptions,
+  origin: string,
+): Promise<NodeConfiguration> {
   const { logger: _, ...keys } = options;
   let plain: unknown;
   try {
@@ -29,6 +32,7 @@ export function toNodeConfiguration(options: StartNodeOptions, origin: string): 
   }
   if (options.log?.format !== undefined)
     warn(`${origin}: log.format has no effect; the logger formats the lines`);
+  const { checkConfiguration } = await import('./configuration-check.js');
   return checkConfiguration(plain, origin);
 }
 
@@ -48,7 +52,7 @@ export async function withPorts(configuration: NodeConfiguration): Promise<NodeC
 export const ANY_PORT = '127.0.0.1:0';
 
 async function createEmbeddedNode(options: StartNodeOptions): Promise<EmbeddedNode> {
-  const given = toNodeConfiguration(options, 'startNode');
+  const given = await toNodeConfiguration(options, 'startNode');
   const embedding = { logger: options.logger, wantedBuckets: options.buckets?.map(({ name }) => name) };
   const choose = (server: 'resp' | 'http' | 'grpc'): string =>
     options.listen?.[server] === undefined ? ANY_PORT : given.listen[server];
@@ -67,7 +71,7 @@ async function createEmbeddedNode(options: StartNodeOptions): Promise<EmbeddedNo
  * `QuoinError` (CONFIG_INVALID, ADDRESS_IN_USE, DIRECTORY_IN_USE, ...); then nothing of it keeps running.
  */
 export async function startNode(options: StartNodeOptions = {}): Promise<EmbeddedNode> {
-  const node = await createEmbeddedNode(options);
+  const node = await withEarlyWorker(options, () => createEmbeddedNode(options));
   try {
     await node.started();
     return node;

@@ -1,5 +1,5 @@
 /** The thread of an embedded node, so that a busy loop in the application delays no heartbeat. */
-import { parentPort, workerData } from 'node:worker_threads';
+import { parentPort } from 'node:worker_threads';
 import { invariant } from '../base/errors.js';
 import { NodeRunner } from './node-runner.js';
 import type { ToWorker, WorkerStart } from './protocol.js';
@@ -7,10 +7,20 @@ import type { ToWorker, WorkerStart } from './protocol.js';
 invariant(parentPort !== null, 'this file does not run as a worker thread');
 const port = parentPort;
 
-const runner = new NodeRunner(workerData as WorkerStart, (message, transfer = []) =>
-  port.postMessage(message, transfer),
-);
-const receive = (message: ToWorker): void => runner.receive(message);
+let runner: NodeRunner | undefined;
+
+/** The thread ends once nothing listens. Deno's port has no `close`. */
+function stopListening(): void {
+  port.off('message', receive);
+}
+
+function receive(message: WorkerStart | ToWorker | null): void {
+  if (message === null) stopListening();
+  else if ('kind' in message) runner?.receive(message);
+  else {
+    runner = new NodeRunner(message, (reply, transfer = []) => port.postMessage(reply, transfer));
+    void runner.run().finally(stopListening);
+  }
+}
+
 port.on('message', receive);
-// The thread ends once nothing listens. Deno's port has no `close`.
-void runner.run().finally(() => port.off('message', receive));

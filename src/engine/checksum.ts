@@ -14,41 +14,37 @@ import { mix32 } from '../base/slots.js';
 /** Below this size a loop is faster than a call into native code. */
 const NATIVE_FROM_BYTES = 160;
 
-const TABLES = [0, 1, 2, 3].map(() => new Int32Array(256)) as [
-  Int32Array,
-  Int32Array,
-  Int32Array,
-  Int32Array,
-];
+/** Eight tables of 256 entries. Table n has the effect of a byte that n zero bytes follow. */
+const TABLES = new Int32Array(8 * 256);
 for (let byte = 0; byte < 256; byte++) {
   let crc = byte;
   for (let bit = 0; bit < 8; bit++) crc = crc & 1 ? (crc >>> 1) ^ 0xedb88320 : crc >>> 1;
-  TABLES[0][byte] = crc;
+  TABLES[byte] = crc;
 }
-for (let table = 1; table < 4; table++) {
-  for (let byte = 0; byte < 256; byte++) {
-    const previous = TABLES[table - 1]![byte]!;
-    TABLES[table]![byte] = (previous >>> 8) ^ TABLES[0][previous & 0xff]!;
-  }
+for (let at = 256; at < TABLES.length; at++) {
+  const previous = TABLES[at - 256]!;
+  TABLES[at] = (previous >>> 8) ^ TABLES[previous & 0xff]!;
 }
-const [TABLE_0, TABLE_1, TABLE_2, TABLE_3] = TABLES;
 
-/** CRC-32 of `bytes`, continuing from `seed` (the checksum of the bytes before). Four bytes a step (slicing by four). */
+/** CRC-32 of `bytes`, continuing from `seed` (the checksum of the bytes before). Eight bytes a step (slicing by eight). */
 export function computeCrc32(bytes: Uint8Array, seed = 0): number {
   const length = bytes.length;
   if (length >= NATIVE_FROM_BYTES) return crc32(bytes, seed);
+  const tables = TABLES;
   let crc = ~seed;
-  const blocks = length & ~3;
+  const blocks = length & ~7;
   let i = 0;
-  for (; i < blocks; i += 4) {
-    crc ^= bytes[i]! | (bytes[i + 1]! << 8) | (bytes[i + 2]! << 16) | (bytes[i + 3]! << 24);
+  for (; i < blocks; i += 8)
     crc =
-      TABLE_3[crc & 0xff]! ^
-      TABLE_2[(crc >>> 8) & 0xff]! ^
-      TABLE_1[(crc >>> 16) & 0xff]! ^
-      TABLE_0[crc >>> 24]!;
-  }
-  for (; i < length; i++) crc = (crc >>> 8) ^ TABLE_0[(crc ^ bytes[i]!) & 0xff]!;
+      tables[bytes[i + 7]!]! ^
+      tables[0x100 + bytes[i + 6]!]! ^
+      tables[0x200 + bytes[i + 5]!]! ^
+      tables[0x300 + bytes[i + 4]!]! ^
+      tables[0x400 + (bytes[i + 3]! ^ (crc >>> 24))]! ^
+      tables[0x500 + (bytes[i + 2]! ^ ((crc >>> 16) & 0xff))]! ^
+      tables[0x600 + (bytes[i + 1]! ^ ((crc >>> 8) & 0xff))]! ^
+      tables[0x700 + (bytes[i]! ^ (crc & 0xff))]!;
+  for (; i < length; i++) crc = (crc >>> 8) ^ tables[(crc ^ bytes[i]!) & 0xff]!;
   return ~crc >>> 0;
 }
 

@@ -38,6 +38,7 @@ import type {
   DiskWrite,
   Engine,
   EngineKind,
+  FileCacheState,
   InterruptedCommit,
   StoredCounts,
   StoreFile,
@@ -97,6 +98,7 @@ export class EngineHost {
   /** Tables opened again after a drop since the last checkpoint: old notes for them may still be being written. */
   #openedAgain = new Set<string>();
   #opened: DiskStore | undefined;
+  #fileCache: FileCacheState | undefined;
   #checkpointing = false;
   #interrupted: InterruptedCheckpoint | undefined;
   #failure: Error | undefined;
@@ -258,7 +260,9 @@ export class EngineHost {
     const store = this.#store();
     const note = (own: string): Buffer | undefined => store.note(noteName(name, own));
     const frozen = this.#interrupted?.generations.get(name);
-    return new LedgerEngine(kind, store.openTable(name, kind), note, { ...options, frozen });
+    const table = store.openTable(name, kind);
+    this.#fileCache ??= table.fileCache;
+    return new LedgerEngine(kind, table, note, { ...options, frozen });
   }
 
   #make(bucket: HostedBucket, name: string, isDropped: boolean): LedgerEngine | PersistentMemoryEngine {
@@ -346,6 +350,15 @@ export class EngineHost {
   /** The out-of-space error that is blocking the checkpoint in flight, if any. */
   get blockingError(): Error | undefined {
     return this.#opened?.blockingError;
+  }
+
+  /** See `FileCacheState`. */
+  get isCold(): boolean {
+    return this.#fileCache?.isCold === true;
+  }
+
+  noteCommand(): void {
+    this.#fileCache?.noteCommand?.();
   }
 
   get storeFile(): StoreFile | undefined {

@@ -8,6 +8,7 @@
  * - the digest of a slot depends only on its set of (key, value, version, expiry), not on the order of writes;
  * - returned buffers belong to the caller: later writes do not change them. Buffers passed in are copied before return.
  */
+import type { ScratchBuffer } from '../base/encoding/scratch-buffer.js';
 import type { KeyRange } from '../base/key-range.js';
 import type { EngineKind } from './engines.js';
 import type { EngineRecord, KeyHashRange } from './record.js';
@@ -64,7 +65,13 @@ export interface Engine {
    * not each wait for main memory. Changes nothing. Worthwhile for some tens to hundreds of keys.
    */
   prefetch(keyHashes: Float64Array, from: number, to: number): void;
-  get(keyHash: number, key: Buffer): EngineRecord | undefined;
+  /**
+   * Reads what a lookup of this key needs from the disk, off the event loop. Changes nothing. Returns false if there is nothing to wait
+   * for. Otherwise `onLoaded` is called later, unless the store closes first. Urgent loads have a queue of their own.
+   */
+  preload?(keyHash: number, key: Buffer, onLoaded: () => void, isUrgent?: boolean): boolean;
+  /** With `scratch` the value may lie there, and so does not belong to the caller. */
+  get(keyHash: number, key: Buffer, scratch?: ScratchBuffer): EngineRecord | undefined;
   /**
    * Inserts or replaces a record. Here and in `merge` a value of more than a mebibyte may be kept without a copy: it must not
    * change afterwards.
@@ -175,7 +182,8 @@ export interface OrderedKeys {
 
 /** An order that is always complete and knows the rank of each key. Its engine has exactly these keys. */
 export interface KeyRanks {
-  walk(range: KeyRange, isReverse: boolean, visitor: OrderVisitor): void;
+  /** With `scratch` a key may lie there, until the next one is visited. */
+  walk(range: KeyRange, isReverse: boolean, visitor: OrderVisitor, scratch?: ScratchBuffer): void;
   /** Returns the number of keys before `key`, which need not exist. */
   findRank(key: Buffer): number;
   /** Returns the key with this zero-based rank. */
@@ -372,9 +380,31 @@ export interface RecordSink {
   unreadable(fromKeyHash: number, toKeyHash: number): void;
 }
 
+export interface FileCacheState {
+  /** Whether lookups have recently waited for the disk. Nothing is preloaded otherwise. */
+  readonly isCold: boolean;
+  /** Counts a command whose keys are about to be preloaded, in any engine. */
+  noteCommand?(): void;
+}
+
+/** `absent` is a hint that the table lacks the key. `ready` says only that the lookup should go ahead. */
+export type PreloadOutcome = 'ready' | 'absent';
+
 /** Checksums are verified on every read; a mismatch throws `RecordDamaged`, unless the caller of a scan gives a visitor for it. */
 export interface DiskTable {
-  get(keyHash: number, key: Buffer): EngineRecord | undefined;
+  /** The tables of the home store share this state. */
+  readonly fileCache?: FileCacheState | undefined;
+  /** Brings a record into the file cache. `onLoaded` is called only after `loading`, as in `Engine.preload`. */
+  preload?(
+    keyHash: number,
+    key: Buffer,
+    onLoaded: (outcome: PreloadOutcome) => void,
+    isUrgent?: boolean,
+  ): PreloadOutcome | 'loading';
+  /** With `scratch` the value may lie there. */
+  get(keyHash: number, key: Buffer, scratch?: ScratchBuffer): EngineRecord | undefined;
+  /** The checksum of the record that `get` has just returned, if the table knows it. */
+  readonly lastChecksum?: number | undefined;
   /**
    * Throws when `get` may have missed a key because it or an adjacent key is damaged. For tables whose key hashes are derived from
    * their keys. Absent: the store protects its keys itself.
@@ -416,6 +446,8 @@ export interface StoreFile {
   readonly usage: StoreUsage;
   /** A checkpoint with more writes is split. The monitor of the disk sets this, because a transaction copies each page that it changes. */
   maxTransactionWrites: number;
+  /** About how many writes of the last commit have shared a page. */
+  writesPerPage?: number;
   /** Replaces the file by a dense copy while reads and commits go on, one call at a time. Rejects with DISK_FULL if that does not fit. */
   compact(): Promise<CompactedSizes>;
 }

@@ -77,6 +77,12 @@ export interface DiskFile {
   sizeBytes(): number;
   /** Reads exactly `lengthBytes`, or fewer at the end of the file. `into`: a buffer of sufficient size that the call may use. */
   readAt(position: number, lengthBytes: number, into?: Buffer): Buffer;
+  /** Reads up to `lengthBytes` off the event loop. `callback` gets undefined if that fails. */
+  readInBackground?(
+    position: number,
+    lengthBytes: number,
+    callback: (bytes: Buffer | undefined) => void,
+  ): void;
   /** Writes all of `bytes` into the operating system's cache; not durable before a sync. */
   writeAt(position: number, bytes: Uint8Array): void;
   /** Writes large data in the background, one part after the other. No part may change before `callback` is called. */

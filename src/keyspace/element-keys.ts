@@ -77,7 +77,8 @@ export function isChunkKey(elementKey: Buffer): boolean {
 /** Returns `length` bytes that begin with a slot and an id. The caller fills the rest. */
 function beginKey(slot: number, id: CollectionId, length: number): Buffer {
   const key = Buffer.allocUnsafe(length);
-  key.writeUInt16BE(slot);
+  key[0] = slot >>> 8;
+  key[1] = slot;
   copyBytes(id, 0, ID_BYTES, key, ID_AT);
   return key;
 }
@@ -92,6 +93,13 @@ export function sectionPrefix(slot: number, id: CollectionId, section: number): 
   const prefix = beginKey(slot, id, NAME_AT);
   prefix[SECTION_AT] = section;
   return prefix;
+}
+
+export function toElementKey(slot: number, id: CollectionId, section: number, name: Buffer): Buffer {
+  const key = beginKey(slot, id, NAME_AT + name.length);
+  key[SECTION_AT] = section;
+  copyBytes(name, 0, name.length, key, NAME_AT);
+  return key;
 }
 
 export function ownerKey(slot: number, id: CollectionId): Buffer {

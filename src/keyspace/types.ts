@@ -142,6 +142,10 @@ export interface EngineProvider {
 
 /** `EngineProvider` for state machines. */
 export interface LogEngineProvider extends EngineProvider {
+  /** Whether `Engine.preload` is worth calling. */
+  readonly isCold?: boolean;
+  /** See `FileCacheState`. */
+  noteCommand?(): void;
   /** Returns whether the bucket has an engine, either open or on disk. */
   has(bucket: HostedBucket): boolean;
   /**

@@ -196,7 +196,7 @@ export class Checkpointer {
     return this.#lastLedgerBytes + headroomBytes * (FREE_SHARE + (1 - FREE_SHARE) * this.#doneShare);
   }
 
-  /** Records the time that applying entries has taken, which is about what a replay of them would take. */
+  /** Records the time that a state machine has spent on an entry. A replay repeats that work, but no replies or reads. */
   noteApplied(tookMs: number): void {
     this.#applyMs += tookMs;
   }

@@ -21,7 +21,7 @@ export class ClientMemory {
   /** Call it once in a thread. */
   install(): void {
     const scripts = this.#scripts;
-    // eslint-disable-next-line @typescript-eslint/unbound-method -- The wrappers pass `this` on.
+    // oxlint-disable-next-line typescript/unbound-method -- The wrappers pass `this` on.
     const { use, flush } = ScriptSources.prototype;
     ScriptSources.prototype.use = function (hash, source, version): void {
       if (source !== undefined && !scripts.has(hash) && scripts.size < LIMITS.maxKnownScripts)

@@ -1,5 +1,5 @@
 /** Real time plus an offset that a test increases. The application's thread has one, and the nodes share another. */
-import { performance } from 'node:perf_hooks';
+import { performance as realPerformance } from 'node:perf_hooks';
 import { type ApplicationClock, type StartTimer, startRealTimer } from '../client/timers.js';
 
 /** Node.js fires longer timers at once. */
@@ -17,11 +17,11 @@ export class MovableClock implements ApplicationClock {
 
   /** Does not read `Date`, which a test may have replaced. */
   wallMs(): number {
-    return Math.floor(performance.timeOrigin + this.monotonicMs());
+    return Math.floor(realPerformance.timeOrigin + this.monotonicMs());
   }
 
   monotonicMs(): number {
-    return performance.now() + this.#offsetMs;
+    return realPerformance.now() + this.#offsetMs;
   }
 
   readonly startTimer: StartTimer = (delayMs, callback) => {

@@ -9,6 +9,8 @@ const HEXADECIMAL = forLongText(/^([+-]?)0x(?=\.?[\da-f])([\da-f]*)(?:\.([\da-f]
 const SOME_DIGIT = /^[^e]*[1-9]/i;
 
 export const SCORE_BYTES = 8;
+const MAX_EXACT_DIGITS = 15;
+const DIGIT_ZERO = 0x30;
 const SIGN = 0x80;
 const SCRATCH = new DataView(new ArrayBuffer(SCORE_BYTES));
 const NO_FLOATS = ErrorReply.of('WRONG_ARGUMENTS', 'min or max is not a float');
@@ -25,8 +27,22 @@ function parseDouble(text: string): number | undefined {
   return sign === '-' ? -value : value;
 }
 
+/** Most scores are counts or times. Returns undefined for anything but a few digits. */
+function parseDigits(bytes: Buffer): number | undefined {
+  if (bytes.length === 0 || bytes.length > MAX_EXACT_DIGITS) return undefined;
+  let value = 0;
+  for (let i = 0; i < bytes.length; i++) {
+    const digit = bytes[i]! - DIGIT_ZERO;
+    if (digit < 0 || digit > 9) return undefined;
+    value = value * 10 + digit;
+  }
+  return value;
+}
+
 /** Returns undefined if the text is not a number, or overflows or underflows a double. */
 export function parseScore(bytes: Buffer): number | undefined {
+  const integer = parseDigits(bytes);
+  if (integer !== undefined) return integer;
   const text = bytes.toString('latin1');
   const value = parseDouble(text);
   if (value === undefined || INFINITE.test(text)) return value;
@@ -40,9 +56,9 @@ export function formatScore(score: number): string {
   return score > 0 ? 'inf' : '-inf';
 }
 
-/** Eight bytes whose order is that of the scores. */
-export function encodeSortableScore(score: number): Buffer {
-  const bytes = Buffer.allocUnsafe(SCORE_BYTES);
+/** Eight bytes whose order is that of the scores, and then `spareBytes` for the caller to fill. */
+export function encodeSortableScore(score: number, spareBytes = 0): Buffer {
+  const bytes = Buffer.allocUnsafe(SCORE_BYTES + spareBytes);
   // Negative zero must sort as equal to zero.
   bytes.writeDoubleBE(score === 0 ? 0 : score);
   if (bytes[0]! < SIGN) bytes[0]! |= SIGN;

@@ -7,7 +7,7 @@
  * Every range, whether of ranks, scores or members, becomes a span of ranks first.
  */
 import type { ByteSpan } from '../base/encoding/byte-span.js';
-import { concatBytes } from '../base/encoding/short-bytes.js';
+import { copyBytes } from '../base/encoding/short-bytes.js';
 import type { KeySpace } from '../keyspace/key-space.js';
 import { ErrorReply } from '../keyspace/reply.js';
 import {
@@ -71,7 +71,9 @@ export function parseMemberRange(min: Buffer, max: Buffer): MemberRange | ErrorR
 
 /** Returns the name of a member's record in the `ORDER` section. */
 export function toOrderName(member: Buffer, score: number): Buffer {
-  return concatBytes(encodeSortableScore(score), member);
+  const name = encodeSortableScore(score, member.length);
+  copyBytes(member, 0, member.length, name, SCORE_BYTES);
+  return name;
 }
 
 function dropRepeated(members: readonly SortedSetMember[]): SortedSetMember[] {

@@ -1,44 +1,12 @@
 /** Tests that the project's lint rules report violations. */
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { spawnSync } from 'node:child_process';
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { ESLint } from 'eslint';
-import { afterAll, describe, expect, test } from 'vitest';
+import { beforeAll, describe, expect, test } from 'vitest';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
-const TYPED_FILE = 'src/base/slots.ts';
-
-// Loading the whole project's types takes many seconds. Syntax rules need no types, and the other rules need only those of one
-// file.
-const directory = mkdtempSync(join(tmpdir(), 'quoin-house-'));
-const project = join(directory, 'tsconfig.json');
-writeFileSync(
-  project,
-  JSON.stringify({
-    extends: join(ROOT, 'tsconfig.json'),
-    compilerOptions: { types: [] },
-    include: [join(ROOT, TYPED_FILE)],
-  }),
-);
-afterAll(() => rmSync(directory, { recursive: true }));
-
-const newLinter = (parserOptions: object, ruleFilter: (rule: { ruleId: string }) => boolean): ESLint =>
-  new ESLint({
-    cwd: ROOT,
-    overrideConfig: { languageOptions: { parserOptions: { projectService: false, ...parserOptions } } },
-    ruleFilter,
-  });
-const ofSyntax = newLinter({}, ({ ruleId }) => ruleId.startsWith('no-restricted-'));
-// Where `CI` is set, the parser expects each file once and takes it from the disk, with its types but without `code`.
-const ofTypes = newLinter({ project, disallowAutomaticSingleRunInference: true }, () => true);
-
-/** Lints `code` as if it stood in the file at `path`; returns the names of the rules that it breaks. */
-async function rulesBroken(path: string, code: string, eslint = ofSyntax): Promise<string[]> {
-  const results = await eslint.lintText(code, { filePath: `${ROOT}${path}` });
-  const messages = results.flatMap((result) => result.messages);
-  return [...new Set(messages.map(({ ruleId, message }) => ruleId ?? message))];
-}
 
 const AMBIENT: readonly (readonly [string, string])[] = [
   ['Date.now', 'export const f = () => Date.now();'],
@@ -54,45 +22,70 @@ const AMBIENT: readonly (readonly [string, string])[] = [
   ['random bytes', "import { randomBytes } from 'node:crypto';\nexport { randomBytes };"],
 ];
 
-describe('the rule that the outside world comes from Env', () => {
-  test.each(AMBIENT)('refuses %s below the doors', async (_name, code) => {
-    const broken = await rulesBroken('src/base/slots.ts', code);
-    expect(broken).toHaveLength(1);
+const HASH = "import { createHash } from 'node:crypto';\nexport { createHash };";
+
+type Sample = readonly [name: string, folder: string, code: string, rules: readonly unknown[]];
+
+const SAMPLES: readonly Sample[] = [
+  ...AMBIENT.flatMap(([name, code]): Sample[] => [
+    [`refuses ${name}`, 'src/base', code, [expect.stringMatching(/no-restricted-|no-current-date/)]],
+    [`allows ${name}`, 'src/env/real', code, []],
+  ]),
+  ['allows hashes', 'src/base', HASH, []],
+  ['refuses every module of the platform', 'src/protocol/raft', HASH, ['eslint(no-restricted-imports)']],
+  [
+    'refuses a floating promise',
+    'test',
+    'export const f = async () => {};\nf();',
+    ['typescript(no-floating-promises)'],
+  ],
+  [
+    'refuses a cast through unknown',
+    'src/base',
+    'export const f = (text: string): number => text as unknown as number;',
+    ['quoin(no-double-cast)'],
+  ],
+  ['refuses `private`', 'src/base', 'export class A { private a = 1; }', ['quoin(no-private-modifier)']],
+  [
+    'refuses a reserved field',
+    'src/base',
+    "console.info({ node: 1 }, '');",
+    ['quoin(no-reserved-log-field)'],
+  ],
+  [
+    'refuses a switch that forgets a case',
+    'src/base',
+    "export function f(kind: 'a' | 'b'): void { switch (kind) { case 'a': } }",
+    ['typescript(switch-exhaustiveness-check)'],
+  ],
+];
+
+describe('the linter', () => {
+  let diagnostics: readonly { readonly filename: string; readonly code: string }[];
+  const samples = SAMPLES.map(([name, folder, code, rules], index) => ({
+    name,
+    folder,
+    code,
+    rules,
+    path: `${folder}/${index}.ts`,
+  }));
+
+  beforeAll(() => {
+    const cwd = mkdtempSync(join(tmpdir(), 'quoin-lint-'));
+    for (const file of ['.oxlintrc.jsonc', 'scripts/lint-rules.mjs', 'tsconfig.json', 'package.json'])
+      cpSync(join(ROOT, file), join(cwd, file));
+    symlinkSync(join(ROOT, 'node_modules'), join(cwd, 'node_modules'));
+    for (const { folder, path, code } of samples) {
+      mkdirSync(join(cwd, folder), { recursive: true });
+      writeFileSync(join(cwd, path), code);
+    }
+    const args = ['node_modules/oxlint/bin/oxlint', '--format=json', 'src', 'test'];
+    ({ diagnostics } = JSON.parse(spawnSync(process.execPath, args, { cwd, encoding: 'utf8' }).stdout));
+    return () => rmSync(cwd, { recursive: true });
   });
 
-  test.each(AMBIENT)('allows %s in the real Env', async (_name, code) => {
-    const broken = await rulesBroken('src/env/real/clock.ts', code);
-    expect(broken).toEqual([]);
-  });
-
-  test('allows hashes anywhere: they depend on nothing but their input', async () => {
-    const code = "import { createHash } from 'node:crypto';\nexport { createHash };";
-    expect(await rulesBroken('src/base/slots.ts', code)).toEqual([]);
-  });
-
-  test('allows protocol cores no module of the platform at all', async () => {
-    const code = "import { createHash } from 'node:crypto';\nexport { createHash };";
-    expect(await rulesBroken('src/protocol/raft/types.ts', code)).toEqual(['no-restricted-imports']);
-  });
-});
-
-describe('the rules about promises and types', () => {
-  test('refuse a promise that nobody waits for', async () => {
-    const code = 'async function f(): Promise<void> {}\nexport function g(): void {\n  f();\n}';
-    expect(await rulesBroken(TYPED_FILE, code, ofTypes)).toEqual(['@typescript-eslint/no-floating-promises']);
-  });
-
-  test('refuse a cast through unknown', async () => {
-    const code = 'export const f = (text: string): number => text as unknown as number;';
-    expect(await rulesBroken(TYPED_FILE, code, ofTypes)).toEqual(['no-restricted-syntax']);
-  });
-
-  test('refuse a switch that forgets a case', async () => {
-    const code =
-      "export function f(kind: 'a' | 'b'): number {\n  switch (kind) {\n    case 'a':\n      return 1;\n  }\n  return 2;\n}";
-    expect(await rulesBroken(TYPED_FILE, code, ofTypes)).toEqual([
-      '@typescript-eslint/switch-exhaustiveness-check',
-    ]);
+  test.each(samples)('$name in $folder', ({ path, rules }) => {
+    expect(diagnostics.filter(({ filename }) => filename === path).map(({ code }) => code)).toEqual(rules);
   });
 });
 

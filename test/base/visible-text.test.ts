@@ -22,15 +22,16 @@ describe('text that others have chosen', () => {
     expect(JSON.parse(text)).toEqual(value);
   });
 
-  test.each(['json', 'text'] as const)('makes no line of its own in a log of the format %s', (format) => {
-    let written = '';
-    const configuration = defaultConfiguration({ log: { level: 'info', format } });
-    createLogger(configuration, { write: (text) => (written += String(text)) }).info(
-      { key: HOSTILE },
-      HOSTILE,
-    );
-    expect(written).toMatch(/^[^\p{Cc}\u202e]*\n$/u);
-  });
+  test.each(['json', 'text'] as const)(
+    'makes no line of its own in a log of the format %s',
+    async (format) => {
+      let written = '';
+      const configuration = defaultConfiguration({ log: { level: 'info', format } });
+      const logger = await createLogger(configuration, { write: (text) => (written += String(text)) });
+      logger.info({ key: HOSTILE }, HOSTILE);
+      expect(written).toMatch(/^[^\p{Cc}\u202e]*\n$/u);
+    },
+  );
 
   test('breaks neither tables nor lists of keys', () => {
     expect(formatTable(['name'], [[HOSTILE]]).split('\n')).toHaveLength(2);

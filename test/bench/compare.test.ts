@@ -4,10 +4,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { listComparePackages, runCompareCommand } from '../../bench/compare/main.js';
-import { THROUGHPUT_MEASURES } from '../../bench/compare/measures.js';
 import { MEASURE_NAMES, parseCompareOptions } from '../../bench/compare/options.js';
 import { type Results, renderResults, storedResult, storeResults } from '../../bench/compare/results.js';
 import { type Contender, measureInRounds, sizeRunsByRate } from '../../bench/compare/rounds.js';
+import { compareRates, type TalliedContender } from '../../bench/compare/totals.js';
 import { enginesTable } from '../../bench/engines/engines.js';
 import { linesPlot, linesTable } from '../../bench/evaluation/lines.js';
 import { type Acknowledgement, measureFailover } from '../../bench/failover/failover.js';
@@ -18,7 +18,7 @@ import { parseRedisBenchmark, redisBenchmarkArgs } from '../../bench/support/red
 import { estimate, median, percentile } from '../../bench/support/statistics.js';
 import { checkWaitAofReply } from '../../bench/valkey/durable-writes.js';
 import { listOutdatedConclusions, renderBenchmarks } from '../../scripts/benchmark-docs.js';
-import { SECTIONS } from '../../scripts/benchmark-sections.js';
+import { MANUAL_SECTIONS } from '../../scripts/benchmark-manual.js';
 
 describe('statistics', () => {
   test('the median of an even number of samples lies between the two in the middle', () => {
@@ -229,6 +229,7 @@ describe('outages', () => {
 
 describe('results', () => {
   const results: Results = {
+    version: '1.2.3',
     machine: 'a machine',
     command: 'npm run bench',
     figures: {
@@ -258,10 +259,16 @@ describe('results', () => {
     expect(text).not.toContain('Not measured');
   });
 
-  test('are those of docs/benchmarks.md', () => {
-    const page = readFileSync(new URL('../../docs/benchmarks.md', import.meta.url), 'utf8');
-    expect(page).toBe(renderBenchmarks());
+  test('are those of the manual and the README', () => {
+    for (const [path, page] of Object.entries(renderBenchmarks()))
+      expect(readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8')).toBe(page);
     expect(listOutdatedConclusions()).toEqual([]);
+  });
+
+  test('fill docs/benchmarks.md without a gap, in at most 1,500 words', () => {
+    const page = renderBenchmarks()['docs/benchmarks.md'];
+    expect(page.split(/\s+/).length).toBeLessThanOrEqual(1500);
+    expect(page).not.toMatch(/–|NaN|undefined/);
   });
 
   test('of a long run are shown by thirds, with three plots', () => {
@@ -274,71 +281,68 @@ describe('results', () => {
     const directory = mkdtempSync(join(tmpdir(), 'quoin-results-'));
     onTestFinished(() => rmSync(directory, { recursive: true }));
     storeResults({ ...results, figures: { soak: { highestRate: 1000, samples } } }, directory);
-    const page = renderBenchmarks(directory);
+    const page = renderBenchmarks(directory)['docs/internals/measurements.md'];
     expect(page).toContain('| memory of the largest node, MB | 150 | 200 | 300 |');
     expect(page.match(/images\/bench-soak/g)).toHaveLength(3);
     expect(parseCompareOptions([])?.soakMs).toBe(1_800_000);
     expect(() => parseCompareOptions(['--duration', '30'])).toThrow('with a unit');
   });
 
-  test('on that page are those that `--only manual` measures', () => {
-    // The section of other stores can show any measure of throughput, and the manual has only some of them.
-    const optional = new Set<string>(THROUGHPUT_MEASURES.map(({ name }) => name));
-    const shown = SECTIONS.flatMap(({ results }) => results).filter(
-      (name) => !optional.has(name) || storedResult(name) !== undefined,
-    );
+  test('in docs/benchmarks.md are those that `--only manual` measures', () => {
+    const shown = MANUAL_SECTIONS.flatMap(({ results }) => results);
     expect(parseCompareOptions(['--only', 'manual'])?.only).toEqual(new Set(shown));
   });
 
-  test('are shown with a title of its own for each table and plot, and without glued lines', () => {
-    const lines = renderBenchmarks().split('\n');
-    for (const pattern of [/^\*\*(.+)\*\*$/, /^!\[(.+)\]\(/]) {
-      const titles = lines.flatMap((line) => pattern.exec(line)?.[1] ?? []);
-      expect(titles).toEqual([...new Set(titles)]);
-    }
-    expect(lines.filter((line) => line.length > 160 && !line.startsWith('|'))).toEqual([]);
-  });
+  test.each(['docs/benchmarks.md', 'docs/start/experiments.md', 'docs/internals/measurements.md'] as const)(
+    'have distinct titles and no glued lines in %s',
+    (path) => {
+      const lines = renderBenchmarks()[path].split('\n');
+      for (const pattern of [/^\*\*(.+)\*\*$/, /^!\[(.+)\]\(/]) {
+        const titles = lines.flatMap((line) => pattern.exec(line)?.[1] ?? []);
+        expect(titles).toEqual([...new Set(titles)]);
+      }
+      expect(lines.filter((line) => line.length > 160 && !line.startsWith('|'))).toEqual([]);
+    },
+  );
 
-  test('of each subject have a section with their ratios, and name their command and machine', () => {
-    const timing = { seconds: 5, checkpointSeconds: 5 };
-    const figures = {
-      strings: { 'quoin-default': { SET: [30_000] }, etcd: { SET: [10_000] } },
-      types: { ...timing, rates: { quoin: { XADD: [500, 700, 600] }, 'redis-replicated': { XADD: [800] } } },
-      sizes: {
-        ...timing,
-        elements: 1_000_000,
-        rates: {
-          '100 elements': { hash: [20_000], list: [20_000] },
-          '1,000,000 elements': { hash: [18_000] },
-        },
-      },
-      valkey: { valkey: 'valkey 9', rates: { quoin: { ZADD: [1200] }, 'valkey 9': { ZADD: [1000] } } },
-      footprint: {
-        elements: 1_000_000,
-        quoin: { set: { privateBytes: 70, residentBytes: 200 } },
-        redis: { set: { privateBytes: 60, residentBytes: 61 } },
-      },
-    };
+  test('give the summary and the README their ratios, each with its version and processor', () => {
     const directory = mkdtempSync(join(tmpdir(), 'quoin-results-'));
     onTestFinished(() => rmSync(directory, { recursive: true }));
-    storeResults({ ...results, figures }, directory);
-    const [introduction, ...sections] = renderBenchmarks(directory).split('\n## ');
-    expect(sections).toEqual([
-      expect.stringContaining('| SET | 30.0 k | 10.0 k | 3.00 |'),
-      expect.stringContaining('| XADD | 600 | 800 | 0.75 |'),
-      expect.stringContaining('| hash | 18.0 k | 20.0 k | 0.90 |\n| list | – | 20.0 k | – |'),
-      expect.stringContaining('| ZADD | 1200 | 1000 | 1.20 |'),
-      expect.stringContaining('| set: member of 12 bytes | 70 | 200 | 61 |'),
-    ]);
-    expect(introduction).toContain('Measured by `npm run bench`\non a machine.');
-    expect(sections.join()).not.toContain('Measured by');
-    // The conclusions describe other figures, so each section ends with its table.
-    expect(sections.filter((section) => !section.trimEnd().endsWith('|'))).toEqual([]);
-    expect(listOutdatedConclusions(directory)).toHaveLength(sections.length);
+    const strings = {
+      method: 'totals',
+      rates: { 'quoin-default': { SET: [30_000], GET: [1] }, etcd: { SET: [10_000] } },
+    };
+    const types = {
+      method: 'medians',
+      rates: {
+        quoin: { XADD: [500, 700, 600], LPOP: [100] },
+        'redis-replicated': { XADD: [800], LPOP: [400] },
+      },
+    };
+    storeResults({ ...results, figures: { strings } }, directory);
+    storeResults(
+      { ...results, version: '2.0.0', machine: '4 × Other (x64), 8 GB', figures: { types } },
+      directory,
+    );
+    const { 'README.md': readme, 'docs/benchmarks.md': page } = renderBenchmarks(directory);
+    for (const summary of [readme, page.split('\n## ')[0]]) {
+      expect(summary).toMatch(/SET 3\.00, GET – .*1\.2\.3, a machine/);
+      expect(summary).toMatch(/0\.25 to 0\.75 .*2\.0\.0, 4 × Other/);
+    }
+    expect(page).toContain('256 clients: totals**');
+    expect(page).toContain('| XADD | 600 | 800 | 0.75 |');
+    expect(page).toContain('Measured on a machine:\n\n- `strings`:\n  Quoin 1.2.3, by `npm run bench`');
+  });
 
-    storeResults({ ...results, machine: 'another', figures: { types: figures.types } }, directory);
-    const machines = renderBenchmarks(directory).match(/(?<=`\non ).*/g);
-    expect(machines).toEqual(['a machine.', 'another.']);
+  test('replace the conclusion that was written for other figures', () => {
+    const directory = mkdtempSync(join(tmpdir(), 'quoin-results-'));
+    onTestFinished(() => rmSync(directory, { recursive: true }));
+    const footprint = { elements: 1, quoin: { set: { privateBytes: 70, residentBytes: 200 } }, redis: {} };
+    storeResults({ ...results, figures: { footprint } }, directory);
+    expect(renderBenchmarks(directory)['docs/internals/measurements.md']).toContain(
+      '| 70 | 200 | – |\n\nMeasured on',
+    );
+    expect(listOutdatedConclusions(directory)).toEqual([expect.stringContaining('Memory')]);
   });
 
   test('are stored part by part, and a later run replaces its own parts alone', () => {
@@ -348,6 +352,7 @@ describe('results', () => {
     storeResults({ ...results, command: 'later', figures: { failover: { quoin: [50] } } }, directory);
     expect(storedResult('set', directory)).toMatchObject({ command: 'npm run bench' });
     expect(storedResult('failover', directory)).toEqual({
+      version: '1.2.3',
       machine: 'a machine',
       command: 'later',
       figures: { quoin: [50] },
@@ -396,29 +401,38 @@ describe('rounds', () => {
     expect(failures).toContain('broken on b');
   });
 
-  test.each([
-    ['round', ['a LRANGE', 'a ZRANGE', 'b LRANGE', 'b XRANGE']],
-    ['load', ['a LRANGE', 'b LRANGE', 'a ZRANGE', 'b XRANGE']],
-  ] as const)('contenders can alternate after each %s', async (alternation, round) => {
+  test('of short runs change their order, count a stall in full, and give a load that failed once no rate', async () => {
     const events: string[] = [];
-    const contender = (name: string, commands: string[]): Contender => {
-      const loads = commands.map((command) => ({
+    const contender = (name: string, durations: number[]): TalliedContender => {
+      const loads = ['SET', 'GET'].map((command) => ({
         name: command,
-        run: () => Promise.resolve(events.push(`${name} ${command}`)),
+        run: () => {
+          events.push(`${name} ${command}`);
+          const weight = durations.shift();
+          return weight === undefined
+            ? Promise.reject(new Error('an error reply'))
+            : Promise.resolve({ amount: 100, weight });
+        },
       }));
       return {
         name,
-        seconds: 1,
         warmUpSeconds: 0,
         start: () => Promise.resolve({ loads, stop: () => Promise.resolve() }),
       };
     };
-    await measureInRounds(
-      { options: parseCompareOptions(['--rounds', '2'])!, say: () => {}, attempt: (_what, work) => work() },
-      [contender('a', ['LRANGE', 'ZRANGE']), contender('b', ['LRANGE', 'XRANGE'])],
-      alternation,
+    const compared = await compareRates(
+      {
+        options: parseCompareOptions(['--rounds', '2'])!,
+        say: () => {},
+        attempt: (_what, work) => work().catch(() => void events.push('failed')),
+      },
+      [contender('a', [1, 1, 9, 1]), contender('b', [2, 2, 2])],
     );
-    expect(events).toEqual([...round, ...round]);
+    expect(events.join(', ')).toBe('a SET, b SET, a GET, b GET, b SET, a SET, b GET, failed, a GET');
+    expect(compared).toEqual({
+      method: 'totals of 2 × 0.4 s',
+      rates: { a: { SET: [20], GET: [100] }, b: { SET: [50] } },
+    });
   });
 });
 
@@ -453,11 +467,12 @@ describe('Debian packages', () => {
   const ETCD = 'etcd-server golang-etcd-server-dev golang-go';
   const ALL = `${ETCD} nats-server ${REDIS}`;
   const MEASURES_BY_PACKAGES = {
-    '': 'limits scale-out disk latency shards shards-unsynced optimizations repair slow-replica near application grpc memory simulator ring-load scale soak cold restart',
+    '': 'limits scale-out scale-out-brief disk latency shards shards-unsynced optimizations repair slow-replica near application grpc memory simulator ring-load growth scale soak cold cold-clients restart',
     [TOOLS]:
-      'set-plain get-plain set-plain-pipelined engines users tls sizes valkey minimal deployed tail release',
-    [REDIS]: 'set-pipelined get-pipelined script-hot script-spread types footprint client moving',
-    'redis-server': 'growth ranges',
+      'set-plain get-plain set-plain-pipelined engines users tls sizes sizes-brief valkey minimal deployed tail release',
+    [REDIS]:
+      'set-pipelined get-pipelined script-hot script-spread types footprint footprint-brief client moving',
+    'redis-server': 'ranges ranges-brief',
     [`${ETCD} ${TOOLS}`]: 'failover',
     [`${ETCD} ${REDIS}`]: 'strings',
     [ALL]: 'set get',

@@ -11,10 +11,10 @@ function renderSections(optimizations: readonly ComparisonFigures[]): string[] {
   const directory = mkdtempSync(join(tmpdir(), 'quoin-results-'));
   onTestFinished(() => rmSync(directory, { recursive: true }));
   storeResults(
-    { machine: 'a machine', command: 'bench', figures: { optimizations }, missing: [] },
+    { version: '1.2.3', machine: 'a machine', command: 'bench', figures: { optimizations }, missing: [] },
     directory,
   );
-  return renderBenchmarks(directory).split('\n## ').slice(1);
+  return renderBenchmarks(directory)['docs/start/experiments.md'].split('\n## ').slice(1);
 }
 
 test.each([

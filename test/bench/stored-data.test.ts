@@ -65,7 +65,14 @@ test('`tail` has the default interval between checkpoints, unless the run is sho
 describe('tables', () => {
   test("give the time of a union as a multiple of Redis's, and leave out what has failed", () => {
     const time = (...all: number[]) => ({ ZUNIONSTORE: all.map((durationMs) => ({ durationMs })) });
-    const figures = { cached: {}, uncached: {}, cacheBytes: 1, dataBytes: 10, unionMembers: 1000 };
+    const figures = {
+      method: 'totals',
+      cached: {},
+      uncached: {},
+      cacheBytes: 1,
+      dataBytes: 10,
+      unionMembers: 1000,
+    };
     const union = { quoin: time(900, 4000, 1000), redis: time(400) };
     expect(render(ranges.tables({ ...figures, union }))).toContain('| ZUNIONSTORE | 1000 | 400 | 2.5 |');
     expect(ranges.tables({ ...figures, union: { redis: union.redis } })).toEqual([]);

@@ -3,9 +3,9 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { z } from 'zod';
 import { QuoinError } from '../../src/base/errors.js';
+import { findNearestWord } from '../../src/base/suggestion.js';
 import {
   defaultConfiguration,
-  findNearestWord,
   formatDuration,
   formatSize,
   parseBucket,

@@ -21,7 +21,7 @@ beforeEach(() => {
 afterEach(() => rmSync(directory, { recursive: true, force: true }));
 
 describe('options of a node', () => {
-  test('mean what they mean in the configuration file', () => {
+  test('mean what they mean in the configuration file', async () => {
     const options: StartNodeOptions = {
       node: { id: 'n7', dataDir: '/data', zone: 'a' },
       listen: { resp: '127.0.0.1:1', http: '127.0.0.1:2', grpc: '127.0.0.1:3' },
@@ -30,22 +30,24 @@ describe('options of a node', () => {
       buckets: [{ name: 'sessions', engine: 'memory', ttl: '30m' }],
       limits: { maxValueBytes: '1mb' },
     };
-    expect(toNodeConfiguration(options, 'test')).toEqual(parseConfiguration(JSON.stringify(options), 'test'));
+    expect(await toNodeConfiguration(options, 'test')).toEqual(
+      parseConfiguration(JSON.stringify(options), 'test'),
+    );
   });
 
-  test('have the type that `npm run build:options` writes from the schema', () => {
+  test('have the type that `npm run build:options` writes from the schema', async () => {
     expect(readFileSync(SETTINGS_PATH, 'utf8')).toBe(renderSettings());
     const options: StartNodeOptions = {
       node: { roles: ['log', 'coordinator'] },
       cluster: { replaceAfter: '5m', join: ['127.0.0.1:1'] },
     };
-    expect(toNodeConfiguration(options, 'test').cluster.replaceAfterMs).toBe(300_000);
+    expect((await toNodeConfiguration(options, 'test')).cluster.replaceAfterMs).toBe(300_000);
     expectTypeOf<keyof BucketOptions>().toEqualTypeOf<keyof BucketDocument>();
   });
 
-  test('left out are those of a file without keys', () => {
-    expect(toNodeConfiguration({}, 'test')).toEqual(parseConfiguration('', 'test'));
-    expect(toNodeConfiguration({ listen: undefined as never }, 'test')).toEqual(
+  test('left out are those of a file without keys', async () => {
+    expect(await toNodeConfiguration({}, 'test')).toEqual(parseConfiguration('', 'test'));
+    expect(await toNodeConfiguration({ listen: undefined as never }, 'test')).toEqual(
       parseConfiguration('', 'test'),
     );
   });

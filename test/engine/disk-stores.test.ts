@@ -98,8 +98,9 @@ describe('a large checkpoint', () => {
   });
 
   /** Begins a commit of 9,000 writes. The first quarter of `dueShare` is the time of the redo. */
-  function beginThrottled(dueShare: () => number) {
+  function beginThrottled(dueShare: () => number, writesPerPage = 1) {
     const store = new SimulatedDiskStore(home, { clock });
+    Object.assign(store, { file: { writesPerPage } });
     const own = store.commit.bind(store);
     const sizes: number[] = [];
     store.commit = ({ tables, notes }, onDurable) => {
@@ -127,6 +128,21 @@ describe('a large checkpoint', () => {
     dueWrites = 9000;
     await committed;
     expect(sizes).toEqual([100, 8192, 708]);
+  });
+
+  test('waits for a larger transaction while its writes share pages', async () => {
+    let dueWrites = 499.5;
+    let pollCount = 0;
+    const { sizes, committed } = beginThrottled(() => {
+      pollCount++;
+      return 1 / 4 + ((3 / 4) * dueWrites) / 9000;
+    }, 10);
+    await waitFor('the first transaction', 10_000, () => sizes[0]);
+    [dueWrites, pollCount] = [800, 0];
+    await waitFor('some rests', 10_000, () => pollCount > 5 || undefined);
+    dueWrites = 9000;
+    await committed;
+    expect(sizes).toEqual([500, 8192, 308]);
   });
 
   test('that is ahead of its schedule does not hold up the closing of the stores', async () => {

@@ -107,6 +107,22 @@ describe('the LMDB store', () => {
     await store.close();
   });
 
+  test('counts how many writes of a commit have shared a page', async () => {
+    const store = openLmdb(directory);
+    store.openTable('t');
+    const measure = async (writes: readonly DiskWrite[]): Promise<number | undefined> => {
+      await commit(store, { tables: new Map([['t', writes]]) });
+      return store.file.writesPerPage;
+    };
+    const all = Array.from({ length: 1000 }, (_, i) => writeOf(`key ${i}`, 'v'.repeat(100)));
+    all.sort((one, other) => one.keyHash - other.keyHash);
+    await measure(all);
+    expect(await measure(all)).toBeGreaterThan(10);
+    expect(await measure(all.filter((_, i) => i % 100 === 0))).toBe(1);
+    expect(await measure([writeOf('large', 'v'.repeat(10_000))])).toBeLessThan(1);
+    await store.close();
+  });
+
   test('a table first opened while a commit is under way is written by the next', async () => {
     const store = openLmdb(directory);
     store.openTable('t');

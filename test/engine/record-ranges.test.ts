@@ -9,7 +9,7 @@ import type { Engine, RecordRanges, SliceRequest } from '../../src/engine/types.
 import { sectionPrefix } from '../../src/keyspace/element-keys.js';
 import { effort } from '../support/effort.js';
 import { seededRandom } from '../support/seeded-random.js';
-import { hosted, simulatedStores } from './support/hosted-engine.js';
+import { hosted, simulatedStores, storesOnFiles } from './support/hosted-engine.js';
 
 const BUCKET = { id: toElementsBucketId(0), name: 'elements', engine: 'lmdb' } as const;
 const KEYS = getKeyMapping(BUCKET);
@@ -92,6 +92,31 @@ test('reads follow writes, removals, cleared slots and checkpoints', async () =>
   }
 });
 
+test('keys and values on both sides of the size of a scratch buffer come back whole from LMDB', async () => {
+  const harness = hosted(BUCKET, storesOnFiles());
+  const sizes = [0, 3, 19, 64, 129, 496, 497, 498, 513, 2000];
+  const records = sizes.flatMap((keyBytes) =>
+    sizes.map((valueBytes, n) => ({
+      // Short keys follow long ones and share their beginnings.
+      key: Buffer.concat([
+        toKey(0, 1 + (n % 2)),
+        Buffer.alloc(Math.max(0, keyBytes - 2), 'k'),
+        Buffer.of(n % 3 === 0 ? 0 : 255, n),
+      ]),
+      value: ''.padEnd(valueBytes, `${keyBytes}/${n}`),
+    })),
+  );
+  for (const { key, value } of records) put(harness.engine(), key, value);
+  await harness.restart();
+  const expected = records
+    .sort((one, other) => one.key.compare(other.key))
+    .map(({ key, value }) => `${key.readUInt16BE(key.length - 2)}=${value}`);
+  expect(read(harness.engine(), 0)).toEqual(expected);
+  await harness.restart();
+  expect(read(harness.engine(), 0, { isReverse: true })).toEqual(expected.reverse());
+  await harness.close();
+});
+
 test('a second read looks up only the records that were written since the first', async () => {
   const harness = hosted(BUCKET, simulatedStores());
   const engine = harness.engine();
@@ -110,7 +135,7 @@ test('a second read looks up only the records that were written since the first'
   await harness.close();
 });
 
-test('the cache keeps to its size, and evicts what was not read recently', () => {
+test('the cache keeps to its size, and once full admits only what is read often', () => {
   const engine = new MemoryEngine(KEYS);
   const order = new ElementOrder(engine, new MemoryEngine());
   engine.keyOrder = order;
@@ -123,8 +148,14 @@ test('the cache keeps to its size, and evicts what was not read recently', () =>
     expect(cache.memoryBytes).toBeLessThanOrEqual(100_000);
   }
   expect(get).toHaveBeenCalledTimes(50 * 100);
-  read(engine, 1, {}, ranges);
-  expect(get).toHaveBeenCalledTimes(51 * 100);
+  const isCached = (collection: number): boolean => ranges.index.findFrom(toKey(collection, 0)) !== undefined;
+  const listCached = (): number[] => Array.from({ length: 50 }, (_, n) => n).filter(isCached);
+  expect(listCached().filter((collection) => collection < 10).length).toBeGreaterThan(3);
+  const frequent = [40, 41, 42, 43, 44, 45, 46, 47];
+  for (let round = 0; round < 100; round++) for (const each of frequent) read(engine, each, {}, ranges);
+  expect(listCached()).toEqual(expect.arrayContaining(frequent));
+  expect(isCached(1)).toBe(false);
+  expect(cache.memoryBytes).toBeLessThanOrEqual(100_000);
   ranges.index.clear();
   expect(cache.memoryBytes).toBe(0);
 });

@@ -3,7 +3,9 @@ import { join } from 'node:path';
 import { expect, test, vi } from 'vitest';
 import { computeKeyHash } from '../../src/base/slots.js';
 import { diskKey } from '../../src/engine/disk/record-codec.js';
-import { loadRocksDb } from '../../src/engine/rocksdb/library.js';
+import { canRecoverFromError, loadRocksDb } from '../../src/engine/rocksdb/library.js';
+import { avoidWriteStall } from '../../src/engine/rocksdb/write-stall.js';
+import { RealClock } from '../../src/env/real/clock.js';
 import { RealDisk } from '../../src/env/real/disk.js';
 import { testDiskStore } from './support/disk-store-conformance.js';
 import { commit, contents, writeOf } from './support/disk-writes.js';
@@ -147,3 +149,17 @@ test('a processor without AVX2 is never given the library', () => {
   loadRocksDb(processor('fpu avx avx2 bmi2'), load);
   expect(load).toHaveBeenCalledOnce();
 });
+
+test.each([['num-running-flushes'], ['num-running-compactions', 'actual-delayed-write-rate']])(
+  'a writer waits on the event loop while RocksDB is behind (%s), and retries if that work fails',
+  async (...names) => {
+    const raised = new Set(names.map((name) => `rocksdb.${name}`));
+    const database = { getProperty: (name: string) => (raised.has(name) ? '1' : '0') };
+    const failing = avoidWriteStall(database, new RealClock());
+    raised.add('rocksdb.background-errors');
+    await expect(failing).rejects.toSatisfy(canRecoverFromError);
+    const waiting = avoidWriteStall(database, new RealClock());
+    raised.delete(`rocksdb.${names[0]}`);
+    await expect(waiting).resolves.toBeUndefined();
+  },
+);

@@ -45,6 +45,7 @@ const SCRIPTS = [
   "redis.call('incr', 'counter') local reply = redis.call(unpack(ARGV)) redis.call('publish', 'c', 'm') return reply",
   "redis.call('set', KEYS[1], cjson.encode({math.random(1000), ARGV[1]})) return redis.call('time')",
   "return {redis.pcall('select', 0), redis.pcall('select', 1)}",
+  '#!lua flags=allow-key-locking script_name=call\nreturn redis.call(unpack(ARGV))',
 ].map(bytes);
 
 const sha1 = (source: Buffer): string => createHash('sha1').update(source).digest('hex');

@@ -16,7 +16,8 @@ const FILES = [
   './queues.mjs',
   './sessions.mjs',
 ];
-const TIMEOUT_MS = 150_000;
+/** In a campaign BullMQ also runs its large cases, which add some 250,000 jobs. */
+const TIMEOUT_MS = process.env.QUOIN_EFFORT === undefined ? 150_000 : 900_000;
 
 const programs = {};
 // One after the other, since some CommonJS packages require ES modules, which must not be half loaded then.

@@ -12,6 +12,7 @@ import { clock, Machine, memoryDisk } from '../engine/support/machine.js';
 const OLD: HostedBucket = { id: 1, name: 'old', engine: 'lmdb' };
 /** The interrupted checkpoint creates the table of this bucket. */
 const NEW: HostedBucket = { id: 2, name: 'new', engine: 'lmdb' };
+const SIDE: HostedBucket = { id: 3, name: 'side', engine: 'rocksdb' };
 const CHECKPOINTED = { a: '1', c: '2', d: '2', e: '2' };
 const STOP_TIMEOUT_MS = 60_000;
 
@@ -151,10 +152,24 @@ test('the replay may use all memory of the ledgers meanwhile', async () => {
   expect([checkpointer.mayApplyNext(), checkpointer.mayApplyNext()]).toEqual([true, false]);
 });
 
-test.each(['damaged', 'too large for memory', 'shared with a side store'])(
+test('the redo of a side store is deferred too', async () => {
+  write(SIDE, { a: '1', b: '1' });
+  await machine.checkpoint();
+  write(SIDE, { b: undefined, c: '2', d: '2' });
+  write(OLD, { a: '2' });
+  await interrupt();
+  await restart();
+  expect(machine.host.isInterrupted).toBe(true);
+  expectRecords(SIDE, { a: '1', c: '2', d: '2' });
+  write(SIDE, { c: '3' });
+  await stopAndRestart();
+  expectRecords(SIDE, { a: '1', c: '3', d: '2' });
+});
+
+test.each(['damaged', 'too large for memory', 'clearing a side store'])(
   'a redo that is %s is applied before the first read',
   async (kind) => {
-    if (kind === 'shared with a side store') write({ id: 3, name: 'side', engine: 'rocksdb' }, { a: '2' });
+    if (kind === 'clearing a side store') machine.host.open(SIDE).clear();
     await interrupt();
     if (kind === 'damaged') machine.files.remove(`/redo/${machine.files.list('/redo').at(-1)}`);
     if (kind === 'too large for memory') onTestFinished(changeLimits({ maxLedgerBytes: 10 }));

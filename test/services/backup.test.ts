@@ -309,3 +309,32 @@ test('a quiet node runs its event loop between the blocks of a backup', async ()
   await world.settled(backup);
   expect(take.mock.calls.length).toBeGreaterThanOrEqual(8);
 });
+
+test.each([
+  { requests: 1, isThrottled: false },
+  { requests: 100, isThrottled: true },
+])(
+  'with $requests requests between its blocks, a backup rests: $isThrottled',
+  async ({ requests, isThrottled }) => {
+    const world = new NodeWorld('rests', 1);
+    const [node] = (await world.startAll()) as [Node];
+    for (let key = 0; key < 4; key++) await world.run(node, ['SET', key, Buffer.alloc(300_000)]);
+    onTestFinished(
+      patchMethod(
+        GroupCopy.prototype,
+        'take',
+        (original) =>
+          function (this: GroupCopy) {
+            const process = world.machines[0]!.process!;
+            process.busyUntilMs = Math.max(process.busyUntilMs, world.scheduler.nowMs) + 5;
+            return original.call(this);
+          },
+      ),
+    );
+    const startMs = world.scheduler.nowMs;
+    await backupOf(world, node, ['default'], async () => {
+      for (let left = requests; left > 0; left--) world.submit(node, ['GET', 'key']);
+    });
+    expect(world.scheduler.nowMs - startMs > 150).toBe(isThrottled);
+  },
+);

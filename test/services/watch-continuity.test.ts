@@ -1,6 +1,7 @@
 /** A watcher that keeps up is not reset, whatever happens to other keys and to the nodes. */
 import { afterEach, describe, expect, test } from 'vitest';
 import { changeLimits, type LimitChanges } from '../../sim/limits.js';
+import { LIMITS } from '../../src/base/limits.js';
 import { computeSlot, SLOT_COUNT } from '../../src/base/slots.js';
 import type { BucketSpecification } from '../../src/cluster/map.js';
 import type { Node } from '../../src/node/node.js';
@@ -138,6 +139,11 @@ test.each(variants(REPLICATIONS))(
     const map = () => scene.node(2).status.map()!;
     await scene.join();
     await scene.world.settled(scene.node(2).admin.nodes.remove('n4'));
+    // The client of an idle watch may hold a position that is this much older than the last migration.
+    scene.watcher.watch.close();
+    await scene.countWhileSlotsMove(2, () => !map().slotOwners.includes(4));
+    await scene.world.pass(LIMITS.watchProgressMs);
+    await scene.watchAt(2);
     await scene.countWhileSlotsMove(2, () => map().nodes.length === 3 && map().moves === undefined);
     await scene.count(0);
     await scene.expectEveryChange();

@@ -7,6 +7,7 @@ import { computeKeyHash, computeSlot } from '../../src/base/slots.js';
 import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
 import { encodeBucket } from '../../src/keyspace/bucket-codec.js';
 import { computeRangeFingerprint } from '../../src/store/slots/fingerprints.js';
+import { encodeFreeze } from '../../src/store/slots/slot-entries.js';
 import { computeSectionBounds, type SlotStream } from '../../src/store/slots/slot-stream.js';
 import { effort } from '../support/effort.js';
 import { bucketOf, bytes, recordsOf, TestMachine, type Word } from '../support/nodes/test-machine.js';
@@ -27,7 +28,9 @@ const anyStep: fc.Arbitrary<readonly Word[]> = fc.oneof(
 );
 
 function machine(): TestMachine {
-  return new TestMachine({ engine: () => new MemoryEngine(), buckets: [bucketOf(0), bucketOf(1)] });
+  // Only the engines on disk are sent in sorted runs.
+  const engine = () => Object.defineProperty(new MemoryEngine(), 'kind', { value: 'lmdb' });
+  return new TestMachine({ engine, buckets: [bucketOf(0), bucketOf(1)] });
 }
 
 /** What a replica holds in each of some sections of the slot. */
@@ -80,6 +83,29 @@ describe('a slot that is copied in parts while commands change it', () => {
       { seed: 3, numRuns: effort(60, 15) },
     );
   });
+
+  test.each([500, 1e6])(
+    'is so too when it is sent in sorted runs, with %i bytes for noted keys',
+    (maxTrackedChangeBytes) => {
+      restore = changeLimits({ maxUnsortedKeys: KEYS / 2, maxTrackedChangeBytes });
+      fc.assert(
+        fc.property(
+          fc.array(anyStep, { minLength: 20, maxLength: 60 }),
+          fc.constantFrom(1, 1e6),
+          (steps, sortedRunBytes) => {
+            const restoreSize = changeLimits({ sortedRunBytes });
+            try {
+              const { copy, fixed } = copyDuring(steps, { partBytes: 50 });
+              expect(copy).toEqual(fixed);
+            } finally {
+              restoreSize();
+            }
+          },
+        ),
+        { seed: 3, numRuns: effort(60, 10) },
+      );
+    },
+  );
 
   test('is sent where it differs, and nowhere else', () => {
     const [source, target] = [machine(), machine()];
@@ -163,6 +189,22 @@ describe('a slot that is copied in parts while commands change it', () => {
       expect(target.engines.engines.get(0)?.keyCountInSlot(SLOT)).toBe(0);
     },
   );
+
+  test('is sent to its end when it is frozen, and a bucket is dropped during a sorted run', () => {
+    restore = changeLimits({ maxUnsortedKeys: 1 });
+    const [source, target] = [machine(), machine()];
+    for (const bucketId of [1, 0]) {
+      source.bucketId = bucketId;
+      source.run('MSET', '{t}1', 'v', '{t}2', 'v');
+    }
+    source.apply(encodeFreeze([{ slot: SLOT, move: 300 }]));
+    const stream = source.machine.transfers.streamSlot(SLOT);
+    take(stream, source, target);
+    source.control('quoin.drop-bucket', encodeBucket(bucketOf(0)));
+    while (!stream.isDone) take(stream, source, target);
+    const kept = recordsOf(target.machine, SLOT).filter(({ bucketId }) => bucketId === 1);
+    expect(kept).toHaveLength(2);
+  });
 
   test('that starts again leaves nothing in a bucket which the other replica has not opened yet', () => {
     restore = changeLimits({ maxTrackedChangeBytes: 500 });

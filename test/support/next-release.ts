@@ -116,8 +116,6 @@ async function buildInto(folder: string): Promise<void> {
     logLevel: 'warning',
     plugins: [editSources],
   });
-  // The whole command line has the commands on keys too.
-  cpSync(join(folder, 'dist/src/cli/main.js'), join(folder, 'dist/src/cli/keys.js'));
   for (const name of ['bin', 'proto']) cpSync(join(ROOT, name), join(folder, name), { recursive: true });
   writeFileSync(join(folder, 'package.json'), JSON.stringify({ ...manifest, version: NEXT_VERSION }));
 }

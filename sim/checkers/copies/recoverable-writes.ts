@@ -8,6 +8,7 @@
 import { getKeyMapping } from '../../../src/base/key-mapping.js';
 import { findFirstKey } from '../../../src/commands/command-keys.js';
 import { replicasAwaited } from '../../../src/keyspace/replication-kinds/primary.js';
+import { ErrorReply } from '../../../src/keyspace/reply.js';
 import type { LogEntry } from '../../../src/protocol/log-core.js';
 import { DataReplica } from '../../../src/replication/log/replica/data-replica.js';
 import type { PendingRequest } from '../../../src/replication/log/replica/pending.js';
@@ -79,7 +80,8 @@ export class RecoverableWrites {
     const arrival = machine.slotTable.getArrival(slot);
     const undo = patchMethod(request, 'respond', () => (reply) => {
       undo();
-      if (this.isRelaying) {
+      // A route that gives up on a held reply acknowledges nothing.
+      if (this.isRelaying || (reply instanceof ErrorReply && reply.code === 'OUTCOME_UNKNOWN')) {
         request.respond(reply);
         return;
       }

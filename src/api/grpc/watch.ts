@@ -1,5 +1,6 @@
 /** `KV.Watch`: the changes of a bucket, one reply for each transaction. */
 import type { ServerWritableStream } from '@grpc/grpc-js';
+import { LIMITS } from '../../base/limits.js';
 import { CHANGE_TYPES } from '../../keyspace/change.js';
 import type { WatchEvent } from '../../services/watch/watch.js';
 import { EventStream, listWatchNeeds } from '../operations/watch.js';
@@ -8,8 +9,6 @@ import type { ChangeMessage, WatchReply, WatchRequest } from './messages.js';
 import { fieldToBuffer, resolveBucket } from './operations.js';
 import { sendWhenItFits } from './replies.js';
 
-/** The interval at which an idle watch reports its position. */
-const PROGRESS_MS = 10_000;
 const NOTHING = Buffer.alloc(0);
 /** `CHANGE_TYPE_RESET` has the enum value after those of `CHANGE_TYPES`. */
 const RESET: ChangeMessage = { type: CHANGE_TYPES.length, key: NOTHING, value: NOTHING, version: 0 };
@@ -34,7 +33,7 @@ export async function streamWatch(
   call.on('cancelled', () => stream.close());
   try {
     while (!stream.isClosed) {
-      const events = await stream.next(PROGRESS_MS);
+      const events = await stream.next(LIMITS.watchProgressMs);
       const replies = events.map((event) => ({
         changes: toChangeMessages(event),
         position: stream.formatPosition(event),

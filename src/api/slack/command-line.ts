@@ -18,9 +18,9 @@ export type SlackCommand =
 
 const DEFAULT_BUCKET = 'default';
 const VERBS: readonly SlackVerb[] = ['get', 'put', 'del'];
-const BUCKET_OPTION = /^(?:--|—|–)bucket(?:=|\s+|$)/u;
-const LAST_BUCKET_OPTION = /(?:^|\s)(?:--|—|–)bucket(?:=|\s+)(\S+)\s*$/u;
-const ANY_BUCKET_OPTION = /(?:^|\s)(?:--|—|–)bucket(?:=|\s|$)/u;
+const BUCKET_OPTION = /^(?:--|\u2014|\u2013)bucket(?:=|\s+|$)/u;
+const LAST_BUCKET_OPTION = /(?:^|\s)(?:--|\u2014|\u2013)bucket(?:=|\s+)(\S+)\s*$/u;
+const ANY_BUCKET_OPTION = /(?:^|\s)(?:--|\u2014|\u2013)bucket(?:=|\s|$)/u;
 const END_OF_OPTIONS = /^--(?=\s|$)/;
 const ESCAPED: Readonly<Record<string, string>> = {
   n: '\n',

@@ -9,7 +9,7 @@ import { isUtf8 } from 'node:buffer';
 import type { types } from '@slack/bolt';
 import type { QuoinError } from '../../base/errors.js';
 import { visibleLine } from '../../base/visible-text.js';
-import { formatDuration } from '../../config/index.js';
+import { formatDuration } from '../../config/units.js';
 
 export type ResponseType = 'ephemeral' | 'in_channel';
 

@@ -5,6 +5,7 @@
  * Invariant: a reader never reads past its end; malformed input throws `DecodeError` and nothing else.
  */
 import { FIRST_LEVEL } from '../levels.js';
+import { BufferViews } from './buffer-views.js';
 import { ByteSpan } from './byte-span.js';
 import { copyBytes } from './short-bytes.js';
 
@@ -63,7 +64,7 @@ export class ByteWriter {
     // A very large buffer grows in steps and keeps a little spare capacity, so that a short field after a large value does not copy
     // the value again.
     const usual = this.#buffer.length + Math.min(this.#buffer.length, LARGEST_STEP_BYTES);
-    const grown = Buffer.allocUnsafeSlow(Math.max(needed + (needed >>> 6), usual));
+    const grown = Buffer.allocUnsafe(Math.max(needed + (needed >>> 6), usual));
     this.#buffer.copy(grown, 0, 0, this.#length);
     this.#buffer = grown;
   }
@@ -168,6 +169,7 @@ export class ByteReader {
   readonly #buffer: Buffer;
   #position: number;
   readonly #end: number;
+  #views: BufferViews | undefined;
 
   constructor(buffer: Buffer, start = 0, end = buffer.length) {
     this.#buffer = buffer;
@@ -208,9 +210,14 @@ export class ByteReader {
   }
 
   varint(): number {
-    let result = 0;
-    let scale = 1;
-    for (let i = 0; i < 8; i++) {
+    const first = this.u8();
+    return first < 0x80 ? first : this.#continueVarint(first);
+  }
+
+  #continueVarint(first: number): number {
+    let result = first & 0x7f;
+    let scale = 128;
+    for (let i = 1; i < 8; i++) {
       const byte = this.u8();
       result += (byte & 0x7f) * scale;
       if (byte < 0x80) {
@@ -225,7 +232,8 @@ export class ByteReader {
   /** A view of the next `size` bytes. */
   raw(size: number): Buffer {
     const at = this.#advance(size);
-    return this.#buffer.subarray(at, at + size);
+    this.#views ??= new BufferViews(this.#buffer);
+    return this.#views.create(at, at + size);
   }
 
   /** Goes back to an earlier `position`. */

@@ -6,6 +6,8 @@
 const MAX_COPIED_BYTES = 24;
 /** Keys mostly differ early, so a loop that compares them may be longer. */
 const MAX_COMPARED_BYTES = 64;
+/** Encoding a string calls into Node.js, which costs more than the copy of an array. */
+const MAX_ENCODED_BYTES = 48;
 
 /** Copies the bytes [start, end) of `source` to position `at` of another array. */
 export function copyBytes(
@@ -52,7 +54,7 @@ export function compareBytes(one: Uint8Array, other: Uint8Array): number {
 /** Like `Buffer.from(text, 'latin1')`. */
 export function encodeLatin1(text: string): Buffer {
   const { length } = text;
-  if (length > MAX_COPIED_BYTES) return Buffer.from(text, 'latin1');
+  if (length > MAX_ENCODED_BYTES) return Buffer.from(text, 'latin1');
   const bytes = Buffer.allocUnsafe(length);
   for (let i = 0; i < length; i++) bytes[i] = text.charCodeAt(i);
   return bytes;

@@ -11,12 +11,12 @@ const MAX_LOOPED_BYTES = 128;
 const NO_BYTES = Buffer.alloc(0);
 const NO_WORDS = toWords(NO_BYTES);
 
-function toWords({ buffer, byteOffset, length }: Buffer): DataView {
-  return new DataView(buffer, byteOffset, length);
+function toWords({ buffer, byteOffset, byteLength }: Uint8Array): DataView {
+  return new DataView(buffer, byteOffset, byteLength);
 }
 
 export class SpanCopier {
-  #source: Buffer = NO_BYTES;
+  #source: Uint8Array = NO_BYTES;
   #sourceWords = NO_WORDS;
   readonly #target: Buffer;
   readonly #targetWords: DataView;
@@ -27,7 +27,7 @@ export class SpanCopier {
   }
 
   /** Copies the bytes [start, end) of `source` to position `at` of the target. */
-  copy(source: Buffer, start: number, end: number, at: number): void {
+  copy(source: Uint8Array, start: number, end: number, at: number): void {
     const size = end - start;
     const minBytes = source === this.#source ? WORD_BYTES : MIN_VIEWED_BYTES;
     if (size < minBytes || size > MAX_LOOPED_BYTES || size === source.length) {
@@ -35,6 +35,8 @@ export class SpanCopier {
       return;
     }
     if (source !== this.#source) {
+      // A watchdog may interrupt a script between these lines, and no source may be left with the words of another.
+      this.#source = NO_BYTES;
       this.#sourceWords = toWords(source);
       this.#source = source;
     }

@@ -22,6 +22,7 @@ import {
   type TcpNetConnectOpts,
 } from 'node:net';
 import { type ConnectionOptions, connect, TLSSocket } from 'node:tls';
+import { BufferViews } from '../encoding/buffer-views.js';
 
 /** Size of one read in Node.js. */
 const READ_BYTES = 64 * 1024;
@@ -41,6 +42,7 @@ function getNativeHandle(socket: Socket): object | undefined {
 
 export class SharedReads {
   readonly #buffer = Buffer.allocUnsafeSlow(READ_BYTES);
+  readonly #views = new BufferViews(this.#buffer);
 
   /** Dials, with TLS when `tls` is given. Data goes to `onData`; the socket emits no `data` events. */
   connect(to: TcpNetConnectOpts, onData: (chunk: Buffer) => void, tls?: ConnectionOptions): Socket {
@@ -75,7 +77,7 @@ export class SharedReads {
       buffer,
       callback: (length) => {
         const chunk = Buffer.allocUnsafe(length);
-        buffer.copy(chunk, 0, 0, length);
+        chunk.set(this.#views.create(0, length));
         onData(chunk);
         return true;
       },

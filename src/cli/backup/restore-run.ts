@@ -8,14 +8,16 @@ import { decodeChunksMetadata, decodeMetadata, decodeString } from '../../types/
 import { CollectionWriter, hasExpired, joinChunks } from './collections.js';
 import { toRestoreCommand } from './inline-collections.js';
 import { RecordWriter, type RestoreCommands } from './record-writer.js';
-import type { SpooledRecord } from './sorted-spool.js';
-import type { RecordGroup, Staging } from './staging.js';
+import { SortedSpool, type SpooledRecord } from './sorted-spool.js';
+import { type RecordGroup, type Staging, toSortName } from './staging.js';
 import { checkHoldsCollections, type Target } from './targets.js';
 
 /** The year 9999. Eventual buckets with a time to live have no command for a key that never expires, so such keys get this time. */
 const NEVER_MS = Date.UTC(9999, 11, 31);
 /** Further warnings about single keys are only counted. */
 const MAX_WARNINGS = 20;
+/** Small records take about twice their size in memory. */
+const RUN_MEMORY_FACTOR = 2;
 
 export interface RestoredKeys {
   readonly buckets: readonly { readonly name: string; readonly keys: number }[];
@@ -51,6 +53,7 @@ export class RestoreRun {
   readonly #writer: RecordWriter;
   readonly #collections: CollectionWriter;
   readonly #keys = new Map<Target, number>();
+  readonly #sortedRun = new SortedSpool(Number.POSITIVE_INFINITY);
   #expired = 0;
   #skipped = 0;
   #warnings = 0;
@@ -71,8 +74,24 @@ export class RestoreRun {
     return this.#writer.sizeBytes;
   }
 
-  /** Writes a string or a collection that is stored in one record. */
+  /**
+   * Writes a string or a collection that is stored in one record. A backup has them in the order of their key hashes, in which each
+   * would change another page of a large key order. So they are then written in sorted runs.
+   */
   async writeWhole(record: SpooledRecord): Promise<void> {
+    const target = this.#options.targets.get(record.bucketId);
+    if (target?.hasStoredOrder !== true || (this.#keys.get(target) ?? 0) < LIMITS.maxUnsortedKeys)
+      return this.#writeRecord(record);
+    this.#sortedRun.put(toSortName(record.bucketId, record.key), record);
+    if (this.#sortedRun.memoryBytes >= RUN_MEMORY_FACTOR * LIMITS.sortedRunBytes)
+      await this.#writeSortedRun();
+  }
+
+  async #writeSortedRun(): Promise<void> {
+    for (const record of this.#sortedRun.drain()) await this.#writeRecord(record);
+  }
+
+  async #writeRecord(record: SpooledRecord): Promise<void> {
     const target = this.#options.targets.get(record.bucketId);
     if (target === undefined || !this.#admits(target, record)) return;
     const isLinearizable = getReplication(target.from).linearizable;
@@ -115,9 +134,10 @@ export class RestoreRun {
   /** Writes the staged records, and then removes the marker keys of the incomplete restore. */
   async finish(staging: Staging): Promise<RestoredKeys> {
     const { commands, targets, warn, onProgress } = this.#options;
+    await this.#writeSortedRun();
     for (const { record, hasElements } of staging.keys()) {
       const target = targets.get(record.bucketId);
-      if (!hasElements) await this.writeWhole(record);
+      if (!hasElements) await this.#writeRecord(record);
       // The interrupted run may have written the collection, and its elements would stay behind.
       else if (target?.isResumed === true && record.key.length <= LIMITS.maxKeyBytes)
         await this.#writer.write(target.name, [['DEL', record.key]]);
@@ -159,7 +179,9 @@ export class RestoreRun {
 
   /** Writes the records that were read before a failure. */
   async abort(): Promise<void> {
-    await this.#writer.finish().catch(() => undefined);
+    await this.#writeSortedRun()
+      .then(() => this.#writer.finish())
+      .catch(() => undefined);
   }
 
   close(): Promise<void> {

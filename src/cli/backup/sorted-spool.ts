@@ -97,6 +97,10 @@ export class SortedSpool {
     this.#maxMemoryBytes = maxMemoryBytes;
   }
 
+  get memoryBytes(): number {
+    return this.#memoryBytes;
+  }
+
   /** Stores a copy of the record under `name`. */
   put(name: Buffer, record: SpooledRecord): void {
     const text = name.toString('latin1');

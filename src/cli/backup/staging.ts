@@ -41,7 +41,7 @@ function findPrefix({ key, value }: SpooledRecord, bucket: BucketDescription): B
   return id && collectionPrefix(getKeyMapping(bucket).computeSlot(key), id);
 }
 
-function toSortName(bucketId: number, ...parts: readonly Buffer[]): Buffer {
+export function toSortName(bucketId: number, ...parts: readonly Buffer[]): Buffer {
   const name = Buffer.concat([Buffer.allocUnsafe(4), ...parts]);
   name.writeUInt32BE(toOwnerBucketId(bucketId));
   return name;

@@ -23,6 +23,8 @@ export interface Target {
   readonly name: string;
   readonly ttlMs: number;
   readonly isLinearizable: boolean;
+  /** True if the bucket keeps the order of its keys on disk. */
+  readonly hasStoredOrder?: boolean;
   /** Names the backup in the key that marks an incomplete restore. */
   readonly mark: string;
   /** True if an interrupted restore of the same backup has written into the bucket. */
@@ -165,6 +167,7 @@ export async function prepareTargets(
       name,
       ttlMs: Number(found.ttlMs ?? 0),
       isLinearizable: found.linearizable === true,
+      hasStoredOrder: found.keys === 'together' && found.engine !== 'memory',
       mark,
       isResumed: states.get(name) === 'begun',
     };

@@ -204,7 +204,7 @@ export function addStartCommand(program: Command, context: CliContext): void {
         ? deriveProcessConfiguration(configured, Number(options.processNumber), count)
         : configured;
       if (options.join !== undefined) checkJoin(configuration);
-      const logger = createLogger(configuration, io.stderr, isChild);
+      const logger = await createLogger(configuration, io.stderr, isChild);
       const { memoryBytes } = configured.limits;
       if (!isChild) checkNoProcessLeftOut(configured, count);
       if (!isChild && options.processes !== undefined) {

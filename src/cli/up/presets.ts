@@ -1,7 +1,7 @@
 /** The kinds of local clusters: the number of nodes with each role, and the replication and engine of their buckets. */
 import { REDIS_DATABASES } from '../../base/databases.js';
 import { QuoinError } from '../../base/errors.js';
-import { findNearestWord } from '../../config/index.js';
+import { findNearestWord } from '../../base/suggestion.js';
 import { DEFAULT_ENGINE } from '../../engine/engines.js';
 import type { TopologyName } from '../../topology/names.js';
 

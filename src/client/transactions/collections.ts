@@ -70,7 +70,7 @@ function pickReads<Handle extends AsyncIterable<unknown>, Name extends keyof Han
     (name: keyof Handle) =>
     (...args: unknown[]): unknown => {
       const handle = open();
-      return (handle[name] as (...args: unknown[]) => unknown).apply(handle, args);
+      return (handle[name] as (...args: unknown[]) => unknown)(...args);
     };
   const all = [...names, Symbol.asyncIterator] as (keyof Handle)[];
   return Object.fromEntries(all.map((name) => [name, bind(name)])) as Pick<

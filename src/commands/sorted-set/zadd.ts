@@ -29,7 +29,16 @@ interface Addition {
   readonly members: readonly SortedSetMember[];
 }
 
+const NO_OPTIONS: ReadonlySet<Option> = new Set();
+
 function parse(args: readonly Buffer[]): Addition | ErrorReply {
+  const score = args.length === 3 ? parseScore(args[1]!) : undefined;
+  return score === undefined
+    ? parseWithOptions(args)
+    : { options: NO_OPTIONS, members: [{ member: args[2]!, score }] };
+}
+
+function parseWithOptions(args: readonly Buffer[]): Addition | ErrorReply {
   const options = new Set<Option>();
   let at = 1;
   for (; at < args.length; at++) {

@@ -48,6 +48,8 @@ const TRANSACTION_SIZE: TransactionSize = { writes: 8192, bytes: 16 << 20 };
  * sync of a large transaction holds up those of the log, and its writes stay on the heap until collections of garbage must copy them.
  */
 const MIN_THROTTLED_WRITES = 64;
+/** A sync takes its time for pages. So if writes share pages, a transaction waits for those of this many. */
+const MIN_THROTTLED_PAGES = 40;
 /** A larger batch is split if it has the time. */
 const MAX_UNHURRIED_WRITES = 1024;
 /** Share of a commit's time for writing the redo. */
@@ -132,6 +134,10 @@ export class DiskStores implements DiskStore {
     const redone = this.#redoFiles.open(filesNote);
     const tables = new Map([...redone].map(([table, { writes }]) => [table, writes]));
     if (defer !== undefined && this.#mayDefer([...redone.values()])) {
+      for (const store of this.#redo?.stores ?? []) {
+        const side = await this.#openMatchingSide(store);
+        for (const table of [...side.tables(), ...(store.tables ?? [])]) this.#sideOfTable.set(table, side);
+      }
       defer({
         tables,
         complete: (batch, onDurable) => {
@@ -154,7 +160,7 @@ export class DiskStores implements DiskStore {
    * damage changes the notes. The redo must also fit into memory, whose budget may have been larger when it was written.
    */
   #mayDefer(tables: readonly TableRedo[]): boolean {
-    if (this.#redo !== undefined || this.#sides.size > 0) return false;
+    if (this.#redo?.stores.every(hasOnlyWritesInFiles) === false) return false;
     if (tables.some(({ damage }) => damage.size > 0)) return false;
     const sizeBytes = tables.reduce((sum, table) => sum + table.sizeBytes, 0);
     return sizeBytes >= LIMITS.backgroundRedoBytes && sizeBytes <= LIMITS.maxLedgerBytes;
@@ -290,6 +296,11 @@ export class DiskStores implements DiskStore {
     );
   }
 
+  get #minThrottledWrites(): number {
+    const writes = Math.floor(MIN_THROTTLED_PAGES * (this.file?.writesPerPage ?? 1));
+    return Math.max(MIN_THROTTLED_WRITES, Math.min(writes, MAX_UNHURRIED_WRITES, this.#maxWrites));
+  }
+
   async #commitWithRedo(batch: DiskBatch, dropped: ReadonlySet<string>): Promise<void> {
     if (this.#failure !== undefined) throw this.#failure;
     let isDecided = false;
@@ -338,7 +349,7 @@ export class DiskStores implements DiskStore {
 
   /** Applies the committed checkpoint to every store, unless they are being closed. */
   async #apply(tables: DiskBatch['tables'], throttle?: BatchThrottle): Promise<void> {
-    const { isApplied, stores } = this.#redo ?? NO_REDO;
+    const { stores } = this.#redo ?? NO_REDO;
     const ofSides = new Set(stores.flatMap((store) => store.tables ?? []));
     const own = new Map([...tables].filter(([table]) => !ofSides.has(table)));
     const batches = new WriteSplitter(own, this.#transactionSize);
@@ -347,26 +358,32 @@ export class DiskStores implements DiskStore {
       throttle ? { throttle: throttleForRemainder(throttle, batches.written) } : {};
     this.#slices = new WriteSlices(this.#clock, throttle);
     while (batches.hasMore) {
+      const minWrites = this.#minThrottledWrites;
       if (countDueWrites(rest().throttle) < this.#maxWrites)
-        await this.#slices.rest(batches.written + MIN_THROTTLED_WRITES);
+        await this.#slices.rest(batches.written + minWrites);
       if (this.#closed) return;
       const remainder = rest();
-      const maxWrites = Math.min(
-        this.#maxWrites,
-        Math.max(MIN_THROTTLED_WRITES, countDueWrites(remainder.throttle)),
-      );
+      const maxWrites = Math.min(this.#maxWrites, Math.max(minWrites, countDueWrites(remainder.throttle)));
       await commitTo(this.#home, { tables: batches.next(maxWrites), notes: new Map(), ...remainder });
     }
-    for (const { kind, number, dropped, cleared, tables: names } of stores) {
+    for (const store of stores) {
       if (this.#closed) return;
-      const side = this.#side(kind);
-      await side.opened;
+      const { kind, number, dropped, cleared, tables: names } = store;
+      const side = await this.#openMatchingSide(store);
       if (side.applied === number) continue;
-      if (isApplied || side.applied !== number - 1) throw this.#checkpointMismatchError(side, number);
       const read = (): Iterator<SideWrite> =>
         names === undefined ? readRedoTable(this.#home, kind, refuseDamaged) : sideWrites(names, tables);
       await side.apply({ number, dropped, cleared, writes: { [Symbol.iterator]: read }, ...rest() });
     }
+  }
+
+  /** Opens a side store, which must have the last checkpoint, or the one before it while there is redo. */
+  async #openMatchingSide({ kind, number }: StoreRedo): Promise<SideStore> {
+    const side = this.#side(kind);
+    await side.opened;
+    const canRedo = this.#redo?.isApplied === false && side.applied === number - 1;
+    if (side.applied !== number && !canRedo) throw this.#checkpointMismatchError(side, number);
+    return side;
   }
 
   /** Notes that all stores have the whole last checkpoint. */
@@ -411,6 +428,10 @@ export class DiskStores implements DiskStore {
 function countDueWrites(throttle: BatchThrottle | undefined): number {
   const dueShare = throttle?.dueShare() ?? 1;
   return throttle === undefined || dueShare >= 1 ? Number.POSITIVE_INFINITY : dueShare * throttle.writeCount;
+}
+
+function hasOnlyWritesInFiles({ tables, dropped, cleared }: StoreRedo): boolean {
+  return tables !== undefined && dropped.length === 0 && cleared.size === 0;
 }
 
 function* sideWrites(names: readonly string[], tables: DiskBatch['tables']): Generator<SideWrite> {

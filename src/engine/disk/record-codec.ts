@@ -54,6 +54,17 @@ export function encodeKeyHash(keyHash: number): Buffer {
   return bytes;
 }
 
+/** The methods of `Buffer` validate their arguments, which costs more than the bytes do. */
+function writeKeyHash(bytes: Buffer, keyHash: number): void {
+  const high = keyHash / 2 ** 32;
+  bytes[0] = high >>> 8;
+  bytes[1] = high;
+  bytes[2] = keyHash >>> 24;
+  bytes[3] = keyHash >>> 16;
+  bytes[4] = keyHash >>> 8;
+  bytes[5] = keyHash;
+}
+
 export function diskKey(keyHash: number, key: Uint8Array, scratch?: ScratchBuffer): Buffer {
   if (key.length > MAX_PLAIN_KEY_BYTES) {
     const prefix = key.subarray(0, MAX_PLAIN_KEY_BYTES);
@@ -61,7 +72,7 @@ export function diskKey(keyHash: number, key: Uint8Array, scratch?: ScratchBuffe
   }
   const sizeBytes = KEY_HASH_BYTES + key.length;
   const bytes = scratch?.take(sizeBytes) ?? Buffer.allocUnsafe(sizeBytes);
-  bytes.writeUIntBE(keyHash, 0, KEY_HASH_BYTES);
+  writeKeyHash(bytes, keyHash);
   copyBytes(key, 0, key.length, bytes, KEY_HASH_BYTES);
   return bytes;
 }
@@ -166,6 +177,24 @@ export function decodeRecord(table: string, storedKey: Buffer, bytes: Buffer): D
   if (recordChecksum(key, value) === bytes.readUInt32LE(1)) return { key, record };
   if (isTruncatedRecord(table, storedKey, key)) return { key, record, isTruncated: true };
   throw damaged(table, storedKey, 'fails its checksum', version, recoverLongKey(storedKey, key));
+}
+
+/** Like `decodeRecord`, but copies the value to `scratch`. Returns undefined for a long key or damage, which need `decodeRecord`. */
+export function decodePlainRecord(
+  storedKey: Buffer,
+  key: Buffer,
+  bytes: Uint8Array,
+  scratch: ScratchBuffer,
+): EngineRecord | undefined {
+  const header = readRecordHeader(storedKey, bytes, bytes.length);
+  if (typeof header === 'string' || header.longKeyBytes > 0) return undefined;
+  const value = scratch.copy(bytes, header.headerBytes, bytes.length);
+  if (recordChecksum(key, value) !== readStoredChecksum(bytes)) return undefined;
+  return { value, version: header.version, expiresAtMs: header.expiresAtMs };
+}
+
+export function readStoredChecksum(bytes: Uint8Array): number {
+  return readU32(bytes, 1);
 }
 
 /** Returns the long key of a damaged record, if the SHA-256 in the database key confirms it. `copy` comes from the record. */
@@ -282,7 +311,7 @@ function recoverHeader(storedKey: Buffer, bytes: Buffer): { version: number; key
 }
 
 /** Returns the record header, or a message that says what is wrong with it. */
-function readRecordHeader(storedKey: Buffer, bytes: Buffer, sizeBytes: number): RecordHeader | string {
+function readRecordHeader(storedKey: Buffer, bytes: Uint8Array, sizeBytes: number): RecordHeader | string {
   if (sizeBytes < MIN_HEADER_BYTES) return 'is cut short';
   const isLegacy = bytes[0] === LEGACY_FORMAT;
   const flags = isLegacy ? LONG_VERSION + EXPIRES + LONG_KEY : bytes[0]! - FORMAT;
@@ -290,18 +319,14 @@ function readRecordHeader(storedKey: Buffer, bytes: Buffer, sizeBytes: number): 
   const headerBytes = computeHeaderBytes(flags);
   if (sizeBytes < headerBytes) return 'is cut short';
   const hasLongVersion = (flags & LONG_VERSION) !== 0;
-  const highBits = hasLongVersion ? bytes.readUInt32LE(VERSION_AT + 4) : bytes.readUInt16LE(VERSION_AT + 4);
-  const version = highBits * 2 ** 32 + bytes.readUInt32LE(VERSION_AT);
+  const highBits = hasLongVersion ? readU32(bytes, VERSION_AT + 4) : readU16(bytes, VERSION_AT + 4);
+  const version = highBits * 2 ** 32 + readU32(bytes, VERSION_AT);
   const expiresAtMs = (flags & EXPIRES) === 0 ? 0 : readInteger(bytes, VERSION_AT + (hasLongVersion ? 8 : 6));
-  const longKeyBytes = (flags & LONG_KEY) === 0 ? 0 : bytes.readUIntLE(headerBytes - 3, 3);
+  const longKeyBytes = (flags & LONG_KEY) === 0 ? 0 : readU32(bytes, headerBytes - 4) >>> 8;
   const keyBytes = longKeyBytes > 0 ? longKeyBytes : storedKey.length - KEY_HASH_BYTES;
   const isLong = storedKey.length > KEY_HASH_BYTES + MAX_PLAIN_KEY_BYTES;
-  const digest = recordDigest(bytes.readUInt32LE(1), keyBytes, version, expiresAtMs);
-  if (
-    isLong !== longKeyBytes > 0 ||
-    longKeyBytes > sizeBytes - headerBytes ||
-    digest !== bytes.readUInt32LE(5)
-  )
+  const digest = recordDigest(readStoredChecksum(bytes), keyBytes, version, expiresAtMs);
+  if (isLong !== longKeyBytes > 0 || longKeyBytes > sizeBytes - headerBytes || digest !== readU32(bytes, 5))
     return 'fails the checksum of its header';
   return { version, expiresAtMs, headerBytes, longKeyBytes };
 }
@@ -312,8 +337,16 @@ function writeInteger(bytes: Buffer, value: number, at: number): void {
   bytes.writeUInt32LE(Math.floor(value / 2 ** 32), at + 4);
 }
 
-function readInteger(bytes: Buffer, at: number): number {
-  return bytes.readUInt32LE(at + 4) * 2 ** 32 + bytes.readUInt32LE(at);
+function readInteger(bytes: Uint8Array, at: number): number {
+  return readU32(bytes, at + 4) * 2 ** 32 + readU32(bytes, at);
+}
+
+function readU16(bytes: Uint8Array, at: number): number {
+  return bytes[at]! | (bytes[at + 1]! << 8);
+}
+
+function readU32(bytes: Uint8Array, at: number): number {
+  return (bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24)) >>> 0;
 }
 
 export function encodeNote(bytes: Buffer): Buffer {

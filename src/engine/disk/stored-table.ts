@@ -3,8 +3,8 @@
  * and for walking along the keys.
  */
 
-import { ScratchBuffer } from '../../base/encoding/scratch-buffer.js';
-import { compareBytes } from '../../base/encoding/short-bytes.js';
+import { MAX_SCRATCH_BYTES, ScratchBuffer } from '../../base/encoding/scratch-buffer.js';
+import { compareBytes, sliceBytes } from '../../base/encoding/short-bytes.js';
 import { invariant } from '../../base/errors.js';
 import { KEY_HASH_END } from '../../base/slots.js';
 import type { EngineRecord } from '../record.js';
@@ -14,14 +14,17 @@ import {
   type DecodedRecord,
   decodeKeyAndSummary,
   decodeKeyHash,
+  decodePlainRecord,
   decodeRecord,
   decodeSummary,
   diskKey,
   encodeKeyHash,
   MAX_RECORD_HEADER_BYTES,
+  readStoredChecksum,
 } from './record-codec.js';
 
 const KEY_SCRATCH = new ScratchBuffer();
+const VALUE_SCRATCH = new ScratchBuffer();
 const HEADER_SCRATCH = new ScratchBuffer();
 
 /** Gets a stored key and its bytes, which then belong to the visitor; returns false to stop. */
@@ -30,20 +33,19 @@ export type StoredVisitor = (storedKey: Buffer, bytes: Buffer) => boolean;
 /** Like `StoredVisitor`, but `bytes` may end where the value begins. `sizeBytes` is the size of the whole record. */
 export type HeaderVisitor = (storedKey: Buffer, bytes: Buffer, sizeBytes: number) => boolean;
 
-export abstract class StoredTable implements DiskTable {
+export abstract class StoredTable<Found extends Uint8Array = Uint8Array> implements DiskTable {
   readonly name: string;
+  lastChecksum = 0;
 
   constructor(name: string) {
     this.name = name;
   }
 
-  /** The returned bytes belong to the caller. `storedKey` is valid only during the call. */
-  protected abstract read(storedKey: Buffer): Buffer | undefined;
+  /** The returned bytes are valid until the next read, and `storedKey` only during the call. */
+  protected abstract peek(storedKey: Buffer): Found | undefined;
 
-  /** `read` for bytes that are used only until the next read: large ones need not be copied. */
-  protected peek(storedKey: Buffer): Uint8Array | undefined {
-    return this.read(storedKey);
-  }
+  /** Returns what `peek` has just found as bytes that belong to the caller. */
+  protected abstract retain(found: Found, storedKey: Buffer): Buffer;
 
   /** Visits the keys in [start, end) in byte order. An undefined `end` means no upper bound. */
   protected abstract walk(start: Buffer, end: Buffer | undefined, visit: StoredVisitor): void;
@@ -53,10 +55,21 @@ export abstract class StoredTable implements DiskTable {
     this.walk(start, end, (storedKey, bytes) => visit(storedKey, bytes, bytes.length));
   }
 
-  get(keyHash: number, key: Buffer): EngineRecord | undefined {
+  get(keyHash: number, key: Buffer, scratch?: ScratchBuffer): EngineRecord | undefined {
     const storedKey = diskKey(keyHash, key, KEY_SCRATCH);
-    const bytes = this.read(storedKey);
-    if (bytes === undefined) return undefined;
+    const found = this.peek(storedKey);
+    if (found === undefined) return undefined;
+    this.lastChecksum = readStoredChecksum(found);
+    const record =
+      found.length > MAX_SCRATCH_BYTES
+        ? undefined
+        : decodePlainRecord(storedKey, key, found, scratch ?? VALUE_SCRATCH);
+    if (record === undefined) return this.#decode(storedKey, key, this.retain(found, storedKey));
+    if (scratch !== undefined) return record;
+    return { value: sliceBytes(record.value), version: record.version, expiresAtMs: record.expiresAtMs };
+  }
+
+  #decode(storedKey: Buffer, key: Buffer, bytes: Buffer): EngineRecord {
     try {
       const stored = decodeRecord(this.name, storedKey, bytes);
       invariant(compareBytes(stored.key, key) === 0, 'two keys have the same SHA-256');

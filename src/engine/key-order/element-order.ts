@@ -8,6 +8,7 @@
  * Invariant: the order has exactly the keys of its engine.
  */
 
+import type { ScratchBuffer } from '../../base/encoding/scratch-buffer.js';
 import { compareBytes, countSharedBytes, encodeLatin1, sliceBytes } from '../../base/encoding/short-bytes.js';
 import { COLLECTION_PREFIX_BYTES, hashElementKey, slotPrefix } from '../../base/key-mapping.js';
 import { type KeyRange, rangeBefore, toKeyRange } from '../../base/key-range.js';
@@ -72,6 +73,15 @@ export class ElementOrder extends KeyOrder implements KeyRanks {
     return batch.isNew;
   }
 
+  override addIfNew(key: Buffer): boolean {
+    if (this.#batch !== undefined || !this.isBuilt) return false;
+    let isNew = false;
+    this.attempt(() => {
+      isNew = this.tree.add(key);
+    });
+    return isNew;
+  }
+
   override remove(key: Buffer): void {
     this.#flush();
     super.remove(key);
@@ -115,7 +125,12 @@ export class ElementOrder extends KeyOrder implements KeyRanks {
     while (this.advance());
   }
 
-  override walk(range: KeyRange, isReverse: boolean, visitor: OrderVisitor): boolean {
+  override walk(
+    range: KeyRange,
+    isReverse: boolean,
+    visitor: OrderVisitor,
+    scratch?: ScratchBuffer,
+  ): boolean {
     let rest = range;
     let last: Buffer | undefined;
     const visit = (key: Buffer): boolean => {
@@ -124,9 +139,10 @@ export class ElementOrder extends KeyOrder implements KeyRanks {
     };
     for (;;) {
       this.#finish();
-      if (this.attempt(() => this.tree.walk(rest, isReverse, visit))) return true;
+      if (this.attempt(() => this.tree.walk(rest, isReverse, visit, scratch))) return true;
       // The tree was lost. The walk resumes after the last visited key in a rebuilt tree.
-      if (last !== undefined) rest = rangeBefore(range, last, !isReverse);
+      if (last !== undefined) rest = rangeBefore(range, sliceBytes(last), !isReverse);
+      last = undefined;
     }
   }
 

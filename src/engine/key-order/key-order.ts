@@ -43,6 +43,11 @@ export class KeyOrder implements OrderedKeys {
     return this.#proves(() => !this.tree.has(key));
   }
 
+  /** Like `Engine.preload`, for the pages on the way to a key. */
+  preload(key: Buffer, onLoaded: () => void, isUrgent: boolean): boolean {
+    return this.isStarted && this.tree.preload(key, onLoaded, isUrgent);
+  }
+
   /** Like `excludes`, for all keys of a range. */
   protected excludesRange(range: KeyRange): boolean {
     return this.#proves(() => {
@@ -63,6 +68,11 @@ export class KeyOrder implements OrderedKeys {
 
   /** Returns true when it is known without a search that the key is absent, unless the running batch has written it. */
   isNewInBatch(_key: Buffer): boolean {
+    return false;
+  }
+
+  /** Adds a key that is being written, if the order proves that it is new. Returns whether it has. By default it does not try. */
+  addIfNew(_key: Buffer): boolean {
     return false;
   }
 

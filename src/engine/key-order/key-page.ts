@@ -11,7 +11,8 @@
  * before the sought key too, and one that shares less comes after it. Only the others are compared.
  */
 import { varintBytes, writeVarint } from '../../base/encoding/bytes.js';
-import { copyBytes, countSharedBytes } from '../../base/encoding/short-bytes.js';
+import type { ScratchBuffer } from '../../base/encoding/scratch-buffer.js';
+import { compareBytes, copyBytes, countSharedBytes } from '../../base/encoding/short-bytes.js';
 import type { OrderVisitor } from '../types.js';
 import { Bookmark } from './bookmark.js';
 
@@ -63,6 +64,14 @@ function skipEntry(bytes: Buffer, at: number): number {
   return at;
 }
 
+/** Returns the first `shared` bytes of a key, followed by the bytes [start, end) of a page. */
+function spliceKey(before: Buffer, shared: number, bytes: Buffer, start: number, end: number): Buffer {
+  const key = Buffer.allocUnsafe(shared + end - start);
+  copyBytes(before, 0, shared, key, 0);
+  copyBytes(bytes, start, end, key, shared);
+  return key;
+}
+
 export class KeyTreePage {
   readonly number: number;
   /** Number of entries. */
@@ -71,17 +80,29 @@ export class KeyTreePage {
   /** Cache, maintained by the tree, of the number of keys below each child. Every change of the page resets it. */
   childCounts: number[] | undefined;
   #bytes: Buffer;
+  /** Whether the bytes are still those that were read, which must not change. */
+  #isBorrowed = true;
   readonly #bookmark = new Bookmark();
   #children: readonly number[] | undefined;
 
-  /** Copies the stored bytes. */
+  /** The stored bytes are copied only once the page is changed or retained: most pages beyond the cache are read once. */
   constructor(number: number, stored: Buffer = NO_KEY) {
     this.number = number;
     this.sizeBytes = stored.length;
-    // A buffer from the shared pool would keep the whole pool in memory.
-    this.#bytes = Buffer.allocUnsafeSlow(stored.length + SPARE_BYTES);
-    this.#bytes.set(stored);
+    this.#bytes = stored;
     for (let at = 0; at < stored.length; at = skipEntry(stored, at)) this.count++;
+  }
+
+  /** Gives the page memory of its own. A buffer from the shared pool would keep the whole pool in memory. */
+  retain(): void {
+    if (this.#isBorrowed) this.#reallocate(this.sizeBytes);
+  }
+
+  #reallocate(sizeBytes: number): void {
+    const bytes = Buffer.allocUnsafeSlow(sizeBytes + SPARE_BYTES);
+    bytes.set(this.#bytes);
+    this.#bytes = bytes;
+    this.#isBorrowed = false;
   }
 
   /** The page as it is stored. The view is valid until the page changes. */
@@ -178,19 +199,26 @@ export class KeyTreePage {
     return missing === 0 || this.#bookmark.copyPrefix(key, missing) ? key : undefined;
   }
 
-  /** Visits the keys from `from` on. Returns false when the visitor has stopped the walk. */
-  walkForward(from: Buffer, visitor: OrderVisitor): boolean {
+  /** Visits the keys of a leaf in [from, to). Returns false when the walk has reached `to`, or the visitor has stopped it. */
+  walkForward(from: Buffer, to: Buffer | undefined, visitor: OrderVisitor, scratch?: ScratchBuffer): boolean {
     const bytes = this.#bytes;
+    let at = from.length === 0 ? 0 : this.find(from).at;
     // The first entry shares no more with the entry before it than with `from`.
-    let before = from;
-    for (let { at } = this.find(from); at < this.sizeBytes; at = skipEntry(bytes, at)) {
+    let key = scratch?.copy(from, 0, from.length) ?? from;
+    // A key that shares more than this with the one before it precedes `to` as that one does.
+    let sharedWithEnd = Number.POSITIVE_INFINITY;
+    while (at < this.sizeBytes) {
       const shared = readVarint(bytes, at);
-      const length = readVarint(bytes, position);
-      const key = Buffer.allocUnsafe(shared + length);
-      copyBytes(before, 0, shared, key, 0);
-      copyBytes(bytes, position, position + length, key, shared);
+      const end = readVarint(bytes, position) + position;
+      key =
+        scratch?.splice(key, shared, bytes, position, end) ?? spliceKey(key, shared, bytes, position, end);
+      if (to !== undefined && shared <= sharedWithEnd) {
+        if (compareBytes(key, to) >= 0) return false;
+        sharedWithEnd = countSharedBytes(key, to);
+      }
       if (!visitor(key)) return false;
-      before = key;
+      // In a leaf the child is one zero byte.
+      at = end + 1;
     }
     return true;
   }
@@ -286,11 +314,8 @@ export class KeyTreePage {
   /** Replaces the bytes [start, end) with a gap of `length` bytes, which the caller fills. */
   #resize(start: number, end: number, length: number): void {
     const sizeBytes = this.sizeBytes + length - (end - start);
-    if (sizeBytes > this.#bytes.length) {
-      const grown = Buffer.allocUnsafeSlow(sizeBytes + SPARE_BYTES);
-      grown.set(this.#bytes);
-      this.#bytes = grown;
-    }
+    this.retain();
+    if (sizeBytes > this.#bytes.length) this.#reallocate(sizeBytes);
     if (end < this.sizeBytes) this.#bytes.copyWithin(start + length, end, this.sizeBytes);
     this.sizeBytes = sizeBytes;
     if (start < this.#bookmark.at) this.#bookmark.at = 0;

@@ -10,11 +10,13 @@
  * other.
  */
 import { ByteReader, ByteWriter } from '../../base/encoding/bytes.js';
+import type { ScratchBuffer } from '../../base/encoding/scratch-buffer.js';
 import { compareBytes, countSharedBytes } from '../../base/encoding/short-bytes.js';
+import { QuoinError } from '../../base/errors.js';
 import type { KeyRange } from '../../base/key-range.js';
 import type { Engine, OrderVisitor } from '../types.js';
 import { KeyTreePage, type PagePosition } from './key-page.js';
-import { type PageCache, TreePages } from './page-cache.js';
+import { LostPageError, type PageCache, TreePages } from './page-cache.js';
 
 /** A larger page is split, unless it has few entries. */
 const MAX_PAGE_BYTES = 1024;
@@ -76,13 +78,32 @@ export class KeyTree {
     }
   }
 
-  /** Adds a key. Does nothing if it already exists. */
-  add(key: Buffer): void {
+  /** Preloads the pages from this one down to the key's leaf. */
+  preload(key: Buffer, onLoaded: () => void, isUrgent: boolean, number = ROOT): boolean {
+    const descend = (): boolean => {
+      try {
+        const { child } = this.#pages.read(number).find(key);
+        return child !== 0 && this.preload(key, onLoaded, isUrgent, child);
+      } catch (error) {
+        // The page may have been removed meanwhile, and damage is left to the command that needs it.
+        if (error instanceof LostPageError || error instanceof QuoinError) return false;
+        throw error;
+      }
+    };
+    const resume = (): void => {
+      if (!descend()) onLoaded();
+    };
+    return this.#pages.preload(number, resume, isUrgent) || descend();
+  }
+
+  /** Adds a key. Returns false if it already exists. */
+  add(key: Buffer): boolean {
     this.#cache.trim();
     const path = this.#pathTo(key);
-    if (path[path.length - 1]!.location.isFound) return;
+    if (path[path.length - 1]!.location.isFound) return false;
     this.#recount(path, 1);
     this.#insert(path, key, 0);
+    return true;
   }
 
   /** Removes a key. Does nothing if it does not exist. */
@@ -120,7 +141,7 @@ export class KeyTree {
 
   /** Counts the keys below a page for the first time. */
   #countAll(number: number, counts: Map<number, number>): number {
-    const page = this.#pages.read(number);
+    const page = this.#pages.read(number, false);
     let count = 0;
     if (page.isLeaf) count = page.count;
     else for (const child of page.children) count += this.#countAll(child, counts);
@@ -194,20 +215,27 @@ export class KeyTree {
   }
 
   /** Visits the keys of a range. `isReverse`: the last one first. */
-  walk({ from, to }: KeyRange, isReverse: boolean, visitor: OrderVisitor): void {
+  walk({ from, to }: KeyRange, isReverse: boolean, visitor: OrderVisitor, scratch?: ScratchBuffer): void {
     if (isReverse) this.#walkBackward(ROOT, to, (key) => compareBytes(key, from) >= 0 && visitor(key));
-    else if (to === undefined) this.#walkForward(ROOT, from, visitor);
-    else this.#walkForward(ROOT, from, (key) => compareBytes(key, to) < 0 && visitor(key));
+    else this.#walkForward(ROOT, from, to, visitor, scratch);
   }
 
-  /** Returns false when the visitor has stopped the walk. */
-  #walkForward(number: number, from: Buffer, visitor: OrderVisitor): boolean {
-    const page = this.#pages.read(number);
-    if (page.isLeaf) return page.walkForward(from, visitor);
+  /** Returns false when the walk is over. */
+  #walkForward(
+    number: number,
+    from: Buffer,
+    to: Buffer | undefined,
+    visitor: OrderVisitor,
+    scratch?: ScratchBuffer,
+  ): boolean {
+    // A caller with a scratch buffer has a cache of its own.
+    const page = this.#pages.read(number, scratch === undefined);
+    if (page.isLeaf) return page.walkForward(from, to, visitor, scratch);
     const { children } = page;
     const first = toChildIndex(page.find(from));
     for (let index = first; index < children.length; index++)
-      if (!this.#walkForward(children[index]!, index === first ? from : NOTHING, visitor)) return false;
+      if (!this.#walkForward(children[index]!, index === first ? from : NOTHING, to, visitor, scratch))
+        return false;
     return true;
   }
 

@@ -84,8 +84,11 @@ export class TreePages {
     this.#cache = cache;
   }
 
-  /** Throws `LostPageError`. A caller that changes the page must `save` it before it reads the same number again. */
-  read(number: number): KeyTreePage {
+  /**
+   * Throws `LostPageError`. A caller that changes the page must `save` it before it reads the same number again. One that passes
+   * many leaves does not cache them, because they would take the space of the inner pages, which every search needs.
+   */
+  read(number: number, cachesLeaf = true): KeyTreePage {
     const cached = this.#cached.get(number);
     if (cached !== undefined) {
       cached.isUsed = true;
@@ -94,8 +97,15 @@ export class TreePages {
     const stored = this.readRecord(number);
     if (stored === undefined) throw new LostPageError(`page ${number} of a key tree is lost`);
     const page = new KeyTreePage(number, stored);
-    if (!this.#cache.isFull) this.#add(page);
+    if (!this.#cache.isFull && (cachesLeaf || !page.isLeaf)) this.#add(page);
     return page;
+  }
+
+  /** See `Engine.preload`. */
+  preload(number: number, onLoaded: () => void, isUrgent: boolean): boolean {
+    if (this.#cached.has(number)) return false;
+    const key = toPageKey(number);
+    return this.#engine.preload?.(hash32(key) * 4, key, onLoaded, isUrgent) === true;
   }
 
   /** Notes that a page is new or has changed. */
@@ -164,6 +174,7 @@ export class TreePages {
   }
 
   #add(page: KeyTreePage): CachedPage {
+    page.retain();
     const cached = { page, memoryBytes: page.memoryBytes, isDirty: false, isUsed: false };
     this.#cache.include(this);
     this.#cached.set(page.number, cached);

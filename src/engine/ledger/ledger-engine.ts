@@ -12,7 +12,8 @@
  */
 
 import { DecodeError } from '../../base/encoding/bytes.js';
-import { compareBytes, sliceBytes } from '../../base/encoding/short-bytes.js';
+import type { ScratchBuffer } from '../../base/encoding/scratch-buffer.js';
+import { compareBytes, copyBytes } from '../../base/encoding/short-bytes.js';
 import { QuoinError } from '../../base/errors.js';
 import { type KeyMapping, SPREAD } from '../../base/key-mapping.js';
 import { WeakSlot } from '../../base/memory/weak-slot.js';
@@ -31,6 +32,7 @@ import type {
   Engine,
   EngineKind,
   EngineMergeResult,
+  PreloadOutcome,
   RangeDigest,
   RecordSummary,
   ScanVisitor,
@@ -157,7 +159,20 @@ export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
       below.table.prefetch(keyHashes, from, to);
   }
 
-  get(keyHash: number, key: Buffer): EngineRecord | undefined {
+  preload(keyHash: number, key: Buffer, onLoaded: () => void, isUrgent = false): boolean {
+    const { active, below } = this.#ledger;
+    if (active.table.find(keyHash, key) !== 0 || (below?.table.find(keyHash, key) ?? 0) !== 0) return false;
+    if (this.#hidesDisk(keyHashToSlot(keyHash))) return false;
+    // The order confirms that a key is absent, and a write adds the key to it.
+    const preloadOrder = (): boolean => this.keyOrder?.preload(key, onLoaded, isUrgent) === true;
+    const onRecordLoaded = (outcome: PreloadOutcome): void => {
+      if (outcome !== 'absent' || !preloadOrder()) onLoaded();
+    };
+    const state = this.#disk.preload?.(keyHash, key, onRecordLoaded, isUrgent);
+    return state === 'loading' || (state === 'absent' && preloadOrder());
+  }
+
+  get(keyHash: number, key: Buffer, scratch?: ScratchBuffer): EngineRecord | undefined {
     if (this.damage.size > 0) this.damage.check(keyHash, key);
     const slot = keyHashToSlot(keyHash);
     const { active, below } = this.#ledger;
@@ -169,16 +184,16 @@ export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
       if (found !== 0) return readLedgerRecord(below, found);
       if (below.hidesSlot(slot)) return undefined;
     }
-    return this.#getFromDisk(keyHash, key);
+    return this.#getFromDisk(keyHash, key, scratch);
   }
 
-  #getFromDisk(keyHash: number, key: Buffer): EngineRecord | undefined {
+  #getFromDisk(keyHash: number, key: Buffer, scratch?: ScratchBuffer): EngineRecord | undefined {
     const last = this.#lastRead;
     if (last?.keyHash === keyHash && last.key.equals(key)) {
       const value = this.#lastReadValue.get();
       if (value !== undefined) return { value, version: last.version, expiresAtMs: last.expiresAtMs };
     }
-    const record = this.#readRecord(keyHash, key);
+    const record = this.#readRecord(keyHash, key, scratch);
     if (record === undefined || record.value.length < SHARED_VALUE_BYTES) return record;
     const { value, version, expiresAtMs } = record;
     // The watchdog can end a script between these lines, and no key may be left with the value of another.
@@ -188,12 +203,14 @@ export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
     return record;
   }
 
-  #readRecord(keyHash: number, key: Buffer): EngineRecord | undefined {
+  #readRecord(keyHash: number, key: Buffer, scratch?: ScratchBuffer): EngineRecord | undefined {
     try {
-      const record = this.#disk.get(keyHash, key);
+      const record = this.#disk.get(keyHash, key, scratch);
       if (record === undefined && this.#mayBeHidden(keyHash, key)) this.#disk.checkAbsence?.(keyHash, key);
+      // A caller with a scratch buffer reads many records, and writes none.
+      if (scratch !== undefined) return record;
       if (record === undefined || key.length + record.value.length <= MAX_SUMMARIZED_BYTES)
-        this.#lastLookup = { keyHash, key: sliceBytes(key), summary: record && summarize(key, record) };
+        this.#noteLookup(keyHash, key, record && summarize(key, record, this.#disk.lastChecksum));
       return record;
     } catch (error) {
       if (!(error instanceof RecordDamaged)) throw error;
@@ -201,6 +218,15 @@ export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
       if (this.#isExpendable) return undefined;
       throw error;
     }
+  }
+
+  #noteLookup(keyHash: number, key: Buffer, summary: RecordSummary | undefined): void {
+    const lastKey = this.#lastLookup?.key;
+    // The watchdog can end a script while the last key is overwritten.
+    this.#lastLookup = undefined;
+    const copy = lastKey?.length === key.length ? lastKey : Buffer.allocUnsafe(key.length);
+    copyBytes(key, 0, key.length, copy, 0);
+    this.#lastLookup = { keyHash, key: copy, summary };
   }
 
   /** Returns whether damage may hide this key, which the disk has not found. */
@@ -219,7 +245,7 @@ export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
     if (last?.keyHash === keyHash && compareBytes(key, last.key) === 0) return last.summary;
     try {
       const summary = this.#disk.summary(keyHash, key);
-      this.#lastLookup = { keyHash, key: sliceBytes(key), summary };
+      this.#noteLookup(keyHash, key, summary);
       return summary;
     } catch (error) {
       if (!(error instanceof RecordDamaged)) throw error;
@@ -313,16 +339,32 @@ export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
   put(keyHash: number, key: Buffer, value: Buffer, version: number, expiresAtMs: number): void {
     const { table } = this.#ledger.active;
     const checksum = recordChecksum(key, value);
+    const digest = recordDigest(checksum, key.length, version, expiresAtMs);
     let exists: boolean;
     if (table.put(keyHash, key, value, version, expiresAtMs, checksum)) {
       exists = !table.replacedTombstone;
       this.#existingDigest = table.replacedDigest;
       this.#existingBytes = table.replacedBytes;
+    } else if (value.length === 0 && this.#addToOrderIfNew(keyHash, key)) {
+      table.markNew(table.find(keyHash, key));
+      this.ranges?.index.noteChange(key);
+      this.#count(keyHash, 1, digest, key.length);
+      return;
     } else {
       exists = this.#findBelow(keyHash, key);
     }
     if (this.damage.size > 0) this.damage.heal(keyHash, key);
-    this.#account(exists, keyHash, key, value, recordDigest(checksum, key.length, version, expiresAtMs));
+    this.#account(exists, keyHash, key, value, digest);
+  }
+
+  /**
+   * Asks the order of elements about a key that the active generation lacked, if only the disk could tell otherwise. That pays for
+   * records without a value, such as the ranks of a sorted set: they are hardly ever overwritten, so the order is searched anyway.
+   */
+  #addToOrderIfNew(keyHash: number, key: Buffer): boolean {
+    if (this.ranges === undefined || this.damage.size > 0 || this.#lastLookup?.keyHash === keyHash)
+      return false;
+    return (this.#ledger.below?.table.find(keyHash, key) ?? 0) === 0 && this.keyOrder?.addIfNew(key) === true;
   }
 
   merge(
@@ -404,8 +446,9 @@ export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
   #isOnlyInActive(keyHash: number, key: Buffer): boolean {
     const slot = keyHashToSlot(keyHash);
     const { active, below } = this.#ledger;
-    if (active.table.find(keyHash, key) === 0) return false;
-    if (active.hidesSlot(slot)) return true;
+    const inActive = active.table.find(keyHash, key);
+    if (inActive === 0) return false;
+    if (active.table.isMarkedNew(inActive) || active.hidesSlot(slot)) return true;
     if (below !== undefined) {
       const found = below.table.find(keyHash, key);
       if (found !== 0) return below.table.isTombstone(found);
@@ -574,8 +617,11 @@ function readLedgerRecord(generation: LedgerGeneration, reference: number): Engi
   return generation.table.isTombstone(reference) ? undefined : generation.table.record(reference);
 }
 
-function summarize(key: Buffer, { value, version, expiresAtMs }: EngineRecord): RecordSummary {
-  const checksum = recordChecksum(key, value);
+function summarize(
+  key: Buffer,
+  { value, version, expiresAtMs }: EngineRecord,
+  checksum = recordChecksum(key, value),
+): RecordSummary {
   const digest = recordDigest(checksum, key.length, version, expiresAtMs);
   return { digest, dataBytes: key.length + value.length, version, expiresAtMs, checksum };
 }

@@ -20,6 +20,8 @@ import type { KeyHashRange } from '../record.js';
 import type { DiskWrite } from '../types.js';
 
 const NO_BYTES = Buffer.alloc(0);
+/** Records lie in the order of their arrival. A cursor that runs ahead by this many lets the processor fetch them together. */
+const PREFETCHED_RECORDS = 32;
 
 export class LedgerGeneration {
   readonly table = new RecordTable();
@@ -92,7 +94,9 @@ export class LedgerGeneration {
   /** Yields the writes in key hash order. Each object is created on demand. */
   *#writes(): Generator<DiskWrite> {
     const table = this.table;
+    const ahead = table.cursor(0);
     for (const cursor = table.cursor(0); cursor.reference !== 0; cursor.next()) {
+      if (cursor.reference === ahead.reference) for (let i = 0; i < PREFETCHED_RECORDS; i++) ahead.next();
       const reference = cursor.reference;
       const keyHash = cursor.keyHash;
       const key = table.key(reference);

@@ -34,6 +34,7 @@ import { lmdbError } from './lmdb-errors.js';
 import { LmdbTable, parseDatabaseName, toDatabaseName } from './lmdb-table.js';
 import { checkDataFile, type PageGuard } from './page-guard.js';
 import { PageSearch } from './page-search.js';
+import { Preloader } from './preloader.js';
 import { ReadAhead } from './read-ahead.js';
 
 /**
@@ -57,6 +58,7 @@ const FORMAT_KEY = Buffer.from('\0format');
 const FORMAT = 'quoin-lmdb/1';
 /** Number of keys removed in one step when a range is cleared. */
 const CLEAR_STEP = 100;
+const USUAL_PAGE_BYTES = 4096;
 /** Sorts before every key except for the empty one, which LMDB does not allow. */
 const FIRST_KEY = Buffer.from([0]);
 
@@ -84,6 +86,7 @@ export class LmdbDiskStore implements DiskStore {
   readonly #guard: PageGuard | undefined;
   readonly #search: PageSearch;
   readonly #readAhead: ReadAhead;
+  readonly #preloader: Preloader;
   #root: RootDatabase<Buffer, Buffer>;
   #notes: Binary;
   readonly #tables = new Map<string, LmdbTable>();
@@ -110,6 +113,7 @@ export class LmdbDiskStore implements DiskStore {
     checkSpaceToOpen(options.disk, directory);
     this.#search = new PageSearch(options.disk, directory);
     this.#readAhead = new ReadAhead(options.disk, directory, this.#search);
+    this.#preloader = new Preloader(options.clock, this.#search);
     this.#guard = checkDataFile(options.disk, directory, options.clock);
     try {
       this.#root = open<Buffer, Buffer>({
@@ -159,7 +163,10 @@ export class LmdbDiskStore implements DiskStore {
       const table = parseDatabaseName(name);
       if (table === undefined) continue;
       const database = this.#root.openDB<Buffer, Buffer>(name, BINARY);
-      this.#tables.set(table, new LmdbTable(table, database, this.#guard, this.#search, this.#readAhead));
+      this.#tables.set(
+        table,
+        new LmdbTable(table, database, this.#guard, this.#search, this.#readAhead, this.#preloader),
+      );
     }
     return notes;
   }
@@ -173,7 +180,7 @@ export class LmdbDiskStore implements DiskStore {
   openTable(name: string): LmdbTable {
     let table = this.#tables.get(name);
     if (table === undefined) {
-      table = new LmdbTable(name, undefined, this.#guard, this.#search, this.#readAhead);
+      table = new LmdbTable(name, undefined, this.#guard, this.#search, this.#readAhead, this.#preloader);
       this.#tables.set(name, table);
     }
     return table;
@@ -259,7 +266,10 @@ export class LmdbDiskStore implements DiskStore {
     this.#search.committed();
     for (const [name, database] of opened) this.#table(name).database = database;
     // The table itself stays, empty: a caller that has opened it meanwhile may write to it again.
-    for (const name of pendingDrops) this.#table(name).database = undefined;
+    for (const name of pendingDrops) {
+      this.#table(name).database = undefined;
+      this.#table(name).isDropping = false;
+    }
     if (this.#compaction !== undefined) await this.#compaction.follow(batch, pendingDrops);
   }
 
@@ -304,6 +314,7 @@ export class LmdbDiskStore implements DiskStore {
       const database = this.#table(name).database;
       if (database === undefined) continue;
       await guard?.beforeClear(toDatabaseName(name), pause);
+      this.#table(name).isDropping = true;
       database.dropSync();
     }
     const getOrCreateDatabase = (name: string): Binary => {
@@ -323,6 +334,7 @@ export class LmdbDiskStore implements DiskStore {
       }
     }
     let written = 0;
+    let writtenBytes = 0;
     // LMDB has copied a key and its record when `put` returns.
     const keyScratch = new ScratchBuffer();
     const recordScratch = new RecordScratch();
@@ -342,9 +354,12 @@ export class LmdbDiskStore implements DiskStore {
         if (record === undefined) database.removeSync(key);
         else database.putSync(key, record);
         written++;
+        writtenBytes += sizeBytes;
         if (slices.isOver(sizeBytes)) await slices.pause(written);
       }
     }
+    this.file.writesPerPage =
+      written / Math.max(1, this.#search.checkedLeafCount, writtenBytes / USUAL_PAGE_BYTES);
     const { appended } = batch;
     if (appended !== undefined)
       await appendRecords(getOrCreateDatabase(appended.table), appended.records, slices);
@@ -434,6 +449,7 @@ export class LmdbDiskStore implements DiskStore {
       return { beforeBytes: oldFile.sizeBytes(), afterBytes: this.file.usage.measureFileBytes() };
     } finally {
       this.#compaction = undefined;
+      await this.#preloader.waitForRunning();
       await oldFile.closeInBackground?.();
       oldFile.close();
     }
@@ -467,7 +483,12 @@ export class LmdbDiskStore implements DiskStore {
     this.#closed = true;
     this.#slices?.disableThrottle();
     this.#compaction?.abort(createClosedError());
-    await Promise.allSettled([this.#compaction?.done, this.#lastCommit, this.#lastCopy]);
+    await Promise.allSettled([
+      this.#compaction?.done,
+      this.#lastCommit,
+      this.#lastCopy,
+      this.#preloader.close(),
+    ]);
     this.#guard?.close();
     this.#search.close();
     await this.#root.close();

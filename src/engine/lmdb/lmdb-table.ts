@@ -5,9 +5,12 @@ import { SPREAD } from '../../base/key-mapping.js';
 import { decodeKeyHash, diskKey, getMaxLeadingBytes } from '../disk/record-codec.js';
 import { type HeaderVisitor, StoredTable, type StoredVisitor } from '../disk/stored-table.js';
 import { getTableKeyMapping } from '../disk/table-names.js';
+import type { PreloadOutcome } from '../types.js';
+import type { CacheMisses } from './cache-misses.js';
 import { isLmdbError, lmdbError } from './lmdb-errors.js';
 import type { PageGuard } from './page-guard.js';
 import type { PageSearch } from './page-search.js';
+import type { Preloader } from './preloader.js';
 import type { ReadAhead } from './read-ahead.js';
 
 const TABLE_PREFIX = 'table/';
@@ -28,8 +31,12 @@ export class LmdbTable extends StoredTable {
   readonly #guard: PageGuard | undefined;
   readonly #search: PageSearch;
   readonly #readAhead: ReadAhead;
+  readonly #preloader: Preloader;
+  readonly fileCache: CacheMisses;
   /** Set by the store once the database is durable. */
   database: Database<Buffer, Buffer> | undefined;
+  /** A commit has closed the handle of the database, and a read would crash LMDB. Preloads can outlast their bucket. */
+  isDropping = false;
 
   constructor(
     name: string,
@@ -37,18 +44,19 @@ export class LmdbTable extends StoredTable {
     guard: PageGuard | undefined,
     search: PageSearch,
     readAhead: ReadAhead,
+    preloader: Preloader,
   ) {
     super(name);
     this.#search = search;
     this.#readAhead = readAhead;
+    this.#preloader = preloader;
+    this.fileCache = preloader.misses;
     this.database = database;
     this.#databaseName = toDatabaseName(name);
     this.#guard = guard;
   }
 
-  protected read(storedKey: Buffer): Buffer | undefined {
-    const shared = this.peek(storedKey);
-    if (shared === undefined) return undefined;
+  protected retain(shared: Uint8Array, storedKey: Buffer): Buffer {
     this.#readAhead.beforeCopy(this.#databaseName, storedKey, shared);
     // LMDB's own `getBinary` allocates memory for each record, which costs as much as finding a small one. The shared buffer is
     // longer than its `length` says, so it must not be copied as a whole.
@@ -56,16 +64,29 @@ export class LmdbTable extends StoredTable {
   }
 
   /** LMDB can return large values without a copy. Copying a hundred megabytes blocks the event loop for as long as writing them does. */
-  protected override peek(storedKey: Buffer): Uint8Array | undefined {
+  protected peek(storedKey: Buffer): Uint8Array | undefined {
+    if (this.isDropping) return undefined;
+    const beganMs = this.fileCache.beginLookup();
     this.#guard?.beforeGet(this.#databaseName, storedKey);
     this.#readAhead.beforeLookup(this.#databaseName, storedKey);
     try {
       const found = this.database?.getBinaryFast(storedKey);
+      if (beganMs !== undefined) this.fileCache.endLookup(beganMs, found?.length ?? 0);
       this.#readAhead.afterLookup(found);
       return found;
     } catch (error) {
       throw lmdbError(error, `cannot read table ${this.name}`, 'DISK_FAILED');
     }
+  }
+
+  preload(
+    keyHash: number,
+    key: Buffer,
+    onLoaded: (outcome: PreloadOutcome) => void,
+    isUrgent = false,
+  ): PreloadOutcome | 'loading' {
+    if (this.database === undefined) return 'ready';
+    return this.#preloader.preload(this.#databaseName, keyHash, key, onLoaded, isUrgent);
   }
 
   checkAbsence(keyHash: number, key: Buffer): void {
@@ -80,6 +101,7 @@ export class LmdbTable extends StoredTable {
   }
 
   protected walk(start: Buffer, end: Buffer | undefined, visit: StoredVisitor): void {
+    if (this.isDropping) return;
     const range = { start, ...(end === undefined ? {} : { end }) };
     const guardKey = this.#lookAheadFrom(start);
     this.#readAhead.beginScan(this.#databaseName, start, true);
@@ -102,7 +124,7 @@ export class LmdbTable extends StoredTable {
    */
   protected override walkHeaders(start: Buffer, end: Buffer | undefined, visit: HeaderVisitor): void {
     const { database } = this;
-    if (database === undefined) return;
+    if (database === undefined || this.isDropping) return;
     const guardKey = this.#lookAheadFrom(start);
     this.#readAhead.beginScan(this.#databaseName, start, false);
     try {

@@ -8,6 +8,7 @@
  * - a page that was checked, or written since the start, is not checked again;
  * - the guard walks the trees of the last commit that the store has reported. A commit in flight overwrites no page of them.
  */
+import { compareBytes } from '../../base/encoding/short-bytes.js';
 import type { Clock, Disk, DiskFile, Timer } from '../../env/env.js';
 import { decodeKeyHash } from '../disk/record-codec.js';
 import { checkLength, dataFilePath, type MetaPage, readMetaPage } from './data-file.js';
@@ -50,6 +51,11 @@ export class PageGuard {
   #from: MetaPage;
   #trees = new Map<string, Tree>();
   readonly #branches = new Map<number, TreePage>();
+  /** For each database, the key below which all leaves are checked. */
+  readonly #checkedBelow = new Map<string, Buffer>();
+  /** Allocating the memory for a page costs more than reading it. */
+  readonly #leafBytes: Buffer;
+  readonly #parentBytes: Buffer;
   #timer: Timer | undefined;
   /** True once all pages are checked. */
   isDone = false;
@@ -62,6 +68,8 @@ export class PageGuard {
     this.#from = metaPage;
     this.#pagesAtStart = metaPage.pages;
     this.#seen = new Uint8Array(Math.ceil(metaPage.pages / 8));
+    this.#leafBytes = Buffer.allocUnsafeSlow(metaPage.pageBytes);
+    this.#parentBytes = Buffer.allocUnsafeSlow(metaPage.pageBytes);
     this.#useMetaPage(metaPage);
     this.#work(this.#leavesInBackground());
   }
@@ -87,7 +95,8 @@ export class PageGuard {
 
   /** To be called before the key is looked up. Here and below, damage throws CHECKPOINT_DAMAGED. */
   beforeGet(database: string, key: Buffer): void {
-    if (!this.isDone) this.#checkLeaves(database, key, 1, false);
+    if (this.isDone || compareBytes(key, this.#checkedBelow.get(database) ?? NO_KEY) < 0) return;
+    this.#checkLeaves(database, key, 1, false);
   }
 
   /** To be called before the key is written or removed: LMDB may then merge its leaf with the previous or the next one. */
@@ -117,7 +126,7 @@ export class PageGuard {
 
   /**
    * Checks this many leaves, beginning with the key's leaf; `fromBefore`: beginning with the one before it, if both have the same
-   * parent. Returns the lowest possible key of the last of them; undefined when there are no more.
+   * parent. Returns the lowest possible key of the last of them; undefined when there are no more. The next check may overwrite it.
    */
   #checkLeaves(database: string, key: Buffer, leaves: number, fromBefore: boolean): Buffer | undefined {
     const checkLeaves = (): Buffer | undefined => {
@@ -148,8 +157,8 @@ export class PageGuard {
     fromBefore: boolean,
     walk: Walk,
   ): void {
-    const page = this.#branch(number);
     const aboveLeaves = level + 1 === tree.depth;
+    const page = this.#branch(number, aboveLeaves);
     const first = page.findChildIndex(key);
     const begin = fromBefore && aboveLeaves && first > 0 ? first - 1 : first;
     for (let index = begin; index < page.nodeCount && walk.left > 0; index++) {
@@ -165,10 +174,14 @@ export class PageGuard {
   }
 
   /** Branch pages were checked when the file was opened, or have been written since. */
-  #branch(number: number): TreePage {
+  #branch(number: number, isAboveLeaves: boolean): TreePage {
     let page = this.#branches.get(number);
     if (page === undefined) {
-      if (this.#branches.size >= MAX_BRANCHES) this.#branches.clear();
+      if (this.#branches.size >= MAX_BRANCHES) {
+        // Lookups are scattered evenly, so this page is no more useful than those that are kept.
+        if (isAboveLeaves) return new TreePage(this.#readInto(this.#parentBytes, number));
+        this.#branches.clear();
+      }
       page = new TreePage(readPage(this.#from, number));
       this.#branches.set(number, page);
     }
@@ -179,8 +192,12 @@ export class PageGuard {
     if (number >= this.#pagesAtStart) return;
     const bit = 1 << (number & 7);
     if ((this.#seen[number >>> 3]! & bit) !== 0) return;
-    checkPage(this.#from, tree, number, readPage(this.#from, number), true);
+    checkPage(this.#from, tree, number, this.#readInto(this.#leafBytes, number), true);
     this.#seen[number >>> 3]! |= bit;
+  }
+
+  #readInto(bytes: Buffer, number: number): Buffer {
+    return this.#file.readAt(number * bytes.length, bytes.length, bytes);
   }
 
   #guarded<Result>(checkLeaves: () => Result): Result {
@@ -204,7 +221,8 @@ export class PageGuard {
     while (!this.isDone) {
       const next = this.#checkLeaves(database, key, leaves, false);
       if (next === undefined) return;
-      key = next;
+      key = Buffer.from(next);
+      this.#checkedBelow.set(database, key);
       yield;
     }
   }

@@ -32,6 +32,8 @@ interface LeafParent {
   readonly to: Buffer | undefined;
   /** For each leaf, 1 once it has been checked. */
   readonly checked: Uint8Array;
+  /** The leaf of the last write. */
+  index: number;
 }
 
 type PartVisitor = (file: DiskFile, position: number, sizeBytes: number) => void;
@@ -49,6 +51,8 @@ export class PageSearch {
   /** The last root that is a leaf and has been checked. */
   #checkedRoot: Tree | undefined;
   #leaf: Buffer | undefined;
+  /** The number of leaves that were checked for writes since the last commit. */
+  checkedLeafCount = 0;
 
   constructor(disk: Disk, directory: string) {
     this.#disk = disk;
@@ -60,6 +64,7 @@ export class PageSearch {
     this.#branches.clear();
     this.#parent = undefined;
     this.#checkedRoot = undefined;
+    this.checkedLeafCount = 0;
   }
 
   /**
@@ -161,8 +166,9 @@ export class PageSearch {
     }
     if (this.#parent === undefined || !leadsTo(this.#parent, database, storedKey))
       this.#parent = this.#findParent(metaPage, tree, database, storedKey);
-    const { page, checked } = this.#parent;
-    const index = page.findChildIndex(storedKey);
+    const parent = this.#parent;
+    if (!parent.page.covers(parent.index, storedKey)) parent.index = parent.page.findChildIndex(storedKey);
+    const { page, checked, index } = parent;
     // After a removal the leaf may be merged with an adjacent one.
     const reach = isRemoval ? 1 : 0;
     const last = Math.min(index + reach, page.nodeCount - 1);
@@ -182,7 +188,7 @@ export class PageSearch {
       if (index + 1 < page.nodeCount) to = page.key(index + 1);
       page = this.#branch(metaPage, tree, page.child(index));
     }
-    return { database, page, from, to, checked: new Uint8Array(page.nodeCount) };
+    return { database, page, from, to, checked: new Uint8Array(page.nodeCount), index: 0 };
   }
 
   #branch(metaPage: MetaPage, tree: Tree, number: number): TreePage {
@@ -197,6 +203,7 @@ export class PageSearch {
 
   #checkLeaf(metaPage: MetaPage, tree: Tree, number: number): void {
     const { file, pageBytes } = metaPage;
+    this.checkedLeafCount++;
     this.#leaf ??= Buffer.allocUnsafeSlow(pageBytes);
     checkPage(metaPage, tree, number, file.readAt(number * pageBytes, pageBytes, this.#leaf), true);
   }

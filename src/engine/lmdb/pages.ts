@@ -81,12 +81,12 @@ export function treeAt(name: string, bytes: Buffer, at: number): Tree | undefine
     ? undefined
     : {
         name,
-        depth: bytes.readUInt16LE(at + DEPTH_AT),
+        depth: readU16(bytes, at + DEPTH_AT),
         entries: count(ENTRIES_AT),
         pages: count(BRANCH_PAGES_AT) + count(LEAF_PAGES_AT) + count(TREE_OVERFLOW_PAGES_AT),
         leafPages: count(LEAF_PAGES_AT),
         root: Number(root),
-        hasBytes: (bytes.readUInt16LE(at + TREE_FLAGS_AT) & NUMBERS) === 0,
+        hasBytes: (readU16(bytes, at + TREE_FLAGS_AT) & NUMBERS) === 0,
       };
 }
 
@@ -97,18 +97,18 @@ export class TreePage {
 
   constructor(bytes: Buffer) {
     this.bytes = bytes;
-    this.nodeCount = bytes.readUInt16LE(LOWER_AT) / 2;
+    this.nodeCount = readU16(bytes, LOWER_AT) / 2;
   }
 
   /** The number of nodes that would fit, at the average size of the existing ones. */
   get capacity(): number {
     const usableBytes = this.bytes.length - HEADER_BYTES;
-    const unusedBytes = this.bytes.readUInt16LE(UPPER_AT) - this.bytes.readUInt16LE(LOWER_AT);
+    const unusedBytes = readU16(this.bytes, UPPER_AT) - readU16(this.bytes, LOWER_AT);
     return Math.floor((this.nodeCount * usableBytes) / (usableBytes - unusedBytes));
   }
 
   #node(index: number): number {
-    return HEADER_BYTES + this.bytes.readUInt16LE(HEADER_BYTES + 2 * index);
+    return HEADER_BYTES + readU16(this.bytes, HEADER_BYTES + 2 * index);
   }
 
   /** Returns the number of the page below an entry of a branch page. */
@@ -119,23 +119,32 @@ export class TreePage {
   key(index: number): Buffer {
     const node = this.#node(index);
     const keyAt = node + NODE_BYTES;
-    return this.bytes.subarray(keyAt, keyAt + this.bytes.readUInt16LE(node + KEY_LENGTH_AT));
+    return this.bytes.subarray(keyAt, keyAt + readU16(this.bytes, node + KEY_LENGTH_AT));
   }
 
   /** For a branch page: returns the index of the child that covers `key`. The first node's key counts as the lowest possible. */
   findChildIndex(key: Buffer): number {
-    const { bytes } = this;
     let low = 0;
     let high = this.nodeCount;
     while (high - low > 1) {
       const middle = (low + high) >>> 1;
-      const node = this.#node(middle);
-      const keyAt = node + NODE_BYTES;
-      const keyEnd = keyAt + bytes.readUInt16LE(node + KEY_LENGTH_AT);
-      if (compareRanges(bytes, keyAt, keyEnd, key, 0, key.length) <= 0) low = middle;
-      else high = middle;
+      if (this.#isAfter(middle, key)) high = middle;
+      else low = middle;
     }
     return low;
+  }
+
+  /** Returns whether `findChildIndex` would return this index. */
+  covers(index: number, key: Buffer): boolean {
+    if (index + 1 < this.nodeCount && !this.#isAfter(index + 1, key)) return false;
+    return index === 0 || !this.#isAfter(index, key);
+  }
+
+  #isAfter(index: number, key: Buffer): boolean {
+    const { bytes } = this;
+    const node = this.#node(index);
+    const keyAt = node + NODE_BYTES;
+    return compareRanges(bytes, keyAt, keyAt + readU16(bytes, node + KEY_LENGTH_AT), key, 0, key.length) > 0;
   }
 
   /** For a leaf: the data of a node. Data on pages of its own is read from the file. */
@@ -153,18 +162,18 @@ export class TreePage {
   /** For a leaf: the position in the file of a node's data, if that is on pages of its own. */
   locateOverflow(index: number, { pageBytes }: DataFile): number | undefined {
     const node = this.#node(index);
-    if ((this.bytes.readUInt16LE(node + NODE_FLAGS_AT) & OVERFLOW) === 0) return undefined;
+    if ((readU16(this.bytes, node + NODE_FLAGS_AT) & OVERFLOW) === 0) return undefined;
     return Number(this.bytes.readBigUInt64LE(this.#dataAt(node))) * pageBytes + HEADER_BYTES;
   }
 
   #dataAt(node: number): number {
-    return node + NODE_BYTES + this.bytes.readUInt16LE(node + KEY_LENGTH_AT);
+    return node + NODE_BYTES + readU16(this.bytes, node + KEY_LENGTH_AT);
   }
 
   /** For a leaf: the tree of that name whose record is in a node; undefined when the node holds something else, or an empty tree. */
   readTree(index: number, name: string): Tree | undefined {
     const node = this.#node(index);
-    if ((this.bytes.readUInt16LE(node + NODE_FLAGS_AT) & TREE) === 0) return undefined;
+    if ((readU16(this.bytes, node + NODE_FLAGS_AT) & TREE) === 0) return undefined;
     const dataAt = node + NODE_BYTES + this.key(index).length;
     if (dataAt + TREE_BYTES > this.bytes.length)
       throw new PageDamageError(`the record of ${name} is cut short`);
@@ -187,13 +196,19 @@ function isHeaderIntact({ transaction }: DataFile, number: number, header: Buffe
   return (
     readU64(header, 0) === number &&
     readU64(header, TRANSACTION_AT) <= transaction &&
-    (header.readUInt16LE(FLAGS_AT) & LAYOUT) === (isLeaf ? LEAF : BRANCH)
+    (readU16(header, FLAGS_AT) & LAYOUT) === (isLeaf ? LEAF : BRANCH)
   );
+}
+
+/** V8 does not inline the method of `Buffer` here, and the check of a leaf needs hundreds of calls. */
+function readU16(bytes: Buffer, at: number): number {
+  if (at + 2 > bytes.length) throw new RangeError(`position ${at} is outside the page`);
+  return bytes[at]! | (bytes[at + 1]! << 8);
 }
 
 /** Reads a u64. Returns infinity, which exceeds any number in use, if the two highest bytes are not zero. */
 function readU64(bytes: Buffer, at: number): number {
-  return bytes.readUInt16LE(at + 6) === 0 ? bytes.readUIntLE(at, 6) : Number.POSITIVE_INFINITY;
+  return readU16(bytes, at + 6) === 0 ? bytes.readUIntLE(at, 6) : Number.POSITIVE_INFINITY;
 }
 
 function isIntact(
@@ -206,17 +221,17 @@ function isIntact(
 ): boolean {
   const { pageBytes, pages } = from;
   if (page.length < pageBytes || !isHeaderIntact(from, number, page, isLeaf)) return false;
-  const lower = page.readUInt16LE(LOWER_AT);
-  const upper = page.readUInt16LE(UPPER_AT);
+  const lower = readU16(page, LOWER_AT);
+  const upper = readU16(page, UPPER_AT);
   if (lower === 0 || lower % 2 !== 0 || lower > upper) return false;
   let nodesBytes = 0;
   let lastKeyAt = 0;
   let lastKeyEnd = 0;
   for (let at = HEADER_BYTES; at < HEADER_BYTES + lower; at += 2) {
-    const node = HEADER_BYTES + page.readUInt16LE(at);
+    const node = HEADER_BYTES + readU16(page, at);
     if (node < HEADER_BYTES + upper || node + NODE_BYTES > pageBytes) return false;
     const keyAt = node + NODE_BYTES;
-    const dataAt = keyAt + page.readUInt16LE(node + KEY_LENGTH_AT);
+    const dataAt = keyAt + readU16(page, node + KEY_LENGTH_AT);
     if (dataAt > pageBytes) return false;
     // The first key of a branch counts as the lowest, whatever it is.
     const isCompared = isOrdered && lastKeyAt > 0 && (isLeaf || at > HEADER_BYTES + 2);
@@ -227,8 +242,8 @@ function isIntact(
       nodesBytes += roundUpToEven(dataAt - node);
       continue;
     }
-    const dataBytes = page.readUInt32LE(node);
-    const flags = page.readUInt16LE(node + NODE_FLAGS_AT);
+    const dataBytes = readU16(page, node) + readU16(page, node + 2) * 0x10000;
+    const flags = readU16(page, node + NODE_FLAGS_AT);
     // LMDB would misinterpret the data.
     if ((flags & ~nodeFlags) !== 0) return false;
     if ((flags & OVERFLOW) === 0) {

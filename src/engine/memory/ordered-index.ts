@@ -9,6 +9,7 @@
  * "Extendible hashing", 1979, with slots as the hash prefix). A segment that has grown large, or whose keys crowd in a few of its
  * slots, splits in two; a segment of a single slot grows in steps. So every pause is short. The hash within a slot is uniform, so
  * probing stays short even when all keys are in one slot. A part of a slot forms one long run, which `findPosition` bisects.
+ * If insertions keep shifting such a run, the segment spreads its home positions by the quantiles of its tags.
  *
  * The key hash's bits below an entry's tag are in the record; `segment.ts` has the invariants of a segment.
  */
@@ -18,6 +19,7 @@ import type { RecordStore } from './record-store.js';
 import {
   collectEntries,
   computeHome,
+  computeQuantiles,
   computeTag,
   EMPTY_TAGS,
   FULL_ARRAY_LENGTH,
@@ -40,13 +42,15 @@ const SPLIT_ENTRIES = 2048;
 const MAX_SHIFT = 256;
 /** A segment of one slot regrows beyond this. Clustered elements share a home position, so their runs are 16 times as long as others. */
 const MAX_SHIFT_IN_SLOT = 16 * MAX_SHIFT;
+/** A new layout costs about as much as shifting all entries this many times. */
+const SHIFTS_PER_LAYOUT = 32;
 const MAX_LOAD = 0.8;
 /** A segment emptier than this is laid out again, smaller. */
 const MIN_LOAD = 0.25;
 /** Arrays of grown segments kept for the next split, instead of being left to the garbage collector. */
 const MAX_SPARE_ARRAYS = 4;
 /** The reason why `#insertAt` could not insert an entry, or `none` if it did. */
-type InsertResult = 'none' | 'large' | 'full' | 'crowded' | 'tail';
+type InsertResult = 'none' | 'large' | 'full' | 'crowded' | 'uneven' | 'tail';
 
 export class OrderedIndex {
   readonly #records: RecordStore;
@@ -100,7 +104,7 @@ export class OrderedIndex {
       const segment = this.#findSegment(keyHash);
       if (segment === undefined) continue;
       const tag = computeTag(segment, keyHash);
-      read ^= segment.entries[computeHome(tag, segment.capacity) << 1]!;
+      read ^= segment.entries[computeHome(tag, segment.capacity, segment.quantiles) << 1]!;
     }
     for (let i = from; i < to; i++) {
       const keyHash = keyHashes[i]!;
@@ -168,7 +172,7 @@ export class OrderedIndex {
     this.#roots[rootIndex] = { shift: ROOT_DEPTH, segments: [segment] };
     this.#segment = segment;
     const tag = computeTag(segment, keyHash);
-    this.#position = computeHome(tag, segment.capacity);
+    this.#position = computeHome(tag, segment.capacity, segment.quantiles);
     return segment;
   }
 
@@ -183,8 +187,12 @@ export class OrderedIndex {
     // The last position stays empty.
     if (gap + 2 >= entries.length) return 'tail';
     if (segment.depth > 0 && gap - at > MAX_SHIFT * 2) return 'large';
-    // Keys with almost equal hashes cannot be spread further: moving many entries is then the better choice.
-    if (gap - at > MAX_SHIFT_IN_SLOT * 2 && segment.count * 4 > segment.capacity) return 'crowded';
+    if (gap - at > MAX_SHIFT_IN_SLOT * 2) {
+      if (segment.quantiles === undefined && segment.count * 4 > segment.capacity) return 'crowded';
+      // Keys with equal hashes cannot be spread, so a new layout waits until the shifts have cost as much.
+      segment.shifted += (gap - at) >>> 1;
+      if (segment.shifted > SHIFTS_PER_LAYOUT * segment.count) return 'uneven';
+    }
     if (gap > at) entries.copyWithin(at + 2, at, gap);
     entries[at] = computeTag(segment, keyHash);
     entries[at + 1] = reference;
@@ -195,10 +203,11 @@ export class OrderedIndex {
   removeFound(): void {
     const segment = this.#segment!;
     const entries = segment.entries;
-    const { capacity } = segment;
+    const { capacity, quantiles } = segment;
     let hole = this.#position;
     const first = hole;
-    while (entries[hole * 2 + 3] !== 0 && computeHome(entries[hole * 2 + 2]!, capacity) <= hole) hole++;
+    while (entries[hole * 2 + 3] !== 0 && computeHome(entries[hole * 2 + 2]!, capacity, quantiles) <= hole)
+      hole++;
     if (hole > first) entries.copyWithin(first * 2, first * 2 + 2, hole * 2 + 2);
     entries[hole * 2 + 1] = 0;
     segment.count--;
@@ -209,6 +218,7 @@ export class OrderedIndex {
 
   #growSegment(segment: Segment, reason: InsertResult): void {
     if (reason === 'large') this.#split(segment);
+    else if (reason === 'uneven') this.#rebuild(segment, 2 * segment.count, true);
     else if (reason === 'full') this.#rebuild(segment);
     else this.#rebuild(segment, reason === 'crowded' ? segment.capacity * 2 : segment.capacity);
   }
@@ -241,11 +251,12 @@ export class OrderedIndex {
     this.#segment = undefined;
   }
 
-  #rebuild(segment: Segment, capacity = 0): void {
+  #rebuild(segment: Segment, capacity = 0, isUneven = segment.quantiles !== undefined): void {
     const { tags, references } = collectEntries(segment);
+    const quantiles = isUneven ? computeQuantiles(tags) : undefined;
     this.#replaceLayout(
       segment,
-      this.#layOut(segment.firstSlot, segment.depth, capacity, tags, references, 0, segment.count),
+      this.#layOut(segment.firstSlot, segment.depth, capacity, tags, references, 0, segment.count, quantiles),
     );
   }
 
@@ -256,6 +267,8 @@ export class OrderedIndex {
     segment.entries = fresh.entries;
     segment.capacity = fresh.capacity;
     segment.count = fresh.count;
+    segment.quantiles = fresh.quantiles;
+    segment.shifted = 0;
   }
 
   #layOut(
@@ -266,8 +279,9 @@ export class OrderedIndex {
     references: Uint32Array,
     from: number,
     to: number,
+    quantiles?: Float64Array,
   ): Segment {
-    const segment = layOut(this.#newArray, firstSlot, depth, capacity, tags, references, from, to);
+    const segment = layOut(this.#newArray, firstSlot, depth, capacity, tags, references, from, to, quantiles);
     this.#memoryBytes += getSegmentBytes(segment);
     return segment;
   }

@@ -13,7 +13,7 @@
  *     word 1   version, high 21 bits | bit 52 of the expiry | bit 16 of the key's length | low 9 bits of the key hash
  *     word 2   expiry, low 32 bits
  *     word 3   bits 32 to 47 of the expiry | the key's length, low 16 bits
- *     word 4   the value's length, 28 bits; all ones: a tombstone | bits 48 to 51 of the expiry
+ *     word 4   the value's length, 28 bits, or `TOMBSTONE_LENGTH` or `NEW_EMPTY_LENGTH` | bits 48 to 51 of the expiry
  *     word 5   checksum of key and value
  *
  * A value of more than a mebibyte is not copied: its buffer becomes part of the record. The copy would block the event loop for
@@ -41,7 +41,9 @@ export const OWN_WORDS_AT = HEADER_WORDS;
 const LARGE = CELL_REFERENCES;
 /** In the word for the value's length: greater than the length of any value. */
 const TOMBSTONE_LENGTH = 2 ** 28 - 1;
-invariant(LIMITS.maxValueBytes < TOMBSTONE_LENGTH, 'the length of a value exceeds its 28 bits');
+/** The length of an empty value whose record is marked as new. No bit is free for marking other records. */
+const NEW_EMPTY_LENGTH = TOMBSTONE_LENGTH - 1;
+invariant(LIMITS.maxValueBytes < NEW_EMPTY_LENGTH, 'the length of a value exceeds its 28 bits');
 invariant(LIMITS.maxKeyBytes <= 0x10000, 'the length of a key exceeds its 17 bits');
 const EXPIRY_TOP_BIT = 21;
 const KEY_LENGTH_BIT = 1 << 22;
@@ -269,6 +271,16 @@ export class RecordStore {
     return (this.getWords(reference)[wordIndex(reference) + 4]! & TOMBSTONE_LENGTH) === TOMBSTONE_LENGTH;
   }
 
+  /** Marks a record until it is replaced, if its value is empty. */
+  markNew(reference: number): void {
+    if (this.valueBytes(reference) === 0)
+      this.getWords(reference)[wordIndex(reference) + 4]! |= NEW_EMPTY_LENGTH;
+  }
+
+  isMarkedNew(reference: number): boolean {
+    return (this.getWords(reference)[wordIndex(reference) + 4]! & TOMBSTONE_LENGTH) === NEW_EMPTY_LENGTH;
+  }
+
   version(reference: number): number {
     const words = this.getWords(reference);
     const word = wordIndex(reference);
@@ -348,7 +360,7 @@ function keyLengthAt(words: Uint32Array, word: number): number {
 
 function valueLengthAt(words: Uint32Array, word: number): number {
   const length = words[word + 4]! & TOMBSTONE_LENGTH;
-  return length === TOMBSTONE_LENGTH ? 0 : length;
+  return length >= NEW_EMPTY_LENGTH ? 0 : length;
 }
 
 /** Returns whether the value fills most of its buffer, so that keeping the buffer wastes little memory. */

@@ -80,6 +80,15 @@ export class RecordTable {
     return this.#records.isTombstone(reference);
   }
 
+  /** Notes that the layers below lack the key of a record. Only a record with an empty value keeps the mark. */
+  markNew(reference: number): void {
+    this.#records.markNew(reference);
+  }
+
+  isMarkedNew(reference: number): boolean {
+    return this.#records.isMarkedNew(reference);
+  }
+
   /** Inserts or replaces. True when there was an entry; then `replacedDigest` and `replacedBytes` describe it. */
   put(
     keyHash: number,

@@ -27,6 +27,7 @@ const FULL_CAPACITY = 2560;
 const LAYOUT_LOAD = 0.64;
 /** With uniform hashes nearly all searches end within this many positions, which fill one cache line. */
 const LINEAR_PROBES = 8;
+const QUANTILE_COUNT = 1024;
 /** Memory counted for each segment beside its entries: the JavaScript objects. */
 const SEGMENT_OBJECT_BYTES = 400;
 
@@ -43,6 +44,10 @@ export interface Segment {
   /** Number of home positions; the array has some more positions than these. */
   capacity: number;
   count: number;
+  /** If the tags are uneven: ascending tags from 0 to `TAG_SPAN`, between any two of which lies an equal share of the home positions. */
+  quantiles: Float64Array | undefined;
+  /** The entries that long shifts have moved since the last layout. */
+  shifted: number;
 }
 
 /** By depth: the factor that turns an offset within the range into a tag. */
@@ -58,17 +63,32 @@ export function computeTag(segment: Segment, keyHash: number): number {
   return ((keyHash - getFirstKeyHash(segment)) * TAG_SCALES[segment.depth]!) >>> 0;
 }
 
-/** The home position of a tag in a segment with this capacity. */
-export function computeHome(tag: number, capacity: number): number {
-  return (tag * capacity * HOME_SCALE) >>> 0;
+/** The home position of a tag in a segment with this capacity. It never falls as the tag grows. */
+export function computeHome(tag: number, capacity: number, quantiles: Float64Array | undefined): number {
+  return ((quantiles === undefined ? tag * HOME_SCALE : estimateShareBelow(tag, quantiles)) * capacity) >>> 0;
+}
+
+function estimateShareBelow(tag: number, quantiles: Float64Array): number {
+  let at = 0;
+  for (let step = QUANTILE_COUNT >>> 1; step > 0; step >>>= 1) if (quantiles[at + step]! <= tag) at += step;
+  const low = quantiles[at]!;
+  return (at + (tag - low) / (quantiles[at + 1]! - low)) / QUANTILE_COUNT;
+}
+
+/** Returns the quantiles of sorted tags, or undefined if they are too few to form a long run. */
+export function computeQuantiles(tags: Uint32Array): Float64Array | undefined {
+  if (tags.length < QUANTILE_COUNT) return undefined;
+  return Float64Array.from({ length: QUANTILE_COUNT + 1 }, (_, at) =>
+    at === 0 ? 0 : (tags[Math.floor((at * tags.length) / QUANTILE_COUNT)] ?? TAG_SPAN),
+  );
 }
 
 /**
  * Returns the first position from the tag's home on that is empty, or has this tag or a higher one. Keys that arrive in hash order,
  * as in a restore or a snapshot, form one run as long as their number, so the search takes doubling steps and then bisects.
  */
-export function findPosition({ entries, capacity }: Segment, tag: number): number {
-  let low = computeHome(tag, capacity);
+export function findPosition({ entries, capacity, quantiles }: Segment, tag: number): number {
+  let low = computeHome(tag, capacity, quantiles);
   for (const end = low + LINEAR_PROBES; low < end; low++) if (!hasLowerTag(entries, low, tag)) return low;
   const last = (entries.length >>> 1) - 1;
   let high = low;
@@ -115,7 +135,7 @@ function capacityFor(count: number): number {
 
 /** Memory that a segment takes. */
 export function getSegmentBytes(segment: Segment): number {
-  return segment.entries.byteLength + SEGMENT_OBJECT_BYTES;
+  return segment.entries.byteLength + (segment.quantiles?.byteLength ?? 0) + SEGMENT_OBJECT_BYTES;
 }
 
 /** The entries of a segment, in order. */
@@ -147,16 +167,19 @@ export function layOut(
   references: Uint32Array,
   from: number,
   to: number,
+  quantiles?: Float64Array,
 ): Segment {
   const count = to - from;
   const capacity = wantedCapacity > 0 ? wantedCapacity : capacityFor(count);
   let end = 0;
-  for (let i = from; i < to; i++) end = Math.max(end, computeHome(tags[i]!, capacity)) + 1;
-  const tail = computeTailLength(capacity) + (Math.max(0, end - capacity) >>> 2);
+  for (let i = from; i < to; i++) end = Math.max(end, computeHome(tags[i]!, capacity, quantiles)) + 1;
+  // Quantiles leave hardly any home positions for tags above the present ones.
+  const overflow = quantiles === undefined ? Math.max(0, end - capacity) : count;
+  const tail = computeTailLength(capacity) + (overflow >>> 2);
   const entries = newArray((Math.max(capacity, end) + tail + 1) * 2);
   let next = 0;
   for (let i = from; i < to; i++) {
-    const position = Math.max(next, computeHome(tags[i]!, capacity));
+    const position = Math.max(next, computeHome(tags[i]!, capacity, quantiles));
     entries[position * 2] = tags[i]!;
     entries[position * 2 + 1] = references[i]!;
     next = position + 1;
@@ -167,5 +190,7 @@ export function layOut(
     entries,
     capacity,
     count,
+    quantiles,
+    shifted: 0,
   };
 }

@@ -83,6 +83,14 @@ export class BlockBuilder {
   readonly #writer = new ByteWriter();
   #offsets: number[] = [];
 
+  get count(): number {
+    return this.#offsets.length >> 1;
+  }
+
+  get sizeBytes(): number {
+    return this.#writer.lengthBytes;
+  }
+
   /** Also discards what an interrupted caller has added. */
   begin(): void {
     this.#writer.reset();
@@ -94,12 +102,19 @@ export class BlockBuilder {
     this.#offsets.push(writer.lengthBytes, writer.lengthBytes + key.length);
     writer.raw(key);
     writer.u8(value === undefined ? 0 : 1);
-    if (value !== undefined) writer.raw(value);
+    if (value !== undefined && value.length > 0) writer.raw(value);
   }
 
   /** Adds the records [first, end) of another block. */
   addFrom(block: PackedRecords, first: number, end: number): void {
     if (first < end) block.copyTo(this.#writer, this.#offsets, first, end);
+  }
+
+  /** Puts records in order that were added in descending order. */
+  reverse(): void {
+    const block = this.finish(false);
+    this.begin();
+    for (let end = block.count; end > 0; end--) this.addFrom(block, end - 1, end);
   }
 
   /** A block that will be kept gets memory of its own, which is slower to allocate than that of the pool. */

@@ -12,12 +12,15 @@ import { invariant } from '../../base/errors.js';
 import { hashCollectionPrefix } from '../../base/key-mapping.js';
 import { LIMITS } from '../../base/limits.js';
 import { copyUnpooled } from '../../base/memory/retained-bytes.js';
+import { mix32 } from '../../base/slots.js';
 import type { PackedRecords } from './packed-records.js';
 
 /** A range is removed when more of its keys are written between two reads, so that later writes cost nothing. */
 const MAX_CHANGED_KEYS = 16;
 /** The objects of a range and of its block. */
 const OBJECT_BYTES = 1024;
+/** A full cache admits one in this many ranges. */
+const ADMISSION_ODDS = 16;
 const NO_RANGES: readonly CachedRange[] = [];
 
 export class CachedRange {
@@ -45,10 +48,21 @@ export class RangeCache {
   readonly #maxBytes: number;
   /** The least recently used comes first. */
   readonly #ranges = new Set<CachedRange>();
+  #candidateCount = 0;
   memoryBytes = 0;
 
   constructor(maxBytes: number = LIMITS.maxCachedRangeBytes) {
     this.#maxBytes = maxBytes;
+  }
+
+  /**
+   * Returns whether a new range with this many bytes of records should be cached. Replacing a range costs about as much as reading
+   * one, and is for nothing if the new one is not read again. So a full cache draws lots, which a range that is read often soon wins.
+   */
+  admits(recordBytes: number): boolean {
+    // The factor leaves space for the offsets.
+    if (this.memoryBytes + 2 * (OBJECT_BYTES + recordBytes) <= this.#maxBytes) return true;
+    return mix32(++this.#candidateCount) % ADMISSION_ODDS === 0;
   }
 
   /** Adds a range, or marks it as the most recently used. */

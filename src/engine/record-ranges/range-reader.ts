@@ -7,7 +7,8 @@
  *
  * Invariant: a read returns the same records whether they are cached or not.
  */
-import { compareBytes, encodeLatin1 } from '../../base/encoding/short-bytes.js';
+import { ScratchBuffer } from '../../base/encoding/scratch-buffer.js';
+import { compareBytes, encodeLatin1, sliceBytes } from '../../base/encoding/short-bytes.js';
 import type { KeyMapping } from '../../base/key-mapping.js';
 import type { EngineRecord } from '../record.js';
 import type { BlockSlice, Engine, KeyRanks, RecordRanges, SliceRequest } from '../types.js';
@@ -25,18 +26,22 @@ const MAX_CACHED_RECORDS = 16_384;
 const MAX_VALUE_BYTES = 2048;
 
 const EMPTY_RECORD: EngineRecord = { value: Buffer.alloc(0), version: 0, expiresAtMs: 0 };
+const KEY_SCRATCH = new ScratchBuffer();
+const VALUE_SCRATCH = new ScratchBuffer();
 const builder = new BlockBuilder();
 
 export class RangeReader implements RecordRanges {
   readonly #engine: Engine;
   readonly #keyMapping: KeyMapping;
   readonly #order: KeyRanks;
+  readonly #cache: RangeCache;
   readonly index: RangeIndex;
 
   constructor(engine: Engine, keyMapping: KeyMapping, order: KeyRanks, cache: RangeCache) {
     this.#engine = engine;
     this.#keyMapping = keyMapping;
     this.#order = order;
+    this.#cache = cache;
     this.index = new RangeIndex(cache);
   }
 
@@ -81,36 +86,36 @@ export class RangeReader implements RecordRanges {
   #load(request: SliceRequest, from: Buffer, to: Buffer): BlockSlice {
     const { isReverse, areEmpty, readCount } = request;
     const limit = Math.min(request.limit, MAX_BLOCK_RECORDS);
-    const keys: Buffer[] = [];
-    const values: (Buffer | undefined)[] = [];
-    let sizeBytes = 0;
     let hasLargeValues = false;
-    this.#order.walk({ from, to }, isReverse, (key) => {
-      if (keys.length === limit || sizeBytes >= MAX_BLOCK_BYTES) {
-        if (isReverse) from = keys.at(-1)!;
-        else to = key;
+    let nextKey: Buffer | undefined;
+    const add = (key: Buffer): boolean => {
+      if (builder.count === limit || builder.sizeBytes >= MAX_BLOCK_BYTES) {
+        nextKey = sliceBytes(key);
         return false;
       }
       // The neighbours of a large value are probably large too, and would be read twice.
       const record = areEmpty ? EMPTY_RECORD : hasLargeValues ? undefined : this.#get(key);
       hasLargeValues ||= record !== undefined && record.value.length > MAX_VALUE_BYTES;
-      const value = record && toPackedValue(record);
-      keys.push(key);
-      values.push(value);
-      sizeBytes += key.length + (value?.length ?? 0);
+      builder.add(key, record && toPackedValue(record));
       return true;
-    });
-    if (isReverse) for (const list of [keys, values]) list.reverse();
+    };
     builder.begin();
-    for (let i = 0; i < keys.length; i++) builder.add(keys[i]!, values[i]);
-    const isKept = keys.length >= MIN_CACHED_RECORDS && readCount < MAX_CACHED_RECORDS;
+    this.#order.walk({ from, to }, isReverse, add, KEY_SCRATCH);
+    if (isReverse) builder.reverse();
+    const isKept =
+      builder.count >= MIN_CACHED_RECORDS &&
+      readCount < MAX_CACHED_RECORDS &&
+      this.#cache.admits(builder.sizeBytes);
     const block = builder.finish(isKept);
+    if (!isReverse) to = nextKey ?? to;
+    else if (nextKey !== undefined) from = block.keyAt(0, 0).toBuffer();
     if (isKept) this.index.add(from, to, block);
     return toSlice(request, from, to, block);
   }
 
+  /** The value is valid until the next call. */
   #get(key: Buffer): EngineRecord | undefined {
-    return this.#engine.get(this.#keyMapping.computeKeyHash(key), key);
+    return this.#engine.get(this.#keyMapping.computeKeyHash(key), key, VALUE_SCRATCH);
   }
 }
 

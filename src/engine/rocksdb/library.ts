@@ -29,9 +29,10 @@ export interface RocksRange {
 export interface RocksDatabase {
   open(options: object): Promise<void>;
   close(): Promise<void>;
+  getProperty(name: string): string;
   _getManySync(
     keys: readonly Buffer[],
-    options: { readonly valueEncoding: 'buffer' },
+    options: { readonly valueEncoding?: 'buffer' },
   ): readonly (Buffer | undefined)[];
   _iterator(
     options: RocksRange & {

@@ -10,10 +10,13 @@
  */
 
 import { ByteReader, ByteWriter } from '../../base/encoding/bytes.js';
+import { ScratchBuffer } from '../../base/encoding/scratch-buffer.js';
+import { copyBytes } from '../../base/encoding/short-bytes.js';
 import { invariant } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { KEY_HASH_END } from '../../base/slots.js';
-import type { Clock, Disk } from '../../env/env.js';
+import type { Clock, Disk, DiskFile } from '../../env/env.js';
+import { isDiskFull } from '../../env/system-errors.js';
 import { diskKey, encodeKeyHash, encodeRecord } from '../disk/record-codec.js';
 import type { SideBatch, SideStore } from '../disk/side-store.js';
 import { StoredTable, type StoredVisitor } from '../disk/stored-table.js';
@@ -28,17 +31,26 @@ import {
   type RocksRange,
   rocksDbError,
 } from './library.js';
+import { avoidWriteStall } from './write-stall.js';
 
 const NUMBER_KEY = Buffer.from([0]);
 const BUFFERS = { keyEncoding: 'buffer', valueEncoding: 'buffer' } as const;
+/** The library takes longer for each option that a call names. Values are buffers by default. */
+const DEFAULTS = {};
+const DISK_KEY_SCRATCH = new ScratchBuffer();
+const KEY_SCRATCH = new ScratchBuffer();
+const RECORD_SCRATCH = new ScratchBuffer();
+/** RocksDB writes this file when it creates a database. */
+const CURRENT_FILE = 'CURRENT';
 /** Records that a scan reads in one step: few at first, because most scans are short. */
 const FIRST_READ_RECORDS = 16;
 const MAX_READ_RECORDS = 512;
 const MAX_READ_BYTES = 1 << 20;
 
 /**
- * Write buffers and files keep RocksDB's default size, 64 MiB each: it keeps all its files open, and smaller ones would be too
- * many for the process. The log is not compressed, because that would block the event loop.
+ * With `compaction: 'level'` the two newest levels are not compressed, since they are soon rewritten. The others, which have most
+ * of a large store, use Zstandard: `compression: false` only saves training a dictionary for each file. The library flushes at half
+ * of `memtableMemoryBudget`, and makes files of an eighth. The log is not compressed, because that would block the event loop.
  *
  * Each write looks up the record that it replaces, which is seldom among the latest ones: a filter avoids the walk through the
  * write buffers, in which every step waits for main memory. The files keep Bloom filters, which are quicker to build and to query
@@ -49,6 +61,11 @@ const OPTIONS = {
   get cacheSize(): number {
     return LIMITS.rocksDbCacheBytes;
   },
+  get memtableMemoryBudget(): number {
+    return 2 * LIMITS.rocksDbWriteBufferBytes;
+  },
+  compaction: 'level',
+  compression: false,
   walCompression: false,
   optimize: 'point-lookup',
   filterPolicy: 'bloomfilter:10:false',
@@ -67,10 +84,11 @@ export class RocksDbStore implements SideStore {
   readonly #directory: string;
   readonly #clock: Clock;
   readonly #disk: Disk;
-  readonly #database: RocksDatabase;
+  readonly #createDatabase: () => RocksDatabase;
   readonly #tables = new Map<string, RocksDbTable>();
-  /** False before the store is open and after it is closed. */
-  #isOpen = false;
+  /** Undefined before the store is open and after it is closed. */
+  #database: RocksDatabase | undefined;
+  #isClosed = false;
   #applying: Promise<void> = Promise.resolve();
   failure: Error | undefined;
   applied = 0;
@@ -80,38 +98,44 @@ export class RocksDbStore implements SideStore {
     this.#directory = directory;
     this.#clock = clock;
     this.#disk = disk;
-    disk.makeDirectory(directory);
-    this.#database = new RocksLevel(directory, OPTIONS);
-    this.opened = this.#open();
+    this.#createDatabase = () => new RocksLevel(directory, OPTIONS);
+    const isNew = !disk.exists(`${directory}/${CURRENT_FILE}`);
+    this.opened = this.#open().then(
+      () => {},
+      (error: unknown) => {
+        const reason = rocksDbError(error, `cannot open the data in ${directory}`);
+        // A new store has nothing to read, so it can leave creating its files to the first batch, which waits for space.
+        if (isNew && isDiskFull(reason)) return;
+        this.failure = reason;
+        throw reason;
+      },
+    );
     // Callers that wait for `opened` get the error; all others find it in `failure`.
     this.opened.catch(() => {});
   }
 
-  async #open(): Promise<void> {
-    try {
-      await this.#database.open(OPTIONS);
-      this.#disk.protectFiles?.(this.#directory);
-      this.#isOpen = true;
-      const number = this.read(NUMBER_KEY);
-      if (number !== undefined) this.applied = new ByteReader(number).varint();
-    } catch (error) {
-      this.failure = rocksDbError(error, `cannot open the data in ${this.#directory}`);
-      throw this.failure;
-    }
+  async #open(): Promise<RocksDatabase> {
+    this.#disk.makeDirectory(this.#directory);
+    const database = this.#createDatabase();
+    await database.open(OPTIONS);
+    this.#database = database;
+    this.#disk.protectFiles?.(this.#directory);
+    const number = this.read(NUMBER_KEY);
+    if (number !== undefined) this.applied = new ByteReader(number).varint();
+    return database;
   }
 
   /** The value of a key in the database. */
   read(key: Buffer): Buffer | undefined {
-    if (!this.#isOpen) return undefined;
     try {
-      return this.#database._getManySync([key], BUFFERS)[0];
+      return this.#database?._getManySync([key], DEFAULTS)[0];
     } catch (error) {
       throw rocksDbError(error, `cannot read the data in ${this.#directory}`);
     }
   }
 
   walk(range: RocksRange, visit: StoredVisitor): void {
-    if (!this.#isOpen) return;
+    if (this.#database === undefined) return;
     let records = FIRST_READ_RECORDS;
     try {
       const iterator = this.#database._iterator({ ...range, ...BUFFERS, highWaterMarkBytes: MAX_READ_BYTES });
@@ -146,6 +170,10 @@ export class RocksDbStore implements SideStore {
   }
 
   openTable(name: string): DiskTable {
+    return this.#getTable(name);
+  }
+
+  #getTable(name: string): RocksDbTable {
     let table = this.#tables.get(name);
     if (table === undefined) {
       table = new RocksDbTable(name, this);
@@ -157,7 +185,8 @@ export class RocksDbStore implements SideStore {
   apply(batch: SideBatch): Promise<void> {
     this.#applying = this.#apply(batch).catch((error: unknown) => {
       const reason = rocksDbError(error, `cannot write to ${this.#directory}`);
-      if (!canRecoverFromError(reason)) this.failure ??= reason;
+      const canRetry = this.#database === undefined ? isDiskFull(reason) : canRecoverFromError(reason);
+      if (!canRetry) this.failure ??= reason;
       throw reason;
     });
     return this.#applying;
@@ -165,64 +194,72 @@ export class RocksDbStore implements SideStore {
 
   async #apply({ number, dropped, cleared, writes, throttle }: SideBatch): Promise<void> {
     const isNext = number === this.applied + 1 || this.applied === 0;
-    invariant(this.#isOpen && isNext, 'a batch is applied out of order');
-    for (const table of dropped) await this.#clear(tableRange(table));
+    invariant(!this.#isClosed && isNext, 'a batch is applied out of order');
+    await this.opened;
+    const database = this.#database ?? (await this.#open());
+    for (const table of dropped) await clearRange(database, tableRange(table));
     for (const [table, ranges] of cleared)
-      for (const range of ranges) await this.#clear(keyHashRange(table, range));
+      for (const range of ranges) await clearRange(database, keyHashRange(table, range));
     const slices = new WriteSlices(this.#clock, throttle);
-    let batch = this.#database._chainedBatch();
+    let batch = database._chainedBatch();
     let written = 0;
     for (const write of writes) {
-      const key = Buffer.concat([toTablePrefix(write.table), diskKey(write.keyHash, write.key)]);
-      const record = write.value === undefined ? undefined : encodeRecord(write, write.value);
-      if (record === undefined) batch._del(key, {});
-      else batch._put(key, record, {});
+      const key = this.#getTable(write.table).toKey(diskKey(write.keyHash, write.key, DISK_KEY_SCRATCH));
+      const record = write.value === undefined ? undefined : encodeRecord(write, write.value, RECORD_SCRATCH);
+      if (record === undefined) batch._del(key, DEFAULTS);
+      else batch._put(key, record, DEFAULTS);
       written++;
       if (!slices.isOver(key.length + (record?.length ?? 0))) continue;
       writeOut(batch, false);
+      await avoidWriteStall(database, this.#clock);
       await slices.pause(written);
-      batch = this.#database._chainedBatch();
+      batch = database._chainedBatch();
     }
     writeOut(batch, false);
+    await avoidWriteStall(database, this.#clock);
     await this.#syncLogs();
-    const last = this.#database._chainedBatch();
+    const last = database._chainedBatch();
     const bytes = new ByteWriter(8);
     bytes.varint(number);
-    last._put(NUMBER_KEY, bytes.take(), {});
+    last._put(NUMBER_KEY, bytes.take(), DEFAULTS);
     writeOut(last, true);
     this.applied = number;
-  }
-
-  #clear(range: Required<RocksRange>): Promise<void> {
-    return new Promise((resolve, reject) => {
-      this.#database._clear(range, (error) => (error === null ? resolve() : reject(error)));
-    });
   }
 
   /** Makes the system write RocksDB's log out off the event loop, so that the final sync has little left to do. */
   async #syncLogs(): Promise<void> {
     for (const name of this.#disk.list(this.#directory)) {
-      const path = `${this.#directory}/${name}`;
-      // RocksDB may remove old log files at any time.
-      if (!name.endsWith('.log') || !this.#disk.exists(path)) continue;
-      const file = this.#disk.open(path, { create: false });
+      const file = name.endsWith('.log') ? this.#openLog(`${this.#directory}/${name}`) : undefined;
+      if (file === undefined) continue;
       await new Promise<void>((resolve, reject) => {
         file.sync((error) => (error === undefined ? resolve() : reject(error)));
       }).finally(() => file.close());
     }
   }
 
+  /** Returns undefined if the file is gone: RocksDB may remove old log files at any time. */
+  #openLog(path: string): DiskFile | undefined {
+    try {
+      return this.#disk.open(path, { create: false });
+    } catch (error) {
+      if (this.#disk.exists(path)) throw error;
+      return undefined;
+    }
+  }
+
   async close(): Promise<void> {
     await this.opened.catch(() => {});
     await this.#applying.catch(() => {});
-    if (!this.#isOpen) return;
-    this.#isOpen = false;
-    await this.#database.close();
+    const database = this.#database;
+    this.#database = undefined;
+    this.#isClosed = true;
+    if (database === undefined) return;
+    await database.close();
     this.#disk.protectFiles?.(this.#directory);
   }
 }
 
-class RocksDbTable extends StoredTable {
+class RocksDbTable extends StoredTable<Buffer> {
   readonly #store: RocksDbStore;
   readonly #prefix: Buffer;
 
@@ -232,8 +269,21 @@ class RocksDbTable extends StoredTable {
     this.#prefix = toTablePrefix(name);
   }
 
-  protected read(storedKey: Buffer): Buffer | undefined {
-    return this.#store.read(Buffer.concat([this.#prefix, storedKey]));
+  /** Returns the key in the database, which is valid until the next call. */
+  toKey(storedKey: Buffer): Buffer {
+    const prefix = this.#prefix;
+    const key = KEY_SCRATCH.take(prefix.length + storedKey.length);
+    copyBytes(prefix, 0, prefix.length, key, 0);
+    copyBytes(storedKey, 0, storedKey.length, key, prefix.length);
+    return key;
+  }
+
+  protected retain(found: Buffer): Buffer {
+    return found;
+  }
+
+  protected peek(storedKey: Buffer): Buffer | undefined {
+    return this.#store.read(this.toKey(storedKey));
   }
 
   protected walk(start: Buffer, end: Buffer | undefined, visit: StoredVisitor): void {
@@ -241,6 +291,12 @@ class RocksDbTable extends StoredTable {
     const range = { gte: Buffer.concat([prefix, start]), lt: toRangeEnd(prefix, end) };
     this.#store.walk(range, (key, bytes) => visit(key.subarray(prefix.length), bytes));
   }
+}
+
+function clearRange(database: RocksDatabase, range: Required<RocksRange>): Promise<void> {
+  return new Promise((resolve, reject) => {
+    database._clear(range, (error) => (error === null ? resolve() : reject(error)));
+  });
 }
 
 function writeOut(batch: RocksBatch, sync: boolean): void {

@@ -5,7 +5,7 @@
  * keeps the process alive. Departure from plain timers: `setTimeout` takes at most 2^31 - 1 ms (and fires at once beyond), so a
  * longer delay is split into several.
  */
-import { performance } from 'node:perf_hooks';
+import { performance as realPerformance } from 'node:perf_hooks';
 import type { Clock, Timer } from '../env.js';
 import { holdLoop } from './exit-guard.js';
 
@@ -18,7 +18,7 @@ class RealTimer implements Timer {
 
   constructor(delayMs: number, callback: () => void) {
     this.#callback = callback;
-    this.#dueMs = performance.now() + delayMs;
+    this.#dueMs = realPerformance.now() + delayMs;
     this.#handle = this.#wait(delayMs);
   }
 
@@ -34,7 +34,7 @@ class RealTimer implements Timer {
 
   /** A timer can still fire early if it was set late in a long event loop iteration; it then waits for the remainder. */
   #fire(): void {
-    const remainingMs = this.#dueMs - performance.now();
+    const remainingMs = this.#dueMs - realPerformance.now();
     if (remainingMs > 0) this.#handle = this.#wait(remainingMs);
     else this.#callback();
   }
@@ -50,7 +50,7 @@ export class RealClock implements Clock {
   }
 
   monotonicMs(): number {
-    return performance.now();
+    return realPerformance.now();
   }
 
   setTimer(delayMs: number, callback: () => void): Timer {

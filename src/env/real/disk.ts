@@ -17,6 +17,7 @@ import {
   ftruncateSync,
   mkdirSync,
   openSync,
+  read,
   readdirSync,
   readFileSync,
   readSync,
@@ -40,7 +41,7 @@ import { syncDirectory, syncDirectoryBlocking } from './sync-directory.js';
 class RealFile implements DiskFile {
   readonly path: string;
   readonly #descriptor: number;
-  /** Number of writes and syncs in the background. */
+  /** Number of reads, writes and syncs in the background. */
   #inFlight = 0;
   #closed = false;
 
@@ -72,6 +73,26 @@ class RealFile implements DiskFile {
       throw diskError(error, 'read', this.path);
     }
     return done === lengthBytes ? buffer : buffer.subarray(0, done);
+  }
+
+  readInBackground(
+    position: number,
+    lengthBytes: number,
+    callback: (bytes: Buffer | undefined) => void,
+  ): void {
+    this.#checkOpen();
+    this.#inFlight++;
+    read(
+      this.#descriptor,
+      Buffer.allocUnsafe(lengthBytes),
+      0,
+      lengthBytes,
+      position,
+      (error, count, bytes) => {
+        this.#ended();
+        callback(error === null ? bytes.subarray(0, count) : undefined);
+      },
+    );
   }
 
   writeAt(position: number, bytes: Uint8Array): void {

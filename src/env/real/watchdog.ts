@@ -2,7 +2,7 @@
  * Interrupts synchronous work through the timeout of `node:vm`. Node.js starts a thread for each such call, so callers watch a
  * batch of work rather than each item.
  */
-import { performance } from 'node:perf_hooks';
+import { performance as realPerformance } from 'node:perf_hooks';
 import { createContext, Script } from 'node:vm';
 import type { Watchdog, WatchdogOutcome } from '../env.js';
 import { probeDescriptors } from './open-files.js';
@@ -25,11 +25,11 @@ export class RealWatchdog implements Watchdog {
   #probedAtMs = 0;
 
   nowMs(): number {
-    return performance.now();
+    return realPerformance.now();
   }
 
   #hasDescriptors(): boolean {
-    const nowMs = performance.now();
+    const nowMs = realPerformance.now();
     const isRecent = this.#lowestFree !== undefined && nowMs - this.#probedAtMs < PROBE_VALID_MS;
     if (isRecent && probeDescriptors(1) === this.#lowestFree) return true;
     this.#probedAtMs = nowMs;

@@ -1,5 +1,5 @@
 /** The registry of replication kinds. Configuration, help, errors and codecs follow from it. */
-import { invariant } from '../../base/errors.js';
+import { InvariantViolation } from '../../base/errors.js';
 import type { BucketDescription } from '../types.js';
 import type { ReplicationKind } from './kind.js';
 import { mencius } from './mencius.js';
@@ -30,6 +30,8 @@ export function findReplication(name: string): ReplicationKind<ReplicationName> 
 /** The replication of a bucket in the map. */
 export function getReplication({ replication }: Pick<BucketDescription, 'replication'>): ReplicationKind {
   const kind = findReplication(replication);
-  invariant(kind !== undefined, `the map has a bucket with an unknown replication, ${replication}`);
+  // Each request comes here, so the message is built only for a failure.
+  if (kind === undefined)
+    throw new InvariantViolation(`the map has a bucket with an unknown replication, ${replication}`);
   return kind;
 }

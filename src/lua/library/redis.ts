@@ -35,6 +35,24 @@ const REPLICATION = { REPL_NONE: 0, REPL_AOF: 1, REPL_SLAVE: 2, REPL_REPLICA: 2,
 /** The steps charged for a command, in addition to those for its bytes. */
 const STEPS_OF_CALL = 80;
 
+const MAX_CACHED_NAMES = 256;
+/** In V8 a longer string can be a slice, which would keep its whole source alive. */
+const MAX_CACHED_NAME_LENGTH = 12;
+
+/** The host looks a name up in several tables, which is faster with the same string each time than with a new one. */
+const lowerCaseNames = new Map<string, string>();
+
+function toCommandName(text: string): string {
+  if (text.length > MAX_CACHED_NAME_LENGTH) return text.toLowerCase();
+  let name = lowerCaseNames.get(text);
+  if (name === undefined) {
+    if (lowerCaseNames.size >= MAX_CACHED_NAMES) lowerCaseNames.clear();
+    name = text.toLowerCase();
+    lowerCaseNames.set(text, name);
+  }
+  return name;
+}
+
 function errorTable(message: string): LuaTable {
   return new LuaTable([], 1).with('err', message);
 }
@@ -48,7 +66,7 @@ export function addRedis(machine: Machine, runState: RunState): void {
       const text = typeof value === 'number' ? formatNumber(value, DIGITS_OF_ARGUMENTS) : value;
       if (typeof text !== 'string') return 'ERR Lua redis lib command arguments must be strings or integers';
       machine.spendBytes(text.length + 64);
-      if (name === undefined) name = text.toLowerCase();
+      if (name === undefined) name = toCommandName(text);
       else args.push(encodeLatin1(text));
     }
     return name === undefined

@@ -45,6 +45,11 @@ class OpenReads {
   #lastOfAll: TrackedRead | undefined;
   /** The size of the replies that wait for earlier ones. */
   heldBytes = 0;
+  readonly #hasOneSlot: boolean;
+
+  constructor(bucket: BucketDescription) {
+    this.#hasOneSlot = getKeyMapping(bucket).areTogether;
+  }
 
   get #isIndexed(): boolean {
     return this.#lastByKey.size > 0 || this.#lastOfAll !== undefined;
@@ -55,7 +60,7 @@ class OpenReads {
   }
 
   add(read: TrackedRead): void {
-    if (!getKeyMapping(read.bucket).areTogether) this.#index(read, [read.slot]);
+    if (!this.#hasOneSlot) this.#index(read, [read.slot]);
     else if (this.#isIndexed) this.#index(read, hashKeys(read));
     else {
       if (this.#tail === undefined) this.#head = read;
@@ -249,18 +254,19 @@ export class ReadOrder {
     const { definition, client, consistency, bucket } = request;
     if (definition.isWrite || client === undefined) return request;
     if (consistency !== 'linearizable' && consistency !== 'follower') return request;
-    if (!getReplication(bucket).linearizable) return request;
-    const open = this.#clients.get(client)?.get(bucket.id) ?? this.#addBucket(client, bucket.id);
+    const known = this.#clients.get(client)?.get(bucket.id);
+    if (known === undefined && !getReplication(bucket).linearizable) return request;
+    const open = known ?? this.#addBucket(client, bucket);
     const read = new TrackedRead(this, open, request, slot, this.#sequence++);
     open.add(read);
     return read;
   }
 
-  #addBucket(client: RequestClient, bucketId: number): OpenReads {
+  #addBucket(client: RequestClient, bucket: BucketDescription): OpenReads {
     const buckets = this.#clients.get(client) ?? new Map<number, OpenReads>();
     for (const [id, { isEmpty }] of buckets) if (isEmpty) buckets.delete(id);
-    const open = new OpenReads();
-    this.#clients.set(client, buckets.set(bucketId, open));
+    const open = new OpenReads(bucket);
+    this.#clients.set(client, buckets.set(bucket.id, open));
     return open;
   }
 

@@ -78,7 +78,7 @@ export class Router implements Sender {
   /** Returns the routes to all groups for this bucket. The result is empty when its replication has no logs yet. */
   getRoutes({ replication }: BucketDescription): ReadonlyMap<number, Route> {
     const routes = this.#routes.get(replication);
-    invariant(routes !== undefined, `no runtime serves buckets of ${replication} replication`);
+    invariant(routes !== undefined, 'each replication has a runtime');
     return routes;
   }
 

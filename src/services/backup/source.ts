@@ -23,6 +23,8 @@ const MAX_COPIES = 64;
 const SHARE = 1 / 26;
 /** Above this request rate, clients would notice backup reads that are not throttled. */
 const BUSY_REQUESTS_PER_SECOND = 50;
+/** The rate is measured over this time. Between two blocks, a single request would exceed it. */
+const SAMPLE_MS = 500;
 
 interface ActiveCopy {
   readonly copy: GroupCopy;
@@ -53,7 +55,7 @@ const NO_BLOCK: RecordBlock = { moment: 0, records: 0, bytes: Buffer.alloc(0) };
 export class BackupSource {
   readonly #parts: Pick<BackupParts, 'env' | 'logs' | 'eventual' | 'router'>;
   readonly #activeCopies = new Map<string, ActiveCopy>();
-  #lastSample = { atMs: 0, requests: 0 };
+  #lastSample = { atMs: 0, requests: 0, wasBusy: false };
 
   constructor(parts: Pick<BackupParts, 'env' | 'logs' | 'eventual' | 'router'>) {
     this.#parts = parts;
@@ -217,10 +219,12 @@ export class BackupSource {
   }
 
   #isBusy(nowMs: number): boolean {
-    const { atMs, requests: before } = this.#lastSample;
+    const { atMs, requests: before, wasBusy } = this.#lastSample;
     const requests = this.#parts.router.requests;
-    this.#lastSample = { atMs: nowMs, requests };
-    return (requests - before) * 1000 > BUSY_REQUESTS_PER_SECOND * (nowMs - atMs);
+    const isBusy = (requests - before) * 1000 > BUSY_REQUESTS_PER_SECOND * Math.max(SAMPLE_MS, nowMs - atMs);
+    if (nowMs - atMs < SAMPLE_MS) return isBusy || wasBusy;
+    this.#lastSample = { atMs: nowMs, requests, wasBusy: isBusy };
+    return isBusy;
   }
 
   tick(nowMs: number): void {

@@ -130,6 +130,8 @@ export class BucketKeySpace implements KeySpace {
   version = 0;
   level = FIRST_LEVEL;
   commandId = 0;
+  /** Whether the current command may be part of a log entry, so that all replicas must give the same reply. */
+  isInEntry = false;
   /** Version of the last command that has written or removed a record. */
   changedAt = 0;
   nowMs = 0;
@@ -173,6 +175,7 @@ export class BucketKeySpace implements KeySpace {
     this.#use = use;
     if (this.idleKeysFound.length > 0) this.idleKeysFound = [];
     this.clockBehind = false;
+    this.isInEntry = false;
     // Keys are compared by identity, and a buffer may be reused between two commands.
     this.#lastKey = NO_BYTES;
     this.#lastKeyHash = this.#emptyKeyHash;
@@ -319,9 +322,12 @@ export class BucketKeySpace implements KeySpace {
   #noteChange(type: ChangeType, keyHash: number, key: Buffer, stored = NO_BYTES, expiresAtMs = 0): void {
     if (!this.#feed.keeps(this.bucket.id)) return;
     const { version, commandId } = this;
-    // The caller may reuse its buffers.
-    const value = Buffer.from(stored);
-    const change = { type, keyHash, key: Buffer.from(key), value, version, expiresAtMs, commandId };
+    const change = { type, keyHash, key, value: stored, version, expiresAtMs, commandId };
+    // The caller may reuse its buffers. The feed of a trial keeps neither of them.
+    if (this.#parts.isTrial !== true) {
+      change.key = Buffer.from(key);
+      change.value = Buffer.from(stored);
+    }
     if (this.undo === undefined) this.publish(change);
     else this.undo.hold(this, change);
   }
@@ -545,7 +551,9 @@ export class BucketKeySpace implements KeySpace {
   computeTotals(nowMs = this.nowMs): KeySpaceTotals {
     const { count, digest, damagedSlots } = sumSlots(this.engine, this.#slots.members);
     const elements = this.#elements?.computeTotals(nowMs);
-    const mayHide = this.expiry.dueMs <= nowMs || (this.bucket.retention?.maxIdleMs ?? 0) > 0;
+    // Each replica's search for expired keys has its own progress, on which the reply to a log entry must not depend.
+    const mayHide =
+      this.isInEntry || this.expiry.dueMs <= nowMs || (this.bucket.retention?.maxIdleMs ?? 0) > 0;
     return {
       keys: count,
       digest: (digest + (elements?.digest ?? 0)) >>> 0,

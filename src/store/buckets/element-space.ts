@@ -64,7 +64,8 @@ export class ElementSpace extends BucketKeySpace implements ElementKeySpace {
     this.#owner = owner;
     this.#isTrial = parts.isTrial === true;
     this.listIndex = this.#isTrial ? new ListIndex() : undefined;
-    this.garbage = Garbage.open(this.engine);
+    // An overlay is not shared, and an entry in a WeakMap would keep its whole trial alive until the next major collection.
+    this.garbage = this.#isTrial ? new Garbage(this.engine) : Garbage.open(this.engine);
   }
 
   get isMetered(): boolean {

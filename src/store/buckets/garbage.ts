@@ -60,7 +60,7 @@ export class Garbage {
     return garbage;
   }
 
-  private constructor(engine: Engine) {
+  constructor(engine: Engine) {
     this.#engine = engine;
   }
 

@@ -363,7 +363,18 @@ export class OpenBuckets {
   }
 
   #createParts(bucket: BucketDescription): KeySpaceParts {
-    return { ...this.#host, engine: this.#host.engines.open(bucket), buckets: this };
+    // Each trial gets here, and a spread with further properties is slow.
+    const { engines, slots, isReflected, removed, copies, feed, isTrial = false } = this.#host;
+    return {
+      engine: engines.open(bucket),
+      slots,
+      isReflected,
+      removed,
+      copies,
+      feed,
+      isTrial,
+      buckets: this,
+    };
   }
 
   /** Creates, updates or removes the `RetentionEnforcer` that enforces a bucket's limits. */

@@ -159,6 +159,7 @@ export class GroupCommandRunner {
     const use = definition.peeks === true ? PEEKED : COUNTED;
     open.keyspace.prepare(this.version, this.logTimeMs, this.logTimeMs, reading, use);
     open.keyspace.commandId = definition.id;
+    open.keyspace.isInEntry = true;
     open.keyspace.level = this.level;
     if (keyHash !== NO_KEY_HASH) open.keyspace.cacheKeyHash(args[0]!, keyHash);
     open.context.nowMs = this.logTimeMs;

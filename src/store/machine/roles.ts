@@ -14,6 +14,7 @@ import type { LastChange } from '../slots/missing-slots.js';
 import type { SlotContents } from '../slots/slot-contents.js';
 import type { SlotRepairs } from '../slots/slot-repairs.js';
 import type { SlotTable } from '../slots/slot-table.js';
+import type { CommandPreloader } from './command-preloader.js';
 import type { DamagedRecords } from './damaged-records.js';
 import type { GroupRetention } from './group-retention.js';
 import type { SlotTransfers } from './slot-transfers.js';
@@ -76,6 +77,7 @@ export interface ReadMachine extends AppliedState {
   readonly logTimeMs: number;
   /** Runs scripts, and knows their sources. */
   readonly scripts: Scripts;
+  readonly preloader: CommandPreloader;
   /** Executes a read on the applied state, with the leader's clock. */
   read(
     definition: CommandDefinition,

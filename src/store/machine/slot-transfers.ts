@@ -52,7 +52,8 @@ export class SlotTransfers {
   /** Begins to read a slot for another replica. `heldSections` are that replica's fingerprints of the slot's sections. */
   streamSlot(slot: number, heldSections: readonly number[] = []): SlotStream {
     const engines = this.#buckets.enginesByBucket();
-    return new SlotStream({ slot, engines, copies: this.#parts.copies, heldSections });
+    const keyMappings = new Map([...this.#buckets.ids()].map((id) => [id, this.#buckets.getKeyMapping(id)]));
+    return new SlotStream({ slot, engines, copies: this.#parts.copies, keyMappings, heldSections });
   }
 
   /** Begins to compute the fingerprints of a slot's sections. Returns undefined if the slot is too small to need them. */

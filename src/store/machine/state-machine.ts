@@ -68,6 +68,7 @@ import type { SlotRange } from '../slots/slot-ranges.js';
 import { SlotRepairs } from '../slots/slot-repairs.js';
 import { SlotTable } from '../slots/slot-table.js';
 import { BatchCursor, sessionToKey } from './batch.js';
+import { CommandPreloader } from './command-preloader.js';
 import { GroupCommandRunner, PEEKED, unknownBucket } from './command-runner.js';
 import { nameDamagedKey } from './damage-errors.js';
 import { DamagedRecords } from './damaged-records.js';
@@ -137,6 +138,7 @@ class StateMachine implements GroupStateMachine {
   readonly feed: ChangeFeed;
   readonly transfers: SlotTransfers;
   readonly retention: GroupRetention;
+  readonly preloader: CommandPreloader;
   isAlone = false;
   level = FIRST_LEVEL;
   readonly #nodeLevel: NodeLevel;
@@ -203,6 +205,10 @@ class StateMachine implements GroupStateMachine {
       heldSlots: () => this.slotTable.heldSlots(),
     });
     this.#runner.setBuckets(this.#buckets);
+    this.preloader = new CommandPreloader(
+      options.engines,
+      (bucketId) => this.#buckets.get(bucketId)?.keyspace,
+    );
     this.retention = new GroupRetention(this, this.#buckets, this.#missing);
     this.transfers = new SlotTransfers({
       table: this.slotTable,

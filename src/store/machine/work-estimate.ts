@@ -39,6 +39,19 @@ export function needsEstimate(definition: CommandDefinition): boolean {
   );
 }
 
+/** Returns the commands in the arguments of `quoin.exec` or `quoin.exec-ro`, or none if they are invalid. */
+export function listTransactionCommands(execArgs: readonly Buffer[]): BucketCommand[] {
+  const encoded = execArgs.at(-1);
+  const transaction = encoded && parseTransaction(encoded);
+  if (transaction === undefined || transaction instanceof ErrorReply) return [];
+  const commands: BucketCommand[] = [];
+  for (const { bucketId, commandId, args } of transaction.commands) {
+    const definition = commandById(commandId);
+    if (definition !== undefined) commands.push({ bucketId, definition, args });
+  }
+  return commands;
+}
+
 export interface CommandCost {
   readonly elementCount: number;
   /** The elements and the bytes in memory at the peak. The reads of a transaction run one after the other, so only the largest counts. */
@@ -119,15 +132,7 @@ export class WorkEstimate {
     const command = request.definition === quoinWithChunks ? this.#join(request) : request;
     if (command === undefined) return [];
     if (command.definition !== quoinExec && command.definition !== quoinExecRo) return [command];
-    const encoded = command.args.at(-1);
-    const transaction = encoded && parseTransaction(encoded);
-    if (transaction === undefined || transaction instanceof ErrorReply) return [];
-    const commands: BucketCommand[] = [];
-    for (const { bucketId, commandId, args } of transaction.commands) {
-      const definition = commandById(commandId);
-      if (definition !== undefined) commands.push({ bucketId, definition, args });
-    }
-    return commands;
+    return listTransactionCommands(command.args);
   }
 
   #join({ bucketId, args }: BucketCommand): BucketCommand | undefined {

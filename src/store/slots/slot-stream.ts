@@ -5,6 +5,9 @@
  * notes the key and reads the record again later. When only little is left, the stream reads all of it at once. From then on it
  * is *fixed*: the remaining parts come from memory.
  *
+ * In that order each key would change another page of the receiver's key order. So the whole of a large bucket on disk is sent
+ * in *runs*: the stream collects the keys of a range of key hashes, and then sends their current records in the order of the keys.
+ *
  *   part = replaced u8 | rest | count varint, bucketId varint * | records (`slot-records.ts`)
  *
  * A part can start by replacing the whole slot or one *section*, which is a range of key hashes. The receiver can send the
@@ -13,15 +16,17 @@
  *
  * Invariants:
  * - all parts together, applied in order, give the slot as it was when the stream was fixed;
- * - memory is bounded. The stream holds noted keys, and at the end about as many values as commands write while one part is being
- *   sent.
+ * - memory is bounded. The stream holds noted keys and those of one run, and at the end about as many values as commands write while
+ *   one part is being sent.
  */
 
 import type { ByteReader } from '../../base/encoding/bytes.js';
 import type { PartsWriter } from '../../base/encoding/parts-writer.js';
+import type { KeyMapping } from '../../base/key-mapping.js';
 import { LIMITS } from '../../base/limits.js';
 import { copyUnpooled } from '../../base/memory/retained-bytes.js';
 import { slotToFirstKeyHash } from '../../base/slots.js';
+import { SortedKeyQueue } from '../../engine/key-order/sorted-key-queue.js';
 import type { EngineRecord } from '../../engine/record.js';
 import { RecordDamaged } from '../../engine/repair/damage.js';
 import { scanPart } from '../../engine/scan-part.js';
@@ -46,6 +51,9 @@ const SECTIONS_PER_PART = 10;
 const FIRST_REST_BYTES = 1024 * 1024;
 const REST_GROWTH = 4;
 
+/** The keys of a run may take this share of its size in memory. */
+const RUN_MEMORY_SHARE = 1 / 8;
+
 const NOTHING = Buffer.alloc(0);
 const GONE: EngineRecord = { value: NOTHING, version: 0, expiresAtMs: DELETED_EXPIRY_MS };
 const LOST: EngineRecord = { value: NOTHING, version: 0, expiresAtMs: 0 };
@@ -56,6 +64,14 @@ interface BucketCursor {
   nextKeyHash: number;
   /** The number of keys before `nextKeyHash`. */
   keyCount: number;
+  /** Keys before `nextKeyHash` whose records have not been sent yet. */
+  run?: SortedRun | undefined;
+}
+
+interface SortedRun {
+  readonly keys: SortedKeyQueue;
+  sizeBytes: number;
+  isCollected: boolean;
 }
 
 interface Change {
@@ -70,6 +86,8 @@ export interface SlotStreamOptions {
   /** Engines by bucket. */
   readonly engines: Iterable<readonly [number, Engine]>;
   readonly copies: RecordCopies;
+  /** The key mappings of these buckets. A frozen slot keeps the records of a bucket that its group drops meanwhile. */
+  readonly keyMappings: ReadonlyMap<number, KeyMapping>;
   /** The receiver's fingerprints of equally long sections, with 0 for unknown. By default the receiver has nothing. */
   readonly heldSections?: readonly number[];
 }
@@ -90,6 +108,7 @@ export class SlotStream implements RecordWatcher {
   readonly #from: number;
   readonly #to: number;
   readonly #copies: RecordCopies;
+  readonly #keyMappings: SlotStreamOptions['keyMappings'];
   readonly #readings = new Map<number, BucketCursor>();
   #held: readonly number[];
   #sections: readonly number[];
@@ -99,7 +118,7 @@ export class SlotStream implements RecordWatcher {
   #isSectionOpen = false;
   /** Whether the next part is the first one of the current section. */
   #isSectionNew = false;
-  /** The last part has compared many keys. The caller should let other work run before the next part. */
+  /** The last part has compared or collected many keys. The caller should let other work run before the next part. */
   needsPause = false;
   #emptied = new Set<number>();
   readonly #changes = new Map<string, Change>();
@@ -113,11 +132,12 @@ export class SlotStream implements RecordWatcher {
   /** The remaining records of a fixed stream. */
   #rest: MovedRecord[] | undefined;
 
-  constructor({ slot, engines, copies, heldSections = [] }: SlotStreamOptions) {
+  constructor({ slot, engines, copies, keyMappings, heldSections = [] }: SlotStreamOptions) {
     this.slot = slot;
     this.#from = slotToFirstKeyHash(slot);
     this.#to = slotToFirstKeyHash(slot + 1);
     this.#copies = copies;
+    this.#keyMappings = keyMappings;
     this.#held = heldSections;
     this.#sections = computeSectionBounds(slot, Math.max(1, heldSections.length));
     for (const [bucketId, engine] of engines)
@@ -179,7 +199,7 @@ export class SlotStream implements RecordWatcher {
       };
       if (this.#rest === undefined) {
         if (!this.#isRead) this.#trimChanges(add, isFull);
-        if (this.#isSectionOpen) this.#readSection(add, isFull);
+        if (this.#isSectionOpen) this.#readSection(add, isFull, limitBytes);
         if (this.#isRead) this.#readChanges(add, isFull);
         if (mayEnd && this.isNearEnd) this.#fix();
       }
@@ -222,15 +242,50 @@ export class SlotStream implements RecordWatcher {
     }
   }
 
-  #readSection(add: AddRecord, isFull: () => boolean): void {
-    let isOver = true;
+  #readSection(add: AddRecord, isFull: () => boolean, limitBytes: number): void {
+    const hasMore = ({ nextKeyHash, run }: BucketCursor): boolean =>
+      nextKeyHash < this.#sectionEnd || run !== undefined;
     for (const [bucketId, reading] of this.#readings) {
-      if (reading.nextKeyHash < this.#sectionEnd && !isFull()) this.#readNext(bucketId, reading, add, isFull);
-      isOver &&= reading.nextKeyHash >= this.#sectionEnd;
+      if (!hasMore(reading)) continue;
+      if (isFull()) return;
+      if (this.#needsRuns(bucketId, reading.engine))
+        reading.run ??= { keys: new SortedKeyQueue(), sizeBytes: 0, isCollected: false };
+      const { run } = reading;
+      if (run === undefined) this.#readNext(bucketId, reading, add, isFull);
+      else if (!run.isCollected) this.#collectRun(bucketId, reading, run, limitBytes);
+      else if (!run.keys.take(isFull, (key) => this.#readKey(bucketId, key, add))) reading.run = undefined;
+      if (hasMore(reading)) return;
     }
-    if (!isOver) return;
     this.#section++;
     this.#isSectionOpen = false;
+  }
+
+  #needsRuns(bucketId: number, engine: Engine): boolean {
+    return (
+      this.#held.length === 0 &&
+      this.#keyMappings.has(bucketId) &&
+      engine.kind !== 'memory' &&
+      engine.keyCountInSlot(this.slot) > LIMITS.maxUnsortedKeys
+    );
+  }
+
+  /** Adds as many keys to the run as one part would have. */
+  #collectRun(bucketId: number, reading: BucketCursor, run: SortedRun, limitBytes: number): void {
+    const endBytes = run.sizeBytes + limitBytes;
+    const collect: AddRecord = (_bucketId, key, { value }) => {
+      run.keys.add(key);
+      run.sizeBytes += key.length + value.length;
+    };
+    this.#readNext(bucketId, reading, collect, () => run.sizeBytes >= endBytes);
+    run.isCollected =
+      reading.nextKeyHash >= this.#sectionEnd ||
+      Math.max(run.sizeBytes, run.keys.memoryBytes / RUN_MEMORY_SHARE) >= LIMITS.sortedRunBytes;
+    this.needsPause = true;
+  }
+
+  #readKey(bucketId: number, key: Buffer, add: AddRecord): void {
+    const keyHash = this.#keyMappings.get(bucketId)!.computeKeyHash(key);
+    add(bucketId, key, this.#readCurrent({ bucketId, keyHash, key }));
   }
 
   #readNext(bucketId: number, reading: BucketCursor, add: AddRecord, isFull: () => boolean): void {
@@ -268,7 +323,7 @@ export class SlotStream implements RecordWatcher {
     this.#forget(name, change);
   }
 
-  #readCurrent({ bucketId, keyHash, key }: Change): EngineRecord {
+  #readCurrent({ bucketId, keyHash, key }: Omit<Change, 'sizeBytes'>): EngineRecord {
     try {
       return this.#readings.get(bucketId)?.engine.get(keyHash, key) ?? GONE;
     } catch (error) {
@@ -366,6 +421,7 @@ export class SlotStream implements RecordWatcher {
     // The receiver empties the bucket in all sections, so its fingerprints are out of date.
     this.#held = this.#held.map(() => 0);
     reading.keyCount = 0;
+    reading.run = undefined;
     for (const [name, change] of this.#changes) if (change.bucketId === bucketId) this.#forget(name, change);
     this.#leftOfRound = 0;
   }
@@ -386,6 +442,7 @@ export class SlotStream implements RecordWatcher {
     for (const reading of this.#readings.values()) {
       reading.nextKeyHash = this.#from;
       reading.keyCount = 0;
+      reading.run = undefined;
     }
   }
 }

@@ -7,7 +7,7 @@ import { endOfPrefix } from '../../base/key-range.js';
 import { LIMITS } from '../../base/limits.js';
 import type { EngineRecord } from '../../engine/record.js';
 import type { BlockSlice } from '../../engine/types.js';
-import { type CollectionId, sectionPrefix } from '../../keyspace/element-keys.js';
+import { type CollectionId, sectionPrefix, toElementKey } from '../../keyspace/element-keys.js';
 import type { Elements } from '../../keyspace/elements.js';
 import { NAME_TOO_LONG } from './command-rejection.js';
 import type { InlineRecords } from './inline-records.js';
@@ -81,7 +81,10 @@ export class Section {
   }
 
   #toKey(name: Buffer): Buffer {
-    return name.length === 0 ? this.#prefix : concatBytes(this.#prefix, name);
+    if (name.length === 0) return this.#prefix;
+    const { slot, id } = this.#owner;
+    if (id === undefined || this.#beginning.length > 0) return concatBytes(this.#prefix, name);
+    return toElementKey(slot, id, this.#number, name);
   }
 
   /** Returns the key before which a range ends. Without a name it ends with the section. */

@@ -29,7 +29,12 @@ let restoreLimits: () => void;
 
 beforeEach(() => {
   folder = mkdtempSync(join(tmpdir(), 'quoin-restore-test-'));
-  restoreLimits = changeLimits({ maxWholeValueBytes: 64, valueChunkBytes: 48 });
+  restoreLimits = changeLimits({
+    maxWholeValueBytes: 64,
+    valueChunkBytes: 48,
+    maxUnsortedKeys: 3,
+    sortedRunBytes: 400,
+  });
 });
 
 afterEach(() => {

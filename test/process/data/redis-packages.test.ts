@@ -27,7 +27,7 @@ import { requireTools } from '../../support/tools.js';
 requireTools('redis-packages');
 
 /** Longer than the deadline in `run.mjs`, which names the program that hangs. */
-const ROUND_TIMEOUT_MS = 180_000;
+const ROUND_TIMEOUT_MS = IS_CAMPAIGN ? 930_000 : 180_000;
 const PACKAGES = listedPackages();
 const PASSWORD = 'packages';
 /** The page names the few methods that need these rights. */

@@ -86,6 +86,32 @@ test('reads, ranks, walks, scans and counts merge the writes of an overlay with 
   fc.assert(property, { seed: 1, numRuns: effort(60) });
 });
 
+test('repeated walks of a range see keys at its ends that are removed and then written again', () => {
+  const initial: Run[] = [[true, 10, 80]];
+  const [overlay, direct] = [new OverlayEngine(createEngine(initial), IDLE_HOST), createEngine(initial)];
+  const changes: Run[] = [
+    [false, 10, 3],
+    [false, 70, 20],
+    [false, 40, 2],
+    [true, 11, 1],
+    [true, 85, 1],
+    [false, 10, 80],
+    [true, 50, 1],
+  ];
+  for (const change of changes) {
+    for (const engine of [overlay, direct]) write(engine, [change], 2);
+    for (const to of [100, 11, 100])
+      expect(observe(overlay, 0, to, 200)).toEqual(observe(direct, 0, to, 200));
+  }
+});
+
+test('keys with the same hash stay apart', () => {
+  const overlay = new OverlayEngine(createEngine([]), IDLE_HOST);
+  const keys = ['ab', 'bb', 'aa', 'a', ''].map((name) => Buffer.from(name));
+  for (const key of keys) overlay.put(0, key, key, 2, 0);
+  expect(keys.map((key) => overlay.get(0, key)?.value)).toEqual(keys);
+});
+
 test('a loop that pops from one end does not visit the removed keys again', () => {
   const count = 1500;
   const stored = createEngine([[true, 0, count]]);
@@ -101,6 +127,6 @@ test('a loop that pops from one end does not visit the removed keys again', () =
     if (!first[0]!.equals(toKey(number))) expect.fail(`key ${number} is not the first one`);
     write(overlay, [[false, number, 1]], 2);
   }
-  expect(visits).toBeLessThan(40 * count);
+  expect(visits).toBeLessThan(3 * count);
   expect(overlay.keyCountInSlot(SLOT)).toBe(0);
 });

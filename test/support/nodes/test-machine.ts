@@ -185,7 +185,8 @@ export class TestMachine {
 /** Returns the records that other replicas receive for a slot. */
 export function recordsOf(machine: GroupStateMachine, slot: number): MovedRecord[] {
   const writer = new PartsWriter();
-  machine.transfers.streamSlot(slot).write(writer, Number.POSITIVE_INFINITY);
+  // With one unknown section there are no sorted runs, whose first part has no records.
+  machine.transfers.streamSlot(slot, [0]).write(writer, Number.POSITIVE_INFINITY);
   const records: MovedRecord[] = [];
   readSlotPart(new ByteReader(Buffer.concat(writer.takeParts())), {
     clear: () => {},

@@ -23,8 +23,6 @@ import { noteStreamedBytes } from '../listener.js';
 import { createAbortSignal, type HttpRoute, type RouteContext } from '../route.js';
 import { DURATION, STRING_SCHEMA, withDescription } from '../schemas.js';
 
-/** The interval at which an idle stream reports its position, so that proxies keep it open and its client can resume from there. */
-const PROGRESS_MS = 10_000;
 const MAX_WAIT_MS = 60_000;
 
 export function parseWaitParameter({ query }: RouteContext): number | undefined {
@@ -107,7 +105,7 @@ async function* serverSentEvents(
 ): AsyncGenerator<string, void> {
   try {
     while (!stream.isClosed) {
-      const events = await stream.next(PROGRESS_MS);
+      const events = await stream.next(LIMITS.watchProgressMs);
       const changes = events.flatMap((event) => event.changes);
       noteStreamedBytes(
         request.raw,

@@ -14,6 +14,7 @@
  *   over all connections.
  */
 
+import { BufferViews } from '../../../base/encoding/buffer-views.js';
 import { allocateWithHeadroom, offerHeadroom } from '../../../base/encoding/headroom.js';
 import { LIMITS } from '../../../base/limits.js';
 import { MEMORY_GUARD, rejectInput } from '../../../base/memory/guard.js';
@@ -68,6 +69,7 @@ export class RequestParser {
   /** Bytes of the budget that this request uses. */
   #reservedBytes = 0;
   #chunk: Buffer = EMPTY;
+  #views: BufferViews | undefined;
   #position = 0;
   #end = 0;
   /** Bytes to skip: the line end after a bulk string, or a refused bulk string. */
@@ -114,6 +116,7 @@ export class RequestParser {
     } else {
       this.#chunk = chunk;
     }
+    this.#views = undefined;
     this.#position = 0;
     this.#end = this.#chunk.length;
   }
@@ -306,11 +309,21 @@ export class RequestParser {
       this.nameBytes = bytes;
       this.nameStart = start;
       this.nameEnd = end;
+    } else if (bytes === this.#chunk) {
+      this.#views ??= new BufferViews(bytes);
+      this.#addArg(this.#views.create(start, end));
     } else {
-      this.args.push(bytes.subarray(start, end));
+      this.#addArg(bytes.subarray(start, end));
     }
     this.#bulkLength = -1;
     this.#argsLeft--;
+  }
+
+  /** The first `push` would make space for 17 arguments, and most commands have one or two. */
+  #addArg(arg: Buffer): void {
+    if (this.args.length === 0) this.args = [arg];
+    else if (this.args.length === 1) this.args = [this.args[0]!, arg];
+    else this.args.push(arg);
   }
 
   /** Skips the two bytes after a bulk string without checking them, as Redis does. */
@@ -418,6 +431,7 @@ export class RequestParser {
     if (!this.#inRequest) this.#discardRequest();
     if (this.#position >= this.#end) {
       this.#chunk = EMPTY;
+      this.#views = undefined;
       this.#position = 0;
       this.#end = 0;
     }

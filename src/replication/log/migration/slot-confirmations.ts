@@ -7,7 +7,8 @@
  * - reports count by member id, so that of a node which has since lost its disk does not.
  */
 import { type Codec, decode, encode, listOf, record, u16, varint } from '../../../base/encoding/codec.js';
-import { listConfirmingMembers } from '../../../cluster/kept-moves.js';
+import { LIMITS } from '../../../base/limits.js';
+import { listConfirmingMembers, listEmptiedGroups } from '../../../cluster/kept-moves.js';
 import { loggedReplications } from '../../../cluster/logs.js';
 import type { ClusterMap, KeptMigration } from '../../../cluster/map.js';
 import type { ArrivedSlots } from '../../../cluster/map-change.js';
@@ -20,6 +21,11 @@ import { indexRanges, toRanges, toSlots } from './migration-ranges.js';
 
 /** Each round may cost a checkpoint and an epoch of the map. */
 const ROUND_MS = 500;
+/**
+ * A group takes its history of changes along when it leaves the map. It therefore stays until even idle watchers have been sent a
+ * position after its last migration.
+ */
+const EMPTIED_GROUP_GRACE_MS = LIMITS.watchProgressMs + 3000;
 
 /** @level 3 */
 const DURABLE_SLOTS: Codec<readonly ArrivedSlots[]> = listOf(
@@ -47,6 +53,9 @@ export class SlotConfirmations {
   readonly #reports = new Map<number, Map<MemberId, readonly ArrivedSlots[]>>();
   /** The groups whose confirmation is on its way to group 0. */
   readonly #confirming = new Set<number>();
+  /** When the grace period of each emptied group ends. */
+  readonly #graceEndsMs = new Map<number, number>();
+  #nowMs = 0;
 
   constructor(options: SlotConfirmationsOptions) {
     this.#options = options;
@@ -54,8 +63,11 @@ export class SlotConfirmations {
 
   tick(nowMs: number): void {
     const map = this.#options.map();
-    if (map?.keptMoves === undefined) this.#reports.clear();
-    else if (nowMs >= this.#nextRoundMs && !this.#isCheckpointing) {
+    this.#nowMs = nowMs;
+    if (map?.keptMoves === undefined) {
+      this.#reports.clear();
+      this.#graceEndsMs.clear();
+    } else if (nowMs >= this.#nextRoundMs && !this.#isCheckpointing) {
       this.#nextRoundMs = nowMs + ROUND_MS;
       this.#beginRound(map, map.keptMoves);
     }
@@ -97,6 +109,14 @@ export class SlotConfirmations {
     return slots;
   }
 
+  #listGroupsInGrace(map: ClusterMap): number[] {
+    return listEmptiedGroups(map).filter((group) => {
+      const endMs = this.#graceEndsMs.get(group) ?? this.#nowMs + EMPTIED_GROUP_GRACE_MS;
+      this.#graceEndsMs.set(group, endMs);
+      return this.#nowMs < endMs;
+    });
+  }
+
   /** Handles a member's report. Reports are repeated, so a new leader or a failed change of the map needs no special care. */
   receive(from: NodeId, group: number, body: Buffer): void {
     const { memberIds, confirm } = this.#options;
@@ -104,7 +124,10 @@ export class SlotConfirmations {
     this.#reports.set(group, reports.set(memberIds.getMemberId(from), decode(DURABLE_SLOTS, body)));
     const map = this.#options.map();
     if (map?.keptMoves === undefined || this.#confirming.has(group)) return;
-    let slots = map.keptMoves.filter(({ to }) => to === group).flatMap(toSlots);
+    const inGrace = this.#listGroupsInGrace(map);
+    let slots = map.keptMoves
+      .filter((kept) => kept.to === group && !inGrace.includes(kept.from))
+      .flatMap(toSlots);
     // If all members are leaving, the sender's copy must do.
     for (const node of new Set([from, ...listConfirmingMembers(map, group)])) {
       const findReported = indexRanges(reports.get(memberIds.getMemberId(node)) ?? []);

@@ -18,6 +18,7 @@ import { Cuts } from './cuts.js';
 import { LongWork } from './long-entries.js';
 import { OpenCuts } from './open-cuts.js';
 import type { PendingRequest } from './pending.js';
+import { DiskWaits } from './reads/disk-waits.js';
 import { LocalReads } from './reads/local-reads.js';
 import type { LaterReads } from './reads/pending-reads.js';
 import { Replica } from './replica.js';
@@ -46,6 +47,7 @@ export class DataReplica extends Replica<PendingRequest> implements ReplicaView 
   readonly #time: LogTime;
   readonly #clientTimes: ClientTimes;
   readonly #longWork = new LongWork(this);
+  readonly #diskWaits: DiskWaits;
   entriesApplied = 0;
   #lastScriptMs = Number.NEGATIVE_INFINITY;
 
@@ -79,7 +81,9 @@ export class DataReplica extends Replica<PendingRequest> implements ReplicaView 
       register: this.registerReads.bind(this),
       registerConfirmed: this.registerConfirmed.bind(this),
     };
-    this.reads = new LocalReads(this, { time, clientTimes, longWork, replies, writes, barriers });
+    const diskWaits = new DiskWaits(this);
+    this.#diskWaits = diskWaits;
+    this.reads = new LocalReads(this, { time, clientTimes, longWork, diskWaits, replies, writes, barriers });
     this.cuts = new Cuts(this, { clock, time, clientTimes, hold, openCuts, batches: writes.batches });
     this.slots = new ReplicaSlots(this, this.#entries);
   }
@@ -140,6 +144,8 @@ export class DataReplica extends Replica<PendingRequest> implements ReplicaView 
     this.cuts.abandon();
     this.#replies.rejectAll();
     this.#longWork.rejectReads();
+    // Stale reads need no leader, but their retries would.
+    this.#diskWaits.rejectReads({ keepsStale: this.isReady });
     refuseAll();
   }
 
@@ -157,6 +163,8 @@ export class DataReplica extends Replica<PendingRequest> implements ReplicaView 
 
   /** Writes and blocked clients wait only on a member that proposes. Reads may wait on any member. */
   get canApplyLater(): boolean {
+    // A cold replica applies one entry in an iteration, and would fall behind if each waited for a sync.
+    if (this.#diskWaits.isActive || this.#diskWaits.hasReads) return false;
     return (
       this.applyBacklog && !this.leading && !this.accepts && !this.hasReadyReads && !this.#longWork.hasReads
     );
@@ -164,6 +172,7 @@ export class DataReplica extends Replica<PendingRequest> implements ReplicaView 
 
   override applyCommitted(): void {
     const appliedBefore = this.appliedIndex;
+    if (this.#diskWaits.hasReads) this.guard(() => this.#diskWaits.serveLoaded());
     if (this.#longWork.hasReads) this.guard(() => this.#longWork.serveReads());
     super.applyCommitted();
     if (this.failed) return;
@@ -175,9 +184,10 @@ export class DataReplica extends Replica<PendingRequest> implements ReplicaView 
 
   protected override mayApply(entry: LogEntry): boolean {
     const { payload } = entry;
-    if (this.#longWork.hasReads) return false;
+    const isResponding = this.#writes.batches.of(entry) !== undefined;
+    if (this.#longWork.hasReads || !this.#diskWaits.mayApply(entry, isResponding)) return false;
     if (isSlotEntry(payload)) return this.slots.mayApply(entry);
-    return this.#longWork.mayApply(payload, this.#writes.batches.of(entry) !== undefined);
+    return this.#longWork.mayApply(payload, isResponding);
   }
 
   protected override applyEntry(entry: LogEntry): void {
@@ -186,7 +196,9 @@ export class DataReplica extends Replica<PendingRequest> implements ReplicaView 
     this.machine.feed.noteTerm(term);
     this.slots.beforeEntry(entry);
     if (isSlotEntry(payload)) {
+      const beganMs = clock.monotonicMs();
       this.machine.apply(index, payload, false);
+      this.host.checkpointer.noteApplied(clock.monotonicMs() - beganMs);
       this.#time.follow(this.machine.logTimeMs, clock.monotonicMs());
       if (isCut(payload)) this.cuts.applied(entry);
       else this.slots.afterSlotEntry(entry);
@@ -270,6 +282,7 @@ export class DataReplica extends Replica<PendingRequest> implements ReplicaView 
 
   override onStateDiscarded(): void {
     this.slots.onStateDiscarded();
+    this.#diskWaits.rejectReads();
     this.#longWork.rejectReads();
   }
 

@@ -624,7 +624,6 @@ export abstract class Replica<Read>
     const appliedBefore = state.appliedIndex;
     const { clock } = this.host.env;
     const beganMs = clock.monotonicMs();
-    let tookMs = 0;
     let isInTime = true;
     this.guard(() => {
       this.#receiver.advance();
@@ -647,10 +646,8 @@ export abstract class Replica<Read>
         if (!isConfigurationPayload(entry.payload)) this.applyEntry(entry);
         state.appliedIndex = entry.index;
         this.#durableIndexTracker.applied(entry);
-        tookMs = clock.monotonicMs() - beganMs;
-        isInTime = tookMs < APPLYING_MS_PER_ITERATION;
+        isInTime = clock.monotonicMs() - beganMs < APPLYING_MS_PER_ITERATION;
       }
-      this.host.checkpointer.noteApplied(tookMs);
       if ((state.rules.mayApply && state.committed.refill(state.appliedIndex)) || !isInTime) this.markDirty();
       if (state.appliedIndex > appliedBefore) this.core.applied(state.appliedIndex);
     });

@@ -21,6 +21,7 @@ import type {
 } from '../../../engine/types.js';
 import type { KeyChangeRecord } from '../../../keyspace/change.js';
 import type { Effect } from './effects.js';
+import { decodeKeyName } from './key-names.js';
 import { OverlayOrder } from './overlay-order.js';
 import { SortedKeys } from './sorted-keys.js';
 
@@ -135,7 +136,7 @@ export class OverlayEngine implements Engine {
   }
 
   get(keyHash: number, key: Buffer): EngineRecord | undefined {
-    const name = key.toString('latin1');
+    const name = decodeKeyName(keyHash, key);
     const written = this.#written.get(name);
     const record = written === undefined ? this.#readStored(keyHash, key, name) : written.record;
     this.#host.meter(record?.value.length ?? 0);
@@ -176,7 +177,7 @@ export class OverlayEngine implements Engine {
 
   getVersion(keyHash: number, key: Buffer): number {
     this.#host.meter(0);
-    const name = key.toString('latin1');
+    const name = decodeKeyName(keyHash, key);
     const written = this.#written.get(name);
     if (written !== undefined) return written.record?.version ?? 0;
     const version = this.#stored.getVersion(keyHash, key);
@@ -224,7 +225,7 @@ export class OverlayEngine implements Engine {
   }
 
   #beginWrite(keyHash: number, key: Buffer): WrittenKey {
-    const name = key.toString('latin1');
+    const name = decodeKeyName(keyHash, key);
     let written = this.#written.get(name);
     if (written !== undefined) return written;
     const record = this.#readReplaced(keyHash, key, name);

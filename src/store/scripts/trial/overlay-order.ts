@@ -5,13 +5,15 @@
  * Invariants: the stored order does not change during the trial; it has every removed key and no added one.
  */
 
-import { encodeLatin1 } from '../../../base/encoding/short-bytes.js';
-import type { KeyRange } from '../../../base/key-range.js';
+import { compareBytes, encodeLatin1 } from '../../../base/encoding/short-bytes.js';
+import { type KeyRange, rangeBefore } from '../../../base/key-range.js';
 import type { KeyRanks, OrderVisitor } from '../../../engine/types.js';
 import { bisect, SortedKeys } from './sorted-keys.js';
 
 /** After this many removed keys in a row a walk jumps by rank. Otherwise a loop that pops from one end would take quadratic time. */
 const MAX_SKIPPED = 16;
+/** For each direction, a trial remembers the removed keys at the start of this many ranges. */
+const MAX_REMOVED_RUNS = 64;
 const ZERO_BYTE = Buffer.alloc(1);
 
 const toName = (key: Buffer): string => key.toString('latin1');
@@ -22,6 +24,11 @@ export class OverlayOrder implements KeyRanks {
   readonly #added = new SortedKeys();
   readonly #removed = new SortedKeys();
   readonly #storedRanks = new Map<string, number>();
+  /**
+   * For the bound at which a walk began, the stored key up to which all are removed. Each pop from a queue would otherwise pass the
+   * keys of the earlier ones.
+   */
+  readonly #removedRuns = { forward: new Map<string, Buffer>(), reverse: new Map<string, Buffer>() };
   /** By how much the result of the last `findRank` differs from the stored rank. */
   #lastShift = 0;
 
@@ -36,6 +43,9 @@ export class OverlayOrder implements KeyRanks {
     const keys = isStored ? this.#removed : this.#added;
     if (isStored === isPresent) keys.delete(name);
     else keys.add(name);
+    if (!isStored || !isPresent) return;
+    this.#removedRuns.forward.clear();
+    this.#removedRuns.reverse.clear();
   }
 
   findRank(key: Buffer): number {
@@ -123,16 +133,28 @@ export class OverlayOrder implements KeyRanks {
       this.#stored.walk(range, isReverse, visitor);
       return;
     }
-    for (let rest: KeyRange | undefined = range; rest !== undefined; ) {
+    const runs = isReverse ? this.#removedRuns.reverse : this.#removedRuns.forward;
+    const bound = isReverse ? range.to : range.from;
+    const start = bound && toName(bound);
+    let runEnd = start === undefined ? undefined : runs.get(start);
+    let rest: KeyRange | undefined = runEnd === undefined ? range : rangeBefore(range, runEnd, !isReverse);
+    if (rest.to !== undefined && compareBytes(rest.from, rest.to) >= 0) return;
+    let isInRun = true;
+    while (rest !== undefined) {
       const skipped: Buffer[] = [];
       this.#stored.walk(rest, isReverse, (key) => {
-        if (removed.has(toName(key))) return skipped.push(key) < MAX_SKIPPED;
+        if (removed.has(toName(key))) {
+          if (isInRun) runEnd = key;
+          return skipped.push(key) < MAX_SKIPPED;
+        }
+        isInRun = false;
         skipped.length = 0;
         return visitor(key);
       });
       const last = skipped[MAX_SKIPPED - 1];
       rest = last && this.#skipRemoved(rest, last, isReverse);
     }
+    if (start !== undefined && runEnd !== undefined && runs.size < MAX_REMOVED_RUNS) runs.set(start, runEnd);
   }
 
   /** Returns the rest of a range, starting at the first key after the removed `key` that has not been removed. */

@@ -26,6 +26,7 @@ import type { Replies } from '../replies.js';
 import type { ClientTimes } from '../time/client-times.js';
 import type { LogTime } from '../time/log-time.js';
 import type { WritePath } from '../writes/write-path.js';
+import type { DiskWaits } from './disk-waits.js';
 import type { LaterReads } from './pending-reads.js';
 
 /** The replies of the scripts that share a watchdog are held until the last one has run. */
@@ -51,6 +52,7 @@ interface ReadParts {
   readonly time: Pick<LogTime, 'at'>;
   readonly clientTimes: Pick<ClientTimes, 'translate'>;
   readonly longWork: Pick<LongWork, 'isShort' | 'deferRead'>;
+  readonly diskWaits: Pick<DiskWaits, 'isActive' | 'prepareRead' | 'deferRead' | 'admitStaleRead'>;
   readonly replies: Pick<Replies, 'respondToRead' | 'respondAsFollower'>;
   readonly writes: Pick<WritePath, 'buckets' | 'noteAccess' | 'addRead'>;
   readonly barriers: {
@@ -85,6 +87,7 @@ export class LocalReads {
   /** Adds a linearizable read whose times are already those of the log. */
   add(request: PendingRequest): void {
     invariant(!request.throughLog, 'a request with an order does not bypass the log');
+    this.#parts.diskWaits.prepareRead(request);
     const { sender, followedTerm } = request;
     // A read stays behind the buffered ones of its node.
     if (sender !== undefined && !this.#senders.includes(sender)) {
@@ -124,6 +127,7 @@ export class LocalReads {
       request.refuse('not-leader');
       return;
     }
+    this.#parts.diskWaits.prepareRead(request);
     this.#buffered.push(this.#parts.clientTimes.translate(request));
     this.#replica.markDirty();
   }
@@ -132,7 +136,14 @@ export class LocalReads {
    * Answers from this replica's state if it shows everything that was acknowledged `maxStalenessMs` ago. Only this node's clock
    * matters, because a state that has reached the leader's commit index is at least as recent as the request for that index.
    */
-  readRecent(original: PendingRequest, maxStalenessMs: number): void {
+  readRecent(request: PendingRequest, maxStalenessMs: number): void {
+    const { diskWaits } = this.#parts;
+    if (diskWaits.isActive)
+      diskWaits.admitStaleRead(request, () => this.#readRecent(request, maxStalenessMs));
+    else this.#readRecent(request, maxStalenessMs);
+  }
+
+  #readRecent(original: PendingRequest, maxStalenessMs: number): void {
     const clock = this.#clock;
     const [nowMs, wallMs] = [clock.monotonicMs(), clock.wallMs()];
     const { index, atMs, atWallMs } = this.#confirmed;
@@ -141,7 +152,7 @@ export class LocalReads {
     const isReady = this.#replica.isReady && this.#machine.buckets.has(original.bucketId);
     // A replaced state may be older than the confirmed one.
     if (isReady && isRecent && this.#replica.appliedIndex >= index) {
-      this.serve(this.#parts.clientTimes.translate(original));
+      this.#serveLoaded(this.#parts.clientTimes.translate(original));
       return;
     }
     const { definition, args } = original;
@@ -154,7 +165,13 @@ export class LocalReads {
   }
 
   /** Answers from the current state of this replica, regardless of its age. */
-  readStale(original: PendingRequest): void {
+  readStale(request: PendingRequest): void {
+    const { diskWaits } = this.#parts;
+    if (diskWaits.isActive) diskWaits.admitStaleRead(request, () => this.#readStale(request));
+    else this.#readStale(request);
+  }
+
+  #readStale(original: PendingRequest): void {
     if (!this.#replica.isReady || !this.#machine.buckets.has(original.bucketId)) {
       original.refuse('not-leader');
       return;
@@ -193,6 +210,14 @@ export class LocalReads {
 
   /** Answers a read whose barrier has passed. A script takes the scripts along that directly follow it. */
   serve(request: PendingRequest, later?: LaterReads<PendingRequest>): void {
+    if (!this.#parts.diskWaits.isActive || !this.#waitForDisk(request)) this.#serveLoaded(request, later);
+  }
+
+  #waitForDisk(request: PendingRequest): boolean {
+    return this.#parts.diskWaits.deferRead(request, () => this.#serveLoaded(request));
+  }
+
+  #serveLoaded(request: PendingRequest, later?: LaterReads<PendingRequest>): void {
     if (later !== undefined && this.#isBatchable(request)) this.#serveScripts(request, later);
     else if (this.#parts.longWork.isShort(request)) this.#serveCurrent(request);
     else this.#parts.longWork.deferRead(request, () => this.#serveCurrent(request));

@@ -8,7 +8,7 @@ import type { Clock } from '../../../../env/env.js';
 import type { NodeId } from '../../../../protocol/log-core.js';
 
 /** The longest time for which reads are answered without a pause, because heartbeats, other groups and sockets have to wait. */
-const READING_MS_PER_ITERATION = 5;
+export const READING_MS_PER_ITERATION = 5;
 
 /** A listener that is notified at the moment when a linearizable read could have been answered. */
 export interface Barrier {

@@ -184,6 +184,7 @@ export class WritePath {
     const beganMs = this.#clock.monotonicMs();
     const replies = this.#machine.apply(entry.index, entry.payload, batch !== undefined);
     const tookMs = this.#clock.monotonicMs() - beganMs;
+    this.#replica.host.checkpointer.noteApplied(tookMs);
     this.compact();
     this.#noteLongWork();
     if (batch === undefined) return;

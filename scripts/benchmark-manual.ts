@@ -1,0 +1,68 @@
+/** The sections of `docs/benchmarks.md`. Their text holds for any figures, so that a new run needs no editing. */
+import { briefFootprint, briefRanges, briefScaleOut, briefSizes } from '../bench/compare/brief.js';
+import { failover, limits } from '../bench/compare/parts.js';
+import { deployed } from '../bench/deployed/deployed.js';
+import { strings } from '../bench/strings/strings.js';
+import { SLOW_CORE_SHARE } from '../bench/support/slow-nodes.js';
+import { types } from '../bench/types/types.js';
+import { valkey } from '../bench/valkey/valkey.js';
+import { describePart, type Section } from './benchmark-section.js';
+
+export const MANUAL_SECTIONS: readonly Section[] = [
+  describePart(strings, {
+    heading: 'Beside etcd and Redis Cluster',
+    method: [
+      'Each store has three servers, and values of 64 bytes.',
+      'The bucket `default` replies when a majority has synced, like etcd.',
+      'The eventual bucket keeps three copies in memory and replies from one; Redis Cluster keeps one copy.',
+      'Each run of Quoin and Redis includes the time to accept its connections, so lasting loads are faster.',
+    ],
+  }),
+  describePart(valkey, {
+    heading: 'Beside Valkey',
+    method: [
+      'Valkey has two replicas, `appendfsync always`, and `WAITAOF 1 1 0` with each write.',
+      'The clients overwrite 100,000 keys, fields or members.',
+    ],
+  }),
+  describePart(types, {
+    heading: 'Beside Redis',
+    method: [
+      'Redis has `appendfsync always` and two replicas. It does not wait for them, so its failover can lose acknowledged writes.',
+    ],
+  }),
+  describePart(briefRanges, {
+    heading: 'Reading collections',
+    method: [
+      "The collections of the first table fit into the node's cache, and those of the second only into the system's file cache.",
+    ],
+  }),
+  describePart(deployed, {
+    heading: 'Latency',
+    method: ['Network and disk are slowed down to resemble a data center. Reads are linearizable.'],
+  }),
+  describePart(failover, {
+    heading: 'Failover',
+    method: [
+      'Writes go through the surviving nodes. Applications that must reconnect, or whose leader hangs, [pause longer](start/failover.md#how-long-it-takes).',
+    ],
+  }),
+  describePart(briefSizes, {
+    heading: 'Size',
+    method: ['A single node takes HSET and ZADD. For many keys, see [engines](reference/engines.md).'],
+  }),
+  describePart(briefFootprint, {
+    heading: 'Memory',
+    method: [
+      'The figures are the growth of a server that was filled and left idle. The system can drop mapped pages, but not private memory.',
+    ],
+  }),
+  describePart(briefScaleOut, {
+    heading: 'More machines',
+    method: [
+      `Each node [imitates a machine](../bench/README.md#slow-nodes) with ${SLOW_CORE_SHARE} of a core. The bucket spreads its keys, and clients route by key.`,
+      'The sizes run one after the other on a shared machine. Do not expect a ratio above 4 from real ones.',
+    ],
+  }),
+  describePart(limits, { heading: 'The machine', method: [] }),
+];

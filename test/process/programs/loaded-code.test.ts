@@ -1,0 +1,62 @@
+/** What a start loads from the build. One careless import can add a tenth to its time. */
+import { cpSync, readFileSync, symlinkSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { afterEach, expect, test } from 'vitest';
+import { cleanUp, end, newDirectory, ROOT, run } from '../../support/processes/applications.js';
+
+const STATIC_IMPORT = /(?:from|import)\s*"(\.[^"]+)"/g;
+
+afterEach(cleanUp);
+
+function listLoadedFiles(entry: string): string[] {
+  const files = new Set([join(ROOT, 'dist/src', entry)]);
+  for (const file of files)
+    for (const [, path] of readFileSync(file, 'utf8').matchAll(STATIC_IMPORT))
+      files.add(join(dirname(file), path!));
+  return [...files];
+}
+
+function listSources(file: string): string[] {
+  return (JSON.parse(readFileSync(`${file}.map`, 'utf8')) as { sources: string[] }).sources;
+}
+
+test.each([
+  ['index.js', ['croner']],
+  ['embed/worker.js', ['luaparse']],
+])('%s loads few files, all ASCII, and of the bundled packages only %j', (entry, expected) => {
+  const files = listLoadedFiles(entry);
+  const packages = files
+    .flatMap(listSources)
+    .flatMap((path) => /node_modules\/([^/]+)/.exec(path)?.[1] ?? []);
+  expect([...new Set(packages)]).toEqual(expected);
+  expect(files.length).toBeLessThan(50);
+  expect(files.flatMap((file) => readFileSync(file, 'utf8').match(/\P{ASCII}.*/gu) ?? [])).toEqual([]);
+});
+
+test('a first open with wrong options ends the thread that it has started early', async () => {
+  const program = await run(`import { open } from 'quoin';
+    const events = [];
+    process.on('worker', (worker) => worker.on('exit', (code) => events.push(code)));
+    await open(${JSON.stringify(newDirectory())}, { node: { id: '' } }).catch(({ code }) => events.push(code));
+    console.log(events.join());`);
+  expect([await end(program), program.output()]).toEqual([0, '0,CONFIG_INVALID\n']);
+});
+
+test('a store keeps serving keys when an update has removed the code that its first channel needs', async () => {
+  const installed = newDirectory();
+  for (const path of ['package.json', 'dist/src'])
+    cpSync(join(ROOT, path), join(installed, path), {
+      recursive: true,
+      filter: (file) => !/\.(map|c?ts)$/.test(file),
+    });
+  symlinkSync(join(ROOT, 'node_modules'), join(installed, 'node_modules'));
+  const program = await run(`import { rmSync } from 'node:fs';
+    import { open } from ${JSON.stringify(join(installed, 'dist/src/index.js'))};
+    const store = await open(${JSON.stringify(newDirectory())});
+    rmSync(${JSON.stringify(join(installed, 'dist'))}, { recursive: true });
+    await store.publish('news', 'hello', { timeoutMs: 500 }).catch(() => console.log('failed'));
+    await store.bucket().set('key', 'served');
+    console.log(await store.bucket().getText('key'));
+    await store.close();`);
+  expect([await end(program), program.output()]).toEqual([0, expect.stringContaining('failed\nserved\n')]);
+});
