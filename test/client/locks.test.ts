@@ -1,9 +1,11 @@
 /** Locks, elections and jobs of a bucket, over every transport. */
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { waitFor } from '../../bench/support/wait.js';
 import type { Bucket } from '../../src/client/index.js';
 import { CronTimes } from '../../src/client/locks/cron-times.js';
 import type { HeldLock } from '../../src/client/locks/options.js';
+import { Schedule } from '../../src/client/locks/schedule.js';
+import { MovableClock } from '../../src/testing/movable-clock.js';
 import { type OpenWay, openWay } from '../support/bucket-ways.js';
 import { useLoopTime } from '../support/fakes/loop-time.js';
 
@@ -196,6 +198,27 @@ describe('a job', () => {
     await next.stop();
     expect(runsBegun).toBe(begun);
   });
+
+  test.each(['at-least-once', 'at-most-once'] as const)(
+    'does not start under a lock that was lost during a pause (%s)',
+    async (runs) => {
+      await bucket.set('tick:last', new Date(Date.now() - 400 * 86_400_000).toISOString());
+      const clock = new MovableClock();
+      let token = 0;
+      const joinLockQueue = async () => ({ token: ++token, isHeld: true });
+      const locks = { clock, closing: undefined, joinLockQueue, leaveLockQueue: async () => {} };
+      const getEntry = bucket.getEntry.bind(bucket);
+      vi.spyOn(bucket, 'getEntry').mockImplementation((key) => {
+        if (token === 1) clock.advance(WAIT_MS);
+        return getEntry(key);
+      });
+      const wasLost: boolean[] = [];
+      const work = ({ signal }: HeldLock) => wasLost.push(signal.aborted);
+      await using _job = new Schedule(bucket, locks, 'tick', '0 0 1 1 *', work, { runs, ttlMs: WAIT_MS });
+      await waitFor('a run', WAIT_MS, () => wasLost[0]);
+      expect(wasLost[0]).toBe(false);
+    },
+  );
 
   test('reports what it throws, and goes on', async () => {
     const errors: unknown[] = [];

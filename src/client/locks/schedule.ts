@@ -161,6 +161,8 @@ export class Schedule implements ScheduledJob {
   async #settleUnderLock(held: HeldLock): Promise<number> {
     const lastRun = this.#lastRun;
     const record = await lastRun.read(this.#nowMs, this.#signal);
+    // After a pause during the read, another process may hold the lock and run the job.
+    held.signal.throwIfAborted();
     const { runs, maxDelayMs = Number.POSITIVE_INFINITY } = this.#options;
     const isAtMostOnce = runs === 'at-most-once';
     // If the application has overwritten the time, a run that is due may have happened or not.
