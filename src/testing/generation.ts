@@ -39,6 +39,11 @@ async function connectSubscriber(port: number, listener: MessageListener): Promi
   }
 }
 
+/** The reply to JOIN_LOCK_QUEUE is a token, and 1 if that token holds the lock. */
+function grantsLock(reply: unknown): boolean {
+  return Array.isArray(reply) && reply[1] === 1;
+}
+
 export class Generation {
   readonly clock = new MovableClock();
   readonly channels: ClientChannels;
@@ -52,6 +57,8 @@ export class Generation {
   /** Calls that wait for a lock or an element. */
   readonly #blocked = new Set<Promise<unknown>>();
   #busyCalls = 0;
+  /** Counts the waits for a lock that have ended with the lock, or with an error. */
+  #decidedLockWaits = 0;
 
   constructor(thread: TestThread, { any, byNode }: TestPorts) {
     this.#thread = thread;
@@ -88,10 +95,14 @@ export class Generation {
     const calls = blocks ? this.#blocked : this.#busy;
     if (!blocks) this.#busyCalls++;
     calls.add(result);
+    let isDecided = blocks && command === JOIN_LOCK_QUEUE;
     try {
-      return await result;
+      const reply = await result;
+      isDecided &&= grantsLock(reply);
+      return reply;
     } finally {
       calls.delete(result);
+      if (isDecided) this.#decidedLockWaits++;
     }
   }
 
@@ -107,10 +118,7 @@ export class Generation {
     await this.#thread.send({ kind: 'advance', durationMs });
     this.clock.advance(durationMs);
     // Blocked calls time out in real time at the node, so they are answered early and then compare with the new time.
-    const blocked = [...this.#blocked];
-    await new Promise<void>(defer);
-    await this.#thread.send({ kind: 'end-waits' });
-    await Promise.allSettled(blocked);
+    await this.#endWaits();
     await this.#settle();
   }
 
@@ -120,8 +128,26 @@ export class Generation {
     for (const id of this.nodes.keys()) this.#thread.disconnect(id, reason);
   }
 
-  /** Resolves when the application's calls are answered, and their answers have led to no further ones. */
+  async #endWaits(): Promise<void> {
+    const blocked = [...this.#blocked];
+    await new Promise<void>(defer);
+    await this.#thread.send({ kind: 'end-waits' });
+    await Promise.allSettled(blocked);
+  }
+
+  /** Resolves when the application is idle, and no lock is being passed to its next waiter. */
   async #settle(): Promise<void> {
+    if (!(await this.#untilIdle())) return;
+    for (let round = 0; round < MAX_SETTLING_ROUNDS && this.#blocked.size > 0; round++) {
+      const decidedBefore = this.#decidedLockWaits;
+      // Only its answer shows whether a waiter is still behind another.
+      await this.#endWaits();
+      if (!(await this.#untilIdle()) || this.#decidedLockWaits === decidedBefore) return;
+    }
+  }
+
+  /** Resolves to true when the application's calls are answered and have led to no further ones, or to false if they go on. */
+  async #untilIdle(): Promise<boolean> {
     for (let round = 0; round < MAX_SETTLING_ROUNDS; round++) {
       const callsBefore = this.#busyCalls;
       await Promise.allSettled(this.#busy);
@@ -129,7 +155,8 @@ export class Generation {
       await this.#thread.send({ kind: 'ping' });
       // A transaction waits for one loop iteration before it commits.
       await new Promise<void>(defer);
-      if (this.#busyCalls === callsBefore) return;
+      if (this.#busyCalls === callsBefore) return true;
     }
+    return false;
   }
 }

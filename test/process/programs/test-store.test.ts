@@ -139,6 +139,18 @@ describe('the clock of a test store', () => {
     expect(await bucket.getText('runs')).toBe('2');
   });
 
+  it('has passed a lock through its whole queue when it resolves', async () => {
+    await hold('lock', MINUTE_MS);
+    let holders = 0;
+    const waiting = Array.from({ length: 30 }, () =>
+      bucket.lock('lock', () => holders++, { ttlMs: HOUR_MS }),
+    );
+    await store.clock.advance(2 * MINUTE_MS);
+    const holdersSoFar = holders;
+    await Promise.all(waiting);
+    expect(holdersSoFar).toBe(waiting.length);
+  });
+
   it.each([-1, Number.NaN, 100 * 365 * DAY_MS])('rejects an advance by %d', async (durationMs) => {
     await expect(store.clock.advance(durationMs)).rejects.toMatchObject({ code: 'WRONG_ARGUMENTS' });
   });
