@@ -99,7 +99,7 @@ const FURTHER_CASES = {
     const queue = scene.bullQueue();
     await addToBull(queue, 2 * 50_000);
     assert.equal((await queue.clean(0, 'wait', 50_000)).length, 50_000);
-    await queue.empty();
+    await scene.emptyBullQueue();
     assert.equal(await queue.count(), 0);
   },
 
@@ -114,7 +114,7 @@ const FURTHER_CASES = {
       await queue.moveUnlockedJobsToWait();
       return (await queue.getWaitingCount()) === count;
     });
-    await queue.empty();
+    await scene.emptyBullQueue();
     await queue.add({ text: 'x'.repeat(50_000_000) });
     assert.equal((await queue.getNextJob()).data.text.length, 50_000_000);
   },

@@ -59,8 +59,13 @@ export class Scene {
   }
 
   /** A queue of BullMQ's predecessor. */
-  bullQueue(settings = {}) {
-    return this.#keep(new Bull(`${this.name}-bull`, { redis: this.#place.options, settings }));
+  bullQueue(settings = {}, place = this.#place) {
+    return this.#keep(new Bull(`${this.name}-bull`, { redis: place.options, settings }));
+  }
+
+  /** Bull's `empty` sends KEYS, which an application's user may not. */
+  emptyBullQueue() {
+    return this.bullQueue({}, this.#place.withExtraRights()).empty();
   }
 
   flows() {

@@ -51,6 +51,12 @@ export default {
     assert.deepEqual(await Promise.all(jobs.map((job) => job.finished())), [2, 4, 6]);
     await queue.add('tick', { number: 0 }, { repeat: { every: 100, limit: 2 } });
     await until('the job is repeated', () => ticks === 2);
+    await assert.rejects(queue.empty(), ({ previousErrors }) =>
+      /NOPERM.*keys/.test(previousErrors[0].message),
+    );
+    const privileged = new Bull(place.name, { redis: place.withExtraRights().options });
+    place.atEnd(() => privileged.close());
+    await privileged.empty();
     await queue.obliterate({ force: true });
     assert.equal(await queue.getCompletedCount(), 0);
   },
