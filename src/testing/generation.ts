@@ -8,6 +8,7 @@ import { QuoinError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import { BucketHandle } from '../client/bucket/bucket-handle.js';
 import { Computations } from '../client/bucket/computations.js';
+import { hasErrorCode } from '../client/bucket/key-errors.js';
 import { ClientChannels } from '../client/channels/channels.js';
 import { defer } from '../client/timers.js';
 import { type MessageListener, RespClient } from '../client/transport/resp-client.js';
@@ -53,9 +54,9 @@ export class Generation {
   readonly #computations = new Computations();
   readonly #ending = new AbortController();
   /** Calls that a node answers without waiting for another client. */
-  readonly #busy = new Set<Promise<unknown>>();
+  readonly #busy = new Map<Promise<unknown>, EmbeddedNode>();
   /** Calls that wait for a lock or an element. */
-  readonly #blocked = new Set<Promise<unknown>>();
+  readonly #blocked = new Map<Promise<unknown>, EmbeddedNode>();
   #busyCalls = 0;
   /** Counts the waits for a lock that have ended with the lock, or with an error. */
   #decidedLockWaits = 0;
@@ -87,19 +88,22 @@ export class Generation {
     const node = this.node(nodeId);
     const result = node.call(...call);
     const [, command, args] = call;
-    const connected = this.#connected;
-    // Without a majority a call takes until its timeout, which the clock must not wait for.
-    const hasMajority = connected.includes(node) && 2 * connected.length > this.nodes.size;
-    if (!hasMajority || command === WATCH || command === CHANGED) return await result;
+    if (!this.#hasMajority(node) || command === WATCH || command === CHANGED) return await result;
     const blocks = command === WAIT_UNTIL_READY || (command === JOIN_LOCK_QUEUE && Number(args[3]) > 0);
     const calls = blocks ? this.#blocked : this.#busy;
     if (!blocks) this.#busyCalls++;
-    calls.add(result);
+    calls.set(result, node);
     let isDecided = blocks && command === JOIN_LOCK_QUEUE;
     try {
       const reply = await result;
       isDecided &&= grantsLock(reply);
       return reply;
+    } catch (cause) {
+      const failsOver = nodeId === undefined && command === JOIN_LOCK_QUEUE && !this.ended.aborted;
+      // Holders and waiters of locks repeat their call after this error, and the next node then takes it.
+      if (failsOver && hasErrorCode(cause, 'CLOSED'))
+        throw new QuoinError('UNREACHABLE', `node ${node.id} has stopped`, { cause });
+      throw cause;
     } finally {
       calls.delete(result);
       if (isDecided) this.#decidedLockWaits++;
@@ -128,8 +132,18 @@ export class Generation {
     for (const id of this.nodes.keys()) this.#thread.disconnect(id, reason);
   }
 
+  #hasMajority(node: EmbeddedNode): boolean {
+    const connected = this.#connected;
+    return connected.includes(node) && 2 * connected.length > this.nodes.size;
+  }
+
+  /** Without a majority a call takes until its timeout, which the clock must not wait for. */
+  #listAnswerable(calls: ReadonlyMap<Promise<unknown>, EmbeddedNode>): Promise<unknown>[] {
+    return [...calls].flatMap(([result, node]) => (this.#hasMajority(node) ? [result] : []));
+  }
+
   async #endWaits(): Promise<void> {
-    const blocked = [...this.#blocked];
+    const blocked = this.#listAnswerable(this.#blocked);
     await new Promise<void>(defer);
     await this.#thread.send({ kind: 'end-waits' });
     await Promise.allSettled(blocked);
@@ -150,7 +164,7 @@ export class Generation {
   async #untilIdle(): Promise<boolean> {
     for (let round = 0; round < MAX_SETTLING_ROUNDS; round++) {
       const callsBefore = this.#busyCalls;
-      await Promise.allSettled(this.#busy);
+      await Promise.allSettled(this.#listAnswerable(this.#busy));
       // A round trip lets the application react to the answers, even when all timers were fake before this module loaded.
       await this.#thread.send({ kind: 'ping' });
       // A transaction waits for one loop iteration before it commits.

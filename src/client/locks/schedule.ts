@@ -122,7 +122,7 @@ export class Schedule implements ScheduledJob {
           this.#report(error);
           return;
         }
-        await abortableDelay(RETRY_MS, signal);
+        await abortableDelay(RETRY_MS, signal, this.#locks.clock.startTimer);
       }
     }
   }

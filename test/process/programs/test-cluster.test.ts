@@ -4,7 +4,8 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import type { TestCluster } from '../../../src/testing/index.js';
 import { createTestCluster } from '../../support/processes/built-testing.js';
 
-const DAY_MS = 86_400_000;
+const HOUR_MS = 3_600_000;
+const DAY_MS = 24 * HOUR_MS;
 
 let cluster: TestCluster;
 
@@ -30,6 +31,33 @@ describe('a test cluster', () => {
     expect(String((await changes.next()).value?.value)).toBe('after');
     await cluster.restart(leader);
     expect(await through(leader).getText('key')).toBe('after');
+  });
+
+  it('keeps a waiter in the queue of a lock when its node is killed', async () => {
+    const held = await through('n2').lock('door', { ttlMs: HOUR_MS });
+    const waiting = cluster
+      .bucket()
+      .lock('door', () => 'ran', { ttlMs: HOUR_MS })
+      .catch((error: unknown) => error);
+    await cluster.clock.advance(0);
+    await cluster.kill('n1');
+    await cluster.leader();
+    await held.release();
+    expect(await waiting).toBe('ran');
+  });
+
+  it('does not hold the clock until the timeout of a waiter that has lost its majority', async () => {
+    const leader = await cluster.leader();
+    await through(leader).lock('door', { ttlMs: HOUR_MS });
+    through(leader)
+      .lock('door', { ttlMs: HOUR_MS })
+      .catch(() => undefined);
+    await cluster.clock.advance(0);
+    for (const { id } of cluster.nodes) if (id !== leader) await cluster.kill(id);
+    const timedOut = through(leader)
+      .set('key', 'a')
+      .catch(() => 'timed out');
+    expect(await Promise.race([timedOut, cluster.clock.advance(0)])).toBeUndefined();
   });
 
   it('keeps data and the time when all nodes are killed, after a checkpoint too', async () => {
