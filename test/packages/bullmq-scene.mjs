@@ -29,11 +29,14 @@ export class Scene {
   #options;
   /** Errors that BullMQ has only emitted. */
   errors = [];
+  /** ioredis repeats its unanswered calls on each new connection, which can add a job twice or leave one locked. */
+  reconnections = 0;
 
   constructor(place, number) {
     this.#place = place;
     this.name = `${place.name.replace(':', '-')}-${number}`;
     this.redis = place.ioredis({ maxRetriesPerRequest: null });
+    this.redis.on('reconnecting', () => this.reconnections++);
     this.#options = { connection: this.redis };
     this.queue = this.otherQueue(this.name);
   }
@@ -80,8 +83,16 @@ export class Scene {
     return added;
   }
 
-  untilCount(state, count, queue = this.queue) {
-    return until(`${count} jobs are ${state}`, async () => (await queue.getJobCountByTypes(state)) === count);
+  async untilCount(state, count, queue = this.queue) {
+    try {
+      await until(
+        `${count} jobs are ${state}`,
+        async () => (await queue.getJobCountByTypes(state)) === count,
+      );
+    } catch (cause) {
+      const counts = JSON.stringify(await queue.getJobCounts());
+      throw new Error(`${cause.message}: ${counts} after ${this.reconnections} reconnections`, { cause });
+    }
   }
 
   countWorkers() {

@@ -126,7 +126,7 @@ if (IS_CAMPAIGN)
   test(
     'all of them work',
     async () => {
-      expect(await play(1, fleet.nodes[0]!)).toEqual({});
+      expect(await play(1, fleet.nodes[0]!), fleet.output()).toEqual({});
     },
     2 * ROUND_TIMEOUT_MS,
   );
