@@ -90,13 +90,13 @@ const PROPERTIES = [
   summarizePart(briefFootprint, 'Memory', ({ quoin, redis }) => {
     const [key, field] = (['string', 'hash'] as const).map(
       (type) =>
-        `${format(quoin[type]?.privateBytes, 0)} private bytes to Redis's ${format(redis[type]?.residentBytes, 0)}`,
+        `${format(quoin[type]?.privateBytes, 0)} private bytes (${format(quoin[type]?.residentBytes, 0)} with mapped files) to Redis's ${format(redis[type]?.residentBytes, 0)}`,
     );
     return `a key takes ${key}, a hash field ${field}`;
   }),
   summarizePart(briefScaleOut, 'More machines', (loads) => {
     const [few, many] = [loads[0], loads.at(-1)].map((load) => format(load?.nodes, 0));
-    return `${many} throttled nodes serve ${format(computeSpeedup(loads, 'SET'))} times the writes and ${format(computeSpeedup(loads, 'GET'))} times the reads of ${few}`;
+    return `${many} throttled nodes serve ${format(computeSpeedup(loads, 'SET'))} times the writes and ${format(computeSpeedup(loads, 'GET'))} times the reads of ${few}; real machines gain at most in proportion`;
   }),
 ];
 
@@ -133,5 +133,5 @@ export const renderReadmeFigures = (directory: string): string =>
   renderLines(
     COMPARISONS,
     directory,
-    ' ([benchmarks](docs/benchmarks.md); other processors give other ratios)',
+    ' ([benchmarks](docs/benchmarks.md); the method favours its writes, and other processors give other ratios)',
   );

@@ -13,6 +13,6 @@ const [text = ''] = readFileSync(PAGE, 'utf8').split(MARKER);
 const paragraphs = [
   `${text}${MARKER}`,
   ...growth.tables(result.figures as GrowthFigures[]).map(renderMarkdownTable),
-  `Measured by \`${result.command}\`\non ${result.machine}.`,
+  `Measured by \`${result.command}\`\nwith Quoin ${result.version} on ${result.machine}.`,
 ];
 writeFileSync(PAGE, `${paragraphs.join('\n\n')}\n`);

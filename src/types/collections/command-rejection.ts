@@ -6,7 +6,7 @@ import { LIMITS } from '../../base/limits.js';
 import { ErrorReply } from '../../keyspace/reply.js';
 
 export class CommandRejection extends Error {
-  override readonly name = 'Refusal';
+  override readonly name = 'CommandRejection';
   readonly reply: ErrorReply;
 
   constructor(reply: ErrorReply) {
