@@ -8,7 +8,6 @@ import { QuoinError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import { BucketHandle } from '../client/bucket/bucket-handle.js';
 import { Computations } from '../client/bucket/computations.js';
-import { hasErrorCode } from '../client/bucket/key-errors.js';
 import { ClientChannels } from '../client/channels/channels.js';
 import { defer } from '../client/timers.js';
 import { type MessageListener, RespClient } from '../client/transport/resp-client.js';
@@ -98,12 +97,6 @@ export class Generation {
       const reply = await result;
       isDecided &&= grantsLock(reply);
       return reply;
-    } catch (cause) {
-      const failsOver = nodeId === undefined && command === JOIN_LOCK_QUEUE && !this.ended.aborted;
-      // Holders and waiters of locks repeat their call after this error, and the next node then takes it.
-      if (failsOver && hasErrorCode(cause, 'CLOSED'))
-        throw new QuoinError('UNREACHABLE', `node ${node.id} has stopped`, { cause });
-      throw cause;
     } finally {
       calls.delete(result);
       if (isDecided) this.#decidedLockWaits++;
