@@ -1,11 +1,14 @@
 /** Announced work on whole nodes: peers wait for a node that lives, and replace one that has stopped. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { SimulatedWatchdog } from '../../sim/env/watchdog.js';
+import { patchHidden } from '../../sim/patch.js';
 import { SILENT_LOGGER } from '../../src/base/logger.js';
 import type { BucketSpecification } from '../../src/cluster/map.js';
+import { encodeTransaction } from '../../src/commands/internal/transaction.js';
 import { PulseSender } from '../../src/env/pulse-sender.js';
+import { BusyNotices } from '../../src/replication/busy-notices.js';
 import { NodeWorld, SPREAD_BUCKET, type StartOptions } from '../support/nodes/nodes.js';
-import { plain } from '../support/nodes/test-machine.js';
+import { bytes, command, plain, TestMachine, type Word } from '../support/nodes/test-machine.js';
 import { evalWords } from '../support/nodes/trial-machine.js';
 
 /** In the simulator this takes about four seconds. */
@@ -75,6 +78,48 @@ test.each([
   const replies = await beginWork();
   await world.pass(5000);
   expect([replies, listTerms(), process.pulseThread !== undefined]).toEqual([[1], terms, hasThread]);
+});
+
+const MEMBERS = Array.from({ length: 4000 }, (_, member) => member);
+const ADDITIONS = MEMBERS.map((member) => ({
+  bucketId: 0,
+  definition: command('sadd'),
+  args: ['k', member].map(bytes),
+}));
+
+test.each<[string, Word[][]]>([
+  ['command', [['SADD', 'k', ...MEMBERS]]],
+  ['pipeline', MEMBERS.map((member) => ['SADD', 'k', member])],
+  ['transaction', [['quoin.exec', ...encodeTransaction(bytes('k'), [], ADDITIONS)]]],
+])('a %s of a few thousand elements is announced until such entries prove quick', async (_name, commands) => {
+  const { world, leader, process, listTerms } = await startCluster();
+  const terms = listTerms();
+  const send = async () => {
+    const replies = commands.map((words) => world.submit(leader, words));
+    await world.until('all have replies', () => replies.every(({ length }) => length > 0));
+    await world.pass(4000);
+  };
+  // The speed of another command says nothing.
+  await world.run(leader, ['RPUSH', 'list', ...MEMBERS]);
+  await world.pass(4000);
+  const speedUp = patchHidden(
+    Object.getPrototypeOf(new TestMachine().machine) as object,
+    'apply',
+    (_machine, args, next) => {
+      const [, , isResponding] = args;
+      if (isResponding === true) process.busyUntilMs = world.scheduler.nowMs + 1500;
+      return next(args);
+    },
+  );
+  onTestFinished(speedUp);
+  await send();
+  await send();
+  speedUp();
+  expect([await world.run(leader, ['SCARD', 'k']), listTerms()]).toEqual([MEMBERS.length, terms]);
+  await send();
+  const announce = vi.spyOn(BusyNotices.prototype, 'announce');
+  await send();
+  expect(announce.mock.calls.length).toBe(0);
 });
 
 test('a primary with acks 0 that was cut off during long work acknowledges nothing afterwards', async () => {

@@ -177,7 +177,10 @@ describe('an estimate', () => {
     }
     const payload = builder.take(store.nowMs, 2);
     const counts = [false, true].map((reads) => store.machine.beginEstimate().countEntry(payload, reads));
-    expect(counts).toEqual([SIZE - 2, 2 * SIZE - 2]);
+    expect(counts).toEqual([
+      { elementCount: SIZE - 1, mainCommand: command('sadd') },
+      { elementCount: 2 * SIZE - 1, mainCommand: command('smembers') },
+    ]);
   });
 });
 

@@ -70,6 +70,15 @@ export interface MeasuringOptions {
   readonly pending?: KeyChanges;
 }
 
+export interface EntryWork {
+  /** Each command counts as at least one element, also in a transaction. */
+  readonly elementCount: number;
+  /** The command with the most elements in all. */
+  readonly mainCommand: CommandDefinition | undefined;
+}
+
+type CountsByCommand = Map<CommandDefinition, number>;
+
 const NO_CHANGES: KeyChanges = new Map();
 
 /** The estimate for one command, or for the commands of one entry in their order. */
@@ -173,23 +182,29 @@ export class WorkEstimate {
   }
 
   /** Every entry passes through here, so the arguments of ordinary commands are skipped and not decoded. */
-  countEntry(payload: Buffer, includesReads: boolean): number {
-    return unlessInvalid(() => this.#countBatch(payload, includesReads)) ?? 0;
+  countEntry(payload: Buffer, includesReads: boolean): EntryWork {
+    const counts: CountsByCommand = new Map();
+    unlessInvalid(() => this.#countBatch(payload, includesReads, counts));
+    let elementCount = 0;
+    let mainCommand: CommandDefinition | undefined;
+    for (const [definition, count] of counts) {
+      elementCount += count;
+      if (mainCommand === undefined || count > counts.get(mainCommand)!) mainCommand = definition;
+    }
+    return { elementCount, mainCommand };
   }
 
-  #countBatch(payload: Buffer, includesReads: boolean): number {
+  #countBatch(payload: Buffer, includesReads: boolean, counts: CountsByCommand): void {
     const reader = new ByteReader(payload, COMMANDS_HEADER_BYTES);
-    let count = 0;
     while (reader.remainingBytes > 0) {
       reader.skip(SUB_BATCH_COUNT_AT);
       const commandCount = reader.u32();
       reader.varint();
-      for (let left = commandCount; left > 0; left--) count += this.#countNext(reader, includesReads);
+      for (let left = commandCount; left > 0; left--) this.#countNext(reader, includesReads, counts);
     }
-    return count;
   }
 
-  #countNext(reader: ByteReader, includesReads: boolean): number {
+  #countNext(reader: ByteReader, includesReads: boolean, counts: CountsByCommand): void {
     const bucketId = reader.varint();
     const definition = commandById(reader.varint());
     const argumentCount = reader.varint();
@@ -197,11 +212,17 @@ export class WorkEstimate {
     if (runs && needsEstimate(definition)) {
       const args: Buffer[] = [];
       while (args.length < argumentCount) args.push(reader.bytes());
-      return this.countCommand(bucketId, definition, args);
+      for (const command of this.#listCommands({ bucketId, definition, args }))
+        addCount(counts, command.definition, this.#countSingle(command));
+      return;
     }
     for (let i = 0; i < argumentCount; i++) reader.skip(reader.varint());
-    return runs ? countArguments(argumentCount) : 0;
+    if (runs) addCount(counts, definition, countArguments(argumentCount));
   }
+}
+
+function addCount(counts: CountsByCommand, definition: CommandDefinition, elementCount: number): void {
+  counts.set(definition, (counts.get(definition) ?? 0) + Math.max(1, elementCount));
 }
 
 /** Returns undefined for a wrong type, a damaged record or malformed input. The command reports these when it runs. */

@@ -15,6 +15,7 @@ import { checkWriteBytes } from '../../../keyspace/reply-admission.js';
 import type { WriteMachine } from '../../../store/machine/roles.js';
 import {
   type CommandCost,
+  type EntryWork,
   type MeasuringOptions,
   needsEstimate,
 } from '../../../store/machine/work-estimate.js';
@@ -23,12 +24,15 @@ import type { KeyChanges } from '../../../types/collections/value-sizes.js';
 import { DROPPED_READ } from '../../abandoned-requests.js';
 import type { BusyNotices } from '../../busy-notices.js';
 import type { Driven, Driver } from '../../driver.js';
+import { ApplySpeed } from './apply-speed.js';
 import type { PendingRequest } from './pending.js';
 
 const NOTICE_LEVEL = 2;
 /** Effects of this size can be ten thousand records, which take about a tenth of a second. */
 const LONG_EFFECTS_BYTES = 256 * 1024;
 const LONG_ELEMENTS = 10_000;
+/** A smaller entry is announced if it is expected to take half of the default `cluster.leaderSilence`. */
+const LONG_ENTRY_MS = 200;
 /** The notice assumes a slow machine: it is withdrawn as soon as the work is done. */
 const MIN_NOTICE_MS = 5000;
 const SLOWEST_BYTES_PER_MS = 512;
@@ -73,6 +77,9 @@ export class LongWork {
   readonly #replica: AnnouncingReplica;
   /** The limits on requests in flight bound this queue. */
   #reads: LongRead[] = [];
+  readonly #speed = new ApplySpeed();
+  /** The work of the entry that is applied next. */
+  #work: EntryWork | undefined;
 
   constructor(replica: AnnouncingReplica) {
     this.#replica = replica;
@@ -129,9 +136,18 @@ export class LongWork {
   mayApply(payload: Buffer, isResponding: boolean): boolean {
     invariant(!this.hasReads, 'no entry is applied while a read waits for its notice');
     if (decodeLevelMarker(payload[0] ?? 0) === undefined) return true;
-    const elementCount = this.#replica.machine.beginEstimate().countEntry(payload, isResponding);
+    const work = this.#replica.machine.beginEstimate().countEntry(payload, isResponding);
     const effectsBytes = payload.length >= LONG_EFFECTS_BYTES && isGuarded(payload) ? payload.length : 0;
-    return (elementCount < LONG_ELEMENTS && effectsBytes === 0) || this.#announce(elementCount, effectsBytes);
+    const isLong =
+      work.elementCount >= LONG_ELEMENTS || effectsBytes > 0 || this.#speed.predictMs(work) >= LONG_ENTRY_MS;
+    if (isLong && !this.#announce(work.elementCount, effectsBytes)) return false;
+    this.#work = work;
+    return true;
+  }
+
+  noteApplied(tookMs: number): void {
+    if (this.#work !== undefined) this.#speed.record(this.#work, tookMs);
+    this.#work = undefined;
   }
 
   /** Returns whether a read can be served without a notice. */

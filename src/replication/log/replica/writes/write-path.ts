@@ -47,7 +47,7 @@ type WritingReplica = Pick<
 interface WriteParts {
   readonly time: LogTime;
   readonly hold: WriteHold;
-  readonly longWork: Pick<LongWork, 'checkSize' | 'checkSizeAgain'>;
+  readonly longWork: Pick<LongWork, 'checkSize' | 'checkSizeAgain' | 'noteApplied'>;
   readonly replies: Pick<Replies, 'lacksReplicas' | 'noteLongWork' | 'applied' | 'respond'>;
   /** Proposes a full batch at once, after the reads that were collected before it. */
   flush(): void;
@@ -185,6 +185,7 @@ export class WritePath {
     const replies = this.#machine.apply(entry.index, entry.payload, batch !== undefined);
     const tookMs = this.#clock.monotonicMs() - beganMs;
     this.#replica.host.checkpointer.noteApplied(tookMs);
+    this.#parts.longWork.noteApplied(tookMs);
     this.compact();
     this.#noteLongWork();
     if (batch === undefined) return;
