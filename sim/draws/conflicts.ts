@@ -151,6 +151,11 @@ const CONFLICTS: readonly Conflict[] = [
     'this fault loses or invalidates hints, which only anti-entropy makes up for',
   ],
   [
+    ['hints alone'],
+    ['maxIdle'],
+    'a late hint may bring one replica a tombstone of an evicted key, which only anti-entropy spreads',
+  ],
+  [
     ['replica changes'],
     [
       ...LOG_CLIENTS,
