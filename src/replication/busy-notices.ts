@@ -10,6 +10,8 @@
  * From level 3 on a notice promises pulses (`peers/pulses.ts`), and holds only while they arrive. So a node that loses power or its
  * network during the work is replaced almost as soon as an idle one. A peer that pulses cannot reach waits for the announced time.
  *
+ * A brief notice is a precaution, so it must cost little if the work proves quick. It has no pulses, and no minimum time to recover.
+ *
  * Invariants:
  * - a notice only delays timeouts, by a bounded time. No safety property depends on it;
  * - a notice extends contact, and is not contact itself. It excuses a member only in a log in which that member was heard, in its
@@ -24,6 +26,8 @@ import { AbandonedRequests } from './abandoned-requests.js';
 import type { Driven, Driver, IterationParticipant } from './driver.js';
 import type { MessageReceiver } from './runtime.js';
 
+/** A notice of up to this duration is brief. */
+export const BRIEF_NOTICE_MS = 1000;
 /** A peer that has not acknowledged by then is busy itself, and finds the notice when it reads its socket again. */
 const ACKNOWLEDGEMENT_MS = 50;
 /** After its work a node writes the result and collects its garbage. It counts as busy for as long again as it has worked, and at least this long. */
@@ -42,6 +46,7 @@ const NO_STARTS: readonly number[] = [];
 interface BusyPeriod {
   readonly sinceMs: number;
   readonly untilMs: number;
+  readonly isBrief: boolean;
   /** When the latest notices began that have followed each other without a break, oldest first. */
   readonly startsMs: readonly number[];
   /** Since when this node had been busy itself when the notice arrived, so that the peer had nothing to respond to. */
@@ -113,6 +118,12 @@ export class BusyNotices implements MessageReceiver, IterationParticipant {
 
   #prepare(durationMs: number): void {
     const { peers, clock } = this.#host;
+    if (durationMs <= BRIEF_NOTICE_MS) {
+      // A brief notice would cut short the recovery from long work.
+      if (this.hasLongWork(clock.monotonicMs())) this.#prepare(BRIEF_NOTICE_MS + MIN_RECOVERY_MS);
+      else this.#sendNotice(durationMs);
+      return;
+    }
     this.#state = 'preparing';
     let hasWaited = false;
     peers.pulses.prepare(
@@ -130,11 +141,12 @@ export class BusyNotices implements MessageReceiver, IterationParticipant {
     const { self, peers, clock } = this.#host;
     this.#announcedMs = durationMs;
     this.#noteBusy(self, durationMs, false);
+    const needsPulses = durationMs > BRIEF_NOTICE_MS;
     // The recovery may take as long as the work.
-    peers.pulses.start(2 * (durationMs + MIN_RECOVERY_MS));
+    if (needsPulses) peers.pulses.start(2 * (durationMs + MIN_RECOVERY_MS));
     const notice = { kind: 'busy', id: ++this.#id, durationMs } as const;
     for (const peer of peers.linkedIds())
-      if (this.#send(peer, { ...notice, hasPulses: peers.pulses.reaches(peer) }))
+      if (this.#send(peer, { ...notice, hasPulses: needsPulses && peers.pulses.reaches(peer) }))
         this.#awaitedPeers.add(peer);
     this.#state = this.#awaitedPeers.size === 0 ? 'ready' : 'sent';
     if (this.#state === 'sent') this.#timer = clock.setTimer(ACKNOWLEDGEMENT_MS, () => this.#acknowledged());
@@ -171,7 +183,8 @@ export class BusyNotices implements MessageReceiver, IterationParticipant {
     const { self, peers } = this.#host;
     this.#longTaskCount = this.longTaskCount;
     this.#state = 'idle';
-    peers.pulses.stopAfter(this.#noteDone(self));
+    const recoveryMs = this.#noteDone(self);
+    if (this.#announcedMs > BRIEF_NOTICE_MS) peers.pulses.stopAfter(recoveryMs);
     for (const peer of peers.linkedIds()) this.#send(peer, { kind: 'done' });
     this.#wake();
   }
@@ -209,6 +222,7 @@ export class BusyNotices implements MessageReceiver, IterationParticipant {
       startsMs: [...this.#listStarts(node, sinceMs), sinceMs].slice(-NOTICES_PER_RESPONSE),
       unaskedSinceMs: this.#listStarts(this.#host.self, sinceMs)[0] ?? sinceMs,
       untilMs: sinceMs + durationMs + MIN_RECOVERY_MS,
+      isBrief: durationMs <= BRIEF_NOTICE_MS,
       pulsedAtMs: hasPulses ? sinceMs : undefined,
     });
   }
@@ -220,15 +234,17 @@ export class BusyNotices implements MessageReceiver, IterationParticipant {
       sinceMs = nowMs,
       untilMs = nowMs,
       unaskedSinceMs = nowMs,
+      isBrief = false,
       pulsedAtMs,
     } = this.#busy.get(node) ?? {};
     // A notice that has run out, or was lost, says nothing about how long the work took.
     const workedMs = nowMs < untilMs ? nowMs - sinceMs : 0;
-    const recoveryMs = Math.max(MIN_RECOVERY_MS, workedMs);
+    const recoveryMs = isBrief ? workedMs : Math.max(MIN_RECOVERY_MS, workedMs);
     const startsMs = this.#listStarts(node, nowMs);
     this.#busy.set(node, {
       sinceMs: nowMs,
       untilMs: nowMs + recoveryMs,
+      isBrief,
       pulsedAtMs,
       ...(startsMs.at(-1) === sinceMs
         ? { startsMs, unaskedSinceMs }
@@ -242,6 +258,12 @@ export class BusyNotices implements MessageReceiver, IterationParticipant {
     const period = this.#busy.get(node);
     if (period === undefined || period.untilMs <= nowMs) return false;
     return period.pulsedAtMs === undefined || this.#polledAtMs - period.pulsedAtMs < PULSE_TIMEOUT_MS;
+  }
+
+  /** Returns whether this node is busy under a notice that is not brief. */
+  hasLongWork(nowMs: number): boolean {
+    const { self } = this.#host;
+    return this.isBusy(self, nowMs) && !this.#busy.get(self)!.isBrief;
   }
 
   #listStarts(node: NodeId, nowMs: number): readonly number[] {

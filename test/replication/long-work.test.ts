@@ -1,11 +1,13 @@
 /** Announced work on whole nodes: peers wait for a node that lives, and replace one that has stopped. */
 import { expect, onTestFinished, test, vi } from 'vitest';
+import type { SimulatedProcess } from '../../sim/env/scheduler.js';
 import { SimulatedWatchdog } from '../../sim/env/watchdog.js';
 import { patchHidden } from '../../sim/patch.js';
 import { SILENT_LOGGER } from '../../src/base/logger.js';
 import type { BucketSpecification } from '../../src/cluster/map.js';
 import { encodeTransaction } from '../../src/commands/internal/transaction.js';
 import { PulseSender } from '../../src/env/pulse-sender.js';
+import { LateWrites } from '../../src/node/failover/late-writes.js';
 import { BusyNotices } from '../../src/replication/busy-notices.js';
 import { NodeWorld, SPREAD_BUCKET, type StartOptions } from '../support/nodes/nodes.js';
 import { bytes, command, plain, TestMachine, type Word } from '../support/nodes/test-machine.js';
@@ -80,7 +82,22 @@ test.each([
   expect([replies, listTerms(), process.pulseThread !== undefined]).toEqual([[1], terms, hasThread]);
 });
 
-const MEMBERS = Array.from({ length: 4000 }, (_, member) => member);
+/** Makes each entry take this long at its proposer, until the returned function is called. */
+function slowDownLeader(world: NodeWorld, process: SimulatedProcess, applyMs: number): () => void {
+  const speedUp = patchHidden(
+    Object.getPrototypeOf(new TestMachine().machine) as object,
+    'apply',
+    (_machine, args, next) => {
+      const [, , isResponding] = args;
+      if (isResponding === true) process.busyUntilMs = world.scheduler.nowMs + applyMs;
+      return next(args);
+    },
+  );
+  onTestFinished(speedUp);
+  return speedUp;
+}
+
+const MEMBERS = Array.from({ length: 1000 }, (_, member) => member);
 const ADDITIONS = MEMBERS.map((member) => ({
   bucketId: 0,
   definition: command('sadd'),
@@ -91,36 +108,52 @@ test.each<[string, Word[][]]>([
   ['command', [['SADD', 'k', ...MEMBERS]]],
   ['pipeline', MEMBERS.map((member) => ['SADD', 'k', member])],
   ['transaction', [['quoin.exec', ...encodeTransaction(bytes('k'), [], ADDITIONS)]]],
-])('a %s of a few thousand elements is announced until such entries prove quick', async (_name, commands) => {
+])('a %s of a thousand elements is announced until such entries prove quick', async (_name, commands) => {
   const { world, leader, process, listTerms } = await startCluster();
   const terms = listTerms();
   const send = async () => {
     const replies = commands.map((words) => world.submit(leader, words));
     await world.until('all have replies', () => replies.every(({ length }) => length > 0));
-    await world.pass(4000);
+    await world.pass(2000);
   };
   // The speed of another command says nothing.
-  await world.run(leader, ['RPUSH', 'list', ...MEMBERS]);
-  await world.pass(4000);
-  const speedUp = patchHidden(
-    Object.getPrototypeOf(new TestMachine().machine) as object,
-    'apply',
-    (_machine, args, next) => {
-      const [, , isResponding] = args;
-      if (isResponding === true) process.busyUntilMs = world.scheduler.nowMs + 1500;
-      return next(args);
-    },
-  );
-  onTestFinished(speedUp);
+  for (let entry = 0; entry < 6; entry++) await world.run(leader, ['RPUSH', 'list', ...MEMBERS]);
+  await world.pass(2000);
+  const speedUp = slowDownLeader(world, process, 1200);
   await send();
   await send();
   speedUp();
   expect([await world.run(leader, ['SCARD', 'k']), listTerms()]).toEqual([MEMBERS.length, terms]);
-  await send();
+  for (let entry = 0; entry < 10; entry++) await world.run(leader, ['SADD', 'k', ...MEMBERS]);
   const announce = vi.spyOn(BusyNotices.prototype, 'announce');
   await send();
   expect(announce.mock.calls.length).toBe(0);
 });
+
+test('a brief notice for an entry that proves quick starts no thread, and delays no failover', async () => {
+  const { world, leader, follower, process } = await startCluster();
+  await world.run(leader, ['SADD', 'set', ...MEMBERS]);
+  await world.pass(20);
+  const stoppedAtMs = world.scheduler.nowMs;
+  process.pauseUntil(stoppedAtMs + 600_000);
+  expect(await world.run(follower, ['SET', 'k', 1])).toBe('+OK');
+  expect(world.scheduler.nowMs - stoppedAtMs).toBeLessThan(900);
+  expect(process.pulseThread).toBeUndefined();
+});
+
+test.each([1700, 3000])(
+  'a brief notice does not excuse a hang of %i ms, after which writes may be late',
+  async (hangMs) => {
+    const { world, leader, process } = await startCluster();
+    const noteAbsence = vi.spyOn(LateWrites.prototype, 'noteAbsence');
+    slowDownLeader(world, process, hangMs);
+    world.submit(leader, ['SADD', 'k', ...MEMBERS]);
+    await world.pass(hangMs + 500);
+    expect(noteAbsence.mock.calls.map(([reason]) => reason)).toContainEqual(
+      expect.stringMatching(/^stalled/),
+    );
+  },
+);
 
 test('a primary with acks 0 that was cut off during long work acknowledges nothing afterwards', async () => {
   const { world, number, others, leader, beginWork } = await startCluster({

@@ -177,10 +177,7 @@ describe('an estimate', () => {
     }
     const payload = builder.take(store.nowMs, 2);
     const counts = [false, true].map((reads) => store.machine.beginEstimate().countEntry(payload, reads));
-    expect(counts).toEqual([
-      { elementCount: SIZE - 1, mainCommand: command('sadd') },
-      { elementCount: 2 * SIZE - 1, mainCommand: command('smembers') },
-    ]);
+    expect(counts.map((work) => work.elementCount)).toEqual([SIZE - 1, 2 * SIZE - 1]);
   });
 });
 

@@ -4,7 +4,7 @@
  *
  * A write is late if its connection was open while this node:
  * - was replaced as the master without a handover (`master-role.ts`);
- * - stalled without a notice, unless it has led the write's log ever since, so that no other node has completed a write to it;
+ * - stalled without a notice of long work, unless it has led the write's log ever since, so that no other node has written to it;
  * - became cut off from the write's log (`../isolation.ts`).
  *
  * After announced work or a shorter silence most clients are still waiting, so a write is late only if its connection has ended.
@@ -85,7 +85,7 @@ export class LateWrites {
     this.#awakeAtMs = nowMs;
     const { self, busy, env } = this.#parts;
     if (this.#isAlone || env.clock.isSharedByCluster === true) return nowMs;
-    const isAnnounced = busy.isBusy(self, nowMs);
+    const isAnnounced = stalledMs < this.#maxStallMs ? busy.isBusy(self, nowMs) : busy.hasLongWork(nowMs);
     if (!isAnnounced) this.#master.doubt(nowMs);
     if (!isAnnounced && stalledMs >= this.#maxStallMs)
       this.noteAbsence(`stalled for ${Math.round(stalledMs)} ms`, this.#listLeads());

@@ -73,8 +73,7 @@ export interface MeasuringOptions {
 export interface EntryWork {
   /** Each command counts as at least one element, also in a transaction. */
   readonly elementCount: number;
-  /** The command with the most elements in all. */
-  readonly mainCommand: CommandDefinition | undefined;
+  readonly countsByCommand: ReadonlyMap<CommandDefinition, number>;
 }
 
 type CountsByCommand = Map<CommandDefinition, number>;
@@ -186,12 +185,8 @@ export class WorkEstimate {
     const counts: CountsByCommand = new Map();
     unlessInvalid(() => this.#countBatch(payload, includesReads, counts));
     let elementCount = 0;
-    let mainCommand: CommandDefinition | undefined;
-    for (const [definition, count] of counts) {
-      elementCount += count;
-      if (mainCommand === undefined || count > counts.get(mainCommand)!) mainCommand = definition;
-    }
-    return { elementCount, mainCommand };
+    for (const count of counts.values()) elementCount += count;
+    return { elementCount, countsByCommand: counts };
   }
 
   #countBatch(payload: Buffer, includesReads: boolean, counts: CountsByCommand): void {

@@ -1,5 +1,5 @@
 /**
- * Predicts how long an entry takes to apply, from earlier entries with the same main command. No fixed rate will do: a command is
+ * Predicts how long an entry takes to apply, from earlier entries with the same commands. No fixed rate will do: a command is
  * up to ten times slower until V8 has optimized its code, and commands and machines differ as much.
  */
 import type { CommandDefinition } from '../../../commands/definition.js';
@@ -9,19 +9,27 @@ import type { EntryWork } from '../../../store/machine/work-estimate.js';
 const INITIAL_MS_PER_ELEMENT = 0.25;
 /** More time than this is due to a stall of the process or to large values, and says nothing about the next entry. */
 const MAX_MS_PER_ELEMENT = 1;
-/** The moving average covers about this many elements, so one pause in a small entry changes it little. */
-const WINDOW_ELEMENTS = 4000;
+/** The average so far weighs as much as this many elements, so no single entry replaces it. */
+const HISTORY_ELEMENTS = 10_000;
 
 export class ApplySpeed {
-  readonly #msPerElement = new Map<CommandDefinition | undefined, number>();
+  readonly #msPerElement = new Map<CommandDefinition, number>();
 
-  predictMs({ mainCommand, elementCount }: EntryWork): number {
-    return elementCount * (this.#msPerElement.get(mainCommand) ?? INITIAL_MS_PER_ELEMENT);
+  predictMs({ countsByCommand }: EntryWork): number {
+    let totalMs = 0;
+    for (const [command, count] of countsByCommand) totalMs += count * this.#getAverage(command);
+    return totalMs;
   }
 
-  record({ mainCommand, elementCount }: EntryWork, tookMs: number): void {
-    const average = this.#msPerElement.get(mainCommand) ?? INITIAL_MS_PER_ELEMENT;
-    const errorMs = Math.min(tookMs, elementCount * MAX_MS_PER_ELEMENT) - elementCount * average;
-    this.#msPerElement.set(mainCommand, average + errorMs / Math.max(elementCount, WINDOW_ELEMENTS));
+  record({ countsByCommand, elementCount }: EntryWork, tookMs: number): void {
+    const msPerElement = Math.min(tookMs / elementCount, MAX_MS_PER_ELEMENT);
+    for (const [command, count] of countsByCommand) {
+      const totalMs = HISTORY_ELEMENTS * this.#getAverage(command) + count * msPerElement;
+      this.#msPerElement.set(command, totalMs / (HISTORY_ELEMENTS + count));
+    }
+  }
+
+  #getAverage(command: CommandDefinition): number {
+    return this.#msPerElement.get(command) ?? INITIAL_MS_PER_ELEMENT;
   }
 }

@@ -22,7 +22,7 @@ import {
 import { isGuarded } from '../../../store/scripts/trial/entry-guard.js';
 import type { KeyChanges } from '../../../types/collections/value-sizes.js';
 import { DROPPED_READ } from '../../abandoned-requests.js';
-import type { BusyNotices } from '../../busy-notices.js';
+import { BRIEF_NOTICE_MS, type BusyNotices } from '../../busy-notices.js';
 import type { Driven, Driver } from '../../driver.js';
 import { ApplySpeed } from './apply-speed.js';
 import type { PendingRequest } from './pending.js';
@@ -31,8 +31,8 @@ const NOTICE_LEVEL = 2;
 /** Effects of this size can be ten thousand records, which take about a tenth of a second. */
 const LONG_EFFECTS_BYTES = 256 * 1024;
 const LONG_ELEMENTS = 10_000;
-/** A smaller entry is announced if it is expected to take half of the default `cluster.leaderSilence`. */
-const LONG_ENTRY_MS = 200;
+/** A smaller entry gets a brief notice if it is expected to take half of the default `cluster.leaderSilence`. */
+const SLOW_ENTRY_MS = 200;
 /** The notice assumes a slow machine: it is withdrawn as soon as the work is done. */
 const MIN_NOTICE_MS = 5000;
 const SLOWEST_BYTES_PER_MS = 512;
@@ -138,11 +138,13 @@ export class LongWork {
     if (decodeLevelMarker(payload[0] ?? 0) === undefined) return true;
     const work = this.#replica.machine.beginEstimate().countEntry(payload, isResponding);
     const effectsBytes = payload.length >= LONG_EFFECTS_BYTES && isGuarded(payload) ? payload.length : 0;
-    const isLong =
-      work.elementCount >= LONG_ELEMENTS || effectsBytes > 0 || this.#speed.predictMs(work) >= LONG_ENTRY_MS;
-    if (isLong && !this.#announce(work.elementCount, effectsBytes)) return false;
-    this.#work = work;
-    return true;
+    const mayApply =
+      work.elementCount >= LONG_ELEMENTS || effectsBytes > 0
+        ? this.#announce(work.elementCount, effectsBytes)
+        : this.#speed.predictMs(work) < SLOW_ENTRY_MS ||
+          this.#replica.host.busy.announce(this.#replica, BRIEF_NOTICE_MS);
+    if (mayApply) this.#work = work;
+    return mayApply;
   }
 
   noteApplied(tookMs: number): void {
