@@ -90,7 +90,8 @@ export class BusyNotices implements MessageReceiver, IterationParticipant {
   #announcedMs = 0;
   readonly #awaitedPeers = new Set<NodeId>();
   #timer: Timer | undefined;
-  readonly #waiting = new Set<Driven>();
+  /** The durations that replicas have asked for. The next notice belongs to the first of them. */
+  readonly #waiting = new Map<Driven, number>();
   #tickedAtMs = 0;
   /** The sockets have been read since this time. Pulses are judged by it, so that a stall of this node does not count against a peer. */
   #polledAtMs = 0;
@@ -107,11 +108,16 @@ export class BusyNotices implements MessageReceiver, IterationParticipant {
    * iteration and must call again. One notice covers one task.
    */
   announce(replica: Driven, durationMs: number): boolean {
-    if (this.#state === 'idle') this.#prepare(Math.ceil(durationMs));
-    if (this.#state !== 'ready' || durationMs > this.#announcedMs) {
-      this.#waiting.add(replica);
-      return false;
-    }
+    // The recovery from long work may cover a brief task, and another notice would cut it short.
+    const isBriefAndIdle = durationMs <= BRIEF_NOTICE_MS && this.#state === 'idle';
+    if (isBriefAndIdle && this.hasLongWork(this.#host.clock.monotonicMs() + durationMs)) return true;
+    this.#waiting.set(replica, durationMs);
+    const [first, firstMs] = this.#waiting.entries().next().value!;
+    if (this.#state === 'idle') this.#prepare(Math.ceil(firstMs));
+    if (this.#state !== 'ready' || replica !== first || durationMs > this.#announcedMs) return false;
+    this.#waiting.delete(replica);
+    // The replica may have asked for another task too.
+    this.#host.driver.markDirty(replica);
     this.#state = 'working';
     return true;
   }
@@ -119,9 +125,7 @@ export class BusyNotices implements MessageReceiver, IterationParticipant {
   #prepare(durationMs: number): void {
     const { peers, clock } = this.#host;
     if (durationMs <= BRIEF_NOTICE_MS) {
-      // A brief notice would cut short the recovery from long work.
-      if (this.hasLongWork(clock.monotonicMs())) this.#prepare(BRIEF_NOTICE_MS + MIN_RECOVERY_MS);
-      else this.#sendNotice(durationMs);
+      this.#sendNotice(durationMs);
       return;
     }
     this.#state = 'preparing';
@@ -170,8 +174,7 @@ export class BusyNotices implements MessageReceiver, IterationParticipant {
   }
 
   #wake(): void {
-    for (const replica of this.#waiting) this.#host.driver.markDirty(replica);
-    this.#waiting.clear();
+    for (const replica of this.#waiting.keys()) this.#host.driver.markDirty(replica);
   }
 
   beginIteration(): void {
@@ -179,14 +182,21 @@ export class BusyNotices implements MessageReceiver, IterationParticipant {
   }
 
   endIteration(): void {
+    // Replicas that were woken and have not asked again need no notice.
+    if (this.#state === 'idle' && this.#waiting.size > 0) this.#waiting.clear();
     if (this.#state !== 'ready' && this.#state !== 'working') return;
+    this.#wake();
+    if (this.#state === 'ready') this.#waiting.delete(this.#waiting.keys().next().value!);
     const { self, peers } = this.#host;
     this.#longTaskCount = this.longTaskCount;
     this.#state = 'idle';
     const recoveryMs = this.#noteDone(self);
     if (this.#announcedMs > BRIEF_NOTICE_MS) peers.pulses.stopAfter(recoveryMs);
     for (const peer of peers.linkedIds()) this.#send(peer, { kind: 'done' });
-    this.#wake();
+  }
+
+  isWaiting(replica: Driven): boolean {
+    return this.#waiting.has(replica);
   }
 
   /** The number of tasks, including the running one, during which this node may have been deposed without noticing. */

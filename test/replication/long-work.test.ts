@@ -8,7 +8,8 @@ import type { BucketSpecification } from '../../src/cluster/map.js';
 import { encodeTransaction } from '../../src/commands/internal/transaction.js';
 import { PulseSender } from '../../src/env/pulse-sender.js';
 import { LateWrites } from '../../src/node/failover/late-writes.js';
-import { BusyNotices } from '../../src/replication/busy-notices.js';
+import { BRIEF_NOTICE_MS, BusyNotices, type BusyNoticesHost } from '../../src/replication/busy-notices.js';
+import type { Driven } from '../../src/replication/driver.js';
 import { NodeWorld, SPREAD_BUCKET, type StartOptions } from '../support/nodes/nodes.js';
 import { bytes, command, plain, TestMachine, type Word } from '../support/nodes/test-machine.js';
 import { evalWords } from '../support/nodes/trial-machine.js';
@@ -154,6 +155,50 @@ test.each([1700, 3000])(
     );
   },
 );
+
+test('replicas get notices in turn, also if one always asks first and another never returns', () => {
+  const busy = new BusyNotices({
+    self: 'n1',
+    clock: { monotonicMs: () => 0 },
+    peers: { linkedIds: () => [] },
+    driver: { addParticipant: vi.fn(), markDirty: vi.fn() },
+  } as unknown as BusyNoticesHost);
+  const [eager, gone, other] = [{}, {}, {}] as [Driven, Driven, Driven];
+  const iterate = (...replicas: Driven[]) => {
+    busy.beginIteration();
+    const granted = replicas.map((replica) => busy.announce(replica, BRIEF_NOTICE_MS));
+    busy.endIteration();
+    return granted.indexOf(true);
+  };
+  expect(iterate(eager, gone, other)).toBe(0);
+  expect(Array.from({ length: 4 }, () => iterate(eager, other))).toEqual([-1, 1, 0, 1]);
+});
+
+test('a replica that waits for a notice does not postpone its entries', async () => {
+  const { world, leader } = await startCluster();
+  const mayPostpone = new Set<boolean | undefined>();
+  onTestFinished(
+    patchHidden(BusyNotices.prototype, 'announce', (_busy, args, next) => {
+      const isGranted = next(args);
+      if (isGranted === false) mayPostpone.add((args[0] as Driven).canApplyLater);
+      return isGranted;
+    }),
+  );
+  await world.run(leader, ['SADD', 'k', ...MEMBERS]);
+  await world.pass(500);
+  expect([...mayPostpone]).toEqual([false]);
+});
+
+test('a brief task does not shorten the recovery from long work', async () => {
+  const { world, leader, process, listTerms } = await startCluster();
+  const terms = listTerms();
+  await world.run(leader, evalWords(SLOW, 'runs'));
+  await world.run(leader, ['SADD', 'k', ...MEMBERS]);
+  await world.pass(1200);
+  process.busyUntilMs = world.scheduler.nowMs + 1400;
+  await world.pass(2000);
+  expect(listTerms()).toEqual(terms);
+});
 
 test('a primary with acks 0 that was cut off during long work acknowledges nothing afterwards', async () => {
   const { world, number, others, leader, beginWork } = await startCluster({

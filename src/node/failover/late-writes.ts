@@ -83,9 +83,9 @@ export class LateWrites {
     const stalledMs = nowMs - this.#awakeAtMs;
     if (stalledMs < this.#minStallMs) return nowMs;
     this.#awakeAtMs = nowMs;
-    const { self, busy, env } = this.#parts;
+    const { busy, env } = this.#parts;
     if (this.#isAlone || env.clock.isSharedByCluster === true) return nowMs;
-    const isAnnounced = stalledMs < this.#maxStallMs ? busy.isBusy(self, nowMs) : busy.hasLongWork(nowMs);
+    const isAnnounced = busy.hasLongWork(nowMs);
     if (!isAnnounced) this.#master.doubt(nowMs);
     if (!isAnnounced && stalledMs >= this.#maxStallMs)
       this.noteAbsence(`stalled for ${Math.round(stalledMs)} ms`, this.#listLeads());

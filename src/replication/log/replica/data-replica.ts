@@ -165,6 +165,8 @@ export class DataReplica extends Replica<PendingRequest> implements ReplicaView 
   get canApplyLater(): boolean {
     // A cold replica applies one entry in an iteration, and would fall behind if each waited for a sync.
     if (this.#diskWaits.isActive || this.#diskWaits.hasReads) return false;
+    // A notice holds for one iteration only.
+    if (this.host.busy.isWaiting(this)) return false;
     return (
       this.applyBacklog && !this.leading && !this.accepts && !this.hasReadyReads && !this.#longWork.hasReads
     );
