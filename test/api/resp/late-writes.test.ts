@@ -127,7 +127,7 @@ test('after announced work only the writes of connections that have ended are dr
   const [gone, waiting] = [await connect(follower), await connect(follower, 'SET other 1')];
   await hang(follower, LONG_MS);
   // With a notice, the node knows why it has stalled, and the leader does not take that for a silence.
-  const notice = vi.spyOn(BusyNotices.prototype, 'isBusy').mockReturnValue(true);
+  const notice = vi.spyOn(BusyNotices.prototype, 'hasLongWork').mockReturnValue(true);
   follower.status.lateWrites.checkClock();
   notice.mockRestore();
   const admission = vi.spyOn(SilentSenders.prototype, 'admitsWrite').mockReturnValue(true);
