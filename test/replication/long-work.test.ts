@@ -159,10 +159,10 @@ test.each([1700, 3000])(
 test('replicas get notices in turn, also if one always asks first and another never returns', () => {
   const busy = new BusyNotices({
     self: 'n1',
-    clock: { monotonicMs: () => 0 },
-    peers: { linkedIds: () => [] },
-    driver: { addParticipant: vi.fn(), markDirty: vi.fn() },
-  } as unknown as BusyNoticesHost);
+    clock: { monotonicMs: () => 0 } as BusyNoticesHost['clock'],
+    peers: { linkedIds: (): readonly string[] => [] } as BusyNoticesHost['peers'],
+    driver: { addParticipant: vi.fn(), markDirty: vi.fn(), schedule: vi.fn() },
+  });
   const [eager, gone, other] = [{}, {}, {}] as [Driven, Driven, Driven];
   const iterate = (...replicas: Driven[]) => {
     busy.beginIteration();
