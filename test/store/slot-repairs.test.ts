@@ -63,6 +63,21 @@ describe('a slot that is missing', () => {
     expect(plain(other.run('GET', 'elsewhere'))).toBe('v');
   });
 
+  test.each(['recordsRepaired', 'settle'] as const)(
+    'keeps a write that comes between `%s` and the catch-up',
+    (repair) => {
+      const pair = new Pair();
+      const { machine, log } = pair.other;
+      pair.run('SET', 'k', 1);
+      machine.declareMissing([SLOT], true);
+      machine.awaitMissing(pair.other.index);
+      machine.slotRepairs[repair]([SLOT]);
+      pair.run('INCR', 'k');
+      machine.slotRepairs.catchUp((index) => log[index - 1], Number.POSITIVE_INFINITY);
+      expect(pair.run('GET', 'k')).toEqual(['2', '2']);
+    },
+  );
+
   test('gets from another replica, and from what the log had meanwhile, what all hold', () => {
     const pair = new Pair();
     const { whole, other } = pair;

@@ -120,7 +120,8 @@ export class LateSlots implements LateCommands {
   addBefore(slot: number, version: number): void {
     const later = this.#findNotePosition((note) => note.version > version);
     const next = this.#notes[Math.max(0, later - 1)];
-    this.#host.missing.refill(slot, next === undefined ? Number.POSITIVE_INFINITY : next.index - 1, version);
+    // Without a note the slot has missed nothing yet, but it misses every entry that is applied before it catches up.
+    this.#host.missing.refill(slot, next === undefined ? 0 : next.index - 1, version);
   }
 
   isMissedBy(slot: number): boolean {
