@@ -20,6 +20,8 @@ export class MasterRole {
   /** Set from this node's election until it hands over or learns of a successor. */
   #lead: { readonly logNumber: number; readonly term: number; readonly sinceMs: number } | undefined;
   #isUnheard = false;
+  /** Whether the links to a majority have been closed during this lead. */
+  #wasDisconnected = false;
   #doubtUntilMs = -Infinity;
   /** A majority has confirmed that this node still led at this time. */
   #confirmedAtMs = -Infinity;
@@ -38,6 +40,7 @@ export class MasterRole {
     const isUnheard = this.#lead !== undefined && this.#isMajoritySilent(this.#lead.logNumber);
     if (isUnheard && !this.#isUnheard) this.doubt(nowMs);
     this.#isUnheard = isUnheard;
+    if (isUnheard) this.#wasDisconnected ||= this.#isMajoritySilent(this.#lead!.logNumber, Infinity);
   }
 
   /** Records that the other nodes have had the time to elect another master. */
@@ -74,17 +77,15 @@ export class MasterRole {
     });
   }
 
-  #isMajoritySilent(logNumber: number): boolean {
+  #isMajoritySilent(logNumber: number, forMs = this.#timing.leaderSilenceMs): boolean {
     const group = this.#parts.known.current?.groups.find(({ id }) => id === toGroupId(logNumber));
     const voters = group === undefined ? [] : getVoters(group);
-    const silent = voters.filter(
-      (node) => this.#isolation.measureSilence(node) >= this.#timing.leaderSilenceMs,
-    );
+    const silent = voters.filter((node) => this.#isolation.measureSilence(node) >= forMs);
     return 2 * silent.length > voters.length;
   }
 
   #follow(nowMs: number): void {
-    const { self, known, logs, leaders } = this.#parts;
+    const { self, known, logs, leaders, env } = this.#parts;
     const bucket = known.bucketsByName.get('default');
     if (bucket === undefined) return;
     const logNumber = this.#isolation.getLogNumber(bucket, bucket.slot ?? 0);
@@ -96,12 +97,15 @@ export class MasterRole {
       if (leader === self && term === lead.term) return;
       const hasHandedOver = handedOverAtMs >= Math.max(lead.sinceMs, nowMs - this.#timing.electionTimeoutMs);
       if (leader === undefined && !hasHandedOver) return;
+      // Nodes that share a clock stall together. That can cause an election, but no client can have left meanwhile.
+      const mayClientsLeave = env.clock.isSharedByCluster !== true || this.#wasDisconnected;
       // A term between two of this node's own may have had another leader.
-      if (!hasHandedOver && (leader !== self || term > lead.term + 1)) this.#onReplaced();
+      if (mayClientsLeave && !hasHandedOver && (leader !== self || term > lead.term + 1)) this.#onReplaced();
     }
     // Where all members propose, each names itself as the master.
     const isMaster = leader === self && replica?.policy.hasSingleProposer === true;
     this.#lead = isMaster ? { logNumber, term: replica.term, sinceMs: nowMs } : undefined;
+    this.#wasDisconnected = false;
     this.#isConfirming = false;
     this.#doubtUntilMs = -Infinity;
   }

@@ -2,6 +2,7 @@
 import { once } from 'node:events';
 import { connect as dial } from 'node:net';
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { SimulatedClock } from '../../../sim/env/clock.js';
 import { listShards } from '../../../sim/shards.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import { computeSlot } from '../../../src/base/slots.js';
@@ -140,6 +141,17 @@ test('after announced work only the writes of connections that have ended are dr
   await world.pass(100);
   waiting.socket.end('SET other 3\r\n');
   expect(await settle(waiting.next())).toBe('OK');
+});
+
+test('among connected nodes that share a clock, an election closes no connection', async () => {
+  Reflect.set(SimulatedClock.prototype, 'isSharedByCluster', true);
+  onTestFinished(() => void Reflect.deleteProperty(SimulatedClock.prototype, 'isSharedByCluster'));
+  const { world, master, other, connect, run, hang, findLeader } = await open();
+  const client = await connect(master, 'SET k 1');
+  await hang(master, BRIEF_MS);
+  expect(findLeader(other).id).not.toBe(master.id);
+  await world.pass(200);
+  expect(await run(client, 'SET k 2')).toBe('OK');
 });
 
 test('a handover closes no connection', async () => {
