@@ -90,7 +90,7 @@ export class BusyNotices implements MessageReceiver, IterationParticipant {
   #announcedMs = 0;
   readonly #awaitedPeers = new Set<NodeId>();
   #timer: Timer | undefined;
-  /** The durations that replicas have asked for. The next notice belongs to the first of them. */
+  /** The longest duration that each replica has asked for. The next notice belongs to the first replica. */
   readonly #waiting = new Map<Driven, number>();
   #tickedAtMs = 0;
   /** The sockets have been read since this time. Pulses are judged by it, so that a stall of this node does not count against a peer. */
@@ -108,10 +108,14 @@ export class BusyNotices implements MessageReceiver, IterationParticipant {
    * iteration and must call again. One notice covers one task.
    */
   announce(replica: Driven, durationMs: number): boolean {
+    const longestMs = Math.max(durationMs, this.#waiting.get(replica) ?? 0);
     // The recovery from long work may cover a brief task, and another notice would cut it short.
     const isBriefAndIdle = durationMs <= BRIEF_NOTICE_MS && this.#state === 'idle';
-    if (isBriefAndIdle && this.hasLongWork(this.#host.clock.monotonicMs() + durationMs)) return true;
-    this.#waiting.set(replica, durationMs);
+    if (isBriefAndIdle && this.hasLongWork(this.#host.clock.monotonicMs() + durationMs)) {
+      if (longestMs <= BRIEF_NOTICE_MS) this.#waiting.delete(replica);
+      return true;
+    }
+    this.#waiting.set(replica, longestMs);
     const [first, firstMs] = this.#waiting.entries().next().value!;
     if (this.#state === 'idle') this.#prepare(Math.ceil(firstMs));
     if (this.#state !== 'ready' || replica !== first || durationMs > this.#announcedMs) return false;

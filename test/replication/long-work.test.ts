@@ -156,13 +156,50 @@ test.each([1700, 3000])(
   },
 );
 
-test('replicas get notices in turn, also if one always asks first and another never returns', () => {
-  const busy = new BusyNotices({
+/** Creates the notices of a node without peers, which needs no acknowledgements. */
+function createNotices(monotonicMs = () => 0): BusyNotices {
+  const pulses: Partial<BusyNoticesHost['peers']['pulses']> = {
+    prepare: (_isBusy, onReady) => onReady(),
+    start: vi.fn(),
+    stopAfter: vi.fn(),
+  };
+  return new BusyNotices({
     self: 'n1',
-    clock: { monotonicMs: () => 0 } as BusyNoticesHost['clock'],
-    peers: { linkedIds: (): readonly string[] => [] } as BusyNoticesHost['peers'],
+    clock: { monotonicMs } as BusyNoticesHost['clock'],
+    peers: { linkedIds: (): readonly string[] => [], pulses } as BusyNoticesHost['peers'],
     driver: { addParticipant: vi.fn(), markDirty: vi.fn(), schedule: vi.fn() },
   });
+}
+
+test('the notice of a replica with two tasks is long enough for either', () => {
+  const busy = createNotices();
+  const [first, second] = [{}, {}] as [Driven, Driven];
+  const iterate = () => {
+    const granted = [busy.announce(first, 5000), busy.announce(second, 9000), busy.announce(second, 5000)];
+    busy.endIteration();
+    return granted.indexOf(true);
+  };
+  expect([iterate(), iterate()]).toEqual([0, 1]);
+});
+
+test.each([
+  [BRIEF_NOTICE_MS, false],
+  [5000, true],
+])(
+  'a brief task in the recovery from long work leaves a request for %i ms queued: %s',
+  (askedMs, isQueued) => {
+    let nowMs = 0;
+    const busy = createNotices(() => nowMs);
+    const [first, second] = [{}, {}] as [Driven, Driven];
+    expect([busy.announce(first, 5000), busy.announce(second, askedMs)]).toEqual([true, false]);
+    nowMs += 3000;
+    busy.endIteration();
+    expect([busy.announce(second, BRIEF_NOTICE_MS), busy.isWaiting(second)]).toEqual([true, isQueued]);
+  },
+);
+
+test('replicas get notices in turn, also if one always asks first and another never returns', () => {
+  const busy = createNotices();
   const [eager, gone, other] = [{}, {}, {}] as [Driven, Driven, Driven];
   const iterate = (...replicas: Driven[]) => {
     busy.beginIteration();
