@@ -5,6 +5,7 @@ import { StoreRequest } from '../../src/api/resp/session/pending.js';
 import type { Bucket, ChangeOptions } from '../../src/client/bucket/bucket.js';
 import type { Request } from '../../src/replication/request.js';
 import { type OpenWay, openWay, WAYS } from '../support/bucket-ways.js';
+import { disableInlineCollections } from '../support/elements.js';
 import { MachineStore } from '../support/nodes/machine-store.js';
 
 async function collect<T>(items: AsyncIterable<T>): Promise<T[]> {
@@ -226,6 +227,7 @@ describe.each(WAYS)('collections over %s', (way) => {
   });
 
   test('loops read page by page, and stop asking when they are left', async () => {
+    disableInlineCollections();
     const all = names(25);
     const [hash, list, set] = [bucket.hash('hash'), bucket.list('list'), bucket.setOf('set')];
     const sorted = bucket.sortedSet('sorted');
@@ -241,7 +243,18 @@ describe.each(WAYS)('collections over %s', (way) => {
     expect(await collect(sorted)).toEqual(await sorted.slice());
     const backwards = await collect(sorted.entries({ ...paged, max: 1, reverse: true, limit: 12 }));
     expect(backwards.map(({ member }) => member)).toEqual(all.slice(8, 20).reverse());
-    for (const loop of [hash.entries(paged), list.values(paged), set.values(paged), sorted.entries(paged)]) {
+    const beginLoops = () => [
+      hash.entries(paged),
+      list.values(paged),
+      set.values(paged),
+      sorted.entries(paged),
+    ];
+    for (const loop of beginLoops()) {
+      forgetRequests();
+      await collect<unknown>(loop);
+      expect(requests().length).toBeGreaterThan(1);
+    }
+    for (const loop of beginLoops()) {
       forgetRequests();
       for await (const _ of loop) break;
       expect(requests()).toHaveLength(1);

@@ -7,7 +7,7 @@ import { KEY_HASH_END, SLOT_COUNT } from '../../src/base/slots.js';
 import { DiskStores } from '../../src/engine/disk/disk-stores.js';
 import { openStores } from '../../src/engine/disk/open-stores.js';
 import { RedoFiles } from '../../src/engine/disk/redo-files.js';
-import { EngineHost } from '../../src/engine/engine-host.js';
+import { EngineHost, LOST_NOTES_NOTE } from '../../src/engine/engine-host.js';
 import { readNote } from '../../src/engine/lmdb/find-damage.js';
 import { LmdbDiskStore } from '../../src/engine/lmdb/lmdb-disk-store.js';
 import { unlessDamaged } from '../../src/engine/repair/damage.js';
@@ -81,6 +81,18 @@ test('a file that is created by a later checkpoint than its part survives a powe
   await commit(store, { tables: new Map([['t', [writeOf('key', 'value')]]]) });
   files.machine.crash('lose');
   expect(contents(open().openTable('t', 'memory'))).toEqual([['key', 'value']]);
+});
+
+test('a table whose list of files is lost counts as damaged, not as empty', async () => {
+  const options = { directory: '/memory', clock, disk: memoryDisk() };
+  const createHome = () => new SimulatedDiskStore(new SimulatedDiskContents(), { clock });
+  const store = new SequentialStore(createHome(), options);
+  store.openTable('t', 'memory');
+  await commit(store, { tables: new Map([['t', [writeOf('key', 'value')]]]) });
+  const salvaged = createHome();
+  await commit(salvaged, { notes: new Map([[LOST_NOTES_NOTE, Buffer.from('1')]]) });
+  const table = new SequentialStore(salvaged, options).openTable('t', 'memory');
+  expect(() => contents(table)).toThrow('table t fails its checksum');
 });
 
 test('a copy has the files of a checkpoint that is decided and not yet complete', async () => {

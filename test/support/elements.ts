@@ -1,8 +1,15 @@
 /** The elements of collections in a state machine under test. */
+import { onTestFinished } from 'vitest';
+import { changeLimits } from '../../sim/limits.js';
 import { toElementsBucketId } from '../../src/base/key-mapping.js';
 import { KEY_HASH_END } from '../../src/base/slots.js';
 import { BatchBuilder } from '../../src/store/machine/batch.js';
 import { bytes, command, type TestMachine } from './nodes/test-machine.js';
+
+/** Gives the elements of even the smallest collection records of their own, until the test ends. */
+export function disableInlineCollections(): void {
+  onTestFinished(changeLimits({ maxInlineBytes: 0, maxInlineHashBytes: 0 }));
+}
 
 /** Includes invisible elements that are not removed yet. */
 export function elementCount({ engines }: TestMachine, bucketId = 0): number {

@@ -1,7 +1,6 @@
 /** The basis of all collections: metadata under the users' keys, and elements in a hidden bucket. */
 
-import { describe, expect, onTestFinished, test } from 'vitest';
-import { changeLimits } from '../../sim/limits.js';
+import { describe, expect, test } from 'vitest';
 import { toElementsBucketId } from '../../src/base/key-mapping.js';
 import { LIMITS } from '../../src/base/limits.js';
 import { computeSlot, KEY_HASH_END, SLOT_COUNT } from '../../src/base/slots.js';
@@ -10,7 +9,7 @@ import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
 import { SLOT_MISSING } from '../../src/store/machine/roles.js';
 import { encodeMetadata } from '../../src/types/collections/stored-value.js';
 import { ScriptWorld, shown } from '../lua/script-world.js';
-import { elementCount, removeLeftOvers } from '../support/elements.js';
+import { disableInlineCollections, elementCount, removeLeftOvers } from '../support/elements.js';
 import {
   bucketOf,
   bytes,
@@ -87,10 +86,14 @@ describe('a key', () => {
     expect(versions.slice(1)).toEqual([versions[1], versions[1], versions[1]]);
   });
 
-  test('goes with its last element', () => {
+  test.each([
+    [0, 'b'],
+    [2, LONG],
+  ])('goes with its last element, and so do its %i records', (recordCount, member) => {
     const store = new TestMachine();
-    store.run('sadd', 'k', 'a', 'b');
-    store.run('srem', 'k', 'a', 'b');
+    store.run('sadd', 'k', 'a', member);
+    expect(elementCount(store)).toBe(recordCount);
+    store.run('srem', 'k', 'a', member);
     expect(store.run('exists', 'k')).toBe(0);
     expect(elementCount(store)).toBe(0);
   });
@@ -169,7 +172,7 @@ test('collections that two groups create at the same moment stay apart when a re
 });
 
 test('collections that one transaction creates share no elements', () => {
-  onTestFinished(changeLimits({ maxInlineBytes: 0, maxInlineHashBytes: 0 }));
+  disableInlineCollections();
   const store = new TestMachine();
   const replies = inTransaction(
     store,
@@ -198,9 +201,11 @@ describe('a script', () => {
     );
   });
 
-  test('that is ended by its limits has changed nothing, whatever it did', () => {
+  test.each([true, false])('that is ended by its limits has changed nothing; in a trial: %s', (hasTrials) => {
+    disableInlineCollections();
     const world = new ScriptWorld({ ...bucketOf(0), slot: 5 });
     const { store } = world;
+    store.hasTrials = hasTrials;
     store.run('sadd', 'set', ...MANY.slice(0, 100));
     store.run('hset', 'hash', 'f', 'v');
     store.run('set', 'text', 'x', 'PX', 5000);
@@ -211,7 +216,7 @@ describe('a script', () => {
     expect(shown(reply)).toContain('has changed nothing');
     expect(store.digests()).toEqual(before);
     expect(store.run('scard', 'set')).toBe(100);
-    expect(plain(store.run('hgetall', 'hash'))).toBeDefined();
+    expect(plain(store.run('hmget', 'hash', 'f', 'g'))).toEqual(['v', null]);
     expect(store.run('exists', 'other', 'count')).toBe(0);
   });
 });
@@ -223,7 +228,7 @@ describe('replicas', () => {
     ['spop', 's', 10],
     ['del', 's'],
     ['hexpire', 'h', 10, 'FIELDS', 1, 'a'],
-    ['sadd', 's', 'x'],
+    ['sadd', 's', LONG],
   ];
 
   test('that apply the same entries are equal', () => {
@@ -335,7 +340,7 @@ describe('an element that is damaged', () => {
   }
 
   test('has its slot repaired before a command answers', () => {
-    onTestFinished(changeLimits({ maxInlineBytes: 0, maxInlineHashBytes: 0 }));
+    disableInlineCollections();
     const [store, other] = [new TestMachine(), new TestMachine()];
     store.run('sadd', 's', 'a', 'b');
     for (const payload of store.log.slice(1)) other.apply(payload);
@@ -352,7 +357,7 @@ describe('an element that is damaged', () => {
   });
 
   test('on every replica makes a command fail as a whole, and can be removed with its set', () => {
-    onTestFinished(changeLimits({ maxInlineBytes: 0, maxInlineHashBytes: 0 }));
+    disableInlineCollections();
     const store = new TestMachine();
     store.run('sadd', 's', 'a', 'b');
     damageMember(store, 'b', true);

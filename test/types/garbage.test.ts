@@ -59,8 +59,9 @@ test.each(Object.keys(REMOVALS))('a hash that goes by %s frees its memory once',
   expect(countHashes(store.machine)).toBe(1);
 });
 
-test('a removal that a script takes back frees nothing', () => {
+test.each([true, false])('a removal that a script takes back frees nothing; in a trial: %s', (hasTrials) => {
   const store = createStore();
+  store.hasTrials = hasTrials;
   fill(store, '{a}hash');
   const source = bytes("redis.call('del', KEYS[1]) while true do end");
   const keys = [bytes('{a}hash')];

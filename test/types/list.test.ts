@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import type { Reply } from '../../src/keyspace/reply.js';
+import { disableInlineCollections } from '../support/elements.js';
 import { TestMachine } from '../support/nodes/test-machine.js';
 import { seededRandom } from '../support/seeded-random.js';
 
@@ -24,7 +25,8 @@ test('a list keeps its order when elements crowd between two others', () => {
   expect(text(machine.run('lindex', 'list', 250))).toBe(model[250]);
 });
 
-test('a queue that is never empty goes on in one direction', () => {
+test.each([true, false])('a queue that is never empty goes on in one direction; inline: %s', (isInline) => {
+  if (!isInline) disableInlineCollections();
   const machine = new TestMachine();
   machine.run('rpush', 'queue', '0');
   for (let number = 1; number < 2000; number++) {

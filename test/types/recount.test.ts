@@ -1,8 +1,8 @@
 /** Collections whose count and elements disagree, as restores of earlier versions left them. */
 
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { SeededRandom } from '../../sim/env/random.js';
-import { changeLimits } from '../../sim/limits.js';
+import { HIGHEST_LEVEL } from '../../src/base/levels.js';
 import { KEY_HASH_END } from '../../src/base/slots.js';
 import { ErrorReply, type Reply } from '../../src/keyspace/reply.js';
 import { encodeReply } from '../../src/keyspace/reply-codec.js';
@@ -20,7 +20,7 @@ import { STREAM_MAKERS } from '../commands/differential/streams.js';
 import { WAITING_MAKERS } from '../commands/differential/waiting.js';
 import { generator, KEYS, type Makers, one, oneKey, twoKeys } from '../commands/differential/words.js';
 import { effort } from '../support/effort.js';
-import { loseElements } from '../support/elements.js';
+import { disableInlineCollections, loseElements } from '../support/elements.js';
 import { bytes, command, plain, TestMachine, type Word } from '../support/nodes/test-machine.js';
 import { readEverything, writeRandomly } from '../support/random-history.js';
 
@@ -73,40 +73,47 @@ const FILLS: Record<string, readonly [Makers, (key: Word, member: string) => [st
   ],
 };
 
-test.each(Object.keys(FILLS))(
-  'every command on damaged %s gets an answer, and QUOIN.RECOUNT corrects them',
-  (type) => {
-    const [ofType, fill] = FILLS[type]!;
-    const makers = Object.entries({ ...ofType, ...ANY_TYPE });
-    const keys = [...KEYS.slice(0, 3), ...KEYS.slice(5, 7)];
-    const pick = generator(type.length);
-    for (let round = 0; round < effort(25, 8); round++) {
-      const store = new TestMachine();
-      for (const key of keys)
-        for (const member of ['a', 'b', 'c', '1', '-3', 'counter'])
-          for (const words of fill(key, member)) store.run(...words);
-      const lostInTen = one(pick, [0, 2, 5, 10]);
-      loseElements(store, () => pick(10) < lostInTen);
-      for (const key of keys) if (pick(3) === 0) setCount(store, key, 1 + pick(8));
-      const runCommands = (check: (reply: Reply) => boolean): void => {
-        for (let left = 100; left > 0; left--) {
-          const [name, make] = one(pick, makers);
-          const words = make(pick);
-          const reply = store.run(name, ...words);
-          if (!check(reply))
-            expect.fail(`${name} ${words.join(' ')} in round ${round}: ${String(plain(reply))}`);
-        }
-      };
-      runCommands((reply) => ![plain(reply)].flat(4).includes(undefined) && encodeReply(reply).length > 0);
-      for (const key of store.run('keys', '*') as Buffer[]) {
-        const wasConsistent = isConsistent(store, key);
-        const reply = runAtLevel(store, 2, 'quoin.recount', key);
-        expect([wasConsistent || reply === 1, isConsistent(store, key)]).toEqual([true, true]);
+test.each(
+  Object.keys(FILLS).flatMap(
+    (type) =>
+      [
+        [type, 'inline'],
+        [type, 'as records'],
+      ] as const,
+  ),
+)('every command on damaged %s, stored %s, gets an answer, and QUOIN.RECOUNT corrects them', (type, form) => {
+  // Only elements with records of their own can be lost.
+  if (form !== 'inline') disableInlineCollections();
+  const [ofType, fill] = FILLS[type]!;
+  const makers = Object.entries({ ...ofType, ...ANY_TYPE });
+  const keys = [...KEYS.slice(0, 3), ...KEYS.slice(5, 7)];
+  const pick = generator(type.length);
+  for (let round = 0; round < effort(25, 8); round++) {
+    const store = new TestMachine();
+    for (const key of keys)
+      for (const member of ['a', 'b', 'c', '1', '-3', 'counter'])
+        for (const words of fill(key, member)) store.run(...words);
+    const lostInTen = one(pick, [0, 2, 5, 10]);
+    loseElements(store, () => pick(10) < lostInTen);
+    for (const key of keys) if (pick(3) === 0) setCount(store, key, 1 + pick(8));
+    const runCommands = (check: (reply: Reply) => boolean): void => {
+      for (let left = 100; left > 0; left--) {
+        const [name, make] = one(pick, makers);
+        const words = make(pick);
+        const reply = store.run(name, ...words);
+        if (!check(reply))
+          expect.fail(`${name} ${words.join(' ')} in round ${round}: ${String(plain(reply))}`);
       }
-      runCommands((reply) => !(reply instanceof ErrorReply && reply.code === 'VALUE_DAMAGED'));
+    };
+    runCommands((reply) => ![plain(reply)].flat(4).includes(undefined) && encodeReply(reply).length > 0);
+    for (const key of store.run('keys', '*') as Buffer[]) {
+      const wasConsistent = isConsistent(store, key);
+      const reply = runAtLevel(store, HIGHEST_LEVEL, 'quoin.recount', key);
+      expect([wasConsistent || reply === 1, isConsistent(store, key)]).toEqual([true, true]);
     }
-  },
-);
+    runCommands((reply) => !(reply instanceof ErrorReply && reply.code === 'VALUE_DAMAGED'));
+  }
+});
 
 test('QUOIN.RECOUNT changes nothing in a sound bucket', () => {
   const random = new SeededRandom('sound');
@@ -119,13 +126,13 @@ test('QUOIN.RECOUNT changes nothing in a sound bucket', () => {
     }
     const before = readEverything(run);
     for (const key of run('keys', '*') as Buffer[])
-      expect(runAtLevel(store, 2, 'quoin.recount', key)).toBe(0);
+      expect(runAtLevel(store, HIGHEST_LEVEL, 'quoin.recount', key)).toBe(0);
     expect(readEverything(run)).toEqual(before);
   }
 });
 
 test('a list without elements gives none, wakes no client, and goes when it is recounted', () => {
-  onTestFinished(changeLimits({ maxInlineBytes: 0, maxInlineHashBytes: 0 }));
+  disableInlineCollections();
   const store = new TestMachine();
   store.run('rpush', '{a}list', 'tea', 'milk');
   loseElements(store, () => true);

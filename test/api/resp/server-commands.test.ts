@@ -226,3 +226,14 @@ it('a transaction flushes a bucket whose keys live together, and no other', asyn
   await run(client, 'SET a 1', 'MULTI', 'SET b 1', 'FLUSHDB', 'SET c 1');
   expect(await run(client, 'EXEC', 'KEYS *')).toEqual([['OK', 'OK', 'OK'], ['c']]);
 });
+
+it('a command of a later level is rejected at once, and aborts its transaction', async () => {
+  const { node, connect } = await openServer();
+  const client = await connect();
+  node.store.level = 1;
+  expect(await run(client, 'MULTI', 'HGETDEL h FIELDS 1 a', 'EXEC')).toMatchObject([
+    'OK',
+    { message: expect.stringContaining('needs level 2') },
+    { message: expect.stringContaining('EXECABORT') },
+  ]);
+});

@@ -114,7 +114,9 @@ const SEEDS = Array.from({ length: effort(12) }, (_, seed) => seed);
 
 /** At level 1 no collection is inline. */
 const HISTORIES = SEEDS.flatMap((seed) =>
-  variants(seed % 3 === 0 ? [1, HIGHEST_LEVEL] : [HIGHEST_LEVEL, 1]).map((level) => [level, seed] as const),
+  variants([0, 3].includes(seed % 4) ? [1, HIGHEST_LEVEL] : [HIGHEST_LEVEL, 1]).map(
+    (level) => [level, seed] as const,
+  ),
 );
 
 test.each(HISTORIES)('a restored bucket reads as its source did: level %i, seed %i', async (level, seed) => {
@@ -377,7 +379,7 @@ test('keys over the limit are left out with a warning, and the others are restor
   restoreLimits();
   const { cluster, path } = backUp((run) => {
     run('set', 's'.repeat(70_000), 'value');
-    run('sadd', 'c'.repeat(70_000), 'member');
+    run('sadd', 'c'.repeat(70_000), 'm'.repeat(LIMITS.maxInlineBytes));
     run('set', 'k'.repeat(65_536), 'value');
   });
   const { warnings, skipped, buckets } = await restore(cluster, path, {});
