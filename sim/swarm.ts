@@ -72,6 +72,8 @@ export interface Swarm {
   readonly fullDiskEveryMs: number;
   /** The share of the nodes that keep announcing work, whether they lead or not. */
   readonly busyNodeRate: number;
+  /** The share of the entries that wait for a brief notice before they are applied. */
+  readonly slowEntryRate: number;
   readonly partitionEveryMs: number;
   readonly partitionMeanMs: number;
   readonly oneWayRate: number;

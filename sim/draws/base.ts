@@ -176,6 +176,7 @@ export function drawSwarm(random: SeededRandom): Swarm {
     largeStringClients: 0,
     pipelineClients: 0,
     busyNodeRate: 0,
+    slowEntryRate: 0,
     transactionClients: 0,
     scriptClients: 0,
     sizeClients: 0,

@@ -220,6 +220,7 @@ const EXCLUSIONS: readonly Exclusion[] = [
       'lost slots',
       'ordered failovers',
       'faults in transfers',
+      'slow entries',
       'lasting fault',
     ],
     'a ring has only eventual buckets, and no groups with logs or leaders',

@@ -42,6 +42,7 @@ export const FAULTS = {
   partitions: fault(0.6, 'partitionEveryMs', [300, 6000], 'partitions'),
   pauses: fault(0.45, 'pauseEveryMs', [300, 6000], 'pauses'),
   'busy nodes': fault(0.12, 'busyNodeRate', [0.3, 1], 'busyTasks'),
+  'slow entries': fault(0.12, 'slowEntryRate', [0.005, 0.2], 'slowEntries'),
   'suspended machines': { chance: 0.05, on: () => ({ suspendsMachines: true }), counters: ['suspensions'] },
   crashes: fault(0.45, 'crashEveryMs', [300, 6000], 'crashes'),
   'mass crashes': fault(0.25, 'massCrashRate', [0.05, 0.3], 'massCrashes'),

@@ -15,12 +15,14 @@ import { Nemesis } from './nemesis.js';
 import { Replacements } from './replacements.js';
 import { ReplicaChangesOperator } from './replica-changes.js';
 import { SlotMigrationOperator } from './slot-migrations.js';
+import { SlowEntries } from './slow-entries.js';
 import { TransferFaults } from './transfer-faults.js';
 import { Updates } from './updates.js';
 
 export class FaultInjectors {
   readonly nemesis: Nemesis;
   readonly busyNodes: BusyNodes;
+  readonly slowEntries: SlowEntries;
   readonly memberChanges: MemberChanges;
   readonly slotMoves: SlotMigrationOperator;
   readonly lostSlots: LostSlots;
@@ -43,6 +45,7 @@ export class FaultInjectors {
       swarm.replicaChangesEveryMs,
     );
     this.busyNodes = new BusyNodes(cluster, random.fork('busy nodes'), swarm.busyNodeRate);
+    this.slowEntries = new SlowEntries(random.fork('slow entries'), swarm.slowEntryRate);
     this.ringMembers = new RingMembers(cluster, random.fork('ring members'), swarm.ringChangesEveryMs);
     this.replacements = new Replacements(cluster, random.fork('replacements'), swarm.replaceNodesEveryMs);
     this.updates = new Updates(cluster, random.fork('updates'), swarm.updateEveryMs);
@@ -66,6 +69,7 @@ export class FaultInjectors {
       this.memberChanges.observe(),
       this.lostSlots.observe(),
       this.busyNodes.observe(),
+      this.slowEntries.observe(),
       this.replicaChanges.observe(),
       this.updates.observe(),
       this.transfers.slow.observe(),
@@ -105,6 +109,7 @@ export class FaultInjectors {
       ...this.nemesis.counters,
       ...this.transfers.counters,
       busyTasks: this.busyNodes.tasks,
+      slowEntries: this.slowEntries.count,
       exchangedMembers: this.memberChanges.exchanged,
       movedSlots: this.slotMoves.movedSlots,
       migrations: this.slotMoves.migrations,

@@ -38,6 +38,12 @@ describe('a simulated cluster', () => {
     TIMEOUT_MS,
   );
 
+  it('keeps its promises while entries wait for brief notices', async () => {
+    const result = await runSimulation({ seed: '1', steps: STEPS, nodes: 3, focus: { slowEntryRate: 0.2 } });
+    expect(result.violation).toBeUndefined();
+    expect(result.faults.slowEntries).toBeGreaterThan(0);
+  });
+
   it(
     'that does not form is a violation, like any broken promise',
     async () => {
