@@ -1,8 +1,8 @@
 /**
  * Announces work that blocks this node's event loop for longer than peers wait for a heartbeat, and tracks such announcements of
  * peers.
- * While a node is busy, its silence starts no election and does not count against the deadlines of requests. A closed connection
- * still does: a node that has died is not busy.
+ * While a node is busy, its silence starts no election, and its work does not count against the deadlines of requests. A closed
+ * connection ends that: a node that has died is not busy.
  *
  * Messages cannot be sent while the work blocks the event loop, especially with TLS. So the node sends a notice, waits until its
  * peers have acknowledged it, works during one iteration of the event loop, and then says that it is done.
@@ -46,6 +46,8 @@ const NO_STARTS: readonly number[] = [];
 interface BusyPeriod {
   readonly sinceMs: number;
   readonly untilMs: number;
+  /** When the recovery would end without its minimum, or infinity during the work. */
+  readonly blockedUntilMs: number;
   readonly isBrief: boolean;
   /** When the latest notices began that have followed each other without a break, oldest first. */
   readonly startsMs: readonly number[];
@@ -236,6 +238,7 @@ export class BusyNotices implements MessageReceiver, IterationParticipant {
       startsMs: [...this.#listStarts(node, sinceMs), sinceMs].slice(-NOTICES_PER_RESPONSE),
       unaskedSinceMs: this.#listStarts(this.#host.self, sinceMs)[0] ?? sinceMs,
       untilMs: sinceMs + durationMs + MIN_RECOVERY_MS,
+      blockedUntilMs: Number.POSITIVE_INFINITY,
       isBrief: durationMs <= BRIEF_NOTICE_MS,
       pulsedAtMs: hasPulses ? sinceMs : undefined,
     });
@@ -258,6 +261,8 @@ export class BusyNotices implements MessageReceiver, IterationParticipant {
     this.#busy.set(node, {
       sinceMs: nowMs,
       untilMs: nowMs + recoveryMs,
+      // This node learns only at its next tick that requests have waited, also if the work has outlasted its notice.
+      blockedUntilMs: nowMs + (node === this.#host.self ? nowMs - sinceMs : workedMs),
       isBrief,
       pulsedAtMs,
       ...(startsMs.at(-1) === sinceMs
@@ -272,6 +277,11 @@ export class BusyNotices implements MessageReceiver, IterationParticipant {
     const period = this.#busy.get(node);
     if (period === undefined || period.untilMs <= nowMs) return false;
     return period.pulsedAtMs === undefined || this.#polledAtMs - period.pulsedAtMs < PULSE_TIMEOUT_MS;
+  }
+
+  /** Returns whether a node's work explains why requests wait. Short tasks can keep a node busy forever, but it serves between them. */
+  delaysRequests(node: NodeId, nowMs: number): boolean {
+    return this.isBusy(node, nowMs) && nowMs < this.#busy.get(node)!.blockedUntilMs;
   }
 
   /** Returns whether this node is busy under a notice that is not brief. */

@@ -84,6 +84,18 @@ test('without a leader, a busy node is not ready, and its requests fail at their
   expect(world.scheduler.nowMs - beganMs).toBeLessThan(11_000);
 });
 
+test.each(['leader', 'follower'] as const)(
+  'a forwarded request that was lost is sent again between the short tasks of the %s',
+  async (role) => {
+    const { world, leader, first, replicas, keepBusy, write } = await startCluster();
+    await keepBusy(role === 'leader' ? leader : first);
+    vi.spyOn(replicas.get(leader)!, 'enqueue').mockImplementationOnce(() => {});
+    const beganMs = world.scheduler.nowMs;
+    expect(await write(first)).toBe('+OK');
+    expect(world.scheduler.nowMs - beganMs).toBeLessThan(3000);
+  },
+);
+
 test('a primary does not count busy nodes that have left its log as replicas', async () => {
   const { world, leader, first, second, keepBusy, silence, write } = await startCluster({
     replication: 'primary',

@@ -198,6 +198,15 @@ test.each([
   },
 );
 
+test('work that outlasts its notice still extends the deadlines at its own node', () => {
+  let nowMs = 0;
+  const busy = createNotices(() => nowMs);
+  busy.announce({} as Driven, 5000);
+  nowMs += 11_000;
+  busy.endIteration();
+  expect(busy.delaysRequests('n1', nowMs + 1)).toBe(true);
+});
+
 test('replicas get notices in turn, also if one always asks first and another never returns', () => {
   const busy = createNotices();
   const [eager, gone, other] = [{}, {}, {}] as [Driven, Driven, Driven];
@@ -224,6 +233,19 @@ test('a replica that waits for a notice does not postpone its entries', async ()
   await world.run(leader, ['SADD', 'k', ...MEMBERS]);
   await world.pass(500);
   expect([...mayPostpone]).toEqual([false]);
+});
+
+test('long stale reads that follow each other do not starve an entry that needs a notice', async () => {
+  const { world, leader } = await startCluster();
+  const elements = Array.from({ length: 10_000 }, (_, element) => element);
+  await world.run(leader, ['RPUSH', 'list', ...elements]);
+  const read = () => world.submit(leader, ['LPOS', 'list', 'none'], { consistency: 'stale' });
+  const written = world.submit(leader, ['SADD', 'k', ...MEMBERS]);
+  for (let count = 0; count < 40 && written.length === 0; count++) {
+    const replies = read();
+    await world.until('the read is served', () => replies.length > 0);
+  }
+  expect(written).toEqual([MEMBERS.length]);
 });
 
 test('a brief task does not shorten the recovery from long work', async () => {

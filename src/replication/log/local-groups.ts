@@ -17,7 +17,7 @@ export interface LocalGroups {
     readonly clientClock: Pick<ClientClock, 'behindClusterMs'>;
     readonly peers: PeerHub;
     readonly driver: Pick<Driver, 'schedule'>;
-    readonly busy: Pick<BusyNotices, 'isBusy' | 'abandoned'>;
+    readonly busy: Pick<BusyNotices, 'delaysRequests' | 'abandoned'>;
     readonly leaders: Pick<Leaders, 'of'>;
     readonly level: Pick<NodeLevel, 'inUse'>;
     readonly known: Pick<KnownMap, 'bucketsById'>;

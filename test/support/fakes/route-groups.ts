@@ -25,7 +25,10 @@ export function routeGroups(
       clientClock: { behindClusterMs: () => 0 },
       peers,
       driver: { schedule: () => {} },
-      busy: { isBusy: () => false, abandoned: new AbandonedRequests('', { sendMessage: () => false }) },
+      busy: {
+        delaysRequests: () => false,
+        abandoned: new AbandonedRequests('', { sendMessage: () => false }),
+      },
       leaders: { of: () => undefined },
       level: { inUse: 1 },
       known: { bucketsById: buckets },

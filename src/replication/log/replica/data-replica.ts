@@ -177,6 +177,7 @@ export class DataReplica extends Replica<PendingRequest> implements ReplicaView 
     if (this.#diskWaits.hasReads) this.guard(() => this.#diskWaits.serveLoaded());
     if (this.#longWork.hasReads) this.guard(() => this.#longWork.serveReads());
     super.applyCommitted();
+    this.#longWork.afterEntries();
     if (this.failed) return;
     // Commands that were collected in the meantime can be proposed now.
     if (this.appliedIndex > appliedBefore && this.#writes.batches.isWaiting) this.markDirty();

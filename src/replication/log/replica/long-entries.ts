@@ -62,6 +62,10 @@ function tooManyElements(elementCount: number, limit: number = LIMITS.maxCommand
   );
 }
 
+function computeNoticeMs(elementCount: number, effectsBytes = 0): number {
+  return MIN_NOTICE_MS + elementCount / SLOWEST_ELEMENTS_PER_MS + effectsBytes / SLOWEST_BYTES_PER_MS;
+}
+
 function checkCost(
   { elementCount, heldElements, heldBytes, isFinal }: CommandCost,
   isWrite: boolean,
@@ -80,6 +84,10 @@ export class LongWork {
   readonly #speed = new ApplySpeed();
   /** The work of the entry that is applied next. */
   #work: EntryWork | undefined;
+  /** The notice that the next entry waits for. Reads add it to theirs, because they could otherwise take every notice. */
+  #awaitedMs = 0;
+  /** The part of this iteration's notice that is left for that entry. */
+  #grantedMs = 0;
 
   constructor(replica: AnnouncingReplica) {
     this.#replica = replica;
@@ -93,9 +101,8 @@ export class LongWork {
       : machine.beginEstimate().countCommand(bucketId, definition, args);
   }
 
-  #announce(elementCount: number, effectsBytes = 0): boolean {
-    const workMs = elementCount / SLOWEST_ELEMENTS_PER_MS + effectsBytes / SLOWEST_BYTES_PER_MS;
-    return this.#replica.host.busy.announce(this.#replica, MIN_NOTICE_MS + workMs);
+  #announce(durationMs: number): boolean {
+    return this.#replica.host.busy.announce(this.#replica, durationMs);
   }
 
   /** Returns the error if a request is too large for the log, or else its cost, if that can exceed its arguments. */
@@ -113,7 +120,7 @@ export class LongWork {
    */
   checkSizeAgain(request: PendingRequest): ErrorReply | 'later' | undefined {
     const elementCount = this.#estimate(request);
-    if (elementCount >= LONG_ELEMENTS && !this.#announce(elementCount)) return 'later';
+    if (elementCount >= LONG_ELEMENTS && !this.#announce(computeNoticeMs(elementCount))) return 'later';
     const outcome = this.#check(request, {});
     return outcome instanceof ErrorReply ? outcome : undefined;
   }
@@ -137,14 +144,25 @@ export class LongWork {
     invariant(!this.hasReads, 'no entry is applied while a read waits for its notice');
     if (decodeLevelMarker(payload[0] ?? 0) === undefined) return true;
     const work = this.#replica.machine.beginEstimate().countEntry(payload, isResponding);
-    const effectsBytes = payload.length >= LONG_EFFECTS_BYTES && isGuarded(payload) ? payload.length : 0;
-    const mayApply =
-      work.elementCount >= LONG_ELEMENTS || effectsBytes > 0
-        ? this.#announce(work.elementCount, effectsBytes)
-        : this.#speed.predictMs(work) < SLOW_ENTRY_MS ||
-          this.#replica.host.busy.announce(this.#replica, BRIEF_NOTICE_MS);
+    const noticeMs = this.#computeEntryNoticeMs(payload, work);
+    const mayApply = noticeMs <= this.#grantedMs || this.#announce(noticeMs);
+    this.#grantedMs = 0;
+    this.#awaitedMs = mayApply ? 0 : noticeMs;
     if (mayApply) this.#work = work;
     return mayApply;
+  }
+
+  /** Returns 0 if the entry needs no notice. */
+  #computeEntryNoticeMs(payload: Buffer, work: EntryWork): number {
+    const effectsBytes = payload.length >= LONG_EFFECTS_BYTES && isGuarded(payload) ? payload.length : 0;
+    if (work.elementCount >= LONG_ELEMENTS || effectsBytes > 0)
+      return computeNoticeMs(work.elementCount, effectsBytes);
+    return this.#speed.predictMs(work) < SLOW_ENTRY_MS ? 0 : BRIEF_NOTICE_MS;
+  }
+
+  /** Called after the entries of each loop iteration, since a notice holds for only one. */
+  afterEntries(): void {
+    this.#grantedMs = 0;
   }
 
   noteApplied(tookMs: number): void {
@@ -185,7 +203,8 @@ export class LongWork {
       count++;
     }
     // Rounding up lets the notice also cover most reads that arrive while it is acknowledged.
-    if (!this.#announce(2 ** Math.ceil(Math.log2(elementCount)))) return;
+    if (!this.#announce(computeNoticeMs(2 ** Math.ceil(Math.log2(elementCount))) + this.#awaitedMs)) return;
+    this.#grantedMs = this.#awaitedMs;
     for (; count > 0 && this.hasReads; count--) {
       const { request, serve } = this.#reads.shift()!;
       if (this.#replica.host.busy.abandoned.has(request.requestId)) request.respond(DROPPED_READ);

@@ -456,7 +456,7 @@ export class LogRoute {
     const { busy, leaders, self } = this.#host;
     // `#leader` outlasts the contact with it, and no work explains the wait for a log without a leader.
     const leader = leaders.of(this.#logNumber);
-    if (leader !== undefined && (busy.isBusy(leader, nowMs) || busy.isBusy(self, nowMs)))
+    if (leader !== undefined && (busy.delaysRequests(leader, nowMs) || busy.delaysRequests(self, nowMs)))
       this.#postpone(nowMs);
     this.#tickedAtMs = nowMs;
     // Under a steady load the window is never empty, and would keep finished requests with their values.
