@@ -13,8 +13,9 @@ import type { Clock } from '../../src/env/env.js';
 import { SimulatedDiskContents, SimulatedDiskStore, SimulatedDiskTable } from './disk-store.js';
 import { SimulatedSideStore } from './side-store.js';
 
-function salvage(contents: SimulatedDiskContents): SalvagedStore {
+function salvage(contents: SimulatedDiskContents, hasRedoFiles: boolean): SalvagedStore {
   return {
+    hasRedoFiles,
     notes: () => ({ found: contents.notes, isIntact: !contents.lacksNotes }),
     tables: () => [...contents.tables.keys()],
     *records(name, damage): Generator<DiskWrite> {
@@ -55,10 +56,11 @@ export async function rebuildContents(
   home: SimulatedDiskContents,
   sides: ReadonlyMap<EngineKind, SimulatedDiskContents>,
   clock: Clock,
+  hasRedoFiles = false,
 ): Promise<RebuildReport> {
   const fresh = new SimulatedDiskContents();
   const store = new SimulatedDiskStore(fresh, { clock });
-  const report = await copySalvaged(salvage(home), store);
+  const report = await copySalvaged(salvage(home, hasRedoFiles), store);
   let { damagedParts } = report;
   for (const [kind, contents] of sides) {
     if (contents.notes.size + contents.tables.size === 0) continue;

@@ -107,9 +107,10 @@ export class NodeStorage {
   }
 
   /** Rebuilds the store for a process that cannot use it as it is. */
-  rebuild(clock: Clock): Promise<RebuildReport> {
+  rebuild(clock: Clock, process: SimulatedProcess): Promise<RebuildReport> {
     this.rebuilds++;
-    return rebuildContents(this.#contents, this.#sideContents, clock);
+    const hasRedoFiles = this.#files.view(process).list('/redo').length > 0;
+    return rebuildContents(this.#contents, this.#sideContents, clock, hasRedoFiles);
   }
 
   /** Whether a checkpoint has reached its commit point, and the stores are still applying its redo. */

@@ -80,6 +80,11 @@ export const LOST_NOTES_NOTE = 'stores/lost-notes';
 /** Prefix of the engines' own notes; the caller's notes must not begin with it. */
 const ENGINE_NOTES = 'engine/';
 
+/** Returns whether a note belongs to an engine or a store, and not to the caller of `checkpoint`. */
+export function isStorageNote(name: string): boolean {
+  return name.startsWith(ENGINE_NOTES) || name.startsWith('stores/');
+}
+
 export class EngineHost {
   readonly #openDiskStore: () => DiskStore;
   readonly #clock: Pick<Clock, 'defer'>;

@@ -10,6 +10,7 @@ import { LIMITS } from '../../src/base/limits.js';
 import { computeKeyHash, KEY_HASH_END } from '../../src/base/slots.js';
 import { openStores } from '../../src/engine/disk/open-stores.js';
 import { diskKey } from '../../src/engine/disk/record-codec.js';
+import { REDO_FILES_NOTE, RedoFiles } from '../../src/engine/disk/redo-files.js';
 import { EngineHost } from '../../src/engine/engine-host.js';
 import { LmdbDiskStore } from '../../src/engine/lmdb/lmdb-disk-store.js';
 import { DamageTracker, RecordDamaged } from '../../src/engine/repair/damage.js';
@@ -127,6 +128,39 @@ test('without the notes of the last checkpoint all is as of the one before it', 
   expect(rebuilt.open(BUCKET).get(keyHash, key)?.value.toString()).toBe('second');
   await rebuilt.close();
 });
+
+test.each([
+  [REDO_FILES_NOTE, true, false],
+  ['group/2', true, true],
+  ['group/2', false, true],
+])(
+  'both copies of the note %s are lost; with redo: %s; other logs resume: %s',
+  async (lost, hasRedo, resumes) => {
+    const notes = new Map<string, Buffer>([['group/1', Buffer.from('note')]]);
+    if (hasRedo) {
+      const files = new RedoFiles({ directory: join(directory, 'redo'), disk, clock });
+      notes.set(
+        REDO_FILES_NOTE,
+        (await files.write(new Map([['3', [writeOf('key', 'value')]]]), undefined)).note,
+      );
+    }
+    const marker = Buffer.from('to be damaged');
+    const store = new LmdbDiskStore({ directory, clock, disk });
+    // The second commit leaves no intact earlier checkpoint to fall back to.
+    for (let count = 0; count < 2; count++)
+      await commitTo(store, { tables: new Map(), notes: notes.set(lost, marker) });
+    await store.close();
+    const file = join(directory, 'data.mdb');
+    const bytes = readFileSync(file);
+    while (bytes.includes(marker)) bytes[bytes.indexOf(marker)]! ^= 1;
+    writeFileSync(file, bytes);
+    expect(await rebuildStores({ directory, clock, disk })).toMatchObject({ hasMissingNotes: true });
+    const rebuilt = host();
+    await rebuilt.recover();
+    expect(rebuilt.note('group/1') !== undefined).toBe(resumes);
+    await rebuilt.close();
+  },
+);
 
 test('a key that a damaged page hides while the store is open does not count as absent', async () => {
   const engines = host();

@@ -34,7 +34,8 @@ export async function rebuildLmdb(options: LmdbRebuildOptions): Promise<RebuildR
   try {
     const store = new LmdbDiskStore({ directory: fresh, clock, disk });
     try {
-      report = await copySalvaged(salvagedStore(old), store);
+      const hasRedoFiles = disk.list(`${directory}/redo`).length > 0;
+      report = await copySalvaged(salvagedStore(old, hasRedoFiles), store);
     } finally {
       await store.close();
     }
@@ -49,7 +50,7 @@ export async function rebuildLmdb(options: LmdbRebuildOptions): Promise<RebuildR
   return report;
 }
 
-function salvagedStore(old: SalvagedFile): SalvagedStore {
+function salvagedStore(old: SalvagedFile, hasRedoFiles: boolean): SalvagedStore {
   const originals = old.notes(NOTES);
   const copies = old.notes(toDatabaseName(NOTE_COPIES_TABLE));
   const notes = new Map([...copies.found, ...originals.found]);
@@ -58,6 +59,7 @@ function salvagedStore(old: SalvagedFile): SalvagedStore {
   // The new store creates its own list.
   notes.delete(TABLES_NOTE);
   return {
+    hasRedoFiles,
     notes: () => ({ found: notes, isIntact: originals.isIntact || copies.isIntact }),
     // Stores of earlier versions have no list.
     tables: () => (listed === undefined ? existing : (JSON.parse(listed.toString()) as string[])),

@@ -4,7 +4,8 @@
  */
 
 import { REDO } from '../disk/redo-codec.js';
-import { LOST_NOTES_NOTE, noteName } from '../engine-host.js';
+import { REDO_FILES_NOTE } from '../disk/redo-files.js';
+import { isStorageNote, LOST_NOTES_NOTE, noteName } from '../engine-host.js';
 import { DAMAGE_NOTE, RECOUNT_NOTE } from '../ledger/ledger-engine.js';
 import type { KeyHashRange } from '../record.js';
 import type { DamageVisitor, DiskBatch, DiskStore, DiskWrite } from '../types.js';
@@ -21,6 +22,8 @@ export interface TableDamage {
 export interface SalvagedStore {
   /** The notes that can be read, and whether these are all. */
   notes(): { readonly found: ReadonlyMap<string, Buffer>; readonly isIntact: boolean };
+  /** Whether there are files with the redo of a checkpoint, valid or not. */
+  readonly hasRedoFiles: boolean;
   /** Names of all tables that existed. */
   tables(): readonly string[];
   /** Yields the intact records of a table, in key hash order. */
@@ -38,6 +41,9 @@ export interface RebuildReport {
 export async function copySalvaged(old: SalvagedStore, store: DiskStore): Promise<RebuildReport> {
   const { found, isIntact } = old.notes();
   const notes = new Map<string, Buffer | undefined>(found);
+  // The lost notes may have named these files. The tables then lack writes of the checkpoint, so no log may resume from it.
+  if (!isIntact && old.hasRedoFiles && !found.has(REDO_FILES_NOTE))
+    for (const name of found.keys()) if (!isStorageNote(name)) notes.delete(name);
   let records = 0;
   let damagedParts = 0;
   for (const table of old.tables()) {
