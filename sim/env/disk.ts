@@ -393,8 +393,10 @@ export class DiskView implements Disk {
   }
 
   removeInBackground(path: string, callback: (error: Error | undefined) => void): void {
-    this.remove(path);
     const { machine, process } = this;
+    // Callers expect errors only in the callback, which a killed process never gets.
+    if (!process.alive) return;
+    this.remove(path);
     machine.finishLater(machine.syncDelayMs(), process, () => {
       machine.syncDirectory(getParentPath(path));
       callback(undefined);
