@@ -13,6 +13,7 @@ import { diskKey } from '../../src/engine/disk/record-codec.js';
 import { REDO_FILES_NOTE, RedoFiles } from '../../src/engine/disk/redo-files.js';
 import { EngineHost } from '../../src/engine/engine-host.js';
 import { LmdbDiskStore } from '../../src/engine/lmdb/lmdb-disk-store.js';
+import { readSalvagedNotes } from '../../src/engine/lmdb/rebuild.js';
 import { DamageTracker, RecordDamaged } from '../../src/engine/repair/damage.js';
 import { rebuildStores } from '../../src/engine/repair/rebuild-stores.js';
 import { commitTo } from '../../src/engine/repair/salvaged-store.js';
@@ -154,11 +155,15 @@ test.each([
     const bytes = readFileSync(file);
     while (bytes.includes(marker)) bytes[bytes.indexOf(marker)]! ^= 1;
     writeFileSync(file, bytes);
+    expect(readSalvagedNotes({ directory, clock, disk }).has('group/1')).toBe(resumes);
     expect(await rebuildStores({ directory, clock, disk })).toMatchObject({ hasMissingNotes: true });
     const rebuilt = host();
     await rebuilt.recover();
     expect(rebuilt.note('group/1') !== undefined).toBe(resumes);
     await rebuilt.close();
+    // A single node without its state tries a rebuild at every start.
+    await rebuildStores({ directory, clock, disk });
+    expect(readFileSync(`${file}.damaged`).equals(bytes)).toBe(true);
   },
 );
 

@@ -4,7 +4,8 @@ import type { Command } from 'commander';
 import { QuoinError } from '../../base/errors.js';
 import { openStores } from '../../engine/disk/open-stores.js';
 import { dataFilePath } from '../../engine/lmdb/data-file.js';
-import { findDamage, readNote } from '../../engine/lmdb/find-damage.js';
+import { findDamage } from '../../engine/lmdb/find-damage.js';
+import { readSalvagedNotes } from '../../engine/lmdb/rebuild.js';
 import { rebuildStores } from '../../engine/repair/rebuild-stores.js';
 import type { Env } from '../../env/env.js';
 import { realEnv } from '../../env/real/index.js';
@@ -56,7 +57,7 @@ function inspect(env: Env, directory: string, options: RecoverOptions): ClusterR
   return new ClusterRecovery({
     env,
     directory,
-    readNote: (name) => readNote(disk, store.directory, name),
+    readNote: (name) => readSalvagedNotes(store).get(name),
     openDiskStore: () => {
       const stores = openStores(store);
       // On a full disk the command fails with that reason, and can be run again.

@@ -6,7 +6,12 @@
 
 import { KEY_HASH_END } from '../../base/slots.js';
 import type { Clock, Disk } from '../../env/env.js';
-import { copySalvaged, type RebuildReport, type SalvagedStore } from '../repair/salvaged-store.js';
+import {
+  copySalvaged,
+  type RebuildReport,
+  type SalvagedStore,
+  selectUsableNotes,
+} from '../repair/salvaged-store.js';
 import { dataFilePath } from './data-file.js';
 import { LmdbDiskStore, NOTE_COPIES_TABLE, NOTES, TABLES_NOTE } from './lmdb-disk-store.js';
 import { toDatabaseName } from './lmdb-table.js';
@@ -34,23 +39,35 @@ export async function rebuildLmdb(options: LmdbRebuildOptions): Promise<RebuildR
   try {
     const store = new LmdbDiskStore({ directory: fresh, clock, disk });
     try {
-      const hasRedoFiles = disk.list(`${directory}/redo`).length > 0;
-      report = await copySalvaged(salvagedStore(old, hasRedoFiles), store);
+      report = await copySalvaged(salvagedStore(old, options), store);
     } finally {
       await store.close();
     }
   } finally {
     old.close();
   }
-  // The damaged file may have data that no other node has.
-  disk.move(path, aside);
+  // The damaged file may have data that no other node has. An intact one has been copied whole, and must not replace it.
+  const isIntact = old.isLatest && report.damagedParts === 0 && !report.hasMissingNotes;
+  if (!isIntact || !disk.exists(aside)) disk.move(path, aside);
   disk.move(dataFilePath(fresh), path);
   disk.remove(`${directory}/lock.mdb`);
   disk.removeDirectory(fresh);
   return report;
 }
 
-function salvagedStore(old: SalvagedFile, hasRedoFiles: boolean): SalvagedStore {
+/** Returns the notes that a rebuild would keep. Nothing is changed. */
+export function readSalvagedNotes(options: LmdbRebuildOptions): ReadonlyMap<string, Buffer> {
+  const { disk, directory } = options;
+  if (!disk.exists(dataFilePath(directory))) return new Map();
+  const old = new SalvagedFile(disk, directory);
+  try {
+    return selectUsableNotes(salvagedStore(old, options));
+  } finally {
+    old.close();
+  }
+}
+
+function salvagedStore(old: SalvagedFile, { disk, directory }: LmdbRebuildOptions): SalvagedStore {
   const originals = old.notes(NOTES);
   const copies = old.notes(toDatabaseName(NOTE_COPIES_TABLE));
   const notes = new Map([...copies.found, ...originals.found]);
@@ -59,7 +76,7 @@ function salvagedStore(old: SalvagedFile, hasRedoFiles: boolean): SalvagedStore 
   // The new store creates its own list.
   notes.delete(TABLES_NOTE);
   return {
-    hasRedoFiles,
+    hasRedoFiles: disk.list(`${directory}/redo`).length > 0,
     notes: () => ({ found: notes, isIntact: originals.isIntact || copies.isIntact }),
     // Stores of earlier versions have no list.
     tables: () => (listed === undefined ? existing : (JSON.parse(listed.toString()) as string[])),

@@ -58,6 +58,8 @@ function readContent(metaPage: MetaPage): Content | undefined {
 }
 
 export class SalvagedFile {
+  /** False if the last transaction may be unreadable, so that the content is that of an earlier one. */
+  readonly isLatest: boolean;
   readonly #file: DiskFile;
   #content: Content | undefined;
 
@@ -67,6 +69,7 @@ export class SalvagedFile {
     // Prefers a state with intact notes. Without them it is unknown which log entries the state reflects, so the previous state
     // plus the log is more useful.
     this.#content = contents.find((content) => this.#hasNotes(content)) ?? contents[0];
+    this.isLatest = contents.length > 1 && this.#content === contents[0];
   }
 
   #hasNotes(content: Content): boolean {

@@ -37,13 +37,19 @@ export interface RebuildReport {
   readonly hasMissingNotes: boolean;
 }
 
+/** Returns the notes that the new store begins with. */
+export function selectUsableNotes(old: SalvagedStore): Map<string, Buffer> {
+  const { found, isIntact } = old.notes();
+  if (isIntact) return new Map(found);
+  // The lost notes may have named these files. The tables then lack writes of the checkpoint, so no log may resume from it.
+  const mayLackWrites = old.hasRedoFiles && !found.has(REDO_FILES_NOTE);
+  const usable = [...found].filter(([name]) => !mayLackWrites || isStorageNote(name));
+  return new Map(usable).set(LOST_NOTES_NOTE, Buffer.from('1'));
+}
+
 /** `store` is new and empty. */
 export async function copySalvaged(old: SalvagedStore, store: DiskStore): Promise<RebuildReport> {
-  const { found, isIntact } = old.notes();
-  const notes = new Map<string, Buffer | undefined>(found);
-  // The lost notes may have named these files. The tables then lack writes of the checkpoint, so no log may resume from it.
-  if (!isIntact && old.hasRedoFiles && !found.has(REDO_FILES_NOTE))
-    for (const name of found.keys()) if (!isStorageNote(name)) notes.delete(name);
+  const notes = selectUsableNotes(old);
   let records = 0;
   let damagedParts = 0;
   for (const table of old.tables()) {
@@ -64,9 +70,8 @@ export async function copySalvaged(old: SalvagedStore, store: DiskStore): Promis
     else notes.delete(noteName(table, DAMAGE_NOTE));
     notes.set(noteName(table, RECOUNT_NOTE), Buffer.from('1'));
   }
-  if (!isIntact) notes.set(LOST_NOTES_NOTE, Buffer.from('1'));
   await commitTo(store, { tables: new Map(), notes });
-  return { records, damagedParts, hasMissingNotes: !isIntact };
+  return { records, damagedParts, hasMissingNotes: !old.notes().isIntact };
 }
 
 function* counted(writes: Iterable<DiskWrite>, count: () => void): Generator<DiskWrite> {
