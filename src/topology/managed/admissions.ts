@@ -23,8 +23,11 @@ const MAX_REJECTIONS = 100;
 const SAME_ID_MS = 5000;
 const SILENT_MS = 2000;
 
+type AdmissionsHost = MembersHost &
+  Pick<TopologyHost, 'env'> & { readonly peers: Pick<TopologyHost['peers'], 'getBootId'> };
+
 export class Admissions {
-  readonly #host: MembersHost & Pick<TopologyHost, 'env'>;
+  readonly #host: AdmissionsHost;
   readonly #administration: Pick<Administration, 'addNode' | 'removeNode'>;
   readonly #callBacks: Pick<CallBacks, 'reach'>;
   /** Addresses of the first nodes. */
@@ -36,7 +39,7 @@ export class Admissions {
   readonly #duplicates = new Map<string, number>();
 
   constructor(
-    host: MembersHost & Pick<TopologyHost, 'env'>,
+    host: AdmissionsHost,
     administration: Pick<Administration, 'addNode' | 'removeNode'>,
     callBacks: Pick<CallBacks, 'reach'>,
     contacts: readonly string[],
@@ -69,8 +72,14 @@ export class Admissions {
     if (sinceMs === undefined) {
       if (this.#duplicates.size >= MAX_REJECTIONS) this.#duplicates.clear();
       this.#duplicates.set(incarnation, nowMs);
-    } else if (nowMs - sinceMs > SAME_ID_MS && this.#host.peers.silentMs(id) < SILENT_MS)
+    } else if (nowMs - sinceMs > SAME_ID_MS && this.#isHeard(id))
       this.#refuse(node, `the cluster has a node '${id}' already, which runs`);
+  }
+
+  /** Silence counts from when a node became a peer, so a short one proves nothing before the first message. */
+  #isHeard(node: NodeId): boolean {
+    const { peers } = this.#host;
+    return peers.getBootId(node) !== '' && peers.silentMs(node) < SILENT_MS;
   }
 
   #add(node: NodeDescription): void {
