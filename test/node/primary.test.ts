@@ -50,6 +50,25 @@ test('a person gives the place of a primary to another node, and nothing is lost
   expect(await world.run(nodes[0]!, ['INCR', 'n'], { bucket })).toBe(2);
 });
 
+test('a failover to a node that is down holds no writes, and ends when that node returns', async () => {
+  const world = new NodeWorld('successor down', 3);
+  const nodes = await world.startAll(OPTIONS);
+  await world.run(nodes[0]!, ['INCR', 'k'], { bucket });
+  const { group } = nodes[0]!.data.locate(SLOT);
+  const primary = nodes.find(({ id, admin }) => id === admin.failovers.getPrimary(group))!;
+  const successor = nodes.findIndex((node) => node !== primary);
+  world.crash(successor);
+  await world.pass(2000);
+  const ordered = primary.admin.failovers.order(group, nodes[successor]!.id);
+  await world.pass(100);
+  const beganMs = world.scheduler.nowMs;
+  expect(await world.run(primary, ['INCR', 'k'], { bucket })).toBe(2);
+  expect(world.scheduler.nowMs - beganMs).toBeLessThan(1000);
+  const returned = await world.settled(world.start(successor, OPTIONS));
+  expect(await world.settled(ordered)).toBe(returned.id);
+  expect(await world.run(returned, ['GET', 'k'], { bucket })).toBe('2');
+});
+
 test('a node without a replica of a key reads it from those that are left, and never more than the bound behind', async () => {
   const world = new NodeWorld('outside', 4);
   const nodes = await world.startAll(OPTIONS);

@@ -50,7 +50,6 @@ const RESPONSE_TIMEOUT_MS = 1000;
 const CHECK_INTERVAL_MS = 1000;
 /** How long a successor may take to receive missing entries and to become known as the leader. */
 const CHANGE_MS = 10_000;
-const HOLD_NAME = 'failover';
 
 export interface FailoversHost {
   readonly self: NodeId;
@@ -223,12 +222,15 @@ export class Failovers implements MessageReceiver {
     void conditions.until(() => !replica.state.rules.hasCopy || replica.appoint(self), CHANGE_MS);
   }
 
-  /** Writes are held until the successor has all entries. */
+  /** Writes are held until the successor has all entries, but not while it is down, since it cannot catch up then. */
   #handOver(replica: DataReplica, to: NodeId): void {
-    replica.cuts.holdWrites(HOLD_NAME, CHANGE_MS);
-    void this.#host.conditions
-      .until(() => !replica.leading || replica.appoint(to), CHANGE_MS)
-      .then(() => replica.cuts.releaseWrites(HOLD_NAME));
+    const holdName = `failover to ${to}`;
+    const tryHandOver = (): boolean => {
+      if (this.#isUp(to)) replica.cuts.holdWrites(holdName, CHANGE_MS);
+      else replica.cuts.releaseWrites(holdName);
+      return !replica.leading || (this.#isUp(to) && replica.appoint(to));
+    };
+    void this.#host.conditions.until(tryHandOver, CHANGE_MS).then(() => replica.cuts.releaseWrites(holdName));
   }
 }
 
