@@ -1,6 +1,5 @@
 /** Whole clusters of real nodes under seeds: every guarantee holds, and a seed always reproduces the same run. */
 import { describe, expect, it } from 'vitest';
-import { drawSnapshotRun } from '../../sim/draws/snapshots.js';
 import { runSimulation } from '../../sim/run.js';
 import type { Focus } from '../../sim/swarm.js';
 import { effort, variants } from '../support/effort.js';
@@ -24,15 +23,6 @@ describe('a simulated cluster', () => {
     'keeps its promises with %i nodes',
     async (nodes) => {
       const result = await runSimulation({ seed: 'sizes', steps: STEPS, nodes });
-      expect(result.violation).toBeUndefined();
-    },
-    TIMEOUT_MS,
-  );
-
-  it(
-    "counts a former primary's late reply for its entry, and not for the retry at the next primary",
-    async () => {
-      const result = await runSimulation({ seed: '1115', steps: 6000, ...drawSnapshotRun('1115') });
       expect(result.violation).toBeUndefined();
     },
     TIMEOUT_MS,

@@ -7,7 +7,7 @@ import { ClusterTime } from '../../../src/protocol/time/cluster-time.js';
 import { bucketOf, bytes, command } from '../../support/nodes/test-machine.js';
 
 /** Answers a write of which no replica has a copy. */
-function checkAfter(reply: Reply): void {
+function checkAfter(reply: Reply, isRelaying = false): void {
   const writes = new RecoverableWrites(
     { nowMs: 0 },
     { replicas: [] } as never,
@@ -28,6 +28,7 @@ function checkAfter(reply: Reply): void {
     refuse() {},
   };
   writes.applied(replica as never, { index: 1, term: 1 } as never, request as never);
+  writes.isRelaying = isRelaying;
   request.respond(reply);
   writes.check();
 }
@@ -35,6 +36,10 @@ function checkAfter(reply: Reply): void {
 test('a write must be recoverable unless its outcome was reported as unknown', () => {
   expect(() => checkAfter(1)).toThrow('are lost');
   expect(() => checkAfter(new ErrorReply('OUTCOME_UNKNOWN', 'UNKNOWN no answer in time'))).not.toThrow();
+});
+
+test("a former primary's late reply does not acknowledge the retry at the next primary", () => {
+  expect(() => checkAfter(1, true)).not.toThrow();
 });
 
 test('wall clocks affect the expiry of an eventual key until all processes have met', () => {
