@@ -1,5 +1,6 @@
 /** Whole clusters of real nodes under seeds: every guarantee holds, and a seed always reproduces the same run. */
 import { describe, expect, it } from 'vitest';
+import { drawSnapshotRun } from '../../sim/draws/snapshots.js';
 import { runSimulation } from '../../sim/run.js';
 import type { Focus } from '../../sim/swarm.js';
 import { effort, variants } from '../support/effort.js';
@@ -27,6 +28,11 @@ describe('a simulated cluster', () => {
     },
     TIMEOUT_MS,
   );
+
+  it('keeps its promises under faults during snapshots', async () => {
+    const result = await runSimulation({ seed: '1115', steps: 6000, ...drawSnapshotRun('1115') });
+    expect(result.violation).toBeUndefined();
+  });
 
   it('keeps its promises while entries wait for brief notices', async () => {
     const result = await runSimulation({ seed: '1', steps: STEPS, nodes: 3, focus: { slowEntryRate: 0.2 } });

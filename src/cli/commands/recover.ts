@@ -5,8 +5,7 @@ import { QuoinError } from '../../base/errors.js';
 import { openStores } from '../../engine/disk/open-stores.js';
 import { dataFilePath } from '../../engine/lmdb/data-file.js';
 import { findDamage } from '../../engine/lmdb/find-damage.js';
-import { readSalvagedNotes } from '../../engine/lmdb/rebuild.js';
-import { rebuildStores } from '../../engine/repair/rebuild-stores.js';
+import { readKeptNote, rebuildStores } from '../../engine/repair/rebuild-stores.js';
 import type { Env } from '../../env/env.js';
 import { realEnv } from '../../env/real/index.js';
 import { checkPathAccess } from '../../env/real/permissions.js';
@@ -57,7 +56,7 @@ function inspect(env: Env, directory: string, options: RecoverOptions): ClusterR
   return new ClusterRecovery({
     env,
     directory,
-    readNote: (name) => readSalvagedNotes(store).get(name),
+    readNote: (name) => readKeptNote(store, name),
     openDiskStore: () => {
       const stores = openStores(store);
       // On a full disk the command fails with that reason, and can be run again.

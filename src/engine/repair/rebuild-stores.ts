@@ -7,7 +7,7 @@ import { openSideStore, type StoreOptions } from '../disk/open-stores.js';
 import type { SideStore } from '../disk/side-store.js';
 import { SIDE_ENGINES, type SideEngine } from '../engines.js';
 import { LmdbDiskStore } from '../lmdb/lmdb-disk-store.js';
-import { rebuildLmdb } from '../lmdb/rebuild.js';
+import { readSalvagedNotes, rebuildLmdb } from '../lmdb/rebuild.js';
 import { rebuildSide } from './rebuild-side.js';
 import type { RebuildReport } from './salvaged-store.js';
 
@@ -16,6 +16,11 @@ export async function rebuildStores(options: StoreOptions): Promise<RebuildRepor
   let { damagedParts } = report;
   for (const kind of SIDE_ENGINES) damagedParts += await rebuildSideEngine(options, kind);
   return { ...report, damagedParts };
+}
+
+/** Reads a note of stores that are not open, as `rebuildStores` would leave it. */
+export function readKeptNote(options: StoreOptions, name: string): Buffer | undefined {
+  return readSalvagedNotes(options).get(name);
 }
 
 async function rebuildSideEngine(options: StoreOptions, kind: SideEngine): Promise<number> {
