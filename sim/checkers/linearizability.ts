@@ -166,8 +166,31 @@ function findTwins(operations: readonly Operation[]): Int32Array {
   return twins;
 }
 
-function isPlaced(linearized: Uint16Array, position: number): boolean {
-  return position < 0 || (linearized[position >> 4]! & (1 << (position & 15))) !== 0;
+function isPlaced(guesses: bigint, position: number): boolean {
+  return position < 0 || ((guesses >> BigInt(position)) & 1n) === 1n;
+}
+
+/** The points that a search has reached. One is no better than an equal point that has used only some of its doubtful operations. */
+class VisitedStates {
+  size = 0;
+  readonly #guessesByState = new Map<string, bigint[]>();
+
+  /** Returns whether the point is worth a visit. `guesses` has a bit for each doubtful operation that is placed. */
+  add(linearized: Uint16Array, guesses: bigint, state: RegisterState): boolean {
+    const name = `${String.fromCharCode(...linearized)}${state === null ? '' : `=${state}`}`;
+    const earlier = this.#guessesByState.get(name) ?? [];
+    if (earlier.some((other) => (other & guesses) === other)) return false;
+    this.#guessesByState.set(name, [...earlier.filter((other) => (other & guesses) !== guesses), guesses]);
+    // Comparisons count too, so that the limit also bounds the time.
+    this.size += 1 + (earlier.length >> 4);
+    return true;
+  }
+}
+
+/** Returns whether a doubtful operation would erase the one before it, which then need not have been placed. */
+function erasesGuess({ kind }: Operation, previous: Operation | undefined): boolean {
+  const overwrites = kind === 'set' || kind === 'get-and-set' || kind === 'delete';
+  return overwrites && previous !== undefined && previous.outcome !== 'ok';
 }
 
 function searchAll(operations: readonly Operation[], maxStates: number): Verdict {
@@ -177,7 +200,12 @@ function searchAll(operations: readonly Operation[], maxStates: number): Verdict
   const head = buildList(operations);
   const twins = findTwins(operations);
   const linearized = new Uint16Array((operations.length + 15) >> 4);
-  const seen = new Set<string>();
+  let guesses = 0n;
+  const toggle = ({ operation, position }: ListNode): void => {
+    if (operation.outcome === 'ok') linearized[position >> 4]! ^= 1 << (position & 15);
+    else guesses ^= 1n << BigInt(position);
+  };
+  const seen = new VisitedStates();
   const calls: ListNode[] = [];
   const states: RegisterState[] = [];
   let state: RegisterState = null;
@@ -193,13 +221,13 @@ function searchAll(operations: readonly Operation[], maxStates: number): Verdict
       // A 'maybe' that changes nothing need not be placed. Of equal ones, the first called is placed first.
       const fits = known
         ? isResultValid(state, operation)
-        : next !== state && isPlaced(linearized, twins[position]!);
+        : next !== state &&
+          isPlaced(guesses, twins[position]!) &&
+          !erasesGuess(operation, calls.at(-1)?.operation);
       if (known !== guessing && fits) {
-        linearized[position >> 4]! |= 1 << (position & 15);
-        const memory = `${String.fromCharCode(...linearized)}${next === null ? '' : `=${next}`}`;
-        if (!seen.has(memory)) {
-          if (seen.size >= maxStates) return 'undecided';
-          seen.add(memory);
+        toggle(node);
+        if (seen.add(linearized, guesses, next)) {
+          if (seen.size > maxStates) return 'undecided';
           calls.push(node);
           states.push(state);
           state = next;
@@ -209,7 +237,7 @@ function searchAll(operations: readonly Operation[], maxStates: number): Verdict
           guessing = false;
           continue;
         }
-        linearized[position >> 4]! &= ~(1 << (position & 15));
+        toggle(node);
       }
       node = node.next;
       continue;
@@ -226,7 +254,7 @@ function searchAll(operations: readonly Operation[], maxStates: number): Verdict
     state = states.pop()!;
     guessing = last.operation.outcome !== 'ok';
     if (!guessing) unexplained++;
-    linearized[last.position >> 4]! &= ~(1 << (last.position & 15));
+    toggle(last);
     unlift(last);
     node = last.next;
   }

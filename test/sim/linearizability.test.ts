@@ -223,6 +223,21 @@ describe('the search', () => {
     expect(refused).toBeGreaterThan(40);
   });
 
+  it.each([
+    [1001, { ok: true }],
+    [7, { kind: 'violation' }],
+  ])('decides beside 40 writes of unknown outcome, when an increment returns %i', (result, verdict) => {
+    const history = [
+      ...Array.from({ length: 40 }, (_, i) => maybeSet(`${40 - i}000`, i)),
+      // The search tries these two in the wrong order first, and notices only at the read.
+      set('a', 50, 53),
+      set('b', 51, 52),
+      get('a', 54, 55),
+      operation('increment', '1', result, 56, 57),
+    ];
+    expect(checkHistory(history, { maxStates: 10_000 })).toMatchObject(verdict);
+  });
+
   it('says undecided, never ok, when it outgrows its bound', () => {
     const history = Array.from({ length: 12 }, (_, i) => set(String(i), i / 100, 50 + i / 100));
     expect(checkHistory([...history, get('none', 60, 61)], { maxStates: 50 })).toMatchObject({
