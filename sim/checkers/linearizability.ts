@@ -54,7 +54,11 @@ export function checkHistory(
         ok: false,
         kind: 'undecided',
         key,
-        explanation: `key ${key}: ${operations.length} operations need more than ${maxStates} states`,
+        // A history of real processes cannot be replayed, so all of it is shown.
+        explanation: [
+          `key ${key}: ${operations.length} operations need more than ${maxStates} states`,
+          ...operations.map(describeOperation),
+        ].join('\n'),
         culprit: undefined,
       };
     const culprit = firstUnexplained(operations, maxStates);
