@@ -119,10 +119,15 @@ test('without the notes of the last checkpoint all is as of the one before it', 
   await engines.close();
   zeroLeaf(directory, 'notes');
   zeroLeaf(directory, 'table/stores/notes');
+  const file = join(directory, 'data.mdb');
+  const damaged = readFileSync(file);
+  writeFileSync(`${file}.damaged`, 'left by an earlier rebuild');
   expect(await rebuildStores({ directory, clock, disk })).toMatchObject({
     hasMissingNotes: false,
     damagedParts: 0,
   });
+  // Only the damaged file has the records of the last checkpoint.
+  expect(readFileSync(`${file}.damaged`).equals(damaged)).toBe(true);
   const rebuilt = host();
   expect(rebuilt.note('group/1')?.toString()).toBe('second');
   expect(rebuilt.open(BUCKET).get(keyHash, key)?.value.toString()).toBe('second');

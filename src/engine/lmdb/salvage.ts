@@ -58,7 +58,7 @@ function readContent(metaPage: MetaPage): Content | undefined {
 }
 
 export class SalvagedFile {
-  /** False if the last transaction may be unreadable, so that the content is that of an earlier one. */
+  /** Whether the content is known to come from the last transaction. Damage can force a fallback to the previous one. */
   readonly isLatest: boolean;
   readonly #file: DiskFile;
   #content: Content | undefined;
