@@ -25,7 +25,7 @@ export type LinearizabilityResult =
     };
 
 export interface CheckOptions {
-  /** Limit of pairs (linearized set, state) that are remembered for one key before the search gives up. */
+  /** How many states the search may visit for one key before it gives up. States that need many comparisons count as several. */
   readonly maxStates?: number;
 }
 
@@ -185,7 +185,7 @@ class VisitedStates {
     const earlier = this.#guessesByState.get(name) ?? [];
     if (earlier.some((other) => (other & guesses) === other)) return false;
     this.#guessesByState.set(name, [...earlier.filter((other) => (other & guesses) !== guesses), guesses]);
-    // Comparisons count too, so that the limit also bounds the time.
+    // Comparisons count too, because they dominate the time when many operations are doubtful.
     this.size += 1 + (earlier.length >> 4);
     return true;
   }
