@@ -18,6 +18,7 @@ const OPTIONS: StartOptions = { buckets: [SPREAD_BUCKET, SAFE] };
 const bucket = 'safe';
 /** The slot of the key `k`. */
 const SLOT = computeSlot(Buffer.from('k'));
+const http = (number: number): string => `${splitAddress(addressOfNode(number)).host}:8001`;
 
 test('a bucket with primaries keeps each write that one replica has, whichever node fails', async () => {
   const world = new NodeWorld('primary', 3);
@@ -92,7 +93,6 @@ test('a node without a replica of a key reads it from those that are left, and n
 });
 
 describe('a shard with one replica', () => {
-  const http = (number: number): string => `${splitAddress(addressOfNode(number)).host}:8001`;
   const shard = (acks: 0 | 1): StartOptions => ({
     shards: [{ name: 'shard0', address: http(0), replicas: [http(1)] }],
     buckets: [{ ...SAFE, name: 'default', primary: { acks } }],
@@ -127,6 +127,51 @@ describe('a shard with one replica', () => {
     expect(world.failures.size).toBe(0);
   });
 
+  test('chooses the longest log for each of two concurrent orders', async () => {
+    const world = new NodeWorld('two orders', 2);
+    // After its restart the primary waits for an election timeout, so the orders find no leader.
+    const options = { ...shard(0), electionTimeoutMs: 10_000 };
+    const [first] = await world.startAll(options);
+    world.crash(1);
+    expect(await world.run(first!, ['SET', 'k', 'before'])).toBe('+OK');
+    world.crash(0);
+    const [primary, replica] = await world.settled(
+      Promise.all([world.start(0, options), world.start(1, options)]),
+    );
+    await world.pass(2000);
+    const { failovers } = replica.admin;
+    const orders = Promise.all([failovers.order(1), failovers.order(1)]);
+    await world.until('there is a primary', () => failovers.getPrimary(1) === primary.id);
+    world.separate([0], [1]);
+    expect(await world.run(primary, ['SET', 'k', 'after'])).toBe('+OK');
+    await world.settled(orders);
+    world.fabric.healAll();
+    await world.pass(15_000);
+    expect(await world.run(replica, ['GET', 'k'])).toBe('after');
+    expect(failovers.getPrimary(1)).toBe(primary.id);
+  });
+
+  test('keeps one primary if an order is repeated during the hand-over', async () => {
+    const world = new NodeWorld('repeated order', 2);
+    const nodes = await world.startAll(shard(0));
+    for (let round = 0; round < 6; round++) {
+      const [primary, successor] = [nodes[round % 2]!, nodes[(round + 1) % 2]!];
+      expect(await world.run(primary, ['INCR', 'k'])).toBe(round + 1);
+      await world.pass(1000);
+      const { failovers } = primary.admin;
+      world.machines[(round + 1) % 2]!.process!.pauseUntil(world.scheduler.nowMs + 300 * round);
+      const first = failovers.order(1, successor.id);
+      await world.until('it has resigned', () => failovers.getPrimary(1) === undefined);
+      const orders = Promise.all([first, failovers.order(1)]);
+      const endMs = world.scheduler.nowMs + 3000;
+      await world.until('the orders are over', () => {
+        if (failovers.getPrimary(1) === primary.id) expect.fail('the old primary leads again');
+        return world.scheduler.nowMs > endMs;
+      });
+      expect(await world.settled(orders)).toEqual([successor.id, successor.id]);
+    }
+  });
+
   test('refuses writes that wait for the replica once that has been away for a while', async () => {
     const world = new NodeWorld('no replica', 2);
     const [first] = await world.startAll(shard(1));
@@ -146,6 +191,38 @@ describe('a shard with one replica', () => {
     const again = await world.startAll(options);
     expect(await world.run(again[1]!, ['GET', 'k'])).toBe('v');
     expect(again[1]!.admin.failovers.getPrimary(1)).toBe(again[0]!.id);
+  });
+});
+
+describe('a shard with two replicas and manual failover', () => {
+  const options: StartOptions = {
+    shards: [{ name: 'shard0', address: http(0), replicas: [http(1), http(2)] }],
+    // A bucket that waits for no replica rules out elections.
+    buckets: [{ ...SAFE, name: 'default', primary: { acks: 0 } }, SAFE],
+  };
+
+  test('does not pass over a replica that is connected but slow', async () => {
+    const world = new NodeWorld('slow replica', 3);
+    const [primary, lagging, current] = await world.startAll(options);
+    world.separate([0], [1]);
+    expect(await world.run(primary!, ['SET', 'k', 'v'], { bucket })).toBe('+OK');
+    world.crash(0);
+    await world.pass(15_000);
+    world.machines[2]!.process!.pauseUntil(world.scheduler.nowMs + 1500);
+    const { failovers } = lagging!.admin;
+    expect(await world.settled(failovers.order(1))).toBe(current!.id);
+    expect(await world.run(lagging!, ['GET', 'k'], { bucket })).toBe('v');
+  });
+
+  test('keeps a primary that the chosen successor can still reach', async () => {
+    const world = new NodeWorld('broken link', 3);
+    const [primary, replica, cutOff] = await world.startAll(options);
+    world.separate([0], [2]);
+    expect(await world.run(primary!, ['SET', 'k', 'v'], { bucket })).toBe('+OK');
+    await world.until('it knows no primary', () => cutOff!.admin.failovers.getPrimary(1) === undefined);
+    // The order ends when the primary is reached through a relay.
+    expect(await world.settled(cutOff!.admin.failovers.order(1))).toBe(primary!.id);
+    expect(replica!.admin.failovers.getPrimary(1)).toBe(primary!.id);
   });
 });
 

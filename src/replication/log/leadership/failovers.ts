@@ -7,6 +7,8 @@
  * - a primary that can be reached hands over, and loses nothing. One that has lost its state counts as gone;
  * - if the primary is gone and the members do not elect another one, the member with the longest log replaces it first, even if another one
  *   was requested. That member has every write that a replica has acknowledged, and hands over to the requested one;
+ * - the node that takes an order may not know the current primary. So the chosen member declines while its own primary still
+ *   responds, and while its own hand-over is in progress;
  * - without an order, the change waits until every member with the log has reported its end. So nothing that a replica has is
  *   lost, and all members choose the same successor, because logs do not grow while the group has no leader.
  */
@@ -51,6 +53,13 @@ const CHECK_INTERVAL_MS = 1000;
 /** How long a successor may take to receive missing entries and to become known as the leader. */
 const CHANGE_MS = 10_000;
 
+interface LogEndRequest {
+  readonly log: number;
+  readonly members: readonly NodeId[];
+  /** The log ends that were reported so far. Undefined means that the member has no state. */
+  readonly ends: Map<NodeId, LastEntry | undefined>;
+}
+
 export interface FailoversHost {
   readonly self: NodeId;
   readonly peers: PeerHub;
@@ -64,8 +73,10 @@ export interface FailoversHost {
 export class Failovers implements MessageReceiver {
   readonly messageKinds = [MESSAGE.failover];
   readonly #host: FailoversHost;
-  /** The log ends that were reported, by log and member. Undefined means that the member has no state. */
-  readonly #ends = new Map<number, Map<NodeId, LastEntry | undefined>>();
+  /** Orders can overlap with each other and with the regular check, so one log can have several requests. */
+  readonly #requests = new Set<LogEndRequest>();
+  /** The logs that this node has handed over, until the successor is known to lead or is gone. */
+  readonly #handedOver = new Set<number>();
   #nextCheckMs = 0;
 
   constructor(host: FailoversHost) {
@@ -102,7 +113,8 @@ export class Failovers implements MessageReceiver {
         `${current} is the primary of group ${group} and can be reached; name the node that is to replace it`,
         { remedy: 'On the command line with --to, over HTTP and gRPC with `to`.' },
       );
-    const leading = this.#host.leaders.of(log)!;
+    // Another order may have made the primary resign in the meantime.
+    const leading = this.#host.leaders.of(log) ?? (await this.#primaryAmong(log, group, () => true));
     if (to === undefined || to === leading) return leading;
     this.#send(leading, log, { kind: 'hand-over', to });
     return await this.#primaryAmong(log, group, (node) => node === to);
@@ -118,8 +130,9 @@ export class Failovers implements MessageReceiver {
       const replica = this.#host.logs.data(log);
       const successors =
         replica === undefined || replica.failed ? undefined : replica.memberLookup.successors;
-      // A failover that an operator has ordered takes precedence while it is in progress.
-      if (successors !== undefined && !this.#ends.has(log)) void this.#appointSuccessor(log, successors);
+      // The check is skipped while an order or an earlier check is waiting for responses.
+      if (successors !== undefined && this.#listRequests(log).length === 0)
+        void this.#appointSuccessor(log, successors);
     }
   }
 
@@ -157,10 +170,11 @@ export class Failovers implements MessageReceiver {
 
   /** Returns the most up-to-date member that can be reached. */
   async #mostUpToDate(log: number, members: readonly NodeId[]): Promise<NodeId> {
-    const ends = await this.#fetchLogEnds(
-      log,
-      members.filter((member) => this.#isUp(member)),
-    );
+    const connected = members.filter((member) => this.#isUp(member));
+    let ends = await this.#fetchLogEnds(log, connected);
+    // If a member besides the primary is missing, it may be the only one that has acknowledged a write.
+    if (ends.size < Math.min(connected.length, members.length - 1))
+      ends = await this.#fetchLogEnds(log, connected, CHANGE_MS);
     const best = mostUpToDate(ends);
     if (best === undefined)
       throw new QuoinError('NO_LEADER', 'no member of the group with data can be reached');
@@ -175,13 +189,23 @@ export class Failovers implements MessageReceiver {
   async #fetchLogEnds(
     log: number,
     members: readonly NodeId[],
+    timeoutMs = RESPONSE_TIMEOUT_MS,
   ): Promise<ReadonlyMap<NodeId, LastEntry | undefined>> {
     const ends = new Map<NodeId, LastEntry | undefined>();
-    this.#ends.set(log, ends);
+    const request = { log, members, ends };
+    this.#requests.add(request);
     for (const member of members) this.#send(member, log, { kind: 'log-end-wanted' });
-    await this.#host.conditions.until(() => ends.size === members.length, RESPONSE_TIMEOUT_MS);
-    this.#ends.delete(log);
+    await this.#host.conditions.until(() => ends.size === members.length, timeoutMs);
+    this.#requests.delete(request);
     return ends;
+  }
+
+  #listRequests(log: number): LogEndRequest[] {
+    return [...this.#requests].filter((request) => request.log === log);
+  }
+
+  #recordLogEnd(from: NodeId, log: number, end: LastEntry | undefined): void {
+    for (const { members, ends } of this.#listRequests(log)) if (members.includes(from)) ends.set(from, end);
   }
 
   #send(to: NodeId, log: number, message: FailoverMessage): void {
@@ -205,32 +229,50 @@ export class Failovers implements MessageReceiver {
     const { kind } = message;
     const replica = this.#host.logs.data(log);
     const end = replica?.state.copyEnd;
-    if (kind === 'log-end') this.#ends.get(log)?.set(from, { term: message.term, index: message.index });
-    else if (kind === 'no-state') this.#ends.get(log)?.set(from, undefined);
+    if (kind === 'log-end') this.#recordLogEnd(from, log, { term: message.term, index: message.index });
+    else if (kind === 'no-state') this.#recordLogEnd(from, log, undefined);
     else if (replica === undefined || replica.failed) return;
     else if (kind === 'log-end-wanted')
       this.#send(from, log, end === undefined ? { kind: 'no-state' } : { kind: 'log-end', ...end });
     else if (end === undefined) return;
-    else if (kind === 'lead') this.#lead(replica);
-    else this.#handOver(replica, message.to);
+    else if (kind === 'lead') void this.#lead(replica);
+    else void this.#handOver(replica, message.to);
   }
 
   /** A member that installs a snapshot can lead once the snapshot's entries are in its log. */
-  #lead(replica: DataReplica): void {
-    const { self, conditions } = this.#host;
+  async #lead(replica: DataReplica): Promise<void> {
+    const { self, conditions, leaders, logs } = this.#host;
+    const log = replica.logNumber;
+    if (this.#handedOver.has(log)) return;
+    const primary = leaders.of(log);
+    if (primary !== undefined && primary !== self && this.#isUp(primary)) {
+      const ends = await this.#fetchLogEnds(log, [primary]);
+      const isReplaced = (leaders.of(log) ?? primary) !== primary;
+      if (ends.get(primary) !== undefined || isReplaced) return;
+      if (logs.data(log) !== replica || replica.state.copyEnd === undefined) return;
+    }
     if (replica.appoint(self) || replica.state.rules.snapshot !== 'decided') return;
-    void conditions.until(() => !replica.state.rules.hasCopy || replica.appoint(self), CHANGE_MS);
+    await conditions.until(() => !replica.state.rules.hasCopy || replica.appoint(self), CHANGE_MS);
   }
 
   /** Writes are held until the successor has all entries, but not while it is down, since it cannot catch up then. */
-  #handOver(replica: DataReplica, to: NodeId): void {
+  async #handOver(replica: DataReplica, to: NodeId): Promise<void> {
+    const { conditions, leaders } = this.#host;
+    const log = replica.logNumber;
+    let hasResigned = false;
     const holdName = `failover to ${to}`;
     const tryHandOver = (): boolean => {
       if (this.#isUp(to)) replica.cuts.holdWrites(holdName, CHANGE_MS);
       else replica.cuts.releaseWrites(holdName);
-      return !replica.leading || (this.#isUp(to) && replica.appoint(to));
+      hasResigned = replica.leading && this.#isUp(to) && replica.appoint(to);
+      return hasResigned || !replica.leading;
     };
-    void this.#host.conditions.until(tryHandOver, CHANGE_MS).then(() => replica.cuts.releaseWrites(holdName));
+    await conditions.until(tryHandOver, CHANGE_MS);
+    replica.cuts.releaseWrites(holdName);
+    if (!hasResigned) return;
+    this.#handedOver.add(log);
+    await conditions.until(() => leaders.of(log) === to || !this.#isUp(to), CHANGE_MS);
+    this.#handedOver.delete(log);
   }
 }
 
