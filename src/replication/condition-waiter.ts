@@ -11,6 +11,7 @@ export class ConditionWaiter {
   readonly #clock: Clock;
   readonly #onWaiting: () => void;
   #waiters: Waiter[] = [];
+  #isStopped = false;
 
   /** `onWaiting` is called when a caller begins to wait. */
   constructor(clock: Clock, onWaiting: () => void = () => {}) {
@@ -20,6 +21,10 @@ export class ConditionWaiter {
 
   get isEmpty(): boolean {
     return this.#waiters.length === 0;
+  }
+
+  get isStopped(): boolean {
+    return this.#isStopped;
   }
 
   /** Resolves to true when the condition holds, and to false when the timeout expires or the node stops first. */
@@ -45,6 +50,7 @@ export class ConditionWaiter {
 
   /** Ends all waits, because the conditions can no longer change. */
   stop(): void {
+    this.#isStopped = true;
     for (const { condition, resolve } of this.#waiters) resolve(condition());
     this.#waiters = [];
   }

@@ -233,6 +233,8 @@ describe('a primary whose log begins behind its state', () => {
       await world.pass(20_000);
       expect(await world.run(nodes[0]!, ['GET', 'k0'])).toMatch(/^-/);
       expect(nodes[0]!.status.ready()).toBe(false);
+      // The primary responds at once that it has no state, which must not end the wait for a slow replica.
+      if (asked === 0) world.machines[1]!.process!.pauseUntil(world.scheduler.nowMs + 2500);
       expect(await world.settled(nodes[asked]!.admin.failovers.order(1))).toBe('shard0-replica1');
       for (const one of nodes) await expectAll(world, one, 10, [5, 6, 7, 8, 9]);
       expect(world.failures.size).toBe(0);

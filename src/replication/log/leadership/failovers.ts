@@ -8,7 +8,7 @@
  * - if the primary is gone and the members do not elect another one, the member with the longest log replaces it first, even if another one
  *   was requested. That member has every write that a replica has acknowledged, and hands over to the requested one;
  * - the node that takes an order may not know the current primary. So the chosen member declines while its own primary still
- *   responds, and while its own hand-over is in progress;
+ *   responds, and while it is handing over because of another order;
  * - without an order, the change waits until every member with the log has reported its end. So nothing that a replica has is
  *   lost, and all members choose the same successor, because logs do not grow while the group has no leader.
  */
@@ -48,6 +48,8 @@ const failoverMessage: Codec<FailoverMessage> = variants('kind', {
 
 /** How long members have to report the ends of their logs. */
 const RESPONSE_TIMEOUT_MS = 1000;
+/** How much longer a member has if it may hold the only copy of a write. With the other waits this fits the timeout of the CLI. */
+const SLOW_RESPONSE_MS = 3000;
 /** How often members check whether their group needs a successor. */
 const CHECK_INTERVAL_MS = 1000;
 /** How long a successor may take to receive missing entries and to become known as the leader. */
@@ -104,9 +106,14 @@ export class Failovers implements MessageReceiver {
     const current = this.#host.leaders.of(log);
     const isUp = current !== undefined && this.#isUp(current);
     if (!isUp || (await this.#lacksState(log, current))) {
-      if (hasManualFailover(description))
-        this.#send(await this.#mostUpToDate(log, members), log, { kind: 'lead' });
-      await this.#primaryAmong(log, group, (node) => node !== current || (!isUp && this.#isUp(node)));
+      const isNew = (node: NodeId): boolean => node !== current || (!isUp && this.#isUp(node));
+      if (hasManualFailover(description)) {
+        const best = await this.#mostUpToDate(log, members);
+        // The reported ends are out of date if a primary has appeared in the meantime.
+        const primary = this.#host.leaders.of(log);
+        if (primary === undefined || !isNew(primary)) this.#send(best, log, { kind: 'lead' });
+      }
+      await this.#primaryAmong(log, group, isNew);
     } else if (to === undefined)
       throw new QuoinError(
         'CONDITION_FAILED',
@@ -171,10 +178,8 @@ export class Failovers implements MessageReceiver {
   /** Returns the most up-to-date member that can be reached. */
   async #mostUpToDate(log: number, members: readonly NodeId[]): Promise<NodeId> {
     const connected = members.filter((member) => this.#isUp(member));
-    let ends = await this.#fetchLogEnds(log, connected);
     // If a member besides the primary is missing, it may be the only one that has acknowledged a write.
-    if (ends.size < Math.min(connected.length, members.length - 1))
-      ends = await this.#fetchLogEnds(log, connected, CHANGE_MS);
+    const ends = await this.#fetchLogEnds(log, connected, members.length - 1);
     const best = mostUpToDate(ends);
     if (best === undefined)
       throw new QuoinError('NO_LEADER', 'no member of the group with data can be reached');
@@ -186,16 +191,22 @@ export class Failovers implements MessageReceiver {
     return ends.has(node) && ends.get(node) === undefined;
   }
 
+  /** Waits longer for silent members while fewer than `wantedLogs` members have reported a log. */
   async #fetchLogEnds(
     log: number,
     members: readonly NodeId[],
-    timeoutMs = RESPONSE_TIMEOUT_MS,
+    wantedLogs = 0,
   ): Promise<ReadonlyMap<NodeId, LastEntry | undefined>> {
     const ends = new Map<NodeId, LastEntry | undefined>();
     const request = { log, members, ends };
     this.#requests.add(request);
     for (const member of members) this.#send(member, log, { kind: 'log-end-wanted' });
-    await this.#host.conditions.until(() => ends.size === members.length, timeoutMs);
+    const { conditions } = this.#host;
+    const hasAll = (): boolean => ends.size === members.length;
+    const hasEnough = (): boolean =>
+      [...ends.values()].filter((end) => end !== undefined).length >= wantedLogs;
+    if (!(await conditions.until(hasAll, RESPONSE_TIMEOUT_MS)))
+      await conditions.until(() => hasAll() || hasEnough() || conditions.isStopped, SLOW_RESPONSE_MS);
     this.#requests.delete(request);
     return ends;
   }
@@ -209,7 +220,9 @@ export class Failovers implements MessageReceiver {
   }
 
   #send(to: NodeId, log: number, message: FailoverMessage): void {
-    const { self, peers } = this.#host;
+    const { self, peers, conditions } = this.#host;
+    // Stopping ends all waits early, so a choice may rest on incomplete responses.
+    if (message.kind === 'lead' && conditions.isStopped) return;
     if (to === self) {
       this.#execute(self, log, message);
       return;
@@ -248,7 +261,7 @@ export class Failovers implements MessageReceiver {
     if (primary !== undefined && primary !== self && this.#isUp(primary)) {
       const ends = await this.#fetchLogEnds(log, [primary]);
       const isReplaced = (leaders.of(log) ?? primary) !== primary;
-      if (ends.get(primary) !== undefined || isReplaced) return;
+      if (ends.get(primary) !== undefined || isReplaced || conditions.isStopped) return;
       if (logs.data(log) !== replica || replica.state.copyEnd === undefined) return;
     }
     if (replica.appoint(self) || replica.state.rules.snapshot !== 'decided') return;
