@@ -69,8 +69,16 @@ beforeAll(async () => {
   environment = { QUOIN_URL: made.url, QUOIN_CA: made.ca, QUOIN_PASSWORD: made.password };
   for (const { configuration } of made.nodes)
     processes.push(new QuoinProcess(['start', '--config', configuration, ...STEADY_LEADERS]));
-  for (const one of processes)
-    await waitFor('the nodes to serve', TIMEOUT_MS, () => /the node serves/.test(one.stderr) || undefined);
+  // A node serves requests before all groups have leaders, but the health service reports readiness.
+  for (const number of processes.keys()) {
+    const url = `https://127.0.0.1:${basePort + 1000 + number}/readyz`;
+    await waitFor(
+      'the nodes to be ready',
+      TIMEOUT_MS,
+      () => run('curl', '-sSf', '--cacert', made.ca, url),
+      500,
+    );
+  }
 });
 
 afterAll(async () => {
