@@ -1,16 +1,16 @@
 /** Planted bugs, which the network must catch. */
 import { vi } from 'vitest';
+import { patchMethod } from '../../../sim/patch.js';
 import { PrimaryCore } from '../../../src/protocol/primary/core.js';
 import { FetchingFollower } from '../../../src/protocol/primary/fetching-follower.js';
 import { PrimaryState } from '../../../src/protocol/primary/state.js';
-import { RaftFollower } from '../../../src/protocol/raft/follower.js';
 import { itCatches, type PlantedBug } from '../planted-bugs.js';
 import { runSeed } from './swarm.js';
 
 const mutations: readonly PlantedBug[] = [
   [
     'one replica is enough, in a group of five',
-    17,
+    191,
     () => {
       vi.spyOn(PrimaryState.prototype, 'leastReplicas').mockReturnValue(1);
     },
@@ -26,23 +26,26 @@ const mutations: readonly PlantedBug[] = [
   ],
   [
     'a follower takes entries without a look at the one before them',
-    5,
-    () => {
-      vi.spyOn(FetchingFollower.prototype, 'handleAppend').mockImplementation(function (
-        this: FetchingFollower,
-        from,
-        message,
-      ) {
-        RaftFollower.prototype.handleAppend.call(this, from, { ...message, previousTerm: 0 });
-      });
-    },
+    248,
+    () =>
+      patchMethod(
+        FetchingFollower.prototype,
+        'handleAppend',
+        (original) =>
+          function (this: FetchingFollower, from, message) {
+            const ownTerm = this.state.log.term(message.previousIndex);
+            const previousTerm = ownTerm < 0 ? message.previousTerm : ownTerm;
+            original.call(this, from, { ...message, previousTerm });
+          },
+      ),
   ],
   [
-    'a member goes on with a state that its primary contradicts',
+    'a member never replaces a state that its primary contradicts',
     5,
     () => {
       vi.spyOn(PrimaryCore.prototype, 'isContradicted', 'get').mockReturnValue(false);
     },
+    'liveness',
   ],
 ];
 

@@ -29,7 +29,7 @@ const mutations: readonly PlantedBug[] = [
   ],
   [
     'an entry is committed when anybody has it',
-    3,
+    4,
     () => {
       vi.spyOn(VoterSet.prototype, 'committedIndex').mockImplementation(function (this: VoterSet, reached) {
         return Math.max(...this.members.map(reached));
@@ -45,7 +45,7 @@ const mutations: readonly PlantedBug[] = [
   ],
   [
     'promises leave before they are durable',
-    13,
+    97,
     () => {
       vi.spyOn(RaftOutbox.prototype, 'sendAfterPersist').mockImplementation(function (
         this: RaftOutbox,
@@ -86,7 +86,7 @@ const mutations: readonly PlantedBug[] = [
   ],
   [
     'a stale refusal sends the leader where the logs do not agree',
-    1,
+    3,
     () => {
       vi.spyOn(Progress.prototype, 'acknowledge').mockImplementation(function (this: Progress, index) {
         this.matchIndex = Math.max(this.matchIndex, index, this.nextIndex - 1);
@@ -114,28 +114,28 @@ const mutations: readonly PlantedBug[] = [
 const mutationsOfChanges: typeof mutations = [
   [
     'members change without a joint phase',
-    10,
+    16,
     () => {
       vi.spyOn(MembershipChanger.prototype, 'computeOutgoing').mockReturnValue([]);
     },
   ],
   [
     'the joint phase ends before it is committed',
-    24,
+    27,
     () => {
       vi.spyOn(MembershipChanger.prototype, 'isCommitted').mockReturnValue(true);
     },
   ],
   [
     'a cut of the log leaves its configuration in force',
-    63,
+    134,
     () => {
       vi.spyOn(ConfigurationHistory.prototype, 'cutFrom').mockReturnValue(false);
     },
   ],
   [
     'the configuration that a snapshot carries is forgotten',
-    10,
+    21,
     () => {
       vi.spyOn(RaftState.prototype, 'restoreConfiguration').mockReturnValue(undefined);
     },
