@@ -8,7 +8,8 @@ import { testCaughtBugs } from '../../support/caught-bugs.js';
 import { runScript } from './script-runner.js';
 
 const FOLDER = new URL('./scripts/', import.meta.url);
-const update = process.env.UPDATE_SCRIPTS === '1';
+/** Each script is updated only by its first run, because later runs have a planted bug. */
+const outdated = new Set(process.env.UPDATE_SCRIPTS === '1' ? readdirSync(FOLDER) : []);
 
 describe('scripted interactions', () => {
   for (const file of readdirSync(FOLDER).sort()) {
@@ -16,7 +17,7 @@ describe('scripted interactions', () => {
       const path = new URL(file, FOLDER);
       const text = readFileSync(path, 'utf8');
       const actual = runScript(text);
-      if (update) writeFileSync(path, actual);
+      if (outdated.delete(file)) writeFileSync(path, actual);
       else expect(actual).toBe(text);
     });
   }
