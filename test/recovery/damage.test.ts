@@ -165,13 +165,13 @@ test.each([
     const lost = /^-ERR .*damaged/;
     await world.run(nodes[0]!, ['get', KEY], { bucket });
     await world.pass(5000);
-    for (const node of nodes) expect(await world.run(node, ['get', KEY], { bucket })).toMatch(lost);
+    for (const node of nodes) expect(String(await world.run(node, ['get', KEY], { bucket }))).toMatch(lost);
     expect(await world.run(nodes[1]!, ['get', '{damaged}2'], { bucket })).toBe('value');
     if (bucket === 'default') {
       // The journal of eventual buckets may still have the record, and then brings it back.
       await restart(scene, 1);
       await world.pass(5000);
-      expect(await world.run(nodes[1]!, ['get', KEY], { bucket })).toMatch(lost);
+      expect(String(await world.run(nodes[1]!, ['get', KEY], { bucket }))).toMatch(lost);
     }
     expect(await world.run(nodes[2]!, ['set', KEY, 'again'], { bucket })).toBe('+OK');
     for (const node of nodes) expect(await world.run(node, ['get', KEY], { bucket })).toBe('again');

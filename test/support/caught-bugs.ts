@@ -24,7 +24,8 @@ export function testCaughtBugs(testNames: Readonly<Record<string, string>>): voi
       const run = TestRunner.getTestFn(matches[0]!);
       const undo = mutationByName(bug)!.apply();
       try {
-        await expect(async () => run()).rejects.toThrow();
+        // A patch that no longer fits the code throws a TypeError, which proves nothing about the test.
+        await expect(async () => run()).rejects.not.toBeInstanceOf(TypeError);
       } finally {
         undo();
       }

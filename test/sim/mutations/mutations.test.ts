@@ -19,9 +19,9 @@ describe('the list of planted bugs', () => {
   });
 
   it('has no bug that only a campaign finds', () => {
-    const calls = TEST_FILES.flatMap(
-      ({ path }) => /^testCaughtBugs\(.*/ms.exec(readFileSync(path, 'utf8')) ?? [],
-    ).join();
+    const calls = TEST_FILES.filter(({ project }) => !project.startsWith('campaign:'))
+      .flatMap(({ path }) => /^testCaughtBugs\(.*/ms.exec(readFileSync(path, 'utf8')) ?? [])
+      .join();
     // `test/protocol/mencius/mutations.test.ts` seeks all bugs of Mencius.
     const lucky = MUTATIONS.filter(
       (mutation) => needsLuck(mutation) && !MENCIUS_MUTATIONS.includes(mutation),
