@@ -13,7 +13,7 @@ import { Trace } from '../../../sim/trace.js';
 import { type Logger, SILENT_LOGGER } from '../../../src/base/logger.js';
 import { splitAddress } from '../../../src/base/network/address.js';
 import type { BucketSpecification, NodeRole } from '../../../src/cluster/map.js';
-import { defaultConfiguration } from '../../../src/config/types.js';
+import { DEFAULT_BUCKETS, defaultConfiguration } from '../../../src/config/types.js';
 import type { Reply } from '../../../src/keyspace/reply.js';
 import type { RequestId } from '../../../src/keyspace/types.js';
 import { createNode } from '../../../src/node/create-node.js';
@@ -142,8 +142,8 @@ export class NodeWorld {
     const { host, port } = splitAddress(addressOfNode(number));
     const { resp, http, grpc } = options.ports ?? { resp: 7001, http: 8001, grpc: port };
     const defaults = defaultConfiguration();
-    // Shards and rings cannot keep keys together.
-    const isSpread = this.#keys === 'spread' || options.shards !== undefined || options.topology === 'chord';
+    const topology = options.shards === undefined ? (options.topology ?? 'managed') : 'static';
+    const shippedBucket = DEFAULT_BUCKETS[topology] ?? defaults.buckets[0]!;
     const node = await createNode(
       {
         ...defaults,
@@ -172,10 +172,8 @@ export class NodeWorld {
           moveBytesPerSecond: options.moveBytesPerSecond ?? defaults.cluster.moveBytesPerSecond,
           electionTimeoutMs: options.electionTimeoutMs ?? ELECTION_TIMEOUT_MS,
           heartbeatIntervalMs: 30,
-          topology: options.topology ?? 'managed',
-          ...(options.shards === undefined
-            ? {}
-            : { topology: 'static', shards: options.shards, shardsFile: 'shards.yaml' }),
+          topology,
+          ...(options.shards === undefined ? {} : { shards: options.shards, shardsFile: 'shards.yaml' }),
         },
         storage: {
           ...defaults.storage,
@@ -184,7 +182,7 @@ export class NodeWorld {
           checkpointIntervalMs: options.checkpointIntervalMs ?? 1000,
         },
         quorum: { ...defaults.quorum, ...options.quorum },
-        buckets: options.buckets ?? [isSpread ? SPREAD_BUCKET : defaults.buckets[0]!],
+        buckets: options.buckets ?? [this.#keys === 'spread' ? SPREAD_BUCKET : shippedBucket],
       },
       {
         env,
