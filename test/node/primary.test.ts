@@ -226,4 +226,26 @@ describe('a shard with two replicas and manual failover', () => {
   });
 });
 
+test('a primary that returns while a failover waits for a silent replica stays', async () => {
+  const world = new NodeWorld('silent replica', 4);
+  const [primary, best, asked] = await world.startAll({
+    shards: [{ name: 'shard0', address: http(0), replicas: [http(1), http(2), http(3)] }],
+    buckets: [{ ...SAFE, name: 'default', primary: { acks: 0 } }],
+  });
+  await world.pass(1000);
+  world.separate([0], [1, 2, 3]);
+  await world.pass(15_000);
+  world.machines[3]!.process!.pauseUntil(world.scheduler.nowMs + 4500);
+  const order = asked!.admin.failovers.order(1);
+  // The primary returns so late that the best replica cannot learn of it through a relay.
+  await world.pass(2000);
+  world.fabric.healAll();
+  world.separate([0], [1]);
+  expect(await world.settled(order)).toBe(primary!.id);
+  expect(await world.run(primary!, ['SET', 'k', 'v'])).toBe('+OK');
+  world.fabric.healAll();
+  await world.pass(15_000);
+  expect(await world.run(best!, ['GET', 'k'])).toBe('v');
+});
+
 testCaughtBugs({ 'replica-is-always-recent': 'never more than the bound behind' });
