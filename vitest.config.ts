@@ -22,7 +22,13 @@ const SHARED = {
   // Files share processes: loading the same modules for each again would take minutes.
   isolate: false,
   // The workers keep all processors busy, so parallel garbage collection only adds work. The young generation is that of real nodes.
-  execArgv: ['--enable-source-maps', '--max-semi-space-size=64', '--single-threaded-gc'],
+  // Tests run most code too briefly to repay the time that V8 spends on inlining it. Real nodes keep their own flags.
+  execArgv: [
+    '--enable-source-maps',
+    '--max-semi-space-size=64',
+    '--single-threaded-gc',
+    '--no-turbo-inlining',
+  ],
   testTimeout: HANG_TIMEOUT_MS,
   hookTimeout: HANG_TIMEOUT_MS,
   expect: { poll: { timeout: 60_000 } },
@@ -37,6 +43,14 @@ const IN_PROCESS = {
   ],
   maxWorkers: PROCESSORS,
   sequence: { groupOrder: 0 },
+};
+
+/** These tests may get hardly any processor time until the full tier has ended. Their own deadlines are in virtual time. */
+const VIRTUAL = {
+  ...IN_PROCESS,
+  setupFiles: [...IN_PROCESS.setupFiles, 'test/support/setup/low-priority.ts'],
+  testTimeout: 6 * HANG_TIMEOUT_MS,
+  hookTimeout: 6 * HANG_TIMEOUT_MS,
 };
 
 const PROCESS = {
@@ -59,6 +73,7 @@ const PROJECTS: Readonly<Record<ProjectName, TestUserConfig>> = {
     maxWorkers: Math.ceil(PROCESS.maxWorkers / 2),
     sequence: { groupOrder: 3 },
   },
+  'virtual:in-process': VIRTUAL,
   'campaign:in-process': IN_PROCESS,
   'campaign:process': { ...PROCESS, sequence: { groupOrder: 4 } },
 };

@@ -35,10 +35,16 @@ export async function runChildUntil(abortSignal, command, args, environment = {}
   return code ?? (abortSignal.aborted ? undefined : 1);
 }
 
-/** Resolves to the child's exit code; 128 + the signal's number when a signal ended it. */
-export function runChild(command, args) {
+/**
+ * Resolves to the child's exit code; 128 + the signal's number when a signal ended it. With `onOutput` the child does not get the
+ * terminal, and that function receives what it prints.
+ */
+export function runChild(command, args, onOutput) {
   return new Promise((resolve, reject) => {
-    const child = spawn(command, args, { cwd: ROOT, stdio: 'inherit' });
+    const stdio = onOutput === undefined ? 'inherit' : ['ignore', 'pipe', 'pipe'];
+    const child = spawn(command, args, { cwd: ROOT, stdio });
+    child.stdout?.on('data', onOutput);
+    child.stderr?.on('data', onOutput);
     // A terminal sends Ctrl-C to the whole process group, so the child has had it already; a second copy would mean
     // 'at once' to programs that stop gently on the first.
     const forward = (signal) => {
@@ -60,7 +66,7 @@ export function runChild(command, args) {
       done();
       reject(error);
     });
-    child.on('exit', (code, signal) => {
+    child.on('close', (code, signal) => {
       done();
       resolve(code ?? 128 + (constants.signals[signal] ?? 0));
     });

@@ -1,6 +1,6 @@
 /**
- * `npm test`, `npm run test:full` and `npm run test:coverage`: installs and builds what is missing, then runs one tier of the tests
- * (`test/tiers.ts`). Further arguments go to the test runner. Paths select files of both tiers: `npm test -- test/base`.
+ * `npm test`, `npm run test:full` and `npm run test:coverage`: installs and builds what is missing, then runs tiers of the tests
+ * (`test/tiers.ts`). Further arguments go to the test runner. Paths select files of all tiers: `npm test -- test/base`.
  */
 import { join } from 'node:path';
 import { ensureBuilt, ensureInstalled, ROOT, runScript, SetupError } from './ensure.mjs';
@@ -8,7 +8,38 @@ import { readProcessorSeconds } from './processor-time.mjs';
 import { runChild } from './run-child.mjs';
 
 /** Coverage is measured in the test's own process, so it leaves out the files with real nodes. */
-const PROJECTS = { quick: ['quick:*'], full: ['full:*'], coverage: ['quick:in-process', 'full:in-process'] };
+const COVERED_PROJECTS = ['quick:in-process', 'full:in-process', 'virtual:in-process'];
+const RUNNER = join(ROOT, 'node_modules', 'vitest', 'vitest.mjs');
+
+function runProjects(projects, args, onOutput) {
+  const selection = projects.map((name) => `--project=${name}`);
+  return runChild(process.execPath, [RUNNER, 'run', ...selection, ...args], onOutput);
+}
+
+/**
+ * Real nodes leave the processors idle for much of their time, so a second runner fills the gaps with the virtual tier. Its output
+ * is printed in one part: when it has passed, or else last, because the viewers of long logs show their end.
+ */
+async function runFullAndVirtual(args) {
+  const output = [];
+  const printOutput = () => process.stdout.write(Buffer.concat(output.splice(0)));
+  const runVirtual = async () => {
+    const code = await runProjects(['virtual:*'], args, (chunk) => output.push(chunk));
+    if (code === 0) printOutput();
+    return code;
+  };
+  const [full, virtual] = await Promise.all([runProjects(['full:*'], args), runVirtual()]);
+  printOutput();
+  const describe = (code) => (code === 0 ? 'passed' : 'FAILED');
+  process.stdout.write(`Full tier: ${describe(full)}. Virtual tier: ${describe(virtual)}.\n`);
+  return full || virtual;
+}
+
+const COMMANDS = {
+  quick: (args) => runProjects(['quick:*'], args),
+  full: runFullAndVirtual,
+  coverage: (args) => runProjects(COVERED_PROJECTS, args),
+};
 
 /** Returns whether the arguments select files themselves, by path or by project. */
 async function selectsFiles(args) {
@@ -27,15 +58,13 @@ function printTimes() {
 }
 
 await runScript(async () => {
-  const [tier, ...args] = process.argv.slice(2);
-  if (!Object.hasOwn(PROJECTS, tier))
-    throw new SetupError(`the first argument must be ${Object.keys(PROJECTS).join(' or ')}`);
+  const [command, ...args] = process.argv.slice(2);
+  if (!Object.hasOwn(COMMANDS, command))
+    throw new SetupError(`the first argument must be ${Object.keys(COMMANDS).join(' or ')}`);
   await ensureInstalled();
   await ensureBuilt();
-  const projects = (await selectsFiles(args)) ? [] : PROJECTS[tier].map((name) => `--project=${name}`);
-  if (tier === 'coverage') args.push('--coverage');
-  const runner = join(ROOT, 'node_modules', 'vitest', 'vitest.mjs');
-  const code = await runChild(process.execPath, [runner, 'run', ...projects, ...args]);
+  if (command === 'coverage') args.push('--coverage');
+  const code = await ((await selectsFiles(args)) ? runProjects([], args) : COMMANDS[command](args));
   printTimes();
   return code;
 });

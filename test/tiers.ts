@@ -1,6 +1,7 @@
 /**
  * Assigns each test file to one project of the test runner. `npm test` runs the projects of the quick tier, `npm run test:full` those
- * of the full tier, and `npm run check` the conventions. Files named `*.campaign.test.ts` run only in the campaign, or by their paths.
+ * of the full and the virtual tier, and `npm run check` the conventions. Files named `*.campaign.test.ts` run only in the campaign, or
+ * by their paths.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -8,11 +9,18 @@ import { fileURLToPath } from 'node:url';
 
 const ROOT = fileURLToPath(new URL('..', import.meta.url));
 
-/** These folders belong to the full tier, except for `QUICK_FILES`. */
-const FULL_FOLDERS = ['test/process/', 'test/sim/'];
+/** The files of these folders are too long for the quick tier, except for `QUICK_FILES`. */
+const LONG_FOLDERS = ['test/process/', 'test/sim/'];
 
-/** So do files that simulate whole nodes, or search for failures. */
-const FULL_IMPORTS = /\/support\/(nodes\/nodes|effort)\.js/;
+/** So are files that simulate whole nodes, or search for failures. */
+const LONG_IMPORTS = /\/support\/(nodes\/nodes|effort)\.js/;
+
+/** The long files of these folders form the virtual tier. Its tests get a processor last, so they must not depend on real time. */
+const VIRTUAL_FOLDERS = /^test\/(levels|node|protocol|recovery|replication|services|sim|store|types|wal)\//;
+
+/** Matches files in those folders that use real sockets or timers all the same. */
+const REAL_TIME =
+  /node:(net|http|timers)|\/env\/real\/|\/(resp-socket|simulated-cluster|test-server)\.js|expect\.poll/;
 
 const QUICK_FILES = [
   'test/process/operating/restart.test.ts',
@@ -76,7 +84,8 @@ const STARTS_EARLY =
 export type ProjectName =
   | 'conventions'
   | `${'quick' | 'full' | 'campaign'}:${'in-process' | 'process'}`
-  | 'full:process-heavy';
+  | 'full:process-heavy'
+  | 'virtual:in-process';
 
 function listFiles(folder: string): string[] {
   return readdirSync(join(ROOT, folder), { withFileTypes: true }).flatMap((entry) => {
@@ -92,18 +101,19 @@ export function chooseProject(path: string, source: string): ProjectName {
   if (path.endsWith('.campaign.test.ts')) return `campaign:${kind}`;
   if (HEAVY_FILES.includes(path)) return 'full:process-heavy';
   const isLong =
-    FULL_FOLDERS.some((folder) => path.startsWith(folder)) ||
-    FULL_IMPORTS.test(source) ||
+    LONG_FOLDERS.some((folder) => path.startsWith(folder)) ||
+    LONG_IMPORTS.test(source) ||
     LONG_FILES.includes(path);
-  const tier = (isLong && !QUICK_FILES.includes(path)) || source.includes('requireTools(') ? 'full' : 'quick';
-  return `${tier}:${kind}`;
+  if (source.includes('requireTools(')) return `full:${kind}`;
+  if (!isLong || QUICK_FILES.includes(path)) return `quick:${kind}`;
+  return VIRTUAL_FOLDERS.test(path) && !REAL_TIME.test(source) ? 'virtual:in-process' : `full:${kind}`;
 }
 
 /** Long files start first, so that no processor idles at the end. The shared cluster starts last, so that it never runs unused. */
 function rankStart(path: string, source: string): number {
   if (source.includes('/shared-cluster.js')) return 3;
   if (STARTS_EARLY.test(path)) return 0;
-  return FULL_IMPORTS.test(source) || LISTED_FILES.includes(path) ? 1 : 2;
+  return LONG_IMPORTS.test(source) || LISTED_FILES.includes(path) ? 1 : 2;
 }
 
 export const TEST_FILES = listFiles('test').map((path) => {

@@ -28,6 +28,7 @@ async function listTierFiles(): Promise<string[]> {
     '--filesOnly',
     '--project=quick:*',
     '--project=full:*',
+    '--project=virtual:*',
     '--project=campaign:*',
     '--project=conventions',
     '--json',
@@ -50,14 +51,21 @@ test('a file that declares a tool is in the full tier', () => {
   expect(chooseProject('test/base/new.test.ts', "requireTools('curl');")).toBe('full:in-process');
 });
 
-test('CI runs both tiers whole', () => {
+test('a long file is in the virtual tier unless it depends on real time', () => {
+  const simulates = "import { NodeWorld } from '../support/nodes/nodes.js';";
+  expect(chooseProject('test/node/new.test.ts', simulates)).toBe('virtual:in-process');
+  expect(chooseProject('test/node/new.test.ts', `${simulates} import 'node:net';`)).toBe('full:in-process');
+  expect(chooseProject('test/api/new.test.ts', simulates)).toBe('full:in-process');
+});
+
+test('CI runs all tiers whole', () => {
   const lines = readFileSync(join(ROOT, '.ci', 'run'), 'utf8').split('\n');
   expect(lines).toEqual(
     expect.arrayContaining([
       'set -euo pipefail',
-      'npm run check:lint &',
-      'npm run check:structure',
-      'wait "$linter"',
+      '(nice npm run check:structure && nice npm run check:lint) >"$checks_log" 2>&1 &',
+      'npm run check:conventions',
+      'wait "$checks"',
       'npm test',
       'npm run test:full',
     ]),
