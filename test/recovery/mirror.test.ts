@@ -8,9 +8,8 @@ import { MirrorCatchUp } from '../../src/recovery/mirror/catch-up.js';
 import { MirroredDisk, SIDES } from '../../src/recovery/mirror/mirrored-disk.js';
 import { reconcile } from '../../src/recovery/mirror/reconcile.js';
 import { openLog } from '../../src/wal/write-ahead-log.js';
-import { quietDisk } from '../support/fakes/manual-env.js';
+import { ManualClock, quietDisk } from '../support/fakes/manual-env.js';
 import { FaultyDisk } from '../wal/faulty-disk.js';
-import { ManualClock } from '../wal/manual-clock.js';
 
 const DIRECTORIES = { primary: '/data', mirror: '/mirror' };
 const SEGMENT = 'log/0000000001.log';

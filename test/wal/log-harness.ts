@@ -3,8 +3,8 @@
 import type { LogEntry } from '../../src/protocol/log-core.js';
 import type { WriteAheadLog } from '../../src/wal/types.js';
 import { type LogOptions, openLog } from '../../src/wal/write-ahead-log.js';
+import { ManualClock } from '../support/fakes/manual-env.js';
 import { FaultyDisk } from './faulty-disk.js';
-import { ManualClock } from './manual-clock.js';
 
 export const DIRECTORY = '/data/log';
 export const REACH_PATH = '/data/log.json';

@@ -5,8 +5,8 @@ import type { BucketDescription } from '../../../src/keyspace/types.js';
 import { ChangeFeed } from '../../../src/store/feed/change-feed.js';
 import { StoredHistories } from '../../../src/store/feed/stored-histories.js';
 import { testCaughtBugs } from '../../support/caught-bugs.js';
+import { ManualClock } from '../../support/fakes/manual-env.js';
 import { FaultyDisk } from '../../wal/faulty-disk.js';
-import { ManualClock } from '../../wal/manual-clock.js';
 
 const BUCKET: BucketDescription = {
   id: 7,

@@ -98,6 +98,18 @@ export class ManualClock implements Clock {
     }
     this.nowMs = untilMs;
   }
+
+  /** Lets time pass at once, as for a process that was busy: the timers that are due fire late. */
+  elapse(ms: number): void {
+    this.nowMs += ms;
+    this.advance(0);
+  }
+
+  /** A crash: deferred callbacks and timers never run. */
+  clear(): void {
+    this.#deferred = [];
+    this.#timers = [];
+  }
 }
 
 /** One end of a link, controlled by the test. */
