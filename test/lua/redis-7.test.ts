@@ -1,6 +1,6 @@
 /** What scripts get at level 2: the language and commands of Redis 7, and the limits of a client's commands. */
 
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { ReplyWriter } from '../../src/api/resp/wire/writer.js';
 import { HIGHEST_LEVEL } from '../../src/base/levels.js';
 import { encodeCall } from '../../src/commands/internal/scripts/script-call.js';
@@ -9,8 +9,8 @@ import { VerbatimReply } from '../../src/keyspace/reply.js';
 import { decodeReply, encodeReply } from '../../src/keyspace/reply-codec.js';
 import { encodeRights } from '../../src/store/scripts/script-rights.js';
 import { bucketOf, bytes } from '../support/nodes/test-machine.js';
-import { type RedisServer, startRedisServer } from '../support/processes/redis-server.js';
 import { requireTools } from '../support/tools.js';
+import { useRedisServer } from '../support/use-redis.js';
 import { ScriptWorld, shown, shownByRedis } from './script-world.js';
 
 requireTools('redis-server');
@@ -29,11 +29,7 @@ function timedWorld(): ScriptWorld {
 }
 
 describe('scripts answer as Redis does', () => {
-  let redis: RedisServer;
-  beforeAll(async () => {
-    redis = await startRedisServer();
-  });
-  afterAll(() => redis?.stop());
+  const redis = useRedisServer();
 
   test.each([
     ...[

@@ -1,13 +1,13 @@
 /** The same scripts to a real redis-server and to the engine: every reply must be the same, and every error. */
 
 import { readFileSync } from 'node:fs';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { HIGHEST_LEVEL } from '../../src/base/levels.js';
 import { effort } from '../support/effort.js';
 import { bucketOf } from '../support/nodes/test-machine.js';
-import { type RedisServer, startRedisServer } from '../support/processes/redis-server.js';
 import { seededRandom } from '../support/seeded-random.js';
 import { requireTools } from '../support/tools.js';
+import { useRedisServer } from '../support/use-redis.js';
 import { randomCall } from './random-calls.js';
 import { randomProgram } from './random-programs.js';
 import { randomStatements } from './random-statements.js';
@@ -15,15 +15,7 @@ import { ScriptWorld, shownByRedis } from './script-world.js';
 
 requireTools('redis-server');
 
-let redis: RedisServer;
-
-beforeAll(async () => {
-  redis = await startRedisServer();
-});
-
-afterAll(async () => {
-  await redis?.stop();
-});
+const redis = useRedisServer();
 
 const timedWorld = (): ScriptWorld => new ScriptWorld(bucketOf(0), HIGHEST_LEVEL, { isExpired: () => false });
 

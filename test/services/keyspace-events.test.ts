@@ -1,5 +1,5 @@
 /** Keyspace events at whole nodes on simulated machines, with the names that a real Redis 7 gives them (Debian: redis-server). */
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { STANDING_BUCKETS } from '../../src/config/types.js';
 import type { Node } from '../../src/node/node.js';
 import type {
@@ -8,19 +8,13 @@ import type {
   SubscriptionKind,
 } from '../../src/services/pubsub/subscriptions.js';
 import { EVENTUAL_BUCKET, NodeWorld, SPREAD_BUCKET } from '../support/nodes/nodes.js';
-import { type RedisServer, startRedisServer } from '../support/processes/redis-server.js';
 import { RespSocket } from '../support/resp-socket.js';
 import { requireTools } from '../support/tools.js';
+import { useRedisServer } from '../support/use-redis.js';
 
 requireTools('redis-server');
 
-let redis: RedisServer;
-
-beforeAll(async () => {
-  redis = await startRedisServer();
-});
-
-afterAll(() => redis.stop());
+const redis = useRedisServer();
 
 /** A client that waits for the answer to its subscription, as Redis clients do. */
 class Listener implements Subscriber {

@@ -1,32 +1,21 @@
 /** HyperLogLogs have the bytes and the counts of a real Redis. */
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { plain, type Word } from '../support/nodes/test-machine.js';
 import { TrialMachine } from '../support/nodes/trial-machine.js';
-import { type RedisServer, startRedisServer } from '../support/processes/redis-server.js';
 import { RespError } from '../support/resp-client.js';
 import { requireTools } from '../support/tools.js';
+import { useRedisServer } from '../support/use-redis.js';
 
 requireTools('redis-server');
 
-let redis: RedisServer;
-
-beforeAll(async () => {
-  redis = await startRedisServer();
-});
-
-afterAll(() => redis.stop());
-
-function createStore(): TrialMachine {
-  const store = new TrialMachine();
-  return store;
-}
+const redis = useRedisServer();
 
 /** Elements of all lengths up to five blocks of the hash. */
 const makeElements = (from: number, count: number): string[] =>
   Array.from({ length: count }, (_, n) => `${'é'.repeat((from + n) % 37)}${from + n}`);
 
 test('a sketch has the bytes and the count of Redis while it grows from sparse to dense', async () => {
-  const store = createStore();
+  const store = new TrialMachine();
   const encodings = new Set<number>();
   let added = 0;
   for (const count of [0, 1, 1, 10, 100, 500, 2000, 1, 20_000]) {
@@ -47,7 +36,7 @@ test('a sketch has the bytes and the count of Redis while it grows from sparse t
 });
 
 test('unions, stale counts and malformed sketches give the replies of Redis', async () => {
-  const store = createStore();
+  const store = new TrialMachine();
   const header = (encoding: number): Buffer =>
     Buffer.from([...Buffer.from('HYLL'), encoding, ...Buffer.alloc(10), 0x80]);
   const malformed = [

@@ -1,6 +1,6 @@
 /** What the comparison with Redis (`differential.test.ts`) cannot show about streams: their clock, their costs, and their dumps. */
 
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { SPREAD } from '../../src/base/key-mapping.js';
 import { ErrorReply, MapReply, type Reply } from '../../src/keyspace/reply.js';
 import { translateTimes } from '../../src/store/expiry/times-of-day.js';
@@ -20,19 +20,13 @@ import {
   TestMachine,
   type Word,
 } from '../support/nodes/test-machine.js';
-import { type RedisServer, startRedisServer } from '../support/processes/redis-server.js';
 import { requireTools } from '../support/tools.js';
+import { useRedisServer } from '../support/use-redis.js';
 
 requireTools('redis-server');
 
 const HOUR_MS = 3_600_000;
-let redis: RedisServer;
-
-beforeAll(async () => {
-  redis = await startRedisServer();
-});
-
-afterAll(() => redis.stop());
+const redis = useRedisServer();
 
 function run(store: TestMachine, line: string): unknown {
   const [name, ...words] = line.split(' ');

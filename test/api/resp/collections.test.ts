@@ -2,7 +2,7 @@
  * Compares collection commands over a connection with a real Redis 7 (Debian: redis-server). Covers what the comparison of state
  * machines cannot see.
  */
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { describe, expect, onTestFinished, test } from 'vitest';
 import { LIMITS } from '../../../src/base/limits.js';
 import {
   HASH_MAKERS,
@@ -18,20 +18,14 @@ import { effort } from '../../support/effort.js';
 import { FakeNode } from '../../support/fakes/fake-node.js';
 import { MachineStore } from '../../support/nodes/machine-store.js';
 import { bytes, type Word } from '../../support/nodes/test-machine.js';
-import { type RedisServer, startRedisServer } from '../../support/processes/redis-server.js';
 import { type Decoded, RespError, RespSocket } from '../../support/resp-socket.js';
 import { requireTools } from '../../support/tools.js';
+import { useRedisServer } from '../../support/use-redis.js';
 import { openServer } from './test-server.js';
 
 requireTools('redis-server');
 
-let redis: RedisServer;
-
-beforeAll(async () => {
-  redis = await startRedisServer();
-});
-
-afterAll(() => redis.stop());
+const redis = useRedisServer();
 
 /** A connection to an empty bucket whose keys live together, and one to an empty Redis. */
 async function openBoth(): Promise<readonly [ours: RespSocket, theirs: RespSocket]> {

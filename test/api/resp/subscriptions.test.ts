@@ -1,21 +1,15 @@
 /** Publish/subscribe at one node, compared with a real Redis 7 (Debian: redis-server) where it can show the same. */
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { LIMITS } from '../../../src/base/limits.js';
 import { useLoopTime } from '../../support/fakes/loop-time.js';
-import { type RedisServer, startRedisServer } from '../../support/processes/redis-server.js';
 import { RespError, RespSocket, textOf } from '../../support/resp-socket.js';
 import { requireTools } from '../../support/tools.js';
+import { useRedisServer } from '../../support/use-redis.js';
 import { openServer, until } from './test-server.js';
 
 requireTools('redis-server');
 
-let redis: RedisServer;
-
-beforeAll(async () => {
-  redis = await startRedisServer();
-});
-
-afterAll(() => redis.stop());
+const redis = useRedisServer();
 
 /** One subscription of each kind at a time, since Redis ends several in the order of their hashes. */
 const REQUESTS = [

@@ -1,26 +1,20 @@
 /** Client-side caching at one node, compared with a real Redis 7 (Debian: redis-server) where it can show the same. */
 import { createClient } from 'redis';
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { waitFor } from '../../../bench/support/wait.js';
 import { TrackedKeys } from '../../../src/api/resp/tracking/tracked-keys.js';
 import { commandByName } from '../../../src/commands/registry.js';
 import { touchedKeys } from '../../../src/node/routing/touched-keys.js';
-import { type RedisServer, startRedisServer } from '../../support/processes/redis-server.js';
 import { type Decoded, RespSocket, textOf } from '../../support/resp-socket.js';
 import { requireTools } from '../../support/tools.js';
+import { useRedisServer } from '../../support/use-redis.js';
 import { openServer, type TestServer, until } from './test-server.js';
 
 requireTools('redis-server');
 
 const TIMEOUT_MS = 120_000;
 
-let redis: RedisServer;
-
-beforeAll(async () => {
-  redis = await startRedisServer();
-});
-
-afterAll(() => redis.stop());
+const redis = useRedisServer();
 
 const REQUESTS = [
   'CLIENT GETREDIR',
