@@ -1,7 +1,5 @@
 /** The comparison's parts that need no load: reading figures, statistics, tables, options, and the accounting of outages. */
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { readFileSync } from 'node:fs';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { listComparePackages, runCompareCommand } from '../../bench/compare/main.js';
 import { MEASURE_NAMES, parseCompareOptions } from '../../bench/compare/options.js';
@@ -19,6 +17,7 @@ import { estimate, median, percentile } from '../../bench/support/statistics.js'
 import { checkWaitAofReply } from '../../bench/valkey/durable-writes.js';
 import { listOutdatedConclusions, renderBenchmarks } from '../../scripts/benchmark-docs.js';
 import { MANUAL_SECTIONS } from '../../scripts/benchmark-manual.js';
+import { createTestDirectory } from '../support/test-directory.js';
 
 describe('statistics', () => {
   test('the median of an even number of samples lies between the two in the middle', () => {
@@ -278,8 +277,7 @@ describe('results', () => {
       seconds: 60 * minutes,
       memoryMb: [150, 100 * minutes],
     }));
-    const directory = mkdtempSync(join(tmpdir(), 'quoin-results-'));
-    onTestFinished(() => rmSync(directory, { recursive: true }));
+    const directory = createTestDirectory();
     storeResults({ ...results, figures: { soak: { highestRate: 1000, samples } } }, directory);
     const page = renderBenchmarks(directory)['docs/internals/measurements.md'];
     expect(page).toContain('| memory of the largest node, MB | 150 | 200 | 300 |');
@@ -306,8 +304,7 @@ describe('results', () => {
   );
 
   test('give the summary and the README their ratios, each with its version and processor', () => {
-    const directory = mkdtempSync(join(tmpdir(), 'quoin-results-'));
-    onTestFinished(() => rmSync(directory, { recursive: true }));
+    const directory = createTestDirectory();
     const strings = {
       method: 'totals',
       rates: { 'quoin-default': { SET: [30_000], GET: [1] }, etcd: { SET: [10_000] } },
@@ -335,8 +332,7 @@ describe('results', () => {
   });
 
   test('replace the conclusion that was written for other figures', () => {
-    const directory = mkdtempSync(join(tmpdir(), 'quoin-results-'));
-    onTestFinished(() => rmSync(directory, { recursive: true }));
+    const directory = createTestDirectory();
     const footprint = { elements: 1, quoin: { set: { privateBytes: 70, residentBytes: 200 } }, redis: {} };
     storeResults({ ...results, figures: { footprint } }, directory);
     expect(renderBenchmarks(directory)['docs/internals/measurements.md']).toContain(
@@ -346,8 +342,7 @@ describe('results', () => {
   });
 
   test('are stored part by part, and a later run replaces its own parts alone', () => {
-    const directory = mkdtempSync(join(tmpdir(), 'quoin-results-'));
-    onTestFinished(() => rmSync(directory, { recursive: true }));
+    const directory = createTestDirectory();
     storeResults(results, directory);
     storeResults({ ...results, command: 'later', figures: { failover: { quoin: [50] } } }, directory);
     expect(storedResult('set', directory)).toMatchObject({ command: 'npm run bench' });
@@ -444,13 +439,12 @@ describe('Valkey', () => {
   });
 
   test('is skipped without its server, which is not a failure and stores nothing', async () => {
-    const directory = mkdtempSync(join(tmpdir(), 'quoin-results-'));
+    const directory = createTestDirectory();
     vi.stubEnv('PATH', directory);
     const output = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
     onTestFinished(() => {
       output.mockRestore();
       vi.unstubAllEnvs();
-      rmSync(directory, { recursive: true });
     });
     expect(await runCompareCommand(['--only', 'valkey', '--results', directory])).toBe(0);
     expect(output).toHaveBeenCalledWith(

@@ -1,15 +1,12 @@
 /** The verdicts of the benchmark `optimizations`, and its sections of the page. */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { storeResults } from '../../bench/compare/results.js';
 import { type ComparisonFigures, tabulateComparisons } from '../../bench/optimizations/figures.js';
 import { renderBenchmarks } from '../../scripts/benchmark-docs.js';
+import { createTestDirectory } from '../support/test-directory.js';
 
 function renderSections(optimizations: readonly ComparisonFigures[]): string[] {
-  const directory = mkdtempSync(join(tmpdir(), 'quoin-results-'));
-  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const directory = createTestDirectory();
   storeResults(
     { version: '1.2.3', machine: 'a machine', command: 'bench', figures: { optimizations }, missing: [] },
     directory,

@@ -1,9 +1,8 @@
 /** Paths with `~` and with variables in them, as `quoin start` takes them from a configuration. */
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { mkdirSync } from 'node:fs';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { loadConfiguration } from '../../src/cli/start/configuration.js';
+import { createTestDirectory } from '../support/test-directory.js';
 import { expectFailure, type Outcome, quoin } from './memory-io.js';
 
 const braced = (text: string): string => `\${${text}}`;
@@ -13,7 +12,7 @@ let directory: string;
 let before: string;
 
 beforeEach(() => {
-  directory = mkdtempSync(join(tmpdir(), 'quoin-paths-'));
+  directory = createTestDirectory();
   before = process.cwd();
   process.chdir(directory);
   vi.stubEnv('QUOIN_TEST_DATA', '/srv/data');
@@ -22,7 +21,6 @@ beforeEach(() => {
 afterEach(() => {
   vi.unstubAllEnvs();
   process.chdir(before);
-  rmSync(directory, { recursive: true, force: true });
 });
 
 function check(path: string, key = 'node.dataDir'): Promise<Outcome> {

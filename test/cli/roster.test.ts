@@ -1,16 +1,6 @@
-import {
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  statSync,
-  utimesSync,
-  writeFileSync,
-} from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, readdirSync, readFileSync, statSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { beforeEach, describe, expect, test } from 'vitest';
 import {
   addToLayout,
   completeOptions,
@@ -21,16 +11,15 @@ import {
 import { markNodeRemoved } from '../../src/cli/up/roster.js';
 import { doubleLayout, shortenLayout } from '../../src/cli/up/shard-changes.js';
 import { parseConfiguration } from '../../src/config/index.js';
+import { createTestDirectory } from '../support/test-directory.js';
 
 let dir: string;
 let options: LayoutOptions;
 
 beforeEach(() => {
-  dir = mkdtempSync(join(tmpdir(), 'quoin-roster-'));
+  dir = createTestDirectory();
   options = { nodes: 1, dir, preset: 'practical', basePort: 7001 };
 });
-
-afterEach(() => rmSync(dir, { recursive: true, force: true }));
 
 const add = (count: number, spare = false) => addToLayout(dir, { count, spare }, async () => undefined);
 const ids = (): string[] => readLocalLayout(dir).nodes.map(({ id }) => id);

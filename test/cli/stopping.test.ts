@@ -1,12 +1,12 @@
 /** When a long-running process treats the end of its terminal or of its parent as a request to stop. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { existsSync, readFileSync } from 'node:fs';
 import { afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { onStop } from '../../src/cli/start/stopping.js';
 import { until } from '../env/until.js';
 import { buildProgram } from '../support/processes/program.js';
+import { createTestDirectory } from '../support/test-directory.js';
 import { requireTools } from '../support/tools.js';
 
 requireTools('bash', 'linux', 'util-linux');
@@ -16,7 +16,7 @@ let started: ChildProcess[];
 let diaries: Diary[];
 
 beforeEach(() => {
-  directory = mkdtempSync(`${tmpdir()}/quoin-stopping-`);
+  directory = createTestDirectory();
   started = [];
   diaries = [];
 });
@@ -28,7 +28,6 @@ afterEach(async () => {
     child.kill('SIGKILL');
     await once(child, 'exit');
   }
-  rmSync(directory, { recursive: true, force: true });
 });
 
 /** The path of the built `diary-process.ts`. */

@@ -1,6 +1,5 @@
 /** Users on the command line, and in the clients of a cluster that has them. */
-import { mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { Redis } from 'ioredis';
 import { createClient } from 'redis';
@@ -15,6 +14,7 @@ import { splitAddress } from '../../src/base/network/address.js';
 import { connect } from '../../src/client/index.js';
 import { parseConfiguration } from '../../src/config/index.js';
 import { FakeNode, setAddresses } from '../support/fakes/fake-node.js';
+import { createTestDirectory } from '../support/test-directory.js';
 import { ADMINISTRATOR, CLOSED_DEFAULT, useCheapHashes, userWith } from '../support/users.js';
 import { expectFailure, quoin } from './memory-io.js';
 
@@ -148,8 +148,7 @@ test('a password that ends the host of its URL is named by its encoding, and nev
 });
 
 test('whoever may read the directory of a running node administers its users', async () => {
-  const directory = mkdtempSync(join(tmpdir(), 'quoin-local-'));
-  onTestFinished(() => rmSync(directory, { recursive: true, force: true }));
+  const directory = createTestDirectory();
   // An earlier version let this happen.
   node.store.users = [CLOSED_DEFAULT];
   const login = new LocalLogin(directory);
@@ -175,8 +174,7 @@ test('whoever may read the directory of a running node administers its users', a
 });
 
 test('the login in a data directory is good on the same machine alone', () => {
-  const directory = mkdtempSync(join(tmpdir(), 'quoin-local-'));
-  onTestFinished(() => rmSync(directory, { recursive: true, force: true }));
+  const directory = createTestDirectory();
   const login = new LocalLogin(directory);
   login.open('0.0.0.0:7001', true, SILENT_LOGGER);
   const { address, password } = readLocalAccess(directory);
@@ -234,8 +232,7 @@ describe('where all clients must log in', () => {
     ['a missing right', 'redis://app:secret@', 1, 'NOT_PERMITTED'],
     ['a wrong URL', 'ftp://', 2, 'USAGE'],
   ] as const)('quoin archive ends at %s', async (_, start, exitCode, code) => {
-    const folder = mkdtempSync(join(tmpdir(), 'quoin-archive-'));
-    onTestFinished(() => rmSync(folder, { recursive: true }));
+    const folder = createTestDirectory();
     expectFailure(await quoin(['archive', folder, '--url', `${start}${resp.address}`]), exitCode, code);
     expect(readdirSync(folder)).toEqual([]);
   });

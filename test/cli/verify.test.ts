@@ -1,16 +1,16 @@
-import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { realEnv } from '../../src/env/real/index.js';
 import { openIdentity } from '../../src/node/directory/identity.js';
 import { Starts } from '../../src/node/directory/starts.js';
 import { openLog } from '../../src/wal/write-ahead-log.js';
+import { createTestDirectory } from '../support/test-directory.js';
 import { expectFailure, quoin } from './memory-io.js';
 
 async function nodeDirectory(): Promise<string> {
-  const directory = mkdtempSync(join(tmpdir(), 'quoin-verify-'));
-  onTestFinished(() => rmSync(directory, { recursive: true, force: true }));
+  const directory = createTestDirectory();
   const env = realEnv();
   const { incarnation } = openIdentity(env, directory, 'n1', 'quoin');
   const log = openLog(env.disk, env.clock, `${directory}/log`, {

@@ -1,13 +1,13 @@
 /** Variables in a configuration, and values that could be taken for something else. Each rejection has its accepted neighbours. */
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
+import { afterEach, expect, test, vi } from 'vitest';
 import { ShardedStoreFile } from '../../src/cli/shards/store-file.js';
 import { loadConfiguration } from '../../src/cli/start/configuration.js';
 import { ConfiguredPaths } from '../../src/cli/start/paths.js';
 import { checkConfiguration, parseConfiguration } from '../../src/config/index.js';
 import { expectFailure, quoin } from '../cli/memory-io.js';
+import { createTestDirectory } from '../support/test-directory.js';
 
 const NAME = 'QUOIN_TEST_VALUE';
 const VARIABLE = `\${${NAME}}`;
@@ -17,12 +17,6 @@ const withPassword = (text: string): string =>
   `security:\n  users:\n    - name: admin\n      password: ${text}\n`;
 const readPassword = (text: string, ...overrides: string[]) =>
   parse(withPassword(text), ...overrides).security?.users?.[0]?.password;
-
-function makeFolder(): string {
-  const folder = mkdtempSync(join(tmpdir(), 'quoin-guesses-'));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
-  return folder;
-}
 
 afterEach(() => void vi.unstubAllEnvs());
 
@@ -121,7 +115,7 @@ test.each([
 });
 
 test('a directory with a mistaken name stays in use', () => {
-  const folder = makeFolder();
+  const folder = createTestDirectory();
   mkdirSync(join(folder, 'null'));
   expect(new ConfiguredPaths().read('node.dataDir', 'null', folder)).toBe('null');
 });
@@ -132,14 +126,14 @@ test('--set of one item does not drop the others', () => {
 });
 
 test('init refuses a wildcard host, and start reads each --join', async () => {
-  const dir = makeFolder();
+  const dir = createTestDirectory();
   expectFailure(await quoin(['init', '--dir', dir, '--hosts', '0.0.0.0']), 2, 'USAGE');
   expect((await quoin(['start', '--join', 'first', '--join', 'second'])).err).toContain('--join first:');
 });
 
 test.each(['007', '1e3', VARIABLE])('resharding keeps the password %s as written', (password) => {
   vi.stubEnv(NAME, 'secret');
-  const path = join(makeFolder(), 'quoin.yaml');
+  const path = join(createTestDirectory(), 'quoin.yaml');
   writeFileSync(
     path,
     `node: { id: a }\ncluster: { topology: static, shards: [{ name: a, address: 127.0.0.1:8080 }] }\n${withPassword(password)}`,

@@ -1,9 +1,8 @@
 /** The application's side of an embedded node, with a fake worker thread. */
 import { EventEmitter, once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
+import { beforeEach, describe, expect, test, vi } from 'vitest';
 import { LIMITS } from '../../src/base/limits.js';
 import type { LogFields, Logger } from '../../src/base/logger.js';
 import { defaultConfiguration } from '../../src/config/index.js';
@@ -12,6 +11,7 @@ import { type EmbeddedCall, ResponseWriter, readCalls } from '../../src/embed/pa
 import type { FromWorker, ToWorker, WorkerStart } from '../../src/embed/protocol.js';
 import { WorkerTransport } from '../../src/embed/worker-transport.js';
 import { lockDirectory } from '../../src/env/real/directory-lock.js';
+import { createTestDirectory } from '../support/test-directory.js';
 
 const ADDRESSES = { resp: '127.0.0.1:1', http: '127.0.0.1:2', grpc: '127.0.0.1:3' };
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(() => setImmediate(resolve)));
@@ -58,9 +58,8 @@ let thread: FakeThread;
 let directory: string;
 
 beforeEach(() => {
-  directory = mkdtempSync(join(tmpdir(), 'quoin-embed-'));
+  directory = createTestDirectory();
 });
-afterEach(() => rmSync(directory, { recursive: true, force: true }));
 
 function newNode(options: EmbeddedNodeOptions = {}): EmbeddedNode {
   thread = new FakeThread();

@@ -1,9 +1,8 @@
 /** Options of the embedding API: checked before anything is started, by the rules of the configuration file. */
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, expectTypeOf, test } from 'vitest';
+import { beforeEach, describe, expect, expectTypeOf, test } from 'vitest';
 import { renderSettings, SETTINGS_PATH } from '../../scripts/option-types.js';
 import type { BucketOptions } from '../../src/client/bucket/create-bucket.js';
 import { parseConfiguration } from '../../src/config/index.js';
@@ -13,12 +12,12 @@ import { readLayout, writeLayout } from '../../src/embed/cluster-layout.js';
 import { addressesFrom, freeAddresses } from '../../src/embed/ports.js';
 import { type StartNodeOptions, startNode, toNodeConfiguration } from '../../src/embed/start.js';
 import { workerLogger } from '../../src/embed/worker-logger.js';
+import { createTestDirectory } from '../support/test-directory.js';
 
 let directory: string;
 beforeEach(() => {
-  directory = mkdtempSync(join(tmpdir(), 'quoin-options-'));
+  directory = createTestDirectory();
 });
-afterEach(() => rmSync(directory, { recursive: true, force: true }));
 
 describe('options of a node', () => {
   test('mean what they mean in the configuration file', async () => {

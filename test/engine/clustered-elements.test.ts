@@ -1,5 +1,5 @@
 /** The key hashes of clustered elements, which are part of the format on disk and between nodes. */
-import { describe, expect, onTestFinished, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { getKeyMapping, hashElementKey, toElementsBucketId } from '../../src/base/key-mapping.js';
 import { hash32, KEY_HASH_END, slotToFirstKeyHash } from '../../src/base/slots.js';
 import { openStores } from '../../src/engine/disk/open-stores.js';
@@ -10,7 +10,7 @@ import type { Engine } from '../../src/engine/types.js';
 import { RealClock } from '../../src/env/real/clock.js';
 import { RealDisk } from '../../src/env/real/disk.js';
 import { bucketOf, plain, TestMachine } from '../support/nodes/test-machine.js';
-import { removeDirectory, temporaryDirectory } from './support/lmdb.js';
+import { createTestDirectory } from '../support/test-directory.js';
 
 const ELEMENTS_ID = toElementsBucketId(0);
 const PLACES = getKeyMapping({ id: ELEMENTS_ID });
@@ -108,8 +108,7 @@ test('a memory engine needs no more memory for clustered elements, also while th
 test.each(ENGINES)(
   '%s has both kinds of elements after a restart, clustered ones side by side',
   async (kind) => {
-    const directory = temporaryDirectory();
-    onTestFinished(() => removeDirectory(directory));
+    const directory = createTestDirectory();
     const clock = new RealClock();
     const open = async () => {
       const openDiskStore = () => openStores({ directory, clock, disk: new RealDisk() });

@@ -1,8 +1,5 @@
 /** Tables of buckets whose keys live together, on real files, where the stores verify each key's position. */
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { getKeyMapping } from '../../src/base/key-mapping.js';
 import { openStores } from '../../src/engine/disk/open-stores.js';
 import { EngineHost } from '../../src/engine/engine-host.js';
@@ -10,6 +7,7 @@ import { ENGINES } from '../../src/engine/engines.js';
 import type { Engine } from '../../src/engine/types.js';
 import { RealClock } from '../../src/env/real/clock.js';
 import { RealDisk } from '../../src/env/real/disk.js';
+import { createTestDirectory } from '../support/test-directory.js';
 
 const clock = new RealClock();
 const PLACES = getKeyMapping({ slot: 5 });
@@ -35,8 +33,7 @@ function checkpoint(host: EngineHost): Promise<void> {
 test.each(ENGINES)(
   '%s finds them again after a restart, misses none that is absent, and drops them',
   async (engine) => {
-    const directory = mkdtempSync(join(tmpdir(), 'quoin-engine-'));
-    onTestFinished(() => rmSync(directory, { recursive: true, force: true }));
+    const directory = createTestDirectory();
     const bucket = { id: 7, name: 'ledger', engine, slot: 5 };
     const first = await openHost(directory);
     for (const key of KEYS) put(first.open(bucket), key);
@@ -60,8 +57,7 @@ test.each(ENGINES)(
 );
 
 test('memory moves them together when it has become sparse', async () => {
-  const directory = mkdtempSync(join(tmpdir(), 'quoin-engine-'));
-  onTestFinished(() => rmSync(directory, { recursive: true, force: true }));
+  const directory = createTestDirectory();
   const host = await openHost(directory);
   const engine = host.open({ id: 7, name: 'ledger', engine: 'memory', slot: 5 });
   engine.access?.track();

@@ -1,20 +1,11 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import {
-  chmodSync,
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  writeFileSync,
-} from 'node:fs';
-import { tmpdir } from 'node:os';
+import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { Worker } from 'node:worker_threads';
 import { afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { freeLockOfDeadThread, lockDirectory } from '../../src/env/real/directory-lock.js';
 import { buildProgram } from '../support/processes/program.js';
+import { createTestDirectory } from '../support/test-directory.js';
 import { requireTools } from '../support/tools.js';
 import { until } from './until.js';
 
@@ -25,7 +16,7 @@ let children: ChildProcess[];
 const path = process.env.PATH;
 
 beforeEach(() => {
-  directory = mkdtempSync(`${tmpdir()}/quoin-lock-`);
+  directory = createTestDirectory();
   children = [];
 });
 afterEach(async () => {
@@ -35,7 +26,6 @@ afterEach(async () => {
     child.kill('SIGKILL');
     await once(child, 'exit');
   }
-  rmSync(directory, { recursive: true, force: true });
 });
 
 const IN_USE = expect.objectContaining({ code: 'DIRECTORY_IN_USE' });

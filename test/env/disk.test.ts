@@ -1,20 +1,17 @@
-import { mkdtempSync, rmSync, type StatsFs, statfsSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { type StatsFs, statfsSync, writeFileSync } from 'node:fs';
+import { beforeEach, describe, expect, it, vi } from 'vitest';
 import type { DiskSpace } from '../../src/env/env.js';
 import { RealDisk } from '../../src/env/real/disk.js';
 import { diskError } from '../../src/env/real/disk-errors.js';
 import { isTransientDiskError } from '../../src/env/system-errors.js';
+import { createTestDirectory } from '../support/test-directory.js';
 import { until } from './until.js';
 
 let directory: string;
 const disk = new RealDisk();
 
 beforeEach(() => {
-  directory = mkdtempSync(`${tmpdir()}/quoin-disk-`);
-});
-afterEach(() => {
-  rmSync(directory, { recursive: true, force: true });
+  directory = createTestDirectory();
 });
 
 describe('The real disk', () => {

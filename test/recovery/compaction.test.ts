@@ -11,16 +11,11 @@ import type { DiskWrite } from '../../src/engine/types.js';
 import { RealClock } from '../../src/env/real/clock.js';
 import { RealDisk } from '../../src/env/real/disk.js';
 import { commit, contents, writeOf } from '../engine/support/disk-writes.js';
-import { hideLastKeys, openLmdb, removeDirectory, temporaryDirectory } from '../engine/support/lmdb.js';
+import { hideLastKeys, openLmdb } from '../engine/support/lmdb.js';
+import { createTestDirectory } from '../support/test-directory.js';
 
 const VALUE = 'v'.repeat(100);
 const STORE_FILES = ['data.mdb', 'lock.mdb'];
-
-function makeDirectory(): string {
-  const directory = temporaryDirectory();
-  onTestFinished(() => removeDirectory(directory));
-  return directory;
-}
 
 function listWrites(count: number, value: string | undefined, first = 0): DiskWrite[] {
   return Array.from({ length: count }, (_, number) => writeOf(`key-${first + number}`, value));
@@ -35,7 +30,7 @@ function write(store: LmdbDiskStore, table: string, writes: readonly DiskWrite[]
 }
 
 async function openFilled(count: number) {
-  const directory = makeDirectory();
+  const directory = createTestDirectory();
   const disk = new RealDisk();
   const store = new LmdbDiskStore({ directory, disk, clock: new RealClock() });
   onTestFinished(() => store.close());
@@ -139,7 +134,7 @@ test('the files that a kill leaves at each step open with all records', async ()
   for (const method of ['measureSpace', 'syncDirectory', 'move', 'removeDirectory'] as const) {
     const original = disk[method].bind(disk) as (...args: unknown[]) => void;
     disk[method] = (...args: unknown[]): void => {
-      images.push(makeDirectory());
+      images.push(createTestDirectory());
       cpSync(directory, images.at(-1)!, { recursive: true });
       original(...args);
     };
@@ -203,7 +198,7 @@ test('closing the store ends a compaction', async () => {
 
 test("the mirror's copy completes although its file is replaced", async () => {
   const { disk, store } = await openFilled(200);
-  const mirror = makeDirectory();
+  const mirror = createTestDirectory();
   let copied: Promise<void> | undefined;
   vi.spyOn(disk, 'move').mockImplementationOnce((from, to) => {
     copied = store.copyTo(mirror);

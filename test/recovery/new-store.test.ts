@@ -1,15 +1,14 @@
 /** The creation of an LMDB store meets a full disk or a crash. */
 import { open } from 'lmdb';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { QuoinError } from '../../src/base/errors.js';
 import { LmdbDiskStore, NOTES } from '../../src/engine/lmdb/lmdb-disk-store.js';
 import { RealClock } from '../../src/env/real/clock.js';
 import { RealDisk } from '../../src/env/real/disk.js';
-import { removeDirectory, temporaryDirectory } from '../engine/support/lmdb.js';
+import { createTestDirectory } from '../support/test-directory.js';
 
 function prepare() {
-  const directory = temporaryDirectory();
-  onTestFinished(() => removeDirectory(directory));
+  const directory = createTestDirectory();
   return { directory, clock: new RealClock(), disk: new RealDisk() };
 }
 

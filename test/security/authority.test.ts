@@ -17,6 +17,7 @@ import { listCertifiedHosts, listCertifiedNodes } from '../../src/security/node-
 import { NodeTls } from '../../src/security/node-tls.js';
 import { until } from '../env/until.js';
 import { TestAuthority, tlsConfiguration } from '../support/certificates.js';
+import { createTestDirectory } from '../support/test-directory.js';
 
 const HOUR_MS = 3_600_000;
 
@@ -109,8 +110,7 @@ test('a token is used up by one machine, which may ask again when the answer was
 });
 
 test('a machine that could not write all its files comes in with the same command once it can', async () => {
-  const folder = mkdtempSync(join(tmpdir(), 'quoin-joining-'));
-  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const folder = createTestDirectory();
   const file = join(folder, 'quoin.yaml');
   const joining = { file, contacts: [other], joinToken: authority.createJoinToken(HOUR_MS), overrides: [] };
   mkdirSync(join(folder, 'ca.crt'));
@@ -130,8 +130,7 @@ test.each([
 ])(
   'a machine that replaces a node on %s, and a mistake does not use its token up',
   async (_name, host, listen) => {
-    const folder = mkdtempSync(join(tmpdir(), 'quoin-joining-'));
-    onTestFinished(() => rmSync(folder, { recursive: true }));
+    const folder = createTestDirectory();
     const joining = {
       file: join(folder, 'quoin.yaml'),
       contacts: [signing],
@@ -166,8 +165,7 @@ test('a name that a token promises to one machine is not given to another one', 
 });
 
 test('a machine tells its token to nobody but the cluster that has made it', async () => {
-  const foreign = mkdtempSync(join(tmpdir(), 'quoin-authority-'));
-  onTestFinished(() => rmSync(foreign, { recursive: true, force: true }));
+  const foreign = createTestDirectory();
   const token = Authority.create(foreign, 'quoin').createJoinToken(HOUR_MS);
   await expect(enrol(token)).rejects.toMatchObject({ code: 'WRONG_CLUSTER' });
   expect(() => parseJoinToken(`${token.slice(0, -1)}`)).toThrow('not a whole join token');

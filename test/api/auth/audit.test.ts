@@ -1,5 +1,4 @@
-import { mkdtempSync, readFileSync, statSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { AccessControl } from '../../../src/api/auth/access-control.js';
@@ -7,11 +6,12 @@ import { AuditLog } from '../../../src/api/auth/audit.js';
 import { startHttpServer } from '../../../src/api/http/index.js';
 import { SILENT_LOGGER } from '../../../src/base/logger.js';
 import { FakeNode } from '../../support/fakes/fake-node.js';
+import { createTestDirectory } from '../../support/test-directory.js';
 import { ADMINISTRATOR, CLOSED_DEFAULT, userWith } from '../../support/users.js';
 import { openServer } from '../resp/test-server.js';
 
 test('the audit log says who has changed what from where, and what came of it', async () => {
-  const file = join(mkdtempSync(join(tmpdir(), 'quoin-audit-')), 'audit.log');
+  const file = join(createTestDirectory(), 'audit.log');
   const node = new FakeNode();
   node.store.users = [ADMINISTRATOR, CLOSED_DEFAULT, userWith('app', 'pass', '~* +@read')];
   const access = new AccessControl(() => node.status.map()?.users, new AuditLog(file, SILENT_LOGGER));

@@ -1,20 +1,18 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { beforeEach, expect, test } from 'vitest';
 import { findMoment } from '../../../src/cli/backup/archive.js';
 import { momentOption } from '../../../src/cli/backup/time.js';
 import { BackupEncoder } from '../../../src/services/backup/format.js';
+import { createTestDirectory } from '../../support/test-directory.js';
 import { MemoryIo } from '../memory-io.js';
 
 const NOON_MS = Date.UTC(2026, 11, 20, 12);
 let folder: string;
 
 beforeEach(() => {
-  folder = mkdtempSync(join(tmpdir(), 'quoin-archive-'));
+  folder = createTestDirectory();
 });
-
-afterEach(() => rmSync(folder, { recursive: true, force: true }));
 
 /** A file with moments at these seconds after noon. `everyMs`: undefined for an older file, which does not have it. */
 function archived(seconds: readonly number[], everyMs?: number): void {

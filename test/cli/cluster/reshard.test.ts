@@ -1,5 +1,4 @@
-import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import { freeBasePort, quoinPortOffsets } from '../../../bench/support/ports.js';
@@ -14,6 +13,7 @@ import { withEmpty, withHalf, withoutLeavers } from '../../../src/topology/stati
 import { firstShardMap, withArrived, withShards } from '../../../src/topology/static/shard-map.js';
 import { listShardNodes, type ShardDescription } from '../../../src/topology/static/shards.js';
 import { FakeNode } from '../../support/fakes/fake-node.js';
+import { createTestDirectory } from '../../support/test-directory.js';
 import { expectFailure, type Outcome, quoin } from '../memory-io.js';
 
 const SHARDS: readonly ShardDescription[] = [
@@ -81,14 +81,13 @@ let file: string;
 beforeEach(async () => {
   node = new ShardedNode();
   server = await startHttpServer({ node, address: '127.0.0.1:0' });
-  directory = mkdtempSync(join(tmpdir(), 'quoin-reshard-'));
+  directory = createTestDirectory();
   file = join(directory, 'shards.yaml');
   writeFileSync(file, PRESENT);
 });
 
 afterEach(async () => {
   await server.close();
-  rmSync(directory, { recursive: true });
 });
 
 const reshard = (...added: readonly string[]): Promise<Outcome> =>

@@ -1,10 +1,10 @@
 /** `quoin up` writes its nodes' configurations at each start, and loses no edit in silence. */
-import { mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { beforeEach, expect, test } from 'vitest';
 import { warnOfEditedFile } from '../../../src/cli/up/generated-file.js';
 import { addToLayout, prepareCluster } from '../../../src/cli/up/layout.js';
+import { createTestDirectory } from '../../support/test-directory.js';
 import { MemoryIo } from '../memory-io.js';
 
 let parent: string;
@@ -19,11 +19,10 @@ async function prepare(folder = 'cluster'): Promise<string> {
 }
 
 beforeEach(async () => {
-  parent = mkdtempSync(join(tmpdir(), 'quoin-edited-'));
+  parent = createTestDirectory();
   file = join(parent, 'cluster', 'n1.yaml');
   await prepare();
 });
-afterEach(() => rmSync(parent, { recursive: true, force: true }));
 
 test.each<[string, (text: string) => string]>([
   ['a key at its end', (text) => `${text}storage: { sync: never }\n`],

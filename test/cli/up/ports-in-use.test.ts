@@ -1,20 +1,19 @@
 /** The command line names the process that occupies a port. */
 import { once } from 'node:events';
-import { closeSync, mkdtempSync, openSync, readFileSync, rmSync } from 'node:fs';
+import { closeSync, openSync, readFileSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { freeBasePort, quoinPortOffsets } from '../../../bench/support/ports.js';
 import { findListeners } from '../../../src/cli/up/listeners.js';
+import { createTestDirectory } from '../../support/test-directory.js';
 import { requireTools } from '../../support/tools.js';
 import { expectFailure, quoin } from '../memory-io.js';
 
 requireTools('linux');
 
 test('up names the port that is in use and leaves nothing behind', async () => {
-  const dir = mkdtempSync(join(tmpdir(), 'quoin-ports-'));
-  onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
+  const dir = createTestDirectory();
   const base = await freeBasePort(quoinPortOffsets(2));
   // The second node's RESP, the only node's HTTP and the only node's gRPC port.
   for (const [offset, nodes] of [

@@ -1,11 +1,11 @@
 /** A data directory and its copies, on the disk of this machine. */
-import { cpSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { expect, onTestFinished, test, vi } from 'vitest';
+import { cpSync, mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { expect, test, vi } from 'vitest';
 import { RealDisk } from '../../../src/env/real/disk.js';
 import { RealRandom } from '../../../src/env/real/random.js';
 import { Starts } from '../../../src/node/directory/starts.js';
 import { manualEnv } from '../../support/fakes/manual-env.js';
+import { createTestDirectory } from '../../support/test-directory.js';
 
 function startIn(directory: string): boolean {
   const starts = new Starts({
@@ -19,8 +19,7 @@ function startIn(directory: string): boolean {
 }
 
 test('a copy is known as one, also where the file system has given it the numbers of the original again', () => {
-  const parent = mkdtempSync(`${tmpdir()}/quoin-starts-`);
-  onTestFinished(() => rmSync(parent, { recursive: true, force: true }));
+  const parent = createTestDirectory();
   const [original, aside] = [`${parent}/node`, `${parent}/aside`];
   for (let round = 0; round < 5; round++) {
     mkdirSync(original);
