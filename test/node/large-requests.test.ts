@@ -1,5 +1,5 @@
 /** Large requests beside small ones: in the router, and through whole nodes. */
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { changeLimits } from '../../sim/limits.js';
 import { LIMITS } from '../../src/base/limits.js';
 import { computeSlot } from '../../src/base/slots.js';
@@ -16,17 +16,15 @@ const LONG = '0123456789abcdefghi'.repeat(KIB);
 /** Large, but not long enough to be split into chunks. */
 const MEDIUM = LONG.slice(0, 1500);
 
-let restoreLimits: () => void;
-beforeAll(() => {
-  restoreLimits = changeLimits({
+beforeAll(() =>
+  changeLimits({
     maxSmallRequestBytes: KIB,
     maxWholeValueBytes: 2 * KIB,
     valueChunkBytes: KIB,
     maxLargeBytesInFlight: 3 * KIB,
     maxWaitingRequestBytes: 2000 * KIB,
-  });
-});
-afterAll(() => restoreLimits());
+  }),
+);
 
 /** A fake route to one group, which replies when the test tells it to. */
 class Way {
@@ -189,21 +187,17 @@ describe('in a cluster', () => {
   test('pieces count against maxMemory, and a value that cannot fit evicts nothing', async () => {
     const world = new NodeWorld('bounded', 1, { keys: 'spread' });
     const retention = { maxIdleMs: 0, maxMemoryBytes: 1000 * KIB, eviction: 'lru' } as const;
-    const restore = changeLimits({ valueChunkBytes: 40 * KIB });
-    try {
-      const [node] = await world.startAll({ replicas: 1, buckets: [{ ...SPREAD_BUCKET, retention }] });
-      const value = LONG.repeat(8);
-      for (let n = 0; n < 12; n++) expect(await world.run(node!, ['SET', `key ${n}`, value])).toBe('+OK');
-      const kept = Number(await world.run(node!, ['DBSIZE']));
-      expect(kept).toBeGreaterThan(2);
-      expect(kept * value.length).toBeLessThan(retention.maxMemoryBytes);
-      expect(await world.run(node!, ['SET', 'huge', LONG.repeat(60)])).toMatch(/^-OOM /);
-      expect(await world.run(node!, ['SETRANGE', 'key 11', 1100 * KIB, 'x'])).toMatch(/^-OOM /);
-      expect(await world.run(node!, ['DBSIZE'])).toBe(kept);
-      expect(await world.run(node!, ['GET', 'key 11'])).toBe(value);
-    } finally {
-      restore();
-    }
+    onTestFinished(changeLimits({ valueChunkBytes: 40 * KIB }));
+    const [node] = await world.startAll({ replicas: 1, buckets: [{ ...SPREAD_BUCKET, retention }] });
+    const value = LONG.repeat(8);
+    for (let n = 0; n < 12; n++) expect(await world.run(node!, ['SET', `key ${n}`, value])).toBe('+OK');
+    const kept = Number(await world.run(node!, ['DBSIZE']));
+    expect(kept).toBeGreaterThan(2);
+    expect(kept * value.length).toBeLessThan(retention.maxMemoryBytes);
+    expect(await world.run(node!, ['SET', 'huge', LONG.repeat(60)])).toMatch(/^-OOM /);
+    expect(await world.run(node!, ['SETRANGE', 'key 11', 1100 * KIB, 'x'])).toMatch(/^-OOM /);
+    expect(await world.run(node!, ['DBSIZE'])).toBe(kept);
+    expect(await world.run(node!, ['GET', 'key 11'])).toBe(value);
   });
 });
 

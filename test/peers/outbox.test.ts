@@ -1,5 +1,5 @@
 import fc from 'fast-check';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test } from 'vitest';
 import { changeLimits } from '../../sim/limits.js';
 import { ByteReader } from '../../src/base/encoding/bytes.js';
 import { LIMITS } from '../../src/base/limits.js';
@@ -197,26 +197,22 @@ describe('an outbox', () => {
   });
 
   test('drops and counts messages past its bound, and takes them again once there is room', () => {
-    const restore = changeLimits({ maxPeerQueueBytes: 1000 });
-    try {
-      const { outbox, link } = connected();
-      link.room = 1;
-      write(outbox, MESSAGE.heartbeat, 0, text('x', 1));
+    onTestFinished(changeLimits({ maxPeerQueueBytes: 1000 }));
+    const { outbox, link } = connected();
+    link.room = 1;
+    write(outbox, MESSAGE.heartbeat, 0, text('x', 1));
+    outbox.flush();
+    for (let i = 0; i < 20; i++) {
+      write(outbox, MESSAGE.raft, 1, text('a', 100));
       outbox.flush();
-      for (let i = 0; i < 20; i++) {
-        write(outbox, MESSAGE.raft, 1, text('a', 100));
-        outbox.flush();
-      }
-      expect(outbox.messagesDropped).toBeGreaterThan(0);
-      expect(outbox.queuedBytes).toBeLessThan(1300);
-      const kept = 20 - outbox.messagesDropped;
-      link.drain();
-      write(outbox, MESSAGE.raft, 1, text('b', 100));
-      outbox.flush();
-      expect(receive(link.sent).filter(({ kind }) => kind === MESSAGE.raft)).toHaveLength(kept + 1);
-    } finally {
-      restore();
     }
+    expect(outbox.messagesDropped).toBeGreaterThan(0);
+    expect(outbox.queuedBytes).toBeLessThan(1300);
+    const kept = 20 - outbox.messagesDropped;
+    link.drain();
+    write(outbox, MESSAGE.raft, 1, text('b', 100));
+    outbox.flush();
+    expect(receive(link.sent).filter(({ kind }) => kind === MESSAGE.raft)).toHaveLength(kept + 1);
   });
 
   test('forgets what was queued for an old link when it gets a new one', () => {
@@ -249,35 +245,31 @@ describe('an outbox', () => {
       next: fc.constantFrom('nothing' as const, 'flush' as const, 'drain' as const),
       room: fc.integer({ min: 1, max: 4 }),
     });
-    const restore = changeLimits({ maxFrameBytes: 64 });
-    try {
-      fc.assert(
-        fc.property(fc.array(anyMessage, { maxLength: 40 }), (messages) => {
-          const { outbox, link } = connected();
-          link.room = 2;
-          const sent = new Map<string, string[]>();
-          for (const [number, { group, kind, sizeBytes, next, room }] of messages.entries()) {
-            const body = `${number}:${'z'.repeat(sizeBytes)}`;
-            const lane = `${kind}/${group}`;
-            sent.set(lane, [...(sent.get(lane) ?? []), body]);
-            write(outbox, kind, group, Buffer.from(body));
-            if (next === 'flush') outbox.flush();
-            else if (next === 'drain' && link.room <= 0) link.drain(room);
-          }
-          outbox.flush();
-          while (outbox.queuedBytes > 0) link.drain(2);
-          const received = new Map<string, string[]>();
-          for (const { kind, group, body } of receive(link.sent)) {
-            const lane = `${kind}/${group}`;
-            received.set(lane, [...(received.get(lane) ?? []), body]);
-          }
-          expect(received).toEqual(sent);
-        }),
-        { seed: 5, numRuns: 150 },
-      );
-    } finally {
-      restore();
-    }
+    onTestFinished(changeLimits({ maxFrameBytes: 64 }));
+    fc.assert(
+      fc.property(fc.array(anyMessage, { maxLength: 40 }), (messages) => {
+        const { outbox, link } = connected();
+        link.room = 2;
+        const sent = new Map<string, string[]>();
+        for (const [number, { group, kind, sizeBytes, next, room }] of messages.entries()) {
+          const body = `${number}:${'z'.repeat(sizeBytes)}`;
+          const lane = `${kind}/${group}`;
+          sent.set(lane, [...(sent.get(lane) ?? []), body]);
+          write(outbox, kind, group, Buffer.from(body));
+          if (next === 'flush') outbox.flush();
+          else if (next === 'drain' && link.room <= 0) link.drain(room);
+        }
+        outbox.flush();
+        while (outbox.queuedBytes > 0) link.drain(2);
+        const received = new Map<string, string[]>();
+        for (const { kind, group, body } of receive(link.sent)) {
+          const lane = `${kind}/${group}`;
+          received.set(lane, [...(received.get(lane) ?? []), body]);
+        }
+        expect(received).toEqual(sent);
+      }),
+      { seed: 5, numRuns: 150 },
+    );
   });
 });
 
@@ -314,20 +306,12 @@ describe('putting pieces together', () => {
   test('reserves no more than a queue may hold, whatever was begun and never ended', () => {
     // The last chunk of the first message is lost.
     const frames = chunksOf(['a', 'b', 'c', 'd']).filter((_, position) => position !== 2);
-    const restore = changeLimits({ maxPeerQueueBytes: LARGE });
-    try {
-      expect(receive(frames).map(({ body }) => body[0])).toEqual(['b', 'c', 'd']);
-    } finally {
-      restore();
-    }
+    onTestFinished(changeLimits({ maxPeerQueueBytes: LARGE }));
+    expect(receive(frames).map(({ body }) => body[0])).toEqual(['b', 'c', 'd']);
   });
 
   test('reserves nothing for a message beyond what a queue may hold', () => {
-    const restore = changeLimits({ maxPeerQueueBytes: LIMITS.maxFrameBytes });
-    try {
-      expect(receive(chunksOf(['a']))).toEqual([]);
-    } finally {
-      restore();
-    }
+    onTestFinished(changeLimits({ maxPeerQueueBytes: LIMITS.maxFrameBytes }));
+    expect(receive(chunksOf(['a']))).toEqual([]);
   });
 });

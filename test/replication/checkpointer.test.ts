@@ -1,4 +1,4 @@
-import { describe, expect, test, vi } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { SimulatedDiskContents, SimulatedDiskStore } from '../../sim/env/disk-store.js';
 import { changeLimits } from '../../sim/limits.js';
 import { getKeyMapping } from '../../src/base/key-mapping.js';
@@ -184,37 +184,29 @@ describe('checkpoints', () => {
   });
 
   test('are made early when much is waiting to be written back', () => {
-    const restore = changeLimits({ maxLedgerBytes: 4000 });
-    try {
-      const fixture = new Fixture();
-      expect(fixture.checkpointer.mayApply()).toBe(true);
-      fixture.write(100_000);
-      expect(fixture.checkpointer.mayApply()).toBe(false);
-      fixture.pass(10 + COMMIT_MS);
-      expect(fixture.durable).toEqual([1]);
-    } finally {
-      restore();
-    }
+    onTestFinished(changeLimits({ maxLedgerBytes: 4000 }));
+    const fixture = new Fixture();
+    expect(fixture.checkpointer.mayApply()).toBe(true);
+    fixture.write(100_000);
+    expect(fixture.checkpointer.mayApply()).toBe(false);
+    fixture.pass(10 + COMMIT_MS);
+    expect(fixture.durable).toEqual([1]);
   });
 
   test('are made early when the log has grown so much that replaying it would take long', () => {
-    const restore = changeLimits({ checkpointLogBytes: 5000 });
-    try {
-      const fixture = new Fixture();
-      const append = (index: number): void => {
-        fixture.log.append(1, [{ index, term: 1, payload: Buffer.alloc(4000) }]);
-        fixture.log.commit(() => {});
-        fixture.pass(10 + COMMIT_MS);
-      };
-      append(1);
-      expect(fixture.durable).toEqual([]);
-      append(2);
-      expect(fixture.durable).toEqual([0]);
-      append(3);
-      expect(fixture.durable).toEqual([0]);
-    } finally {
-      restore();
-    }
+    onTestFinished(changeLimits({ checkpointLogBytes: 5000 }));
+    const fixture = new Fixture();
+    const append = (index: number): void => {
+      fixture.log.append(1, [{ index, term: 1, payload: Buffer.alloc(4000) }]);
+      fixture.log.commit(() => {});
+      fixture.pass(10 + COMMIT_MS);
+    };
+    append(1);
+    expect(fixture.durable).toEqual([]);
+    append(2);
+    expect(fixture.durable).toEqual([0]);
+    append(3);
+    expect(fixture.durable).toEqual([0]);
   });
 
   test('are made early when applying entries has taken so long that a replay would too', () => {
@@ -229,17 +221,13 @@ describe('checkpoints', () => {
   });
 
   test('come sooner the first time, so that what they bring with them is known before the load is at its highest', () => {
-    const restore = changeLimits({ firstCheckpointLogBytes: 5000 });
-    try {
-      const fixture = new Fixture();
-      for (let index = 1; index <= 9; index++) {
-        fixture.log.append(1, [{ index, term: 1, payload: Buffer.alloc(1000) }]);
-        fixture.log.commit(() => {});
-        fixture.pass(10 + COMMIT_MS);
-        expect(fixture.durable).toEqual(index < 5 ? [] : [0]);
-      }
-    } finally {
-      restore();
+    onTestFinished(changeLimits({ firstCheckpointLogBytes: 5000 }));
+    const fixture = new Fixture();
+    for (let index = 1; index <= 9; index++) {
+      fixture.log.append(1, [{ index, term: 1, payload: Buffer.alloc(1000) }]);
+      fixture.log.commit(() => {});
+      fixture.pass(10 + COMMIT_MS);
+      expect(fixture.durable).toEqual(index < 5 ? [] : [0]);
     }
   });
 
@@ -288,54 +276,46 @@ describe('checkpoints', () => {
   });
 
   test('that are late let writes in as fast as they are written', () => {
-    const restore = changeLimits({ maxLedgerBytes: 400_000 });
-    try {
-      const fixture = new Fixture();
-      let pace: WriteThrottle | undefined;
-      let end: (error: Error | undefined) => void = () => {};
-      fixture.store.commit = (batch, onDurable) => {
-        pace = batch.throttle;
-        end = onDurable;
-      };
-      /** Writes of 10 kB until they have to wait. */
-      const writeAll = (): number => {
-        let writes = 0;
-        for (; fixture.checkpointer.mayApplyNext(); writes++) fixture.write(10_000);
-        return writes;
-      };
-      for (let writes = 0; writes < 10; writes++) fixture.write(10_000);
-      fixture.checkpointer.request(() => {});
-      pace?.dueShare(0.01);
-      const letInFreely = writeAll();
-      expect(letInFreely).toBeGreaterThan(5);
-      fixture.pass(100);
-      expect(fixture.timesLetIn).toBe(0);
-      expect(fixture.checkpointer.stalledMs).toBeGreaterThan(0);
-      pace?.dueShare(0.5);
-      expect(fixture.checkpointer.stalledMs).toBe(0);
-      fixture.pass(10);
-      expect(fixture.timesLetIn).toBe(1);
-      const letInMeanwhile = writeAll();
-      expect(letInMeanwhile).toBeGreaterThan(0);
-      expect(letInMeanwhile).toBeLessThan(letInFreely);
-      end(undefined);
-      expect([fixture.timesLetIn, fixture.checkpointer.mayApplyNext()]).toEqual([2, true]);
-    } finally {
-      restore();
-    }
+    onTestFinished(changeLimits({ maxLedgerBytes: 400_000 }));
+    const fixture = new Fixture();
+    let pace: WriteThrottle | undefined;
+    let end: (error: Error | undefined) => void = () => {};
+    fixture.store.commit = (batch, onDurable) => {
+      pace = batch.throttle;
+      end = onDurable;
+    };
+    /** Writes of 10 kB until they have to wait. */
+    const writeAll = (): number => {
+      let writes = 0;
+      for (; fixture.checkpointer.mayApplyNext(); writes++) fixture.write(10_000);
+      return writes;
+    };
+    for (let writes = 0; writes < 10; writes++) fixture.write(10_000);
+    fixture.checkpointer.request(() => {});
+    pace?.dueShare(0.01);
+    const letInFreely = writeAll();
+    expect(letInFreely).toBeGreaterThan(5);
+    fixture.pass(100);
+    expect(fixture.timesLetIn).toBe(0);
+    expect(fixture.checkpointer.stalledMs).toBeGreaterThan(0);
+    pace?.dueShare(0.5);
+    expect(fixture.checkpointer.stalledMs).toBe(0);
+    fixture.pass(10);
+    expect(fixture.timesLetIn).toBe(1);
+    const letInMeanwhile = writeAll();
+    expect(letInMeanwhile).toBeGreaterThan(0);
+    expect(letInMeanwhile).toBeLessThan(letInFreely);
+    end(undefined);
+    expect([fixture.timesLetIn, fixture.checkpointer.mayApplyNext()]).toEqual([2, true]);
   });
 
   test('are written as fast as can be while writes wait for them', () => {
-    const restore = changeLimits({ maxLedgerBytes: 400_000 });
-    try {
-      const fixture = new Fixture();
-      // One large write may go beyond the bound.
-      const pace = fixture.beginSecond(500_000);
-      expect(fixture.checkpointer.mayApplyNext()).toBe(false);
-      expect(pace?.dueShare()).toBe(1);
-    } finally {
-      restore();
-    }
+    onTestFinished(changeLimits({ maxLedgerBytes: 400_000 }));
+    const fixture = new Fixture();
+    // One large write may go beyond the bound.
+    const pace = fixture.beginSecond(500_000);
+    expect(fixture.checkpointer.mayApplyNext()).toBe(false);
+    expect(pace?.dueShare()).toBe(1);
   });
 
   test('let writes go on below the bound of what may wait', () => {

@@ -1,5 +1,5 @@
 /** Commands that wait, on whole nodes in virtual time. `test/process/data/waiting.test.ts` compares their replies with those of Redis. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test } from 'vitest';
 import { changeLimits } from '../../sim/limits.js';
 import { patchMethod } from '../../sim/patch.js';
 import { computeSlot } from '../../src/base/slots.js';
@@ -214,23 +214,19 @@ describe('clients that wait', () => {
   test('are refused in eventual buckets, across slots, and past the limit', async () => {
     const scene = await Scene.start();
     const node = scene.leader;
-    const restore = changeLimits({ maxWaitingCommandBytes: 1100 });
-    try {
-      const [first] = await scene.block([node, node]);
-      const refused = [
-        new Client(node, ['BLPOP', KEY, 0], 'eventual'),
-        new Client(node, ['BLPOP', KEY, 'other', 0]),
-        new Client(node, ['BLPOP', KEY, 0]),
-      ];
-      expect(await scene.replies(refused)).toEqual([
-        expect.stringContaining('eventual'),
-        expect.stringContaining('CROSSSLOT'),
-        expect.stringContaining('OVERLOADED'),
-      ]);
-      first!.wait!.end(NULL_ARRAY);
-      await scene.block([node]);
-    } finally {
-      restore();
-    }
+    onTestFinished(changeLimits({ maxWaitingCommandBytes: 1100 }));
+    const [first] = await scene.block([node, node]);
+    const refused = [
+      new Client(node, ['BLPOP', KEY, 0], 'eventual'),
+      new Client(node, ['BLPOP', KEY, 'other', 0]),
+      new Client(node, ['BLPOP', KEY, 0]),
+    ];
+    expect(await scene.replies(refused)).toEqual([
+      expect.stringContaining('eventual'),
+      expect.stringContaining('CROSSSLOT'),
+      expect.stringContaining('OVERLOADED'),
+    ]);
+    first!.wait!.end(NULL_ARRAY);
+    await scene.block([node]);
   });
 });

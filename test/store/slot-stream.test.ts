@@ -1,5 +1,5 @@
 import fc from 'fast-check';
-import { afterEach, describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test } from 'vitest';
 import { changeLimits } from '../../sim/limits.js';
 import { ByteReader } from '../../src/base/encoding/bytes.js';
 import { PartsWriter } from '../../src/base/encoding/parts-writer.js';
@@ -14,9 +14,6 @@ import { bucketOf, bytes, recordsOf, TestMachine, type Word } from '../support/n
 
 const SLOT = computeSlot(bytes('t'));
 const KEYS = 12;
-
-let restore: (() => void) | undefined;
-afterEach(() => restore?.());
 
 const anyKey = fc.nat(KEYS - 1).map((number) => `{t}${number}`);
 const anyStep: fc.Arbitrary<readonly Word[]> = fc.oneof(
@@ -87,7 +84,7 @@ describe('a slot that is copied in parts while commands change it', () => {
   test.each([500, 1e6])(
     'is so too when it is sent in sorted runs, with %i bytes for noted keys',
     (maxTrackedChangeBytes) => {
-      restore = changeLimits({ maxUnsortedKeys: KEYS / 2, maxTrackedChangeBytes });
+      onTestFinished(changeLimits({ maxUnsortedKeys: KEYS / 2, maxTrackedChangeBytes }));
       fc.assert(
         fc.property(
           fc.array(anyStep, { minLength: 20, maxLength: 60 }),
@@ -141,14 +138,14 @@ describe('a slot that is copied in parts while commands change it', () => {
     }).flat();
 
   test('starts again when more keys have changed than are noted', () => {
-    restore = changeLimits({ maxTrackedChangeBytes: 500 });
+    onTestFinished(changeLimits({ maxTrackedChangeBytes: 500 }));
     const { copy, fixed, parts } = copyDuring(stepsWith(6));
     expect(copy).toEqual(fixed);
     expect(parts).toBeGreaterThan(2 * KEYS);
   });
 
   test('does not start again while its parts have room for what changes', () => {
-    restore = changeLimits({ maxTrackedChangeBytes: 500 });
+    onTestFinished(changeLimits({ maxTrackedChangeBytes: 500 }));
     const { copy, fixed, parts } = copyDuring(stepsWith(1), { partBytes: 60 });
     expect(copy).toEqual(fixed);
     expect(parts).toBeLessThan(2 * KEYS);
@@ -191,7 +188,7 @@ describe('a slot that is copied in parts while commands change it', () => {
   );
 
   test('is sent to its end when it is frozen, and a bucket is dropped during a sorted run', () => {
-    restore = changeLimits({ maxUnsortedKeys: 1 });
+    onTestFinished(changeLimits({ maxUnsortedKeys: 1 }));
     const [source, target] = [machine(), machine()];
     for (const bucketId of [1, 0]) {
       source.bucketId = bucketId;
@@ -207,7 +204,7 @@ describe('a slot that is copied in parts while commands change it', () => {
   });
 
   test('that starts again leaves nothing in a bucket which the other replica has not opened yet', () => {
-    restore = changeLimits({ maxTrackedChangeBytes: 500 });
+    onTestFinished(changeLimits({ maxTrackedChangeBytes: 500 }));
     const source = machine();
     const target = machine();
     source.bucketId = 2;

@@ -1,6 +1,6 @@
 /** Chunked strings in the state machine: commands cannot tell them from whole ones, and no chunk is leaked. */
 
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { beforeAll, describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../sim/env/random.js';
 import { changeLimits } from '../../sim/limits.js';
 import { getKeyMapping, toElementsBucketId } from '../../src/base/key-mapping.js';
@@ -31,11 +31,7 @@ const KEYS = ['{k}a', '{k}b', '{k}c'];
 const SLOT = SHIPPED_BUCKET.slot!;
 const LONG = 'abcdefghijklmnopqrstuvwxyz'.repeat(4);
 
-let restoreLimits: () => void;
-beforeAll(() => {
-  restoreLimits = changeLimits({ maxWholeValueBytes: 64, valueChunkBytes: CHUNK_BYTES });
-});
-afterAll(() => restoreLimits());
+beforeAll(() => changeLimits({ maxWholeValueBytes: 64, valueChunkBytes: CHUNK_BYTES }));
 
 /** A machine that splits large writes into chunks, as a router does. */
 class ChunkedMachine extends TestMachine {

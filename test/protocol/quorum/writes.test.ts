@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it } from 'vitest';
 import { changeLimits } from '../../../sim/limits.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import { DELETED_MS, type WriteOutcome } from '../../../src/protocol/quorum/types.js';
@@ -152,13 +152,7 @@ describe('more writes than the time has versions', () => {
 });
 
 describe('writes of one replica’s memory while the others lag behind', () => {
-  let restore = (): void => {};
-
-  beforeEach(() => {
-    restore = changeLimits({ maxReplicaLagBytes: 300 });
-  });
-
-  afterEach(() => restore());
+  beforeEach(() => changeLimits({ maxReplicaLagBytes: 300 }));
 
   /** A core whose replicas have not acknowledged `large`. */
   function lagging(): BenchCore {

@@ -59,44 +59,36 @@ describe('a replica that leads', () => {
   });
 
   test('lets no entry grow past its bound', () => {
-    const restore = changeLimits({ maxCommandsPerEntry: 3 });
-    try {
-      const world = new ReplicaWorld({ seed: 'full' });
-      const { replica } = world.leader();
-      const before = replica.status().lastIndex;
-      const requests = Array.from({ length: 8 }, (_, n) => world.request(['APPEND', 'k', String(n)]));
-      for (const request of requests) replica.enqueue(request);
-      expect(replica.status().lastIndex).toBe(before + 2);
-      world.until('all are answered', () => requests.every(({ outcomes }) => outcomes.length > 0));
-      expect(world.run('GET', 'k')).toBe('01234567');
-      expect(replica.status().lastIndex).toBe(before + 3);
-    } finally {
-      restore();
-    }
+    onTestFinished(changeLimits({ maxCommandsPerEntry: 3 }));
+    const world = new ReplicaWorld({ seed: 'full' });
+    const { replica } = world.leader();
+    const before = replica.status().lastIndex;
+    const requests = Array.from({ length: 8 }, (_, n) => world.request(['APPEND', 'k', String(n)]));
+    for (const request of requests) replica.enqueue(request);
+    expect(replica.status().lastIndex).toBe(before + 2);
+    world.until('all are answered', () => requests.every(({ outcomes }) => outcomes.length > 0));
+    expect(world.run('GET', 'k')).toBe('01234567');
+    expect(replica.status().lastIndex).toBe(before + 3);
   });
 
   test('lets writes wait in their order while the log has no room for them, and refuses too many', () => {
-    const restore = changeLimits({ maxEntryBytes: 100, maxUncommittedBytes: 300, maxDelayedBytes: 1000 });
-    try {
-      const world = new ReplicaWorld({ seed: 'delayed' });
-      const { replica } = world.leader();
-      const before = replica.status().lastIndex;
-      const requests = Array.from({ length: 12 }, () => world.request(['APPEND', 'k', 'v'.repeat(100)]));
-      for (const request of requests) replica.enqueue(request);
-      expect(replica.status().lastIndex).toBeLessThan(before + 4);
-      world.until('all are answered', () => requests.every(({ outcomes }) => outcomes.length > 0));
-      const outcomes = requests.map(({ outcome }) => outcome);
-      const taken = outcomes.filter((outcome) => typeof outcome === 'number');
-      expect(taken).toEqual(taken.map((_, i) => 100 * (i + 1)));
-      expect(taken.length).toBeGreaterThan(6);
-      expect(outcomes.slice(taken.length)).toEqual(
-        outcomes.slice(taken.length).map(() => ({ refused: 'overloaded' })),
-      );
-      expect(taken.length).toBeLessThan(12);
-      expect(replica.pendingRequests).toBe(0);
-    } finally {
-      restore();
-    }
+    onTestFinished(changeLimits({ maxEntryBytes: 100, maxUncommittedBytes: 300, maxDelayedBytes: 1000 }));
+    const world = new ReplicaWorld({ seed: 'delayed' });
+    const { replica } = world.leader();
+    const before = replica.status().lastIndex;
+    const requests = Array.from({ length: 12 }, () => world.request(['APPEND', 'k', 'v'.repeat(100)]));
+    for (const request of requests) replica.enqueue(request);
+    expect(replica.status().lastIndex).toBeLessThan(before + 4);
+    world.until('all are answered', () => requests.every(({ outcomes }) => outcomes.length > 0));
+    const outcomes = requests.map(({ outcome }) => outcome);
+    const taken = outcomes.filter((outcome) => typeof outcome === 'number');
+    expect(taken).toEqual(taken.map((_, i) => 100 * (i + 1)));
+    expect(taken.length).toBeGreaterThan(6);
+    expect(outcomes.slice(taken.length)).toEqual(
+      outcomes.slice(taken.length).map(() => ({ refused: 'overloaded' })),
+    );
+    expect(taken.length).toBeLessThan(12);
+    expect(replica.pendingRequests).toBe(0);
   });
 
   test('lets no read see a write that came after it', () => {
@@ -344,28 +336,24 @@ describe('a replica that follows', () => {
   });
 
   test('reads back from its log, portion by portion, what was committed while it waited with applying', () => {
-    const restore = changeLimits({ maxCommittedBytesPerIteration: 300, logCacheBytes: 200 });
-    try {
-      const world = new ReplicaWorld({ seed: 'portions', checkpointIntervalMs: 100 });
-      const follower = followerOf(world);
-      for (let round = 0; round < 3; round++) {
-        world.run('SET', 'k', 'x');
-        world.agree();
-        follower.mayApply = false;
-        for (let i = 0; i < 40; i++) world.run('APPEND', `k${i % 7}`, `${round}/${i}`);
-        world.pass(300);
-        follower.mayApply = true;
-        world.agree();
-      }
-      follower.mayApply = false;
-      for (let i = 0; i < 40; i++) world.run('APPEND', `k${i % 7}`, String(i));
-      follower.crash();
-      follower.mayApply = true;
-      follower.start();
+    onTestFinished(changeLimits({ maxCommittedBytesPerIteration: 300, logCacheBytes: 200 }));
+    const world = new ReplicaWorld({ seed: 'portions', checkpointIntervalMs: 100 });
+    const follower = followerOf(world);
+    for (let round = 0; round < 3; round++) {
+      world.run('SET', 'k', 'x');
       world.agree();
-    } finally {
-      restore();
+      follower.mayApply = false;
+      for (let i = 0; i < 40; i++) world.run('APPEND', `k${i % 7}`, `${round}/${i}`);
+      world.pass(300);
+      follower.mayApply = true;
+      world.agree();
     }
+    follower.mayApply = false;
+    for (let i = 0; i < 40; i++) world.run('APPEND', `k${i % 7}`, String(i));
+    follower.crash();
+    follower.mayApply = true;
+    follower.start();
+    world.agree();
   });
 
   test('waits with applying while too much is not written back, and then catches up', () => {

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import fc from 'fast-check';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test } from 'vitest';
 import { changeLimits } from '../../../sim/limits.js';
 import { ByteReader, ByteWriter, DecodeError } from '../../../src/base/encoding/bytes.js';
 import { LIMITS } from '../../../src/base/limits.js';
@@ -123,25 +123,21 @@ test('a process has another session in each group', () => {
 
 describe('a forwarded request', () => {
   test('gets its short answer however much waits for its sender, while a longer one to a read is refused', () => {
-    const restore = changeLimits({ maxPeerResponseBytes: 100 });
-    try {
-      const fixture = new Fixture();
-      const statusOf = (definition: CommandDefinition, reply: Reply): number => {
-        fixture.hub.sendLarge('n2', MESSAGE.raft, 1, [Buffer.alloc(1000)]);
-        const request = { ...REQUEST, definition };
-        new RemoteRequest(shared(fixture.hub), 'n2', 1, encode(request)).respond(reply);
-        const reader = new ByteReader(fixture.replies()[0]!);
-        reader.u32();
-        reader.varint();
-        return reader.u8();
-      };
-      const long = Buffer.alloc(LIMITS.maxShortResponseBytes + 1);
-      expect(statusOf(command('GET'), Buffer.from('short'))).toBe(0);
-      expect(statusOf(command('GET'), long)).toBe(4);
-      expect(statusOf(command('SET'), long)).toBe(0);
-    } finally {
-      restore();
-    }
+    onTestFinished(changeLimits({ maxPeerResponseBytes: 100 }));
+    const fixture = new Fixture();
+    const statusOf = (definition: CommandDefinition, reply: Reply): number => {
+      fixture.hub.sendLarge('n2', MESSAGE.raft, 1, [Buffer.alloc(1000)]);
+      const request = { ...REQUEST, definition };
+      new RemoteRequest(shared(fixture.hub), 'n2', 1, encode(request)).respond(reply);
+      const reader = new ByteReader(fixture.replies()[0]!);
+      reader.u32();
+      reader.varint();
+      return reader.u8();
+    };
+    const long = Buffer.alloc(LIMITS.maxShortResponseBytes + 1);
+    expect(statusOf(command('GET'), Buffer.from('short'))).toBe(0);
+    expect(statusOf(command('GET'), long)).toBe(4);
+    expect(statusOf(command('SET'), long)).toBe(0);
   });
 
   test('is known when it comes again, large and not answered, until it is given back', () => {
@@ -280,17 +276,13 @@ describe('a forwarded reply', () => {
   });
 
   test('says at once that an answer is too large, and what that means for a write', () => {
-    const restore = changeLimits({ maxForwardedResponseBytes: 1_000_000 });
-    try {
-      const [body] = reply((remote) =>
-        remote.respond([Buffer.alloc(600_000, 'a'), Buffer.alloc(600_000, 'b'), Buffer.alloc(1)]),
-      );
-      const { reply: answer } = decodeForwardedReply(body!, BOOT)!;
-      expect(answer).toBeInstanceOf(ErrorReply);
-      expect((answer as ErrorReply).code).toBe('ANSWER_TOO_LARGE');
-    } finally {
-      restore();
-    }
+    onTestFinished(changeLimits({ maxForwardedResponseBytes: 1_000_000 }));
+    const [body] = reply((remote) =>
+      remote.respond([Buffer.alloc(600_000, 'a'), Buffer.alloc(600_000, 'b'), Buffer.alloc(1)]),
+    );
+    const { reply: answer } = decodeForwardedReply(body!, BOOT)!;
+    expect(answer).toBeInstanceOf(ErrorReply);
+    expect((answer as ErrorReply).code).toBe('ANSWER_TOO_LARGE');
   });
 
   test('comes back with the sequence of its request: an answer or a refusal', () => {

@@ -1,5 +1,5 @@
 import fc from 'fast-check';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test } from 'vitest';
 import { changeLimits } from '../../../sim/limits.js';
 import { ByteReader } from '../../../src/base/encoding/bytes.js';
 import { LIMITS } from '../../../src/base/limits.js';
@@ -182,34 +182,30 @@ describe('a route to a group', () => {
   });
 
   test('sends a large request that was given back again after as long as it was away, or to the next leader at once', () => {
-    const restore = changeLimits({ maxFrameBytes: 100 });
-    try {
-      const fixture = new Fixture();
-      const { route } = fixture;
-      route.noteLeader('n2', 1);
-      fixture.submit(['SET', 'a', 'v'.repeat(200)]);
-      const queued = (node: string): boolean => {
-        const isQueued = fixture.hub.queuedBytes(node) > 0;
-        fixture.hub.flush();
-        return isQueued;
-      };
-      expect(queued('n2')).toBe(true);
-      fixture.tick(1000);
-      route.replied('n2', 1, 'not-leader', null);
-      fixture.tick(900);
-      expect(queued('n2')).toBe(false);
-      fixture.tick(100);
-      expect(queued('n2')).toBe(true);
-      fixture.tick(1000);
-      route.replied('n2', 1, 'not-leader', null);
-      route.noteLeader('n3', 2);
-      expect(queued('n3')).toBe(true);
-      route.replied('n2', 1, 'not-leader', null);
-      fixture.tick();
-      expect(queued('n3')).toBe(false);
-    } finally {
-      restore();
-    }
+    onTestFinished(changeLimits({ maxFrameBytes: 100 }));
+    const fixture = new Fixture();
+    const { route } = fixture;
+    route.noteLeader('n2', 1);
+    fixture.submit(['SET', 'a', 'v'.repeat(200)]);
+    const queued = (node: string): boolean => {
+      const isQueued = fixture.hub.queuedBytes(node) > 0;
+      fixture.hub.flush();
+      return isQueued;
+    };
+    expect(queued('n2')).toBe(true);
+    fixture.tick(1000);
+    route.replied('n2', 1, 'not-leader', null);
+    fixture.tick(900);
+    expect(queued('n2')).toBe(false);
+    fixture.tick(100);
+    expect(queued('n2')).toBe(true);
+    fixture.tick(1000);
+    route.replied('n2', 1, 'not-leader', null);
+    route.noteLeader('n3', 2);
+    expect(queued('n3')).toBe(true);
+    route.replied('n2', 1, 'not-leader', null);
+    fixture.tick();
+    expect(queued('n3')).toBe(false);
   });
 
   test('sends again what a broken link may have lost', () => {
@@ -248,37 +244,26 @@ describe('a route to a group', () => {
   });
 
   test('refuses one request more than may be under way', () => {
-    const restore = changeLimits({ maxInflightRequestsPerGroup: 3 });
-    try {
-      const fixture = new Fixture();
-      const all = [1, 2, 3, 4].map((n) => fixture.submit(set(`k${n}`)));
-      expect(all.map(({ replies }) => replies)).toEqual([[], [], [], ['OVERLOADED']]);
-      fixture.route.noteLeader('n2', 1);
-      fixture.route.replied('n2', 1, undefined, OK);
-      expect(fixture.submit(set('again')).replies).toEqual([]);
-    } finally {
-      restore();
-    }
+    onTestFinished(changeLimits({ maxInflightRequestsPerGroup: 3 }));
+    const fixture = new Fixture();
+    const all = [1, 2, 3, 4].map((n) => fixture.submit(set(`k${n}`)));
+    expect(all.map(({ replies }) => replies)).toEqual([[], [], [], ['OVERLOADED']]);
+    fixture.route.noteLeader('n2', 1);
+    fixture.route.replied('n2', 1, undefined, OK);
+    expect(fixture.submit(set('again')).replies).toEqual([]);
   });
 
   test('refuses a request when those under way have too many bytes, and takes one of any size before', () => {
-    const restore = changeLimits({ maxInflightRequestBytesPerGroup: 100 });
-    try {
-      const fixture = new Fixture();
-      const large = ['SET', 'a', 'v'.repeat(200)];
-      expect([fixture.submit(large), fixture.submit(set('b'))].map(({ replies }) => replies)).toEqual([
-        [],
-        ['OVERLOADED'],
-      ]);
-      fixture.route.noteLeader('n2', 1);
-      fixture.route.replied('n2', 1, undefined, OK);
-      expect([fixture.submit(set('c')), fixture.submit(large)].map(({ replies }) => replies)).toEqual([
-        [],
-        [],
-      ]);
-    } finally {
-      restore();
-    }
+    onTestFinished(changeLimits({ maxInflightRequestBytesPerGroup: 100 }));
+    const fixture = new Fixture();
+    const large = ['SET', 'a', 'v'.repeat(200)];
+    expect([fixture.submit(large), fixture.submit(set('b'))].map(({ replies }) => replies)).toEqual([
+      [],
+      ['OVERLOADED'],
+    ]);
+    fixture.route.noteLeader('n2', 1);
+    fixture.route.replied('n2', 1, undefined, OK);
+    expect([fixture.submit(set('c')), fixture.submit(large)].map(({ replies }) => replies)).toEqual([[], []]);
   });
 
   test('says which sequences it will never send again', () => {
@@ -418,30 +403,26 @@ describe('the end of a request that cannot be answered', () => {
   });
 
   test('comes later for a large one that each new leader must get from the beginning, but it comes', () => {
-    const restore = changeLimits({ slowestBytesPerMs: 1 });
-    try {
-      const endsAfterMs = (valueBytes: number, isStable: boolean): number => {
-        const fixture = new Fixture();
-        fixture.route.noteLeader('n2', 1);
-        const { replies } = fixture.submit(['SET', 'a', 'v'.repeat(valueBytes - 1)]);
-        let passedMs = 0;
-        for (; replies.length === 0; passedMs += 1000) {
-          if (!isStable && passedMs % 4000 === 0) {
-            fixture.route.noteLeader(undefined, passedMs + 2);
-            fixture.route.noteLeader(passedMs % 8000 === 0 ? 'n3' : 'n2', passedMs + 2);
-          }
-          fixture.tick(1000);
+    onTestFinished(changeLimits({ slowestBytesPerMs: 1 }));
+    const endsAfterMs = (valueBytes: number, isStable: boolean): number => {
+      const fixture = new Fixture();
+      fixture.route.noteLeader('n2', 1);
+      const { replies } = fixture.submit(['SET', 'a', 'v'.repeat(valueBytes - 1)]);
+      let passedMs = 0;
+      for (; replies.length === 0; passedMs += 1000) {
+        if (!isStable && passedMs % 4000 === 0) {
+          fixture.route.noteLeader(undefined, passedMs + 2);
+          fixture.route.noteLeader(passedMs % 8000 === 0 ? 'n3' : 'n2', passedMs + 2);
         }
-        expect(replies).toEqual(['OUTCOME_UNKNOWN']);
-        return passedMs;
-      };
-      const { requestTimeoutMs } = LIMITS;
-      expect(endsAfterMs(5000, true)).toBe(requestTimeoutMs + 5000);
-      expect(endsAfterMs(5000, false)).toBe(requestTimeoutMs + 5 * 5000);
-      expect(endsAfterMs(10, false)).toBe(requestTimeoutMs + 1000);
-    } finally {
-      restore();
-    }
+        fixture.tick(1000);
+      }
+      expect(replies).toEqual(['OUTCOME_UNKNOWN']);
+      return passedMs;
+    };
+    const { requestTimeoutMs } = LIMITS;
+    expect(endsAfterMs(5000, true)).toBe(requestTimeoutMs + 5000);
+    expect(endsAfterMs(5000, false)).toBe(requestTimeoutMs + 5 * 5000);
+    expect(endsAfterMs(10, false)).toBe(requestTimeoutMs + 1000);
   });
 
   test('is OVERLOADED at once where the group has no room and nothing was tried before', () => {

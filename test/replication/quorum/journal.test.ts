@@ -1,4 +1,4 @@
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test } from 'vitest';
 import { changeLimits } from '../../../sim/limits.js';
 import { DecodeError } from '../../../src/base/encoding/bytes.js';
 import { encodeGroupNote, groupNoteName } from '../../../src/replication/group-note.js';
@@ -159,18 +159,14 @@ describe('the journal of eventual buckets', () => {
   });
 
   test('counts what was replayed as not written back: a node that often restarts gets no endless journal', () => {
-    const restore = changeLimits({ journalWriteBackBytes: 256 * 1024 });
-    try {
-      const machine = new Machine();
-      const journal = machine.open();
-      for (let i = 0; i < 256; i++) journal.appendMutations(Buffer.alloc(1024, 1));
-      machine.sync();
-      const again = machine.open();
-      again.replay({ mutations: () => {}, hints: () => {}, removals: () => {}, renewal: () => {} });
-      expect(again.lastIndex).toBe(256);
-      expect(again.isDue(1000)).toBe(true);
-    } finally {
-      restore();
-    }
+    onTestFinished(changeLimits({ journalWriteBackBytes: 256 * 1024 }));
+    const machine = new Machine();
+    const journal = machine.open();
+    for (let i = 0; i < 256; i++) journal.appendMutations(Buffer.alloc(1024, 1));
+    machine.sync();
+    const again = machine.open();
+    again.replay({ mutations: () => {}, hints: () => {}, removals: () => {}, renewal: () => {} });
+    expect(again.lastIndex).toBe(256);
+    expect(again.isDue(1000)).toBe(true);
   });
 });

@@ -1,15 +1,11 @@
 /** Snapshots of a Raft follower that has committed entries which the other members lose in a power failure. */
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { beforeEach, expect, test } from 'vitest';
 import { changeLimits } from '../../../../sim/limits.js';
 import { type Member, ReplicaWorld } from '../../../support/nodes/replica-world.js';
 
 const SLOW_COMMIT_MS = 5000;
 
-let restore: () => void;
-beforeEach(() => {
-  restore = changeLimits({ retainedLogEntries: 0 });
-});
-afterEach(() => restore());
+beforeEach(() => changeLimits({ retainedLogEntries: 0 }));
 
 function startGroup() {
   const world = new ReplicaWorld({ seed: 'contradicted', sync: 'never', checkpointIntervalMs: 600_000 });

@@ -1,5 +1,6 @@
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import { changeLimits } from '../../../../sim/limits.js';
+import { LIMITS } from '../../../../src/base/limits.js';
 import { computeKeyHash, computeSlot } from '../../../../src/base/slots.js';
 import { MESSAGE } from '../../../../src/peers/frame.js';
 import { type Member, ReplicaWorld, type TestRequest } from '../../../support/nodes/replica-world.js';
@@ -7,15 +8,10 @@ import { bucketOf, bytes } from '../../../support/nodes/test-machine.js';
 import { evalWords } from '../../../support/nodes/trial-machine.js';
 
 const KEYS = Array.from({ length: 30 }, (_, i) => `key-${i}`);
+const SHIPPED_FRAME_BYTES = LIMITS.maxFrameBytes;
 
-let restore: () => void;
-
-beforeEach(() => {
-  // Chunks are small, and logs are truncated at every checkpoint.
-  restore = changeLimits({ retainedLogEntries: 0, maxFrameBytes: 256 });
-});
-
-afterEach(() => restore());
+// Chunks are small, and logs are truncated at every checkpoint.
+beforeEach(() => changeLimits({ retainedLogEntries: 0, maxFrameBytes: 256 }));
 
 function filled(seed: string): ReplicaWorld {
   const world = new ReplicaWorld({ seed });
@@ -58,8 +54,7 @@ describe('members that lack slots', () => {
     ['a follower', false],
     ['the leader', true],
   ])('get large ones in parts, while their keys are written: %s', (_who, leads) => {
-    restore();
-    restore = changeLimits({ retainedLogEntries: 0, maxFrameBytes: 256, maxBufferedSlotBytes: 600 });
+    onTestFinished(changeLimits({ maxBufferedSlotBytes: 600 }));
     const world = new ReplicaWorld({ seed: 'large slot' });
     for (let i = 0; i < 60; i++) world.run('SET', `{t}${i}`, 'v'.repeat(50));
     world.agree();
@@ -79,8 +74,7 @@ describe('members that lack slots', () => {
   });
 
   test('get only the sections of a large slot that differ', () => {
-    restore();
-    restore = changeLimits({ retainedLogEntries: 0, sectionKeys: 8 });
+    onTestFinished(changeLimits({ maxFrameBytes: SHIPPED_FRAME_BYTES, sectionKeys: 8 }));
     const world = new ReplicaWorld({ seed: 'sections' });
     const keys = Array.from({ length: 400 }, (_, i) => `{t}${i}`);
     for (const key of keys) world.run('SET', key, 'v'.repeat(100));

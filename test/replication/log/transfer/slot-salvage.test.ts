@@ -1,5 +1,5 @@
 /** Slots with damage on every replica. */
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { beforeEach, describe, expect, test } from 'vitest';
 import { changeLimits } from '../../../../sim/limits.js';
 import { computeKeyHash, computeSlot } from '../../../../src/base/slots.js';
 import type { Engine } from '../../../../src/engine/types.js';
@@ -10,13 +10,7 @@ import { bucketOf, bytes } from '../../../support/nodes/test-machine.js';
 const KEYS = Array.from({ length: 40 }, (_, i) => `{slot}${i}`);
 const SLOT = computeSlot(bytes('slot'));
 
-let restore: () => void;
-
-beforeEach(() => {
-  restore = changeLimits({ retainedLogEntries: 0, maxFrameBytes: 256 });
-});
-
-afterEach(() => restore());
+beforeEach(() => changeLimits({ retainedLogEntries: 0, maxFrameBytes: 256 }));
 
 function filled(seed: string): ReplicaWorld {
   const world = new ReplicaWorld({ seed });
