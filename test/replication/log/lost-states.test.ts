@@ -11,6 +11,7 @@ afterAll(changeLimits({ retainedLogEntries: 0 }));
 
 /** Mencius keeps this many entries more than others do. */
 const WRITES = 700;
+const KEYS = ['n', 'k'];
 
 /** Returns a group whose logs have been compacted, since all states include the dropped entries. */
 function worldOf(options: WorldOptions): ReplicaWorld {
@@ -33,7 +34,7 @@ function restart(members: readonly Member[], withoutState: readonly Member[]): v
 test.each([RAFT, PRIMARY, MENCIUS])(
   'a $replication group goes on when one member alone has its state',
   (protocol) => {
-    const world = worldOf({ seed: 'one state', protocol });
+    const world = worldOf({ seed: 'one state', protocol, keys: KEYS });
     const [, second, third] = world.members as [Member, Member, Member];
     restart(world.members, [second, third]);
     expect(world.run('INCR', 'n')).toBe(WRITES + 1);
@@ -46,7 +47,7 @@ test.each([RAFT, PRIMARY, MENCIUS])(
 test.each([RAFT, PRIMARY, MENCIUS])(
   'a $replication group goes on when that member lacks the latest entries',
   (protocol) => {
-    const world = worldOf({ seed: 'behind', protocol });
+    const world = worldOf({ seed: 'behind', protocol, keys: KEYS });
     const [first, second, third] = world.members as [Member, Member, Member];
     first.crash('keep');
     expect(world.run('INCR', 'n')).toBe(WRITES + 1);
@@ -63,6 +64,7 @@ test.each([RAFT, PRIMARY, MENCIUS])(
 test.each([RAFT, PRIMARY, MENCIUS])(
   'a $replication group goes on when its leader stays while the others lose their states',
   (protocol) => {
+    // The group has all slots: with few, the members get their states even if they never ask who votes.
     const world = worldOf({ seed: 'leader stays', protocol });
     // The logs end where they begin, so the leader has no newer state to send until it commits again.
     world.pass(1000);
@@ -75,7 +77,7 @@ test.each([RAFT, PRIMARY, MENCIUS])(
 );
 
 test.each([RAFT, PRIMARY, MENCIUS])('a $replication group without any state decides nothing', (protocol) => {
-  const world = worldOf({ seed: 'no state', protocol });
+  const world = worldOf({ seed: 'no state', protocol, keys: KEYS });
   const [first, ...others] = world.members as [Member, Member, Member];
   first.crash('keep');
   restart(others, others);

@@ -16,7 +16,7 @@ import { THIS_RELEASE } from '../../../src/base/levels.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import { SILENT_LOGGER } from '../../../src/base/logger.js';
 import { NodeLevel } from '../../../src/base/node-level.js';
-import { SLOT_COUNT } from '../../../src/base/slots.js';
+import { computeSlot, SLOT_COUNT } from '../../../src/base/slots.js';
 import type { ClusterMap } from '../../../src/cluster/map.js';
 import { EngineHost } from '../../../src/engine/engine-host.js';
 import type { Env } from '../../../src/env/env.js';
@@ -46,12 +46,13 @@ import { SNAPSHOT_KINDS } from '../../../src/replication/log/transfer/snapshot-c
 import { SpoolDirectory } from '../../../src/replication/log/transfer/spool-directory.js';
 import { ScriptWatch } from '../../../src/replication/script-watch.js';
 import { createStateMachine } from '../../../src/store/machine/state-machine.js';
+import type { SlotRange } from '../../../src/store/slots/slot-ranges.js';
 import type { SyncMode, WriteAheadLog } from '../../../src/wal/types.js';
 import { openLog } from '../../../src/wal/write-ahead-log.js';
 import { lonelyTime } from '../fakes/cluster-time.js';
 import { describeNode } from '../fakes/fake-node.js';
 import { handlersOf, helloOf } from '../fakes/hub.js';
-import { bucketOf, bytes, command, plain, type Word } from './test-machine.js';
+import { ALL_SLOTS, bucketOf, bytes, command, plain, type Word } from './test-machine.js';
 
 const GROUP = 1;
 const SPOOLS = '/data/spool';
@@ -166,7 +167,7 @@ class Life {
     });
     const machine = createStateMachine({
       group: GROUP,
-      slots: [{ first: 0, last: SLOT_COUNT - 1 }],
+      slots: world.slots,
       engines: this.engines,
     });
     const members = world.members.map(({ id }) => id).slice(0, world.firstMembers);
@@ -353,6 +354,8 @@ export interface WorldOptions {
   /** The level in use. Default: that of a new cluster. */
   readonly level?: number;
   readonly sync?: SyncMode;
+  /** The group owns only the slots of these keys, since a snapshot has work for each slot, even an empty one. Default: all slots. */
+  readonly keys?: readonly string[];
 }
 
 export class ReplicaWorld {
@@ -365,6 +368,7 @@ export class ReplicaWorld {
   readonly protocol: LogProtocol;
   readonly level: number;
   readonly sync: SyncMode;
+  readonly slots: readonly SlotRange[];
   readonly compareIntervalMs: number;
   /** What comparisons of slots have found. */
   readonly findings: string[] = [];
@@ -393,6 +397,8 @@ export class ReplicaWorld {
     this.checkpointIntervalMs = options.checkpointIntervalMs ?? 1000;
     this.level = options.level ?? THIS_RELEASE.highestLevel;
     this.sync = options.sync ?? 'always';
+    const slots = options.keys?.map((key) => computeSlot(bytes(key)));
+    this.slots = slots?.map((slot) => ({ first: slot, last: slot })) ?? ALL_SLOTS;
     this.protocol = options.protocol ?? RAFT;
     this.compareIntervalMs = options.compareIntervalMs ?? 0;
     this.commitLatencyMs = options.commitLatencyMs ?? 1;

@@ -35,7 +35,7 @@ import type { SlotRange } from '../../../src/store/slots/slot-ranges.js';
 import { readSlotPart } from '../../../src/store/slots/slot-stream.js';
 import { TestEngines } from '../fakes/reference-engine.js';
 
-const ALL_SLOTS: readonly SlotRange[] = [{ first: 0, last: SLOT_COUNT - 1 }];
+export const ALL_SLOTS: readonly SlotRange[] = [{ first: 0, last: SLOT_COUNT - 1 }];
 const SESSION = '0123456789abcdef';
 /** Endless scripts end after this many checks of their time limit, however fast the machine is. */
 const MAX_TIME_CHECKS = 2000;

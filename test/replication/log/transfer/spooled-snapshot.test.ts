@@ -1,5 +1,5 @@
 /** A replica keeps its copy until the snapshot or repair that replaces it is whole. */
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { beforeEach, describe, expect, test } from 'vitest';
 import { changeLimits } from '../../../../sim/limits.js';
 import { computeSlot } from '../../../../src/base/slots.js';
 import { MESSAGE } from '../../../../src/peers/frame.js';
@@ -10,11 +10,7 @@ import { RAFT } from '../../../../src/replication/log/raft-protocol.js';
 import { type Member, ReplicaWorld } from '../../../support/nodes/replica-world.js';
 import { bytes } from '../../../support/nodes/test-machine.js';
 
-let restore: () => void;
-beforeEach(() => {
-  restore = changeLimits({ retainedLogEntries: 0, maxBufferedSlotBytes: 200_000 });
-});
-afterEach(() => restore());
+beforeEach(() => changeLimits({ retainedLogEntries: 0, maxBufferedSlotBytes: 200_000 }));
 
 /** Together the values take several steps of a replay. */
 const VALUE_BYTES = 50_000;
@@ -22,7 +18,8 @@ const KEYS = Array.from({ length: 30 }, (_, number) => `key-${number}`);
 
 /** Starts a follower whose keys have all been overwritten by entries that no log has any more. */
 function startBehind(protocol: LogProtocol = RAFT) {
-  const world = new ReplicaWorld({ seed: 'spool', protocol, checkpointIntervalMs: 100 });
+  const keys = [...KEYS, 'filler', 'after'];
+  const world = new ReplicaWorld({ seed: 'spool', protocol, checkpointIntervalMs: 100, keys });
   for (const key of KEYS) world.run('SET', key, 'old');
   world.agree();
   world.pass(500);
@@ -116,7 +113,8 @@ test('damage after the decision makes the rest of the slots missing', () => {
   world.until('the replay has ended', () => follower.replica.isReady);
   const { machine } = follower.replica;
   expect(machine.missingSlots.size).toBeGreaterThan(0);
-  expect(machine.missingSlots.has(0)).toBe(false);
+  const firstSlot = Math.min(...KEYS.map((key) => computeSlot(bytes(key))));
+  expect(machine.missingSlots.has(firstSlot)).toBe(false);
   world.until('the slots are repaired', () => machine.missingSlots.size === 0);
   world.agree();
 });
