@@ -1,6 +1,8 @@
 /** A script can reach only Lua values, and is stopped at the same point on every replica. */
 import { describe, expect, test } from 'vitest';
-import { ScriptWorld } from './script-world.js';
+import { HIGHEST_LEVEL } from '../../src/base/levels.js';
+import { SHIPPED_BUCKET } from '../support/nodes/test-machine.js';
+import { expiringAfter, ScriptWorld } from './script-world.js';
 
 const world = new ScriptWorld();
 
@@ -104,13 +106,19 @@ describe('a script that does too much is ended', () => {
     'pcall(string.rep,"x",1e9)',
     'local s="x" while true do s=s..s end',
     'local t={} while true do t[#t+1]={} end',
-    'return ("a"):rep(40):find(("a?"):rep(40)..("a"):rep(40))',
     'local t={} for i=1,1e7 do t[i]=i end',
     'while true do redis.pcall("GET","a") end',
-    'local t=setmetatable({},{__index=function(t,k) return t[k+1] end}) return pcall(function() while true do pcall(function() return t[1] end) end end)',
     'return coroutine or 1, loadstring("while true do end")()',
   ])('%s', (script) => {
     expect(world.show(script.replace('coroutine or 1, ', ''))).toMatch(ENDED);
+  });
+
+  // The steps of these scripts are slow, so they get a shorter time limit.
+  test.each([
+    'return ("a"):rep(40):find(("a?"):rep(40)..("a"):rep(40))',
+    'local t=setmetatable({},{__index=function(t,k) return t[k+1] end}) return pcall(function() while true do pcall(function() return t[1] end) end end)',
+  ])('%s', (script) => {
+    expect(new ScriptWorld(SHIPPED_BUCKET, HIGHEST_LEVEL, expiringAfter(50)).show(script)).toMatch(ENDED);
   });
 
   test('after which the next one has all of the limits', () => {

@@ -18,6 +18,12 @@ import { checkSource } from '../../src/store/scripts/scripts.js';
 import { bytes, SHIPPED_BUCKET, TestMachine, type Word } from '../support/nodes/test-machine.js';
 import { RespError, RespSimple, type RespValue } from '../support/resp-client.js';
 
+/** Returns a time limit that counts how often it is checked, and so does not depend on the machine's speed. */
+export function expiringAfter(checks: number): TimeLimit {
+  let left = checks;
+  return { isExpired: () => --left < 0 };
+}
+
 export class ScriptWorld {
   readonly store: TestMachine;
 

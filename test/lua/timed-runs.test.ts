@@ -7,15 +7,10 @@ import { ScriptEngine } from '../../src/lua/engine.js';
 import { FULL_BUDGET, type TimeLimit } from '../../src/lua/meter.js';
 import { wasEnded } from '../../src/store/scripts/scripts.js';
 import { bucketOf, bytes } from '../support/nodes/test-machine.js';
-import { ScriptWorld, shown } from './script-world.js';
+import { expiringAfter, ScriptWorld, shown } from './script-world.js';
 import { SLOW_SCRIPTS } from './slow-scripts.js';
 
 const NEVER: TimeLimit = { isExpired: () => false };
-
-function expiringAfter(checks: number): TimeLimit {
-  let left = checks;
-  return { isExpired: () => --left < 0 };
-}
 
 const timedWorld = (limit = NEVER): ScriptWorld => new ScriptWorld(bucketOf(0), HIGHEST_LEVEL, limit);
 
