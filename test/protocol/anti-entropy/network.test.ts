@@ -8,11 +8,11 @@ import { PurgeDriver } from '../../../src/protocol/anti-entropy/purge.js';
 import { DELETED_MS } from '../../../src/protocol/quorum/types.js';
 import { EngineHintStore } from '../../../src/store/eventual/hint-store.js';
 import { effort } from '../../support/effort.js';
+import { itCatches, type PlantedBug } from '../planted-bugs.js';
 import { ModelContents } from './model-contents.js';
 import { runRepairSeed } from './repair-network.js';
 
 const SEEDS = effort(7, 3);
-const MAX_SEEDS = 60;
 
 describe('replicas after faults', () => {
   it('become equal, keep what was acknowledged, let no deleted key come back and purge the dead', () => {
@@ -42,9 +42,10 @@ function methodOf<Name extends 'scanRange' | 'scanVersions' | 'mergeRepaired' | 
   return Object.getOwnPropertyDescriptor(ModelContents.prototype, name)?.value as ModelContents[Name];
 }
 
-const mutations: [string, () => void][] = [
+const mutations: readonly PlantedBug[] = [
   [
     'repair moves no tombstones',
+    2,
     () => {
       const original = methodOf('scanRange');
       vi.spyOn(ModelContents.prototype, 'scanRange').mockImplementation(function (
@@ -66,6 +67,7 @@ const mutations: [string, () => void][] = [
   ],
   [
     'repair takes a tombstone for an absent key',
+    2,
     () => {
       const scanRange = methodOf('scanRange');
       const scanVersions = methodOf('scanVersions');
@@ -107,6 +109,7 @@ const mutations: [string, () => void][] = [
   ],
   [
     'dead records are purged although the digests differ',
+    3,
     () => {
       vi.spyOn(PurgeDriver.prototype, 'mayPurge').mockReturnValue(true);
       const original = methodOf('purge');
@@ -123,6 +126,7 @@ const mutations: [string, () => void][] = [
   ],
   [
     'a hint is applied over something newer',
+    17,
     () => {
       vi.spyOn(ModelContents.prototype, 'mergeHint').mockImplementation(function (
         this: ModelContents,
@@ -139,6 +143,7 @@ const mutations: [string, () => void][] = [
   ],
   [
     'hints of any age are handed over',
+    13,
     () => {
       const original = Object.getOwnPropertyDescriptor(EngineHintStore.prototype, 'page')
         ?.value as EngineHintStore['page'];
@@ -154,22 +159,4 @@ const mutations: [string, () => void][] = [
   ],
 ];
 
-describe('planted bugs', () => {
-  for (const [name, plant] of mutations)
-    it(`are caught: ${name}`, () => {
-      let caught = '';
-      plant();
-      try {
-        for (let seed = 1; seed <= MAX_SEEDS && caught === ''; seed++) {
-          try {
-            runRepairSeed(seed);
-          } catch (error) {
-            caught = `seed ${seed}: ${String(error)}`;
-          }
-        }
-      } finally {
-        vi.restoreAllMocks();
-      }
-      expect(caught).not.toBe('');
-    });
-});
+describe('planted bugs', () => itCatches(mutations, runRepairSeed));
