@@ -58,7 +58,8 @@ export async function startRedis(...options: string[]): Promise<RestartableRedis
 export function useServers(): void {
   beforeAll(async () => {
     directory = mkdtempSync(join(tmpdir(), 'quoin-import-test-'));
-    node = await startSingleNode({ cluster: { databases: 16 } });
+    // The tests use the databases up to 7, and each further bucket slows every FLUSHALL and every comparison.
+    node = await startSingleNode({ cluster: { databases: 8 } });
     client = await RespClient.open(splitAddress(node.addresses.resp).port);
   });
 
