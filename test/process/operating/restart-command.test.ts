@@ -22,8 +22,12 @@ async function without({ nodes }: QuoinCluster, id: string): Promise<string> {
   return `${code} ${(out + err).trim().split('\n').at(-1)}`;
 }
 
+/** Each check asks all nodes, so the pauses leave the processors to them. */
+const pollWithout = (cluster: QuoinCluster, id: string) =>
+  expect.poll(() => without(cluster, id), { timeout: TIMEOUT_MS, interval: 500 });
+
 async function startClients({ nodes }: QuoinCluster, buckets: readonly string[]): Promise<SteadyClients> {
-  const clients = new SteadyClients({ nodes, buckets, connect, pauseMs: 400 });
+  const clients = new SteadyClients({ nodes, buckets, connect });
   onTestFinished(() => clients.close());
   await clients.untilAllWork();
   return clients;
@@ -42,9 +46,10 @@ describe('a cluster of three nodes', () => {
   test('is restarted node by node, and no call fails', async () => {
     const clients = await startClients(cluster, ['default', 'mencius', 'primary', 'quorum']);
     clients.count('default');
-    const restarting = restart(cluster, '--json');
-    expect((await restart(cluster)).err).toContain('another quoin restart');
-    const { out, err } = await restarting;
+    const [{ out, err }, second] = await clients.duringStop(() =>
+      Promise.all([restart(cluster, '--json'), restart(cluster)]),
+    );
+    expect(second.err).toContain('another quoin restart');
     expect(err).toBe('');
     await clients.check();
     const pids = await pidsOf(cluster);
@@ -55,9 +60,7 @@ describe('a cluster of three nodes', () => {
   });
 
   test('can do without one node, and not without two', async () => {
-    await expect
-      .poll(() => without(cluster, 'n2'), { timeout: TIMEOUT_MS, interval: 500 })
-      .toBe('0 n2 may be taken down');
+    await pollWithout(cluster, 'n2').toBe('0 n2 may be taken down');
     expect(await without(cluster, 'n1,n2')).toMatch(/^1 n1 and n2 must not be taken down: .*no majority/);
     expect(await without(cluster, 'n9')).toMatch(/^1 quoin: NOT_FOUND: /);
     expectFailure(await restart(cluster, 'n9'), 2, 'USAGE');
@@ -72,9 +75,7 @@ describe('a cluster of three nodes', () => {
     expectFailure(failed, 1, 'CONFIG_INVALID');
     expect(failed.err).toMatch(/node n2 ended before it was ready: .*colour/);
     expect((await restart(cluster, 'n1')).err).toContain('n1 is not stopped while n2 is down');
-    await expect
-      .poll(() => without(cluster, 'n1'))
-      .toMatch(/^1 n1 must not be taken down: n2 is down; .*no majority/);
+    await pollWithout(cluster, 'n1').toMatch(/^1 n1 must not be taken down: n2 is down; .*no majority/);
 
     writeFileSync(path, configuration);
     expect(await restart(cluster, 'n2')).toMatchObject({ code: 0, out: 'n2 is ready again\n' });
@@ -86,17 +87,15 @@ test('the primary of a shard with one replica hands over before it stops', async
   const cluster = await QuoinCluster.start({ nodes: 2, args: ['--preset', 'simple'] });
   onTestFinished(() => cluster.stop());
   const [primary, replica] = cluster.nodes.map(({ id }) => id) as [string, string];
-  await expect.poll(() => without(cluster, replica)).toBe(`0 ${replica} may be taken down`);
-  await expect
-    .poll(() => without(cluster, primary))
-    .toContain(`\`quoin cluster failover shard0 --to ${replica}\``);
+  await pollWithout(cluster, replica).toBe(`0 ${replica} may be taken down`);
+  await pollWithout(cluster, primary).toContain(`\`quoin cluster failover shard0 --to ${replica}\``);
   const clients = await startClients(cluster, ['default']);
-  expect((await restart(cluster, primary)).err).toBe('');
+  expect((await clients.duringStop(() => restart(cluster, primary))).err).toBe('');
   await clients.check();
-  await expect.poll(() => without(cluster, primary)).toBe(`0 ${primary} may be taken down`);
+  await pollWithout(cluster, primary).toBe(`0 ${primary} may be taken down`);
   // This built-in bucket waits for a replica.
   await fetch(`http://${cluster.node(primary).http}/v1/kv/primary/key`, { method: 'PUT', body: 'value' });
-  await expect.poll(() => without(cluster, primary)).toMatch(/^1 .*: bucket primary would be read-only$/);
+  await pollWithout(cluster, primary).toMatch(/^1 .*: bucket primary would be read-only$/);
 });
 
 const OTHERS = [
@@ -112,6 +111,6 @@ for (const { preset, nodes } of variants(OTHERS, 0))
     // Otherwise a read in a ring need not find the latest write.
     if (preset === 'chord') await cluster.changeBucket('default', { r: 2, w: 2, firstFound: false });
     const clients = await startClients(cluster, ['default']);
-    expect((await restart(cluster)).err).toBe('');
+    expect((await clients.duringStop(() => restart(cluster))).err).toBe('');
     await clients.check();
   });

@@ -81,8 +81,11 @@ function start(id: string, { folder, program }: Release, ...words: readonly stri
 }
 
 async function stop(id: string): Promise<void> {
-  fleet.process(id).signal('SIGTERM');
-  expect(await fleet.process(id).end()).toEqual({ code: 0, signal: null });
+  const exit = await clients.duringStop(() => {
+    fleet.process(id).signal('SIGTERM');
+    return fleet.process(id).end();
+  });
+  expect(exit).toEqual({ code: 0, signal: null });
 }
 
 async function bringBack(id: string, release: Release, ...words: readonly string[]): Promise<void> {
@@ -157,9 +160,10 @@ async function startHaproxy(): Promise<string> {
 
 async function startWorkloads(): Promise<void> {
   await clients.untilAllWork();
+  const { loops } = clients;
   const watches = [
-    await useWatch(clients, clients.bucket('spread')),
-    await useWatch(clients, clients.bucket('default')),
+    await useWatch(loops, clients.bucket('spread')),
+    await useWatch(loops, clients.bucket('default')),
   ];
   const { resp } = fleet.node(REDIS_NODE);
   queuesAtNode = await SteadyQueues.start('node', resp);
@@ -172,7 +176,7 @@ async function startWorkloads(): Promise<void> {
   // A connection that breaks is not a failure. A call that fails rejects.
   redis.on('error', () => undefined);
   clients.count('default');
-  checks = [...watches, useCollections(clients, clients.bucket('spread')), useScript(clients, redis)];
+  checks = [...watches, useCollections(loops, clients.bucket('spread')), useScript(loops, redis)];
 }
 
 beforeAll(async () => {
@@ -193,7 +197,7 @@ beforeAll(async () => {
   const client = pathToFileURL(join(earlier.folder, 'dist/src/client/index.js')).href;
   const { connect } = (await import(client)) as typeof Client;
   const buckets = BUCKETS.map(({ name }) => name);
-  clients = new SteadyClients({ nodes: fleet.nodes, buckets, connect, pauseMs: IS_CAMPAIGN ? 60 : 300 });
+  clients = new SteadyClients({ nodes: fleet.nodes, buckets, connect });
   await startWorkloads().catch((error: unknown) => {
     process.stderr.write(`the nodes' output:\n${fleet.output()}\n`);
     throw error;

@@ -23,7 +23,12 @@ export class Loops {
   readonly #loops: Loop[] = [];
   readonly #running: Promise<void>[] = [];
   readonly #events = new EventEmitter().setMaxListeners(0);
+  #meanPauseMs: number;
   #failure: Error | undefined;
+
+  constructor(meanPauseMs = MEAN_PAUSE_MS) {
+    this.#meanPauseMs = meanPauseMs;
+  }
 
   /** Adds a loop, whose rounds count from 1. A round that rejects ends it, and fails the test. */
   repeat(name: string, work: (round: number) => Promise<void>): void {
@@ -32,7 +37,7 @@ export class Loops {
       while (!this.isOver) {
         await work(loop.rounds + 1);
         if (++loop.rounds < loop.wantedRounds || this.isOver) continue;
-        const signal = AbortSignal.timeout(Math.round(MEAN_PAUSE_MS * (0.5 + Math.random())));
+        const signal = AbortSignal.timeout(Math.round(this.#meanPauseMs * (0.5 + Math.random())));
         await once(this.#events, 'wake', { signal }).catch(() => undefined);
       }
     };
@@ -51,19 +56,30 @@ export class Loops {
     await waitFor(
       'a round',
       TIMEOUT_MS,
-      () => this.#loops.length === 0 || this.#loops.some(hasAdvanced) || this.#failure,
+      () => this.isOver || this.#loops.length === 0 || this.#loops.some(hasAdvanced) || this.#failure,
       2,
     );
   }
 
-  /** Resolves when each loop has finished further rounds. Rejects if one has failed. */
-  async untilAllWork(rounds = ROUNDS_TO_AWAIT): Promise<void> {
+  /** Runs `work` while the loops have this mean pause. */
+  async during<Result>(meanPauseMs: number, work: () => Promise<Result>): Promise<Result> {
+    const usualMs = this.#meanPauseMs;
+    this.#meanPauseMs = meanPauseMs;
+    await this.hurry();
+    return await work().finally(() => {
+      this.#meanPauseMs = usualMs;
+    });
+  }
+
+  /** Resolves when each loop, or the one of this name, has finished further rounds. Rejects if one has failed. */
+  async untilAllWork(rounds = ROUNDS_TO_AWAIT, only?: string): Promise<void> {
     this.#wake(rounds);
+    const awaited = this.#loops.filter(({ name }) => name === (only ?? name));
     await waitFor(
       'the clients to be served',
       TIMEOUT_MS,
       () => {
-        const late = this.#loops.filter(({ rounds, wantedRounds }) => rounds < wantedRounds);
+        const late = awaited.filter(({ rounds, wantedRounds }) => rounds < wantedRounds);
         if (late.length === 0 || this.#failure !== undefined) return true;
         throw new Error(`no progress of ${late.map(({ name }) => name).join(', ')}`);
       },

@@ -3,7 +3,6 @@
  * repeats no call, except in `duringKill`. Every write has a key of its own, so each acknowledged one can be looked for at the end.
  */
 import { join } from 'node:path';
-import { setTimeout as delay } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import {
   credentials,
@@ -16,12 +15,15 @@ import { loadSync } from '@grpc/proto-loader';
 import { Cluster, Redis } from 'ioredis';
 import { expect } from 'vitest';
 import { ROOT } from '../../../bench/support/checkout.js';
-import { waitFor } from '../../../bench/support/wait.js';
 import type { Bucket, connect as Connect } from '../../../src/client/index.js';
-import { portOf, TIMEOUT_MS } from './fleet.js';
+import { Loops } from '../drills/loops.js';
+import { IS_CAMPAIGN } from '../effort.js';
+import { portOf } from './fleet.js';
 
-/** Leaves the processors to the nodes. */
-const PAUSE_MS = 60;
+/** The mean pauses of a client. The longer one leaves the processors to a node that starts. */
+const PAUSE_MS = IS_CAMPAIGN ? 60 : 1000;
+const BUSY_PAUSE_MS = IS_CAMPAIGN ? 60 : 300;
+const RECONNECT_MS = 60;
 const COUNTER = 'counter';
 const GRPC = 'grpc';
 
@@ -37,8 +39,6 @@ export interface SteadyOptions {
   readonly buckets: readonly string[];
   /** `connect` of the package that the application has. */
   readonly connect: typeof Connect;
-  /** The pause after each round of a client. */
-  readonly pauseMs?: number;
 }
 
 type Unary = (request: object, done: (error: unknown, reply: { readonly value: Buffer }) => void) => void;
@@ -57,15 +57,11 @@ const isConnectionLost = ({ code, metadata }: ServiceError): boolean =>
 const valueOfKey = (key: string): string => `value of ${key}`;
 
 export class SteadyClients {
+  readonly loops = new Loops(PAUSE_MS);
   readonly #options: SteadyOptions;
   readonly #client: ReturnType<typeof Connect>;
   readonly #closers: (() => void)[] = [];
-  readonly #loops: Promise<void>[] = [];
-  /** Finished rounds of each loop. */
-  readonly #rounds = new Map<string, number>();
   readonly #acknowledged = new Map<string, string[]>();
-  readonly #failures: string[] = [];
-  #isOver = false;
   #isKilling = false;
 
   constructor(options: SteadyOptions) {
@@ -74,7 +70,7 @@ export class SteadyClients {
     for (const bucket of options.buckets) this.#acknowledged.set(bucket, []);
     const clients = { ...this.#ioredis(), 'quoin/client': this.#quoin(), [GRPC]: this.#grpc() };
     for (const [name, client] of Object.entries(clients))
-      this.repeat(name, (round) => this.#writeAndRead(client, `${name}:${round}`, round));
+      this.loops.repeat(name, (round) => this.#writeAndRead(client, `${name}:${round}`, round));
   }
 
   /** Returns a bucket of `quoin/client`. */
@@ -84,7 +80,7 @@ export class SteadyClients {
 
   /** Also counts in a linearizable bucket, where a write that happens twice shows. */
   count(bucket: string): void {
-    this.repeat(COUNTER, async (round) => {
+    this.loops.repeat(COUNTER, async (round) => {
       const count = await this.#client.bucket(bucket).increment(COUNTER);
       if (count !== round) throw new Error(`increment ${round} answered ${count}`);
     });
@@ -105,7 +101,7 @@ export class SteadyClients {
     return {
       // This client has one node, and waits for it however slowly a busy machine starts it.
       ioredis: clientOf(
-        new Redis({ ...seeds[0]!, maxRetriesPerRequest: null, retryStrategy: () => PAUSE_MS }),
+        new Redis({ ...seeds[0]!, maxRetriesPerRequest: null, retryStrategy: () => RECONNECT_MS }),
       ),
       'ioredis-cluster': clientOf(new Cluster(seeds)),
     };
@@ -149,22 +145,14 @@ export class SteadyClients {
     if (found !== valueOfKey(key)) throw new Error(`${key} was read as ${found}`);
   }
 
-  /** Adds a loop. A round that rejects counts as a failed call. */
-  repeat(name: string, work: (round: number) => Promise<void>): void {
-    this.#rounds.set(name, 0);
-    const loop = async (): Promise<void> => {
-      for (let round = 1; !this.#isOver; round++) {
-        await work(round).catch((error: unknown) => this.#failures.push(`${name}: ${String(error)}`));
-        this.#rounds.set(name, round);
-        await delay(this.#options.pauseMs ?? PAUSE_MS);
-      }
-    };
-    this.#loops.push(loop());
-  }
-
   /** Records an acknowledged write of `valueOfKey(key)`. */
   noteWrite(bucket: string, key: string): void {
     this.#acknowledged.get(bucket)!.push(key);
+  }
+
+  /** Runs `stop` while the clients call more often, so that calls meet each step of a handover. */
+  duringStop<Result>(stop: () => Promise<Result>): Promise<Result> {
+    return this.loops.during(BUSY_PAUSE_MS, stop);
   }
 
   /**
@@ -173,30 +161,20 @@ export class SteadyClients {
    */
   async duringKill(kill: () => Promise<void>): Promise<void> {
     this.#isKilling = true;
-    await kill();
-    await this.#untilWorking([GRPC]);
+    await this.duringStop(kill);
+    await this.untilAllWork(GRPC);
     this.#isKilling = false;
   }
 
-  /** Resolves when every client has used each bucket from now on. Rejects if a call has failed. */
-  async untilAllWork(): Promise<void> {
-    await this.#untilWorking([...this.#rounds.keys()]);
-  }
-
-  async #untilWorking(names: readonly string[]): Promise<void> {
-    const before = new Map(this.#rounds);
-    const hasWorked = (name: string): boolean =>
-      this.#rounds.get(name)! > before.get(name)! + this.#options.buckets.length;
-    await waitFor('the clients to be answered', TIMEOUT_MS, () => names.every(hasWorked) || undefined);
-    expect(this.#failures).toEqual([]);
+  /** Resolves when every client, or the one of this name, has used each bucket from now on. Rejects if a call has failed. */
+  untilAllWork(only?: string): Promise<void> {
+    return this.loops.untilAllWork(this.#options.buckets.length + 1, only);
   }
 
   /** Ends the load. Rejects unless all calls have succeeded and all acknowledged writes are there. */
   async check(): Promise<void> {
     await this.untilAllWork();
-    this.#isOver = true;
-    await Promise.all(this.#loops);
-    expect(this.#failures).toEqual([]);
+    await this.loops.stop();
     for (const [bucket, keys] of this.#acknowledged) {
       const values = await this.#client.bucket(bucket).getMany(keys);
       expect(keys.filter((key, index) => values[index]?.toString() !== valueOfKey(key))).toEqual([]);
@@ -204,7 +182,7 @@ export class SteadyClients {
   }
 
   close(): void {
-    this.#isOver = true;
+    this.loops.abort();
     this.#client.close();
     for (const close of this.#closers) close();
   }

@@ -76,10 +76,10 @@ class Collections {
  * Fills one small collection of each type after the other, and moves elements through a list that is never empty. The check first
  * makes the collections of all ages grow.
  */
-export function useCollections(clients: Pick<Loops, 'repeat'>, bucket: Bucket, prefix = ''): FinalCheck {
+export function useCollections(loops: Loops, bucket: Bucket, prefix = ''): FinalCheck {
   const all = [new Collections(bucket, `${prefix}0`)];
   const fifo = bucket.list(`${prefix}fifo`);
-  clients.repeat(`collections in ${bucket.name}`, async (round) => {
+  loops.repeat(`collections in ${bucket.name}`, async (round) => {
     if (all.at(-1)!.size === SMALL_SIZE) all.push(new Collections(bucket, `${prefix}${all.length}`));
     await all.at(-1)!.add(1);
     await fifo.push(String(round));
@@ -97,11 +97,11 @@ export function useCollections(clients: Pick<Loops, 'repeat'>, bucket: Bucket, p
 }
 
 /** Runs a script that counts its calls. Like most libraries, it sends the source only when the node does not know the digest. */
-export function useScript(clients: Pick<Loops, 'repeat'>, redis: Redis, prefix = ''): FinalCheck {
+export function useScript(loops: Loops, redis: Redis, prefix = ''): FinalCheck {
   const keys = [`${prefix}script:count`, `${prefix}script:list`, `${prefix}script:hash`] as const;
   const digest = createHash('sha1').update(SCRIPT).digest('hex');
   const calls: string[] = [];
-  clients.repeat('script', async (round) => {
+  loops.repeat('script', async (round) => {
     const args = [keys.length, ...keys, `call ${round}`] as const;
     const count = await redis.evalsha(digest, ...args).catch((error: unknown) => {
       if (!String(error).includes('NOSCRIPT')) throw error;
@@ -120,7 +120,7 @@ export function useScript(clients: Pick<Loops, 'repeat'>, redis: Redis, prefix =
 }
 
 /** Increments some keys, and watches that each value arrives once and in order. */
-export async function useWatch(clients: Pick<Loops, 'repeat'>, bucket: Bucket): Promise<FinalCheck> {
+export async function useWatch(loops: Loops, bucket: Bucket): Promise<FinalCheck> {
   const written = new Map<string, number>();
   const seen = new Map<string, number>();
   const problems: string[] = [];
@@ -138,7 +138,7 @@ export async function useWatch(clients: Pick<Loops, 'repeat'>, bucket: Bucket): 
     }
   };
   const following = follow().catch((error: unknown) => problems.push(String(error)));
-  clients.repeat(`watch of ${bucket.name}`, async (round) => {
+  loops.repeat(`watch of ${bucket.name}`, async (round) => {
     const key = WATCHED_KEYS[round % WATCHED_KEYS.length]!;
     written.set(key, await bucket.increment(key));
     expect(problems.splice(0)).toEqual([]);
