@@ -1,6 +1,6 @@
 /**
  * The Node.js clients of `test/support/failover/applications.ts`, with the options of `docs/start/failover.md`. The arguments are
- * the library, and the routes to use: `Sentinel`, `HAProxy`.
+ * the library, the pause after each job in milliseconds, and the routes to use: `Sentinel`, `HAProxy`.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { Queue, Worker } from 'bullmq';
@@ -8,7 +8,6 @@ import { Redis } from 'ioredis';
 import { createClient, createSentinel } from 'redis';
 import { connection, sentinels } from './sentinel-options.mjs';
 
-const PAUSE_MS = 100;
 const PROXY_URL = 'redis://127.0.0.1:6379';
 /** A job whose delivery is lost returns when its lock has expired. With BullMQ's defaults that takes a minute. */
 const STALLED_JOBS = { lockDuration: 5000, stalledInterval: 2000, maxStalledCount: 100 };
@@ -41,7 +40,7 @@ async function produce(name, change, write, describe) {
     } catch (error) {
       logErrors(name)(error);
     }
-    await delay(PAUSE_MS);
+    await delay(Number(pauseMs));
   }
 }
 
@@ -78,6 +77,6 @@ const CLIENTS = {
   'node-redis/HAProxy': () => runNodeRedis('HAProxy', createClient({ url: PROXY_URL })),
 };
 
-const [library, ...routes] = process.argv.slice(2);
+const [library, pauseMs, ...routes] = process.argv.slice(2);
 process.stdin.on('end', () => process.exit()).resume();
 await Promise.all(routes.map((route) => CLIENTS[`${library}/${route}`]()));

@@ -10,7 +10,7 @@ from redis import Redis, RedisError, Sentinel
 from redis.backoff import NoBackoff
 from redis.retry import Retry
 
-PAUSE_SECONDS = 0.1
+PAUSE_SECONDS = int(sys.argv[1]) / 1000
 
 sentinel = Sentinel(
     [("10.0.0.1", 7001), ("10.0.0.2", 7001), ("10.0.0.3", 7001)],
@@ -42,6 +42,6 @@ def produce(name, redis):
         time.sleep(PAUSE_SECONDS)
 
 
-for route in sys.argv[1:]:
+for route in sys.argv[2:]:
     threading.Thread(target=produce, args=(f"redis-py/{route}", ROUTES[route]), daemon=True).start()
 sys.stdin.read()

@@ -21,6 +21,8 @@ requireTools(
   'util-linux',
 );
 
+/** Each client still sends a write to a silent node before it gives up on that node. */
+const PAUSE_MS = IS_CAMPAIGN ? 100 : 300;
 const timeout = 3 * DEADLINE_MS;
 
 let site: Site;
@@ -28,7 +30,7 @@ let drill: FailoverDrill;
 
 beforeAll(async () => {
   site = await Site.open();
-  drill = new FailoverDrill(site, QUOIN_STORE);
+  drill = new FailoverDrill(site, QUOIN_STORE, PAUSE_MS);
   await drill.start();
 }, timeout);
 

@@ -1,4 +1,4 @@
-/** Runs real clients that each store ten jobs a second (`test/packages/failover.*`), and records what they report. */
+/** Runs real clients that each store one job after the other (`test/packages/failover.*`), and records what they report. */
 import { join } from 'node:path';
 import { installPackages, PACKAGES_FOLDER } from '../../../bench/support/redis-packages.js';
 import { APPLICATION_HOST, type Site } from './site.js';
@@ -53,7 +53,11 @@ export class ClientRecord {
   }
 }
 
-export async function startApplications(site: Site, routes: readonly string[]): Promise<ClientRecord[]> {
+export async function startApplications(
+  site: Site,
+  routes: readonly string[],
+  pauseMs: number,
+): Promise<ClientRecord[]> {
   await installPackages();
   const records = routes.flatMap((route) => LIBRARIES.map((library) => new ClientRecord(library, route)));
   // Each library has a process of its own, so that the work of one to reconnect does not delay the others.
@@ -62,7 +66,7 @@ export async function startApplications(site: Site, routes: readonly string[]): 
       library === 'redis-py'
         ? ['/usr/bin/python3', join(PACKAGES_FOLDER, 'failover.py')]
         : [process.execPath, join(PACKAGES_FOLDER, 'failover.mjs'), library];
-    const running = await site.start(APPLICATION_HOST, ...program, ...routes);
+    const running = await site.start(APPLICATION_HOST, ...program, `${pauseMs}`, ...routes);
     running.onLine((line) => {
       const event = JSON.parse(line) as ClientEvent;
       records.find(({ name }) => name === event.name)?.note(event);

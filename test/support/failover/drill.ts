@@ -12,23 +12,26 @@ import type { FailoverStore } from './stores.js';
 export const SERVER_FAULTS = ['killed', 'updated', 'unplugged', 'cut off', 'hung'] as const;
 export type ServerFault = (typeof SERVER_FAULTS)[number];
 
-/** A client has recovered after this many jobs. They take long enough for a second interruption to show. */
-const RECOVERED_JOBS = 15;
-const SETTLED_JOBS = 5;
+/** A client has recovered after the jobs of this much time, which is long enough for a second interruption to show. */
+const RECOVERED_MS = 1500;
+const SETTLED_MS = 500;
 
 const listOthers = (host: string): string[] => SERVERS.filter((other) => other !== host);
 
 export class FailoverDrill {
   readonly #site: Site;
   readonly #store: FailoverStore;
+  readonly #pauseMs: number;
   readonly #proxySocket: string | undefined;
   #clients: readonly ClientRecord[] = [];
   /** The jobs that were acknowledged while a server was away. Each has reversed the changes of the job before it. */
   readonly #jobsInFaults = new Map<string, number[]>();
 
-  constructor(site: Site, store: FailoverStore) {
+  /** The clients pause for `pauseMs` after each job, which bounds the precision of their gaps. */
+  constructor(site: Site, store: FailoverStore, pauseMs = 100) {
     this.#site = site;
     this.#store = store;
+    this.#pauseMs = pauseMs;
     this.#proxySocket = store.routes.includes('HAProxy')
       ? join(site.directory.path, 'haproxy.sock')
       : undefined;
@@ -52,7 +55,7 @@ export class FailoverDrill {
         control,
       );
     }
-    this.#clients = await startApplications(site, this.#store.routes);
+    this.#clients = await startApplications(site, this.#store.routes, this.#pauseMs);
     await this.#awaitClients((client) => client.countJobs(0) > 0, DEADLINE_MS);
   }
 
@@ -64,7 +67,7 @@ export class FailoverDrill {
     const repair = await this.#inject(fault, victim);
     const injectedAtMs = Date.now();
     const hasRecovered = (client: ClientRecord): boolean =>
-      client.server !== victim && client.countJobs(injectedAtMs) >= RECOVERED_JOBS;
+      client.server !== victim && client.countJobs(injectedAtMs) >= RECOVERED_MS / this.#pauseMs;
     await this.#awaitClients(hasRecovered, timeoutMs);
     const gaps = new Map(
       this.#clients.map((client) => [
@@ -159,11 +162,11 @@ export class FailoverDrill {
       await this.#setProxyState(others, 'drain');
       for (const host of others) await this.#site.call(host, this.#store.dataPort, 'CLIENT KILL TYPE normal');
       const sinceMs = Date.now();
-      await this.#awaitClients((client) => client.countJobs(sinceMs) >= SETTLED_JOBS, DEADLINE_MS);
+      const isSettled = (client: ClientRecord): boolean =>
+        client.countJobs(sinceMs) >= SETTLED_MS / this.#pauseMs;
+      await this.#awaitClients(isSettled, DEADLINE_MS);
       await this.#setProxyState(others, 'ready');
-      const strays = this.#clients.filter(
-        (client) => client.server !== master || client.countJobs(sinceMs) < SETTLED_JOBS,
-      );
+      const strays = this.#clients.filter((client) => client.server !== master || !isSettled(client));
       if (strays.length > 0)
         throw new Error([...strays.map(({ name }) => name), ...this.#site.listComplaints()].join('\n'));
       return (await this.#findMaster()) === master ? master : undefined;
