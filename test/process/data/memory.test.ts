@@ -17,7 +17,7 @@ const ELEMENTS = 2500;
 let fleet: Fleet;
 
 beforeAll(async () => {
-  fleet = await Fleet.start({ sections: { limits: { memory: '256mb' } } });
+  fleet = await Fleet.start({ nodes: IS_CAMPAIGN ? 3 : 2, sections: { limits: { memory: '256mb' } } });
   await fleet.untilPreferredLeaders();
   const client = await connectRealClient('ioredis', portOf(fleet.nodes[0]!.resp));
   await Promise.all(ENTRIES.map(([id]) => client.call('XADD', 'stream', id, ...FIELDS)));
