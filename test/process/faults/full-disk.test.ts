@@ -1,7 +1,7 @@
 /** A node whose disk is full leaves writes to the others and keeps serving; it catches up once there is free space. */
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { waitFor } from '../../../bench/support/wait.js';
 import { RespClient } from '../../../src/client/transport/resp-client.js';
 import { REDO_FILES_NOTE, RedoFiles } from '../../../src/engine/disk/redo-files.js';
@@ -9,7 +9,7 @@ import { LmdbDiskStore } from '../../../src/engine/lmdb/lmdb-disk-store.js';
 import { RealClock } from '../../../src/env/real/clock.js';
 import { RealDisk } from '../../../src/env/real/disk.js';
 import { commit, writeOf } from '../../engine/support/disk-writes.js';
-import { type Fleet, portOf, SLOW_ELECTIONS, TIMEOUT_MS, withFleet } from '../../support/processes/fleet.js';
+import { Fleet, portOf, SLOW_ELECTIONS, TIMEOUT_MS, withFleet } from '../../support/processes/fleet.js';
 import { connectRealClient } from '../../support/processes/real-clients.js';
 import { letFilesGrow, makeSmallDisk } from '../../support/processes/small-disk.js';
 import { RecordedLoad } from '../../support/recorded-load.js';
@@ -125,8 +125,25 @@ test('a node that starts on a full disk answers reads, and takes writes once the
   }
 });
 
-test('a node that cannot write the files of a start waits for room', async () => {
-  await withFleet({ nodes: 1 }, async (fleet) => {
+/** Leaves a store as a kill does after the commit point of a checkpoint of this many large values. */
+async function leaveRedo(directory: string, values: number): Promise<void> {
+  const options = { directory, clock: new RealClock(), disk: new RealDisk() };
+  const writes = Array.from({ length: values }, (_, number) => writeOf(`key-${number}`, VALUE));
+  const redo = new RedoFiles({ ...options, directory: join(directory, 'redo') });
+  const { note } = await redo.write(new Map([['ballast', writes]]), undefined);
+  const store = new LmdbDiskStore(options);
+  await commit(store, { notes: new Map([[REDO_FILES_NOTE, note]]) });
+  await store.close();
+}
+
+describe('with a limit on the size of files', () => {
+  let fleet: Fleet;
+  beforeAll(async () => {
+    fleet = await Fleet.start({ nodes: 1 });
+  });
+  afterAll(() => fleet?.stop());
+
+  test('a node that cannot write the files of a start waits for room', async () => {
     // The kill may leave a file of a replacement in the background, which the next replacement takes away.
     const namesNow = (): string[] =>
       readdirSync(fleet.node('n1').dataDirectory).filter((name) => !name.endsWith('.new'));
@@ -142,21 +159,8 @@ test('a node that cannot write the files of a start waits for room', async () =>
     await fleet.untilReady();
     await expect.poll(namesNow).toEqual(names);
   });
-});
 
-/** Leaves a store as a kill does after the commit point of a checkpoint of this many large values. */
-async function leaveRedo(directory: string, values: number): Promise<void> {
-  const options = { directory, clock: new RealClock(), disk: new RealDisk() };
-  const writes = Array.from({ length: values }, (_, number) => writeOf(`key-${number}`, VALUE));
-  const redo = new RedoFiles({ ...options, directory: join(directory, 'redo') });
-  const { note } = await redo.write(new Map([['ballast', writes]]), undefined);
-  const store = new LmdbDiskStore(options);
-  await commit(store, { notes: new Map([[REDO_FILES_NOTE, note]]) });
-  await store.close();
-}
-
-test('a start without space waits for a small interrupted checkpoint, and serves beside a large one', async () => {
-  await withFleet({ nodes: 1 }, async (fleet) => {
+  test('a start without space waits for a small interrupted checkpoint, and serves beside a large one', async () => {
     await fleet.kill('n1');
     const store = join(fleet.node('n1').dataDirectory, 'store');
     await leaveRedo(store, 5);
