@@ -16,7 +16,8 @@ function holdFileOf(fleet: Fleet, id: string): string {
 
 async function startFleet(): Promise<Fleet> {
   const fleet = await Fleet.prepare({
-    cluster: { electionTimeout: '500ms', heartbeatInterval: '100ms' },
+    // A leader hands over after four of these timeouts, and a node that stalls for 1.5 of them closes its connections.
+    cluster: { electionTimeout: '2s' },
     sections: {
       storage: { syncStrategy: 'background' },
       buckets: [
