@@ -128,7 +128,7 @@ export async function startProcess(
       };
       listeners.add(listener);
       void exited.then((code) => {
-        if (listeners.has(listener)) fail(`ended with ${code ?? 'a signal'}`);
+        if (listeners.has(listener)) fail(`ended with ${code ?? child.signalCode}`);
       });
     });
 
