@@ -11,6 +11,7 @@
  */
 import { getFirstReplication, keepsLogsFor, loggedReplications } from '../cluster/logs.js';
 import { type ClusterMap, type GroupDescription, getVoters } from '../cluster/map.js';
+import { ownedRanges } from '../cluster/map-codec.js';
 import type { BucketDescription } from '../keyspace/types.js';
 import type { NodeId } from '../protocol/log-core.js';
 import type { NodeParts } from './parts.js';
@@ -136,7 +137,7 @@ export class IsolationMonitor {
 
   #listOwners(map: ClusterMap): readonly GroupDescription[] {
     if (this.#owners?.map !== map) {
-      const ids = new Set(map.slotOwners);
+      const ids = new Set(ownedRanges(map.slotOwners).map(({ group }) => group));
       this.#owners = { map, groups: map.groups.filter(({ id }) => id !== 0 && ids.has(id)) };
       for (const [logNumber, { group }] of this.#contacts)
         if (!ids.has(group)) this.#contacts.delete(logNumber);
