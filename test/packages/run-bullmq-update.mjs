@@ -1,8 +1,7 @@
 /**
  * Queues of BullMQ in the bucket `default`, while its cluster is updated. The arguments are a route (`node`, `HAProxy` or `Sentinel`)
- * and its addresses. The program prints `completed` for each job of the busy queue, and obeys these lines on standard input:
+ * and its addresses. The program prints `completed` for each job of the busy queue, and obeys two lines on standard input:
  *
- * - `add` adds a job of each kind to the busy queue at once;
  * - `park NAME` fills a new queue with active, waiting, prioritized and delayed jobs and a parent, and prints `parked NAME`;
  * - `finish` lets all jobs complete. The exit code is 0 if no call has failed and each job has completed once.
  *
@@ -10,14 +9,13 @@
  * a job may run again, and a repeated completion may be rejected. On the route `node` none of this is allowed.
  */
 import assert from 'node:assert/strict';
-import { randomUUID } from 'node:crypto';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Scene, until } from './bullmq-scene.mjs';
 import { Place } from './place.mjs';
 import { connection } from './sentinel-options.mjs';
 
-const PAUSE_MS = process.env.QUOIN_EFFORT === undefined ? 1500 : 300;
+const PAUSE_MS = 300;
 const HOUR_MS = 3_600_000;
 const ACTIVE_JOBS = 2;
 /** BullMQ also emits these when its node restarts. They are not failed calls, because ioredis connects again. */
@@ -49,7 +47,7 @@ class CountedQueue {
   }
 
   async add(options) {
-    const jobId = failsOver ? `job-${randomUUID()}` : undefined;
+    const jobId = failsOver ? `job-${this.added.length}` : undefined;
     const job = await this.scene.queue.add('job', {}, { ...options, jobId });
     this.added.push(job.id);
     return job;
@@ -98,14 +96,15 @@ async function park(name) {
     const expected = { active: ACTIVE_JOBS, waiting: 3, prioritized: 2, delayed: 2, 'waiting-children': 1 };
     assert.deepEqual(await scene.queue.getJobCounts(...Object.keys(expected)), expected);
     await delayed[0].promote();
-    await delayed[1].changeDelay(300);
+    await delayed[1].changeDelay(PAUSE_MS);
     release();
     await parked.check();
   };
 }
 
 /** Returns a function that ends the load, and checks the queue. */
-function keepBusy(busy) {
+function keepBusy() {
+  const busy = new CountedQueue('busy');
   const failOnce = ({ opts, attemptsMade }) => {
     if (opts.attempts > 1 && attemptsMade === 0) throw new Error('the first attempt fails');
   };
@@ -124,14 +123,9 @@ function keepBusy(busy) {
   };
 }
 
-const busy = new CountedQueue('busy');
-const finishers = [keepBusy(busy)];
+const finishers = [keepBusy()];
 for await (const line of createInterface({ input: process.stdin })) {
   if (line === 'finish') break;
-  if (line === 'add') {
-    for (const kind of KINDS) await busy.add(kind);
-    continue;
-  }
   const name = line.slice('park '.length);
   finishers.unshift(await park(name));
   console.log(`parked ${name}`);

@@ -20,7 +20,6 @@ import { SlotRepairs } from '../../src/store/slots/slot-repairs.js';
 import { SalvagedGroup } from '../../src/wal/salvaged-group.js';
 import { effort, IS_CAMPAIGN } from '../support/effort.js';
 import { CRASH, type Mark, MEMBER_CHANGE, markCall, markSequence, markState, SLOT_IMPORT } from './marks.js';
-import { TIMEOUT_MS } from './planted-bugs.js';
 
 /** How long faults continue after the mark. */
 const FURTHER_MS = effort(300);
@@ -255,23 +254,19 @@ function chooseNodes({
   return exchangeEveryMs + moveSlotsEveryMs + replicaChangesEveryMs > 0 ? 4 : 3;
 }
 
-it.each(AIMED)(
-  'a simulated cluster keeps its promises %s',
-  async (_name, mark, aim) => {
-    let isReached = (): boolean => false;
-    const { violation } = await runSimulation({
-      ...{ seed: '1', steps: 0, nodes: chooseNodes(aim), focus: toFocus(aim) },
-      scenario: async (cluster, until) => {
-        const check = mark();
-        let wasReached = false;
-        isReached = () => (wasReached ||= check(cluster));
-        // A lasting fault begins in a later phase.
-        if ((aim.lastingFault ?? 'none') === 'none') await reach(until, 'the mark', isReached);
-        await wait(until, FURTHER_MS);
-      },
-    });
-    expect(violation).toBeUndefined();
-    expect(isReached()).toBe(true);
-  },
-  TIMEOUT_MS,
-);
+it.each(AIMED)('a simulated cluster keeps its promises %s', async (_name, mark, aim) => {
+  let isReached = (): boolean => false;
+  const { violation } = await runSimulation({
+    ...{ seed: '1', steps: 0, nodes: chooseNodes(aim), focus: toFocus(aim) },
+    scenario: async (cluster, until) => {
+      const check = mark();
+      let wasReached = false;
+      isReached = () => (wasReached ||= check(cluster));
+      // A lasting fault begins in a later phase.
+      if ((aim.lastingFault ?? 'none') === 'none') await reach(until, 'the mark', isReached);
+      await wait(until, FURTHER_MS);
+    },
+  });
+  expect(violation).toBeUndefined();
+  expect(isReached()).toBe(true);
+});

@@ -1,9 +1,8 @@
 /** The keys of the bucket that most workloads use live together, while their slot moves, is lost on nodes, and these crash. */
 import { it } from 'vitest';
 import type { Focus } from '../../sim/swarm.js';
-import { effort, variants } from '../support/effort.js';
+import { variants } from '../support/effort.js';
 import { expectPromisesKept } from './feature-runs.js';
-import { TIMEOUT_MS } from './planted-bugs.js';
 
 const KEYS_TOGETHER: Focus = {
   keysTogether: true,
@@ -26,5 +25,4 @@ it.each(variants(['raft', 'mencius', 'primary'] as const))(
   async (replication) => {
     await expectPromisesKept({ ...KEYS_TOGETHER, replication });
   },
-  effort(TIMEOUT_MS),
 );

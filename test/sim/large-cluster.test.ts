@@ -7,7 +7,6 @@ import { LeaderGossip } from '../../src/node/leader-gossip.js';
 import { variants } from '../support/effort.js';
 
 const SMALL_NODES = 16;
-const TIMEOUT_MS = 3_600_000;
 
 describe('a cluster without a full mesh', () => {
   it.each(variants([SMALL_NODES, 64, LIMITS.maxNodes]))(
@@ -19,7 +18,6 @@ describe('a cluster without a full mesh', () => {
       expect(report.framesPerSecond).toBeLessThan(45);
       expect(report.timeSpreadMs).toBeLessThan(250);
     },
-    TIMEOUT_MS,
   );
 
   it('does not form when nodes ignore the gossip about leaders', async () => {

@@ -3,10 +3,9 @@ import { expect, it } from 'vitest';
 import { NEWER_RELEASE } from '../../sim/faults/updates.js';
 import { LEVEL_MUTATIONS, UPDATED } from '../../sim/mutations/levels.js';
 import type { Focus } from '../../sim/swarm.js';
-import { effort } from '../support/effort.js';
 import { expectPromisesKept } from './feature-runs.js';
 import { markState } from './marks.js';
-import { describeCatching, TIMEOUT_MS } from './planted-bugs.js';
+import { describeCatching } from './planted-bugs.js';
 
 const HALF_UPDATED = markState(
   (cluster) => cluster.running().filter(({ release }) => release === NEWER_RELEASE).length >= 2,
@@ -17,13 +16,9 @@ it.each<[string, Focus]>([
   ['mencius', { replication: 'mencius' }],
   ['primaries', { replication: 'primary' }],
   ['a ring', { topology: 'chord' }],
-])(
-  'an update ends at the newer level and breaks no promise: %s',
-  async (_name, focus) => {
-    for (const { faults } of await expectPromisesKept({ ...UPDATED, ...focus }, HALF_UPDATED))
-      expect(faults.updatedNodes).toBeGreaterThanOrEqual(4);
-  },
-  effort(TIMEOUT_MS),
-);
+])('an update ends at the newer level and breaks no promise: %s', async (_name, focus) => {
+  for (const { faults } of await expectPromisesKept({ ...UPDATED, ...focus }, HALF_UPDATED))
+    expect(faults.updatedNodes).toBeGreaterThanOrEqual(4);
+});
 
 describeCatching(LEVEL_MUTATIONS);

@@ -17,7 +17,6 @@ const SHORT_RUNS = 6;
 const LONG_STEPS = 30_000;
 /** A shorter timeout than usual, since a planted bug can block progress. */
 const DEADLINE_MS = 20_000;
-export const TIMEOUT_MS = 600_000;
 /** Seeds within which a bug must be found; most are found by the first or second. */
 const MAX_SEEDS = 60;
 
@@ -76,7 +75,6 @@ export function describeCatching(planted: readonly Mutation[]): void {
         expect(violation, `seed ${options.seed} without the bug`).toBeUndefined();
         passedControls.push(options);
       },
-      TIMEOUT_MS,
     );
   });
 }

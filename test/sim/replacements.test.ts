@@ -6,7 +6,7 @@ import { REPLACEMENT_MUTATIONS, REPLACEMENTS } from '../../sim/mutations/replace
 import { runSimulation } from '../../sim/run.js';
 import { variants } from '../support/effort.js';
 import { markCall, markSequence, runPast, SLOT_IMPORT } from './marks.js';
-import { describeCatching, TIMEOUT_MS } from './planted-bugs.js';
+import { describeCatching } from './planted-bugs.js';
 
 const RETURN = markCall(SimulatedCluster.prototype, 'replace');
 
@@ -26,7 +26,6 @@ describe('a cluster whose nodes come back under their ids', () => {
       expect(result.violation).toBeUndefined();
       expect(result.faults.returnedNodes).toBeGreaterThan(1);
     },
-    TIMEOUT_MS,
   );
 
   it('keeps its promises while slots migrate', async () => {

@@ -2,24 +2,20 @@
 import { it } from 'vitest';
 import { SCRIPT_MUTATIONS, SCRIPTS, WATCHED_SCRIPTS } from '../../sim/mutations/scripts.js';
 import type { Focus } from '../../sim/swarm.js';
-import { effort, IS_CAMPAIGN } from '../support/effort.js';
+import { IS_CAMPAIGN } from '../support/effort.js';
 import { expectPromisesKept } from './feature-runs.js';
 import { CRASH } from './marks.js';
-import { describeCatching, TIMEOUT_MS } from './planted-bugs.js';
+import { describeCatching } from './planted-bugs.js';
 
 it.each<[string, Focus]>([
   ['raft', { ...WATCHED_SCRIPTS, replication: 'raft' }],
   ['mencius', { replication: 'mencius', queueClients: 3 }],
   ['primaries', { replication: 'primary' }],
   ['an update from level 1', { replication: 'raft', updateEveryMs: 150 }],
-])(
-  'scripts break no promise: %s',
-  async (name, focus) => {
-    // Migrations take most of a run's time, so outside a campaign only one run has them.
-    if (IS_CAMPAIGN || name === 'raft') await expectPromisesKept({ ...SCRIPTS, ...focus });
-    else await expectPromisesKept({ ...SCRIPTS, ...focus, moveSlotsEveryMs: 0 }, CRASH, 3);
-  },
-  effort(TIMEOUT_MS),
-);
+])('scripts break no promise: %s', async (name, focus) => {
+  // Migrations take most of a run's time, so outside a campaign only one run has them.
+  if (IS_CAMPAIGN || name === 'raft') await expectPromisesKept({ ...SCRIPTS, ...focus });
+  else await expectPromisesKept({ ...SCRIPTS, ...focus, moveSlotsEveryMs: 0 }, CRASH, 3);
+});
 
 describeCatching(SCRIPT_MUTATIONS);

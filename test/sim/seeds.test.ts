@@ -5,29 +5,20 @@ import { runSimulation } from '../../sim/run.js';
 import type { Focus } from '../../sim/swarm.js';
 import { effort, variants } from '../support/effort.js';
 
-const TIMEOUT_MS = 240_000;
 const STEPS = effort(2500, 1500);
 
 describe('a simulated cluster', () => {
   // A campaign runs hundreds of them.
-  it.each(variants(['100', '101']))(
-    'keeps its promises under seed %s',
-    async (seed) => {
-      const result = await runSimulation({ seed, steps: STEPS, nodes: 5 });
-      expect(result.violation).toBeUndefined();
-      expect(result.operations).toBeGreaterThan(0);
-    },
-    TIMEOUT_MS,
-  );
+  it.each(variants(['100', '101']))('keeps its promises under seed %s', async (seed) => {
+    const result = await runSimulation({ seed, steps: STEPS, nodes: 5 });
+    expect(result.violation).toBeUndefined();
+    expect(result.operations).toBeGreaterThan(0);
+  });
 
-  it.each(variants([1, 2, 3, 7], 2))(
-    'keeps its promises with %i nodes',
-    async (nodes) => {
-      const result = await runSimulation({ seed: 'sizes', steps: STEPS, nodes });
-      expect(result.violation).toBeUndefined();
-    },
-    TIMEOUT_MS,
-  );
+  it.each(variants([1, 2, 3, 7], 2))('keeps its promises with %i nodes', async (nodes) => {
+    const result = await runSimulation({ seed: 'sizes', steps: STEPS, nodes });
+    expect(result.violation).toBeUndefined();
+  });
 
   it('keeps its promises under faults during snapshots', async () => {
     const result = await runSimulation({ seed: '1115', steps: 6000, ...drawSnapshotRun('1115') });
@@ -40,26 +31,18 @@ describe('a simulated cluster', () => {
     expect(result.faults.slowEntries).toBeGreaterThan(0);
   });
 
-  it(
-    'that does not form is a violation, like any broken promise',
-    async () => {
-      const focus: Focus = { disk: { syncMeanMs: 3_600_000 } };
-      const { ok, violation } = await runSimulation({ seed: '1', steps: 3000, nodes: 3, focus });
-      expect(ok).toBe(false);
-      expect(violation?.message).toMatch(/^liveness: no cluster has formed: n1 /);
-    },
-    TIMEOUT_MS,
-  );
+  it('that does not form is a violation, like any broken promise', async () => {
+    const focus: Focus = { disk: { syncMeanMs: 3_600_000 } };
+    const { ok, violation } = await runSimulation({ seed: '1', steps: 3000, nodes: 3, focus });
+    expect(ok).toBe(false);
+    expect(violation?.message).toMatch(/^liveness: no cluster has formed: n1 /);
+  });
 
-  it(
-    'leaves the same trace whenever a seed is run, and another under each seed',
-    async () => {
-      const run = (seed: string) => runSimulation({ seed, steps: 1000, nodes: 3 });
-      const first = await run('1');
-      const other = await run('2');
-      expect(await run('1')).toEqual(first);
-      expect(other.trace).not.toBe(first.trace);
-    },
-    TIMEOUT_MS,
-  );
+  it('leaves the same trace whenever a seed is run, and another under each seed', async () => {
+    const run = (seed: string) => runSimulation({ seed, steps: 1000, nodes: 3 });
+    const first = await run('1');
+    const other = await run('2');
+    expect(await run('1')).toEqual(first);
+    expect(other.trace).not.toBe(first.trace);
+  });
 });

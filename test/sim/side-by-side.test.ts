@@ -4,25 +4,21 @@ import { withoutSlowFaults } from '../../sim/mutations/focus.js';
 import { MIXED_UP_LOGS, SIDE_BY_SIDE } from '../../sim/mutations/side-by-side.js';
 import { runSimulation } from '../../sim/run.js';
 import { MEMBER_CHANGE, markSequence, runPast, SLOT_IMPORT } from './marks.js';
-import { describeCatching, TIMEOUT_MS } from './planted-bugs.js';
+import { describeCatching } from './planted-bugs.js';
 
 describe('two log protocols side by side', () => {
-  it(
-    'keep their promises',
-    async () => {
-      const scenario = runPast(markSequence(MEMBER_CHANGE, SLOT_IMPORT), 300);
-      const focus = withoutSlowFaults({
-        ...SIDE_BY_SIDE,
-        thinkMeanMs: 50,
-        partitionEveryMs: 0,
-        crashEveryMs: 3000,
-        moveSlotsEveryMs: 400,
-      });
-      const result = await runSimulation({ seed: '1', steps: 0, nodes: 5, focus, scenario });
-      expect(result.violation).toBeUndefined();
-    },
-    TIMEOUT_MS,
-  );
+  it('keep their promises', async () => {
+    const scenario = runPast(markSequence(MEMBER_CHANGE, SLOT_IMPORT), 300);
+    const focus = withoutSlowFaults({
+      ...SIDE_BY_SIDE,
+      thinkMeanMs: 50,
+      partitionEveryMs: 0,
+      crashEveryMs: 3000,
+      moveSlotsEveryMs: 400,
+    });
+    const result = await runSimulation({ seed: '1', steps: 0, nodes: 5, focus, scenario });
+    expect(result.violation).toBeUndefined();
+  });
 });
 
 describeCatching([MIXED_UP_LOGS]);

@@ -10,7 +10,6 @@ import { RestoreRun } from '../../src/cli/backup/restore-run.js';
 import { registeredCommand } from '../../src/commands/registry.js';
 import { RetentionEnforcer } from '../../src/store/expiry/retention.js';
 import { IS_CAMPAIGN } from '../support/effort.js';
-import { TIMEOUT_MS } from './planted-bugs.js';
 
 function run(focus: Focus, nodes = 3) {
   return runSimulation({
@@ -32,7 +31,7 @@ function changeLastArgument(name: string, change: (arg: Buffer) => Buffer): () =
 
 const addSameMember = () => changeLastArgument('sadd', () => Buffer.from('same'));
 
-describe('the simulator', { timeout: TIMEOUT_MS }, () => {
+describe('the simulator', () => {
   it('checks pipelines, transactions, scripts, sizes and restores', async () => {
     const focus = {
       pipelineClients: 1,

@@ -8,13 +8,9 @@ import { QUOIN } from '../../../bench/support/checkout.js';
 import { freeBasePort, quoinPortOffsets } from '../../../bench/support/ports.js';
 import { QuoinCluster } from '../../../bench/support/quoin-cluster.js';
 import { type ConsoleExample, ConsoleShell, printsAsExpected } from '../console-examples.js';
-import { IS_CAMPAIGN } from '../effort.js';
-import { ELECTION_TIMEOUT_MS } from './fleet.js';
 
 /** Enough ports to round any free base port up to one that ends in 1, and to add nodes. */
 const NODES_ASKED_FOR = 14;
-/** With the shipped timers a busy machine unseats leaders, and most examples are not repeated. */
-const TIMERS = IS_CAMPAIGN ? [] : ['--set', `cluster.electionTimeout=${ELECTION_TIMEOUT_MS}ms`];
 
 export class DocumentedCluster {
   /** Where the commands run. */
@@ -59,7 +55,7 @@ export class DocumentedCluster {
       directory: join(directory, folder),
       basePort,
       nodes,
-      args: [...TIMERS, ...words],
+      args: words,
     });
     return new DocumentedCluster(directory, basePort, cluster);
   }

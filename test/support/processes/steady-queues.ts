@@ -40,10 +40,9 @@ export class SteadyQueues {
     await this.#program.line((line) => line === `parked ${name}`, TIMEOUT_MS);
   }
 
-  /** Adds a job of each kind, and resolves when as many have completed. Rejects if a call has failed. */
+  /** Resolves when further jobs have completed. Rejects if a call has failed. */
   async untilWorking(): Promise<void> {
     const wanted = this.#completed + JOBS_TO_AWAIT;
-    this.#program.write('add\n');
     const isDone = (): true | undefined => this.#hasEnded || this.#completed >= wanted || undefined;
     await waitFor('jobs to complete', TIMEOUT_MS, isDone);
     expect(this.#hasEnded, this.#program.output()).toBe(false);
