@@ -3,6 +3,8 @@
  * (`test/tiers.ts`). Further arguments go to the test runner. Paths select files of all tiers: `npm test -- test/base`.
  */
 import { join } from 'node:path';
+import { PassThrough } from 'node:stream';
+import { finished } from 'node:stream/promises';
 import { ensureBuilt, ensureInstalled, ROOT, runScript, SetupError } from './ensure.mjs';
 import { readProcessorSeconds } from './processor-time.mjs';
 import { runChild } from './run-child.mjs';
@@ -18,20 +20,25 @@ function runProjects(projects, args, onOutput) {
 
 /**
  * Real nodes leave the processors idle for much of their time, so a second runner fills the gaps with the virtual tier. Its output
- * is printed in one part: when it has passed, or else last, because the viewers of long logs show their end.
+ * is held back until it has passed or the first runner has ended, so that failures tend to stand at the end of a log.
  */
 async function runFullAndVirtual(args) {
-  const output = [];
-  const printOutput = () => process.stdout.write(Buffer.concat(output.splice(0)));
+  const output = new PassThrough();
+  const showOutput = () => {
+    if (output.readableFlowing === null) output.pipe(process.stdout);
+  };
   const runVirtual = async () => {
-    const code = await runProjects(['virtual:*'], args, (chunk) => output.push(chunk));
-    if (code === 0) printOutput();
+    const code = await runProjects(['virtual:*'], args, (chunk) => output.write(chunk));
+    if (code === 0) showOutput();
     return code;
   };
-  const [full, virtual] = await Promise.all([runProjects(['full:*'], args), runVirtual()]);
-  printOutput();
+  const [full, virtual] = await Promise.all([
+    runProjects(['full:*'], args).finally(showOutput),
+    runVirtual(),
+  ]);
   const describe = (code) => (code === 0 ? 'passed' : 'FAILED');
-  process.stdout.write(`Full tier: ${describe(full)}. Virtual tier: ${describe(virtual)}.\n`);
+  output.end(`Full tier: ${describe(full)}. Virtual tier: ${describe(virtual)}.\n`);
+  await finished(output);
   return full || virtual;
 }
 

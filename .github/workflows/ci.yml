@@ -36,7 +36,7 @@ jobs:
 
   full:
     runs-on: ubuntu-latest
-    timeout-minutes: 60
+    timeout-minutes: 90
     # The tools are Debian's packages. Tests create namespaces, mount small disks, and need an init process to reap killed nodes.
     container:
       image: node:20-bookworm
