@@ -46,10 +46,9 @@ describe('a cluster of three nodes', () => {
   test('is restarted node by node, and no call fails', async () => {
     const clients = await startClients(cluster, ['default', 'mencius', 'primary', 'quorum']);
     clients.count('default');
-    const [{ out, err }, second] = await clients.duringStop(() =>
-      Promise.all([restart(cluster, '--json'), restart(cluster)]),
-    );
-    expect(second.err).toContain('another quoin restart');
+    const restarting = restart(cluster, '--json');
+    expect((await restart(cluster)).err).toContain('another quoin restart');
+    const { out, err } = await restarting;
     expect(err).toBe('');
     await clients.check();
     const pids = await pidsOf(cluster);
@@ -90,7 +89,7 @@ test('the primary of a shard with one replica hands over before it stops', async
   await pollWithout(cluster, replica).toBe(`0 ${replica} may be taken down`);
   await pollWithout(cluster, primary).toContain(`\`quoin cluster failover shard0 --to ${replica}\``);
   const clients = await startClients(cluster, ['default']);
-  expect((await clients.duringStop(() => restart(cluster, primary))).err).toBe('');
+  expect((await restart(cluster, primary)).err).toBe('');
   await clients.check();
   await pollWithout(cluster, primary).toBe(`0 ${primary} may be taken down`);
   // This built-in bucket waits for a replica.
@@ -111,6 +110,6 @@ for (const { preset, nodes } of variants(OTHERS, 0))
     // Otherwise a read in a ring need not find the latest write.
     if (preset === 'chord') await cluster.changeBucket('default', { r: 2, w: 2, firstFound: false });
     const clients = await startClients(cluster, ['default']);
-    expect((await clients.duringStop(() => restart(cluster))).err).toBe('');
+    expect((await restart(cluster)).err).toBe('');
     await clients.check();
   });

@@ -6,7 +6,7 @@ import { ROOT } from '../../../bench/support/checkout.js';
 import { consoleExamples } from '../../support/console-examples.js';
 import { IS_CAMPAIGN } from '../../support/effort.js';
 import { DocumentedCluster } from '../../support/processes/documented-cluster.js';
-import { TIMEOUT_MS } from '../../support/processes/fleet.js';
+import { ELECTION_TIMEOUT_MS, TIMEOUT_MS } from '../../support/processes/fleet.js';
 import { requireTools } from '../../support/tools.js';
 
 requireTools('bash', 'curl', 'redis-cli');
@@ -42,6 +42,7 @@ const SESSIONS = [
   { pages: ['operate/disaster-recovery'] },
   { pages: ['operate/shards'], nodes: 4, words: ['--preset', 'simple'], folder: '.quoin-simple' },
 ];
+const TIMERS = IS_CAMPAIGN ? [] : ['--set', `cluster.electionTimeout=${ELECTION_TIMEOUT_MS}ms`];
 /** Without `CAMPAIGN_SECTIONS` the first session leaves a cluster on which the second can follow. */
 const CHOSEN: typeof SESSIONS = IS_CAMPAIGN
   ? SESSIONS
@@ -61,11 +62,11 @@ test.each(['internals/eventual-examples', 'operate/operating'])(
   },
 );
 
-describe.each(CHOSEN)('session %#', ({ pages, nodes, words, folder }) => {
+describe.each(CHOSEN)('session %#', ({ pages, nodes, words = [], folder }) => {
   let cluster: DocumentedCluster;
 
   beforeAll(async () => {
-    cluster = await DocumentedCluster.start(nodes, words, folder);
+    cluster = await DocumentedCluster.start(nodes, [...words, ...TIMERS], folder);
   });
   afterAll(() => cluster?.stop());
 

@@ -81,11 +81,8 @@ function start(id: string, { folder, program }: Release, ...words: readonly stri
 }
 
 async function stop(id: string): Promise<void> {
-  const exit = await clients.duringStop(() => {
-    fleet.process(id).signal('SIGTERM');
-    return fleet.process(id).end();
-  });
-  expect(exit).toEqual({ code: 0, signal: null });
+  fleet.process(id).signal('SIGTERM');
+  expect(await fleet.process(id).end()).toEqual({ code: 0, signal: null });
 }
 
 async function bringBack(id: string, release: Release, ...words: readonly string[]): Promise<void> {

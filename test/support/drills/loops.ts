@@ -23,7 +23,7 @@ export class Loops {
   readonly #loops: Loop[] = [];
   readonly #running: Promise<void>[] = [];
   readonly #events = new EventEmitter().setMaxListeners(0);
-  #meanPauseMs: number;
+  readonly #meanPauseMs: number;
   #failure: Error | undefined;
 
   constructor(meanPauseMs = MEAN_PAUSE_MS) {
@@ -56,19 +56,9 @@ export class Loops {
     await waitFor(
       'a round',
       TIMEOUT_MS,
-      () => this.isOver || this.#loops.length === 0 || this.#loops.some(hasAdvanced) || this.#failure,
+      () => this.#loops.length === 0 || this.#loops.some(hasAdvanced) || this.#failure,
       2,
     );
-  }
-
-  /** Runs `work` while the loops have this mean pause. */
-  async during<Result>(meanPauseMs: number, work: () => Promise<Result>): Promise<Result> {
-    const usualMs = this.#meanPauseMs;
-    this.#meanPauseMs = meanPauseMs;
-    await this.hurry();
-    return await work().finally(() => {
-      this.#meanPauseMs = usualMs;
-    });
   }
 
   /** Resolves when each loop, or the one of this name, has finished further rounds. Rejects if one has failed. */

@@ -20,9 +20,8 @@ import { Loops } from '../drills/loops.js';
 import { IS_CAMPAIGN } from '../effort.js';
 import { portOf } from './fleet.js';
 
-/** The mean pauses of a client. The longer one leaves the processors to a node that starts. */
-const PAUSE_MS = IS_CAMPAIGN ? 60 : 1000;
-const BUSY_PAUSE_MS = IS_CAMPAIGN ? 60 : 300;
+/** The mean pause of a client leaves the processors to the nodes, but lets calls meet each step of a handover. */
+const PAUSE_MS = IS_CAMPAIGN ? 60 : 300;
 const RECONNECT_MS = 60;
 const COUNTER = 'counter';
 const GRPC = 'grpc';
@@ -150,18 +149,13 @@ export class SteadyClients {
     this.#acknowledged.get(bucket)!.push(key);
   }
 
-  /** Runs `stop` while the clients call more often, so that calls meet each step of a handover. */
-  duringStop<Result>(stop: () => Promise<Result>): Promise<Result> {
-    return this.loops.during(BUSY_PAUSE_MS, stop);
-  }
-
   /**
    * Runs `kill`, and meanwhile repeats a gRPC call that loses its connection, as an application must. A retry policy is not enough:
    * the library does not repeat a call once it has the headers of the response, and a node can die before it sends the trailers.
    */
   async duringKill(kill: () => Promise<void>): Promise<void> {
     this.#isKilling = true;
-    await this.duringStop(kill);
+    await kill();
     await this.untilAllWork(GRPC);
     this.#isKilling = false;
   }
