@@ -22,7 +22,6 @@ const SHARED = {
   // Files share processes: loading the same modules for each again would take minutes.
   isolate: false,
   // The workers keep all processors busy, so parallel garbage collection only adds work. The young generation is that of real nodes.
-  // Tests run most code too briefly to repay the time that V8 spends on inlining it. Real nodes keep their own flags.
   execArgv: [
     '--enable-source-maps',
     '--max-semi-space-size=64',

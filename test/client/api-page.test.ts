@@ -5,7 +5,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { ROOT } from '../../bench/support/checkout.js';
 import { runProcess } from '../../bench/support/processes.js';
 
-const V8_FLAGS = ['--max-semi-space-size=64', '--single-threaded-gc', '--no-turbo-inlining'];
+const GC_FLAGS = ['--max-semi-space-size=64', '--single-threaded-gc'];
 
 test('the reference of the TypeScript API is what TypeDoc finds in the source', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'quoin-api-'));
@@ -13,7 +13,7 @@ test('the reference of the TypeScript API is what TypeDoc finds in the source', 
   const generated = join(directory, 'api.md');
   // In this process, the compiler's heap would count against the memory budgets of later tests.
   await runProcess(process.execPath, [
-    ...V8_FLAGS,
+    ...GC_FLAGS,
     '--import',
     'tsx',
     join(ROOT, 'scripts/docs/api.ts'),
