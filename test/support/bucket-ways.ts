@@ -27,6 +27,8 @@ export type Way = (typeof WAYS)[number];
 export interface OpenWay {
   /** They share one store. */
   readonly nodes: readonly FakeNode[];
+  /** Further clients can connect to these. */
+  readonly urls: string[];
   bucket(name?: string, options?: HandleOptions): Bucket;
   /** Closes the client alone. */
   end(): void;
@@ -120,6 +122,7 @@ export async function openWay(
   store?: FakeStore,
 ): Promise<OpenWay> {
   const { nodes, addresses, servers } = await openNodes(way !== 'HTTP', store);
+  const urls = addresses.map((address) => `http://${address}`);
   const closeAll = async (): Promise<void> => {
     await Promise.all(servers.map((server) => server.close()));
   };
@@ -128,6 +131,7 @@ export async function openWay(
     const nearCaches = new NearCaches();
     return {
       nodes,
+      urls,
       bucket: (name = 'default', handling) =>
         nearCaches.getHandle(new BucketHandle(new WorkerTransport(name, caller)), handling),
       end: () => undefined,
@@ -146,6 +150,7 @@ export async function openWay(
   }
   return {
     nodes,
+    urls,
     bucket: (name, handling) => client.bucket(name, handling),
     end: () => client.close(),
     close: async () => {

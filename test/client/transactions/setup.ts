@@ -9,7 +9,10 @@ import { MemoryEngine } from '../../../src/engine/memory/memory-engine.js';
 import { type OpenWay, openWay, type Way } from '../../support/bucket-ways.js';
 import { MachineStore } from '../../support/nodes/machine-store.js';
 
-export function beforeEachWithBucket(way: Way, use: (bucket: Bucket, spread: Bucket) => void): MachineStore {
+export function beforeEachWithBucket(
+  way: Way,
+  use: (bucket: Bucket, spread: Bucket, urls: string[]) => void,
+): MachineStore {
   const store = new MachineStore();
   let open: OpenWay;
   let buckets = 0;
@@ -38,7 +41,7 @@ export function beforeEachWithBucket(way: Way, use: (bucket: Bucket, spread: Buc
   afterAll(() => open.close());
   beforeEach(() => {
     store.createTogether(`shop${++buckets}`);
-    use(open.bucket(`shop${buckets}`), open.bucket('spread'));
+    use(open.bucket(`shop${buckets}`), open.bucket('spread'), open.urls);
   });
   return store;
 }
