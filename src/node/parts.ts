@@ -384,6 +384,7 @@ export class NodeParts {
     ];
     this.#maintenance = new Set<TickedPart>([...replicating, ...storing]);
     this.#following = [
+      { follow: ({ nodes }) => log.setHasPeers(nodes.length > 1) },
       this.links,
       this.histories,
       ...this.runtimes,

@@ -18,6 +18,9 @@
  * because the first measurements of a starting node may be arbitrary. Blocking must be below BLOCKING_LIMIT_MS and below
  * ADVANTAGE of the other's time. Large batches always go to the background and are not measured. After one, and after any sync
  * that took LONG_MS, the disk may be busy for seconds: syncs stay in the background until one was short.
+ *
+ * All this is for a node that is alone. Any sync may take seconds, and peers take a blocked node for dead, so a node with peers
+ * blocks only if its configuration says so.
  */
 import { LIMITS } from '../base/limits.js';
 import type { SyncStrategy } from './types.js';
@@ -51,6 +54,7 @@ class LatestSyncs {
 }
 
 export class SyncChooser {
+  hasPeers = false;
   readonly #fixed: SyncStrategy | undefined;
   #preferred: SyncStrategy;
   readonly #blocking = new LatestSyncs();
@@ -66,7 +70,7 @@ export class SyncChooser {
   }
 
   get preferred(): SyncStrategy {
-    return this.#preferred;
+    return this.#fixed ?? (this.hasPeers ? 'background' : this.#preferred);
   }
 
   /** Moving average of all syncs. */
@@ -77,7 +81,7 @@ export class SyncChooser {
   choose(batchBytes: number): SyncStrategy {
     if (batchBytes > LIMITS.logBlockingSyncBytes) return 'background';
     if (this.#fixed !== undefined) return this.#fixed;
-    if (this.#diskIsBusy) return 'background';
+    if (this.hasPeers || this.#diskIsBusy) return 'background';
     if (this.#count < WINDOW) return this.#count % 2 === 0 ? 'background' : 'blocking';
     if (this.#count % this.#probeInterval !== 0) return this.#preferred;
     return this.#preferred === 'blocking' ? 'background' : 'blocking';
@@ -90,7 +94,7 @@ export class SyncChooser {
       average === 0 ? tookMs : average + (Math.min(tookMs, OUTLIER * average) - average) * WEIGHT;
     const isLarge = batchBytes > LIMITS.logBlockingSyncBytes;
     this.#diskIsBusy = isLarge || tookMs >= LONG_MS;
-    if (this.#fixed !== undefined || isLarge) return;
+    if (this.#fixed !== undefined || this.hasPeers || isLarge) return;
     (strategy === 'blocking' ? this.#blocking : this.#background).add(tookMs);
     this.#count++;
     if (this.#count % WINDOW === 0) this.#decide();

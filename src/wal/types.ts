@@ -92,6 +92,8 @@ export interface WriteAheadLog {
   readonly syncsLater: boolean;
   /** Makes the next commit wait until everything up to it is durable. */
   demandSync(): void;
+  /** With peers, the strategy `auto` never blocks the event loop. */
+  setHasPeers(hasPeers: boolean): void;
   /** Makes all acknowledged commits durable before it returns, which may take long. */
   syncNow(): void;
   /** Set once a write or sync has failed. */

@@ -48,7 +48,7 @@ import type { GroupLog, LogStatistics, SyncMode, SyncStrategy, WriteAheadLog } f
 export interface LogOptions {
   /** When commits are acknowledged; default: `always`. */
   readonly sync?: SyncMode;
-  /** How a sync runs; 'auto' (the default) measures both ways. */
+  /** How a sync runs; 'auto' (the default) measures both ways while the node has no peers. */
   readonly syncStrategy?: 'auto' | SyncStrategy;
   /** Size at which a segment is closed. */
   readonly segmentBytes?: number;
@@ -324,6 +324,10 @@ class SegmentedLog implements WriteAheadLog {
     state.markSegment = this.#batchSegment;
     this.#writer.compaction(state.number, state.table.base, state.table.baseTerm);
     this.commit(onDurable);
+  }
+
+  setHasPeers(hasPeers: boolean): void {
+    this.#chooser.hasPeers = hasPeers;
   }
 
   demandSync(): void {
