@@ -6,16 +6,8 @@
  * - the server's code runs in events of its node's process, and the client's in events of the simulator;
  * - bytes arrive in order, divided into chunks at random positions.
  */
-import { EventEmitter } from 'node:events';
-import { AccessControl } from '../../src/api/auth/access-control.js';
-import { createCommandTable } from '../../src/api/resp/commands/index.js';
-import { ServerState } from '../../src/api/resp/server-state.js';
-import { ClientConnection } from '../../src/api/resp/session/connection.js';
-import { IoLoop } from '../../src/api/resp/wire/io-loop.js';
-import { IterationThrottle } from '../../src/api/resp/wire/iteration-throttle.js';
 import { ReplyWriter } from '../../src/api/resp/wire/writer.js';
 import { invariant } from '../../src/base/errors.js';
-import { LIMITS } from '../../src/base/limits.js';
 import { RespReader, type RespValue } from '../../src/client/transport/resp-reader.js';
 import type { CommandArgv } from '../../src/client/transport/resp-transport.js';
 import type { NodeServer } from '../../src/node/types.js';
@@ -23,66 +15,12 @@ import { SimulationViolation } from '../checkers/violation.js';
 import type { SimulatedCluster } from '../cluster.js';
 import type { ClusterNode } from '../cluster-node.js';
 import type { SeededRandom } from '../env/random.js';
-
-type Socket = ConstructorParameters<typeof ClientConnection>[2];
+import { ServerSocket } from './server-socket.js';
 
 const LATENCY_MS = 0.2;
 /** Clients outwait an election, so that they see the replies to requests that their node has retried. */
 const TIMEOUT_MS = 6000;
 const POLL_MS = 200;
-
-interface RespEndpoint {
-  readonly state: ServerState;
-  readonly loop: IoLoop;
-}
-
-/** A process gets its endpoint with its first connection. */
-const ENDPOINTS = new WeakMap<NodeServer, RespEndpoint>();
-
-function getEndpoint(server: NodeServer, defer: (callback: () => void) => void): RespEndpoint {
-  let endpoint = ENDPOINTS.get(server);
-  if (endpoint === undefined) {
-    const access = new AccessControl(() => server.status.users());
-    const idleHost = { nowMs: () => 0, processorTimes: () => undefined, rest: () => {} };
-    endpoint = {
-      state: new ServerState(server, LIMITS, access, createCommandTable(), () => {}),
-      loop: new IoLoop(server, defer, new IterationThrottle(idleHost)),
-    };
-    endpoint.state.absences.defer = defer;
-    ENDPOINTS.set(server, endpoint);
-  }
-  return endpoint;
-}
-
-/** The server's end. A stream of Node.js cannot stand in, because it emits its events in the real event loop. */
-class ServerSocket extends EventEmitter {
-  readonly writableLength = 0;
-  readonly writableNeedDrain = false;
-  readonly write: (bytes: Buffer) => void;
-  readonly #defer: (callback: () => void) => void;
-  destroyed = false;
-
-  constructor(write: (bytes: Buffer) => void, defer: (callback: () => void) => void) {
-    super();
-    this.#defer = defer;
-    this.write = write;
-  }
-
-  // Buffers are unbounded here, so there is no flow control.
-  pause(): void {}
-  resume(): void {}
-  cork(): void {}
-  uncork(): void {}
-
-  end(): void {
-    this.destroy();
-  }
-
-  destroy(): void {
-    this.destroyed = true;
-    this.#defer(() => this.emit('close'));
-  }
-}
 
 function encodeCommands(commands: readonly CommandArgv[]): Buffer {
   const writer = new ReplyWriter();
@@ -125,12 +63,7 @@ export class SimulatedConnection {
       },
       (callback) => this.#atNode(callback),
     );
-    this.#atNode(() => {
-      const { state, loop } = getEndpoint(server, (callback) => this.#atNode(callback));
-      const socket: EventEmitter = this.#socket;
-      const { session } = new ClientConnection(state, loop, socket as Socket, ++state.connectionsReceived);
-      state.sessions.set(session.id, session);
-    });
+    this.#socket.connectTo(server);
   }
 
   get isOpen(): boolean {

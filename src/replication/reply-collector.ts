@@ -2,7 +2,7 @@
 import { ERRORS } from '../base/errors.js';
 import type { CommandDefinition } from '../commands/definition.js';
 import { ErrorReply, type Reply } from '../keyspace/reply.js';
-import type { Completion } from './request.js';
+import { type Completion, UNANSWERED } from './request.js';
 
 /** Collects the replies to a request's parts. */
 export class ReplyCollector {
@@ -39,5 +39,11 @@ export function combineReplies(
   if (error === undefined) return merge(replies);
   const isUndone = (reply: Reply): boolean => reply instanceof ErrorReply && ERRORS[reply.code].definite;
   if (!definition.isWrite || replies.every(isUndone)) return error;
+  if (replies.every((reply) => reply === UNANSWERED || isUndone(reply))) return UNANSWERED;
+  return toPartialError(error);
+}
+
+/** Returns the reply to a write of which one part has failed with this error, while another may have run. */
+export function toPartialError(error: ErrorReply): ErrorReply {
   return ErrorReply.of('OUTCOME_UNKNOWN', `carried out in part: ${error.text}`);
 }

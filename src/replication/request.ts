@@ -1,7 +1,7 @@
 /** A request to a bucket, as the servers for clients pass it to the group that answers it. */
 
 import type { CommandDefinition } from '../commands/definition.js';
-import type { ErrorReply, Reply } from '../keyspace/reply.js';
+import { ErrorReply, type Reply } from '../keyspace/reply.js';
 import { admitUnpacked } from '../keyspace/reply-admission.js';
 import type { BucketDescription, RequestId } from '../keyspace/types.js';
 import type { ReadPosition } from './read-position.js';
@@ -30,8 +30,16 @@ export interface QuorumChoice {
   readonly w?: number | undefined;
 }
 
-/** A request that is held waits in its route, with all later ones, until the next tick. An error completes it. */
-export type SendVerdict = 'send' | 'hold' | ErrorReply;
+/**
+ * A request that is held waits in its route, with all later ones, until the next tick. A write that is cancelled gets its reply if
+ * it has run, and otherwise `CANCELLED`. An error completes a request at once, so its outcome may stay unknown.
+ */
+export type SendVerdict = 'send' | 'hold' | 'cancel' | ErrorReply;
+
+/** The reply to a write that has not run, and never will. */
+export const CANCELLED = ErrorReply.of('TIMEOUT', 'the write was cancelled; nothing was written');
+/** The reply to a write that the log has not answered. */
+export const UNANSWERED = ErrorReply.of('OUTCOME_UNKNOWN', 'no answer in time; the write may have happened');
 
 /** Decides before each attempt whether a client's request may still go to a log. */
 export interface SendGate {

@@ -27,6 +27,7 @@ import { MAX_CLIENTS, MAX_CLIENTS_OF_ADDRESS } from './wire/messages.js';
 
 /** How long connections may take to send their last replies when the server closes. */
 const CLOSE_GRACE_MS = 1000;
+const CLOSE_POLL_MS = 10;
 /** A peer that vanished without closing is noticed after this. */
 const KEEP_ALIVE_MS = 300_000;
 /** How often the server looks for idle connections and changed users. */
@@ -161,20 +162,26 @@ export class RespServer {
     return runLocally(this.state, this.#loop, this.#nextConnectionId++, request);
   }
 
-  /** Lets connections finish what they have read, then ends them. */
+  /** Lets connections finish what they have read, then cancels what has not run, and ends them. */
   async closeConnections(): Promise<void> {
     const { sessions, pause } = this.state;
     clearInterval(this.#sweeping);
     pause.cancelTimer();
     this.#loop.readArrived();
     for (const { link } of [...sessions.values()]) link.shutdown();
-    const deadline = performance.now() + CLOSE_GRACE_MS;
-    while (sessions.size > 0 && performance.now() < deadline) {
-      await new Promise((resolve) => setTimeout(resolve, 5));
-    }
+    await this.#awaitConnections(CLOSE_GRACE_MS / 2);
+    for (const { link } of [...sessions.values()]) link.abandon();
+    if (sessions.size > 0) this.state.node.data.recheckRequests();
+    await this.#awaitConnections(CLOSE_GRACE_MS / 2);
     for (const { link } of [...sessions.values()]) link.destroy();
     this.state.tracking.close();
     this.#stopFollowingUsers();
+  }
+
+  /** Counts polls instead of reading a clock, so that a stall of the process does not use up the time. */
+  async #awaitConnections(forMs: number): Promise<void> {
+    for (let waitedMs = 0; this.state.sessions.size > 0 && waitedMs < forMs; waitedMs += CLOSE_POLL_MS)
+      await new Promise((resolve) => setTimeout(resolve, CLOSE_POLL_MS));
   }
 }
 

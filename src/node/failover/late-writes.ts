@@ -41,6 +41,7 @@ export class LateWrites {
   readonly #listeners: ((nowMs: number) => void)[] = [];
   #awakeAtMs = Infinity;
   #absentAtMs = -Infinity;
+  #recalledAtMs = -Infinity;
   #keptLeads = new Map<number, KeptLead>();
   /** Grows whenever an absence makes more connections outdated. */
   revision = 0;
@@ -58,6 +59,18 @@ export class LateWrites {
     );
     this.#minStallMs = Math.min(timing.leaderSilenceMs, LONG_STALL_MS);
     this.#maxStallMs = computeMaxAbsenceMs(timing.electionTimeoutMs);
+    parts.driver.addParticipant({ beginIteration: () => this.#recallProposals(), endIteration: () => {} });
+  }
+
+  /**
+   * Where all members propose, no term fences the commands that a replica has collected before an absence. So they go back to their
+   * routes, which check them again.
+   */
+  #recallProposals(): void {
+    this.checkClock();
+    if (this.#recalledAtMs === this.#absentAtMs) return;
+    this.#recalledAtMs = this.#absentAtMs;
+    for (const replica of this.#parts.logs.allData()) if (replica.acceptsAlways) replica.refusePending();
   }
 
   onAbsence(listener: (nowMs: number) => void): void {

@@ -19,8 +19,8 @@ import type { Clock } from '../../env/env.js';
 import { getReplication, type ReplicationName } from '../../keyspace/replication-kinds/index.js';
 import { ErrorReply, type Reply } from '../../keyspace/reply.js';
 import type { BucketDescription } from '../../keyspace/types.js';
-import { combineReplies, ReplyCollector } from '../../replication/reply-collector.js';
-import type { Request, Route } from '../../replication/request.js';
+import { combineReplies, ReplyCollector, toPartialError } from '../../replication/reply-collector.js';
+import { CANCELLED, type Request, type Route } from '../../replication/request.js';
 import type { ReplicationRuntime } from '../../replication/runtime.js';
 import { unsupportedCommandError } from '../../store/eventual/commands.js';
 import { SLOT_MOVED } from '../../store/machine/roles.js';
@@ -295,11 +295,11 @@ export class Router implements Sender {
         return;
       }
       // A merged reply may be null, for example that of RANDOMKEY when there are no keys.
-      completion.complete(
-        combineReplies(definition, replies, (all) =>
-          definition.merge === undefined ? all : definition.merge(all, args),
-        ),
+      const reply = combineReplies(definition, replies, (all) =>
+        definition.merge === undefined ? all : definition.merge(all, args),
       );
+      // An earlier attempt has run in the groups whose slots did not move.
+      completion.complete(reply === CANCELLED && tries > 1 ? toPartialError(CANCELLED) : reply);
     });
     const { linearizable } = getReplication(request.bucket);
     for (const [position, [group, route]] of routes.entries()) {

@@ -3,21 +3,17 @@
  * better there (`node/isolation.ts`).
  *
  * Invariants:
- * - an abandoned connection is closed, and no request of it is sent to a log again;
+ * - no write of an abandoned connection is sent to a log again. The connection closes once it has answered what has run
+ *   (`last-replies.ts`), but does not wait for a log from which the node is cut off;
  * - a connection is abandoned only for a log that it needs.
  */
-import { ErrorReply } from '../../../keyspace/reply.js';
 import type { Request, SendGate, SendVerdict } from '../../../replication/request.js';
 import type { ServerState } from '../server-state.js';
 import { allowsStaleReads, CUT_OFF, isCutOffRecent, isStranded, movesWhenClosed } from './cut-off.js';
 import type { ClientSession } from './session.js';
 
-/** No client receives this error. */
-const ABANDONED = ErrorReply.of('OUTCOME_UNKNOWN', 'the connection was closed after a failover');
-
 /** Decides for one connection whether its requests may still be sent. */
 export class ConnectionGate implements SendGate {
-  #isAbandoned = false;
   readonly #client: ClientSession;
   readonly #server: ServerState;
   readonly #openedAtMs: number;
@@ -38,23 +34,27 @@ export class ConnectionGate implements SendGate {
     submittedAtMs: number,
     nowMs: number,
   ): SendVerdict {
-    if (this.#isAbandoned) return ABANDONED;
     const client = this.#client;
     const { isWrite } = definition;
     if (!isWrite && allowsStaleReads(client)) return 'send';
     const { isolation, lateWrites } = this.#server.node.status;
     lateWrites.checkClock(nowMs);
-    if (isWrite && client.link.hasLeft && lateWrites.wasDelayed(logNumber, submittedAtMs))
-      return this.#abandon();
+    const { link } = client;
     // `quoin import` reads error codes too, but repeats its writes without a request id.
-    if (!movesWhenClosed(client))
-      return isWrite && lateWrites.awaitsEnd(logNumber, submittedAtMs) ? 'hold' : 'send';
-    this.#noteUse(bucket.id, logNumber, isWrite);
-    if (isolation.isCutOffFromLog(bucket, logNumber))
-      return isCutOffRecent(this.#server) ? this.#abandon() : CUT_OFF;
+    const mayMove = movesWhenClosed(client);
+    if (mayMove) this.#noteUse(bucket.id, logNumber, isWrite);
+    if (isWrite && link.hasLeft && lateWrites.wasDelayed(logNumber, submittedAtMs)) link.abandon();
+    if ((mayMove || link.isAbandoned) && isolation.isCutOffFromLog(bucket, logNumber)) {
+      if (isCutOffRecent(this.#server)) link.abandon();
+      return CUT_OFF;
+    }
     if (!isWrite) return 'send';
-    if (lateWrites.isOutdated(bucket, logNumber, this.#openedAtMs, nowMs)) return this.#abandon();
-    return lateWrites.holdsWrite(logNumber, submittedAtMs, nowMs) ? 'hold' : 'send';
+    if (mayMove && lateWrites.isOutdated(bucket, logNumber, this.#openedAtMs, nowMs)) link.abandon();
+    if (link.isAbandoned) return 'cancel';
+    const isHeld = mayMove
+      ? lateWrites.holdsWrite(logNumber, submittedAtMs, nowMs)
+      : lateWrites.awaitsEnd(logNumber, submittedAtMs);
+    return isHeld ? 'hold' : 'send';
   }
 
   #noteUse(bucketId: number, logNumber: number, isWrite: boolean): void {
@@ -70,7 +70,7 @@ export class ConnectionGate implements SendGate {
   /** Closes the connection now if its next request would close it, so that an idle client reconnects without losing a command. */
   sweep(isAfterAbsence: boolean, nowMs: number): void {
     const client = this.#client;
-    if (isStranded(client, this.#server)) this.#abandon();
+    if (isStranded(client, this.#server)) client.link.abandon();
     if (!movesWhenClosed(client)) return;
     const { isolation, lateWrites } = this.#server.node.status;
     const { bucket, wait } = client;
@@ -81,15 +81,7 @@ export class ConnectionGate implements SendGate {
     const isCutOff = (logNumber: number): boolean => isolation.isCutOffFromLog(bucket, logNumber);
     const isOutdated = (logNumber: number): boolean =>
       lateWrites.isOutdated(bucket, logNumber, this.#openedAtMs, nowMs);
-    if (mayMove && logs.length > 0 && logs.every(isCutOff)) this.#abandon();
-    if (isAfterAbsence && isWriter && logs.some(isOutdated)) this.#abandon();
-  }
-
-  #abandon(): ErrorReply {
-    if (!this.#isAbandoned) {
-      this.#isAbandoned = true;
-      this.#client.link.destroy();
-    }
-    return ABANDONED;
+    if (mayMove && logs.length > 0 && logs.every(isCutOff)) client.link.abandon();
+    if (isAfterAbsence && isWriter && logs.some(isOutdated)) client.link.abandon();
   }
 }

@@ -30,7 +30,13 @@ import type { CommandDefinition } from '../../../commands/definition.js';
 import { DEFAULT_ENGINE } from '../../../engine/engines.js';
 import { ErrorReply, PushReply, QUEUED, type Reply, type SimpleString } from '../../../keyspace/reply.js';
 import type { BucketDescription } from '../../../keyspace/types.js';
-import type { Completion, PausedClient, ReadConsistency, Request } from '../../../replication/request.js';
+import {
+  CANCELLED,
+  type Completion,
+  type PausedClient,
+  type ReadConsistency,
+  type Request,
+} from '../../../replication/request.js';
 import type { ConnectionEnds } from '../../connection-limiter.js';
 import { Pipeline } from '../../operations/pipeline.js';
 import type { CommandEntry } from '../commands/command-entry.js';
@@ -82,6 +88,7 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pau
   readonly #pipeline: Pipeline;
 
   pendingWrites = 0;
+  isAbandoned = false;
   dirty = false;
   /** As in `ThrottledClient`. */
   activeIn = 0;
@@ -112,7 +119,10 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pau
     const { node } = server;
     this.#pipeline = new Pipeline({
       level: node.status.level,
-      submit: (request) => node.data.submit(request),
+      submit: (request) => {
+        if (this.isAbandoned && request.definition.isWrite) request.completion.complete(CANCELLED);
+        else node.data.submit(request);
+      },
     });
     const account = server.access.defaultAccount;
     this.session = new ClientSession(id, this, server.defaultBucket() ?? NO_BUCKET, account);
@@ -393,15 +403,17 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pau
       pending.reply = addDatabaseHint(pending.reply, pending.numberedBucket);
     const isFirst = this.#replies.hold(pending);
     // `flush` also resumes a command that is waiting for earlier ones.
-    if ((isFirst || this.#deferredEntry !== undefined) && !this.dirty) this.#loop.willFlush(this);
+    if ((isFirst || this.#deferredEntry !== undefined || this.isAbandoned) && !this.dirty)
+      this.#loop.willFlush(this);
   }
 
   /** Writes the replies that are ready, in order. Called once per loop iteration, with the writer that all connections share. */
   flush(writer: ReplyWriter, nowMs: number): void {
     this.dirty = false;
     this.#pipeline.flush();
-    if (this.#closed) return;
-    if (this.#writeReplies(writer, nowMs)?.closes === true) {
+    if (this.#closed || this.#output.isEnding) return;
+    if (this.isAbandoned) this.#replies.chooseLast(this.#server.node.status.isolation.hasLostLogs);
+    if (this.#writeReplies(writer, nowMs)?.closes === true || this.#replies.isFinished) {
       this.#finish();
     } else if (this.#replies.ready) {
       // The rest is written after `drain` if the socket is full, otherwise in the next loop iteration.
@@ -595,6 +607,14 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pau
 
   closeAfterReply(): void {
     this.#closing = true;
+  }
+
+  abandon(): void {
+    if (!this.dirty && !this.#closed) this.#loop.willFlush(this);
+    if (this.isAbandoned) return;
+    this.isAbandoned = true;
+    this.#closing = true;
+    this.session.wait?.end();
   }
 
   destroy(): void {

@@ -16,6 +16,7 @@ import { mayRunScript } from '../../../store/scripts/trial/runs-script.js';
 import { MonitorLine } from '../info/monitors.js';
 import type { ServerState } from '../server-state.js';
 import { REPLY_STEP_BYTES, type ReplyWriter } from '../wire/writer.js';
+import { chooseLastReplies, type LastReplies } from './last-replies.js';
 import { type PendingReply, StoreRequest } from './pending.js';
 
 /** Approximate memory that a line for a monitor takes in the queue, besides its text. */
@@ -62,6 +63,8 @@ export class ReplyQueue {
   #window = FIRST_WINDOW;
   /** The remaining steps of the first reply, if it is long and partly written. */
   #steps: Iterator<void> | undefined;
+  /** Set once the connection is abandoned. */
+  #last: LastReplies | undefined;
 
   /** Number of requests whose reply has not been written. */
   get length(): number {
@@ -83,9 +86,19 @@ export class ReplyQueue {
     return this.#waiting === 0;
   }
 
-  /** Whether the oldest request has its reply. */
+  /** Whether the oldest request has a reply that may be written. */
   get ready(): boolean {
-    return this.#head?.done === true;
+    return this.#head?.done === true && this.#head !== this.#last?.firstWithheld;
+  }
+
+  /** Whether an abandoned connection has written its last reply. */
+  get isFinished(): boolean {
+    return this.#last?.mayChange === false && this.#head === this.#last.firstWithheld;
+  }
+
+  /** Decides which replies an abandoned connection writes next. One that is partly written is completed. */
+  chooseLast(isCutOff: boolean): void {
+    this.#last = chooseLastReplies(this.#steps === undefined ? this.#head : this.#head?.next, isCutOff);
   }
 
   /** Whether many messages can be written. No request may be among them, since it could be in the middle of its completion. */
@@ -163,7 +176,8 @@ export class ReplyQueue {
   write(writer: ReplyWriter, server: ServerState, nowMs: number): PendingReply | undefined {
     let pending = this.#head;
     let last: PendingReply | undefined;
-    while (pending?.done === true) {
+    const firstWithheld = this.#last?.firstWithheld;
+    while (pending?.done === true && pending !== firstWithheld) {
       if (this.#steps === undefined) {
         server.account(pending, nowMs);
         if (!pending.silent) this.#beginReply(writer, pending);

@@ -36,7 +36,8 @@ export interface ClientLink {
   readonly pendingWrites: number;
   /** Whether the client has closed its side of the connection. */
   readonly hasLeft: boolean;
-  /** Closes the connection after a failover (`abandonment.ts`). */
+  readonly isAbandoned: boolean;
+  /** Abandons the connection after a failover (`abandonment.ts`). */
   readonly gate: { sweep(isAfterAbsence: boolean, nowMs: number): void };
   /** Submits a command to the node. Its reply is the next one that the client gets. */
   submit(
@@ -60,6 +61,8 @@ export interface ClientLink {
   closeAfterReply(): void;
   /** Reads no more, answers what was read, then ends. */
   shutdown(): void;
+  /** Cancels the writes that have not run, answers those that have, then ends. */
+  abandon(): void;
   /** Ends the connection at once. */
   destroy(): void;
   /** Stops reading and answering, and leaves the connection open until the process ends. */

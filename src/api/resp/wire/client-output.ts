@@ -15,9 +15,10 @@ import type { ReplyWriter } from './writer.js';
 export class ClientOutput {
   /** This count grows whenever the socket has sent all that it had. */
   progress = 0;
+  /** Whether `end` has been called, after which nothing may be sent. */
+  isEnding = false;
   readonly #socket: Socket;
   readonly #queue = new ByteQueue();
-  #isEnding = false;
   /** The size of the largest buffer of which the last step is a view. */
   #viewedBytes = 0;
 
@@ -63,7 +64,7 @@ export class ClientOutput {
 
   /** Closes the connection once all bytes are sent. */
   end(): void {
-    this.#isEnding = true;
+    this.isEnding = true;
     // The client may not read before it has sent everything.
     this.#socket.resume();
     this.#writeSteps();
@@ -87,6 +88,6 @@ export class ClientOutput {
       }
       socket.uncork();
     }
-    if (this.#isEnding && queue.sizeBytes === 0) closeLingering(socket);
+    if (this.isEnding && queue.sizeBytes === 0) closeLingering(socket);
   }
 }

@@ -3,9 +3,11 @@
  *
  * Replaces a write in the log when its bucket is out of memory, with the same session and sequence: if an earlier leader has
  * executed the write, its reply is returned instead. Only the leader knows how much memory is free, so its decision is logged.
+ * A node cancels a write with an unknown outcome in the same way.
  */
 
-import { ErrorReply } from '../../../keyspace/reply.js';
+import { ErrorReply, type Reply } from '../../../keyspace/reply.js';
+import { checkArity } from '../../arity.js';
 import { defineCommand } from '../../definition.js';
 import { ONE_KEY } from '../../shapes.js';
 
@@ -24,3 +26,9 @@ export const quoinDeny = defineCommand({
     return OUT_OF_MEMORY;
   },
 });
+
+/** Returns whether the reply to a denial is its own, so that the write has not run. A write without a key is denied without one. */
+export function isDenialReply(reply: Reply): boolean {
+  if (!(reply instanceof ErrorReply)) return false;
+  return reply.text === OUT_OF_MEMORY.text || reply.text === checkArity(quoinDeny, 0)?.text;
+}

@@ -139,7 +139,7 @@ export class DataReplica extends Replica<PendingRequest> implements ReplicaView 
     request.refuse('not-leader');
   }
 
-  protected override refusePending(): void {
+  override refusePending(): void {
     const refuseAll = this.#writes.clear();
     this.cuts.abandon();
     this.#replies.rejectAll();

@@ -11,6 +11,8 @@
  * - the timeout of a request begins again whenever the log answers an earlier one, so a queue that moves fails no request;
  * - a request whose slot moves to another group waits for the map that names the new owner, and is sent there with the same
  *   session and sequence number, before all later requests for that slot and without delaying those for other slots;
+ * - a cancelled write is not sent again. If it may have run, a denial with its session and sequence number takes its place, which
+ *   either gets the write's reply or keeps every copy of it from running;
  * - a script is not sent to a third leader after two have stopped responding while they had it, because it may be the cause.
  */
 
@@ -19,8 +21,9 @@ import { invariant } from '../../../base/errors.js';
 import { getKeyMapping } from '../../../base/key-mapping.js';
 import { LIMITS } from '../../../base/limits.js';
 import { keyHashToSlot, SLOT_COUNT } from '../../../base/slots.js';
-import { computeCommandSlot } from '../../../commands/command-keys.js';
+import { computeCommandSlot, findFirstKey } from '../../../commands/command-keys.js';
 import type { CommandDefinition } from '../../../commands/definition.js';
+import { isDenialReply, quoinDeny } from '../../../commands/internal/buckets/quoin-deny.js';
 import { mayUseReserve } from '../../../commands/internal/scripts/implicit-read.js';
 import { ErrorReply, type Reply } from '../../../keyspace/reply.js';
 import { admitReply } from '../../../keyspace/reply-admission.js';
@@ -33,7 +36,7 @@ import { SLOT_MOVED } from '../../../store/machine/roles.js';
 import { needsEstimate } from '../../../store/machine/work-estimate.js';
 import { EFFECTS_LEVEL, mayRunScript } from '../../../store/scripts/trial/runs-script.js';
 import type { ReadPosition } from '../../read-position.js';
-import { completeRequest, type Request } from '../../request.js';
+import { CANCELLED, completeRequest, type Request, UNANSWERED } from '../../request.js';
 import type { LocalGroups } from '../local-groups.js';
 import { toGroupId } from '../log-protocol.js';
 import type { PendingRequest, Rejection } from '../replica/pending.js';
@@ -91,6 +94,11 @@ function getRequestSlot({ bucket, definition, args }: Request): number {
 
 class RoutedRequest implements PendingRequest, RequestId {
   readonly request: Request;
+  /** The command that is sent, which is a denial once the write is cancelled. */
+  definition: CommandDefinition;
+  args: readonly Buffer[];
+  /** The request's id in the session of the first route that had it, unless the client has its own. */
+  requestId: RequestId;
   readonly sequence: number;
   readonly deadlineMs: number;
   readonly session: string;
@@ -141,14 +149,25 @@ class RoutedRequest implements PendingRequest, RequestId {
   constructor(route: LogRoute, request: Request, sequence: number, session: string, deadlineMs: number) {
     this.#route = route;
     this.request = request;
+    this.definition = request.definition;
+    this.args = request.args;
+    this.requestId = request.session ?? this;
     this.sequence = sequence;
     this.session = session;
     this.deadlineMs = deadlineMs;
     this.sizeBytes = sumArgumentBytes(request.args);
   }
 
-  get definition(): CommandDefinition {
-    return this.request.definition;
+  get isDenied(): boolean {
+    return this.definition !== this.request.definition;
+  }
+
+  deny(): void {
+    const { definition, args, session } = this.request;
+    invariant(session === undefined, 'a denial would also answer the retry of a client with its own session');
+    const key = findFirstKey(definition, args);
+    this.definition = quoinDeny;
+    this.args = key === undefined ? [] : [key];
   }
 
   get submittedAtMs(): number {
@@ -159,16 +178,8 @@ class RoutedRequest implements PendingRequest, RequestId {
     return this.request.bucket.id;
   }
 
-  get args(): readonly Buffer[] {
-    return this.request.args;
-  }
-
   get clientBehindMs(): number {
-    return this.#route.clientBehindMs(this.request);
-  }
-
-  get requestId(): RequestId {
-    return this.request.session ?? this;
+    return this.#route.clientBehindMs(this);
   }
 
   get slotsTag(): number | undefined {
@@ -199,7 +210,7 @@ class RoutedRequest implements PendingRequest, RequestId {
     if (this.sentTo !== undefined && !isUnanswered(reply)) this.answeredAtMs = this.#route.tickedAtMs;
     this.done = true;
     this.#route.completed();
-    completeRequest(this.request, reply, position);
+    completeRequest(this.request, this.isDenied && isDenialReply(reply) ? CANCELLED : reply, position);
   }
 
   refuse(rejection: Rejection): void {
@@ -268,7 +279,7 @@ export class LogRoute {
     return this.#window.length - this.#head;
   }
 
-  clientBehindMs({ definition, args }: Request): number {
+  clientBehindMs({ definition, args }: RoutedRequest): number {
     return this.#host.clientClock.behindClusterMs(definition, args);
   }
 
@@ -292,10 +303,12 @@ export class LogRoute {
     deadlineMs: number,
     mayHaveHappened: boolean,
     minDeadlineMs = 0,
+    requestId?: RequestId,
   ): void {
     const routed = new RoutedRequest(this, request, this.#nextSequence++, this.#session, deadlineMs);
     routed.mayHaveHappened = mayHaveHappened;
     routed.minDeadlineMs = minDeadlineMs;
+    if (requestId !== undefined) routed.requestId = requestId;
     invariant(
       this.inflight === 0 || this.#window[this.#head]!.sequence + this.inflight === routed.sequence,
       'the window has consecutive sequence numbers',
@@ -352,13 +365,13 @@ export class LogRoute {
     route.#submit(
       {
         ...routed.request,
-        session: requestId === routed ? { session, sequence, acknowledgedBelow } : requestId,
         completion: { complete: (reply, position) => routed.respond(reply, position) },
       },
       this.#host.env.clock.monotonicMs(),
       deadlineMs + postponedMs,
       outcomeUnknown,
       this.#computeQueueDeadline(routed),
+      requestId === routed ? { session, sequence, acknowledgedBelow } : requestId,
     );
   }
 
@@ -486,12 +499,7 @@ export class LogRoute {
       const routed = this.#window[i]!;
       const { request, sentTo, definition, args } = routed;
       // A client with its own session may be retrying the request at another node.
-      if (
-        routed.done ||
-        sentTo === undefined ||
-        sentTo === routed.abandonedAt ||
-        request.session !== undefined
-      )
+      if (routed.done || sentTo === undefined || sentTo === routed.abandonedAt || routed.requestId !== routed)
         continue;
       const hasLeft = (request.client ?? request.caller)?.hasLeft === true;
       if (!hasLeft && this.#computeDeadline(routed, nowMs) > nowMs) continue;
@@ -562,9 +570,19 @@ export class LogRoute {
     const gate = (request.client ?? request.caller)?.gate;
     const verdict = gate?.check(request, this.#logNumber, submittedAtMs, nowMs) ?? 'send';
     if (verdict === 'send') return true;
+    if (verdict === 'cancel') return this.#cancel(routed);
     if (verdict === 'hold') this.#waiting = true;
-    else routed.respond(routed.outcomeUnknown ? this.#expired(routed) : verdict);
+    else routed.respond(routed.outcomeUnknown ? UNANSWERED : verdict);
     return false;
+  }
+
+  /** Returns whether a denial has to be sent. It could not overtake an attempt in flight, so that is awaited first. */
+  #cancel(routed: RoutedRequest): boolean {
+    if (routed.sentTo !== undefined) return false;
+    if (!routed.mayHaveHappened) routed.respond(CANCELLED);
+    else if (routed.request.session !== undefined) routed.respond(UNANSWERED);
+    else routed.deny();
+    return !routed.done;
   }
 
   /** Fails all requests in flight. No new ones may follow. */
@@ -664,8 +682,7 @@ export class LogRoute {
   }
 
   #expired(routed: RoutedRequest): ErrorReply {
-    if (routed.outcomeUnknown)
-      return ErrorReply.of('OUTCOME_UNKNOWN', 'no answer in time; the write may have happened');
+    if (routed.outcomeUnknown) return UNANSWERED;
     if (this.#leader === undefined)
       return ErrorReply.of('NO_LEADER', 'no leader for the slot within the time-out');
     return ErrorReply.of('TIMEOUT', 'no answer in time');
@@ -803,7 +820,7 @@ export class LogRoute {
       acknowledgedBelow: routed.acknowledgedBelow,
       clientBehindMs: routed.clientBehindMs,
       throughLog: routed.throughLog,
-      session: request.session,
+      session: routed.requestId === routed ? undefined : routed.requestId,
       slotsTag: request.slotsTag,
       predecessor: predecessor?.sentTo === leader && !predecessor.done ? predecessor.sequence : 0,
       followedTerm:
@@ -811,8 +828,8 @@ export class LogRoute {
           ? undefined
           : this.#groups.member(this.#group)?.reads.getFollowedTerm(leader),
       bucketId: routed.bucketId,
-      definition: request.definition,
-      args: request.args,
+      definition: routed.definition,
+      args: routed.args,
     };
     if (routed.isLarge) {
       const parts = new PartsWriter();

@@ -1,0 +1,75 @@
+/** The node's end of a simulated Redis connection. */
+import { EventEmitter } from 'node:events';
+import { AccessControl } from '../../src/api/auth/access-control.js';
+import { createCommandTable } from '../../src/api/resp/commands/index.js';
+import { ServerState } from '../../src/api/resp/server-state.js';
+import { ClientConnection } from '../../src/api/resp/session/connection.js';
+import { IoLoop } from '../../src/api/resp/wire/io-loop.js';
+import { IterationThrottle } from '../../src/api/resp/wire/iteration-throttle.js';
+import { LIMITS } from '../../src/base/limits.js';
+import type { NodeServer } from '../../src/node/types.js';
+
+type Socket = ConstructorParameters<typeof ClientConnection>[2];
+
+interface RespEndpoint {
+  readonly state: ServerState;
+  readonly loop: IoLoop;
+}
+
+/** A process gets its endpoint with its first connection. */
+const ENDPOINTS = new WeakMap<NodeServer, RespEndpoint>();
+
+function getEndpoint(server: NodeServer, defer: (callback: () => void) => void): RespEndpoint {
+  let endpoint = ENDPOINTS.get(server);
+  if (endpoint === undefined) {
+    const access = new AccessControl(() => server.status.users());
+    const idleHost = { nowMs: () => 0, processorTimes: () => undefined, rest: () => {} };
+    endpoint = {
+      state: new ServerState(server, LIMITS, access, createCommandTable(), () => {}),
+      loop: new IoLoop(server, defer, new IterationThrottle(idleHost)),
+    };
+    endpoint.state.absences.defer = defer;
+    ENDPOINTS.set(server, endpoint);
+  }
+  return endpoint;
+}
+
+/** A stream of Node.js cannot stand in, because it emits its events in the real event loop. */
+export class ServerSocket extends EventEmitter {
+  readonly writableLength = 0;
+  readonly writableNeedDrain = false;
+  readonly write: (bytes: Buffer) => void;
+  readonly #defer: (callback: () => void) => void;
+  destroyed = false;
+
+  /** `defer` runs a callback as an event of the node's process. */
+  constructor(write: (bytes: Buffer) => void, defer: (callback: () => void) => void) {
+    super();
+    this.#defer = defer;
+    this.write = write;
+  }
+
+  connectTo(server: NodeServer): void {
+    this.#defer(() => {
+      const { state, loop } = getEndpoint(server, this.#defer);
+      const socket = this as EventEmitter as Socket;
+      const { session } = new ClientConnection(state, loop, socket, ++state.connectionsReceived);
+      state.sessions.set(session.id, session);
+    });
+  }
+
+  // Buffers are unbounded here, so there is no flow control.
+  pause(): void {}
+  resume(): void {}
+  cork(): void {}
+  uncork(): void {}
+
+  end(): void {
+    this.destroy();
+  }
+
+  destroy(): void {
+    this.destroyed = true;
+    this.#defer(() => this.emit('close'));
+  }
+}
