@@ -1,6 +1,12 @@
 /** `--route`: chooses the node and the keys of each client from the slot map, as Redis Cluster clients do. */
+
 import { QuoinError } from '../../src/base/errors.js';
+import { formatAddress, isLoopbackHost } from '../../src/base/network/address.js';
 import { SLOT_COUNT } from '../../src/base/slots.js';
+import { createOtherClusterError } from '../../src/client/discovery/node-identity.js';
+import { checkClusterId, fetchNodeInfo } from '../../src/client/discovery/seeds.js';
+import { detectTunnel } from '../../src/client/discovery/tunnels.js';
+import { ANONYMOUS_LOGIN } from '../../src/client/transport/login.js';
 import { RespClient } from '../../src/client/transport/resp-client.js';
 import { RespError, type RespValue } from '../../src/client/transport/resp-reader.js';
 
@@ -22,6 +28,19 @@ const TIMEOUT_MS = 10_000;
 
 export const unknownBucket = (bucket: string | undefined): QuoinError =>
   new QuoinError('UNKNOWN_BUCKET', `the server has no bucket '${bucket}'`);
+
+/** From here, the addresses in a slot map may lead to another cluster, whose keys the load would overwrite. */
+async function checkTargets(seed: RespClient, seedNode: Target, targets: readonly Target[]): Promise<void> {
+  const known = await fetchNodeInfo(seed);
+  const isBehindTunnel = await detectTunnel(known, ANONYMOUS_LOGIN);
+  for (const { host, port } of targets) {
+    if (host === seedNode.host && port === seedNode.port) continue;
+    const address = formatAddress(host, port);
+    if (isBehindTunnel && isLoopbackHost(host)) throw createOtherClusterError(address);
+    const client = await RespClient.connect({ host, port, timeoutMs: TIMEOUT_MS });
+    await checkClusterId(client, address, known.clusterId).finally(() => client.close());
+  }
+}
 
 /** Fetches the slot map of a bucket from one node and returns the targets for the route. */
 export async function fetchRoutedTargets(
@@ -49,6 +68,7 @@ export async function fetchRoutedTargets(
         target.slots.fill(1, Number(first), Number(last) + 1);
         targets.set(name, target);
       }
+    await checkTargets(client, seedNode, [...targets.values()]);
     return [...targets.values()];
   } finally {
     client.close();

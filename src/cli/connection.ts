@@ -12,14 +12,16 @@ import { readFileSync } from 'node:fs';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { asList, asObject } from '../base/encoding/json-values.js';
 import { asError, QuoinError } from '../base/errors.js';
+import { splitAddress } from '../base/network/address.js';
 import { readNodeUrls, type TypedNode } from '../client/discovery/node-urls.js';
 import {
-  listHttpAddresses,
+  findHttpServer,
+  guessRedisAddress,
   querySeeds,
-  type Seed,
   type SeedResponse,
   type TypedSeed,
 } from '../client/discovery/seeds.js';
+import { detectTunnel } from '../client/discovery/tunnels.js';
 import { builtinModule } from '../client/platform.js';
 import type { TlsOptions } from '../client/transport/tls.js';
 import { formatDuration, parseDurationMs } from '../config/units.js';
@@ -184,16 +186,25 @@ function parseTargets(options: NodeOptions, io: CliIo): readonly Target[] {
   });
 }
 
+type RedisLocation = Omit<CommandsOptions, 'timeoutMs'>;
+
 /** Returns the Redis addresses: that of the node that has responded, followed by those that the user typed. */
-function redisSeeds({ seed }: SeedResponse, targets: readonly Target[]): readonly [Seed, ...Seed[]] {
-  return [seed, ...targets.filter(({ isHttp }) => isHttp !== true)];
+async function locateRedisPorts(response: SeedResponse, targets: readonly Target[]): Promise<RedisLocation> {
+  const { seed, found, clusterId } = response;
+  // Without an id, nothing would show where a guessed address leads.
+  if (found !== undefined && clusterId === undefined)
+    throw new QuoinError('STARTING', 'the cluster has not formed yet');
+  const isBehindTunnel = await detectTunnel(response, seed, found?.address);
+  const first = found === undefined ? seed : { ...seed, ...guessRedisAddress(found, isBehindTunnel) };
+  const others = targets.filter((target) => target.isHttp !== true && target !== seed);
+  return { seeds: [first, ...others], clusterId, isBehindTunnel };
 }
 
 /** Returns the address and the login for `--http`. A scheme in its value takes precedence over that of the Redis addresses. */
-function parseHttpTarget(http: string, target: Target, options: NodeOptions, io: CliIo) {
+function parseHttpTarget(http: string, target: Target, options: NodeOptions, io: CliIo): Target {
   const { address, scheme } = readHttpAddress('--http', http);
   const tls = scheme === 'https' ? (readTlsFiles(options, io) ?? {}) : undefined;
-  return { addresses: [address], login: scheme === undefined ? target : { ...target, tls } };
+  return { ...target, ...splitAddress(address), isHttp: true, ...(scheme === undefined ? {} : { tls }) };
 }
 
 /** Runs `action` with a Redis protocol client for the cluster, and always closes its connections afterwards. */
@@ -220,40 +231,36 @@ export async function withCommands<Result>(
   const { timeout: timeoutMs } = options;
   const targets = parseTargets(options, io);
   const response = await querySeeds(targets, timeoutMs);
-  const { clusterId } = response;
-  return await useCommands({ seeds: redisSeeds(response, targets), clusterId, timeoutMs }, action);
+  return await useCommands({ ...(await locateRedisPorts(response, targets)), timeoutMs }, action);
 }
 
 /** Returns the addresses of the Redis protocol, for commands that open connections of their own, and the bucket of the URL. */
 export async function findSeeds(
   options: NodeOptions,
   io: CliIo,
-): Promise<Pick<CommandsOptions, 'seeds' | 'clusterId'> & { readonly bucket: string | undefined }> {
+): Promise<RedisLocation & { readonly bucket: string | undefined }> {
   const targets = parseTargets(options, io);
   const response = await querySeeds(targets, options.timeout);
   const bucket = targets.find((target) => target.bucket !== undefined)?.bucket;
-  return { seeds: redisSeeds(response, targets), clusterId: response.clusterId, bucket };
+  return { ...(await locateRedisPorts(response, targets)), bucket };
 }
 
 /** Runs `action` with a connected client, and always closes the client afterwards. */
 export async function withCluster<Result>(
   options: NodeOptions,
   io: CliIo,
-  action: (cluster: ClusterClient, seed?: SeedResponse) => Promise<Result>,
+  action: (cluster: ClusterClient, seed: SeedResponse) => Promise<Result>,
 ): Promise<Result> {
   const { http, timeout: timeoutMs } = options;
   const targets = parseTargets(options, io);
-  const seed = http === undefined ? await querySeeds(targets, timeoutMs) : undefined;
-  const endpoint =
-    seed === undefined
-      ? parseHttpTarget(http ?? '', targets[0]!, options, io)
-      : { addresses: listHttpAddresses(seed), clusterId: seed.clusterId, login: seed.seed };
-  const location = { ...endpoint, timeoutMs, searchMs: timeoutMs };
-  const { ClusterClient: Cluster } = await import('./clients/cluster-client.js');
-  const cluster = await Cluster.open(location).catch((error: unknown) => {
-    if (seed === undefined || !(error instanceof QuoinError) || error.code !== 'UNREACHABLE') throw error;
+  const typed = http === undefined ? targets : [parseHttpTarget(http, targets[0]!, options, io)];
+  const seed = await querySeeds(typed, timeoutMs);
+  const found = await findHttpServer(seed, timeoutMs).catch((error: unknown) => {
+    if (!(error instanceof QuoinError) || error.code !== 'UNREACHABLE') throw error;
     throw new QuoinError(error.code, error.message, { cause: error, remedy: NEEDS_HTTP });
   });
+  const { ClusterClient: Cluster } = await import('./clients/cluster-client.js');
+  const cluster = await Cluster.open({ ...found, login: seed.seed, typed, timeoutMs });
   try {
     return await action(cluster, seed);
   } finally {
@@ -294,19 +301,12 @@ export async function withKeyStore<Result>(
   const targets = parseTargets(options, io);
   const bucket = findBucketOption(options, targets);
   const seed = await querySeeds(targets, timeoutMs);
-  const { clusterId } = seed;
-  const addresses = listHttpAddresses(seed);
   const [{ ClusterClient: Cluster }, { createKeyStore }] = await Promise.all([
     import('./clients/cluster-client.js'),
     import('./key-store.js'),
   ]);
-  const overHttp = await Cluster.open({
-    addresses,
-    clusterId,
-    login: seed.seed,
-    timeoutMs,
-    searchMs: HTTP_SEARCH_MS,
-  }).catch(() => undefined);
+  const found = await findHttpServer(seed, Math.min(timeoutMs, HTTP_SEARCH_MS)).catch(() => undefined);
+  const overHttp = found && (await Cluster.open({ ...found, login: seed.seed, typed: targets, timeoutMs }));
   if (overHttp !== undefined)
     try {
       return await action(
@@ -316,7 +316,7 @@ export async function withKeyStore<Result>(
       overHttp.close();
     }
   const { RespBucket } = await import('./clients/resp-bucket.js');
-  return await useCommands({ seeds: redisSeeds(seed, targets), clusterId, timeoutMs }, (commands) =>
+  return await useCommands({ ...(await locateRedisPorts(seed, targets)), timeoutMs }, (commands) =>
     action(new RespBucket(commands.in(bucket))),
   );
 }

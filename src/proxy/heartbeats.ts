@@ -6,7 +6,8 @@
  * - heartbeats are sent on time whether earlier ones were answered or not, so that a coordinator that has died or hangs leaves
  *   the rotation after BEAT_MS * 2 + BEAT_TIMEOUT_MS, which is below a second;
  * - at most BEAT_TIMEOUT_MS / BEAT_MS + 1 heartbeats to one coordinator wait for an answer at a time, and at most one request for
- *   the cluster map.
+ *   the cluster map, besides those that check a coordinator;
+ * - a coordinator enters the rotation only after it has shown the id of the cluster, and only a seed can name another cluster.
  */
 import type { Clock, Timer } from '../env/env.js';
 import type { Coordinator, HeartbeatOutcome, Rotation } from './rotation.js';
@@ -52,10 +53,16 @@ export class Heartbeats {
   #refreshedAtMs = Number.NEGATIVE_INFINITY;
   #isRefreshing = false;
   #known: { readonly clusterId: string; readonly epoch: number } | undefined;
+  /** HTTP addresses that have shown the id of the cluster since they last refused a connection. */
+  readonly #verified = new Set<string>();
   #stopped = false;
 
   constructor(options: HeartbeatOptions) {
     this.#options = options;
+  }
+
+  get clusterId(): string | undefined {
+    return this.#known?.clusterId;
   }
 
   start(): void {
@@ -82,9 +89,21 @@ export class Heartbeats {
   }
 
   async #sendHeartbeat(coordinator: Coordinator, beat: number): Promise<void> {
-    const { rotation, network, clock, onChange } = this.#options;
-    const outcome = await network.sendHeartbeat(coordinator.http, BEAT_TIMEOUT_MS);
+    const { rotation, clock, onChange } = this.#options;
+    const outcome = await this.#probe(coordinator.http);
     if (!this.#stopped && rotation.recordHeartbeat(coordinator.id, beat, outcome, clock.wallMs())) onChange();
+  }
+
+  async #probe(http: string): Promise<HeartbeatOutcome> {
+    const { network } = this.#options;
+    const outcome = await network.sendHeartbeat(http, BEAT_TIMEOUT_MS);
+    if (outcome === 'refused') this.#verified.delete(http);
+    if ((outcome !== 'ready' && outcome !== 'waiting') || this.#verified.has(http)) return outcome;
+    const view = await network.fetchClusterView(http, REFRESH_TIMEOUT_MS);
+    if (view === undefined) return 'silent';
+    if (view.clusterId !== this.clusterId) return 'unfit';
+    this.#verified.add(http);
+    return outcome;
   }
 
   /** Asks one healthy coordinator. Without a healthy one, all known addresses are asked, and the newest map counts. */
@@ -98,7 +117,12 @@ export class Heartbeats {
         ? new Set([...seeds, ...rotation.coordinators.map(({ http }) => http)])
         : [chosen.http];
     const views = await Promise.all(
-      [...addresses].map((one) => network.fetchClusterView(one, REFRESH_TIMEOUT_MS)),
+      [...addresses].map(async (one) => {
+        const view = await network.fetchClusterView(one, REFRESH_TIMEOUT_MS);
+        if (view === undefined || view.clusterId === this.clusterId || seeds.includes(one)) return view;
+        this.#verified.delete(one);
+        return undefined;
+      }),
     );
     this.#isRefreshing = false;
     if (this.#stopped) return;
@@ -106,6 +130,7 @@ export class Heartbeats {
       .filter((view) => view !== undefined)
       .sort((left, right) => right.epoch - left.epoch)[0];
     if (newest === undefined || !this.#isNewer(newest)) return;
+    if (newest.clusterId !== this.clusterId) this.#verified.clear();
     this.#known = { clusterId: newest.clusterId, epoch: newest.epoch };
     rotation.setCoordinators(newest.coordinators, clock.wallMs());
     onChange();

@@ -92,7 +92,7 @@ export async function startProxy(options: ProxyOptions): Promise<RunningProxy> {
       for (const check of [...waiting]) check();
     },
   });
-  const server = build(rotation, options);
+  const server = build(rotation, heartbeats, options);
   try {
     await server.listen(listen);
   } catch (error) {
@@ -128,6 +128,7 @@ export async function startProxy(options: ProxyOptions): Promise<RunningProxy> {
 
 function build(
   rotation: Rotation,
+  heartbeats: Heartbeats,
   { scheme = 'http', security, forwarder }: Pick<ProxyOptions, 'scheme' | 'security' | 'forwarder'>,
 ): FastifyInstance {
   const server = fastify({
@@ -180,6 +181,8 @@ function build(
       return reply.code(response.status).headers(response.headers).send(response.body);
     }
     redirected.inc({ coordinator: coordinator.id });
+    // From where the client is, the coordinator's address may lead to another cluster.
+    reply.header('quoin-cluster-id', heartbeats.clusterId);
     return reply.code(307).header('location', `${scheme}://${coordinator.http}${path}`).send();
   });
   server.setErrorHandler((error, _request, reply) => sendProblem(reply, errorToProblem(error)));

@@ -4,6 +4,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { listBucketAvailability } from '../../src/api/status/availability.js';
 import type { ClusterStatus, NodeStatus } from '../../src/api/status/summary.js';
 import { computeVerdict } from '../../src/api/status/verdict.js';
+import { ClusterClient } from '../../src/cli/clients/cluster-client.js';
 import { listAdvice } from '../../src/cli/status/advice.js';
 import { fetchClusterStatus } from '../../src/cli/status/collect.js';
 import { ANONYMOUS_LOGIN } from '../../src/client/transport/login.js';
@@ -233,7 +234,14 @@ test('calls a node down only when no other one has a link to it', async () => {
     { id: 'n3', self: false, connected: false, http },
   ];
   const map = { self: 'n1', phase: 'serving', name: 'test', epoch: 1, nodes, groups: [], buckets: [] };
-  const status = await fetchClusterStatus({ map, login: ANONYMOUS_LOGIN }, 100);
+  const cluster = await ClusterClient.open({
+    address: http,
+    map,
+    login: ANONYMOUS_LOGIN,
+    typed: [],
+    timeoutMs: 100,
+  });
+  const status = await fetchClusterStatus(cluster, 100);
   expect(status.nodes.map(({ id, up, phase }) => [id, up, phase])).toEqual([
     ['n1', true, 'serving'],
     ['n2', true, 'silent'],

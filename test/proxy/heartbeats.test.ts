@@ -126,6 +126,16 @@ describe('heartbeats', () => {
     expect(Object.keys(fixture.states())).toEqual(['a', 'c']);
   });
 
+  test('leave out another cluster that listens at the advertised addresses', async () => {
+    const fixture = new Fixture(['tunnel:80']);
+    fixture.form(9, ['a', 'b'], 'local');
+    fixture.nodes.health.set('tunnel:80', 'ready');
+    fixture.nodes.views.set('tunnel:80', viewOf(1, ['a', 'b'], 'remote'));
+    fixture.heartbeats.start();
+    await fixture.clock.advance(3000);
+    expect([fixture.heartbeats.clusterId, fixture.rotation.next()]).toEqual(['remote', undefined]);
+  });
+
   test('end when they are stopped', async () => {
     const fixture = new Fixture();
     fixture.form(1, ['a']);

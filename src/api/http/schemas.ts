@@ -247,6 +247,7 @@ export const SCHEMAS: Readonly<Record<string, Schema>> = {
     level: orNull(COUNT_SCHEMA),
     keepsLevelMs: orNull(COUNT_SCHEMA),
     timeMs: { type: ['number', 'null'] },
+    runId: STRING_SCHEMA,
     self: STRING_SCHEMA,
     phase: STRING_SCHEMA,
     reason: STRING_SCHEMA,

@@ -1,31 +1,37 @@
 /**
- * The client used by the command line: buckets, plus the rest of the HTTP API. It discovers the other nodes from the first one
- * that responds.
+ * The client used by the command line: buckets, plus the rest of the HTTP API. It stays at the node that the user has named.
+ * Only when that fails does it go on to other nodes, each of which must first show the id of the cluster.
  */
+
 import { asList, asObject, type JsonObject } from '../../base/encoding/json-values.js';
+import { QuoinError } from '../../base/errors.js';
+import { formatAddress, isLoopbackHost, parseAddress, splitAddress } from '../../base/network/address.js';
 import { checkBucketName } from '../../client/bucket/arguments.js';
 import { BucketHandle } from '../../client/bucket/bucket-handle.js';
 import { JsonCall } from '../../client/calls/json-call.js';
-import { parseNodeUrl } from '../../client/discovery/node-selector.js';
+import { findResponder, isSameCluster, parseNodeIdentity } from '../../client/discovery/node-identity.js';
+import { type NodeAddress, parseNodeUrl, toRedisAddress } from '../../client/discovery/node-selector.js';
+import type { TypedSeed } from '../../client/discovery/seeds.js';
+import { detectTunnel } from '../../client/discovery/tunnels.js';
 import { CallDispatcher } from '../../client/transport/call-dispatcher.js';
 import type { HttpRequest } from '../../client/transport/http-exchange.js';
 import type { Login } from '../../client/transport/login.js';
 import { NetworkTransport } from '../../client/transport/network-transport.js';
-import { findNode, type NodeSearch } from '../../client/transport/single-request.js';
+import { type FoundNode, queryNode } from '../../client/transport/single-request.js';
 import { httpScheme } from '../../client/transport/tls.js';
 
-/** The other nodes of the map that answer clients. */
-function listOtherCoordinators(map: JsonObject): string[] {
-  return asList(map.nodes)
-    .map(asObject)
-    .filter((node) => node.self !== true && asList(node.roles).includes('coordinator'))
-    .map(({ http }) => http)
-    .filter((http) => typeof http === 'string' && URL.canParse(`http://${http}`)) as string[];
+export interface ClusterLocation extends FoundNode {
+  readonly login: Login;
+  /** All addresses that the user has typed. */
+  readonly typed: readonly TypedSeed[];
+  /** The timeout of each call. */
+  readonly timeoutMs: number;
 }
 
-export interface ClusterLocation extends NodeSearch {
-  /** The timeout of each call after a node has been found. */
-  readonly timeoutMs: number;
+export function createOtherNodeError(address: string): QuoinError {
+  return new QuoinError('UNREACHABLE', `another node answers at ${address}`, {
+    remedy: 'Name the node, and give its HTTP address with --http.',
+  });
 }
 
 export class ClusterClient {
@@ -33,22 +39,83 @@ export class ClusterClient {
   readonly address: string;
   readonly map: JsonObject;
   readonly login: Login;
+  /** Whether the loopback addresses in the map lead to another cluster from here. */
+  readonly isBehindTunnel: boolean;
   readonly #caller: CallDispatcher;
 
-  private constructor(address: string, map: JsonObject, login: Login, timeoutMs: number) {
+  private constructor({ address, map, login, typed, timeoutMs }: ClusterLocation, isBehindTunnel: boolean) {
     this.address = address;
     this.map = map;
     this.login = login;
-    const scheme = httpScheme(login.tls);
-    const nodes = [address, ...listOtherCoordinators(map)].map((http) => parseNodeUrl(`${scheme}://${http}`));
-    this.#caller = new CallDispatcher({ nodes, login, timeoutMs, connectsToLeaders: false });
+    this.isBehindTunnel = isBehindTunnel;
+    const responder = this.#toNodeAddress(address);
+    const pinned = typeof map.id === 'string' ? { clusterId: map.id, responder } : undefined;
+    this.#caller = new CallDispatcher({
+      nodes: [responder],
+      pinned,
+      login,
+      timeoutMs,
+      connectsToLeaders: false,
+    });
+    if (pinned !== undefined)
+      for (const node of this.#listFallbacks(typed)) this.#caller.http.nodes.add(node);
   }
 
-  /** Connects to the first node that answers. Rejects with the error of the first address when none leads to the cluster. */
   static async open(location: ClusterLocation): Promise<ClusterClient> {
-    const { login, timeoutMs, searchMs } = location;
-    const { address, map } = await findNode({ ...location, searchMs: Math.min(timeoutMs, searchMs) });
-    return new ClusterClient(address, map, login, timeoutMs);
+    const { address, map, login } = location;
+    return new ClusterClient(location, await detectTunnel(parseNodeIdentity(map), login, address));
+  }
+
+  /** Returns the advertised addresses of the nodes that serve clients. Nodes that seem to be down come last. */
+  listAddresses(server: 'http' | 'resp'): string[] {
+    return asList(this.map.nodes)
+      .map(asObject)
+      .filter(({ roles }) => asList(roles).includes('coordinator'))
+      .sort((left, right) => Number(right.connected === true) - Number(left.connected === true))
+      .map((node) => String(node[server]))
+      .filter((address) => parseAddress(address) !== undefined && this.#mayDial(address));
+  }
+
+  /** Returns the address and the response to `GET /v1/cluster` of a node in the map. Rejects if another node answers there. */
+  async findMember(id: string, http: string, timeoutMs: number): Promise<FoundNode> {
+    const check = async (address: string): Promise<FoundNode> => {
+      if (address !== this.address && !this.#mayDial(address)) throw createOtherNodeError(address);
+      const map = await queryNode(address, '/v1/cluster', timeoutMs, { login: this.login });
+      // A node that starts has no cluster id yet.
+      if (map.self !== id || (map.id ?? this.map.id) !== this.map.id) throw createOtherNodeError(address);
+      return { address, map };
+    };
+    if (id !== this.map.self || http === this.address) return await check(http);
+    // The typed address may be that of a load balancer, which now chooses another node.
+    return await check(this.address).catch(() => check(http));
+  }
+
+  /** Returns whether a node of this cluster answers at an address that the user has not typed. */
+  async hasMemberAt(http: string, timeoutMs: number): Promise<boolean> {
+    if (!this.#mayDial(http)) return false;
+    const map = await queryNode(http, '/v1/cluster', timeoutMs, { login: this.login }).catch(() => undefined);
+    return map !== undefined && isSameCluster(parseNodeIdentity(this.map), parseNodeIdentity(map));
+  }
+
+  #mayDial(address: string): boolean {
+    return !(this.isBehindTunnel && isLoopbackHost(splitAddress(address).host));
+  }
+
+  #toNodeAddress(http: string): NodeAddress {
+    return parseNodeUrl(`${httpScheme(this.login.tls)}://${http}`);
+  }
+
+  /** Typed addresses come first, unless the map has them too: a node that hangs would then be waited for twice. */
+  #listFallbacks(typed: readonly TypedSeed[]): NodeAddress[] {
+    const learned = this.listAddresses('http').filter((http) => URL.canParse(`http://${http}`));
+    const advertised = new Set([...learned, ...this.listAddresses('resp')]);
+    const others = (typed.length === 1 ? [] : typed).flatMap((seed) => {
+      const address = formatAddress(seed.host, seed.port);
+      if (advertised.has(address)) return [];
+      return seed.isHttp === true ? this.#toNodeAddress(address) : toRedisAddress(seed);
+    });
+    const { http: own } = findResponder(this.map);
+    return [...others, ...learned.filter((http) => http !== own).map((http) => this.#toNodeAddress(http))];
   }
 
   /** Throws WRONG_ARGUMENTS for an invalid name. */

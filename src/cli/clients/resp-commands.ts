@@ -10,11 +10,11 @@ import { CommandCall, IdempotentBatchCall } from './resp-calls.js';
 export interface CommandsOptions {
   /** The seed addresses, most likely first. The first seed's credentials are used for all nodes. */
   readonly seeds: readonly [Seed, ...Seed[]];
-  /** The expected cluster id. If it is undefined, the id is not checked. */
+  /** The expected cluster id. If it is undefined, the first seed decides it. */
   readonly clusterId: string | undefined;
   readonly timeoutMs: number;
-  /** Whether to spread calls over all nodes. Default: the first node that responds gets all of them. */
-  readonly roundRobin?: boolean;
+  /** If true, learned loopback addresses are not dialled. */
+  readonly isBehindTunnel?: boolean;
 }
 
 function asArray(value: RespValue | undefined): readonly RespValue[] {
@@ -26,13 +26,8 @@ function parseNodeAddress(value: RespValue | undefined): NodeAddress {
   return toRedisAddress({ host: String(host), port: Number(port) });
 }
 
-function createDispatcher({
-  seeds,
-  clusterId,
-  timeoutMs,
-  roundRobin = false,
-}: CommandsOptions): CallDispatcher {
-  const redis = { addresses: seeds, clusterId, roundRobin };
+function createDispatcher({ seeds, clusterId, timeoutMs, isBehindTunnel }: CommandsOptions): CallDispatcher {
+  const redis = { addresses: seeds, clusterId, isBehindTunnel };
   return new CallDispatcher({ nodes: [], redis, login: seeds[0], timeoutMs, connectsToLeaders: false });
 }
 

@@ -1,9 +1,8 @@
 /** `quoin restore FILE`: writes the keys of a backup into a running cluster. */
 import type { Command } from 'commander';
-import { asList, asObject } from '../../base/encoding/json-values.js';
 import { QuoinError } from '../../base/errors.js';
 import { splitAddress } from '../../base/network/address.js';
-import type { SeedResponse } from '../../client/discovery/seeds.js';
+import { guessRedisAddress, type SeedResponse } from '../../client/discovery/seeds.js';
 import { formatKeyCount, formatUtcTime } from '../backup/progress.js';
 import { restoreFile } from '../backup/restoring.js';
 import { momentOption } from '../backup/time.js';
@@ -22,19 +21,16 @@ interface RestoreOptions extends NodeOptions {
 }
 
 /** Makes a client for the Redis protocol that knows all nodes. The one that the user named comes first. */
-function commandsFor(client: ClusterClient, response: SeedResponse | undefined, timeoutMs: number): Commands {
-  const { username, password, tls } = response?.seed ?? client.login;
-  const named = asList(client.map.nodes)
-    .map(asObject)
-    .filter(({ resp, roles }) => typeof resp === 'string' && asList(roles).includes('coordinator'))
-    .map(({ resp }) => ({ ...splitAddress(String(resp)), username, password, tls }));
-  const others = named.filter(
-    ({ host, port }) => host !== response?.seed.host || port !== response.seed.port,
-  );
-  const [first, ...rest] = response === undefined ? others : [response.seed, ...others];
-  if (first === undefined) throw new QuoinError('UNREACHABLE', 'no node of the cluster answers clients');
-  const clusterId = typeof client.map.id === 'string' ? client.map.id : undefined;
-  return new Commands({ seeds: [first, ...rest], clusterId, timeoutMs, roundRobin: true });
+function commandsFor(client: ClusterClient, response: SeedResponse, timeoutMs: number): Commands {
+  const { login, isBehindTunnel } = client;
+  const isTyped = response.found === undefined;
+  const first = isTyped ? response.seed : { ...login, ...guessRedisAddress(client, isBehindTunnel) };
+  const others = client
+    .listAddresses('resp')
+    .map((address) => ({ ...login, ...splitAddress(address) }))
+    .filter(({ host, port }) => host !== first.host || port !== first.port);
+  if (typeof client.map.id !== 'string') throw new QuoinError('STARTING', 'the cluster has not formed yet');
+  return new Commands({ seeds: [first, ...others], clusterId: client.map.id, isBehindTunnel, timeoutMs });
 }
 
 export function addRestoreCommand(program: Command, { io }: CliContext): void {

@@ -1,11 +1,11 @@
 /** Has a serving node compact its store, and waits for the outcome. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { asList, asObject, type JsonObject } from '../../base/encoding/json-values.js';
+import type { JsonObject } from '../../base/encoding/json-values.js';
 import { QuoinError } from '../../base/errors.js';
 import { isErrorCode } from '../../client/transport/http-errors.js';
 import { queryNode } from '../../client/transport/single-request.js';
 import type { CompactedSizes } from '../../engine/types.js';
-import type { ClusterClient } from '../clients/cluster-client.js';
+import { type ClusterClient, createOtherNodeError } from '../clients/cluster-client.js';
 
 const PATH = '/v1/compaction';
 const POLL_MS = 200;
@@ -17,13 +17,8 @@ export async function compactNode(
   timeoutMs: number,
 ): Promise<CompactedSizes> {
   const { login } = cluster;
-  const address = node.self === true ? cluster.address : String(node.http);
-  // From this machine, the address that a node advertises may lead to another one.
-  const view = await queryNode(address, '/v1/cluster', timeoutMs, { login });
-  const found = asList(view.nodes)
-    .map(asObject)
-    .find(({ self }) => self === true);
-  if (view.id !== cluster.map.id || found?.id !== node.id) throw createOtherNodeError(address);
+  const { address, map } = await cluster.findMember(String(node.id), String(node.http), timeoutMs);
+  if (map.id !== cluster.map.id) throw createOtherNodeError(address);
   let status = await queryNode(address, PATH, timeoutMs, { login, method: 'POST' }).catch(
     (error: unknown) => {
       if (!(error instanceof QuoinError) || error.code !== 'NOT_FOUND') throw error;
@@ -44,11 +39,5 @@ export async function compactNode(
     throw new QuoinError(isErrorCode(code) ? code : 'INTERNAL', String(detail), { remedy: String(remedy) });
   throw new QuoinError('UNREACHABLE', 'the node has restarted meanwhile', {
     remedy: 'Run the command again.',
-  });
-}
-
-function createOtherNodeError(address: string): QuoinError {
-  return new QuoinError('UNREACHABLE', `another node answers at ${address}`, {
-    remedy: 'Name the node, and give its HTTP address with --http.',
   });
 }

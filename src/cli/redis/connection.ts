@@ -5,7 +5,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { QuoinError } from '../../base/errors.js';
 import { formatAddress } from '../../base/network/address.js';
-import type { Seed } from '../../client/discovery/seeds.js';
+import { checkClusterId, type Seed } from '../../client/discovery/seeds.js';
 import { RespClient } from '../../client/transport/resp-client.js';
 import { parseErrorReply } from '../../client/transport/resp-errors.js';
 import { RespError, type RespValue } from '../../client/transport/resp-reader.js';
@@ -23,6 +23,8 @@ export interface RetryPolicy {
 export interface ServerAddresses {
   readonly seeds: readonly Seed[];
   readonly isQuoin: boolean;
+  /** If it is defined, a server gets commands only after it has shown this id. */
+  readonly clusterId?: string | undefined;
 }
 
 /** Stands for the database in commands that concern none. The user may lack the right to select database 0. */
@@ -186,6 +188,7 @@ export class Connection {
 
   async #connect(): Promise<RespClient> {
     const seed = this.#seed;
+    const { seeds, clusterId } = this.#server;
     const client = await RespClient.connect({ ...seed, timeoutMs: this.#policy.timeoutMs });
     this.#client = client;
     this.connectCount++;
@@ -196,8 +199,14 @@ export class Connection {
     if (reply instanceof RespError) {
       client.close();
       const error = this.toError(reply);
-      throw isTransient(error) ? error : toLoginError(this.address, reply);
+      if (isTransient(error)) throw error;
+      const rejection = toLoginError(this.address, reply);
+      // Another cluster has other users, which must not keep the command from trying the next address.
+      throw clusterId === undefined || seed === seeds[0]
+        ? rejection
+        : new QuoinError('UNREACHABLE', rejection.message);
     }
+    if (clusterId !== undefined) await checkClusterId(client, this.address, clusterId);
     if (this.#server.isQuoin) await pipeline(client, [['CLIENT', 'ERRORS', 'CODES']]);
     return client;
   }

@@ -2,7 +2,7 @@
 import { checkServerIdentity, type PeerCertificate } from 'node:tls';
 import type { Command } from 'commander';
 import { QuoinError } from '../../base/errors.js';
-import { formatAddress } from '../../base/network/address.js';
+import { formatAddress, isLoopbackHost } from '../../base/network/address.js';
 import { computeSlot, SLOT_COUNT } from '../../base/slots.js';
 import type { Seed } from '../../client/discovery/seeds.js';
 import { ENCODED_LOGIN, isLoginCut, withoutLogin } from '../../client/discovery/url-credentials.js';
@@ -261,8 +261,8 @@ export async function findQuoin(
   io: CliIo,
   connections: Connections,
 ): Promise<QuoinCluster> {
-  const { seeds, clusterId, bucket: typedBucket } = await findSeeds(options, io);
-  const connection = connections.open({ seeds, isQuoin: true });
+  const { seeds, clusterId, isBehindTunnel, bucket: typedBucket } = await findSeeds(options, io);
+  const connection = connections.open({ seeds, isQuoin: true, clusterId });
   const [info, nodes] = await connection.retry(ANY_DATABASE, [
     ['INFO', 'keyspace'],
     ['CLUSTER', 'SLOTS'],
@@ -270,7 +270,8 @@ export async function findQuoin(
   connection.close();
   const others = asArray(nodes)
     .flatMap((range) => asArray(range).slice(2))
-    .map((node) => toNodeSeed(node, seeds[0]));
+    .map((node) => toNodeSeed(node, seeds[0]))
+    .filter(({ host }) => clusterId !== undefined && !(isBehindTunnel === true && isLoopbackHost(host)));
   const byAddress = new Map([...seeds, ...others].map((seed) => [formatAddress(seed.host, seed.port), seed]));
   const buckets = parseBuckets(String(info));
   return { seeds: [...byAddress.values()], isQuoin: true, clusterId, buckets, typedBucket };

@@ -3,8 +3,7 @@
  * node has a link to it.
  */
 import { buildClusterStatus, type ClusterStatus } from '../../api/status/summary.js';
-import { asList, asObject } from '../../base/encoding/json-values.js';
-import { queryNode } from '../../client/transport/single-request.js';
+import { asList, asObject, type JsonObject } from '../../base/encoding/json-values.js';
 import type { ClusterClient } from '../clients/cluster-client.js';
 
 /** How long a node may take to answer. A node that another node has a link to gets more time, because it is probably just busy. */
@@ -13,20 +12,27 @@ const BUSY_NODE_TIMEOUT_MS = 6000;
 
 /** Requests each node's view of the cluster. If one of them has a newer map, all nodes of that map are queried instead. */
 export async function fetchClusterStatus(
-  cluster: Pick<ClusterClient, 'map' | 'login'>,
+  cluster: ClusterClient,
   timeoutMs: number,
+  first = cluster.map,
 ): Promise<ClusterStatus> {
-  const { map: first, login } = cluster;
+  // The other nodes cannot be reached from here, so the node at the end of the tunnel asks them.
+  if (cluster.isBehindTunnel)
+    return (await cluster.request('GET', '/v1/cluster/status')) as JsonObject & ClusterStatus;
   const nodes = asList(first.nodes).map(asObject);
   const views = await Promise.all(
     nodes.map(async (node) => {
       if (node.self === true) return first;
       const nodeTimeoutMs = node.connected === true ? BUSY_NODE_TIMEOUT_MS : NODE_TIMEOUT_MS;
-      const view = queryNode(String(node.http), '/v1/cluster', Math.min(timeoutMs, nodeTimeoutMs), { login });
-      return asObject(await view.catch(() => undefined));
+      const found = cluster.findMember(
+        String(node.id),
+        String(node.http),
+        Math.min(timeoutMs, nodeTimeoutMs),
+      );
+      return asObject((await found.catch(() => undefined))?.map);
     }),
   );
   const newest = views.find((view) => Number(view.epoch ?? 0) > Number(first.epoch ?? 0));
-  if (newest !== undefined) return await fetchClusterStatus({ map: newest, login }, timeoutMs);
+  if (newest !== undefined) return await fetchClusterStatus(cluster, timeoutMs, newest);
   return buildClusterStatus(first, views);
 }

@@ -7,6 +7,7 @@ import type { ClusterClient } from '../clients/cluster-client.js';
 import { type NodeOptions, withCluster } from '../connection.js';
 import { type CliIo, shortPath } from '../io.js';
 import { type LocalLayout, readLocalLayout } from './layout.js';
+import { isLocalCluster } from './local-identity.js';
 import { localLogin } from './secured.js';
 
 /** A command takes a limited number of addresses, and one node that answers is enough. */
@@ -42,7 +43,7 @@ export async function withLocalCluster<Result>(
   const layout = readLocalLayout(options.dir);
   const environment = options.url === undefined ? toEnvironment(layout, io.environment) : io.environment;
   return await withCluster(options, { ...io, environment }, async (cluster) => {
-    if (hasPort(layout, splitAddress(cluster.address))) return await action(cluster);
+    if (await isLocalCluster(cluster, layout)) return await action(cluster);
     throw new QuoinError(
       'WRONG_CLUSTER',
       `the node at ${cluster.address} does not belong to ${shortPath(layout.dir)}`,

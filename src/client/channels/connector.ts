@@ -43,9 +43,10 @@ export class ClusterChannelConnector implements ChannelConnector {
         try {
           return await this.#open({ ...address, listener }, view.clusterId);
         } catch (error) {
-          // A wrong password is wrong everywhere.
-          if (error instanceof QuoinError && !error.retriable) throw error;
-          failure = new QuoinError('UNREACHABLE', asError(error).message, { cause: error });
+          // The address may lead to another cluster, so its rejection counts only if no node accepts the client.
+          if (error instanceof QuoinError && !error.retriable) failure = error;
+          else if (failure.retriable)
+            failure = new QuoinError('UNREACHABLE', asError(error).message, { cause: error });
         }
       }
     }

@@ -1,5 +1,5 @@
 /** What `GET /v1/cluster` tells a client: where the nodes are, and which of them leads each slot. */
-import { parseAddress } from '../../base/network/address.js';
+import { isLoopbackHost, parseAddress } from '../../base/network/address.js';
 import { SLOT_COUNT } from '../../base/slots.js';
 import { isRedisAddress, type NodeAddress, parseNodeUrl } from './node-selector.js';
 
@@ -32,29 +32,37 @@ function objects(value: unknown): readonly Json[] {
   return all.filter((one): one is Json => typeof one === 'object' && one !== null);
 }
 
-function parseNodeView(json: Json, responder: NodeAddress): NodeView | undefined {
+function parseNodeView(json: Json, responder: NodeAddress, isBehindTunnel: boolean): NodeView | undefined {
   const { id, resp, http, roles, self, leaving } = json;
   if (typeof id !== 'string' || !Array.isArray(roles) || !roles.includes('coordinator') || leaving === true)
     return undefined;
   const reported = typeof resp === 'string' ? parseAddress(resp) : undefined;
-  const addresses = reported === undefined || reported.port === 0 ? [] : [reported];
+  const isUsable = ({ host }: { readonly host: string }): boolean =>
+    !(isBehindTunnel && isLoopbackHost(host));
+  const addresses = reported === undefined || reported.port === 0 ? [] : [reported].filter(isUsable);
   // The address that a node reports may be unreachable from here (a tunnel, a container), but the host that just responded is
   // reachable.
   if (self === true && reported !== undefined) {
     const { host, port } = isRedisAddress(responder)
       ? responder
       : { host: responder.host, port: reported.port };
-    if (host !== reported.host || port !== reported.port) addresses.push({ host, port });
+    const isListed = addresses.some((listed) => listed.host === host && listed.port === port);
+    if (!isListed && (isRedisAddress(responder) || isUsable(responder))) addresses.push({ host, port });
   }
   // Assume that all nodes use TLS if the responding node does.
   const url = `${/^(https|rediss):/.test(responder.url) ? 'https' : 'http'}://${String(http)}`;
-  return { id, resp: addresses, http: URL.canParse(url) ? parseNodeUrl(url) : undefined };
+  const server = URL.canParse(url) ? parseNodeUrl(url) : undefined;
+  return { id, resp: addresses, http: server !== undefined && isUsable(server) ? server : undefined };
 }
 
 /** Returns undefined if the JSON does not describe a cluster. `responder` is the node that responded. */
-export function parseClusterView(json: Json | undefined, responder: NodeAddress): ClusterView | undefined {
+export function parseClusterView(
+  json: Json | undefined,
+  responder: NodeAddress,
+  isBehindTunnel = false,
+): ClusterView | undefined {
   if (typeof json?.id !== 'string') return undefined;
-  const nodes = objects(json.nodes).flatMap((node) => parseNodeView(node, responder) ?? []);
+  const nodes = objects(json.nodes).flatMap((node) => parseNodeView(node, responder, isBehindTunnel) ?? []);
   const leaders = new Int16Array(SLOT_COUNT).fill(-1);
   let hasAllLeaders = true;
   for (const { leader, slots } of objects(json.groups)) {

@@ -3,12 +3,17 @@
  * fallback when no configured node responds.
  */
 
+import type { JsonObject } from '../../base/encoding/json-values.js';
+import { formatAddress } from '../../base/network/address.js';
+import { builtinModule } from '../platform.js';
 import { parseJsonObject } from '../transport/http-errors.js';
 import { type HttpRequest, NoResponseError } from '../transport/http-exchange.js';
 import type { HttpTransport } from '../transport/http-transport.js';
 import type { VersionClock } from '../transport/version-clock.js';
 import { type ClusterView, type NodeView, parseClusterView } from './cluster-view.js';
+import { findResponder, parseNodeIdentity } from './node-identity.js';
 import type { NodeAddress } from './node-selector.js';
+import { detectTunnel } from './tunnels.js';
 
 /** How long a node may take to describe the cluster. */
 const VIEW_TIMEOUT_MS = 2000;
@@ -25,6 +30,8 @@ export class KnownNodes {
   readonly #versions: VersionClock;
   readonly #attemptTimeoutMs: number;
   readonly #ending = new AbortController();
+  /** Addresses that are known to be tunnels. Each further probe could be a failed login at the other cluster. */
+  readonly #tunnels = new Set<string>();
   #others: readonly NodeAddress[] = [];
   #clusterId: string | undefined;
   #learning: Promise<unknown> | undefined;
@@ -73,7 +80,10 @@ export class KnownNodes {
       this.#clusterId = view.clusterId;
       this.#others = view.nodes.flatMap(({ http }) => http ?? []);
       // No configured node responded, so use this discovered node for calls too.
-      if (others.includes(node)) nodes.add(node);
+      if (others.includes(node)) {
+        this.#http.checks.addLearned(node, view.clusterId);
+        nodes.add(node);
+      }
       return view;
     }
     return undefined;
@@ -83,14 +93,27 @@ export class KnownNodes {
     this.#ending.abort();
   }
 
+  async #detectTunnel({ host, port }: NodeAddress, map: JsonObject): Promise<boolean> {
+    const address = formatAddress(host, port);
+    // A web page must not probe the machine of its visitor.
+    if (builtinModule('node:net') === undefined || findResponder(map).resp === address) return false;
+    if (this.#tunnels.has(address) || (await detectTunnel(parseNodeIdentity(map), this.#http.login, address)))
+      this.#tunnels.add(address);
+    return this.#tunnels.has(address);
+  }
+
   async #fetchViewFrom(node: NodeAddress, timeoutMs: number): Promise<ClusterView | undefined> {
     const sentAtMs = performance.now();
     try {
       const response = await this.#http.send(node, VIEW_REQUEST, timeoutMs, this.#ending.signal);
+      const receivedAtMs = performance.now();
+      const map = response.status === 200 ? parseJsonObject(response.body) : undefined;
+      const view = map && parseClusterView(map, node, await this.#detectTunnel(node, map));
       this.#hasResponse ||= response.status < 500;
-      const view =
-        response.status === 200 ? parseClusterView(parseJsonObject(response.body), node) : undefined;
-      if (view?.timeMs !== undefined) this.#versions.learn(view.timeMs, sentAtMs, performance.now());
+      if (view === undefined) return undefined;
+      // The clock of another cluster at a learned address must not set the versions of writes.
+      const isTrusted = view.clusterId === this.#clusterId || this.#http.nodes.all.includes(node);
+      if (isTrusted && view.timeMs !== undefined) this.#versions.learn(view.timeMs, sentAtMs, receivedAtMs);
       return view;
     } catch (error) {
       if (!(error instanceof NoResponseError)) throw error;

@@ -96,7 +96,7 @@ export class NodeSelector {
     if (index < 0) return;
     this.#avoidUntilMs[index] =
       nowMs + Math.min(MAX_AVOIDANCE_MS, Math.max(MIN_AVOIDANCE_MS, AVOIDANCE_FACTOR * waitedMs));
-    if (!this.#roundRobin) this.#nextIndex = index + 1;
+    if (!this.#roundRobin && index === this.#nextIndex % this.#nodes.length) this.#nextIndex = index + 1;
   }
 
   markHealthy(node: NodeAddress): void {

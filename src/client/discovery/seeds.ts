@@ -7,15 +7,25 @@
  */
 
 import { asError, QuoinError } from '../../base/errors.js';
-import { formatAddress, type HostAndPort, parseAddress } from '../../base/network/address.js';
+import {
+  formatAddress,
+  type HostAndPort,
+  isLoopbackHost,
+  parseAddress,
+  splitAddress,
+} from '../../base/network/address.js';
 import { authenticateConnection, type Login } from '../transport/login.js';
 import { type RespArgument, RespClient } from '../transport/resp-client.js';
 import { parseErrorReply } from '../transport/resp-errors.js';
 import { RespError, type RespValue } from '../transport/resp-reader.js';
-import { findNode } from '../transport/single-request.js';
-import { httpScheme } from '../transport/tls.js';
-import { parseClusterView } from './cluster-view.js';
-import { parseNodeUrl } from './node-selector.js';
+import { type FoundNode, findNode } from '../transport/single-request.js';
+import {
+  createOtherClusterError,
+  findResponder,
+  isSameCluster,
+  type NodeIdentity,
+  parseNodeIdentity,
+} from './node-identity.js';
 
 export interface Seed extends HostAndPort, Login {}
 
@@ -26,17 +36,16 @@ export interface TypedSeed extends Seed {
 }
 
 /** What a node reports about itself. */
-export interface SeedNodeInfo {
-  /** `host:port`; undefined when the node is starting and does not report it yet. */
-  readonly http: string | undefined;
-  /** Undefined when the node does not report it. */
-  readonly clusterId: string | undefined;
+interface SeedNodeInfo extends NodeIdentity {
   /** False while the node is starting, which may take long. */
   readonly serves: boolean;
 }
 
 export interface SeedResponse extends SeedNodeInfo {
+  /** The node's Redis port. If `found` is set, the user has not typed this address. */
   readonly seed: Seed;
+  /** Set if the user has typed an HTTP address. */
+  readonly found?: FoundNode;
   /** The reply to the piggybacked command. Undefined if the node rejected it or did not reply in time. */
   readonly reply?: RespValue | undefined;
 }
@@ -58,15 +67,36 @@ export async function fetchNodeInfo(client: RespClient): Promise<SeedNodeInfo> {
     if (error instanceof RespError && UNKNOWN_SUBCOMMAND.test(error.message)) return null;
     throw error;
   });
-  const [, id = '', address, phase] = Array.isArray(response) ? response.map(String) : [];
+  const [nodeId, id = '', address, phase, runId] = Array.isArray(response) ? response.map(String) : [];
   if (phase !== undefined)
-    return { http: address || undefined, clusterId: id || undefined, serves: phase === 'serving' };
+    return {
+      http: address || undefined,
+      clusterId: id || undefined,
+      nodeId,
+      runId,
+      serves: phase === 'serving',
+    };
   const text = String(await client.command('INFO', 'server', 'cluster'));
   return {
     http: parseInfoField(text, 'quoin_http_address'),
     clusterId: parseInfoField(text, 'quoin_cluster_id'),
     serves: parseInfoField(text, 'quoin_phase') === 'serving',
   };
+}
+
+/** Rejects with UNREACHABLE unless the server shows this cluster id. A server that is not a node has none. */
+export async function checkClusterId(
+  client: RespClient,
+  address: string,
+  clusterId: string | undefined,
+): Promise<void> {
+  const found = await fetchNodeInfo(client).catch((error: unknown) => {
+    if (error instanceof RespError) return NO_NODE_INFO;
+    throw error;
+  });
+  if (found.clusterId === clusterId) return;
+  if (found.clusterId !== undefined) throw createOtherClusterError(address);
+  throw new QuoinError('UNREACHABLE', `${address} does not show the id of the cluster`);
 }
 
 /** Resolves to undefined when there is no reply in time. */
@@ -135,7 +165,7 @@ export async function querySeed(
  * Returns candidate addresses of the node's HTTP server: the reported one, the same port on the host that the user typed (a
  * tunnel, a container), and the port derived from the Redis port.
  */
-export function listHttpAddresses({ http, seed }: SeedResponse): string[] {
+function listHttpAddresses({ http, seed }: SeedResponse): string[] {
   const reported = http === undefined ? undefined : parseAddress(http);
   const derived = formatAddress(seed.host, seed.port + HTTP_PORT_OFFSET);
   if (reported === undefined) return [derived];
@@ -143,20 +173,51 @@ export function listHttpAddresses({ http, seed }: SeedResponse): string[] {
   return [...new Set([formatAddress(host, port), formatAddress(seed.host, port), derived])];
 }
 
+/** Returns the HTTP server of the node that has responded. */
+export async function findHttpServer(
+  response: SeedResponse,
+  searchMs: number,
+  signal?: AbortSignal,
+): Promise<FoundNode> {
+  const { seed, found, clusterId, runId } = response;
+  const accepts = ({ address, map }: FoundNode): boolean => {
+    const candidate = parseNodeIdentity(map);
+    if (clusterId !== undefined) return isSameCluster(response, candidate);
+    if (runId !== undefined) return candidate.runId === runId;
+    // A starting node may show no id at all. Its server is the one on the typed host that claims the typed port.
+    return (
+      splitAddress(address).host === seed.host &&
+      splitAddress(String(findResponder(map).resp)).port === seed.port
+    );
+  };
+  if (found !== undefined) return found;
+  const search = { addresses: listHttpAddresses(response), accepts, login: seed, searchMs };
+  return await findNode(search, signal).catch((error: unknown) => {
+    // The node itself has just accepted this login.
+    const isForeign =
+      clusterId !== undefined && error instanceof QuoinError && error.code === 'NOT_AUTHENTICATED';
+    throw isForeign ? createOtherClusterError(search.addresses[0]!) : error;
+  });
+}
+
+/** Guesses the Redis port of a node from its HTTP server. The caller must check the cluster id there. */
+export function guessRedisAddress({ address, map }: FoundNode, isBehindTunnel = false): HostAndPort {
+  const { host, port } = splitAddress(address);
+  const advertised = parseAddress(String(findResponder(map).resp))?.port ?? 0;
+  const isTaken = isBehindTunnel && isLoopbackHost(host);
+  return { host, port: advertised === 0 || isTaken ? Math.max(0, port - HTTP_PORT_OFFSET) : advertised };
+}
+
 /** Like `querySeed`, for the HTTP address of a node or a proxy. */
 async function queryHttpSeed(seed: TypedSeed, timeoutMs: number): Promise<SeedResponse> {
   const { host, port, username, password, tls } = seed;
   const login = { username, password, tls };
-  const search = { addresses: [formatAddress(host, port)], login, searchMs: timeoutMs };
-  const { address, map } = await findNode(search);
-  const responder = parseNodeUrl(`${httpScheme(tls)}://${address}`);
-  const view = parseClusterView(map, responder);
-  const resp = view?.nodes.find(({ id }) => id === map.self)?.resp.at(-1);
+  const found = await findNode({ addresses: [formatAddress(host, port)], login, searchMs: timeoutMs });
   return {
-    http: address,
-    clusterId: view?.clusterId,
-    seed: { ...(resp ?? { host: responder.host, port: responder.port - HTTP_PORT_OFFSET }), ...login },
-    serves: map.phase === 'serving',
+    ...parseNodeIdentity(found.map),
+    found,
+    seed: { ...guessRedisAddress(found), ...login },
+    serves: found.map.phase === 'serving',
   };
 }
 

@@ -22,7 +22,7 @@ import { builtinModule } from '../platform.js';
 import { onAbort, unlessAborted } from '../signals.js';
 import { Attempts } from './attempts.js';
 import { NoResponseError, unreachable } from './http-exchange.js';
-import { HttpTransport } from './http-transport.js';
+import { HttpTransport, type HttpTransportOptions } from './http-transport.js';
 import { LeaderLinks } from './leader-links.js';
 import type { Login } from './login.js';
 import type { PendingRespRequest } from './resp-client.js';
@@ -50,7 +50,8 @@ export interface CallDispatcherOptions {
   /** HTTP addresses, or those of the Redis protocol. */
   readonly nodes: readonly NodeAddress[];
   /** The RESP addresses of nodes, for calls that are Redis commands. Undefined if there are no such calls. */
-  readonly redis?: Pick<RedisTransportOptions, 'addresses' | 'clusterId' | 'roundRobin'>;
+  readonly redis?: Pick<RedisTransportOptions, 'addresses' | 'clusterId' | 'isBehindTunnel'>;
+  readonly pinned?: HttpTransportOptions['pinned'];
   readonly login: Login;
   /** The timeout of a call, including all its attempts. */
   readonly timeoutMs: number;
@@ -240,12 +241,13 @@ export class CallDispatcher implements Transports {
       login,
       maxInflight: maxInflight ?? DEFAULT_HTTP_INFLIGHT,
       searchMs: idleTimeoutMs,
+      pinned: options.pinned,
     });
-    const { addresses = [], clusterId, roundRobin = false } = redis ?? {};
+    const { addresses = [], clusterId, isBehindTunnel } = redis ?? {};
     this.redis = new RedisTransport({
       addresses,
       clusterId,
-      roundRobin,
+      isBehindTunnel,
       login,
       timeoutMs,
       attemptTimeoutMs: idleTimeoutMs,

@@ -4,12 +4,11 @@
  */
 import { QuoinError } from '../../base/errors.js';
 import { type NodeAddress, parseNodeUrl } from '../discovery/node-selector.js';
-import { listHttpAddresses, querySeed } from '../discovery/seeds.js';
+import { findHttpServer, querySeed } from '../discovery/seeds.js';
 import { unlessAborted } from '../signals.js';
 import { NoResponseError } from './http-exchange.js';
 import type { Login } from './login.js';
 import type { RespClient } from './resp-client.js';
-import { findNode } from './single-request.js';
 import { httpScheme } from './tls.js';
 
 export class HttpServers {
@@ -49,10 +48,8 @@ export class HttpServers {
     const login = this.#login;
     const searchMs = this.#searchMs;
     try {
-      const response = await querySeed({ host, port, ...login }, searchMs, this.#connections, false);
-      const { clusterId } = response;
-      const search = { addresses: listHttpAddresses(response), clusterId, login, searchMs };
-      const { address } = await findNode(search, this.#ending.signal);
+      const response = await querySeed({ ...login, host, port }, searchMs, this.#connections, false);
+      const { address } = await findHttpServer(response, searchMs, this.#ending.signal);
       return parseNodeUrl(`${httpScheme(login.tls)}://${address}`);
     } catch (error) {
       if (error instanceof QuoinError && error.retriable)

@@ -4,6 +4,7 @@
  */
 
 import { isRedisAddress, type NodeAddress, NodeSelector } from '../discovery/node-selector.js';
+import { ClusterChecks, type PinnedCluster } from './cluster-checks.js';
 import {
   createAgent,
   exchange,
@@ -24,11 +25,15 @@ export interface HttpTransportOptions {
   readonly maxInflight: number;
   /** How long a node may take to report the address of its HTTP server. */
   readonly searchMs: number;
+  /** If it is given, requests stay at one node until that fails, and reach only nodes of this cluster. */
+  readonly pinned?: PinnedCluster | undefined;
 }
 
 export class HttpTransport {
   readonly nodes: NodeSelector;
-  readonly #login: Login;
+  readonly checks: ClusterChecks;
+  readonly #searchMs: number;
+  readonly login: Login;
   readonly #loginHeaders: Readonly<Record<string, string>>;
   readonly #semaphore: Semaphore;
   readonly #servers: HttpServers;
@@ -36,9 +41,11 @@ export class HttpTransport {
   /** Created on the first request, because creating it loads the HTTP modules. */
   #agent: ReturnType<typeof createAgent> | undefined;
 
-  constructor({ nodes, login, maxInflight, searchMs }: HttpTransportOptions) {
-    this.nodes = new NodeSelector(nodes);
-    this.#login = login;
+  constructor({ nodes, login, maxInflight, searchMs, pinned }: HttpTransportOptions) {
+    this.nodes = new NodeSelector(nodes, pinned === undefined);
+    this.checks = new ClusterChecks(pinned);
+    this.#searchMs = searchMs;
+    this.login = login;
     this.#loginHeaders = loginHeaders(login);
     this.#semaphore = new Semaphore(maxInflight);
     this.#servers = new HttpServers(login, searchMs);
@@ -76,12 +83,16 @@ export class HttpTransport {
     signal: AbortSignal,
   ): Promise<HttpResponse> {
     const server = isRedisAddress(node) ? await this.#servers.of(node, signal) : node;
-    this.#agent ??= createAgent(this.#login.tls);
+    this.#agent ??= createAgent(this.login.tls);
     try {
-      return await this.#coordinators.send(server, request, (to, one) => {
-        const headers = { ...one.headers, ...this.#loginHeaders };
-        return exchange(this.#agent, to, { ...one, headers }, idleTimeoutMs, signal);
-      });
+      return await this.#coordinators.send(server, request, (to, routed) =>
+        this.checks.send(to, routed, (one) => {
+          const headers = { ...one.headers, ...this.#loginHeaders };
+          // A probe does not get the long timeout of a write or a poll.
+          const timeoutMs = one === request ? idleTimeoutMs : Math.min(idleTimeoutMs, this.#searchMs);
+          return exchange(this.#agent, to, { ...one, headers }, timeoutMs, signal);
+        }),
+      );
     } catch (error) {
       this.#servers.forget(node);
       throw error;

@@ -29,13 +29,11 @@ class UnusableNodeError extends Error {}
 /** Logs in and checks the node. Throws if the connection is unusable for calls on keys; a node of version 0.1 causes a `RespError`. */
 export async function handshake(client: RespClient, clusterId: string, login: Login): Promise<void> {
   await authenticateConnection(client, login);
-  const [, node] = await Promise.all([
-    client.command('CLIENT', 'ERRORS', 'CODES'),
-    // Every user may ask this.
-    client.command('CLIENT', 'NODE'),
-  ]);
+  // Every user may ask this.
+  const node = await client.command('CLIENT', 'NODE');
   if (!Array.isArray(node) || String(node[1]) !== clusterId)
     throw new UnusableNodeError('the node belongs to another cluster');
+  await client.command('CLIENT', 'ERRORS', 'CODES');
 }
 
 export class NodeLink {

@@ -14,7 +14,12 @@ const REDIRECT = 307;
  * arrived.
  */
 const LONG_BODY_BYTES = 16 * 1024;
-const PROBE_REQUEST: HttpRequest = { method: 'GET', path: '/v1/cluster', headers: {}, body: undefined };
+export const PROBE_REQUEST: HttpRequest = {
+  method: 'GET',
+  path: '/v1/cluster',
+  headers: {},
+  body: undefined,
+};
 
 /**
  * Returns the node that a response redirects to, or undefined if it is no redirect. Throws WRONG_ARGUMENTS if the redirect
@@ -34,6 +39,11 @@ export function parseRedirect(
       { remedy: 'Name the nodes themselves, or a proxy that speaks TLS where they do.' },
     );
   return parseNodeUrl(origin);
+}
+
+/** Returns the id of the cluster that a proxy redirects to. Proxies up to version 0.6 do not report it. */
+export function parseRedirectCluster({ headers }: HttpResponse): string | undefined {
+  return headers['quoin-cluster-id']?.toString();
 }
 
 export class Coordinators {

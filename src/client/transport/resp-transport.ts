@@ -5,10 +5,11 @@
  * this machine finds another cluster.
  */
 
-import { QuoinError } from '../../base/errors.js';
-import { type HostAndPort, splitAddress } from '../../base/network/address.js';
+import { asError, QuoinError } from '../../base/errors.js';
+import { type HostAndPort, isLoopbackHost, splitAddress } from '../../base/network/address.js';
+import { createOtherClusterError } from '../discovery/node-identity.js';
 import { type NodeAddress, NodeSelector, toRedisAddress } from '../discovery/node-selector.js';
-import { fetchNodeInfo } from '../discovery/seeds.js';
+import { checkClusterId, fetchNodeInfo } from '../discovery/seeds.js';
 import { linkSignals, unlessAborted } from '../signals.js';
 import type { Attempt } from './attempts.js';
 import { NoResponseError } from './http-exchange.js';
@@ -24,15 +25,12 @@ const MAX_REDIRECTIONS = 5;
 export type CommandArgv = readonly RespArgument[];
 
 export interface RedisTransportOptions {
-  /** The RESP addresses of nodes, most likely first. */
+  /** The RESP addresses of nodes, most likely first. Commands stay at one of them until it fails. */
   readonly addresses: readonly HostAndPort[];
-  /** The expected cluster id. If it is undefined, the id is not checked. */
+  /** The expected cluster id. If it is undefined, the first address decides it. */
   readonly clusterId: string | undefined;
-  /**
-   * Whether to spread calls over all nodes. Otherwise the first node that responds gets all of them, since the addresses that
-   * others report may be unreachable from here.
-   */
-  readonly roundRobin: boolean;
+  /** If true, learned loopback addresses are not dialled. */
+  readonly isBehindTunnel?: boolean | undefined;
   readonly login: Login;
   /** The timeout of a call, including all its attempts. */
   readonly timeoutMs: number;
@@ -91,9 +89,11 @@ export class RedisTransport {
   readonly nodes: NodeSelector;
   readonly #options: RedisTransportOptions;
   readonly #connections = new Map<string, Promise<RespClient>>();
+  #clusterId: string | undefined;
 
   constructor(options: RedisTransportOptions) {
-    this.nodes = new NodeSelector(options.addresses.map(toRedisAddress), options.roundRobin);
+    this.nodes = new NodeSelector(options.addresses.map(toRedisAddress), false);
+    this.#clusterId = options.clusterId;
     this.#options = options;
   }
 
@@ -176,17 +176,19 @@ export class RedisTransport {
 
   /** Opens a connection, logs in, verifies the cluster and selects the bucket. */
   async #open({ host, port, url }: NodeAddress, bucket: string | undefined): Promise<RespClient> {
-    const { clusterId, login, timeoutMs } = this.#options;
+    const { addresses, isBehindTunnel, login, timeoutMs } = this.#options;
+    const index = addresses.findIndex((given) => given.host === host && given.port === port);
+    if (index < 0 && isBehindTunnel === true && isLoopbackHost(host)) throw createOtherClusterError(url);
     const client = await RespClient.connect({ host, port, tls: login.tls, timeoutMs });
     try {
-      await authenticateConnection(client, login);
-      const [, info] = await Promise.all([
-        client.command('CLIENT', 'ERRORS', 'CODES').catch(ignoreErrorReply),
-        fetchNodeInfo(client).catch(ignoreErrorReply),
-      ]);
-      const found = info?.clusterId;
-      if (clusterId !== undefined && found !== undefined && found !== clusterId)
-        throw new QuoinError('UNREACHABLE', `${url} belongs to another cluster`);
+      await authenticateConnection(client, login).catch((cause: unknown) => {
+        // Another cluster has other users, which must not keep the command from trying the next address.
+        throw index === 0 ? cause : new QuoinError('UNREACHABLE', asError(cause).message, { cause });
+      });
+      if (index === 0 && this.#clusterId === undefined)
+        this.#clusterId = (await fetchNodeInfo(client).catch(ignoreErrorReply))?.clusterId;
+      else await checkClusterId(client, url, this.#clusterId);
+      await client.command('CLIENT', 'ERRORS', 'CODES').catch(ignoreErrorReply);
       if (bucket !== undefined) await select(client, bucket);
       return client;
     } catch (error) {

@@ -3,6 +3,7 @@
 import type { JsonObject } from '../../base/encoding/json-values.js';
 import { QuoinError } from '../../base/errors.js';
 import { formatAddress } from '../../base/network/address.js';
+import { createOtherClusterError } from '../discovery/node-identity.js';
 import { type NodeAddress, parseNodeUrl } from '../discovery/node-selector.js';
 import { linkSignals } from '../signals.js';
 import { NOT_A_NODE_REMEDY, parseJsonObject, parseProblemResponse } from './http-errors.js';
@@ -15,8 +16,10 @@ import {
   unreachable,
 } from './http-exchange.js';
 import { ANONYMOUS_LOGIN, type Login, loginHeaders } from './login.js';
-import { parseRedirect } from './proxy-redirects.js';
+import { parseRedirect, parseRedirectCluster } from './proxy-redirects.js';
 import { httpScheme } from './tls.js';
+
+const CLUSTER_PATH = '/v1/cluster';
 
 export function parseJsonResponse(response: HttpResponse, url: string): JsonObject {
   if (response.status >= 300) throw parseProblemResponse(response, url);
@@ -76,8 +79,13 @@ async function getJson(
     let response = await getOnce(node, path, login, timeoutMs, ending.signal, method);
     const coordinator = parseRedirect(node, response);
     if (coordinator !== undefined) {
+      const clusterId = parseRedirectCluster(response);
       node = coordinator;
-      response = await getOnce(node, path, login, timeoutMs, ending.signal, method);
+      response = await getOnce(node, CLUSTER_PATH, login, timeoutMs, ending.signal);
+      if (clusterId !== undefined && parseJsonResponse(response, node.url).id !== clusterId)
+        throw createOtherClusterError(`${address} redirects to ${node.url}, which from here`);
+      if (path !== CLUSTER_PATH)
+        response = await getOnce(node, path, login, timeoutMs, ending.signal, method);
     }
     return { node, json: parseJsonResponse(response, node.url) };
   } catch (error) {
@@ -101,8 +109,8 @@ export async function queryNode(
 export interface NodeSearch {
   /** Candidate `host:port` addresses of a node's HTTP server, most likely first. */
   readonly addresses: readonly string[];
-  /** Nodes of other clusters are skipped. Undefined if the cluster is not known. */
-  readonly clusterId?: string | undefined;
+  /** Returns whether a node belongs to the right cluster. Absent if the user has typed the addresses. */
+  readonly accepts?: (found: FoundNode) => boolean;
   readonly login: Login;
   readonly searchMs: number;
 }
@@ -116,17 +124,17 @@ export interface FoundNode {
 
 /** Asks all addresses at once. Rejects with the error of the first address when none leads to the cluster. */
 export async function findNode(
-  { addresses, clusterId, login, searchMs }: NodeSearch,
+  { addresses, accepts, login, searchMs }: NodeSearch,
   ending?: AbortSignal,
 ): Promise<FoundNode> {
   const found = new AbortController();
   const unlink = linkSignals(found, [ending]);
   const { signal } = found;
   const attempts = addresses.map(async (address) => {
-    const { node, json: map } = await getJson(address, '/v1/cluster', searchMs, { login, signal });
-    if (clusterId !== undefined && typeof map.id === 'string' && map.id !== clusterId)
-      throw new QuoinError('UNREACHABLE', `${address} belongs to another cluster`);
-    return { address: formatAddress(node.host, node.port), map };
+    const { node, json: map } = await getJson(address, CLUSTER_PATH, searchMs, { login, signal });
+    const candidate = { address: formatAddress(node.host, node.port), map };
+    if (accepts?.(candidate) === false) throw createOtherClusterError(address);
+    return candidate;
   });
   try {
     return await Promise.any(attempts);

@@ -6,6 +6,7 @@
  * same digest, so a diverged replica can be found. `eventualDigest` covers the eventual buckets; it is equal once the replicas have
  * converged.
  */
+
 import { crc32 } from 'node:zlib';
 import type { JsonObject } from '../../../base/encoding/json-values.js';
 import { QuoinError } from '../../../base/errors.js';
@@ -17,6 +18,7 @@ import type { GroupStatus, LogView } from '../../../replication/log/group-status
 import { describeRing } from '../../../topology/chord/ring-view.js';
 import { ANY_USER } from '../../auth/requirements.js';
 import type { Gateway } from '../../operations/gateway.js';
+import { getRunId } from '../../status/run-id.js';
 import { readJson } from '../json.js';
 import { type HttpGateway, type HttpRoute, json, jsonResponse } from '../route.js';
 import {
@@ -191,6 +193,7 @@ export function clusterJson(gateway: HttpGateway, withDigests: boolean): JsonObj
     keepsLevelMs: Number.isFinite(report.keepsLevelMs) ? Math.ceil(report.keepsLevelMs) : null,
     timeMs: node.status.clusterTimeMs(),
     self: node.id,
+    runId: getRunId(node),
     phase,
     reason,
     ready: node.status.ready(),

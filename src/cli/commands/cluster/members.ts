@@ -6,8 +6,6 @@ import type { Command } from 'commander';
 import { Drain, describeHoldings } from '../../../api/status/progress.js';
 import type { ClusterStatus, NodeStatus } from '../../../api/status/summary.js';
 import { QuoinError } from '../../../base/errors.js';
-import type { Login } from '../../../client/transport/login.js';
-import { queryNode } from '../../../client/transport/single-request.js';
 import type { ClusterClient } from '../../clients/cluster-client.js';
 import { canPrompt, promptToConfirm } from '../../confirmation.js';
 import { type ConnectionOptions, withCluster, withHttp } from '../../connection.js';
@@ -49,24 +47,16 @@ function waitUntilRemoved(
 ): Promise<boolean> {
   const drain = new Drain(id);
   return pollUntilDone(io, json === true, async () => {
-    const status = await fetchClusterStatus(
-      { map: await client.request('GET', '/v1/cluster'), login: client.login },
-      timeout,
-    );
+    const status = await fetchClusterStatus(client, timeout, await client.request('GET', '/v1/cluster'));
     if (!status.nodes.some((node) => node.id === id)) return undefined;
     return `${id} is leaving and still holds ${describeHoldings(drain.update(status))}`;
   });
 }
 
 /** A node that has left the cluster exits by itself. Resolves when it has exited, or after a timeout. */
-async function waitUntilExited(http: string, login: Login): Promise<void> {
+async function waitUntilExited(client: ClusterClient, http: string): Promise<void> {
   const deadline = performance.now() + END_TIMEOUT_MS;
-  const isResponding = (): Promise<boolean> =>
-    queryNode(http, '/healthz', POLL_MS, { login }).then(
-      () => true,
-      () => false,
-    );
-  while (performance.now() < deadline && (await isResponding()))
+  while (performance.now() < deadline && (await client.hasMemberAt(http, POLL_MS)))
     await new Promise((resolve) => setTimeout(resolve, POLL_MS));
 }
 
@@ -100,10 +90,10 @@ async function removeNode(removal: NodeRemoval, options: LeavingOptions, context
     await removal.begin(client, up ? '' : '?down=yes');
     const isDone = options.wait && (await waitUntilRemoved(client, id, options, io));
     if (isDone) {
-      await waitUntilExited(http, client.login);
+      await waitUntilExited(client, http);
       const others = status.nodes.filter((node) => node.id !== id).map((node) => node.http);
       // If this fails, the next `quoin up` notices that the node has left.
-      await removeLocalNode(id, http, others).catch(() => undefined);
+      await removeLocalNode(client, id, http, others).catch(() => undefined);
     }
     if (options.json === true) printJson(io, { ...json, done: isDone });
     else if (isDone) printLine(io.stdout, doneMessage);

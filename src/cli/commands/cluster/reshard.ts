@@ -6,6 +6,7 @@
  * A draft of the file is written before the store learns about the new shards, and replaces the file afterwards. An interrupted
  * command can be repeated: it finds the new shards in the store and continues from there.
  */
+
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { type Command, InvalidArgumentError } from 'commander';
@@ -24,6 +25,7 @@ import { ShardedStoreFile } from '../../shards/store-file.js';
 import { readLocalLayout } from '../../up/layout.js';
 import { localClusterAt } from '../../up/listeners.js';
 import { withLocalCluster } from '../../up/local-connection.js';
+import { isLocalCluster } from '../../up/local-identity.js';
 import { checkFree } from '../../up/ports.js';
 import { doubleLayout, shortenLayout } from '../../up/shard-changes.js';
 import { findSupervisor } from '../../up/state.js';
@@ -140,9 +142,14 @@ async function reshardLocal(
 }
 
 /** Returns the directory of the `quoin up` that runs the store, or undefined if the operator runs its nodes. */
-function localDirectory({ address }: ClusterClient, options: ReshardOptions): string | undefined {
-  const dir = options.dir ?? localClusterAt(address);
-  if (dir !== undefined && findSupervisor(dir) !== undefined) return resolve(dir);
+async function localDirectory(client: ClusterClient, options: ReshardOptions): Promise<string | undefined> {
+  const dir = options.dir ?? localClusterAt(client.address);
+  if (
+    dir !== undefined &&
+    findSupervisor(dir) !== undefined &&
+    (await isLocalCluster(client, readLocalLayout(dir)))
+  )
+    return resolve(dir);
   if (options.dir === undefined) return undefined;
   throw new QuoinError('NOT_FOUND', `no quoin up runs the store in ${shortPath(options.dir)}`);
 }
@@ -227,7 +234,7 @@ export function addReshardCommand(cluster: Command, context: CliContext): void {
         let isDone: boolean | undefined;
         if (count !== undefined && count <= before.shards.length && add === undefined) {
           const isNamed = command.getOptionValueSource('config') !== 'default';
-          const dir = isNamed ? undefined : localDirectory(client, options);
+          const dir = isNamed ? undefined : await localDirectory(client, options);
           const list = dir === undefined ? new NamedShards(options.config) : new LocalShards(dir);
           // A command that was to double the shards may have ended before it added them to the layout.
           if (dir === undefined || list.shards.length >= before.shards.length)
@@ -255,7 +262,7 @@ async function double(
   let shards: readonly ShardDescription[];
   let path = options.config;
   if (add === undefined) {
-    const dir = localDirectory(store.client, options);
+    const dir = await localDirectory(store.client, options);
     if (dir === undefined)
       throw new QuoinError('NOT_FOUND', 'no quoin up runs this store', {
         remedy: 'Name the nodes of the new shards with --add.',

@@ -3,6 +3,7 @@
 import { LIMITS } from '../../../../base/limits.js';
 import { NOT_AN_INTEGER, SYNTAX_ERROR } from '../../../../keyspace/arguments.js';
 import { OK, type Reply, VerbatimReply } from '../../../../keyspace/reply.js';
+import { getRunId } from '../../../status/run-id.js';
 import { createTypeFilter, describeClient, isValidName, NAME_REFUSED } from '../../info/client-list.js';
 import type { ServerState } from '../../server-state.js';
 import type { ClientSession } from '../../session/session.js';
@@ -232,11 +233,15 @@ export const client = container({
       arity: 2,
       since: '0.2.0',
       summary:
-        'Return the ids of this node and of its cluster, its HTTP address and its phase, which every user may know.',
+        'Return the ids of this node and of its cluster, its HTTP address, its phase and its run id, which every user may know.',
       run: (_one, _args, { node }) =>
-        [node.id, node.status.map()?.clusterId ?? '', node.status.self().http, node.status.state().phase].map(
-          bulk,
-        ),
+        [
+          node.id,
+          node.status.map()?.clusterId ?? '',
+          node.status.self().http,
+          node.status.state().phase,
+          getRunId(node),
+        ].map(bulk),
     },
     {
       name: 'quorum',

@@ -1,0 +1,26 @@
+/** Detects that the loopback addresses of a cluster are those of another machine or container. */
+import { QuoinError } from '../../base/errors.js';
+import { isLoopbackHost, splitAddress } from '../../base/network/address.js';
+import type { Login } from '../transport/login.js';
+import { queryNode } from '../transport/single-request.js';
+import { isSameCluster, type NodeIdentity, parseNodeIdentity } from './node-identity.js';
+
+const PROBE_TIMEOUT_MS = 2000;
+
+/**
+ * Returns whether another cluster answers at the loopback address that a node advertises. None of the loopback addresses in the
+ * node's map may be used then. Behind a local proxy the node itself answers there. `reachedAt` is the HTTP address at which it has
+ * just responded.
+ */
+export async function detectTunnel(node: NodeIdentity, login: Login, reachedAt?: string): Promise<boolean> {
+  const { http } = node;
+  if (http === undefined || http === reachedAt || !isLoopbackHost(splitAddress(http).host)) return false;
+  try {
+    return !isSameCluster(
+      node,
+      parseNodeIdentity(await queryNode(http, '/v1/cluster', PROBE_TIMEOUT_MS, { login })),
+    );
+  } catch (error) {
+    return error instanceof QuoinError && error.code === 'NOT_AUTHENTICATED';
+  }
+}
