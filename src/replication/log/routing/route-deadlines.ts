@@ -1,0 +1,108 @@
+/**
+ * Decides when the requests of a route time out, and when they are sent again.
+ *
+ * Invariants:
+ * - the timeout of a request begins again whenever the log answers an earlier one, so a queue that moves fails no request;
+ * - every extension is bounded, so every request ends.
+ */
+import { LIMITS } from '../../../base/limits.js';
+import { needsEstimate } from '../../../store/machine/work-estimate.js';
+import { mayRunScript } from '../../../store/scripts/trial/runs-script.js';
+import type { LocalGroups } from '../local-groups.js';
+import type { RequestWindow } from './request-window.js';
+import type { RoutedRequest } from './routed-request.js';
+
+/** A forwarded request without a reply is sent again after this time, if nothing is queued on the link. */
+const RESEND_MS = 2000;
+/**
+ * The maximum number of retries that extend a request's deadline by its transfer time. The limit ensures that the request ends,
+ * even if leaders change constantly.
+ */
+const MAX_RETRIES = 4;
+/** The maximum by which a leader's busy notices extend the deadline of one request. The limit ensures that the request ends. */
+const MAX_POSTPONED_MS = 2 * LIMITS.maxScriptTimeoutMs;
+
+export class RouteDeadlines {
+  tickedAtMs = 0;
+  /** How often the transfer of the requests in flight has begun: once for each leader, and again whenever the link to it broke. */
+  transfers = 0;
+  readonly #logNumber: number;
+  readonly #window: RequestWindow;
+  readonly #host: LocalGroups['host'];
+  /** When a leader was last known. */
+  #ledAtMs = Number.NEGATIVE_INFINITY;
+  /** For how long the leader has been busy since the window advanced at this time. */
+  #busy = { advancedAtMs: 0, forMs: 0 };
+
+  constructor(logNumber: number, window: RequestWindow, host: LocalGroups['host']) {
+    this.#logNumber = logNumber;
+    this.#window = window;
+    this.#host = host;
+  }
+
+  tick(nowMs: number, hasLeader: boolean): void {
+    if (hasLeader) this.#ledAtMs = nowMs;
+    if (this.#window.length > 0) {
+      const { busy, leaders, self } = this.#host;
+      // A route's leader outlasts the contact with it, and no work explains the wait for a log without a leader.
+      const leader = leaders.of(this.#logNumber);
+      if (leader !== undefined && (busy.delaysRequests(leader, nowMs) || busy.delaysRequests(self, nowMs)))
+        this.#postpone(nowMs);
+      this.#reportAbandoned(nowMs);
+    }
+    this.tickedAtMs = nowMs;
+  }
+
+  /** Extends deadlines and resend timers by the time since the last tick. */
+  #postpone(nowMs: number): void {
+    const { advancedAtMs } = this.#window;
+    const forMs = this.#waitingSinceMs - advancedAtMs + nowMs - this.tickedAtMs;
+    this.#busy = { advancedAtMs, forMs: Math.min(MAX_POSTPONED_MS, forMs) };
+    for (const routed of this.#window) {
+      const sinceMs = Math.max(this.tickedAtMs, routed.sentAtMs);
+      const delayMs = Math.min(nowMs - sinceMs, MAX_POSTPONED_MS - routed.postponedMs);
+      routed.postponedMs += delayMs;
+      routed.sentAtMs += delayMs;
+    }
+  }
+
+  /** Reports possibly long requests that are past their deadline. For a client that has left, a busy leader does not extend it. */
+  #reportAbandoned(nowMs: number): void {
+    for (const routed of this.#window) {
+      if (routed.deadlineMs > nowMs) return;
+      const { request, sentTo, definition, args } = routed;
+      // A client with its own session may be retrying the request at another node.
+      if (sentTo === undefined || sentTo === routed.abandonedAt || routed.requestId !== routed) continue;
+      const hasLeft = (request.client ?? request.caller)?.hasLeft === true;
+      if (!hasLeft && !this.hasTimedOut(routed, nowMs)) continue;
+      routed.abandonedAt = sentTo;
+      if (needsEstimate(definition) || mayRunScript(definition, args))
+        this.#host.busy.abandoned.report(sentTo, routed);
+    }
+  }
+
+  /** Since when the window has stood still without a reason. */
+  get #waitingSinceMs(): number {
+    const { advancedAtMs } = this.#window;
+    return advancedAtMs + (advancedAtMs === this.#busy.advancedAtMs ? this.#busy.forMs : 0);
+  }
+
+  computeQueueDeadline({ minDeadlineMs }: RoutedRequest): number {
+    return Math.max(minDeadlineMs, this.#waitingSinceMs + LIMITS.requestTimeoutMs);
+  }
+
+  hasTimedOut(routed: RoutedRequest, nowMs: number): boolean {
+    const { transferMs, firstTransfer } = routed;
+    const deadlineMs = Math.max(routed.deadlineMs + routed.postponedMs, this.computeQueueDeadline(routed));
+    // Votes wait for the same disks and links, so a group without a leader gets as much additional time.
+    if (nowMs - this.#ledAtMs >= LIMITS.requestTimeoutMs + transferMs) return nowMs >= deadlineMs;
+    const repeats = Math.min(Math.max(0, this.transfers - firstTransfer), MAX_RETRIES);
+    return nowMs >= deadlineMs + transferMs * (1 + repeats);
+  }
+
+  isResendDue(routed: RoutedRequest, nowMs: number): boolean {
+    const waitedMs = nowMs - Math.max(routed.sentAtMs, this.#waitingSinceMs);
+    // A large request gets more time, because a second copy would need as much space again, on the link and in the log.
+    return waitedMs >= RESEND_MS + Math.max(this.#window.transferMs, routed.transferMs);
+  }
+}
