@@ -159,6 +159,9 @@ function buildConfiguration(start: NodeStart): NodeConfiguration {
       ...(swarm.topology === 'static'
         ? []
         : [eventualBucket(start, EVENTUAL_BUCKET, 2), eventualBucket(start, LOOSE_BUCKET, 1)]),
+      ...(swarm.hasManualFailover
+        ? [{ ...linearizableBucket(start, 'alone'), primary: { acks: 0 as const } }]
+        : []),
       ...(swarm.evictingClients > 0 ? [evictingBucket(start)] : []),
       ...(swarm.cacheClients > 0 ? [cacheBucket(start)] : []),
       ...(swarm.backupClients > 0 ? RESTORED_BUCKETS.map((name) => restoredBucket(start, name)) : []),

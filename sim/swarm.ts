@@ -49,6 +49,8 @@ export interface Swarm {
   readonly engine: BucketEngine;
   /** Sets `acks: 1` in a static store, where a shard of two otherwise makes the primaries acknowledge alone. */
   readonly awaitsReplica: boolean;
+  /** Gives a static store an unused bucket with `acks: 0`, so that no shard elects its primary. */
+  readonly hasManualFailover: boolean;
   /** The keys of the bucket `default` live together. */
   readonly keysTogether: boolean;
   /** Replication of a second linearizable bucket, which has its own clients; '': there is none. */

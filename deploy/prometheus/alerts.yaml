@@ -26,6 +26,14 @@ groups:
         annotations:
           summary: "{{ $labels.node }} has damaged records that no replica has any more"
           runbook: docs/operate/monitoring.md#quoindatalost
+      - alert: QuoinWritesDiscarded
+        expr: quoin_discarded_writes_total > 0 unless quoin_discarded_writes_total == quoin_discarded_writes_total offset 1h
+        for: 0m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.node }} has discarded acknowledged writes after a failover"
+          runbook: docs/operate/monitoring.md#quoinwritesdiscarded
       - alert: QuoinDiskFull
         expr: quoin_disk_full == 1
         for: 1m

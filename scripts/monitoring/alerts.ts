@@ -63,6 +63,16 @@ export const ALERTS: readonly Alert[] = [
     example: { series: { [`quoin_lost_records{${OF_NODE}}`]: '2x120' }, labels: NODE },
   },
   {
+    name: 'QuoinWritesDiscarded',
+    severity: 'critical',
+    // A node usually discards writes before its first scrape, so `increase` would miss them.
+    query:
+      'quoin_discarded_writes_total > 0 unless quoin_discarded_writes_total == quoin_discarded_writes_total offset 1h',
+    for: '0m',
+    summary: '{{ $labels.node }} has discarded acknowledged writes after a failover',
+    example: { series: { [`quoin_discarded_writes_total{${OF_NODE}}`]: '_x100 200x20' }, labels: NODE },
+  },
+  {
     name: 'QuoinDiskFull',
     severity: 'critical',
     query: 'quoin_disk_full == 1',

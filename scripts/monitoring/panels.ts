@@ -110,6 +110,11 @@ export const ROWS: readonly Row[] = [
         ],
       },
       {
+        title: 'Writes discarded after failovers',
+        unit: 'short',
+        queries: [{ query: `quoin_discarded_writes_total{${NODES}}`, legend: '{{node}}' }],
+      },
+      {
         title: 'Entries that followers lack',
         unit: 'short',
         queries: [

@@ -134,6 +134,7 @@ export function drawSwarm(random: SeededRandom): Swarm {
     engine: drawEngine(random),
     keysTogether: false,
     awaitsReplica: false,
+    hasManualFailover: false,
     secondReplication: '',
     crashEveryMs: rate(0.8, 200, 6_000),
     downMeanMs: random.pick([50, 500, 3000]),

@@ -1,13 +1,40 @@
 /**
  * An operator who orders failovers of `primary` buckets at any node while clients work and faults occur: to a named member, or to
- * the one that is most up to date. Writes wait for one replica, so none that was acknowledged may be lost.
+ * the one that is most up to date. Writes wait for one replica, so none that was acknowledged may be lost. In shards with
+ * manual failover some orders reach their member late, and the operator does not always wait before the next one.
  */
+import { hasManualFailover } from '../../src/cluster/map.js';
+import type { Clock } from '../../src/env/env.js';
+import { TakeoverResponder } from '../../src/replication/log/failover/takeover-responder.js';
 import type { SimulatedCluster } from '../cluster.js';
 import type { SeededRandom } from '../env/random.js';
+import { patchMethod } from '../patch.js';
+
+const LATE_ORDER_RATE = 0.15;
+const LATE_ORDER_MEAN_MS = 1000;
+
+/** Passes each order for a member to `intercept`, which decides when it arrives. Returns a function that ends this. */
+export function interceptOrders(
+  intercept: (kind: string, deliver: () => void, clock: Clock) => unknown,
+): () => void {
+  return patchMethod(
+    TakeoverResponder.prototype,
+    'execute',
+    (original) =>
+      function (this: TakeoverResponder, group, request) {
+        const deliver = (): void => original.call(this, group, request);
+        const replica = this.findReplica(group);
+        if ('seen' in request && replica !== undefined)
+          intercept(request.kind, deliver, replica.host.env.clock);
+        else deliver();
+      },
+  );
+}
 
 export class FailoverOperator {
   /** Number of orders after which another node was the primary. */
   failovers = 0;
+  lateOrders = 0;
   readonly #cluster: SimulatedCluster;
   readonly #random: SeededRandom;
   readonly #everyMs: number;
@@ -17,6 +44,16 @@ export class FailoverOperator {
     this.#cluster = cluster;
     this.#random = random;
     this.#everyMs = everyMs;
+  }
+
+  observe(): () => void {
+    return interceptOrders((_kind, deliver, clock) => {
+      if (this.#everyMs === 0 || this.#isStopped || !this.#random.chance(LATE_ORDER_RATE)) deliver();
+      else {
+        this.lateOrders++;
+        clock.setTimer(this.#random.exponential(LATE_ORDER_MEAN_MS), deliver);
+      }
+    });
   }
 
   start(): void {
@@ -32,7 +69,8 @@ export class FailoverOperator {
 
   #order(): void {
     const random = this.#random;
-    const { id, members } = random.pick(this.#cluster.layout.groups.filter((group) => group.id !== 0));
+    const group = random.pick(this.#cluster.layout.groups.filter(({ id }) => id !== 0));
+    const { id, members } = group;
     const to = random.chance(0.8) ? random.pick(members) : undefined;
     this.#cluster.gateway.administer(
       random,
@@ -41,6 +79,7 @@ export class FailoverOperator {
         if ((await failovers.order(id, to)) !== before) this.failovers++;
       },
       () => this.start(),
+      hasManualFailover(group) ? random.exponential(this.#everyMs) : undefined,
     );
   }
 }

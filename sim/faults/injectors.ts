@@ -72,6 +72,7 @@ export class FaultInjectors {
       this.slowEntries.observe(),
       this.replicaChanges.observe(),
       this.updates.observe(),
+      this.failovers.observe(),
       this.transfers.slow.observe(),
     ]);
   }
@@ -115,6 +116,7 @@ export class FaultInjectors {
       migrations: this.slotMoves.migrations,
       missedMigrations: this.slotMoves.missed.returns,
       failovers: this.failovers.failovers,
+      lateOrders: this.failovers.lateOrders,
       lostSlots: this.lostSlots.lost,
       damagedRecords: this.damagedStores.records,
       damagedRanges: this.damagedStores.ranges,

@@ -71,6 +71,7 @@ import { SCRIPT_MUTATIONS } from './scripts.js';
 import { FAILOVER_MUTATIONS } from './serving/failovers.js';
 import { NOTICE_MUTATIONS } from './serving/notices.js';
 import { READ_ORDER_MUTATIONS } from './serving/read-order.js';
+import { TAKEOVER_MUTATIONS } from './serving/takeovers.js';
 import { MIXED_UP_LOGS } from './side-by-side.js';
 import { STORE_MUTATIONS } from './store.js';
 import { LOG_MUTATIONS } from './wal.js';
@@ -716,6 +717,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...REPLICA_MUTATIONS,
   ...MEMBER_MUTATIONS,
   ...FAILOVER_MUTATIONS,
+  ...TAKEOVER_MUTATIONS,
   ...FULL_DISK_MUTATIONS,
   ...STORE_MUTATIONS,
   ...PRIMARY_MUTATIONS,

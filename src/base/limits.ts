@@ -477,6 +477,8 @@ export const LIMITS = {
   retainedLogBytes: 64 * MIB,
   /** Growth of the node's log after which such entries are dropped: all groups share its segments, and these go only in order. */
   retainedLogAgeBytes: 256 * MIB,
+  /** Bytes of a discarded log whose writes are counted one by one. They are read in one loop iteration. */
+  maxCountedDiscardBytes: 8 * MIB,
   /** Bytes kept behind a checkpoint in a group of one member. */
   retainedLogBytesAlone: 4 * MIB,
   /**

@@ -342,6 +342,7 @@ export class NodeLifecycle implements Ticked, LifecycleControl {
     await peers.close();
     if (clean && !(await checkpointer.finish(LIMITS.stopCheckpointMs)))
       this.#logger.warn({}, 'the last checkpoint is not complete, so the next start takes longer');
+    await this.parts.epochs.close();
     await mirror?.stop();
     await log.close();
     await histories.close();

@@ -137,6 +137,7 @@ export class StatusService implements StatusApi {
       ...this.#parts.damage.counters(),
       scrubbedBytes: this.#parts.scrubber.scrubbedBytes,
       elections: this.#parts.leaders.elections,
+      discardedWrites: this.#parts.damageLog.discardedWrites,
       framesSent: peers.framesSent,
       framesReceived: this.#parts.peers.framesReceived,
       peerBytesSent: peers.bytesSent,

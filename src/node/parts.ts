@@ -33,7 +33,8 @@ import { ClientClock } from '../replication/client-clock.js';
 import { ConditionWaiter } from '../replication/condition-waiter.js';
 import { DiskWatch } from '../replication/disk-watch.js';
 import { Driver } from '../replication/driver.js';
-import { Failovers } from '../replication/log/leadership/failovers.js';
+import { Failovers } from '../replication/log/failover/failovers.js';
+import { ShardEpochs } from '../replication/log/failover/shard-epochs.js';
 import { Leaders } from '../replication/log/leadership/leaders.js';
 import { type LogProtocol, toGroupId } from '../replication/log/log-protocol.js';
 import { MigrationRounds } from '../replication/log/migration/migration-rounds.js';
@@ -128,6 +129,8 @@ export class NodeParts {
   readonly eventual: EventualBuckets;
   readonly runtimes: readonly ReplicationRuntime[];
   readonly failovers: Failovers;
+  readonly epochs: ShardEpochs;
+  readonly damageLog: DamageLog;
   readonly router: Router;
   readonly scrubber: Scrubber;
   readonly damage: DamageMonitor;
@@ -244,6 +247,16 @@ export class NodeParts {
     diskSpaceMonitor.serve({ engines, log, checkpointer: this.checkpointer });
     const disk = new DiskWatch(this.driver, this.checkpointer, cluster.electionTimeoutMs, logger);
     const damageLog = new DamageLog(logger, this.known);
+    this.damageLog = damageLog;
+    this.epochs = new ShardEpochs({
+      disk: env.disk,
+      directory: this.directory,
+      logger,
+      known: this.known,
+      level,
+      onRaised: (epoch) => this.failovers.takeovers.spread(epoch),
+      onFailure: (error) => lifecycle.fail(error),
+    });
     const shared = {
       env,
       logger,
@@ -308,6 +321,7 @@ export class NodeParts {
         rounds: new MigrationRounds(() => this.#canReachAllNodes()),
         compareIntervalMs: storage.scrubIntervalMs,
         divergence: damageLog,
+        epochs: this.epochs,
         noteActivity: () => lifecycle.noteActivity(),
         onFatal: (logNumber, error) => lifecycle.fail(failureOfGroup(toGroupId(logNumber), error)),
       },

@@ -12,6 +12,7 @@ import type { Membership } from '../peers/membership.js';
 import type { PeerHandlers } from '../peers/peer-hub.js';
 import type { NodeId } from '../protocol/log-core.js';
 import type { Driver } from '../replication/driver.js';
+import type { ShardEpochs } from '../replication/log/failover/shard-epochs.js';
 import type { Leaders } from '../replication/log/leadership/leaders.js';
 import type { ReplicationRuntime } from '../replication/runtime.js';
 import type { Backups } from '../services/backup/index.js';
@@ -41,6 +42,7 @@ interface PeerListenerParts extends LevelGateParts {
   readonly runtimes: readonly ReplicationRuntime[];
   readonly membership: Membership;
   readonly leaders: Leaders;
+  readonly epochs: ShardEpochs;
   readonly leaderGossip: LeaderGossip;
   readonly isIdle: boolean;
   readonly driver: Driver;
@@ -88,6 +90,7 @@ export class PeerListener implements PeerHandlers {
       vote: topology.foundingVote,
       starts: starts.line,
       testimony: peer === undefined ? undefined : rollbackCheck.buildObservations(peer),
+      epochs: this.#parts.epochs.list(),
     };
   }
 
@@ -128,6 +131,9 @@ export class PeerListener implements PeerHandlers {
         this.#lifecycle.fail(loss);
         return false;
       }
+      // A copy of this store that runs at other addresses has other primaries.
+      if (isAtItsAddress(known.current, hello.node))
+        for (const epoch of hello.epochs ?? []) this.#parts.epochs.note(epoch);
       if (hello.node.id === self.id && hello.node.incarnation === self.incarnation) {
         logger.warn(
           { address: hello.node.grpc },

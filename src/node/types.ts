@@ -10,6 +10,7 @@ import type { DamageCounters } from '../recovery/damage-monitor.js';
 import type { Compactor } from '../recovery/disk-space/compactor.js';
 import type { DiskSpaceState } from '../recovery/disk-space/disk-space-monitor.js';
 import type { IterationParticipant } from '../replication/driver.js';
+import type { FailoverOptions } from '../replication/log/failover/host.js';
 import type { GroupStatus } from '../replication/log/group-status.js';
 import type { EventualStatistics } from '../replication/quorum/statistics.js';
 import type { ReadinessReason } from '../replication/readiness-reason.js';
@@ -51,6 +52,7 @@ export interface NodeCounters extends DamageCounters {
   /** Size of the keys and values that were read in the background to find damage. */
   readonly scrubbedBytes: number;
   readonly elections: number;
+  readonly discardedWrites: number;
   readonly framesSent: number;
   readonly framesReceived: number;
   readonly peerBytesSent: number;
@@ -188,7 +190,7 @@ export interface AdminApi {
     /** Returns the primary of a group for its buckets with primary replication, as far as this node knows. */
     getPrimary(group: number): NodeId | undefined;
     /** Makes another node the primary of a group. Resolves with the new primary. */
-    order(group: number, to?: NodeId): Promise<NodeId>;
+    order(group: number, to?: NodeId, options?: FailoverOptions): Promise<NodeId>;
   };
   readonly backups: {
     /** Streams a backup as bytes (`services/backup/format.ts`). Rejects when it cannot start. Later failures are reported in its last chunk. */

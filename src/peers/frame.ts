@@ -133,6 +133,8 @@ export const MESSAGE = {
   abandoned: 64,
   /** A member tells its group's leader which imported slots it has on disk. */
   slotsDurable: 65,
+  /** The requests and reports by which a shard with manual failover gets another primary. */
+  takeover: 68,
 } as const;
 
 export type MessageKind = (typeof MESSAGE)[keyof typeof MESSAGE];
@@ -145,6 +147,7 @@ export const MESSAGE_LEVELS: Readonly<Partial<Record<MessageKind, number>>> = {
   [MESSAGE.pulse]: 3,
   [MESSAGE.slotsDurable]: 3,
   [MESSAGE.abandoned]: 3,
+  [MESSAGE.takeover]: 5,
 };
 
 const KNOWN_KINDS: ReadonlySet<number> = new Set(Object.values(MESSAGE));

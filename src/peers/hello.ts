@@ -56,6 +56,18 @@ export interface PeerHistory {
   readonly highestVersion?: number | undefined;
 }
 
+/** The latest appointment of a primary that a node has seen in a shard with manual failover. @level 5 */
+export interface ShardEpoch {
+  readonly group: number;
+  /** The number of the resharding that added the shard, since a removed shard's number is used again. */
+  readonly addedAt: number;
+  readonly epoch: number;
+  /** The end of the primary's log when it was appointed, if that is known. */
+  readonly base: { readonly term: number; readonly index: number } | undefined;
+  /** Whether the appointment was forced, and may have lost writes that had waited for a replica. */
+  readonly isLossy: boolean;
+}
+
 /** Why a node is not admitted to the cluster. */
 export interface EntryRejection {
   /** The incarnation of the rejected node, since another node may have the same id. */
@@ -109,6 +121,8 @@ export interface Hello {
   readonly starts?: StartHistory | undefined;
   /** Absent if the sender does not know the receiver yet, or its release does not record this. */
   readonly testimony?: PeerHistory | undefined;
+  /** Absent if the sender has seen no manual failover. @level 5 */
+  readonly epochs?: readonly ShardEpoch[] | undefined;
 }
 
 export function encodeHello(hello: Hello): Buffer {
@@ -164,6 +178,15 @@ function isPeerHistory(value: unknown): value is PeerHistory {
     haveCounts(promises, ['group', 'term', 'index', 'committedIndex']) &&
     haveCounts(logs, ['group', 'term', 'index'])
   );
+}
+
+export function isShardEpochList(value: unknown): value is readonly ShardEpoch[] {
+  const isShardEpoch = (item: unknown): boolean =>
+    isRecord(item) &&
+    [item.group, item.addedAt, item.epoch].every(isCount) &&
+    typeof item.isLossy === 'boolean' &&
+    (item.base === undefined || (isRecord(item.base) && isCount(item.base.term) && isCount(item.base.index)));
+  return Array.isArray(value) && value.every(isShardEpoch);
 }
 
 export function isFoundingVote(value: unknown): value is FoundingVote {
@@ -227,6 +250,7 @@ export function decodeHello(bytes: Buffer): Hello | undefined {
     ...(typeof rejection === 'string' ? { refusal: rejection } : {}),
     ...(isEntryRejection(entryRejection) ? { entryRefusal: entryRejection } : {}),
     ...(vote === undefined ? {} : { vote }),
+    ...(isShardEpochList(parsed.epochs) ? { epochs: parsed.epochs } : {}),
     ...(starts === undefined ? {} : { starts }),
     ...(peerHistory === undefined ? {} : { testimony: peerHistory }),
   };

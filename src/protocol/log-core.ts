@@ -245,6 +245,27 @@ export interface PrimaryLog {
   clearContradiction(): void;
   /** While this is set, the primary commits only settled entries. Its state then stays valid when it is deposed. */
   waitsForMajority: boolean;
+  /** The first committed entry that the primary is known to lack, or infinity. */
+  readonly contradictedIndex: number;
+  /** Undefined where members elect their primary. */
+  readonly appointment: ManualAppointment | undefined;
+}
+
+interface ManualAppointment {
+  readonly status: AppointmentStatus;
+  /** Moves to the epoch of the next primary, so that this member neither follows an earlier one nor resumes as one. */
+  fence(epoch: number): void;
+}
+
+export interface AppointmentStatus {
+  /**
+   * A former primary is `resuming` after a restart, `resigned` during its hand-over, and `replaced` while it knows of a successor
+   * only from other nodes.
+   */
+  readonly role: 'replica' | 'primary' | 'resuming' | 'resigned' | 'replaced';
+  /** The position among the voters of this member, and of the one to which it has resigned. */
+  readonly seat: number | undefined;
+  readonly successorSeat: number | undefined;
 }
 
 /** One group's log on one node. No call waits; the caller supplies the time. */

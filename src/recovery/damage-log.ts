@@ -11,6 +11,8 @@ const SHOWN_SLOTS = 20;
 export class DamageLog implements DivergenceListener {
   readonly #logger: Logger;
   readonly #known: KnownMap;
+  /** Number of acknowledged writes that this node has discarded since its start. */
+  discardedWrites = 0;
 
   constructor(logger: Logger, known: KnownMap) {
     this.#logger = logger;
@@ -26,6 +28,14 @@ export class DamageLog implements DivergenceListener {
     this.#logger.error(
       { bucket: this.#getBucketName(bucketId), key },
       'a record is damaged on every replica: reads of it fail until it is written again or deleted',
+    );
+  }
+
+  writesDiscarded(group: number, writes: number, isEstimate: boolean): void {
+    this.discardedWrites += writes;
+    this.#logger.error(
+      { group, writes, isEstimate },
+      'acknowledged writes are discarded, because the new primary lacks them',
     );
   }
 

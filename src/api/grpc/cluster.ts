@@ -148,8 +148,11 @@ export const CLUSTER_METHODS: GrpcMethods = {
   }),
   Failover: unary(
     'quoin.cluster|failover',
-    async ({ node }, { group, to }: { readonly group: number; readonly to: string }) => ({
-      primary: await node.admin.failovers.order(group, to === '' ? undefined : to),
+    async (
+      { node },
+      { group, to, force }: { readonly group: number; readonly to: string; readonly force: boolean },
+    ) => ({
+      primary: await node.admin.failovers.order(group, to === '' ? undefined : to, { force }),
     }),
   ),
   Shards: unary(ANY_USER, ({ node }) => shardsMessage(getShardsView(node))),

@@ -5,14 +5,14 @@
  * Invariants:
  * - an epoch belongs to one member: each appointment by an operator opens a new generation of epochs, with a range for each
  *   member, and a primary that starts again takes the next one of its range;
- * - a primary that was replaced while it was away learns so from its successor, whose epochs are greater. It waits a moment for
- *   that before it continues;
+ * - no member leads below an appointment that its node knows of (`LogCoreOptions.findLatestEpoch`). A primary that starts again
+ *   also waits a moment for a successor's messages before it continues;
  * - before a primary hands over it durably records that it is no longer the primary.
  *
  * A member whose stored epoch was damaged takes the newest epoch that remains in its log, whose range identifies the primary at
  * that time.
  */
-import type { HardState, NodeId } from '../log-core.js';
+import type { AppointmentStatus, HardState, NodeId } from '../log-core.js';
 import type { Roles } from '../raft/roles.js';
 import type { PrimaryState } from './state.js';
 
@@ -37,6 +37,23 @@ function toEpochRange(epoch: number): number {
   return Math.floor(epoch / EPOCHS_OF_MEMBER);
 }
 
+export function isLaterAppointment(epoch: number, other: number): boolean {
+  return toEpochRange(epoch) > toEpochRange(other);
+}
+
+function toNextGeneration(epoch: number, seat: number): number {
+  return (Math.floor(epoch / EPOCHS_OF_GENERATION) + 1) * EPOCHS_OF_GENERATION + seat * EPOCHS_OF_MEMBER;
+}
+
+/**
+ * Returns the epoch at which to fence the members for the voter at position `seat`. No primary leads in the first epoch of a range,
+ * so if that is the highest one, an earlier attempt for the same voter is continued.
+ */
+export function chooseEpoch(highest: number, seat: number): number {
+  const isBegun = highest > 0 && highest % EPOCHS_OF_GENERATION === seat * EPOCHS_OF_MEMBER;
+  return isBegun ? highest : toNextGeneration(highest, seat);
+}
+
 /** The owner of an epoch, among the voters at that time. */
 function getEpochOwner(epoch: number, voters: readonly NodeId[]): NodeId | undefined {
   return voters[Math.floor((epoch % EPOCHS_OF_GENERATION) / EPOCHS_OF_MEMBER)];
@@ -48,6 +65,8 @@ export class Appointment {
   /** When this member resumes leading, if it was the primary before it stopped. */
   #resumesAtMs = Number.POSITIVE_INFINITY;
   #range: number;
+  /** The member to which this one has handed over, and the term that records it. */
+  #resignation: { readonly successor: NodeId; readonly term: number } | undefined;
 
   constructor(state: PrimaryState, roles: Roles) {
     this.#state = state;
@@ -62,11 +81,55 @@ export class Appointment {
     else if (wasPrimary && voters.includes(id)) this.#resumesAtMs = nowMs + options.electionTimeoutMs;
   }
 
+  /** Whether members are fenced before one of them is appointed. Otherwise that member chooses its epoch by itself. */
+  get usesFences(): boolean {
+    return this.#state.options.findLatestEpoch?.() !== undefined;
+  }
+
+  /** Returns whether the node knows of an appointment that this member has had no part in. */
+  isSuperseded(): boolean {
+    const { options, term } = this.#state;
+    return isLaterAppointment(options.findLatestEpoch?.() ?? 0, term);
+  }
+
+  get status(): AppointmentStatus {
+    const { id, term, configurations } = this.#state;
+    const findSeat = (member: NodeId): number | undefined => {
+      const seat = configurations.latest.voters.indexOf(member);
+      return seat < 0 ? undefined : seat;
+    };
+    const successor =
+      this.#resignation?.term === term && !this.isSuperseded() ? this.#resignation.successor : undefined;
+    if (successor === undefined) return { role: this.#role, seat: findSeat(id), successorSeat: undefined };
+    return { role: 'resigned', seat: findSeat(id), successorSeat: findSeat(successor) };
+  }
+
+  get #role(): AppointmentStatus['role'] {
+    const { id, term, votedFor, mayCampaign } = this.#state;
+    if (this.isSuperseded()) return votedFor === id ? 'replaced' : 'replica';
+    if (toEpochRange(term) !== this.#range) return 'replica';
+    if (mayCampaign) return 'primary';
+    return this.#resumesAtMs === Number.POSITIVE_INFINITY ? 'replica' : 'resuming';
+  }
+
+  fence(epoch: number): void {
+    if (epoch <= this.#state.term) return;
+    this.#roles.becomeFollower(epoch, undefined);
+    this.#stepDown();
+  }
+
+  #stepDown(): void {
+    const state = this.#state;
+    if (state.role === 'leader') this.#roles.becomeFollower(state.term, undefined);
+    state.dismiss();
+    this.#resumesAtMs = Number.POSITIVE_INFINITY;
+    this.#range = toEpochRange(state.term);
+  }
+
   tick(): void {
     const state = this.#state;
     // An epoch may be known before its primary leads: continuing above it would use epochs of another member.
-    if (toEpochRange(state.term) !== this.#range) state.dismiss();
-    this.#range = toEpochRange(state.term);
+    if (toEpochRange(state.term) !== this.#range || this.isSuperseded()) this.#stepDown();
     if (state.leader !== undefined) this.#resumesAtMs = Number.POSITIVE_INFINITY;
     if (state.nowMs < this.#resumesAtMs) return;
     this.#resumesAtMs = Number.POSITIVE_INFINITY;
@@ -81,8 +144,8 @@ export class Appointment {
     // This member may have fewer entries than it has acknowledged (`Doubt`). That does not matter here: the log was compared with
     // all reachable members before the appointment.
     if (seat < 0 || state.diskHangs || state.isContradicted || state.isRestoring) return false;
-    const generation = Math.floor(state.term / EPOCHS_OF_GENERATION) + 1;
-    this.#roles.becomeFollower(generation * EPOCHS_OF_GENERATION + seat * EPOCHS_OF_MEMBER, undefined);
+    if (!this.usesFences) this.#roles.becomeFollower(toNextGeneration(state.term, seat), undefined);
+    else if (chooseEpoch(state.term, seat) !== state.term || this.isSuperseded()) return false;
     this.#range = toEpochRange(state.term);
     state.appoint(state.id);
     return true;
@@ -95,6 +158,7 @@ export class Appointment {
       return false;
     this.#roles.becomeFollower(state.term + 1, undefined);
     state.appoint(successor);
+    this.#resignation = { successor, term: state.term };
     state.outbox.sendAfterPersist(successor, { kind: 'timeout-now', term: state.term });
     return true;
   }

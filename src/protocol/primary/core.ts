@@ -28,33 +28,39 @@ export class PrimaryCore extends RaftCore implements PrimaryLog {
   declare protected readonly state: PrimaryState;
 
   /** Absent where members elect their primary. */
-  readonly #appointment: Appointment | undefined;
+  readonly appointment: Appointment | undefined;
   /** The term in which the last snapshot was decided. */
   #restoringTerm = 0;
 
   constructor(options: LogCoreOptions) {
     super({ ...options, mayForget: true }, PARTS);
-    if (options.hasManualFailover === true) this.#appointment = new Appointment(this.state, this.roles);
+    if (options.hasManualFailover === true) this.appointment = new Appointment(this.state, this.roles);
   }
 
   override step(from: NodeId, message: RaftMessage, nowMs: number): void {
     super.step(from, message, nowMs);
-    if (message.kind === 'timeout-now' && message.term === this.state.term) this.#appointment?.begin();
+    // This message may be late. With fences the former primary completes its hand-over by an order that expires.
+    if (
+      message.kind === 'timeout-now' &&
+      message.term === this.state.term &&
+      this.appointment?.usesFences === false
+    )
+      this.appointment.begin();
   }
 
   override tick(nowMs: number): void {
-    this.#appointment?.tick();
+    this.appointment?.tick();
     super.tick(nowMs);
   }
 
   /** Where operators appoint the primary, it never hands over by itself. */
   override transferLeadership(to: NodeId, nowMs: number): boolean {
-    return this.#appointment === undefined && super.transferLeadership(to, nowMs);
+    return this.appointment === undefined && super.transferLeadership(to, nowMs);
   }
 
   appoint(member: NodeId, nowMs: number): boolean {
-    if (this.#appointment === undefined) return super.transferLeadership(member, nowMs);
-    return member === this.state.id ? this.#appointment.begin() : this.#appointment.resignTo(member);
+    if (this.appointment === undefined) return super.transferLeadership(member, nowMs);
+    return member === this.state.id ? this.appointment.begin() : this.appointment.resignTo(member);
   }
 
   isFollowerExcused(member: NodeId): boolean {
@@ -112,6 +118,10 @@ export class PrimaryCore extends RaftCore implements PrimaryLog {
 
   get isPersisted(): boolean {
     return this.state.persistedIndex === this.state.log.lastIndex;
+  }
+
+  get contradictedIndex(): number {
+    return this.state.isContradicted ? this.state.contradictedIndex : Number.POSITIVE_INFINITY;
   }
 
   clearContradiction(): void {

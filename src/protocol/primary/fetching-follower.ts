@@ -4,7 +4,7 @@
  * Invariant: entries that agree with the current primary's log are committed, because the primary only sends entries that it has
  * on disk.
  */
-import type { NodeId } from '../log-core.js';
+import type { LastEntry, NodeId } from '../log-core.js';
 import { RaftFollower } from '../raft/follower.js';
 import type { RaftMessage } from '../raft/types.js';
 import type { PrimaryState } from './state.js';
@@ -22,9 +22,19 @@ export class FetchingFollower extends RaftFollower {
       if (!state.isContradicted) this.#fetch(from, baseIndex);
       return;
     }
+    const wasContradicted = state.isContradicted;
     super.handleAppend(from, message);
+    if (state.isContradicted && !wasContradicted)
+      state.contradictedIndex = this.#findConflict(baseIndex, message);
     // The primary lacks entries that are committed here: they were acknowledged to no client, or only in buckets that ask for no replica.
     if (state.isContradicted && message.previousIndex <= baseIndex) state.isLogVoid = true;
+  }
+
+  #findConflict(baseIndex: number, { previousIndex, previousTerm, entries }: Append): number {
+    const { log } = this.state;
+    const differs = ({ index, term }: LastEntry): boolean =>
+      index < baseIndex ? term > log.term(baseIndex) : term !== log.term(index);
+    return [{ index: previousIndex, term: previousTerm }, ...entries].find(differs)?.index ?? previousIndex;
   }
 
   /**

@@ -17,6 +17,8 @@ export class PrimaryState extends RaftState {
   #settledIndex = 0;
   /** Whether the conflict with the primary reaches back to the beginning of the log, so that none of the log can be used. */
   isLogVoid = false;
+  /** The first entry that the primary is known to lack. It is valid while `isContradicted` is set. */
+  contradictedIndex = 0;
   /** The last entry that any part of the state reflects (`PrimaryLog.setReflectedIndex`). */
   reflectedIndex = 0;
   /** Whether the primary commits only settled entries (`PrimaryLog.waitsForMajority`). */

@@ -209,7 +209,10 @@ export class ReplicatedLogs implements MessageReceiver, CheckpointParticipant {
         replication,
         isLeaderless: true,
         text: 'no leader known',
-        advice: replica?.memberLookup.quorumLoss,
+        advice:
+          replica?.core.primary?.appointment?.status.role === 'replaced'
+            ? `this node was replaced as the primary: start its successor, or give up that one's writes with \`quoin cluster failover ${group.name ?? group.id} --to ${this.#host.self} --force\``
+            : replica?.memberLookup.quorumLoss,
       };
     if (!getVoters(group).includes(this.#host.self)) return undefined;
     const isVoter = replica?.isVoter === true;

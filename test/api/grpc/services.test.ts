@@ -459,10 +459,10 @@ describe('Cluster', () => {
       });
       const failover = vi.spyOn(node.admin.failovers, 'order').mockResolvedValue('n2');
       expect(await call(cluster, 'Failover', { group: 1 })).toEqual({ primary: 'n2' });
-      await call(cluster, 'Failover', { group: 1, to: 'n2' });
+      await call(cluster, 'Failover', { group: 1, to: 'n2', force: true });
       expect(failover.mock.calls).toEqual([
-        [1, undefined],
-        [1, 'n2'],
+        [1, undefined, { force: false }],
+        [1, 'n2', { force: true }],
       ]);
       const shards = [{ name: 'a', address: '127.0.0.1:8001', replicas: ['127.0.0.1:8002'] }];
       expect(await failureOf(call(cluster, 'Shards', {}))).toMatchObject({ code: 'NOT_SUPPORTED' });

@@ -55,6 +55,7 @@ const FIXED_COUNTERS = {
   slotsUndecided: 0,
   scrubbedBytes: 0,
   elections: 1,
+  discardedWrites: 0,
   framesSent: 0,
   framesReceived: 0,
   peerBytesSent: 0,

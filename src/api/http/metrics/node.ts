@@ -71,6 +71,12 @@ export const NODE_METRICS: readonly Metric[] = [
   ),
   nodeMetric(
     'counter',
+    'quoin_discarded_writes_total',
+    'Acknowledged writes that this node has discarded, because a new primary lacked them',
+    ({ discardedWrites }) => discardedWrites,
+  ),
+  nodeMetric(
+    'counter',
     'quoin_peer_frames_sent_total',
     'Frames sent to peers',
     ({ framesSent }) => framesSent,

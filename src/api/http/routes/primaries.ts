@@ -2,9 +2,10 @@
 import { QuoinError } from '../../../base/errors.js';
 import { ANY_USER } from '../../auth/requirements.js';
 import { readJson } from '../json.js';
-import { type HttpRoute, json, jsonResponse } from '../route.js';
+import { createAbortSignal, type HttpRoute, json, jsonResponse } from '../route.js';
 import {
   arraySchema,
+  BOOLEAN_SCHEMA,
   COUNT_SCHEMA,
   objectSchema,
   STRING_SCHEMA,
@@ -14,6 +15,7 @@ import {
 
 const FAILOVER_BODY = objectSchema({
   'to?': withDescription(STRING_SCHEMA, 'The new primary. Default: the best candidate.'),
+  'force?': withDescription(BOOLEAN_SCHEMA, 'Fail over even if acknowledged writes may be lost.'),
 });
 
 export const listPrimaries: HttpRoute = {
@@ -50,10 +52,11 @@ export const changePrimary: HttpRoute = {
   responses: {
     200: jsonResponse('The new primary.', objectSchema({ group: COUNT_SCHEMA, primary: STRING_SCHEMA })),
   },
-  async handle({ gateway, path, body }) {
+  async handle({ gateway, path, body, reply }) {
     const group = Number(path.group);
     if (!Number.isInteger(group)) throw new QuoinError('WRONG_ARGUMENTS', 'a group is named by its number');
-    const { to } = body === undefined || body.length === 0 ? {} : readJson(FAILOVER_BODY, body);
-    return { group, primary: await gateway.node.admin.failovers.order(group, to) };
+    const { to, force } = body === undefined || body.length === 0 ? {} : readJson(FAILOVER_BODY, body);
+    const signal = createAbortSignal({ gateway, reply });
+    return { group, primary: await gateway.node.admin.failovers.order(group, to, { force, signal }) };
   },
 };

@@ -7,6 +7,7 @@ import { type CliContext, printJson, printLine } from '../../io.js';
 
 interface FailoverOptions extends ConnectionOptions {
   readonly to?: string;
+  readonly force?: boolean;
   readonly json?: boolean;
 }
 
@@ -15,6 +16,7 @@ export function addFailoverCommand(cluster: Command, { io }: CliContext): void {
     .description('promote another node to primary')
     .argument('<group>', 'a shard by its name, or a group by its number')
     .option('--to <node>', 'the new primary; required while the current primary is reachable')
+    .option('--force', 'fail over even if acknowledged writes may be lost')
     .option('--json', 'print a JSON object')
     .addHelpText(
       'after',
@@ -32,6 +34,7 @@ export function addFailoverCommand(cluster: Command, { io }: CliContext): void {
           );
         return await client.request('POST', `/v1/cluster/primaries/${String(found.group)}`, {
           ...(options.to === undefined ? {} : { to: options.to }),
+          ...(options.force === true ? { force: true } : {}),
         });
       });
       if (options.json === true) printJson(io, response);

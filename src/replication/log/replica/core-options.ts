@@ -62,6 +62,8 @@ export function buildCoreOptions(host: ReplicaHost, start: ReplicaStart, groupLo
     maxUncommittedBytes: timing.maxUncommittedBytes,
     mayForget,
     hasManualFailover,
+    findLatestEpoch: () =>
+      host.epochs?.isEnabled === true ? (host.epochs.find(group)?.epoch ?? 0) : undefined,
     doubtTimeoutMs: mayForget && isInDoubt && !isNewcomer ? LIMITS.powerLossTimeoutMs : undefined,
     random: () => env.random.float(),
     nowMs: env.clock.monotonicMs(),

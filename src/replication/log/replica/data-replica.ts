@@ -13,6 +13,7 @@ import type { GroupStateMachine } from '../../../store/machine/group-state-machi
 import { isCut, isSlotEntry } from '../../../store/slots/slot-entries.js';
 import type { GroupNote } from '../../group-note.js';
 import type { DataReplicaHost } from '../data-replica-host.js';
+import { countDiscardedWrites } from '../failover/discarded-writes.js';
 import type { SnapshotTarget } from '../transfer/snapshot-download.js';
 import { Cuts } from './cuts.js';
 import { LongWork } from './long-entries.js';
@@ -49,6 +50,8 @@ export class DataReplica extends Replica<PendingRequest> implements ReplicaView 
   readonly #longWork = new LongWork(this);
   readonly #diskWaits: DiskWaits;
   entriesApplied = 0;
+  /** The last term of the log whose discarded writes were reported. A dropped state keeps its log until a snapshot arrives. */
+  #discardedTerm = 0;
   #lastScriptMs = Number.NEGATIVE_INFINITY;
 
   constructor(host: DataReplicaHost, start: ReplicaStart, machine: GroupStateMachine) {
@@ -287,6 +290,21 @@ export class DataReplica extends Replica<PendingRequest> implements ReplicaView 
     this.slots.onStateDiscarded();
     this.#diskWaits.rejectReads();
     this.#longWork.rejectReads();
+  }
+
+  override reportDiscardedWrites(cutIndex?: number): void {
+    const { core, host, group, logEnd } = this;
+    if (core.primary === undefined || logEnd.term === this.#discardedTerm) return;
+    const buckets = host.known.bucketsByReplication(host.protocol.replication);
+    const { writes, isEstimate } = countDiscardedWrites(this.groupLog, {
+      term: core.status().term,
+      contradictedIndex: cutIndex ?? core.primary.contradictedIndex,
+      appointment: host.epochs?.find(group),
+      acknowledgesAlone: (bucketId) => buckets.get(bucketId)?.primary?.acks === 0,
+    });
+    if (writes === 0) return;
+    this.#discardedTerm = logEnd.term;
+    host.divergence.writesDiscarded(group, writes, isEstimate);
   }
 
   protected override leave(): void {

@@ -11,6 +11,7 @@ import type { DiskSpaceStatus } from '../../disk-space-status.js';
 import type { DiskWatch } from '../../disk-watch.js';
 import type { Driver } from '../../driver.js';
 import type { DecidedSpool } from '../../group-note.js';
+import type { ShardEpochs } from '../failover/shard-epochs.js';
 import type { MemberId, MemberIds } from '../leadership/member-ids.js';
 import type { LogProtocol } from '../log-protocol.js';
 
@@ -30,6 +31,8 @@ export interface ReplicaHost {
   readonly isInDoubt: boolean;
   readonly checkpointer: Pick<Checkpointer, 'mayApplyNext' | 'noteApplied' | 'request'>;
   readonly diskSpace: DiskSpaceStatus;
+  /** Absent where replicas run without a whole node. */
+  readonly epochs?: Pick<ShardEpochs, 'isEnabled' | 'find'>;
   /** While the disk hangs, other nodes should lead. */
   readonly disk: Pick<DiskWatch, 'hangs'>;
   /** Called when a replica's role, term or known leader has changed. */

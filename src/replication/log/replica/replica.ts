@@ -378,6 +378,9 @@ export abstract class Replica<Read>
   /** Called before the state is dropped or replaced. */
   onStateDiscarded(): void {}
 
+  /** Called before the log is given up, or cut from `cutIndex` on. */
+  reportDiscardedWrites(_cutIndex?: number): void {}
+
   /**
    * Returns the other nodes with data that belong to the group in this configuration. Default: the current configuration, as far
    * as this node knows.
@@ -592,6 +595,8 @@ export abstract class Replica<Read>
       this.handedOverAtMs = this.host.env.clock.monotonicMs();
     if (hardState !== undefined) this.host.log.saveHardState(this.logNumber, hardState);
     if (entries.length > 0) {
+      // After a restart, entries since the last checkpoint do not count as committed, and are replaced without a contradiction.
+      if (entries[0]!.index <= this.groupLog.lastIndex()) this.reportDiscardedWrites(entries[0]!.index);
       this.host.log.append(this.logNumber, entries);
       this.#durableIndexTracker.appended(entries);
     }
@@ -684,6 +689,11 @@ export abstract class Replica<Read>
   /** Whether committed entries wait to be applied. */
   get applyBacklog(): boolean {
     return this.state.hasBacklog;
+  }
+
+  /** Whether the term and all entries are durable. */
+  get isSynced(): boolean {
+    return this.#unsynced.length === 0 && !this.core.hasEffects();
   }
 
   synced(): void {

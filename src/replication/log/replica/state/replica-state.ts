@@ -39,6 +39,8 @@ export interface StatefulReplica extends Driven {
   getTerm(index: number): number;
   /** Ends the work that rests on the state, before that is suspended, dropped or replaced. */
   onStateDiscarded(): void;
+  /** Reports the acknowledged writes that the leader lacks, before the log is given up. */
+  reportDiscardedWrites(): void;
   guard(work: () => void): void;
 }
 
@@ -226,6 +228,7 @@ export class ReplicaState {
     const replica = this.#replica;
     const { host, core, policy, logNumber } = replica;
     const { baseIndex: index, baseTerm: term } = snapshot;
+    replica.reportDiscardedWrites();
     const decision = { incoming: { from, snapshot }, hasFormerRecords: this.hasFormerRecords };
     if (spool === undefined) this.#transition('install', { name: 'installing', ...decision });
     else this.#transition('decide', { name: 'deciding', spool, ...decision });
@@ -277,6 +280,7 @@ export class ReplicaState {
   drop(): void {
     const replica = this.#replica;
     const { host, policy, groupLog } = replica;
+    replica.reportDiscardedWrites();
     this.cancelSnapshot();
     const { incoming } = this;
     this.#transition('drop', incoming ? { name: 'aborting', incoming } : { name: 'dropping' });

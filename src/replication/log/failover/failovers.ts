@@ -1,7 +1,7 @@
 /**
  * Makes another node the primary of a group when an operator orders it. Any node accepts the order and forwards it. Without an
  * order this happens only when the primary has come back without its data directory, because it can neither hand over nor lead
- * again.
+ * again. From level 5 on, shards with manual failover use `takeovers.ts`, and the messages here serve only groups with elections.
  *
  * Invariants:
  * - a primary that can be reached hands over, and loses nothing. One that has lost its state counts as gone;
@@ -14,20 +14,32 @@
  */
 import { type Codec, decode, text, variants, varint } from '../../../base/encoding/codec.js';
 import { QuoinError } from '../../../base/errors.js';
-import type { KnownMap } from '../../../cluster/known-map.js';
 import { keepsLogsFor } from '../../../cluster/logs.js';
 import { type GroupDescription, hasManualFailover } from '../../../cluster/map.js';
 import { MESSAGE, type MessageKind } from '../../../peers/frame.js';
-import type { PeerHub } from '../../../peers/peer-hub.js';
 import type { LastEntry, NodeId } from '../../../protocol/log-core.js';
-import type { ConditionWaiter } from '../../condition-waiter.js';
-import type { Driver } from '../../driver.js';
 import type { MessageReceiver } from '../../runtime.js';
 import { toLogNumber } from '../log-protocol.js';
 import { PRIMARY } from '../primary-protocol.js';
 import type { DataReplica } from '../replica/data-replica.js';
-import type { ReplicatedLogs } from '../replicated-logs.js';
-import type { Leaders } from './leaders.js';
+import { resignWhenCaughtUp } from './hand-over.js';
+import {
+  type FailoverOptions,
+  type FailoversHost,
+  isLinked,
+  PRIMARY_CHANGE_MS,
+  REPORT_TIMEOUT_MS,
+  SLOW_REPORT_MS,
+  VACANCY_CHECK_MS,
+} from './host.js';
+import {
+  lossyFailoverError,
+  noCandidateError,
+  noNewPrimaryError,
+  reachablePrimaryError,
+} from './rejections.js';
+import { countSpareLogs } from './survey.js';
+import { Takeovers } from './takeovers.js';
 
 /** Commands and responses about the log whose number the message contains. */
 type FailoverMessage =
@@ -46,15 +58,6 @@ const failoverMessage: Codec<FailoverMessage> = variants('kind', {
   'no-state': [5, {}],
 });
 
-/** How long members have to report the ends of their logs. */
-const RESPONSE_TIMEOUT_MS = 1000;
-/** How much longer a member has if it may hold the only copy of a write. With the other waits this fits the timeout of the CLI. */
-const SLOW_RESPONSE_MS = 3000;
-/** How often members check whether their group needs a successor. */
-const CHECK_INTERVAL_MS = 1000;
-/** How long a successor may take to receive missing entries and to become known as the leader. */
-const CHANGE_MS = 10_000;
-
 interface LogEndRequest {
   readonly log: number;
   readonly members: readonly NodeId[];
@@ -62,18 +65,9 @@ interface LogEndRequest {
   readonly ends: Map<NodeId, LastEntry | undefined>;
 }
 
-export interface FailoversHost {
-  readonly self: NodeId;
-  readonly peers: PeerHub;
-  readonly known: KnownMap;
-  readonly logs: ReplicatedLogs;
-  readonly leaders: Leaders;
-  readonly conditions: ConditionWaiter;
-  readonly driver: Driver;
-}
-
 export class Failovers implements MessageReceiver {
-  readonly messageKinds = [MESSAGE.failover];
+  readonly messageKinds = [MESSAGE.failover, MESSAGE.takeover];
+  readonly takeovers: Takeovers;
   readonly #host: FailoversHost;
   /** Orders can overlap with each other and with the regular check, so one log can have several requests. */
   readonly #requests = new Set<LogEndRequest>();
@@ -83,6 +77,7 @@ export class Failovers implements MessageReceiver {
 
   constructor(host: FailoversHost) {
     this.#host = host;
+    this.takeovers = new Takeovers(host);
   }
 
   /**
@@ -94,7 +89,7 @@ export class Failovers implements MessageReceiver {
   }
 
   /** Resolves with the new primary of the group. Without `to`, the most up-to-date member replaces a primary that is gone. */
-  async order(group: number, to?: NodeId): Promise<NodeId> {
+  async order(group: number, to?: NodeId, options: FailoverOptions = {}): Promise<NodeId> {
     const description = this.#getGroupDescription(group);
     const { members } = description;
     if (to !== undefined && !members.includes(to))
@@ -102,24 +97,24 @@ export class Failovers implements MessageReceiver {
         'WRONG_ARGUMENTS',
         `${to} does not belong to group ${group}: ${members.join(', ')}`,
       );
+    if (hasManualFailover(description) && this.#host.epochs.isEnabled)
+      return await this.takeovers.order(description, to, options);
     const log = toLogNumber(PRIMARY, group);
     const current = this.#host.leaders.of(log);
     const isUp = current !== undefined && this.#isUp(current);
     if (!isUp || (await this.#lacksState(log, current))) {
       const isNew = (node: NodeId): boolean => node !== current || (!isUp && this.#isUp(node));
       if (hasManualFailover(description)) {
-        const best = await this.#mostUpToDate(log, members);
+        const connected = members.filter((member) => this.#isUp(member));
+        // If a member besides the primary is missing, it may be the only one that has acknowledged a write.
+        const ends = await this.#fetchLogEnds(log, connected, members.length - 1);
         // The reported ends are out of date if a primary has appeared in the meantime.
         const primary = this.#host.leaders.of(log);
-        if (primary === undefined || !isNew(primary)) this.#send(best, log, { kind: 'lead' });
+        if (primary === undefined || !isNew(primary))
+          this.#send(this.#chooseSuccessor(description, ends, options), log, { kind: 'lead' });
       }
       await this.#primaryAmong(log, group, isNew);
-    } else if (to === undefined)
-      throw new QuoinError(
-        'CONDITION_FAILED',
-        `${current} is the primary of group ${group} and can be reached; name the node that is to replace it`,
-        { remedy: 'On the command line with --to, over HTTP and gRPC with `to`.' },
-      );
+    } else if (to === undefined) throw reachablePrimaryError(group, current);
     // Another order may have made the primary resign in the meantime.
     const leading = this.#host.leaders.of(log) ?? (await this.#primaryAmong(log, group, () => true));
     if (to === undefined || to === leading) return leading;
@@ -129,8 +124,12 @@ export class Failovers implements MessageReceiver {
 
   /** Call this regularly. */
   tick(nowMs: number): void {
+    if (this.#host.epochs.isEnabled) {
+      this.takeovers.tick(nowMs);
+      return;
+    }
     if (nowMs < this.#nextCheckMs) return;
-    this.#nextCheckMs = nowMs + CHECK_INTERVAL_MS;
+    this.#nextCheckMs = nowMs + VACANCY_CHECK_MS;
     for (const group of this.#host.known.current?.groups ?? []) {
       if (!hasManualFailover(group)) continue;
       const log = toLogNumber(PRIMARY, group.id);
@@ -160,7 +159,7 @@ export class Failovers implements MessageReceiver {
   }
 
   #isUp(node: NodeId): boolean {
-    return node === this.#host.self || this.#host.peers.connected(node);
+    return isLinked(this.#host, node);
   }
 
   async #primaryAmong(log: number, group: number, isWanted: (node: NodeId) => boolean): Promise<NodeId> {
@@ -168,21 +167,23 @@ export class Failovers implements MessageReceiver {
       const leader = this.#host.leaders.of(log);
       return leader !== undefined && isWanted(leader) ? leader : undefined;
     };
-    if (await this.#host.conditions.until(() => find() !== undefined, CHANGE_MS)) return find()!;
-    throw new QuoinError(
-      'NO_LEADER',
-      `group ${group} has no new primary yet; its members may lack a replica`,
-    );
+    if (await this.#host.conditions.until(() => find() !== undefined, PRIMARY_CHANGE_MS)) return find()!;
+    throw noNewPrimaryError(group);
   }
 
-  /** Returns the most up-to-date member that can be reached. */
-  async #mostUpToDate(log: number, members: readonly NodeId[]): Promise<NodeId> {
-    const connected = members.filter((member) => this.#isUp(member));
-    // If a member besides the primary is missing, it may be the only one that has acknowledged a write.
-    const ends = await this.#fetchLogEnds(log, connected, members.length - 1);
+  /** Returns the most up-to-date member that has reported, unless that may lose writes which have waited for a replica. */
+  #chooseSuccessor(
+    shard: GroupDescription,
+    ends: ReadonlyMap<NodeId, LastEntry | undefined>,
+    { force }: FailoverOptions,
+  ): NodeId {
     const best = mostUpToDate(ends);
-    if (best === undefined)
-      throw new QuoinError('NO_LEADER', 'no member of the group with data can be reached');
+    if (best === undefined) throw noCandidateError();
+    const silent = shard.members.filter((member) => !ends.has(member));
+    const lacking = shard.members.filter((member) => ends.get(member) === undefined);
+    const spare = countSpareLogs(this.#host.known.current?.buckets ?? []);
+    if (force !== true && silent.length > 0 && lacking.length > spare)
+      throw lossyFailoverError(shard, silent);
     return best;
   }
 
@@ -205,8 +206,8 @@ export class Failovers implements MessageReceiver {
     const hasAll = (): boolean => ends.size === members.length;
     const hasEnough = (): boolean =>
       [...ends.values()].filter((end) => end !== undefined).length >= wantedLogs;
-    if (!(await conditions.until(hasAll, RESPONSE_TIMEOUT_MS)))
-      await conditions.until(() => hasAll() || hasEnough() || conditions.isStopped, SLOW_RESPONSE_MS);
+    if (!(await conditions.until(hasAll, REPORT_TIMEOUT_MS)))
+      await conditions.until(() => hasAll() || hasEnough() || conditions.isStopped, SLOW_REPORT_MS);
     this.#requests.delete(request);
     return ends;
   }
@@ -234,8 +235,9 @@ export class Failovers implements MessageReceiver {
     this.#host.driver.schedule();
   }
 
-  receive(from: NodeId, _kind: MessageKind, log: number, body: Buffer): void {
-    this.#execute(from, log, decode(failoverMessage, body));
+  receive(from: NodeId, kind: MessageKind, log: number, body: Buffer): void {
+    if (kind === MESSAGE.takeover) this.takeovers.receive(from, log, body);
+    else this.#execute(from, log, decode(failoverMessage, body));
   }
 
   #execute(from: NodeId, log: number, message: FailoverMessage): void {
@@ -256,7 +258,7 @@ export class Failovers implements MessageReceiver {
   async #lead(replica: DataReplica): Promise<void> {
     const { self, conditions, leaders, logs } = this.#host;
     const log = replica.logNumber;
-    if (this.#handedOver.has(log)) return;
+    if (this.#handedOver.has(log) || this.#host.epochs.isEnabled) return;
     const primary = leaders.of(log);
     if (primary !== undefined && primary !== self && this.#isUp(primary)) {
       const ends = await this.#fetchLogEnds(log, [primary]);
@@ -265,26 +267,15 @@ export class Failovers implements MessageReceiver {
       if (logs.data(log) !== replica || replica.state.copyEnd === undefined) return;
     }
     if (replica.appoint(self) || replica.state.rules.snapshot !== 'decided') return;
-    await conditions.until(() => !replica.state.rules.hasCopy || replica.appoint(self), CHANGE_MS);
+    await conditions.until(() => !replica.state.rules.hasCopy || replica.appoint(self), PRIMARY_CHANGE_MS);
   }
 
-  /** Writes are held until the successor has all entries, but not while it is down, since it cannot catch up then. */
   async #handOver(replica: DataReplica, to: NodeId): Promise<void> {
     const { conditions, leaders } = this.#host;
     const log = replica.logNumber;
-    let hasResigned = false;
-    const holdName = `failover to ${to}`;
-    const tryHandOver = (): boolean => {
-      if (this.#isUp(to)) replica.cuts.holdWrites(holdName, CHANGE_MS);
-      else replica.cuts.releaseWrites(holdName);
-      hasResigned = replica.leading && this.#isUp(to) && replica.appoint(to);
-      return hasResigned || !replica.leading;
-    };
-    await conditions.until(tryHandOver, CHANGE_MS);
-    replica.cuts.releaseWrites(holdName);
-    if (!hasResigned) return;
+    if (!(await resignWhenCaughtUp(this.#host, replica, to, PRIMARY_CHANGE_MS))) return;
     this.#handedOver.add(log);
-    await conditions.until(() => leaders.of(log) === to || !this.#isUp(to), CHANGE_MS);
+    await conditions.until(() => leaders.of(log) === to || !this.#isUp(to), PRIMARY_CHANGE_MS);
     this.#handedOver.delete(log);
   }
 }

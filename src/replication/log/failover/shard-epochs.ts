@@ -1,0 +1,116 @@
+/**
+ * The latest appointment that this node has seen in each shard with manual failover, kept in `epochs.json`. Every node of the
+ * store is thereby a witness for every shard. Hellos carry the epochs, and a restarted node waits for the hellos of all reachable
+ * nodes (`node/directory/rollback-check.ts`). So a replaced primary learns of its successor before it resumes.
+ *
+ * Invariants:
+ * - a shard's epoch never goes back. A shard that is removed and added again is another shard, whose epochs begin at 0;
+ * - nothing is stored or sent below `TAKEOVER_LEVEL`.
+ */
+import { sealJson, unsealJson } from '../../../base/encoding/sealed-json.js';
+import { QuoinError } from '../../../base/errors.js';
+import type { Logger } from '../../../base/logger.js';
+import type { NodeLevel } from '../../../base/node-level.js';
+import type { KnownMap } from '../../../cluster/known-map.js';
+import { getShardCounts } from '../../../cluster/map.js';
+import type { Disk } from '../../../env/env.js';
+import { StateFile } from '../../../env/state-file.js';
+import { isShardEpochList, type ShardEpoch } from '../../../peers/hello.js';
+import { isLaterAppointment } from '../../../protocol/primary/appointment.js';
+
+const TAKEOVER_LEVEL = 5;
+
+export interface ShardEpochsOptions {
+  readonly disk: Disk;
+  readonly directory: string;
+  readonly logger: Logger;
+  readonly known: Pick<KnownMap, 'current'>;
+  readonly level: Pick<NodeLevel, 'inUse'>;
+  readonly onRaised: (epoch: ShardEpoch) => void;
+  readonly onFailure: (error: Error) => void;
+}
+
+function supersedes(next: ShardEpoch, known: ShardEpoch | undefined): boolean {
+  if (known === undefined || next.addedAt > known.addedAt) return isLaterAppointment(next.epoch, 0);
+  if (next.addedAt < known.addedAt || isLaterAppointment(known.epoch, next.epoch)) return false;
+  return isLaterAppointment(next.epoch, known.epoch) || (known.base === undefined && next.base !== undefined);
+}
+
+export class ShardEpochs {
+  readonly #options: ShardEpochsOptions;
+  readonly #file: StateFile;
+  readonly #epochs = new Map<number, ShardEpoch>();
+  readonly #stored: Map<number, ShardEpoch>;
+
+  constructor(options: ShardEpochsOptions) {
+    this.#options = options;
+    const path = `${options.directory}/epochs.json`;
+    this.#file = new StateFile(options.disk, path);
+    for (const epoch of this.#read(path)) this.#epochs.set(epoch.group, epoch);
+    this.#stored = new Map(this.#epochs);
+  }
+
+  /** The other nodes have the same epochs, so a damaged file is no reason to stay down. */
+  #read(path: string): readonly ShardEpoch[] {
+    const { disk, logger } = this.#options;
+    if (!disk.exists(path)) return [];
+    try {
+      const unsealed = unsealJson(path, disk.read(path), '');
+      if (unsealed?.isSealed === true && isShardEpochList(unsealed.value.epochs))
+        return unsealed.value.epochs;
+    } catch (error) {
+      if (!(error instanceof QuoinError) || error.code !== 'DIRECTORY_DAMAGED') throw error;
+    }
+    logger.warn({ path }, 'the stored epochs are damaged, and are learned again from the other nodes');
+    return [];
+  }
+
+  get isEnabled(): boolean {
+    return this.#options.level.inUse >= TAKEOVER_LEVEL;
+  }
+
+  /** Returns the epochs for a hello, or undefined if there are none. */
+  list(): readonly ShardEpoch[] | undefined {
+    return this.#epochs.size === 0 ? undefined : [...this.#epochs.values()];
+  }
+
+  find(group: number): ShardEpoch | undefined {
+    return this.#ifCurrent(this.#epochs.get(group));
+  }
+
+  findStored(group: number): ShardEpoch | undefined {
+    return this.#ifCurrent(this.#stored.get(group));
+  }
+
+  /** Describes an epoch of which only the number is known. */
+  describe(group: number, epoch: number): ShardEpoch {
+    return { group, addedAt: this.#findAddition(group), epoch, base: undefined, isLossy: false };
+  }
+
+  note(next: ShardEpoch): void {
+    if (!this.isEnabled || !supersedes(next, this.#epochs.get(next.group))) return;
+    this.#epochs.set(next.group, next);
+    this.#file.store(sealJson({ epochs: this.list() }), (error) => {
+      if (error === undefined) this.#stored.set(next.group, next);
+      else this.#options.onFailure(error);
+    });
+    this.#options.onRaised(next);
+  }
+
+  async close(): Promise<void> {
+    await this.#file.settled();
+  }
+
+  #ifCurrent(epoch: ShardEpoch | undefined): ShardEpoch | undefined {
+    return epoch !== undefined && epoch.addedAt === this.#findAddition(epoch.group) ? epoch : undefined;
+  }
+
+  /** Returns the number of the resharding that last added the shard, or 0 if the store began with it. */
+  #findAddition(group: number): number {
+    const { current } = this.#options.known;
+    const counts = current === undefined ? [] : getShardCounts(current);
+    const isAddition = (count: number, at: number): boolean =>
+      count >= group && (counts[at - 1] ?? 0) < group;
+    return Math.max(0, counts.findLastIndex(isAddition));
+  }
+}

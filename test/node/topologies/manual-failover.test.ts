@@ -1,0 +1,209 @@
+/** Manual failover of shards loses no write unasked: replaced primaries, late orders, silent members and hung primaries. */
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { interceptOrders } from '../../../sim/faults/failovers.js';
+import { changeLimits } from '../../../sim/limits.js';
+import { THIS_RELEASE } from '../../../src/base/levels.js';
+import { SILENT_LOGGER } from '../../../src/base/logger.js';
+import { computeSlot } from '../../../src/base/slots.js';
+import type { Node } from '../../../src/node/node.js';
+import { NodeWorld, type StartOptions } from '../../support/nodes/nodes.js';
+import { BUCKETS, shardsOn } from '../../support/nodes/shards.js';
+
+/** This key is in the first of two shards. */
+const KEY = ['a', 'b', 'c', 'd'].find((key) => computeSlot(Buffer.from(key)) % 2 === 0)!;
+const PAIR: StartOptions = { shards: shardsOn([0, 1], [2]), buckets: BUCKETS };
+const LEVEL_4: StartOptions = { release: { ...THIS_RELEASE, highestLevel: 4 } };
+
+/** The bucket with `acks: 0` rules out elections. */
+function trio(acks: 0 | 1 | 'all'): StartOptions {
+  const buckets = [
+    { ...BUCKETS[0]!, primary: { acks } },
+    { ...BUCKETS[0]!, name: 'alone' },
+  ];
+  return { shards: shardsOn([0, 1, 2]), buckets };
+}
+
+async function startStore(options: StartOptions) {
+  const world = new NodeWorld('manual failover', 3);
+  await world.startAll(options);
+  const node = (number: number): Node => world.nodes.get(number)!;
+  return {
+    world,
+    node,
+    primaryAt: (number: number) => node(number).admin.failovers.getPrimary(1),
+    order: (at: number, to?: string, force = false) =>
+      world.settled(node(at).admin.failovers.order(1, to, { force })),
+    hang: (number: number, forMs: number) =>
+      world.machines[number]!.process!.pauseUntil(world.scheduler.nowMs + forMs),
+    read: (at: number) => world.run(node(at), ['GET', KEY]),
+    increment: async (at: number, times: number) => {
+      for (let time = 0; time < times; time++)
+        expect(await world.run(node(at), ['INCR', KEY])).toBeTypeOf('number');
+    },
+    restart: async (number: number, changes: StartOptions = {}) => {
+      await world.start(number, { ...options, ...changes });
+      await world.pass(1500);
+    },
+  };
+}
+
+describe('a replaced primary that starts before its successor', () => {
+  async function replaceAndStop() {
+    const store = await startStore(PAIR);
+    store.world.crash(0);
+    expect(await store.order(2)).toBe('shard0-replica1');
+    await store.increment(2, 3);
+    for (const number of [1, 2]) store.world.crash(number);
+    return store;
+  }
+
+  test('waits for it, although the witness has restarted too', async () => {
+    const { world, node, restart, primaryAt, read } = await replaceAndStop();
+    await world.start(2, PAIR);
+    await restart(0);
+    expect(node(0).status.counters().elections).toBe(0);
+    await restart(1);
+    expect(primaryAt(0)).toBe('shard0-replica1');
+    expect(await read(0)).toBe('3');
+    expect(node(0).status.counters().discardedWrites).toBe(0);
+  });
+
+  test('leads without a witness, and steps down when one appears', async () => {
+    const { restart, primaryAt } = await replaceAndStop();
+    await restart(0);
+    expect(primaryAt(0)).toBe('shard0');
+    await restart(2);
+    expect([primaryAt(0), primaryAt(2)]).toEqual([undefined, undefined]);
+  });
+
+  test('is appointed only by force, and the successor then reports what it discards', async () => {
+    const { world, restart, order, increment, read } = await replaceAndStop();
+    await world.start(2, PAIR);
+    await restart(0);
+    await expect(order(2, 'shard0')).rejects.toThrow('shard0-replica1 may have the only copies');
+    expect(await order(2, 'shard0', true)).toBe('shard0');
+    await increment(2, 10);
+    const errors: unknown[] = [];
+    await restart(1, { logger: { ...SILENT_LOGGER, error: (fields) => errors.push(fields) } });
+    await world.until('it has discarded them', () => errors.length > 0);
+    expect(errors).toEqual([{ group: 1, writes: 3, isEstimate: false }]);
+    expect(await read(1)).toBe('10');
+  });
+});
+
+test('an updated store keeps the epochs of earlier failovers once its level is raised', async () => {
+  const { world, node, order, restart } = await startStore({ ...PAIR, ...LEVEL_4 });
+  const hasEpochs = (): boolean[] =>
+    world.machines.map(({ disk }) => disk.list('/data').includes('epochs.json'));
+  expect(await order(2, 'shard0-replica1')).toBe('shard0-replica1');
+  for (const number of [0, 1, 2]) {
+    world.crash(number, 'keep');
+    await restart(number, { release: THIS_RELEASE });
+  }
+  expect(hasEpochs()).toEqual([false, false, false]);
+  await world.settled(node(2).admin.level.raise());
+  await world.until('all have stored the epoch', () => hasEpochs().every(Boolean));
+  expect(await order(2, 'shard0')).toBe('shard0');
+});
+
+test.each([1, 2])('a primary that has just begun to hang is replaced at node %i', async (at) => {
+  const { world, hang, order, increment, primaryAt, read } = await startStore(PAIR);
+  hang(0, 3000);
+  expect(await order(at)).toBe('shard0-replica1');
+  await increment(at, 1);
+  await world.until('it follows', () => primaryAt(0) === 'shard0-replica1');
+  expect(await read(0)).toBe('1');
+});
+
+test('discarded writes are counted when the new primary has compacted its log', async () => {
+  const { world, node, order, increment, restart } = await startStore(PAIR);
+  await increment(0, 2);
+  await world.pass(100);
+  world.crash(1);
+  await increment(0, 5);
+  world.crash(0);
+  onTestFinished(changeLimits({ retainedLogEntries: 10, recentLogEntries: 10 }));
+  await restart(1);
+  await order(1);
+  await increment(1, 40);
+  await world.pass(2500);
+  await restart(0);
+  await world.until('it has the new state', () => node(0).status.ready());
+  expect(node(0).status.counters().discardedWrites).toBe(5);
+});
+
+describe('with only one of three members left, a failover', () => {
+  test.each([{}, LEVEL_4])('needs force with acks 1 (%j)', async (release) => {
+    const { world, node, order, increment, restart, read } = await startStore({ ...trio(1), ...release });
+    world.crash(1);
+    await increment(0, 4);
+    for (const number of [0, 2]) world.crash(number);
+    await restart(1);
+    await expect(order(1)).rejects.toThrow('shard0 and shard0-replica2 may have the only copies');
+    expect(await order(1, undefined, true)).toBe('shard0-replica1');
+    expect(await read(1)).toBeNull();
+    if (release === LEVEL_4) return;
+    await restart(0);
+    await world.until('it has the new state', () => node(0).status.ready());
+    expect(node(0).status.counters().discardedWrites).toBe(4);
+  });
+
+  test.each([0, 'all'] as const)('needs no force with acks %s', async (acks) => {
+    const { world, order } = await startStore(trio(acks));
+    for (const number of [0, 2]) world.crash(number);
+    expect(await order(1)).toBe('shard0-replica1');
+  });
+});
+
+test('a successor that hangs during a hand-over does not take over when it resumes', async () => {
+  const { world, node, hang, primaryAt, increment, read } = await startStore(PAIR);
+  const controller = new AbortController();
+  const first = node(0).admin.failovers.order(1, 'shard0-replica1', controller).catch(String);
+  await world.until('the primary has resigned', () => primaryAt(0) === undefined);
+  hang(1, 3000);
+  await world.until('it leads again', () => primaryAt(0) === 'shard0');
+  controller.abort();
+  await increment(0, 2);
+  await world.pass(3000);
+  expect(await first).toContain('no new primary');
+  expect(node(1).status.counters().elections).toBe(0);
+  expect(await read(1)).toBe('2');
+});
+
+test('a primary that returns between the survey and the appointment loses no replicated write', async () => {
+  const { world, node, read } = await startStore(trio(1));
+  world.separate([0], [1, 2]);
+  const held: (() => void)[] = [];
+  const undo = interceptOrders((kind, deliver) => (kind === 'lead' ? held.push(deliver) : deliver()));
+  onTestFinished(undo);
+  const ordered = node(1).admin.failovers.order(1);
+  await world.until('the first replica is chosen', () => held.length > 0);
+  undo();
+  world.fabric.healAll();
+  world.separate([1], [0, 2]);
+  const replies = world.submit(node(0), ['INCR', KEY]);
+  held[0]!();
+  await world.pass(1500);
+  expect(replies).toEqual([]);
+  world.fabric.healAll();
+  expect(await world.settled(ordered)).toBe('shard0-replica1');
+  await world.until('the write is acknowledged', () => replies.length > 0);
+  expect(await read(1)).toBe('1');
+});
+
+test('a shard whose hand-over was interrupted by a crash of all nodes gets a primary without an order', async () => {
+  const { world, node, increment, read } = await startStore(PAIR);
+  await increment(0, 1);
+  let isFenced = false;
+  const undo = interceptOrders((kind, deliver) => {
+    if (kind === 'lead') isFenced = true;
+    else deliver();
+  });
+  onTestFinished(undo);
+  void node(2).admin.failovers.order(1, 'shard0-replica1');
+  await world.until('the members are fenced', () => isFenced);
+  undo();
+  for (const number of [0, 1, 2]) world.crash(number);
+  await world.startAll(PAIR);
+  expect(await read(2)).toBe('1');
+});
