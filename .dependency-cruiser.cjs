@@ -31,7 +31,7 @@ const LAYERS = [
  */
 const PUBLIC_FILES = {
   env: `
-    env system-errors real/(clock directory-lock disk disk-errors exit-guard grpc-network index memory open-files
+    env running-clock system-errors real/(clock directory-lock disk disk-errors exit-guard grpc-network index memory open-files
     permissions quiet-collection random sync-directory watchdog)`,
   protocol: `
     * anti-entropy/(anti-entropy filling refill repair-groups types) chord/(core types) hints/* mencius/(codec core

@@ -4,7 +4,9 @@
  *
  * The clock outlives the process, like that of a real machine.
  */
+
 import type { Clock, Timer } from '../../src/env/env.js';
+import { RunningClock } from '../../src/env/running-clock.js';
 import type { SeededRandom } from './random.js';
 import type { Scheduler, SimulatedProcess } from './scheduler.js';
 
@@ -63,6 +65,7 @@ const TIMER_LATENESS_MAX_MS = 0.3;
 
 /** One process's view of its machine's clocks, and its event loop. */
 export class SimulatedClock implements Clock {
+  readonly running: RunningClock = new RunningClock(this);
   readonly #scheduler: Scheduler;
   readonly #machine: MachineClock;
   readonly #process: SimulatedProcess;

@@ -10,6 +10,7 @@
  * - data that a `DiskFile` has synced without error survives a crash; other data may survive whole, in part, or not at all;
  * - frames on one link arrive whole, in order and at most once, until the link closes.
  */
+import type { RunningClock } from './running-clock.js';
 
 /** A pending timer. */
 export interface Timer {
@@ -23,8 +24,10 @@ export interface Clock {
   readonly isSharedByCluster?: boolean;
   /** Milliseconds since 1970 (an integer), according to the machine's clock. Use it for what users see: TTL, timestamps. */
   wallMs(): number;
-  /** Milliseconds since an arbitrary origin, never decreasing, possibly fractional. Use it for all time-outs. */
+  /** Milliseconds since an arbitrary origin, never decreasing, possibly fractional. */
   monotonicMs(): number;
+  /** Monotonic time without the node's own stalls, for the deadlines of requests. */
+  readonly running: RunningClock;
   /** Runs `callback` once, `delayMs` or more from now. A real timer does not keep the process alive. */
   setTimer(delayMs: number, callback: () => void): Timer;
   /**

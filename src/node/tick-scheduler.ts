@@ -49,6 +49,7 @@ export class TickScheduler {
 
   stop(): void {
     this.#isStopped = true;
+    this.#clock.running.planTick(Number.POSITIVE_INFINITY);
     this.#timer?.cancel();
   }
 
@@ -75,6 +76,8 @@ export class TickScheduler {
   #wait(delayMs: number): void {
     this.#dueMs = this.#clock.monotonicMs() + delayMs;
     this.#node.planTick(this.#dueMs);
+    // A shared clock jumps when a test advances it, which is no stall.
+    if (this.#clock.isSharedByCluster !== true) this.#clock.running.planTick(this.#dueMs);
     this.#timer = this.#clock.setTimer(delayMs, this.#tick);
   }
 

@@ -47,6 +47,8 @@ export class PeerPolls<Response> {
     const id = this.#requests.start(poll, timeoutMs);
     await conditions.until(() => {
       this.#requests.tick(clock.monotonicMs());
+      // A stall counts for a poll, whose responses must be recent.
+      if (this.#requests.find(id) === undefined) return true;
       return poll.isComplete?.() ?? poll.listRecipients().length === 0;
     }, timeoutMs);
     this.#requests.take(id);

@@ -1,4 +1,4 @@
-/** Waits for conditions, which are checked in every tick, with a deadline. */
+/** Waits for conditions, which are checked in every tick, with a deadline for which a stall of the node does not count. */
 import type { Clock } from '../env/env.js';
 
 interface Waiter {
@@ -30,7 +30,7 @@ export class ConditionWaiter {
   /** Resolves to true when the condition holds, and to false when the timeout expires or the node stops first. */
   until(condition: () => boolean, timeoutMs: number): Promise<boolean> {
     if (condition()) return Promise.resolve(true);
-    const deadlineMs = this.#clock.monotonicMs() + timeoutMs;
+    const deadlineMs = this.#clock.running.monotonicMs() + timeoutMs;
     this.#onWaiting();
     return new Promise((resolve) => {
       this.#waiters.push({ condition, deadlineMs, resolve });
@@ -39,7 +39,7 @@ export class ConditionWaiter {
 
   tick(): void {
     if (this.#waiters.length === 0) return;
-    const nowMs = this.#clock.monotonicMs();
+    const nowMs = this.#clock.running.monotonicMs();
     this.#waiters = this.#waiters.filter(({ condition, deadlineMs, resolve }) => {
       const held = condition();
       if (!held && nowMs < deadlineMs) return true;

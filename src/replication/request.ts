@@ -43,6 +43,8 @@ export const UNANSWERED = ErrorReply.of('OUTCOME_UNKNOWN', 'no answer in time; t
 
 /** Decides before each attempt whether a client's request may still go to a log. */
 export interface SendGate {
+  /** Whether the gate cancels every write that its client may have given up during a stall of this node. */
+  readonly stopsLateWrites: boolean;
   check(request: Request, logNumber: number, submittedAtMs: number, nowMs: number): SendVerdict;
 }
 

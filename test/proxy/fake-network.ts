@@ -1,5 +1,7 @@
 /** Fake nodes and a manual clock for proxy tests. Neither does anything until the test drives it. */
+
 import type { Clock, Timer } from '../../src/env/env.js';
+import { RunningClock } from '../../src/env/running-clock.js';
 import type { CoordinatorList, ProxyNetwork } from '../../src/proxy/heartbeats.js';
 import type { HeartbeatOutcome } from '../../src/proxy/rotation.js';
 
@@ -9,6 +11,7 @@ interface Waiting {
 }
 
 export class StepClock implements Clock {
+  readonly running: RunningClock = new RunningClock(this);
   nowMs = 0;
   #waiting: Waiting[] = [];
 

@@ -5,8 +5,10 @@
  * keeps the process alive. Departure from plain timers: `setTimeout` takes at most 2^31 - 1 ms (and fires at once beyond), so a
  * longer delay is split into several.
  */
+
 import { performance as realPerformance } from 'node:perf_hooks';
 import type { Clock, Timer } from '../env.js';
+import { RunningClock } from '../running-clock.js';
 import { holdLoop } from './exit-guard.js';
 
 const LONGEST_TIMEOUT_MS = 2 ** 31 - 1;
@@ -41,6 +43,7 @@ class RealTimer implements Timer {
 }
 
 export class RealClock implements Clock {
+  readonly running: RunningClock = new RunningClock(this);
   readonly holdLoop = holdLoop;
   #deferred: (() => void)[] = [];
   readonly #runDeferred = (): void => this.#run();

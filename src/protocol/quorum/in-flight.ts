@@ -130,6 +130,8 @@ export interface PendingWrite {
   /** The latest assigned version. */
   version: number;
   readonly deadlineMs: number;
+  /** The deadline in cluster time, for which a stall counts. A version that is assigned later could undo the client's next write. */
+  readonly restampUntilMs: number;
   /** A replica had a live record before. */
   existed: boolean;
   /** Replicas that acknowledged the batch but refused this write. */

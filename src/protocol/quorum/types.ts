@@ -321,7 +321,7 @@ export interface QuorumStatistics {
 }
 
 /**
- * The core (`core.ts`): coordinates this node's reads and writes and serves other coordinators. `nowMs` is monotonic time,
+ * The core (`core.ts`): coordinates this node's reads and writes and serves other coordinators. `nowMs` is the node's running time,
  * `timeMs` cluster time.
  */
 export interface QuorumCoreContract {

@@ -103,6 +103,7 @@ export class QuorumWrites {
       write,
       version,
       deadlineMs: context.nowMs + context.timing.timeoutMs,
+      restampUntilMs: context.timeMs + context.timing.timeoutMs,
       existed,
       misses: 0,
       missed: 0,
@@ -279,6 +280,12 @@ export class QuorumWrites {
 
   #restamp(batch: WriteBatch, position: number, pending: PendingWrite, above: number): void {
     const context = this.#context;
+    if (context.timeMs >= pending.restampUntilMs) {
+      batch.pending[position] = undefined;
+      batch.unended--;
+      this.#fail(pending, 'timeout');
+      return;
+    }
     const version = this.#assignVersion(pending.write, above);
     if (version === 0 && this.#failure === 'clock') {
       // The replica's record is too far ahead to be replaced. The other replicas may still accept this version.
@@ -361,8 +368,9 @@ export class QuorumWrites {
     restarted.sort((one, other) => one.version - other.version);
     const { clock, timeMs } = this.#context;
     for (const pending of restarted) {
+      if (timeMs >= pending.restampUntilMs) this.#fail(pending, 'timeout');
       // A replica may have accepted this version, so the next one must be above it. That is impossible where this node's time was set back.
-      if (clock.observe(pending.version, timeMs)) pending.write.written(FAILURES.moved);
+      else if (clock.observe(pending.version, timeMs)) pending.write.written(FAILURES.moved);
       else {
         pending.mayBeApplied = true;
         this.#fail(pending, 'clock');

@@ -13,7 +13,7 @@ import type { DataReplica } from './replica/data-replica.js';
 export interface LocalGroups {
   readonly host: {
     readonly self: NodeId;
-    readonly env: { readonly clock: Pick<Clock, 'monotonicMs'> };
+    readonly env: { readonly clock: Pick<Clock, 'monotonicMs' | 'running'> };
     readonly clientClock: Pick<ClientClock, 'behindClusterMs'>;
     readonly peers: PeerHub;
     readonly driver: Pick<Driver, 'schedule'>;

@@ -165,7 +165,7 @@ export class QuorumReplica implements Driven {
     const nowMs = this.#env.clock.monotonicMs();
     const timeMs = this.#time.at(nowMs);
     this.#retention.noteTime(nowMs, timeMs);
-    this.#core.submit(requests, nowMs, timeMs);
+    this.#core.submit(requests, this.#env.clock.running.at(nowMs), timeMs);
     if (this.#retention.hasNotifications || !requests.every(needsMemoryAlone)) this.#isAwaited = true;
   }
 
@@ -194,7 +194,8 @@ export class QuorumReplica implements Driven {
     const nowMs = this.#env.clock.monotonicMs();
     const timeMs = this.#time.at(nowMs);
     this.#retention.noteTime(nowMs, timeMs);
-    if (!this.#handoff.acknowledged(from, message)) this.#core.step(from, message, nowMs, timeMs);
+    if (!this.#handoff.acknowledged(from, message))
+      this.#core.step(from, message, this.#env.clock.running.at(nowMs), timeMs);
     // Requests that waited for an acknowledgement were already answered.
     if (message.kind === 'mutated' || (message.kind === 'mutate' && !message.durable))
       this.#driver.markDirty(this);
@@ -258,7 +259,7 @@ export class QuorumReplica implements Driven {
     const timeMs = this.#time.at(nowMs);
     this.#retention.noteTime(nowMs, timeMs);
     this.#retention.tick();
-    this.#core.tick(nowMs, timeMs);
+    this.#core.tick(this.#env.clock.running.at(nowMs), timeMs);
     const mayHandOver = this.#repairTime.hasTime();
     this.#repairTime.run(() => {
       if (!this.#isFull()) this.#antiEntropy.tick(nowMs, timeMs);
@@ -298,7 +299,7 @@ export class QuorumReplica implements Driven {
   #meetDeadline(): void {
     this.#isDeadlineDue = false;
     const nowMs = this.#env.clock.monotonicMs();
-    this.#core.tick(nowMs, this.#time.at(nowMs));
+    this.#core.tick(this.#env.clock.running.at(nowMs), this.#time.at(nowMs));
     if (this.#core.hasEffects()) this.#isAwaited = true;
     else this.#wakeInTime(nowMs);
   }
@@ -406,9 +407,9 @@ export class QuorumReplica implements Driven {
   /** Sets a timer for the core's next deadline, because the node's tick is too infrequent for speculative reads. */
   #wakeInTime(nowMs: number): void {
     if (this.#deadlineTimer !== undefined || this.#stopped) return;
-    const deadlineMs = this.#core.nextDeadlineMs();
-    if (deadlineMs - nowMs >= NODE_TICK_MS) return;
-    this.#deadlineTimer = this.#env.clock.setTimer(Math.max(1, deadlineMs - nowMs), () => {
+    const waitMs = this.#core.nextDeadlineMs() - this.#env.clock.running.at(nowMs);
+    if (waitMs >= NODE_TICK_MS) return;
+    this.#deadlineTimer = this.#env.clock.setTimer(Math.max(1, waitMs), () => {
       this.#deadlineTimer = undefined;
       this.#isDeadlineDue = true;
       this.#driver.markDirty(this);

@@ -74,7 +74,7 @@ export class RemoteQueries {
   constructor(host: RemoteQueriesHost) {
     this.#host = host;
     this.#requests = new PeerRequests({
-      clock: host.env.clock,
+      clock: host.env.clock.running,
       nextId: countIdsFrom(host.env.random.integer(2 ** 32)),
       send: (id, pending) => this.#write(id, pending),
       onFailure: ({ remoteQuery }, failure) =>
@@ -157,7 +157,7 @@ export class RemoteQueries {
   }
 
   tick(nowMs: number): void {
-    this.#requests.tick(nowMs);
+    this.#requests.tick(this.#host.env.clock.running.at(nowMs));
   }
 
   /** Fails all queries in flight. No new ones may follow. */

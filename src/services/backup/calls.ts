@@ -47,7 +47,7 @@ export class BackupCalls {
     this.#source = source;
     const { clock, random } = parts.env;
     this.#requests = new PeerRequests({
-      clock,
+      clock: clock.running,
       timers: clock,
       nextId: countIdsFrom(random.integer(2 ** 32)),
       send: (id, call) => this.#send(id, call),

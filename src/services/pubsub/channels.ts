@@ -11,9 +11,11 @@
  * - no response is awaited for longer than `RESPONSE_TIMEOUT_MS`, nor from a node that has timed out and been silent since;
  * - the number of pending requests is bounded, and so are the messages queued for a slow node.
  */
+
 import { decode, encode } from '../../base/encoding/codec.js';
 import { invariant, QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
+import type { Clock } from '../../env/env.js';
 import { getReplication } from '../../keyspace/replication-kinds/index.js';
 import { MESSAGE, type MessageKind } from '../../peers/frame.js';
 import type { Membership } from '../../peers/membership.js';
@@ -36,6 +38,7 @@ const NOTHING = { counts: [], names: [] };
 
 export interface ChannelsHost extends KeyspaceEventsHost {
   readonly self: NodeId;
+  readonly clock: KeyspaceEventsHost['clock'] & Pick<Clock, 'running'>;
   readonly time: Pick<ClusterTime, 'at'>;
   readonly peers: Pick<PeerHub, 'boot' | 'sendMessage' | 'sendLarge' | 'queuedBytes'> &
     MapBarrierHost['peers'];
@@ -69,7 +72,7 @@ export class Channels implements MessageReceiver {
   constructor(host: ChannelsHost) {
     this.#host = host;
     this.#requests = new PeerRequests({
-      clock: host.clock,
+      clock: host.clock.running,
       timers: host.clock,
       nextId: createProcessIds(host.peers.boot),
       send: (id, pending) => this.#sendToAll(id, pending),

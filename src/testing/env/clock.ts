@@ -3,11 +3,14 @@
  *
  * Invariant: no callback runs after `kill`, so the node stops wherever it is, as a killed process does.
  */
+
 import type { Clock, Timer } from '../../env/env.js';
 import { RealClock } from '../../env/real/clock.js';
+import { RunningClock } from '../../env/running-clock.js';
 import type { MovableClock } from '../movable-clock.js';
 
 export class ProcessClock implements Clock {
+  readonly running: RunningClock = new RunningClock(this);
   readonly isSharedByCluster = true;
   readonly #time: MovableClock;
   readonly #loop = new RealClock();

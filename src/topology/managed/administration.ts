@@ -77,7 +77,7 @@ export class Administration {
   constructor(host: AdministrationHost) {
     this.#host = host;
     this.#requests = new PeerRequests({
-      clock: host.env.clock,
+      clock: host.env.clock.running,
       resendMs: REPEAT_MS,
       nextId: () => host.env.random.hex(12),
       send: (requestId, waiting) => this.#send(requestId, waiting),
@@ -184,7 +184,7 @@ export class Administration {
   }
 
   tick(nowMs: number): void {
-    this.#requests.tick(nowMs);
+    this.#requests.tick(this.#host.env.clock.running.at(nowMs));
   }
 
   stop(): void {

@@ -19,6 +19,7 @@ import type {
   Timer,
   Watchdog,
 } from '../../../src/env/env.js';
+import { RunningClock } from '../../../src/env/running-clock.js';
 
 interface ManualTimer extends Timer {
   readonly dueMs: number;
@@ -26,6 +27,7 @@ interface ManualTimer extends Timer {
 }
 
 export class ManualClock implements Clock {
+  readonly running: RunningClock = new RunningClock(this);
   nowMs = 1_700_000_000_000;
   #deferred: (() => void)[] = [];
   #timers: ManualTimer[] = [];

@@ -9,7 +9,7 @@ import { bucketOf } from '../nodes/test-machine.js';
 
 export interface RouteGroupsOptions {
   readonly peers: PeerHub;
-  readonly clock: Pick<Clock, 'monotonicMs'>;
+  readonly clock: Pick<Clock, 'monotonicMs' | 'running'>;
   /** Default: one with id 0. */
   readonly buckets?: ReadonlyMap<number, BucketDescription>;
 }

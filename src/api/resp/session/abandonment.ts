@@ -28,6 +28,10 @@ export class ConnectionGate implements SendGate {
     this.#openedAtMs = server.absences.noteAccepted();
   }
 
+  get stopsLateWrites(): boolean {
+    return movesWhenClosed(this.#client);
+  }
+
   check(
     { bucket, definition }: Request,
     logNumber: number,

@@ -109,7 +109,9 @@ export class LogRoute {
       return;
     }
     const nowMs = this.#host.env.clock.monotonicMs();
-    this.#submit(this.#createRequest(request, nowMs), nowMs);
+    const routed = this.#createRequest(request, nowMs);
+    routed.stalledBeforeMs = this.#deadlines.measureStalls(nowMs);
+    this.#submit(routed, nowMs);
   }
 
   #createRequest(request: Request, submittedAtMs: number): RoutedRequest {
@@ -301,7 +303,11 @@ export class LogRoute {
     const { request, submittedAtMs } = routed;
     const gate = (request.client ?? request.caller)?.gate;
     const verdict = gate?.check(request, this.#logNumber, submittedAtMs, nowMs) ?? 'send';
-    if (verdict === 'send') return true;
+    if (verdict === 'send') {
+      // Nothing else tells this node that such a client has given up during a stall.
+      const isLate = request.definition.isWrite && this.#deadlines.isOverdue(routed, nowMs);
+      return !isLate || gate?.stopsLateWrites === true || routed.cancel();
+    }
     if (verdict === 'cancel') return routed.cancel();
     if (verdict === 'hold') this.#waiting = true;
     else routed.respond(routed.outcomeUnknown ? UNANSWERED : verdict);
@@ -389,6 +395,7 @@ export class LogRoute {
     invariant(routed.silentLeaders < MAX_SILENT_LEADERS, 'a script does not reach a third leader');
     if (!this.#passesGate(routed, nowMs)) return;
     routed.sentAtMs = nowMs;
+    routed.stalledBeforeSendMs = this.#deadlines.measureStalls(nowMs);
     routed.acknowledgedBelow = this.#window.acknowledgedBelow;
     invariant(routed.acknowledgedBelow <= routed.sequence, 'an acknowledged request is never sent again');
     // Later requests must not overtake this one.

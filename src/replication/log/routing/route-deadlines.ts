@@ -3,7 +3,8 @@
  *
  * Invariants:
  * - the timeout of a request begins again whenever the log answers an earlier one, so a queue that moves fails no request;
- * - every extension is bounded, so every request ends.
+ * - a stall of this node counts for no timeout and no resend, because the replies may be waiting in its sockets;
+ * - every other extension is bounded, so every request ends.
  */
 import { LIMITS } from '../../../base/limits.js';
 import { needsEstimate } from '../../../store/machine/work-estimate.js';
@@ -91,7 +92,18 @@ export class RouteDeadlines {
     return Math.max(minDeadlineMs, this.#waitingSinceMs + LIMITS.requestTimeoutMs);
   }
 
+  /** Returns the total time for which this node has been stalled. */
+  measureStalls(nowMs: number): number {
+    return nowMs - this.#host.env.clock.running.at(nowMs);
+  }
+
   hasTimedOut(routed: RoutedRequest, nowMs: number): boolean {
+    return this.isOverdue(routed, nowMs - this.measureStalls(nowMs) + routed.stalledBeforeMs);
+  }
+
+  /** Returns whether a request would have timed out if this node's stalls counted, as they do for its client. */
+  isOverdue(routed: RoutedRequest, nowMs: number): boolean {
+    if (nowMs < routed.deadlineMs) return false;
     const { transferMs, firstTransfer } = routed;
     const deadlineMs = Math.max(routed.deadlineMs + routed.postponedMs, this.computeQueueDeadline(routed));
     // Votes wait for the same disks and links, so a group without a leader gets as much additional time.
@@ -101,7 +113,8 @@ export class RouteDeadlines {
   }
 
   isResendDue(routed: RoutedRequest, nowMs: number): boolean {
-    const waitedMs = nowMs - Math.max(routed.sentAtMs, this.#waitingSinceMs);
+    const stalledMs = this.measureStalls(nowMs) - routed.stalledBeforeSendMs;
+    const waitedMs = nowMs - stalledMs - Math.max(routed.sentAtMs, this.#waitingSinceMs);
     // A large request gets more time, because a second copy would need as much space again, on the link and in the log.
     return waitedMs >= RESEND_MS + Math.max(this.#window.transferMs, routed.transferMs);
   }

@@ -57,6 +57,9 @@ export class RoutedRequest implements PendingRequest, RequestId {
   transferMs = 0;
   /** The time for which the leader was busy while the request waited. */
   postponedMs = 0;
+  /** The node's total of stalled time when the request was submitted, and when it was last sent. */
+  stalledBeforeMs = 0;
+  stalledBeforeSendMs = 0;
   /** The deadline that the request had in the queue of the group from which its slot has moved, or 0. */
   minDeadlineMs = 0;
   /** The number of leaders that were replaced because they stopped responding while they had the request. */
@@ -177,6 +180,7 @@ export class RoutedRequest implements PendingRequest, RequestId {
     this.requestId = requestId === former ? { session, sequence, acknowledgedBelow } : requestId;
     this.mayHaveHappened = former.outcomeUnknown;
     this.postponedMs = former.postponedMs;
+    this.stalledBeforeMs = former.stalledBeforeMs;
     this.minDeadlineMs = minDeadlineMs;
     former.isHandedOver = true;
   }
