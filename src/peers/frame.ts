@@ -133,6 +133,8 @@ export const MESSAGE = {
   abandoned: 64,
   /** A member tells its group's leader which imported slots it has on disk. */
   slotsDurable: 65,
+  /** A node that has hung asks a log's leader whether that has missed it, and the response. */
+  contact: 66,
   /** The requests and reports by which a shard with manual failover gets another primary. */
   takeover: 68,
 } as const;
@@ -147,6 +149,7 @@ export const MESSAGE_LEVELS: Readonly<Partial<Record<MessageKind, number>>> = {
   [MESSAGE.pulse]: 3,
   [MESSAGE.slotsDurable]: 3,
   [MESSAGE.abandoned]: 3,
+  [MESSAGE.contact]: 5,
   [MESSAGE.takeover]: 5,
 };
 

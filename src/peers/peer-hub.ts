@@ -374,6 +374,11 @@ export class PeerHub {
     return this.#linkedPeers.map(({ id }) => id);
   }
 
+  /** Returns whether this node keeps a link to the peer, and uses no relay for it. */
+  hasDirectLink(node: NodeId): boolean {
+    return this.#links.has(node) && !this.#relays.hasDetour(node);
+  }
+
   /** Returns whether messages can be sent to this peer. A link that was closed as idle is reopened on sending. */
   connected(node: NodeId): boolean {
     const peer = this.#peers.get(node)?.peer;

@@ -4,7 +4,7 @@
  *
  * A write is late if its connection was open while this node:
  * - was replaced as the master without a handover (`master-role.ts`);
- * - stalled without a notice of long work, unless it has led the write's log ever since, so that no other node has written to it;
+ * - stalled without a notice of long work, unless the write's log cannot have gone on meanwhile (`kept-terms.ts`);
  * - became cut off from the write's log (`../isolation.ts`).
  *
  * After announced work or a shorter silence most clients are still waiting, so a write is late only if its connection has ended.
@@ -16,6 +16,7 @@
 import type { BucketDescription } from '../../keyspace/types.js';
 import { computeMaxAbsenceMs, type IsolationMonitor } from '../isolation.js';
 import type { NodeParts } from '../parts.js';
+import { KeptTerms } from './kept-terms.js';
 import { type FailoverTiming, MasterRole } from './master-role.js';
 
 /** The longest pause between two retransmissions of TCP on Linux. Bytes that arrive later were not sent during the absence. */
@@ -24,13 +25,6 @@ const MAX_RETRANSMISSION_MS = 120_000;
 const READING_TICKS = 3;
 /** With a long election timeout, a stall can be too short to count as an absence, and yet long enough for clients to leave. */
 const LONG_STALL_MS = computeMaxAbsenceMs();
-
-/** A log that this node led when it stalled. */
-interface KeptLead {
-  readonly term: number;
-  /** The last absence that counts for the log while this term lasts. */
-  readonly absentAtMs: number;
-}
 
 export class LateWrites {
   readonly #parts: NodeParts;
@@ -42,7 +36,7 @@ export class LateWrites {
   #awakeAtMs = Infinity;
   #absentAtMs = -Infinity;
   #recalledAtMs = -Infinity;
-  #keptLeads = new Map<number, KeptLead>();
+  readonly #kept: KeptTerms;
   /** Grows whenever an absence makes more connections outdated. */
   revision = 0;
   /** The times of the latest ticks, the oldest first. */
@@ -59,6 +53,9 @@ export class LateWrites {
     );
     this.#minStallMs = Math.min(timing.leaderSilenceMs, LONG_STALL_MS);
     this.#maxStallMs = computeMaxAbsenceMs(timing.electionTimeoutMs);
+    this.#kept = new KeptTerms(parts);
+    // A leader of which the node learns after a hang must not count as one that it had before.
+    parts.leaders.prependListener(() => void this.checkClock());
     parts.driver.addParticipant({ beginIteration: () => this.#recallProposals(), endIteration: () => {} });
   }
 
@@ -85,11 +82,7 @@ export class LateWrites {
     if (this.#readingUntilMs === Infinity && this.#ticksAtMs[0]! > this.#stalledAtMs)
       this.#readingUntilMs = nowMs;
     this.#master.tick(nowMs);
-    for (const logNumber of this.#keptLeads.keys()) {
-      if (this.#findKeptLead(logNumber) !== undefined) continue;
-      this.#keptLeads.delete(logNumber);
-      this.revision++;
-    }
+    if (this.#kept.prune()) this.revision++;
   }
 
   checkClock(nowMs = this.#parts.clock.monotonicMs()): number {
@@ -101,7 +94,7 @@ export class LateWrites {
     const isAnnounced = busy.hasLongWork(nowMs);
     if (!isAnnounced) this.#master.doubt(nowMs);
     if (!isAnnounced && stalledMs >= this.#maxStallMs)
-      this.noteAbsence(`stalled for ${Math.round(stalledMs)} ms`, this.#listLeads());
+      this.noteAbsence(`stalled for ${Math.round(stalledMs)} ms`, nowMs - stalledMs);
     if (stalledMs >= LONG_STALL_MS) {
       this.#stalledAtMs = nowMs;
       this.#readingUntilMs = Infinity;
@@ -113,41 +106,23 @@ export class LateWrites {
     return this.#parts.known.current?.nodes.length === 1;
   }
 
-  #listLeads(): Map<number, KeptLead> {
-    const { leaders, logs } = this.#parts;
-    const leads = new Map<number, KeptLead>();
-    for (const { logNumber, term } of leaders.listLed())
-      if (logs.data(logNumber)?.acceptsAlways === false)
-        leads.set(logNumber, { term, absentAtMs: this.#getAbsentAtMs(logNumber) });
-    return leads;
-  }
-
-  /** The node may have been deposed without knowing it. Then its entries are discarded, and their next attempt is late. */
-  #findKeptLead(logNumber: number): KeptLead | undefined {
-    const lead = this.#keptLeads.get(logNumber);
-    if (lead === undefined) return undefined;
-    const { self, leaders, logs } = this.#parts;
-    const replica = logs.data(logNumber);
-    const leads = replica?.leading === true && leaders.of(logNumber) === self;
-    return leads && replica.term === lead.term ? lead : undefined;
-  }
-
-  #getAbsentAtMs(logNumber: number): number {
-    return this.#findKeptLead(logNumber)?.absentAtMs ?? this.#absentAtMs;
-  }
-
-  noteAbsence(reason: string, keptLeads = new Map<number, KeptLead>()): void {
+  /** `hungSinceMs` is the start of the absence, if that is a hang. */
+  noteAbsence(reason: string, hungSinceMs?: number): void {
     const { clock, logger, logs } = this.#parts;
     if (this.#isAlone || logs.runtimes.length === 0) return;
+    if (hungSinceMs === undefined) this.#kept.clear();
+    else this.#kept.noteHang(hungSinceMs, this.#absentAtMs);
     this.#absentAtMs = clock.monotonicMs();
-    this.#keptLeads = keptLeads;
     this.revision++;
-    logger.info({ reason }, 'the node forwards no more writes of the Redis connections that are open');
+    logger.info(
+      { reason },
+      'the node was absent, and closes the Redis connections whose writes may have been repeated elsewhere',
+    );
     for (const listener of this.#listeners) listener(this.#absentAtMs);
   }
 
   isOutdated(bucket: BucketDescription, logNumber: number, openedAtMs: number, nowMs: number): boolean {
-    const absentAtMs = this.#getAbsentAtMs(logNumber);
+    const absentAtMs = this.#kept.find(logNumber)?.absentAtMs ?? this.#absentAtMs;
     if (openedAtMs <= absentAtMs && nowMs - absentAtMs <= MAX_RETRANSMISSION_MS) return true;
     // A client that has connected since the cut reaches this node, so its writes were rejected as they came.
     const { sinceMs, untilMs } = this.#isolation.getLastCutOff(bucket, logNumber);
@@ -160,13 +135,15 @@ export class LateWrites {
 
   holdsWrite(logNumber: number, submittedAtMs: number, nowMs: number): boolean {
     return (
-      this.awaitsEnd(logNumber, submittedAtMs) || this.#master.holdsWrite(logNumber, submittedAtMs, nowMs)
+      this.#kept.find(logNumber)?.unconfirmedSinceMs !== undefined ||
+      this.awaitsEnd(logNumber, submittedAtMs) ||
+      this.#master.holdsWrite(logNumber, submittedAtMs, nowMs)
     );
   }
 
   awaitsEnd(logNumber: number, submittedAtMs: number): boolean {
     if (submittedAtMs > this.#readingUntilMs || submittedAtMs < this.#ticksAtMs[0]!) return false;
     // At the leader, a wait would let the client's writes through other nodes overtake this one.
-    return this.#findKeptLead(logNumber) === undefined;
+    return this.#kept.find(logNumber)?.leader !== this.#parts.self;
   }
 }

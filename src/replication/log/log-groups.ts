@@ -42,6 +42,7 @@ import type { Replica } from './replica/replica.js';
 import type { ReplicaHost, ReplicaStart } from './replica/replica-host.js';
 import { SLOT_MESSAGE_KINDS } from './replica/replica-slots.js';
 import { STATE_REPORT, StateReports } from './replica/state-reports.js';
+import { ContactQueries } from './routing/contact-queries.js';
 import { ForwardGate } from './routing/forward-gate.js';
 import { decodeForwardedReply, RemoteRequest, type RemoteRequestHost } from './routing/forwarding.js';
 import { LogRoute } from './routing/log-route.js';
@@ -114,6 +115,7 @@ export class LogGroups implements ReplicationRuntime {
   readonly replicas = new Map<number, DataReplica | Replica<never>>();
   readonly routes = new Map<number, LogRoute>();
   readonly replicaReads: ReplicaReads;
+  readonly contacts: ContactQueries;
   readonly host: LogsHost & DataReplicaHost;
   /** Number of requests that were sent to other nodes since the start. */
   requestsForwarded = 0;
@@ -167,6 +169,7 @@ export class LogGroups implements ReplicationRuntime {
     };
     this.#stateReports = new StateReports(this.host);
     this.#silentSenders = new SilentSenders(host);
+    this.contacts = new ContactQueries(host, this.#silentSenders);
     this.#remoteRequests = {
       peers: host.peers,
       replyKind: MESSAGE.forwardReplies,
@@ -416,6 +419,8 @@ export class LogGroups implements ReplicationRuntime {
       (replica ?? this.#openOnAdmission(from, group, body))?.receive(from, body);
     else if (kind === MESSAGE.forwardRequests) this.#receiveRequest(from, group, body);
     else if (kind === MESSAGE.forwardReplies) this.#receiveReply(from, group, body);
+    else if (kind === MESSAGE.contact)
+      this.contacts.receive(from, this.getLogNumber(group), this.data(group), body);
     else if (kind === MESSAGE.replicaReads) this.replicaReads.serve(from, group, body);
     else if (kind === MESSAGE.replicaReplies) this.replicaReads.handleReply(body);
     else if (SLOT_MESSAGE_KINDS.has(kind)) this.data(group)?.slots.receive(from, kind, body);
@@ -483,6 +488,7 @@ export class LogGroups implements ReplicationRuntime {
 
   stop(): void {
     this.replicaReads.stop();
+    this.contacts.stop();
     for (const route of this.routes.values()) route.stop();
   }
 

@@ -36,6 +36,7 @@ export class ReplicatedLogs implements MessageReceiver, CheckpointParticipant {
     MESSAGE.heartbeat,
     MESSAGE.forwardRequests,
     MESSAGE.forwardReplies,
+    MESSAGE.contact,
     MESSAGE.replicaReads,
     MESSAGE.replicaReplies,
     ...SNAPSHOT_KINDS,

@@ -89,6 +89,10 @@ export class LogRoute {
     return this.#leader;
   }
 
+  get term(): number {
+    return this.#term;
+  }
+
   get tickedAtMs(): number {
     return this.#deadlines.tickedAtMs;
   }
