@@ -8,7 +8,11 @@ const Notice = z.object({ email: z.email(), cents: z.int().positive() });
 
 export async function openBank(store: Store) {
   const bucket = store.bucket();
-  const accounts = bucket.table('accounts', Account, { key: ['id'], unique: { byEmail: ['email'] } });
+  const accounts = bucket.table('accounts', Account, {
+    key: ['id'],
+    unique: { byEmail: ['email'] },
+    version: 1,
+  });
   const notices = bucket.queue('notices', Notice);
   await accounts.prepare();
 

@@ -9,17 +9,18 @@ import { checkCallback } from '../bucket/arguments.js';
 import type { Bytes } from '../bucket/inputs.js';
 import { quoteKeyText, toKeyText } from '../bucket/key-errors.js';
 import { KnownOptions } from '../known-options.js';
+import { warnOfHiddenValues } from './hidden-values.js';
 import { InvalidValueError } from './invalid-value-error.js';
 import type { ValueOrigin } from './invalid-values.js';
 import type { JsonOptions, TextCodec } from './options.js';
 import { PLAIN_JSON } from './plain-json.js';
 import { formatSchemaIssues, type SchemaOutcome, type StandardSchema } from './standard-schema.js';
-import { alignWithOutput, findDifferingPath } from './values.js';
+import { alignWithOutput, findDifferingPath, type RetainedFields } from './values.js';
 
 const OPTIONS = new KnownOptions<JsonOptions>('json', { codec: true, upgrade: true, onInvalid: true });
 const CODEC_REMEDY =
   'Pass a codec such as superjson, as in json(schema, { codec }), or store a value that JSON can represent.';
-const UPGRADE_REMEDY = `Check that upgrade leaves a value of today's form as it is. ${CODEC_REMEDY}`;
+const UPGRADE_REMEDY = "Check that upgrade leaves a value of today's form as it is.";
 const READ_REMEDIES = {
   none: 'The error has the value in raw. Convert old values with json(schema, { upgrade }), or let loops skip them with onInvalid.',
   removed:
@@ -27,6 +28,14 @@ const READ_REMEDIES = {
   pending:
     'The entry stays pending until its id is acknowledged. Without onInvalid, the error has the valid ones in entries.',
 };
+
+interface EncodedValue<Output> {
+  readonly text: string;
+  /** What the text was made of. */
+  readonly stored: unknown;
+  /** What a read of the text returns. */
+  readonly value: Output;
+}
 
 /** Continues at once unless the schema is asynchronous, so that a value is encoded before its caller can modify it. */
 function whenValidated<Output, Result>(
@@ -70,9 +79,16 @@ export class JsonFormat<Input, Output> {
   readonly #upgrade: JsonOptions['upgrade'];
   readonly #schema: StandardSchema<Input, Output> | undefined;
   readonly #codec: TextCodec;
+  readonly #owner: string;
+  readonly #remedy: string;
 
-  /** Throws WRONG_ARGUMENTS. */
-  constructor(schema: StandardSchema<Input, Output> | undefined, options: JsonOptions | undefined) {
+  /** Throws WRONG_ARGUMENTS. Warnings begin with `owner`, and `remedy` is for a value that cannot be read back. */
+  constructor(
+    schema: StandardSchema<Input, Output> | undefined,
+    options: JsonOptions | undefined,
+    owner = 'json',
+    remedy = CODEC_REMEDY,
+  ) {
     OPTIONS.check(options);
     if (schema !== undefined && typeof schema?.['~standard']?.validate !== 'function')
       throw new QuoinError(
@@ -80,6 +96,8 @@ export class JsonFormat<Input, Output> {
         'json takes a Standard Schema; for a codec alone, call json(undefined, { codec })',
       );
     this.#schema = schema;
+    this.#owner = owner;
+    this.#remedy = options?.upgrade === undefined ? remedy : `${UPGRADE_REMEDY} ${remedy}`;
     this.#upgrade = options?.upgrade;
     this.onInvalid = options?.onInvalid;
     if (this.#upgrade !== undefined) checkCallback('upgrade', this.#upgrade);
@@ -98,16 +116,43 @@ export class JsonFormat<Input, Output> {
         throw toWriteError(key, asError(error).message, CODEC_REMEDY);
       }
     }
+    const toText = (encoded: EncodedValue<Output>): string => {
+      this.warnOfHiddenValues(encoded.stored, encoded.value);
+      return encoded.text;
+    };
+    const encoding = this.encodeChecked(key, value);
+    return 'then' in encoding ? encoding.then(toText) : toText(encoding);
+  }
+
+  warnOfHiddenValues(stored: unknown, value: Output): void {
+    if (this.#schema !== undefined) warnOfHiddenValues(this.#owner, this.#schema, stored, value);
+  }
+
+  /** Resolves to the schema's output, or to undefined if the schema rejects the value or throws. */
+  async tryParse(value: unknown): Promise<Output | undefined> {
+    try {
+      const outcome = await this.#validate(value);
+      return outcome.issues === undefined ? outcome.value : undefined;
+    } catch {
+      return undefined;
+    }
+  }
+
+  /** Like `encode`, but it always reads the text back, and leaves the warning to the caller. */
+  encodeChecked(
+    key: Bytes,
+    value: Input,
+    retained?: RetainedFields,
+  ): EncodedValue<Output> | Promise<EncodedValue<Output>> {
     return whenValidated(this.#validate(value), (outcome) => {
       if (outcome.issues !== undefined) throw toWriteError(key, formatSchemaIssues(outcome.issues));
       const output = outcome.value;
-      // The output fits where the schema has replaced a value, and the input where it renames fields.
-      return this.#encodeFirstReadable(
-        key,
-        [alignWithOutput(value, output), output, value],
-        output,
-        undefined,
-      );
+      const aligned = () => alignWithOutput(value, output, retained);
+      // A default cannot be stored if a read would transform it again, and a schema that renames fields needs the whole input.
+      const inputs = [() => alignWithOutput(value, output, retained, false), () => value];
+      // The output fits where the schema has replaced a value, but it lacks the retained fields.
+      const others = (retained?.size ?? 0) === 0 ? [() => output, ...inputs] : [...inputs, () => output];
+      return this.#encodeFirstReadable(key, [aligned, ...others], output, undefined);
     });
   }
 
@@ -124,26 +169,23 @@ export class JsonFormat<Input, Output> {
     throw toReadError(key, bytes, origin, formatSchemaIssues(outcome.issues));
   }
 
-  /** Returns the text of the first candidate that reads back as `output`. */
+  /** Encodes the first candidate that reads back as `output`. */
   #encodeFirstReadable(
     key: Bytes,
-    candidates: readonly unknown[],
+    candidates: readonly (() => unknown)[],
     output: Output,
     firstProblem: string | undefined,
-  ): string | Promise<string> {
+  ): EncodedValue<Output> | Promise<EncodedValue<Output>> {
     if (candidates.length === 0)
-      throw toWriteError(
-        key,
-        `it could not be read back: ${firstProblem}`,
-        this.#upgrade === undefined ? CODEC_REMEDY : UPGRADE_REMEDY,
-      );
-    const tryNext = (problem: string): string | Promise<string> =>
+      throw toWriteError(key, `it could not be read back: ${firstProblem}`, this.#remedy);
+    const tryNext = (problem: string) =>
       this.#encodeFirstReadable(key, candidates.slice(1), output, firstProblem ?? problem);
+    const stored = candidates[0]!();
     let text: string;
     let reading: SchemaOutcome<Output> | Promise<SchemaOutcome<Output>>;
     // A transform may throw on a candidate that it was not written for.
     try {
-      text = this.#stringify(candidates[0]);
+      text = this.#stringify(stored);
       reading = this.#read(text);
     } catch (error) {
       return tryNext(asError(error).message);
@@ -153,7 +195,9 @@ export class JsonFormat<Input, Output> {
     return whenValidated(reading, (outcome) => {
       if (outcome.issues !== undefined) return tryNext(formatSchemaIssues(outcome.issues));
       const path = findDifferingPath(output, outcome.value);
-      return path === undefined ? text : tryNext(`${path.join('.') || 'the value'} would change`);
+      return path === undefined
+        ? { text, stored, value: outcome.value }
+        : tryNext(`${path.join('.') || 'the value'} would change`);
     });
   }
 

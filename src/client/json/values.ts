@@ -34,16 +34,16 @@ export function hasOnlyHiddenState(value: object): boolean {
   );
 }
 
-function hasFields(value: unknown): value is Fields {
+export function hasFields(value: unknown): value is Fields {
   return getTypeTag(value) === 'Object' && typeof (value as Fields).toJSON !== 'function';
 }
 
-function getOwnField(fields: object, name: string): unknown {
+export function getOwnField(fields: object, name: string): unknown {
   return Object.hasOwn(fields, name) ? (fields as Fields)[name] : undefined;
 }
 
 /** Returns an object whose own fields have the content of `value`. */
-function toContent(value: object, tag: string): object {
+export function toContent(value: object, tag: string): object {
   if (tag === 'Set' || tag === 'Map') return [...(value as Iterable<unknown>)];
   if (tag === 'ArrayBuffer') return new Uint8Array(value as ArrayBuffer);
   if (tag === 'RegExp' || tag === 'Error') return [(value as RegExp | Error).toString()];
@@ -76,20 +76,42 @@ export function findDifferingPath(
   return undefined;
 }
 
+/** For objects of a schema's input, the fields that are stored even if the schema strips them. */
+export type RetainedFields = Map<object, ReadonlySet<string>>;
+
+/** Marks all fields of a value as retained, at any depth. */
+export function retainFields(value: unknown, retained: RetainedFields = new Map()): RetainedFields {
+  if (hasFields(value)) retained.set(value, new Set(Object.keys(value)));
+  if (hasFields(value) || Array.isArray(value))
+    for (const part of Object.values(value)) retainFields(part, retained);
+  return retained;
+}
+
 /**
  * Returns a schema's input with the fields of its output: without the stripped ones, and with the defaults. The other values stay
  * those of the input, because a read transforms them again.
  */
-export function alignWithOutput(input: unknown, output: unknown): unknown {
-  if (input === undefined || input === output) return output;
+export function alignWithOutput(
+  input: unknown,
+  output: unknown,
+  retained?: RetainedFields,
+  addsDefaults = true,
+): unknown {
+  if (input === undefined) return addsDefaults ? output : undefined;
+  if (input === output) return output;
   if (Array.isArray(input) && Array.isArray(output) && input.length === output.length)
-    return input.map((item, index) => alignWithOutput(item, output[index]));
+    return input.map((item, index) => alignWithOutput(item, output[index], retained, addsDefaults));
   if (!hasFields(input) || !hasFields(output)) return input;
   // The input's order is kept, because a list compares its values as text.
-  const names = [...new Set([...Object.keys(input), ...Object.keys(output)])].filter((name) =>
-    Object.hasOwn(output, name),
+  const names = [...new Set([...Object.keys(input), ...Object.keys(output)])].filter(
+    (name) =>
+      (Object.hasOwn(output, name) && (addsDefaults || Object.hasOwn(input, name))) ||
+      retained?.get(input)?.has(name) === true,
   );
   return Object.fromEntries(
-    names.map((name) => [name, alignWithOutput(getOwnField(input, name), output[name])]),
+    names.map((name) => [
+      name,
+      alignWithOutput(getOwnField(input, name), getOwnField(output, name), retained, addsDefaults),
+    ]),
   );
 }

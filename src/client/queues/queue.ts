@@ -53,10 +53,14 @@ export class BucketQueue<Input, Value> implements JobQueue<Input, Value> {
     this.name = checkStructureName('a queue', name);
     this.bucketName = bucket.name;
     this.#jobs = new JobStore(bucket, name, parseJobPolicy(options));
-    this.#format = new JsonFormat(schema, {
-      codec: options?.codec,
-      ...(options?.upgrade !== undefined && { upgrade: options.upgrade }),
-    });
+    this.#format = new JsonFormat(
+      schema,
+      {
+        codec: options?.codec,
+        ...(options?.upgrade !== undefined && { upgrade: options.upgrade }),
+      },
+      `queue '${name}'`,
+    );
   }
 
   async add(value: Input, options?: AddJobOptions): Promise<string | undefined> {

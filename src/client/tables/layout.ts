@@ -1,7 +1,7 @@
 /**
  * The declaration of a table, and its keys. A row's *id* is its encoded primary key (`tuples.ts`). All values are JSON.
  *
- *   table:NAME:catalog                  the fields of the primary key, and of each index that writers maintain
+ *   table:NAME:catalog                  the fields of the primary key, and of each index that writers maintain; the version
  *   table:NAME:row:ID                   a row
  *   table:NAME:index:INDEX:VALUES       an entry of a unique index, which holds the id of its row
  *   table:NAME:index:INDEX:VALUES ID    an entry of another index, without the space
@@ -31,12 +31,15 @@ export interface ListedIndex extends IndexDefinition {
 export interface TableCatalog {
   readonly key: readonly string[];
   readonly indexes: readonly ListedIndex[];
+  /** The highest version for which the rows have been rewritten. Clients of 0.6 keep it, but ignore it. */
+  readonly version?: number | undefined;
 }
 
 const OPTIONS = new KnownOptions<TableDeclaration>('table', {
   key: true,
   unique: true,
   indexes: true,
+  version: true,
   upgrade: true,
   onInvalid: true,
 });
@@ -53,6 +56,12 @@ function parseIndexes(declared: TableShape['indexes'] | undefined, isUnique: boo
     fields: checkFields(`index '${name}'`, fields),
     isUnique,
   }));
+}
+
+export function areIndexesEqual(one: IndexDefinition, other: IndexDefinition): boolean {
+  return (
+    one.name === other.name && one.isUnique === other.isUnique && areFieldsEqual(one.fields, other.fields)
+  );
 }
 
 function areFieldsEqual(one: readonly string[], other: readonly string[]): boolean {
@@ -77,8 +86,13 @@ export class TableLayout {
   readonly name: string;
   readonly key: readonly string[];
   readonly indexes: readonly IndexDefinition[];
+  /** The fields of the primary key and of the declared indexes. */
+  readonly indexedFields: readonly string[];
+  readonly version: number | undefined;
   readonly catalogKey: string;
   readonly rowPrefix: string;
+  /** The entries of all indexes begin with this. */
+  readonly entryPrefix: string;
 
   /** Throws WRONG_ARGUMENTS. */
   constructor(name: string, options: TableDeclaration) {
@@ -88,6 +102,14 @@ export class TableLayout {
     this.indexes = [...parseIndexes(options.unique, true), ...parseIndexes(options.indexes, false)];
     if (new Set(this.indexes.map((index) => index.name)).size < this.indexes.length)
       throw new QuoinError('WRONG_ARGUMENTS', `two indexes of table '${name}' have the same name`);
+    this.indexedFields = [...new Set([...this.key, ...this.indexes.flatMap(({ fields }) => fields)])];
+    this.version = options.version;
+    if (this.version !== undefined && !(Number.isSafeInteger(this.version) && this.version >= 0))
+      throw new QuoinError(
+        'WRONG_ARGUMENTS',
+        `the version of table '${name}' must be a whole number, 0 or more`,
+      );
+    this.entryPrefix = `table:${name}:index:`;
     this.catalogKey = `table:${name}:catalog`;
     this.rowPrefix = `table:${name}:row:`;
   }
@@ -103,7 +125,7 @@ export class TableLayout {
   }
 
   toIndexPrefix(name: string): string {
-    return `table:${this.name}:index:${name}:`;
+    return `${this.entryPrefix}${name}:`;
   }
 
   /** Returns the key of a row's entry, or undefined if the row is not in the index. */
@@ -121,7 +143,11 @@ export class TableLayout {
   /** Each write creates a missing catalog. So a table without one has no rows, and all its indexes are ready. */
   parseCatalog(value: Buffer | undefined): TableCatalog {
     if (value === undefined)
-      return { key: this.key, indexes: this.indexes.map((index) => ({ ...index, isReady: true })) };
+      return {
+        key: this.key,
+        indexes: this.indexes.map((index) => ({ ...index, isReady: true })),
+        version: this.version,
+      };
     const catalog = JSON.parse(value.toString('utf8')) as TableCatalog;
     if (areFieldsEqual(catalog.key, this.key)) return catalog;
     throw new QuoinError(
@@ -131,11 +157,35 @@ export class TableLayout {
     );
   }
 
+  needsRewrite(catalog: TableCatalog): boolean {
+    return this.version !== undefined && this.version > (catalog.version ?? -1);
+  }
+
+  listUnbuilt(catalog: TableCatalog): IndexDefinition[] {
+    return this.indexes.filter((index) => this.findListed(catalog, index)?.isReady !== true);
+  }
+
+  /** Throws NOT_SUPPORTED if the table has a version, and `prepare` has work left. */
+  checkPrepared(catalog: TableCatalog): void {
+    if (this.version === undefined) return;
+    const [unbuilt] = this.listUnbuilt(catalog);
+    if (unbuilt === undefined && !this.needsRewrite(catalog)) return;
+    const reason = unbuilt === undefined ? '' : `: index '${unbuilt.name}' is not built`;
+    throw new QuoinError(
+      'NOT_SUPPORTED',
+      `table '${this.name}' is not prepared for version ${this.version}${reason}`,
+      {
+        remedy:
+          'Await prepare() of the table first. If that rejects a row, correct the row through a declaration without version.',
+      },
+    );
+  }
+
   /** Throws WRONG_ARGUMENTS if the catalog has another index under this name. */
-  findListed(catalog: TableCatalog, { name, fields, isUnique }: IndexDefinition): ListedIndex | undefined {
+  findListed(catalog: TableCatalog, declared: IndexDefinition): ListedIndex | undefined {
+    const { name } = declared;
     const listed = catalog.indexes.find((index) => index.name === name);
-    if (listed === undefined || (listed.isUnique === isUnique && areFieldsEqual(listed.fields, fields)))
-      return listed;
+    if (listed === undefined || areIndexesEqual(listed, declared)) return listed;
     throw new QuoinError(
       'WRONG_ARGUMENTS',
       `index '${name}' of table '${this.name}' exists with another definition`,

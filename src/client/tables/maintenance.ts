@@ -1,126 +1,92 @@
 /**
- * Builds and drops indexes, and rewrites rows, while others use the table.
+ * Builds and drops indexes, and rewrites and deletes rows, while others use the table.
  *
  * An index is listed in the catalog before the walk over the rows begins. A write that has read the earlier catalog cannot commit
  * after that, so each row gets its entry from the walk or from its writer. A lock with its fencing token keeps builds and drops apart.
+ *
+ * Invariants:
+ * - a version is recorded only after its rows are rewritten and its indexes built, and never falls;
+ * - the catalog is deleted only by a commit that finds no rows.
  */
-import { QuoinError } from '../../base/errors.js';
+import { invariant, QuoinError } from '../../base/errors.js';
 import type { ChangeOptions } from '../bucket/inputs.js';
-import { hasErrorCode } from '../bucket/key-errors.js';
-import { InvalidValueError } from '../json/invalid-value-error.js';
 import { InvalidValues } from '../json/invalid-values.js';
+import type { TransactionBuffer } from '../transactions/buffer.js';
+import { readTransactionRange } from '../transactions/ranges.js';
 import { checkStructureBucket, transactOnBuffer } from '../transactions/structures.js';
-import type { TransactionEntry } from '../transactions/types.js';
-import type { ListedIndex, TableCatalog } from './layout.js';
+import { BATCH_ROWS, walkRows } from './batches.js';
+import type { TableCatalog } from './layout.js';
 import { groupIntoBatches } from './reader.js';
-import { quoteTuple } from './tuples.js';
-import { isUnindexable, type TableParts, TableWriter } from './writer.js';
+import { type TableParts, TableWriter } from './writer.js';
 
-type BatchWork<Result> = (
-  writer: TableWriter,
-  rows: ReadonlyMap<string, TransactionEntry>,
-) => Promise<Result>;
-
-const BATCH_ROWS = 100;
-const CONTENDED = new QuoinError('CONDITION_FAILED', 'a row of the batch has changed');
-
-/** Splits a batch that is too large or conflicts, because among many rows some may change all the time. That also finds a row that is refused. */
-async function* runBatch<Result>(
-  table: TableParts,
-  ids: readonly string[],
-  work: BatchWork<Result>,
-  options: ChangeOptions,
-): AsyncIterable<Result> {
-  let runs = 0;
-  try {
-    yield await transactOnBuffer(
-      table.bucket,
-      async (buffer) => {
-        if (++runs > 1 && ids.length > 1) throw CONTENDED;
-        const writer = new TableWriter(table, buffer);
-        const rows = await Promise.all(ids.map((id) => writer.readRow(id)));
-        return await work(
-          writer,
-          new Map(rows.flatMap((row, at) => (row === undefined ? [] : [[ids[at]!, row]]))),
-        );
-      },
-      options,
-    );
-  } catch (error) {
-    if (ids.length === 1 && isUnindexable(error))
-      throw new QuoinError(
-        error.code,
-        `row ${quoteTuple(ids[0]!)} of table '${table.layout.name}': ${error.message}`,
-        { cause: error, remedy: 'Correct or delete the row, and repeat the call.' },
-      );
-    const maySplit = error === CONTENDED || isUnindexable(error) || hasErrorCode(error, 'REQUEST_TOO_LARGE');
-    if (ids.length === 1 || !maySplit) throw error;
-    yield* runBatch(table, ids.slice(0, ids.length >> 1), work, options);
-    yield* runBatch(table, ids.slice(ids.length >> 1), work, options);
-  }
-}
-
-/** Passes all rows to `work`, in one transaction for each batch. */
-async function walkRows<Result>(
-  table: TableParts,
-  options: ChangeOptions,
-  work: BatchWork<Result>,
-  onCommit?: (result: Result) => Promise<void>,
-): Promise<void> {
-  const prefix = table.layout.rowPrefix;
-  const rows = table.bucket.entries({ prefix, keysOnly: true, signal: options.signal });
-  for await (const batch of groupIntoBatches(rows, BATCH_ROWS)) {
-    const ids = batch.map(({ key }) => key.slice(prefix.length));
-    for await (const result of runBatch(table, ids, work, options)) await onCommit?.(result);
-  }
-}
+/** `drop` gives up on a table that has new rows after each of this many walks. */
+const MAX_CLEARS = 10;
 
 /** Returns the catalog as it was before. */
-function changeIndexes(
+function changeCatalog(
   table: TableParts,
   options: ChangeOptions,
-  change: (catalog: TableCatalog) => ListedIndex[],
+  change: (catalog: TableCatalog) => Partial<TableCatalog>,
 ): Promise<TableCatalog> {
   return transactOnBuffer(
     table.bucket,
     async (buffer) => {
       const writer = new TableWriter(table, buffer);
       const catalog = await writer.openCatalog();
-      writer.saveCatalog({ ...catalog, indexes: change(catalog) });
+      const changed = { ...catalog, ...change(catalog) };
+      invariant((changed.version ?? -1) >= (catalog.version ?? -1), 'the version of a table never falls');
+      writer.saveCatalog(changed);
       return catalog;
     },
     options,
   );
 }
 
+/** Reading a stale row warns of it. A row that cannot be read is left to the calls that need it. */
+async function warnIfStale({ format }: TableParts, row: Buffer): Promise<void> {
+  await format.read('', row).catch(() => undefined);
+}
+
+async function sampleRows(table: TableParts, signal: AbortSignal | undefined): Promise<void> {
+  const rows = table.bucket.entries({ prefix: table.layout.rowPrefix, limit: BATCH_ROWS, signal });
+  for await (const { value } of rows) await warnIfStale(table, value);
+}
+
+async function migrateTable(table: TableParts, catalog: TableCatalog, held: ChangeOptions): Promise<void> {
+  const { layout } = table;
+  if (layout.needsRewrite(catalog)) await rewriteTable(table, held);
+  for (const index of layout.listUnbuilt(catalog)) {
+    const list = (isReady: boolean) =>
+      changeCatalog(table, held, ({ indexes }) => ({
+        indexes: [...indexes.filter(({ name }) => name !== index.name), { ...index, isReady }],
+      }));
+    await list(false);
+    await walkRows(table, held, async (writer, rows) => {
+      for (const { value } of rows.values()) await warnIfStale(table, value);
+      await writer.fillIndex({ ...index, isReady: false }, rows);
+    });
+    await list(true);
+  }
+  if (layout.needsRewrite(catalog))
+    await changeCatalog(table, held, (latest) =>
+      layout.needsRewrite(latest) ? { version: layout.version } : {},
+    );
+}
+
 export async function prepareTable(table: TableParts, signal: AbortSignal | undefined): Promise<void> {
   const { bucket, layout } = table;
-  const listUnready = async (): Promise<ListedIndex[]> => {
-    const catalog = await transactOnBuffer(bucket, (buffer) => new TableWriter(table, buffer).openCatalog(), {
-      signal,
-    });
-    return layout.indexes
-      .filter((index) => layout.findListed(catalog, index)?.isReady !== true)
-      .map((index) => ({ ...index, isReady: false }));
-  };
+  const openCatalog = () =>
+    transactOnBuffer(bucket, (buffer) => new TableWriter(table, buffer).openCatalog(), { signal });
   await checkStructureBucket(bucket, 'table', signal);
-  if ((await listUnready()).length === 0) return;
-  await bucket.lock(
-    layout.catalogKey,
-    async (held) => {
-      for (const index of await listUnready()) {
-        const list = (isReady: boolean) =>
-          changeIndexes(table, held, ({ indexes }) => [
-            ...indexes.filter(({ name }) => name !== index.name),
-            { ...index, isReady },
-          ]);
-        await list(false);
-        await walkRows(table, held, (writer, rows) => writer.fillIndex(index, rows));
-        await list(true);
-      }
-    },
-    { signal },
-  );
+  const catalog = await openCatalog();
+  if (layout.listUnbuilt(catalog).length > 0 || layout.needsRewrite(catalog))
+    await bucket.lock(
+      layout.catalogKey,
+      async (held) => await migrateTable(table, await openCatalog(), held),
+      { signal },
+    );
+  // The sample only warns, so a user who may not list keys can still prepare.
+  await sampleRows(table, signal).catch(() => undefined);
 }
 
 export function dropTableIndex(
@@ -132,9 +98,9 @@ export function dropTableIndex(
   return bucket.lock(
     layout.catalogKey,
     async (held) => {
-      const before = await changeIndexes(table, held, ({ indexes }) =>
-        indexes.filter((index) => index.name !== name),
-      );
+      const before = await changeCatalog(table, held, ({ indexes }) => ({
+        indexes: indexes.filter((index) => index.name !== name),
+      }));
       const entries = bucket.entries({
         prefix: layout.toIndexPrefix(name),
         keysOnly: true,
@@ -151,27 +117,73 @@ export function dropTableIndex(
 }
 
 /** An invalid row does not hold back the others. Without `onInvalid`, the call rejects after them. */
-export async function rewriteTable(table: TableParts, signal: AbortSignal | undefined): Promise<number> {
+export async function rewriteTable(table: TableParts, options: ChangeOptions): Promise<number> {
   const invalid = new InvalidValues(table.format.options.onInvalid);
   let changedRows = 0;
-  const rewriteAll: BatchWork<(boolean | InvalidValueError)[]> = async (writer, rows) => {
-    const outcomes = [];
-    for (const [id, row] of rows) {
-      try {
-        outcomes.push(await writer.rewrite(id, row));
-      } catch (error) {
-        if (!(error instanceof InvalidValueError)) throw error;
-        outcomes.push(error);
+  await walkRows(
+    table,
+    options,
+    (writer, rows) => writer.rewrite(rows),
+    async (outcomes) => {
+      for (const outcome of outcomes) {
+        if (typeof outcome === 'boolean') changedRows += Number(outcome);
+        else await invalid.add(outcome);
       }
-    }
-    return outcomes;
-  };
-  await walkRows(table, { signal }, rewriteAll, async (outcomes) => {
-    for (const outcome of outcomes) {
-      if (typeof outcome === 'boolean') changedRows += Number(outcome);
-      else await invalid.add(outcome);
-    }
-  });
+    },
+  );
   invalid.throwIfAny();
   return changedRows;
+}
+
+export async function clearTable(table: TableParts, options: ChangeOptions): Promise<number> {
+  let deletedRows = 0;
+  await walkRows(
+    table,
+    options,
+    (writer, rows) => writer.deleteRows(rows),
+    (count) => {
+      deletedRows += count;
+    },
+  );
+  return deletedRows;
+}
+
+async function listFirstKeys(buffer: TransactionBuffer, prefix: string, limit: number): Promise<Buffer[]> {
+  const keys: Buffer[] = [];
+  for await (const { keyBytes } of readTransactionRange(buffer, { prefix, limit }))
+    if (keys.push(keyBytes) === limit) break;
+  return keys;
+}
+
+/** Deletes a batch of the entries that have outlived their rows, and the catalog with the last batch. */
+async function dropIfEmpty({ layout }: TableParts, buffer: TransactionBuffer) {
+  const catalog = await buffer.read(layout.catalogKey);
+  if ((await listFirstKeys(buffer, layout.rowPrefix, 1)).length > 0) return 'has rows';
+  const entries = await listFirstKeys(buffer, layout.entryPrefix, BATCH_ROWS);
+  for (const key of entries) buffer.delete(key);
+  if (entries.length === BATCH_ROWS) return 'has entries';
+  buffer.delete(layout.catalogKey);
+  return catalog === undefined ? 'absent' : 'dropped';
+}
+
+export async function dropTable(table: TableParts, signal: AbortSignal | undefined): Promise<boolean> {
+  const { bucket, layout } = table;
+  await checkStructureBucket(bucket, 'table', signal);
+  return await bucket.lock(
+    layout.catalogKey,
+    async (held) => {
+      for (let clears = 0; ; ) {
+        const state = await transactOnBuffer(bucket, (buffer) => dropIfEmpty(table, buffer), held);
+        if (state === 'has entries') continue;
+        if (state !== 'has rows') return state === 'dropped';
+        if (++clears > MAX_CLEARS)
+          throw new QuoinError('CONDITION_FAILED', `others keep adding rows to table '${layout.name}'`, {
+            remedy: 'Stop the writers of the table, and repeat the call.',
+            hasTakenEffect: true,
+          });
+        await clearTable(table, held);
+      }
+    },
+    { signal },
+  );
 }

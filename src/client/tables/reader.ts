@@ -22,7 +22,10 @@ export interface RowSource {
   /** How many rows of an index are read concurrently. */
   readonly batchSize: number;
   read(key: string, signal: AbortSignal | undefined): Promise<TransactionEntry | undefined>;
-  list(range: TransactionRangeOptions, signal: AbortSignal | undefined): AsyncIterable<TransactionKeyedEntry>;
+  list(
+    range: TransactionRangeOptions & { readonly keysOnly?: boolean },
+    signal: AbortSignal | undefined,
+  ): AsyncIterable<TransactionKeyedEntry>;
 }
 
 export type UncheckedRowRange = Omit<RowRangeOptions<never>, 'prefix' | 'from' | 'to'> &
@@ -73,6 +76,8 @@ export class TableReader {
   readonly #layout: TableLayout;
   readonly #format: RowFormat;
   readonly #source: RowSource;
+  /** The catalog's version never falls, so a lookup that finds a row checks it only once. */
+  #isPrepared = false;
 
   constructor(layout: TableLayout, format: RowFormat, source: RowSource) {
     this.#layout = layout;
@@ -84,7 +89,7 @@ export class TableReader {
     checkBucketOptions('a table', options);
     const id = encodeWholeTuple(this.#layout.key, key);
     const row = await this.#source.read(this.#layout.rowPrefix + id, options?.signal);
-    return row && (await this.#format.decode(id, row.value));
+    return row && (await this.#format.read(id, row.value));
   }
 
   async getByIndex(
@@ -97,10 +102,11 @@ export class TableReader {
       throw new QuoinError('WRONG_ARGUMENTS', `index '${index.name}' is not unique; read it with entries`);
     const signal = options?.signal;
     const key = this.#layout.toIndexPrefix(index.name) + encodeWholeTuple(index.fields, values);
+    if (this.#layout.version !== undefined && !this.#isPrepared) await this.#requireReady(index, signal);
     let entry = await this.#source.read(key, signal);
     for (;;) {
       const found = entry && (await this.#follow(index, key, entry.value, signal));
-      if (found !== undefined) return await this.#format.decode(found.id, found.bytes);
+      if (found !== undefined) return await this.#format.read(found.id, found.bytes);
       // A miss counts only if the index is complete, and the value has not just passed to another row.
       await this.#requireReady(index, signal);
       const missed = entry;
@@ -114,22 +120,43 @@ export class TableReader {
     index: IndexDefinition | undefined,
     options: UncheckedRowRange = {},
   ): AsyncIterable<RowEntry<object>> {
+    const { pages, base, limit } = this.#findRows(index, options, false);
+    yield* decodePages(
+      pages,
+      async ({ key, id, bytes }) => ({
+        value: await this.#format.read(id, bytes),
+        position: Buffer.from(key.slice(base.length)).toString('hex'),
+      }),
+      this.#format.options.onInvalid,
+      options.signal,
+      limit,
+    );
+  }
+
+  /** Walks the range, because clients of 0.6 would not maintain a counter. */
+  async count(index: IndexDefinition | undefined, options: UncheckedRowRange = {}): Promise<number> {
+    const { pages, limit } = this.#findRows(index, options, index === undefined);
+    let count = 0;
+    for await (const page of pages) {
+      count += page.length;
+      if (count >= limit) return limit;
+    }
+    return count;
+  }
+
+  #findRows(index: IndexDefinition | undefined, options: UncheckedRowRange, keysOnly: boolean) {
     checkBucketOptions('table.entries', options);
     const { signal } = options;
     const limit = checkLimit(options.limit);
     const base = index === undefined ? this.#layout.rowPrefix : this.#layout.toIndexPrefix(index.name);
     const range = parseRange(base, index?.fields ?? this.#layout.key, options);
-    const listed = this.#source.list({ ...range, pageSize: Math.min(limit, DEFAULT_PAGE_SIZE) }, signal);
-    yield* decodePages(
-      index === undefined ? this.#listRows(listed) : this.#followAll(index, listed, limit, signal),
-      async ({ key, id, bytes }) => ({
-        value: await this.#format.decode(id, bytes),
-        position: Buffer.from(key.slice(base.length)).toString('hex'),
-      }),
-      this.#format.options.onInvalid,
+    const listed = this.#source.list(
+      { ...range, keysOnly, pageSize: Math.min(limit, DEFAULT_PAGE_SIZE) },
       signal,
-      limit,
     );
+    const pages =
+      index === undefined ? this.#listRows(listed) : this.#followAll(index, listed, limit, signal);
+    return { pages, base, limit };
   }
 
   async *#listRows(rows: AsyncIterable<TransactionKeyedEntry>): AsyncIterable<FoundRow[]> {
@@ -168,6 +195,8 @@ export class TableReader {
   async #requireReady(index: IndexDefinition, signal: AbortSignal | undefined): Promise<void> {
     const layout = this.#layout;
     const catalog = layout.parseCatalog((await this.#source.read(layout.catalogKey, signal))?.value);
+    layout.checkPrepared(catalog);
+    this.#isPrepared = true;
     if (layout.findListed(catalog, index)?.isReady !== true)
       throw new QuoinError('NOT_SUPPORTED', `index '${index.name}' of table '${layout.name}' is not built`, {
         remedy: 'Await prepare() of the table first.',

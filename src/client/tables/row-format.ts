@@ -3,15 +3,18 @@
  *
  * Invariants:
  * - a field of the key or of a declared index is stored as it is read, because writers index what is stored;
- * - a write keeps the top-level fields that its schema ignores, because newer code may have written them.
+ * - a write keeps the top-level fields that its schema ignores in both the old and the new row, because newer code may have written
+ *   them. It keeps no others.
  */
-import { QuoinError } from '../../base/errors.js';
+import { invariant, QuoinError } from '../../base/errors.js';
 import { JsonFormat } from '../json/json-format.js';
 import type { JsonOptions } from '../json/options.js';
 import type { StandardSchema } from '../json/standard-schema.js';
 import { distinguishFromSummary } from '../json/summaries.js';
-import { findDifferingPath } from '../json/values.js';
+import { alignWithOutput, findDifferingPath, type RetainedFields, retainFields } from '../json/values.js';
+import { warn } from '../known-options.js';
 import { parseStoredFields, type StoredFields, type TableLayout } from './layout.js';
+import { RowUpdate } from './row-update.js';
 import { checkKeyDate, toKeyScalar } from './tuples.js';
 
 export interface EncodedRow {
@@ -19,6 +22,25 @@ export interface EncodedRow {
   readonly stored: StoredFields;
   /** What a read of the row returns. */
   readonly value: object;
+}
+
+const PLAIN_JSON_REMEDY =
+  'Rows are plain JSON. Use a schema that reads a date from text, such as z.coerce.date(); store big integers and bytes as text, and sets as arrays.';
+
+function omitFields(stored: StoredFields, names: readonly string[]): StoredFields {
+  const omitted = new Set(names);
+  return Object.fromEntries(Object.entries(stored).filter(([name]) => !omitted.has(name)));
+}
+
+/** Returns as many names as `accepts` takes together. It usually takes all, which costs one call. */
+async function selectAccepted(
+  names: string[],
+  accepts: (names: string[]) => Promise<boolean>,
+): Promise<string[]> {
+  if (names.length === 0 || (await accepts(names))) return names;
+  const accepted: string[] = [];
+  for (const name of names) if (await accepts([...accepted, name])) accepted.push(name);
+  return accepted;
 }
 
 export function toRowBytes(stored: StoredFields): Buffer {
@@ -37,22 +59,43 @@ export class RowFormat {
   ) {
     this.options = { onInvalid, ...(upgrade !== undefined && { upgrade }) };
     this.#layout = layout;
-    this.#json = new JsonFormat(schema, this.options);
+    this.#json = new JsonFormat(schema, this.options, `table '${layout.name}'`, PLAIN_JSON_REMEDY);
   }
 
   decode(id: string, bytes: Buffer): Promise<object> {
     return this.#json.decode(this.#layout.rowPrefix + id, bytes);
   }
 
+  /** Like `decode`, but warns of a stale row. */
+  async read(id: string, bytes: Buffer): Promise<object> {
+    const value = await this.decode(id, bytes);
+    const { name, key } = this.#layout;
+    for (const field of this.listStaleFields(parseStoredFields(bytes), value))
+      warn(
+        `table '${name}': a row stores the field ${field} otherwise than the schema reads it, so ${
+          key.includes(field)
+            ? 'its primary key misses it; rewrite() cannot change a key, so delete the row and set it again'
+            : 'an index misses it and may take duplicates; call rewrite(), or raise the option version and call prepare()'
+        }`,
+      );
+    return value;
+  }
+
+  /** Returns the fields of the key and the declared indexes that are not stored as they are read. */
+  listStaleFields(stored: StoredFields, value: object): string[] {
+    return this.#layout.indexedFields.filter(
+      (field) => toKeyScalar(stored[field]) !== toKeyScalar((value as StoredFields)[field]),
+    );
+  }
+
   /** Rejects with WRONG_ARGUMENTS. */
-  async encode(input: unknown): Promise<EncodedRow> {
-    const { name, key, indexes } = this.#layout;
-    const bytes = Buffer.from(await this.#json.encode(`table:${name}`, input));
-    const value = await this.decode('', bytes);
-    let stored = parseStoredFields(bytes);
+  async encode(input: unknown, retained?: RetainedFields): Promise<EncodedRow> {
+    const { name, indexedFields } = this.#layout;
+    const { text, value } = await this.#json.encodeChecked(`table:${name}`, input, retained);
+    let stored = parseStoredFields(Buffer.from(text));
     // A schema may normalize a field, such as the case of an address. Any field can get an index later.
     for (const [field, read] of Object.entries(value)) {
-      const isIndexed = key.includes(field) || indexes.some(({ fields }) => fields.includes(field));
+      const isIndexed = indexedFields.includes(field);
       if (isIndexed) checkKeyDate(read);
       if (toKeyScalar(read) === toKeyScalar(stored[field])) continue;
       const normalized = { ...stored, [field]: toKeyScalar(read) };
@@ -63,26 +106,90 @@ export class RowFormat {
           `the schema of table '${name}' changes the field ${field} at each read, so it cannot be in a key or an index`,
         );
     }
+    invariant(
+      this.listStaleFields(stored, value).every((field) => !Object.keys(value).includes(field)),
+      'an indexed field is stored as it is read',
+    );
+    // The retained fields belong to other code, and are not worth a warning.
+    const own = (retained?.size ?? 0) === 0 ? stored : alignWithOutput(stored, value);
+    this.#json.warnOfHiddenValues(own, value);
     return { id: this.#layout.toId(stored), stored, value };
   }
 
-  /** Returns a stored row in today's form, as input for the schema. */
-  async upgrade(bytes: Buffer): Promise<unknown> {
-    const stored = parseStoredFields(bytes);
-    return this.options.upgrade === undefined ? stored : await this.options.upgrade(stored);
+  /** Encodes what the callback of `update` makes of a stored row. */
+  async encodeUpdate(id: string, bytes: Buffer, change: (row: object) => unknown): Promise<EncodedRow> {
+    const row = await this.read(id, bytes);
+    const before = { stored: await this.#upgrade(bytes), read: await this.decode(id, bytes) };
+    const update = new RowUpdate(row, before, (input) => this.#json.tryParse(input));
+    const returned = change(row);
+    if (returned instanceof Promise)
+      throw new QuoinError(
+        'WRONG_ARGUMENTS',
+        'the callback of update must be synchronous; use get and set in a transaction',
+      );
+    const { input, retained } = await update.merge(returned);
+    return await this.encode(input, retained);
   }
 
-  /** Adds the fields of the replaced row that make no difference to this schema. */
+  /** Encodes a stored row in today's form. Rejects with `InvalidValueError` if it cannot be read. */
+  async encodeAgain(id: string, bytes: Buffer, keepsNestedFields: boolean): Promise<EncodedRow> {
+    await this.decode(id, bytes);
+    const input = await this.#upgrade(bytes);
+    const row = await this.encode(input, keepsNestedFields ? retainFields(input) : undefined);
+    const stored = await this.keepUnknownFields(row, bytes);
+    // A field that no read shows must not keep the row in an index.
+    const stale = this.listStaleFields(stored, row.value).filter(
+      (field) => !this.#layout.key.includes(field),
+    );
+    return { ...row, stored: omitFields(stored, await this.#selectIgnored(stored, stale, row.value)) };
+  }
+
+  /** Adds the fields of the replaced row that make no difference to this schema, neither there nor in the new row. */
   async keepUnknownFields(row: EncodedRow, replaced: Buffer): Promise<StoredFields> {
-    let { stored } = row;
     // A row on which `upgrade` fails must remain replaceable.
-    const old = await this.upgrade(replaced).catch(() => parseStoredFields(replaced));
-    for (const [field, value] of Object.entries((old ?? {}) as StoredFields)) {
-      if (Object.hasOwn(stored, field)) continue;
-      const extended = { ...stored, [field]: value };
-      if (await this.#readsAs(extended, row.value)) stored = extended;
-    }
+    const old = ((await this.#upgrade(replaced).catch(() => parseStoredFields(replaced))) ??
+      {}) as StoredFields;
+    const absent = Object.keys(old).filter((field) => !Object.hasOwn(row.stored, field));
+    if (absent.length === 0) return row.stored;
+    const extend = (fields: readonly string[]): StoredFields => ({
+      ...row.stored,
+      ...Object.fromEntries(fields.map((field) => [field, old[field]])),
+    });
+    const unknown = await this.#selectUnknown(old, absent);
+    const stored = extend(
+      await selectAccepted(unknown, (fields) => this.#readsAs(extend(fields), row.value)),
+    );
+    invariant(
+      Object.keys(row.stored).every((field) => Object.is(stored[field], row.stored[field])),
+      'a kept field replaces none of the new row',
+    );
     return stored;
+  }
+
+  /** Returns the fields that the schema neither shows nor uses in a row, or all if it cannot read the row. */
+  async #selectUnknown(stored: StoredFields, fields: string[]): Promise<string[]> {
+    const value = await this.#json.tryParse(stored);
+    if (value === undefined) return fields;
+    const unshown = fields.filter((field) => !Object.hasOwn(value, field));
+    if (unshown.length === 0) return [];
+    // A default may differ at each read, so the comparison needs a row that has its defaults.
+    for (const row of [alignWithOutput(stored, value, retainFields(stored)) as StoredFields, stored])
+      if (await this.#parsesAs(row, value)) return await this.#selectIgnored(row, unshown, value);
+    return unshown;
+  }
+
+  #selectIgnored(stored: StoredFields, fields: string[], value: object): Promise<string[]> {
+    return selectAccepted(fields, (names) => this.#parsesAs(omitFields(stored, names), value));
+  }
+
+  async #parsesAs(input: StoredFields, expected: object): Promise<boolean> {
+    return findDifferingPath(expected, await this.#json.tryParse(input)) === undefined;
+  }
+
+  /** Returns a stored row in today's form, as input for the schema. */
+  async #upgrade(bytes: Buffer): Promise<unknown> {
+    const stored = parseStoredFields(bytes);
+    return this.options.upgrade === undefined ? stored : await this.options.upgrade(stored);
   }
 
   #readsAs(stored: StoredFields, expected: object): Promise<boolean> {

@@ -13,12 +13,22 @@ import {
   type StructureBucket,
   transactOnBuffer,
 } from '../transactions/structures.js';
+import { encodeRows, setInBatches } from './batches.js';
+import { checkTable } from './check.js';
 import { type TableDeclaration, TableLayout } from './layout.js';
-import { dropTableIndex, prepareTable, rewriteTable } from './maintenance.js';
+import { clearTable, dropTable, dropTableIndex, prepareTable, rewriteTable } from './maintenance.js';
 import { type RowSource, TableReader, type UncheckedRowRange } from './reader.js';
-import { type EncodedRow, RowFormat } from './row-format.js';
-import { decodeTuple, encodeLeadingTuple, encodeWholeTuple } from './tuples.js';
-import type { RowChange, RowEntry, RowWriteOptions, Table, TableShape, TransactionTable } from './types.js';
+import { RowFormat } from './row-format.js';
+import { decodeRowKey, encodeLeadingTuple, encodeWholeTuple } from './tuples.js';
+import type {
+  RowChange,
+  RowEntry,
+  RowWriteOptions,
+  Table,
+  TableCheck,
+  TableShape,
+  TransactionTable,
+} from './types.js';
 import { type RowTtl, type TableParts, TableWriter } from './writer.js';
 
 type RunWrite = <Result>(
@@ -31,6 +41,12 @@ const CONCURRENT_ROW_READS = 100;
 function parseRowTtl(options: RowWriteOptions | undefined): RowTtl {
   checkBucketOptions('table.set', options);
   return parseKeptTtl(options);
+}
+
+/** A row is captured at once, so its encoding may fail before its write awaits it. */
+function markHandled<Result>(encoding: Promise<Result>): Promise<Result> {
+  encoding.catch(() => undefined);
+  return encoding;
 }
 
 /** Runs each write as a transaction of its own, whose first run assumes that the catalog is as an earlier write has found it. */
@@ -71,21 +87,31 @@ class TableRows<Shape extends TableShape> implements TransactionTable<Shape> {
     return this.#reader.entries(undefined, options);
   }
 
-  index(name: PropertyKey): Pick<TableRows<Shape>, 'get' | 'entries'> {
+  count(options?: UncheckedRowRange): Promise<number> {
+    return this.#reader.count(undefined, options);
+  }
+
+  index(name: PropertyKey): Pick<TableRows<Shape>, 'get' | 'entries' | 'count'> {
     const index = this.parts.layout.getIndex(name);
     return {
       get: (key, options) => this.#reader.getByIndex(index, key, options),
       entries: (options) => this.#reader.entries(index, options),
+      count: (options) => this.#reader.count(index, options),
     };
   }
 
   async set(row: Shape['input'], options?: RowWriteOptions): Promise<void> {
-    const [ttlMs, encoding] = [parseRowTtl(options), this.#encode(row)];
+    const [ttlMs, encoding] = [parseRowTtl(options), markHandled(this.parts.format.encode(row))];
+    await this.#write(async (writer) => await writer.set([await encoding], ttlMs), options);
+  }
+
+  async setMany(rows: Iterable<Shape['input']>, options?: RowWriteOptions): Promise<void> {
+    const [ttlMs, encoding] = [parseRowTtl(options), markHandled(encodeRows(this.parts, rows))];
     await this.#write(async (writer) => await writer.set(await encoding, ttlMs), options);
   }
 
   async setIfAbsent(row: Shape['input'], options?: RowWriteOptions): Promise<boolean> {
-    const [ttlMs, encoding] = [parseRowTtl(options), this.#encode(row)];
+    const [ttlMs, encoding] = [parseRowTtl(options), markHandled(this.parts.format.encode(row))];
     return await this.#write(async (writer) => await writer.setIfAbsent(await encoding, ttlMs), options);
   }
 
@@ -104,13 +130,6 @@ class TableRows<Shape extends TableShape> implements TransactionTable<Shape> {
     checkBucketOptions('a table', options);
     const id = encodeWholeTuple(this.parts.layout.key, key);
     return await this.#write((writer) => writer.delete(id), options);
-  }
-
-  /** Captures the row at once. The encoding may fail before its write awaits it. */
-  #encode(row: Shape['input']): Promise<EncodedRow> {
-    const encoding = this.parts.format.encode(row);
-    encoding.catch(() => undefined);
-    return encoding;
   }
 }
 
@@ -170,8 +189,7 @@ export class BucketTable<Shape extends TableShape> extends TableRows<Shape> impl
       .json(this.#schema, format.options)
       .watch({ prefix, signal, ...(after !== undefined && { after }) });
     const toRowChange = ({ key, keyBytes, version, ...change }: JsonChange<object>): RowChange<object> => {
-      const values = decodeTuple(key.slice(layout.rowPrefix.length));
-      return { ...change, key: values.length > 1 ? values : values[0] };
+      return { ...change, key: decodeRowKey(key.slice(layout.rowPrefix.length)) };
     };
     const rows: Changes<RowChange<object>> = {
       begun: changes.begun,
@@ -197,7 +215,27 @@ export class BucketTable<Shape extends TableShape> extends TableRows<Shape> impl
 
   async rewrite(options?: CallOptions): Promise<number> {
     checkBucketOptions('a table', options);
-    return await rewriteTable(this.parts, options?.signal);
+    return await rewriteTable(this.parts, { signal: options?.signal });
+  }
+
+  override async setMany(rows: Iterable<Shape['input']>, options?: RowWriteOptions): Promise<void> {
+    const ttlMs = parseRowTtl(options);
+    await setInBatches(this.parts, await encodeRows(this.parts, rows), ttlMs, options ?? {});
+  }
+
+  async check(options?: CallOptions): Promise<TableCheck> {
+    checkBucketOptions('a table', options);
+    return await checkTable(this.parts, options?.signal);
+  }
+
+  async clear(options?: ChangeOptions): Promise<number> {
+    checkBucketOptions('a table', options);
+    return await clearTable(this.parts, options ?? {});
+  }
+
+  async drop(options?: CallOptions): Promise<boolean> {
+    checkBucketOptions('a table', options);
+    return await dropTable(this.parts, options?.signal);
   }
 
   async dropIndex(name: string, options?: CallOptions): Promise<boolean> {

@@ -62,6 +62,12 @@ export function decodeTuple(text: string): Scalar[] {
   return text.split('#').slice(0, -1).map(decodePart);
 }
 
+/** Returns a primary key as `get` takes it: a single value needs no tuple. */
+export function decodeRowKey(id: string): Scalar | Scalar[] | undefined {
+  const values = decodeTuple(id);
+  return values.length > 1 ? values : values[0];
+}
+
 /** Formats an encoded tuple for a message. */
 export function quoteTuple(text: string): string {
   return JSON.stringify(decodeTuple(text));

@@ -7,9 +7,10 @@ import type { JsonOptions } from '../json/options.js';
 export type KeyPart = string | number | boolean | Date;
 
 /** The names of the fields of `Row` whose type is `Allowed`. */
-export type FieldName<Row, Allowed> = {
-  [Name in keyof Row & string]: Row[Name] extends Allowed ? Name : never;
-}[keyof Row & string];
+export type FieldName<Row, Allowed> = string &
+  keyof {
+    [Name in keyof Row as Row[Name] extends Allowed ? Name : never]: Name;
+  };
 
 /** The fields of a primary key, which every row must have. */
 export type KeyFields<Row> = readonly FieldName<Row, KeyPart>[];
@@ -26,6 +27,11 @@ export interface TableOptions<Key, Unique, Ordered> extends Pick<JsonOptions, 'u
   readonly unique?: Unique;
   /** Indexes that order rows by their values, and then by their primary keys. */
   readonly indexes?: Ordered;
+  /**
+   * Raise this whole number whenever the schema, `upgrade` or an index changes. `prepare` then rewrites the rows, and until it has,
+   * writes and reads of indexes reject with NOT_SUPPORTED. Without it, an index that misses rows only causes a warning.
+   */
+  readonly version?: number | undefined;
 }
 
 /** The types that `Bucket.table` infers from the schema and the options. */
@@ -83,9 +89,28 @@ export type RowChange<Row> = {
   | { readonly type: 'delete' | 'expire' | 'evict' | 'reset'; readonly value: undefined }
 );
 
+/** The numbers of rows that `check` has found. */
+export interface TableCheck {
+  readonly rows: number;
+  /** Rows that miss the schema. */
+  readonly invalid: number;
+  /** Rows that store a field of the key or of an index otherwise than it is read. */
+  readonly stale: number;
+  /** Rows that lack their entry in an index. */
+  readonly missing: number;
+  /** Rows that are read with the unique value of another row. One row of each such group is not counted. */
+  readonly duplicates: number;
+  /** The primary keys of up to 100 rows of each kind. A date is ISO text there. */
+  readonly samples: Readonly<
+    Record<'invalid' | 'stale' | 'missing' | 'duplicates', readonly (KeyPart | readonly KeyPart[])[]>
+  >;
+}
+
 export interface TableIndex<Row, Fields> {
   /** Yields rows in the order of the fields. Outside a transaction, a row that moves meanwhile may be missed or repeated. */
   entries(options?: RowRangeOptions<FieldValues<Row, Fields>>): AsyncIterable<RowEntry<Row>>;
+  /** Counts the rows of a range by walking it. Rows that miss the schema count too. */
+  count(options?: RowRangeOptions<FieldValues<Row, Fields>>): Promise<number>;
 }
 
 export interface UniqueIndex<Row, Fields> extends TableIndex<Row, Fields> {
@@ -93,15 +118,20 @@ export interface UniqueIndex<Row, Fields> extends TableIndex<Row, Fields> {
 }
 
 /**
- * The rows of a table. A write rejects with CONDITION_FAILED if another row has one of its unique values. Inside a transaction,
- * `signal` and `token` belong to the transaction.
+ * The rows of a table. A write rejects with CONDITION_FAILED and `duplicate` if another row has one of its unique values.
+ * Inside a transaction, `signal` and `token` belong to the transaction.
  */
 export interface TransactionTable<Shape extends TableShape> extends UniqueIndex<Shape['row'], Shape['key']> {
   /** Adds a row, or replaces the one with its primary key. */
   set(row: Shape['input'], options?: RowWriteOptions): Promise<void>;
+  /** Validates all rows, then sets them in their order. It is atomic only inside a transaction, and commits batches otherwise. */
+  setMany(rows: Iterable<Shape['input']>, options?: RowWriteOptions): Promise<void>;
   /** Returns false, and writes nothing, if a row has this primary key. */
   setIfAbsent(row: Shape['input'], options?: RowWriteOptions): Promise<boolean>;
-  /** Changes a row atomically and returns it, or undefined if there is none. `change` is synchronous, and may run several times. */
+  /**
+   * Changes a row atomically and returns it, or undefined if there is none. `change` is synchronous, and may run several times.
+   * A field that it changes is input for the schema. The others are not transformed again.
+   */
   update(
     key: RowKey<Shape['row'], Shape['key']>,
     change: (row: Shape['row']) => Shape['input'],
@@ -119,10 +149,22 @@ export interface Table<Shape extends TableShape> extends TransactionTable<Shape>
   watch(
     options?: Pick<RowRangeOptions<FieldValues<Shape['row'], Shape['key']>>, 'prefix' | 'after' | 'signal'>,
   ): Changes<RowChange<Shape['row']>>;
-  /** Builds the declared indexes that the table lacks, while others write. It is safe to repeat, also in several processes. */
+  /**
+   * Rewrites the rows if `version` has risen, and builds the declared indexes that the table lacks, while others write.
+   * It is safe to repeat, also in several processes.
+   */
   prepare(options?: CallOptions): Promise<void>;
-  /** Stores each row as `upgrade` and the schema read it, and returns how many have changed. Rows keep their expiry. */
+  /**
+   * Stores each row as `upgrade` and the schema read it, and restores missing entries of indexes. Returns how many rows needed
+   * either. Rows keep their expiry.
+   */
   rewrite(options?: CallOptions): Promise<number>;
+  /** Compares all rows with the schema and the declared indexes. It writes nothing. */
+  check(options?: CallOptions): Promise<TableCheck>;
+  /** Deletes all rows in batches, and returns their number. The indexes and the version stay. */
+  clear(options?: ChangeOptions): Promise<number>;
+  /** Deletes the rows, the indexes and the version. Returns whether the table existed. A later write creates it again. */
+  drop(options?: CallOptions): Promise<boolean>;
   /** Removes an index with its entries. Returns whether it existed. */
   dropIndex(name: string, options?: CallOptions): Promise<boolean>;
 }

@@ -6,14 +6,16 @@
  * - a write makes all its checks before it buffers anything, so a callback may catch its error and go on;
  * - an entry does not expire before its row.
  */
-import { QuoinError } from '../../base/errors.js';
+import { invariant, QuoinError } from '../../base/errors.js';
 import { hasErrorCode } from '../bucket/key-errors.js';
+import { InvalidValueError } from '../json/invalid-value-error.js';
 import { findDifferingPath } from '../json/values.js';
 import { warn } from '../known-options.js';
 import type { TransactionBuffer } from '../transactions/buffer.js';
 import { checkStructureBucket, type StructureBucket } from '../transactions/structures.js';
 import type { TransactionEntry } from '../transactions/types.js';
 import {
+  areIndexesEqual,
   type ListedIndex,
   parseIndexEntry,
   parseStoredFields,
@@ -32,6 +34,12 @@ export interface TableParts {
   readonly format: RowFormat;
 }
 
+/** A write that reaches the buffer once its call has made all checks. Without an entry it deletes. */
+interface StagedWrite {
+  readonly entry: TransactionEntry | undefined;
+  readonly ttlMs: RowTtl;
+}
+
 /** An entry that is written after its row lives this much longer, because the client's clock may be ahead of the cluster's. */
 const CLOCK_MARGIN_MS = 3_600_000;
 
@@ -40,12 +48,18 @@ export function isUnindexable(error: unknown): error is QuoinError {
   return hasErrorCode(error, 'KEY_TOO_LARGE', 'WRONG_ARGUMENTS');
 }
 
+export function ignoreUnindexable(error: unknown): undefined {
+  if (!isUnindexable(error)) throw error;
+}
+
+/** Its calls must follow each other, except for reads. */
 export class TableWriter {
   readonly #bucket: StructureBucket;
   readonly #layout: TableLayout;
   readonly #format: RowFormat;
   readonly #buffer: TransactionBuffer;
   readonly #assumesFree: boolean;
+  #staged: Map<string, StagedWrite> | undefined;
 
   /** With `assumesFree`, only the commit checks that a new unique value is free, which saves a round trip. A rerun must read it. */
   constructor({ bucket, layout, format }: TableParts, buffer: TransactionBuffer, assumesFree = false) {
@@ -54,6 +68,10 @@ export class TableWriter {
     this.#layout = layout;
     this.#format = format;
     this.#buffer = buffer;
+  }
+
+  async readCatalog(): Promise<TableCatalog> {
+    return this.#layout.parseCatalog((await this.#buffer.readShared(this.#layout.catalogKey))?.value);
   }
 
   /** Creates the catalog if it is missing. */
@@ -74,50 +92,105 @@ export class TableWriter {
   /** Fetches the catalog in the same round trip. */
   async readRow(id: string): Promise<TransactionEntry | undefined> {
     const { rowPrefix, catalogKey } = this.#layout;
-    const [row] = await Promise.all([this.#buffer.read(rowPrefix + id), this.#buffer.readShared(catalogKey)]);
+    const [row] = await Promise.all([this.#read(rowPrefix + id), this.#buffer.readShared(catalogKey)]);
     return row;
   }
 
-  async set(row: EncodedRow, ttlMs: RowTtl): Promise<void> {
-    const old = await this.readRow(row.id);
-    const stored = old === undefined ? row.stored : await this.#format.keepUnknownFields(row, old.value);
-    await this.#replace(row.id, old, stored, ttlMs);
+  /** Returns the id in the entry of an index. */
+  async readOwner(key: string): Promise<string | undefined> {
+    const entry = await this.#read(key);
+    return entry && parseIndexEntry(entry.value);
+  }
+
+  /** Writes all rows in their order, or none. */
+  async set(rows: readonly EncodedRow[], ttlMs: RowTtl): Promise<void> {
+    if (rows.length > 1) {
+      const unique = (await this.readCatalog()).indexes.filter(({ isUnique }) => isUnique);
+      await Promise.all(
+        rows.flatMap(({ id, stored }) => [this.readRow(id), this.#fetchEntries(unique, id, stored)]),
+      );
+    }
+    await this.#stage(async () => {
+      for (const row of rows) await this.#put(row, await this.#readForWrite(row.id), ttlMs);
+    });
   }
 
   async setIfAbsent(row: EncodedRow, ttlMs: RowTtl): Promise<boolean> {
-    if ((await this.readRow(row.id)) !== undefined) return false;
-    await this.#replace(row.id, undefined, row.stored, ttlMs);
+    if ((await this.#readForWrite(row.id)) !== undefined) return false;
+    await this.#stage(() => this.#put(row, undefined, ttlMs));
     return true;
   }
 
   async update(id: string, change: (row: object) => unknown, ttlMs: RowTtl): Promise<object | undefined> {
-    const old = await this.readRow(id);
+    const old = await this.#readForWrite(id);
     if (old === undefined) return undefined;
-    const input = change(await this.#format.decode(id, old.value));
-    if (input instanceof Promise)
-      throw new QuoinError(
-        'WRONG_ARGUMENTS',
-        'the callback of update must be synchronous; use get and set in a transaction',
-      );
-    const row = await this.#encodeWithId(id, input);
-    await this.set(row, ttlMs);
+    const row = this.#checkId(id, await this.#format.encodeUpdate(id, old.value, change));
+    await this.#stage(() => this.#put(row, old, ttlMs));
     return row.value;
   }
 
   async delete(id: string): Promise<boolean> {
-    const old = await this.readRow(id);
-    if (old !== undefined) await this.#replace(id, old, undefined, undefined);
+    const old = await this.#readForWrite(id);
+    if (old !== undefined) await this.deleteRows(new Map([[id, old]]));
     return old !== undefined;
   }
 
-  /** Returns whether the stored row has changed. Rejects with `InvalidValueError` if it cannot be read. */
-  async rewrite(id: string, old: TransactionEntry): Promise<boolean> {
-    await this.#format.decode(id, old.value);
-    const row = await this.#encodeWithId(id, await this.#format.upgrade(old.value));
-    const stored = await this.#format.keepUnknownFields(row, old.value);
-    if (findDifferingPath(stored, parseStoredFields(old.value)) === undefined) return false;
-    await this.#replace(id, old, stored, 'keep');
-    return true;
+  async deleteRows(rows: ReadonlyMap<string, TransactionEntry>): Promise<number> {
+    const { indexes } = await this.readCatalog();
+    await this.#stage(async () => {
+      for (const [id, old] of rows) await this.#replace(indexes, id, old, undefined, undefined);
+    });
+    return rows.size;
+  }
+
+  /** Returns for each row whether it or one of its entries has changed, or why it cannot be read. */
+  async rewrite(rows: ReadonlyMap<string, TransactionEntry>): Promise<(boolean | InvalidValueError)[]> {
+    const { indexes, version } = await this.readCatalog();
+    // Code of another version may still need the nested fields that this schema strips.
+    const keepsNestedFields = version !== this.#layout.version;
+    const encodings = await Promise.all(
+      [...rows].map(async ([id, old]) => {
+        try {
+          const row = this.#checkId(id, await this.#format.encodeAgain(id, old.value, keepsNestedFields));
+          await Promise.all(
+            [row.stored, parseStoredFields(old.value)].map((fields) =>
+              this.#fetchEntries(indexes, id, fields),
+            ),
+          );
+          return row;
+        } catch (error) {
+          if (error instanceof InvalidValueError) return error;
+          throw error;
+        }
+      }),
+    );
+    const outcomes: (boolean | InvalidValueError)[] = [];
+    await this.#stage(async () => {
+      for (const row of encodings)
+        outcomes.push('stored' in row ? await this.#rewriteRow(indexes, row, rows.get(row.id)!) : row);
+    });
+    return outcomes;
+  }
+
+  async #rewriteRow(
+    indexes: readonly ListedIndex[],
+    { id, stored }: EncodedRow,
+    old: TransactionEntry,
+  ): Promise<boolean> {
+    const before = parseStoredFields(old.value);
+    const checked: ListedIndex[] = [];
+    let isChanged = findDifferingPath(stored, before) !== undefined;
+    for (const index of indexes) {
+      // An index that lacks the row's entry is treated as one that is being built.
+      const unbuilt = { ...index, isReady: false };
+      const isMissing =
+        index.isReady &&
+        (await this.#findOwnEntry(index, id, before)) !== (await this.#findOwnEntry(unbuilt, id, before));
+      checked.push(isMissing ? unbuilt : index);
+      isChanged ||= isMissing;
+    }
+    if (isChanged) await this.#replace(checked, id, old, stored, 'keep');
+    return isChanged;
   }
 
   /** Adds rows to an index that is being built. */
@@ -128,14 +201,63 @@ export class TableWriter {
     });
     // The checks must follow each other, so their keys are fetched together first.
     if (index.isUnique) await Promise.all(entries.map(({ key }) => this.#buffer.read(key)));
-    for (const { id, row, key } of entries) {
-      await this.#requireFree(index, key, id);
-      this.#setEntry(key, id, this.#computeEntryTtl(row));
+    await this.#stage(async () => {
+      for (const { id, row, key } of entries) {
+        await this.#requireFree(index, key, id);
+        this.#setEntry(key, id, this.#computeEntryTtl(row));
+      }
+    });
+  }
+
+  /** Buffers the writes of `work` only if it succeeds. */
+  async #stage(work: () => Promise<void>): Promise<void> {
+    invariant(this.#staged === undefined, 'the writes of a table follow each other');
+    const staged = new Map<string, StagedWrite>();
+    this.#staged = staged;
+    try {
+      await work();
+    } finally {
+      this.#staged = undefined;
+    }
+    for (const [key, { entry, ttlMs }] of staged) {
+      if (entry === undefined) this.#buffer.delete(key);
+      else this.#buffer.set(key, entry.value, ttlMs);
     }
   }
 
-  async #encodeWithId(id: string, input: unknown): Promise<EncodedRow> {
-    const row = await this.#format.encode(input);
+  #write(key: string, value: Buffer | undefined, ttlMs?: RowTtl, expiresAt?: Date): void {
+    invariant(this.#staged !== undefined, 'a write is staged until its checks have passed');
+    this.#staged.set(key, { entry: value && { value, version: undefined, expiresAt }, ttlMs });
+  }
+
+  async #read(key: string): Promise<TransactionEntry | undefined> {
+    const staged = this.#staged?.get(key);
+    return staged === undefined ? await this.#buffer.read(key) : staged.entry;
+  }
+
+  async #readForWrite(id: string): Promise<TransactionEntry | undefined> {
+    const row = await this.readRow(id);
+    if (this.#layout.version !== undefined) this.#layout.checkPrepared(await this.readCatalog());
+    return row;
+  }
+
+  /** The checks of several rows must follow each other, so their keys are fetched together first. */
+  async #fetchEntries(indexes: readonly ListedIndex[], id: string, row: StoredFields): Promise<void> {
+    await Promise.all(indexes.map((index) => this.#findOwnEntry({ ...index, isReady: false }, id, row)));
+  }
+
+  async #put(row: EncodedRow, old: TransactionEntry | undefined, ttlMs: RowTtl): Promise<void> {
+    const { indexes } = await this.openCatalog();
+    for (const index of this.#layout.indexes)
+      if (index.isUnique && !indexes.some((listed) => listed.isReady && areIndexesEqual(listed, index)))
+        warn(
+          `table '${this.#layout.name}': the unique index '${index.name}' is not enforced until prepare() has built it`,
+        );
+    const stored = old === undefined ? row.stored : await this.#format.keepUnknownFields(row, old.value);
+    await this.#replace(indexes, row.id, old, stored, ttlMs);
+  }
+
+  #checkId(id: string, row: EncodedRow): EncodedRow {
     if (row.id === id) return row;
     throw new QuoinError(
       'WRONG_ARGUMENTS',
@@ -144,18 +266,15 @@ export class TableWriter {
   }
 
   async #replace(
+    indexes: readonly ListedIndex[],
     id: string,
     old: TransactionEntry | undefined,
     stored: StoredFields | undefined,
     ttlMs: RowTtl,
   ): Promise<void> {
     const layout = this.#layout;
-    const { indexes } = await this.openCatalog();
-    for (const { name, isUnique } of layout.indexes)
-      if (isUnique && !indexes.some((listed) => listed.name === name && listed.isUnique))
-        warn(
-          `table '${layout.name}': the unique index '${name}' is not enforced until prepare() has built it`,
-        );
+    invariant(this.#buffer.hasRead(Buffer.from(layout.catalogKey)), 'the commit of a row checks the catalog');
+    invariant(stored === undefined || layout.toId(stored) === id, 'a row is stored under its primary key');
     const before = old && parseStoredFields(old.value);
     const changes = await Promise.all(
       indexes.map(async (index) => {
@@ -169,12 +288,15 @@ export class TableWriter {
     // A row that this run has set has no expiry yet if it takes the bucket's TTL.
     const rowTtl = ttlMs === 'keep' ? await this.#buffer.readKeptTtl(layout.rowPrefix + id) : ttlMs;
     const entryTtlMs = rowTtl === 'keep' ? old && this.#computeEntryTtl(old) : rowTtl;
+    invariant(
+      rowTtl !== 'keep' || old === undefined || (entryTtlMs === 0) === (old.expiresAt === undefined),
+      'an entry expires only if its row does',
+    );
     for (const { removed, added } of changes) {
-      if (removed !== undefined) this.#buffer.delete(removed);
+      if (removed !== undefined) this.#write(removed, undefined);
       if (added !== undefined) this.#setEntry(added, id, entryTtlMs);
     }
-    if (stored === undefined) this.#buffer.delete(layout.rowPrefix + id);
-    else this.#buffer.set(layout.rowPrefix + id, toRowBytes(stored), ttlMs);
+    this.#write(layout.rowPrefix + id, stored && toRowBytes(stored), ttlMs, old?.expiresAt);
   }
 
   /** While an index is built, a row may have no entry, or be a duplicate whose entry belongs to another row. */
@@ -186,16 +308,14 @@ export class TableWriter {
     try {
       const key = this.#layout.toEntryKey(index, id, row);
       if (key === undefined || index.isReady) return key;
-      const entry = await this.#buffer.read(key);
-      return entry && parseIndexEntry(entry.value) === id ? key : undefined;
+      return (await this.readOwner(key)) === id ? key : undefined;
     } catch (error) {
-      if (isUnindexable(error)) return undefined;
-      throw error;
+      return ignoreUnindexable(error);
     }
   }
 
   #setEntry(key: string, id: string, ttlMs: number | undefined): void {
-    this.#buffer.set(key, Buffer.from(JSON.stringify(id)), ttlMs);
+    this.#write(key, Buffer.from(JSON.stringify(id)), ttlMs);
   }
 
   #computeEntryTtl({ expiresAt }: TransactionEntry): number {
@@ -208,8 +328,7 @@ export class TableWriter {
   async #findOtherOwner(index: ListedIndex, key: string, id: string): Promise<string | undefined> {
     if (!index.isUnique) return undefined;
     if (this.#assumesFree) this.#buffer.assume(key, undefined);
-    const entry = await this.#buffer.read(key);
-    const owner = entry && parseIndexEntry(entry.value);
+    const owner = await this.readOwner(key);
     if (owner === undefined || owner === id) return undefined;
     const row = await this.readRow(owner);
     return this.#layout.toEntryKey(index, owner, row && parseStoredFields(row.value)) === key
@@ -220,10 +339,11 @@ export class TableWriter {
   async #requireFree(index: ListedIndex, key: string, id: string): Promise<void> {
     const owner = await this.#findOtherOwner(index, key, id);
     if (owner === undefined) return;
-    throw new QuoinError(
+    const error = new QuoinError(
       'CONDITION_FAILED',
       `rows ${quoteTuple(owner)} and ${quoteTuple(id)} of table '${this.#layout.name}' have the same value in the unique index '${index.name}'`,
       { key, remedy: 'Choose another value, or change the other row first.' },
     );
+    throw Object.assign(error, { duplicate: { table: this.#layout.name, index: index.name } });
   }
 }

@@ -15,7 +15,11 @@ const User = z.object({
   team: z.string().default('a'),
   age: z.number().default(0),
 });
-const TAKEN = { code: 'CONDITION_FAILED', message: expect.stringContaining('byEmail') };
+const TAKEN = {
+  code: 'CONDITION_FAILED',
+  message: expect.stringContaining('byEmail'),
+  duplicate: { table: 'users', index: 'byEmail' },
+};
 
 const declare = (bucket: Bucket) =>
   bucket.table('users', User, {
@@ -95,6 +99,38 @@ describe.each(WAYS)('a table over %s', (way) => {
     expect(await listIds(byTeam.entries({ prefix: ['ab'], after, reverse: true }))).toEqual([]);
     expect(await listIds(byTeam.entries({ prefix: ['a'], from: [9], to: [10] }))).toEqual([2, 3]);
     expect(await listIds(users.entries({ from: [3], reverse: true }))).toEqual([4, 3]);
+  });
+
+  test('sets, counts, clears and drops more rows than one batch has', async () => {
+    const rows = Array.from({ length: 110 }, (_, id) => ({ id, email: `m${id}`, age: id }));
+    await expect(users.setMany([...rows, { id: Number.NaN }])).rejects.toThrow('rows[110]');
+    expect(await listKeys('')).toEqual([]);
+    await expect(users.setMany([...rows, { id: -1, email: 'm1' }])).rejects.toMatchObject({
+      ...TAKEN,
+      definite: false,
+    });
+    await users.setMany(rows.slice(100));
+    expect([await users.count(), await users.count({ from: [100], limit: 7 })]).toEqual([110, 7]);
+    expect(await users.index('byTeam').count({ prefix: ['a'], to: [5] })).toBe(5);
+    expect([await users.clear(), await listKeys('')]).toEqual([110, ['table:users:catalog']]);
+    await users.set({ id: 1 });
+    expect([await users.drop(), await users.drop(), await listKeys('')]).toEqual([true, false, []]);
+    await users.set({ id: 1 });
+    expect(await bucket.has('table:users:catalog')).toBe(true);
+  });
+
+  test('sets all rows or none in a transaction, in their order', async () => {
+    await bucket.transaction(async (tx) => {
+      const rows = tx.table(users);
+      await expect(rows.setMany([8, 9].map((id) => ({ id, email: 'a' })))).rejects.toMatchObject(TAKEN);
+      await rows.setMany([
+        { id: 1, email: 'a' },
+        { id: 1, email: 'b' },
+        { id: 2, email: 'a' },
+      ]);
+      expect([await rows.count(), await rows.index('byEmail').count()]).toEqual([2, 2]);
+    });
+    expect(await listIds(users.index('byEmail').entries())).toEqual([2, 1]);
   });
 
   test('has keys of several fields, with dates', async () => {

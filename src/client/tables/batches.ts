@@ -1,0 +1,116 @@
+/** Works on more rows than one transaction can hold, with a transaction for each batch. */
+import { QuoinError } from '../../base/errors.js';
+import type { ChangeOptions } from '../bucket/inputs.js';
+import { hasErrorCode } from '../bucket/key-errors.js';
+import { toCheckedArray } from '../collections/command-arguments.js';
+import { defer } from '../timers.js';
+import { transactOnBuffer } from '../transactions/structures.js';
+import type { TransactionEntry } from '../transactions/types.js';
+import { groupIntoBatches } from './reader.js';
+import type { EncodedRow } from './row-format.js';
+import { quoteTuple } from './tuples.js';
+import { isUnindexable, type RowTtl, type TableParts, TableWriter } from './writer.js';
+
+export const BATCH_ROWS = 100;
+/** Bounds the encodings in flight, and the time for which they hold the event loop. */
+const CONCURRENT_ENCODINGS = 1000;
+const CONTENDED = new QuoinError('CONDITION_FAILED', 'a row of the batch has changed');
+
+/** Splits a batch that is too large or conflicts, because among many rows some may change all the time. That also finds a row that is refused. */
+async function* runBatch<Row extends { readonly id: string }, Result>(
+  table: TableParts,
+  rows: readonly Row[],
+  work: (writer: TableWriter, rows: readonly Row[]) => Promise<Result>,
+  options: ChangeOptions,
+): AsyncIterable<Result> {
+  let runs = 0;
+  try {
+    yield await transactOnBuffer(
+      table.bucket,
+      async (buffer) => {
+        if (++runs > 1 && rows.length > 1) throw CONTENDED;
+        return await work(new TableWriter(table, buffer), rows);
+      },
+      options,
+    );
+  } catch (error) {
+    if (rows.length === 1 && isUnindexable(error))
+      throw new QuoinError(
+        error.code,
+        `row ${quoteTuple(rows[0]!.id)} of table '${table.layout.name}': ${error.message}`,
+        { cause: error, remedy: 'Correct or delete the row, and repeat the call.' },
+      );
+    const maySplit = error === CONTENDED || isUnindexable(error) || hasErrorCode(error, 'REQUEST_TOO_LARGE');
+    if (rows.length === 1 || !maySplit) throw error;
+    yield* runBatch(table, rows.slice(0, rows.length >> 1), work, options);
+    yield* runBatch(table, rows.slice(rows.length >> 1), work, options);
+  }
+}
+
+/** Passes all stored rows to `work`, by their ids. */
+export async function walkRows<Result>(
+  table: TableParts,
+  options: ChangeOptions,
+  work: (writer: TableWriter, rows: ReadonlyMap<string, TransactionEntry>) => Promise<Result>,
+  onCommit?: (result: Result) => Promise<void> | void,
+): Promise<void> {
+  const prefix = table.layout.rowPrefix;
+  const readAndWork = async (writer: TableWriter, listed: readonly { readonly id: string }[]) => {
+    const rows = await Promise.all(listed.map(({ id }) => writer.readRow(id)));
+    return await work(
+      writer,
+      new Map(rows.flatMap((row, at) => (row === undefined ? [] : [[listed[at]!.id, row]]))),
+    );
+  };
+  const keys = table.bucket.entries({ prefix, keysOnly: true, signal: options.signal });
+  for await (const batch of groupIntoBatches(keys, BATCH_ROWS)) {
+    const listed = batch.map(({ key }) => ({ id: key.slice(prefix.length) }));
+    for await (const result of runBatch(table, listed, readAndWork, options)) await onCommit?.(result);
+  }
+}
+
+/** Rejects with WRONG_ARGUMENTS, and names the position of the row. */
+export async function encodeRows({ format }: TableParts, inputs: Iterable<unknown>): Promise<EncodedRow[]> {
+  const pending = toCheckedArray(inputs);
+  const rows: EncodedRow[] = [];
+  const encode = (input: unknown, offset: number): Promise<EncodedRow> =>
+    format.encode(input).catch((error: unknown) => {
+      if (!(error instanceof QuoinError)) throw error;
+      const { code, message, remedy } = error;
+      throw new QuoinError(code, `rows[${rows.length + offset}]: ${message}`, { cause: error, remedy });
+    });
+  while (rows.length < pending.length) {
+    if (rows.length > 0) await new Promise<void>(defer);
+    rows.push(
+      ...(await Promise.all(pending.slice(rows.length, rows.length + CONCURRENT_ENCODINGS).map(encode))),
+    );
+  }
+  return rows;
+}
+
+export async function setInBatches(
+  table: TableParts,
+  rows: readonly EncodedRow[],
+  ttlMs: RowTtl,
+  options: ChangeOptions,
+): Promise<void> {
+  let writtenRows = 0;
+  const write = async (writer: TableWriter, batch: readonly EncodedRow[]): Promise<number> => {
+    await writer.set(batch, ttlMs);
+    return batch.length;
+  };
+  try {
+    while (writtenRows < rows.length)
+      for await (const count of runBatch(
+        table,
+        rows.slice(writtenRows, writtenRows + BATCH_ROWS),
+        write,
+        options,
+      ))
+        writtenRows += count;
+  } catch (error) {
+    if (writtenRows === 0 || !(error instanceof QuoinError)) throw error;
+    const message = `${error.message}; the first ${writtenRows} rows are written`;
+    throw Object.assign(new QuoinError(error.code, message, { cause: error, hasTakenEffect: true }), error);
+  }
+}

@@ -1,0 +1,104 @@
+/**
+ * Compares the rows of a table with the schema and the declared indexes. An entry without a row is legal, so only rows are walked.
+ *
+ * Invariant: a fault is counted only after a transaction has confirmed all the reads that show it.
+ */
+import { walkRows } from './batches.js';
+import { type IndexDefinition, parseStoredFields, type StoredFields } from './layout.js';
+import { decodeRowKey } from './tuples.js';
+import type { TableCheck } from './types.js';
+import { ignoreUnindexable, type TableParts, type TableWriter } from './writer.js';
+
+type RowFault = keyof TableCheck['samples'];
+
+const MAX_SAMPLES = 100;
+
+class RowChecker {
+  readonly #table: TableParts;
+  /** The first row that is read with a unique value whose entry does not lead to it, by the key of that entry. */
+  readonly #unindexed = new Map<string, string>();
+
+  constructor(table: TableParts) {
+    this.#table = table;
+  }
+
+  async findFaults(writer: TableWriter, id: string, bytes: Buffer): Promise<Set<RowFault>> {
+    const { layout, format } = this.#table;
+    const [stored, value] = [parseStoredFields(bytes), await this.#decode(id, bytes)];
+    if (value === undefined) return new Set(['invalid']);
+    const faults = new Set<RowFault>(format.listStaleFields(stored, value).length > 0 ? ['stale'] : []);
+    const checkIndex = async (index: IndexDefinition): Promise<void> => {
+      try {
+        const key = layout.toEntryKey(index, id, stored);
+        if (index.isUnique && (await this.#isDuplicate(writer, index, id, value))) faults.add('duplicates');
+        else if (key !== undefined && (await writer.readOwner(key)) !== id) faults.add('missing');
+      } catch (error) {
+        ignoreUnindexable(error);
+        faults.add('missing');
+      }
+    };
+    await Promise.all(layout.indexes.map(checkIndex));
+    return faults;
+  }
+
+  async #isDuplicate(
+    writer: TableWriter,
+    index: IndexDefinition,
+    id: string,
+    value: StoredFields,
+  ): Promise<boolean> {
+    const { layout } = this.#table;
+    const key = layout.toEntryKey(index, id, value);
+    if (key === undefined) return false;
+    const hasValue = async (other: string): Promise<boolean> => {
+      const row = await writer.readRow(other);
+      return layout.toEntryKey(index, other, row && (await this.#decode(other, row.value))) === key;
+    };
+    const owner = await writer.readOwner(key);
+    if (owner === id) return false;
+    if (owner !== undefined && (await hasValue(owner))) return true;
+    const first = this.#unindexed.get(key) ?? id;
+    if (first !== id && (await hasValue(first))) return true;
+    this.#unindexed.set(key, id);
+    return false;
+  }
+
+  async #decode(id: string, bytes: Buffer): Promise<StoredFields | undefined> {
+    return (await this.#table.format.decode(id, bytes).catch(() => undefined)) as StoredFields | undefined;
+  }
+}
+
+export async function checkTable(table: TableParts, signal: AbortSignal | undefined): Promise<TableCheck> {
+  const { bucket, layout } = table;
+  // Entries mean nothing to a declaration that contradicts the catalog, so that rejects.
+  const catalog = layout.parseCatalog(
+    (await bucket.transport.call('getEntry', layout.catalogKey, {}, signal))?.value,
+  );
+  for (const index of layout.indexes) layout.findListed(catalog, index);
+  const checker = new RowChecker(table);
+  const counts = { rows: 0, invalid: 0, stale: 0, missing: 0, duplicates: 0 };
+  const samples: Record<RowFault, TableCheck['samples'][RowFault][number][]> = {
+    invalid: [],
+    stale: [],
+    missing: [],
+    duplicates: [],
+  };
+  await walkRows(
+    table,
+    { signal },
+    (writer, rows) =>
+      Promise.all(
+        [...rows].map(async ([id, { value }]) => ({
+          id,
+          faults: await checker.findFaults(writer, id, value),
+        })),
+      ),
+    (results) => {
+      counts.rows += results.length;
+      for (const { id, faults } of results)
+        for (const fault of faults)
+          if (++counts[fault] <= MAX_SAMPLES) samples[fault].push(decodeRowKey(id) ?? id);
+    },
+  );
+  return { ...counts, samples };
+}
