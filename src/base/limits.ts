@@ -288,6 +288,8 @@ export const LIMITS = {
    * keys.
    */
   maxCachedOrderBytes: 16 * MIB,
+  /** The new keys of one command that are sorted together before they enter the order of elements. */
+  maxKeyBatchBytes: 16 * MIB,
   /** This many keys may wait to be read off the event loop. Further lookups block it, which slows their clients down. */
   maxPreloadedKeys: 16_384,
   /** Cached ranges of elements on one node, for all buckets together. An element takes about 40 bytes besides its own. */

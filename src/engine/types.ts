@@ -166,6 +166,8 @@ export interface RecordRanges {
 export type OrderVisitor = (key: Buffer) => boolean;
 
 export interface OrderedKeys {
+  /** Whether the order has all keys, so that a walk builds nothing. */
+  readonly isBuilt?: boolean;
   /** Adds all keys that the order still lacks. It gives up if a page is lost meanwhile. */
   finishBuild?(): void;
   /**
@@ -178,6 +180,8 @@ export interface OrderedKeys {
   readonly ranks?: KeyRanks;
   /** Runs work that adds many keys and clears no slot. The keys are put in order together, which is faster. */
   batch?<Result>(work: () => Result): Result;
+  /** Notes the key prefix of a collection that was just created. Until the running batch ends, its keys are not sought on disk. */
+  noteNewCollection?(prefix: Buffer): void;
 }
 
 /** An order that is always complete and knows the rank of each key. Its engine has exactly these keys. */

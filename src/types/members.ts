@@ -35,17 +35,6 @@ export function decodeMemberSpan(name: ByteSpan): ByteSpan {
   return name.skip(HASH_BYTES);
 }
 
-/** Returns the indexes of members in the order of their names, apart from members with nearly the same hash. */
-export function orderByName(members: readonly Buffer[]): Float64Array {
-  // Numbers sort without a comparison function. Each has as many high bits of a hash as fit, and then the index.
-  const scale = 2 ** Math.ceil(Math.log2(members.length + 1));
-  const hashScale = 2 ** (53 - 32) / scale;
-  const numbers = new Float64Array(members.length);
-  for (const [index, member] of members.entries())
-    numbers[index] = Math.floor(hash32(member) * hashScale) * scale + index;
-  return numbers.sort().map((number) => number % scale);
-}
-
 function hashName(hash: number): Buffer {
   const name = Buffer.allocUnsafe(HASH_BYTES);
   name.writeUInt32BE(hash);

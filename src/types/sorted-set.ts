@@ -18,7 +18,7 @@ import {
 } from './collections/collection.js';
 import { ELEMENTS_LOST } from './collections/command-rejection.js';
 import type { RecordVisitor, Section } from './collections/section.js';
-import { decodeMember, memberName, orderByName } from './members.js';
+import { decodeMember, memberName } from './members.js';
 import {
   bytesAfter,
   decodeSortableScore,
@@ -108,17 +108,12 @@ export class SortedSet {
     set.addMany(members.length, () => {
       // A script at level 1 pays for a look-up of each member, and all replicas must agree on its cost.
       if (set.#collection.elements.isMetered) for (const { member, score } of members) set.set(member, score);
-      else set.#fill(areDistinct ? members : dropRepeated(members));
+      else
+        for (const { member, score } of areDistinct ? members : dropRepeated(members))
+          set.replace(member, undefined, score);
     });
     set.save();
     return set.size;
-  }
-
-  /** Adds distinct members to an empty set. Records that are written in the order of their names need no sorting afterwards. */
-  #fill(members: readonly SortedSetMember[]): void {
-    for (const index of orderByName(members.map(({ member }) => member))) this.#putScore(members[index]!);
-    for (const { member, score } of members) this.#order.put(toOrderName(member, score));
-    this.#collection.count = members.length;
   }
 
   private constructor(collection: Collection) {
@@ -144,14 +139,10 @@ export class SortedSet {
   replace(member: Buffer, current: number | undefined, score: number): void {
     if (current === undefined) this.#collection.count++;
     else this.#order.remove(toOrderName(member, current));
-    this.#putScore({ member, score });
-    this.#order.put(toOrderName(member, score));
-  }
-
-  #putScore({ member, score }: SortedSetMember): void {
     const value = Buffer.allocUnsafe(SCORE_BYTES);
     value.writeDoubleBE(score);
     this.scores.put(memberName(member), value);
+    this.#order.put(toOrderName(member, score));
   }
 
   /** Returns whether the member existed. */

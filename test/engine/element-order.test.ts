@@ -1,6 +1,8 @@
 /** The order of elements when many are added in a batch. */
+import fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
 import { ElementOrder } from '../../src/engine/key-order/element-order.js';
+import { KeyBatch } from '../../src/engine/key-order/key-batch.js';
 import { PageCache } from '../../src/engine/key-order/page-cache.js';
 import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
 
@@ -70,4 +72,18 @@ test('a batch writes far fewer pages than keys, also when few pages are cached',
     for (let number = 0; number < 5000; number++) order.add(Buffer.from(`key ${(number * 7919) % 5000}`));
   });
   expect(writes.mock.calls.length).toBeLessThan(500);
+});
+
+test('the keys of a batch are sorted by their bytes, also if some repeat or begin with others', () => {
+  const key = fc.array(fc.constantFrom('\x00', 'a', '\xff', 'long'.repeat(100)), { maxLength: 5 });
+  const batch = new KeyBatch();
+  fc.assert(
+    fc.property(fc.array(key, { maxLength: 300, size: 'max' }), (keys) => {
+      const texts = keys.map((parts) => parts.join(''));
+      batch.clear();
+      for (const text of texts) batch.add(Buffer.from(text, 'latin1'));
+      batch.sort();
+      expect(texts.map((_, rank) => batch.keyAt(rank).toString('latin1'))).toEqual(texts.sort());
+    }),
+  );
 });

@@ -6,10 +6,10 @@ import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
 import { RangeCache } from '../../src/engine/record-ranges/range-cache.js';
 import { RangeReader } from '../../src/engine/record-ranges/range-reader.js';
 import type { Engine, RecordRanges, SliceRequest } from '../../src/engine/types.js';
-import { sectionPrefix } from '../../src/keyspace/element-keys.js';
+import { SECTION_AT, sectionPrefix } from '../../src/keyspace/element-keys.js';
 import { effort } from '../support/effort.js';
 import { seededRandom } from '../support/seeded-random.js';
-import { hosted, simulatedStores, storesOnFiles } from './support/hosted-engine.js';
+import { hosted, simulatedStores, spyOnSearches, storesOnFiles } from './support/hosted-engine.js';
 
 const BUCKET = { id: toElementsBucketId(0), name: 'elements', engine: 'lmdb' } as const;
 const KEYS = getKeyMapping(BUCKET);
@@ -161,32 +161,18 @@ test('the cache keeps to its size, and once full admits only what is read often'
 });
 
 test('a batch searches the disk only for the keys of a collection that has some', async () => {
-  const stores = simulatedStores();
-  const searched: Buffer[] = [];
-  const harness = hosted(BUCKET, {
-    ...stores,
-    open() {
-      const store = stores.open();
-      const openTable = store.openTable.bind(store);
-      store.openTable = (...call) => {
-        const table = openTable(...call);
-        const summary = table.summary.bind(table);
-        table.summary = (keyHash, key) => {
-          searched.push(key);
-          return summary(keyHash, key);
-        };
-        return table;
-      };
-      return store;
-    },
-  });
+  const { stores, searched } = spyOnSearches();
+  const harness = hosted(BUCKET, stores);
   fill(harness.engine(), 0, 10);
   await harness.restart();
   const engine = harness.engine();
   expect(read(engine, 0)).toHaveLength(10);
   searched.length = 0;
   engine.keyOrder!.batch!(() => {
-    for (const collection of [2, 0, 2]) fill(engine, collection, 20);
+    for (const collection of [2, 0, 2]) {
+      engine.keyOrder!.noteNewCollection!(toKey(collection, 0).subarray(0, SECTION_AT));
+      fill(engine, collection, 20);
+    }
   });
   expect(searched).toEqual(Array.from({ length: 20 }, (_, position) => toKey(0, position)));
   expect([engine.keyCount(), read(engine, 0).length, read(engine, 2).length]).toEqual([40, 20, 20]);

@@ -1,7 +1,9 @@
 /** Moves whole values between a key space and the form in which `value-codec.ts` reads and writes them. */
 
+import { getLevel } from '../../base/levels.js';
 import type { KeySpace } from '../../keyspace/key-space.js';
 import { getStoredType } from '../../types/collections/stored-value.js';
+import { FULL_DUMPS_LEVEL } from '../../types/dump/dump.js';
 import type { DumpedStream } from '../../types/dump/stream-dump.js';
 import type { DumpedField, DumpedValue } from '../../types/dump/value-codec.js';
 import { Hash } from '../../types/hash.js';
@@ -66,17 +68,20 @@ function loadStream(stream: Stream): DumpedStream {
 
 /** Stores a value under a key that does not exist. Fields that have expired are left out. */
 export function storeValue(
-  { keyspace, nowMs }: ExecutionContext,
+  context: ExecutionContext,
   key: Buffer,
   value: DumpedValue,
   expiresAtMs: number,
 ): void {
+  const { keyspace, nowMs } = context;
   if (value.type === 'string') {
     keyspace.put(key, value.value, expiresAtMs);
     return;
   }
+  // From this level on, a dump that has a member twice is rejected.
+  const areDistinct = getLevel(context) >= FULL_DUMPS_LEVEL;
   if (value.type === 'set') MemberSet.store(keyspace, key, value.members);
-  else if (value.type === 'zset') SortedSet.store(keyspace, key, value.scored);
+  else if (value.type === 'zset') SortedSet.store(keyspace, key, value.scored, areDistinct);
   else if (value.type === 'stream') storeStream(Stream.open(keyspace, key), value.stream);
   else if (value.type === 'hash') storeFields(Hash.open(keyspace, key), value.fields, nowMs);
   else {

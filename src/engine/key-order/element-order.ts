@@ -9,23 +9,20 @@
  */
 
 import type { ScratchBuffer } from '../../base/encoding/scratch-buffer.js';
-import { compareBytes, countSharedBytes, encodeLatin1, sliceBytes } from '../../base/encoding/short-bytes.js';
-import { COLLECTION_PREFIX_BYTES, hashElementKey, slotPrefix } from '../../base/key-mapping.js';
+import { countSharedBytes, sliceBytes } from '../../base/encoding/short-bytes.js';
+import { hashElementKey, slotPrefix } from '../../base/key-mapping.js';
 import { type KeyRange, rangeBefore, toKeyRange } from '../../base/key-range.js';
+import { LIMITS } from '../../base/limits.js';
 import type { Engine, KeyRanks, OrderVisitor } from '../types.js';
+import { KeyBatch } from './key-batch.js';
 import { KeyOrder } from './key-order.js';
 import type { PageCache } from './page-cache.js';
 
-const NOTHING = Buffer.alloc(0);
-
 interface Batch {
-  /** The new keys that are not in the tree yet. Keys that arrive in ascending order need no sorting, and are added at once. */
-  readonly pending: string[];
-  /** The last key that was added at once. It is only a hint, so it is not copied. */
-  greatest: Buffer;
-  /** The collection that was looked up last, and whether the tree had none of its keys then. */
-  prefix: Buffer;
-  isNew: boolean;
+  /** The new keys that are not in the tree yet. */
+  readonly pending: KeyBatch;
+  /** The key prefix of the collection that the batch has created. */
+  newPrefix: Buffer | undefined;
 }
 
 export class ElementOrder extends KeyOrder implements KeyRanks {
@@ -41,8 +38,8 @@ export class ElementOrder extends KeyOrder implements KeyRanks {
 
   batch<Result>(work: () => Result): Result {
     if (this.#batch !== undefined) return work();
-    const pending: string[] = [];
-    this.#batch = { pending, greatest: NOTHING, prefix: NOTHING, isNew: false };
+    const pending = new KeyBatch();
+    this.#batch = { pending, newPrefix: undefined };
     try {
       return work();
     } finally {
@@ -54,23 +51,22 @@ export class ElementOrder extends KeyOrder implements KeyRanks {
   override add(key: Buffer): void {
     const batch = this.#batch;
     if (batch === undefined) super.add(key);
-    else if (compareBytes(key, batch.greatest) < 0) batch.pending.push(key.toString('latin1'));
     else {
-      batch.greatest = key;
-      super.add(key);
+      batch.pending.add(key);
+      if (batch.pending.sizeBytes >= LIMITS.maxKeyBatchBytes) this.#flush();
     }
+  }
+
+  noteNewCollection(prefix: Buffer): void {
+    // A record that the engine overlooked would be counted twice, so the order has to confirm that there is none.
+    if (this.#batch !== undefined && this.excludesRange(toKeyRange({ prefix })))
+      this.#batch.newPrefix = prefix;
   }
 
   /** Filling a new collection would otherwise spend a third of its time on searching the disk for each key. */
   override isNewInBatch(key: Buffer): boolean {
-    const batch = this.#batch;
-    if (batch === undefined || !this.isBuilt || !this.#isChecked) return false;
-    if (countSharedBytes(key, batch.prefix) < COLLECTION_PREFIX_BYTES) {
-      const prefix = sliceBytes(key, 0, Math.min(key.length, COLLECTION_PREFIX_BYTES));
-      batch.isNew = this.excludesRange(toKeyRange({ prefix }));
-      batch.prefix = prefix;
-    }
-    return batch.isNew;
+    const prefix = this.#batch?.newPrefix;
+    return prefix !== undefined && countSharedBytes(key, prefix) === prefix.length;
   }
 
   override addIfNew(key: Buffer): boolean {
@@ -88,13 +84,13 @@ export class ElementOrder extends KeyOrder implements KeyRanks {
   }
 
   #flush(): void {
-    const pending = this.#batch?.pending;
-    if (pending !== undefined && pending.length > 0) this.#addAll(pending.splice(0));
+    if (this.#batch !== undefined) this.#addAll(this.#batch.pending);
   }
 
-  /** Sorted keys visit each page once, also in a tree that is larger than the cache. */
-  #addAll(keys: string[]): void {
-    for (const key of keys.sort()) super.add(encodeLatin1(key));
+  #addAll(keys: KeyBatch): void {
+    if (keys.count === 0) return;
+    if (this.isStarted) this.attempt(() => this.tree.addAll(keys));
+    keys.clear();
   }
 
   protected override hashKey(key: Buffer): number {

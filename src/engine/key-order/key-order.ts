@@ -104,7 +104,7 @@ export class KeyOrder implements OrderedKeys {
   }
 
   /** Whether the tree has all keys. */
-  protected get isBuilt(): boolean {
+  get isBuilt(): boolean {
     return this.#builtTo >= KEY_HASH_END;
   }
 

@@ -15,6 +15,7 @@ import { compareBytes, countSharedBytes } from '../../base/encoding/short-bytes.
 import { QuoinError } from '../../base/errors.js';
 import type { KeyRange } from '../../base/key-range.js';
 import type { Engine, OrderVisitor } from '../types.js';
+import type { KeyBatch } from './key-batch.js';
 import { KeyTreePage, type PagePosition } from './key-page.js';
 import { LostPageError, type PageCache, TreePages } from './page-cache.js';
 
@@ -104,6 +105,38 @@ export class KeyTree {
     this.#recount(path, 1);
     this.#insert(path, key, 0);
     return true;
+  }
+
+  /** Adds the keys that do not exist yet. Sorted keys visit each page once, also in a tree that is larger than the cache. */
+  addAll(keys: KeyBatch): void {
+    keys.sort();
+    const lastRank = keys.count - 1;
+    for (let rank = 0; rank <= lastRank; ) {
+      const pagesBefore = this.#nextNumber;
+      this.add(keys.keyAt(rank++));
+      if (this.#nextNumber > pagesBefore && rank < lastRank) rank = this.#fillLeaf(keys, rank);
+    }
+  }
+
+  /**
+   * If all keys from `rank` on belong into one leaf, as those of a new collection do, adds as many as fit without descending the
+   * tree for each. Returns the rank of the first key that is left.
+   */
+  #fillLeaf(keys: KeyBatch, rank: number): number {
+    const lastLeaf = this.#pathTo(keys.keyAt(keys.count - 1)).at(-1)!.page;
+    const path = this.#pathTo(keys.keyAt(rank));
+    const { page } = path.at(-1)!;
+    if (page.number !== lastLeaf.number) return rank;
+    const countBefore = page.count;
+    for (; rank < keys.count; rank++) {
+      const key = keys.keyAt(rank);
+      if (page.sizeBytes + key.length > MAX_PAGE_BYTES) break;
+      const location = page.find(key);
+      if (!location.isFound) page.insert(location, key, 0);
+    }
+    this.#recount(path, page.count - countBefore);
+    this.#pages.save(page);
+    return rank;
   }
 
   /** Removes a key. Does nothing if it does not exist. */

@@ -178,13 +178,18 @@ export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
     const { active, below } = this.#ledger;
     const inActive = active.table.find(keyHash, key);
     if (inActive !== 0) return readLedgerRecord(active, inActive);
-    if (active.hidesSlot(slot)) return undefined;
+    if (active.hidesSlot(slot) || this.#isNewInBatch(key)) return undefined;
     if (below !== undefined) {
       const found = below.table.find(keyHash, key);
       if (found !== 0) return readLedgerRecord(below, found);
       if (below.hidesSlot(slot)) return undefined;
     }
     return this.#getFromDisk(keyHash, key, scratch);
+  }
+
+  /** Returns whether only the active generation can have the key. */
+  #isNewInBatch(key: Buffer): boolean {
+    return this.keyOrder?.isNewInBatch(key) === true && this.damage.size === 0;
   }
 
   #getFromDisk(keyHash: number, key: Buffer, scratch?: ScratchBuffer): EngineRecord | undefined {
@@ -309,7 +314,7 @@ export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
     const { active, below } = this.#ledger;
     // A slot without keys needs no further look-up.
     if (active.hidesSlot(slot) || this.#statistics.keysInSlot(slot) === 0) return false;
-    if (this.damage.size === 0 && this.keyOrder?.isNewInBatch(key) === true) return false;
+    if (this.#isNewInBatch(key)) return false;
     if (below !== undefined) {
       const found = below.table.find(keyHash, key);
       if (found !== 0) return this.#noteExisting(below, found);
@@ -345,7 +350,7 @@ export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
       exists = !table.replacedTombstone;
       this.#existingDigest = table.replacedDigest;
       this.#existingBytes = table.replacedBytes;
-    } else if (value.length === 0 && this.#addToOrderIfNew(keyHash, key)) {
+    } else if (value.length === 0 && !this.#isNewInBatch(key) && this.#addToOrderIfNew(keyHash, key)) {
       table.markNew(table.find(keyHash, key));
       this.ranges?.index.noteChange(key);
       this.#count(keyHash, 1, digest, key.length);
@@ -448,7 +453,7 @@ export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
     const { active, below } = this.#ledger;
     const inActive = active.table.find(keyHash, key);
     if (inActive === 0) return false;
-    if (active.table.isMarkedNew(inActive) || active.hidesSlot(slot)) return true;
+    if (active.table.isMarkedNew(inActive) || active.hidesSlot(slot) || this.#isNewInBatch(key)) return true;
     if (below !== undefined) {
       const found = below.table.find(keyHash, key);
       if (found !== 0) return below.table.isTombstone(found);

@@ -89,8 +89,11 @@ export class ElementSpace extends BucketKeySpace implements ElementKeySpace {
 
   newId(slot: number): CollectionId {
     if (this.#created.version !== this.version) this.#created = { version: this.version, count: 0 };
-    const id = newCollectionId(this.version, slot, this.#created.count++);
-    return this.#owner.level >= CLUSTERED_LEVEL ? toClusteredId(id) : id;
+    const plainId = newCollectionId(this.version, slot, this.#created.count++);
+    const id = this.#owner.level >= CLUSTERED_LEVEL ? toClusteredId(plainId) : plainId;
+    // The engine skips its searches below `read` and `has`, so a metered command is charged for the same steps.
+    this.engine.keyOrder?.noteNewCollection?.(collectionPrefix(slot, id));
+    return id;
   }
 
   // Single elements. Expired ones are returned too: the collection type decides how to handle them.

@@ -39,16 +39,16 @@ export function copyElements(
   }
   elements.walkKeys(slot, from, toKeyRange({ prefix }).to, false, note);
   if (names.length > limit) return TOO_MANY;
-  const copy = { ...metadata, id: elements.newId(slot) };
-  const newPrefix = collectionPrefix(slot, copy.id);
-  elements.batch(() => {
+  return elements.batch(() => {
+    const copy = { ...metadata, id: elements.newId(slot) };
+    const newPrefix = collectionPrefix(slot, copy.id);
     for (const name of names) {
       const record = elements.read(Buffer.concat([prefix, name]));
       if (record !== undefined)
         elements.write(Buffer.concat([newPrefix, name]), record.value, record.expiresAtMs);
     }
+    const owner = ownerKey(slot, copy.id);
+    if (elements.has(owner)) elements.write(owner, newKey, 0);
+    return encodeMetadata(copy);
   });
-  const owner = ownerKey(slot, copy.id);
-  if (elements.has(owner)) elements.write(owner, newKey, 0);
-  return encodeMetadata(copy);
 }

@@ -6,6 +6,7 @@
  */
 import { createHash } from 'node:crypto';
 import { type ByteWriter, DecodeError } from '../../base/encoding/bytes.js';
+import { hash32 } from '../../base/slots.js';
 import { clampToSafe, parseInteger, toInteger } from '../../keyspace/arguments.js';
 import { parseScore } from '../scores.js';
 import type { SortedSetMember } from '../sorted-set.js';
@@ -242,12 +243,25 @@ function checkElements(value: DumpedValue): void {
     throw new DecodeError(`a ${value.type} is empty`);
   if (value.type === 'zset' && value.scored.some(({ score }) => Number.isNaN(score)))
     throw new DecodeError('a score is not a number');
+  if (hasRepeatedName(names)) throw new DecodeError(`a ${value.type} has an element twice`);
+}
+
+function hasRepeatedName(names: readonly Buffer[]): boolean {
+  // Only names with equal hashes are compared, since sorting numbers costs less than a string for each name.
+  const hashes = new Int32Array(names.length).map((_, index) => hash32(names[index]!));
+  const repeatedHashes = new Set(
+    hashes
+      .slice()
+      .sort()
+      .filter((hash, index, sorted) => index > 0 && hash === sorted[index - 1]),
+  );
+  const candidates = names.filter((_, index) => repeatedHashes.has(hashes[index]!));
   const [short, long] = [new Set<string>(), new Set<string>()];
-  for (const name of names) {
+  for (const name of candidates) {
     if (name.length <= MAX_HASHED_NAME_BYTES) short.add(name.toString('latin1'));
     else long.add(createHash('sha256').update(name).digest('base64'));
   }
-  if (short.size + long.size < names.length) throw new DecodeError(`a ${value.type} has an element twice`);
+  return short.size + long.size < candidates.length;
 }
 
 /** Returns the byte that precedes the value as `writeValue` writes it, and the lowest RDB version that a dump of it needs. */

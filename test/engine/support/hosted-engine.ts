@@ -9,6 +9,7 @@ import { EngineHost, type HostedBucket } from '../../../src/engine/engine-host.j
 import type { DiskStore } from '../../../src/engine/types.js';
 import { RealClock } from '../../../src/env/real/clock.js';
 import { RealDisk } from '../../../src/env/real/disk.js';
+import { NAME_AT } from '../../../src/keyspace/element-keys.js';
 import type { EngineHarness } from './conformance.js';
 import { removeDirectory, temporaryDirectory } from './lmdb.js';
 import { memoryDisk } from './machine.js';
@@ -37,6 +38,35 @@ export function simulatedStores(disk = new SimulatedDiskContents()): StoreSource
     });
   };
   return { open, crash: () => home?.crash(), destroy: () => {} };
+}
+
+/** Returns simulated stores, and the list to which they add each key of an element that is looked up. */
+export function spyOnSearches(): { stores: StoreSource; searched: Buffer[] } {
+  const stores = simulatedStores();
+  const searched: Buffer[] = [];
+  const note = (key: Buffer): void => {
+    // The keys of the order's pages are shorter.
+    if (key.length > NAME_AT) searched.push(key);
+  };
+  const open = (): DiskStore => {
+    const store = stores.open();
+    const openTable = store.openTable.bind(store);
+    store.openTable = (...call) => {
+      const table = openTable(...call);
+      const [summary, get] = [table.summary.bind(table), table.get.bind(table)];
+      table.summary = (keyHash, key) => {
+        note(key);
+        return summary(keyHash, key);
+      };
+      table.get = (keyHash, key, scratch) => {
+        note(key);
+        return get(keyHash, key, scratch);
+      };
+      return table;
+    };
+    return store;
+  };
+  return { stores: { ...stores, open }, searched };
 }
 
 export function storesOnFiles(): StoreSource {
