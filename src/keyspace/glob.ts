@@ -133,6 +133,17 @@ export class GlobPattern {
     return at;
   }
 
+  /** Returns the bytes with which every matching text begins, up to `maxBytes` of them. */
+  findPrefix(maxBytes: number): Buffer {
+    this.#compileFor(maxBytes);
+    const prefix: number[] = [];
+    for (const matcher of this.#segments[0]!) {
+      if (typeof matcher !== 'number' || prefix.length === maxBytes) break;
+      prefix.push(matcher);
+    }
+    return Buffer.from(prefix);
+  }
+
   /** Returns whether the pattern certainly matches every text that begins with `prefix`. */
   matchesAllWith(prefix: Buffer): boolean {
     if (!this.#compileFor(prefix.length)) return false;

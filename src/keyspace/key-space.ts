@@ -50,6 +50,11 @@ export interface KeySpace extends Undoable {
     isReverse: boolean,
     visitor: (key: Buffer, version: number) => boolean,
   ): boolean;
+  /**
+   * Walks the order of the keys without looking at their records, so it may visit keys that do not exist. Returns false, and the
+   * caller must discard what was visited, unless the order is built and the command is a read outside log entries and scripts.
+   */
+  walkBuiltOrder?(range: KeyRange, visitor: (key: Buffer) => boolean): boolean;
   /** Finishes building the order of the keys, which `scanInOrder` only advances by one step. */
   buildOrder?(): void;
   /** Number of keys in this group, including expired ones that are not removed yet, as in Redis. */

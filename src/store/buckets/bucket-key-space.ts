@@ -510,6 +510,15 @@ export class BucketKeySpace implements KeySpace {
     return keyOrder.walk(range, isReverse, (key) => visitor(key, this.#getLiveVersion(key)));
   }
 
+  walkBuiltOrder(range: KeyRange, visitor: (key: Buffer) => boolean): boolean {
+    // Each replica builds its order at its own time, and all must take the same steps for an entry.
+    if (this.isInEntry || this.undo !== undefined || this.#parts.isTrial === true) return false;
+    const { slot } = this.bucket;
+    const { damage, keyOrder } = this.engine;
+    if (slot === undefined || !this.#slots.owns(slot) || damage.size > 0) return false;
+    return keyOrder?.isBuilt === true && keyOrder.walk(range, false, visitor);
+  }
+
   /** Returns the key's version without reading its value, or 0 if the key does not exist. */
   #getLiveVersion(key: Buffer): number {
     const keyHash = this.keyMapping.computeKeyHash(key);
