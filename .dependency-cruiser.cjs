@@ -31,6 +31,7 @@ const LAYERS = [
  */
 const PUBLIC_FILES = {
   env: `
+    background-syncs state-file
     env running-clock system-errors real/(clock directory-lock disk disk-errors exit-guard grpc-network index memory open-files
     permissions quiet-collection random sync-directory watchdog)`,
   protocol: `

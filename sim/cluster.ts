@@ -6,6 +6,7 @@
 import { getKeyMapping } from '../src/base/key-mapping.js';
 import { computeSlot } from '../src/base/slots.js';
 import type { ClusterMap } from '../src/cluster/map.js';
+import { checkBlockingSync } from './checkers/blocking-syncs.js';
 import type { Checkers } from './checkers/checkers.js';
 import { FaultLog } from './checkers/fault-log.js';
 import { Placements } from './checkers/placements.js';
@@ -171,6 +172,10 @@ export class SimulatedCluster implements ClusterGateway {
       this.counters.moves++;
     }
     const { process, env } = node.machine.start();
+    if (this.#swarm.syncStrategy !== 'blocking')
+      node.machine.disk.onBlockingSync = (path) => {
+        this.#violation ??= checkBlockingSync(node.server, path);
+      };
     node.state = 'starting';
     node.failure = undefined;
     node.lives++;

@@ -8,7 +8,7 @@
  * Departure from a real disk: of several unsynced writes to one sector only the last can survive, not one between.
  */
 import { asError, QuoinError } from '../../src/base/errors.js';
-import type { Disk, DiskFile, DiskSpace } from '../../src/env/env.js';
+import type { Disk, DiskFile, DiskSpace, NameChangeOptions } from '../../src/env/env.js';
 import { type CrashMode, Inode } from './inode.js';
 import type { SeededRandom } from './random.js';
 import type { Scheduler, SimulatedProcess } from './scheduler.js';
@@ -64,6 +64,8 @@ export class SimulatedDisk {
     refusedWrites: 0,
   };
   faults: DiskFaults;
+  /** Called for each sync on the event loop. */
+  onBlockingSync: ((path: string) => void) | undefined;
   #files = new Map<string, Inode>();
   #durableFiles = new Map<string, Inode>();
   readonly #directories = new Set<string>(['/']);
@@ -233,7 +235,16 @@ export class SimulatedDisk {
     const slowMs = this.random.chance(this.faults.slowSyncRate) ? delayMs * SLOW_SYNC_FACTOR : delayMs;
     if (slowMs > delayMs)
       this.#slowSyncUntilMs = Math.max(this.#slowSyncUntilMs, this.scheduler.nowMs + slowMs);
-    return slowMs + Math.max(0, this.#stalledUntilMs - this.scheduler.nowMs);
+    return slowMs + this.stallMs;
+  }
+
+  get meanSyncDelayMs(): number {
+    return this.faults.syncMeanMs + this.stallMs;
+  }
+
+  /** The time until the current stall ends. */
+  get stallMs(): number {
+    return Math.max(0, this.#stalledUntilMs - this.scheduler.nowMs);
   }
 
   makeDirectory(path: string): void {
@@ -324,8 +335,19 @@ export class DiskView implements Disk {
     if (!this.process.alive) throw new QuoinError('DISK_FAILED', 'the process has been killed');
   }
 
-  makeDirectory(path: string): void {
+  /** Blocks the event loop for a sync of this path. */
+  block(path: string, delayMs = this.machine.meanSyncDelayMs): void {
+    const { machine, process } = this;
+    machine.onBlockingSync?.(path);
+    const { nowMs } = machine.scheduler;
+    // The delay includes the rest of a stall, which several syncs in one step wait for only once.
+    const { stallMs } = machine;
+    process.busyUntilMs = Math.max(nowMs + stallMs, process.busyUntilMs) + (delayMs - stallMs);
+  }
+
+  makeDirectory(path: string, options?: NameChangeOptions): void {
     this.guard();
+    if (options?.sync !== false && !this.exists(path)) this.block(path);
     this.machine.makeDirectory(path);
   }
 
@@ -357,6 +379,11 @@ export class DiskView implements Disk {
 
   replace(path: string, bytes: Uint8Array): void {
     this.guard();
+    this.block(path);
+    this.#replace(path, bytes);
+  }
+
+  #replace(path: string, bytes: Uint8Array): void {
     if (!this.machine.hasDirectory(getParentPath(path)))
       throw new QuoinError('DISK_FAILED', `no such directory: ${getParentPath(path)}`);
     const takenBytes = this.machine.allocateSpace(bytes.length);
@@ -383,7 +410,7 @@ export class DiskView implements Disk {
         return;
       }
       try {
-        this.replace(path, bytes);
+        this.#replace(path, bytes);
       } catch (error) {
         callback(asError(error));
         return;
@@ -411,7 +438,7 @@ export class DiskView implements Disk {
     this.machine.change(new Map([[path, undefined]]));
   }
 
-  move(from: string, to: string): void {
+  move(from: string, to: string, options?: NameChangeOptions): void {
     this.guard();
     const inode = this.machine.lookup(from);
     if (inode === undefined) throw new QuoinError('DISK_FAILED', `no such file: ${from}`);
@@ -421,7 +448,7 @@ export class DiskView implements Disk {
         [to, inode],
       ]),
     );
-    this.machine.syncDirectory(getParentPath(to));
+    if (options?.sync !== false) this.syncDirectory(getParentPath(to));
   }
 
   readFileIdentity(path: string): readonly string[] {
@@ -441,7 +468,16 @@ export class DiskView implements Disk {
 
   syncDirectory(path: string): void {
     this.guard();
+    this.block(path);
     this.machine.syncDirectory(path);
+  }
+
+  syncDirectoryInBackground(path: string, callback: (error: Error | undefined) => void): void {
+    const { machine, process } = this;
+    machine.finishLater(machine.syncDelayMs(), process, () => {
+      machine.syncDirectory(path);
+      callback(undefined);
+    });
   }
 
   measureSpace(_path: string, callback: (space: DiskSpace | undefined) => void): void {
@@ -517,9 +553,9 @@ class SimulatedFile implements DiskFile {
 
   syncBlocking(): void {
     this.#view.guard();
-    const { machine, process } = this.#view;
+    const { machine } = this.#view;
     machine.counters.syncs++;
-    process.busyUntilMs = Math.max(machine.scheduler.nowMs, process.busyUntilMs) + machine.syncDelayMs();
+    this.#view.block(this.path, machine.syncDelayMs());
     const pending = this.#inode.beginSync();
     if (machine.random.chance(machine.faults.syncFailureRate)) {
       machine.counters.syncFailures++;

@@ -19,7 +19,7 @@ import { BALLAST_TAG } from './oversized-snapshot.js';
 
 /** Returns the lasting fault of this run, if its nodes can have it. */
 export function selectLastingFault({ lastingFault, syncStrategy }: Swarm): LastingFault {
-  return lastingFault === 'hanging disk' && syncStrategy !== 'background' ? 'none' : lastingFault;
+  return lastingFault === 'hanging disk' && syncStrategy === 'blocking' ? 'none' : lastingFault;
 }
 
 export class LastingFaultTest {

@@ -71,8 +71,11 @@ import { SCRIPT_MUTATIONS } from './scripts.js';
 import { FAILOVER_MUTATIONS } from './serving/failovers.js';
 import { NOTICE_MUTATIONS } from './serving/notices.js';
 import { READ_ORDER_MUTATIONS } from './serving/read-order.js';
+import { SYNC_MUTATIONS } from './serving/syncs.js';
 import { TAKEOVER_MUTATIONS } from './serving/takeovers.js';
+
 import { MIXED_UP_LOGS } from './side-by-side.js';
+
 import { STORE_MUTATIONS } from './store.js';
 import { LOG_MUTATIONS } from './wal.js';
 import { WATCH_MUTATIONS } from './watch.js';
@@ -693,7 +696,7 @@ export const RAFT_MUTATIONS: readonly Mutation[] = [
     name: 'leader-stays-with-hanging-disk',
     sentence: 'A leader whose disk hangs goes on leading.',
     checker: 'liveness',
-    focus: { ...IDLE, syncStrategy: 'background', lastingFault: 'hanging disk' },
+    focus: { ...IDLE, syncStrategy: 'auto', lastingFault: 'hanging disk' },
     scenario: runFor(200),
     apply: () => patchMethod(StallWatch.prototype, 'tick', () => () => {}),
   },
@@ -710,6 +713,7 @@ export const RAFT_MUTATIONS: readonly Mutation[] = [
 export const MUTATIONS: readonly Mutation[] = [
   ...RAFT_MUTATIONS,
   ...PAIR_READ_MUTATIONS,
+  ...SYNC_MUTATIONS,
   ...MENCIUS_MUTATIONS,
   ...LOG_MUTATIONS,
   ...LOG_REPLICA_MUTATIONS,

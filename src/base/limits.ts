@@ -439,6 +439,8 @@ export const LIMITS = {
   maxSlackPermissions: 1024,
   /** Earlier cluster maps that a node keeps for display: a few hundred maps of a small cluster. */
   maxEarlierMapBytes: 1 * MIB,
+  /** Cluster maps that wait for the disk. Beyond this a node skips maps, as one does that was away. */
+  maxUnstoredMaps: 64,
   /** Users of one cluster. They are part of the map, which every node keeps in memory and on its disk. */
   maxUsers: 1024,
   /** Rules of one user, which are part of the map too. */

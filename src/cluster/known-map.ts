@@ -37,6 +37,16 @@ export interface StoredMaps {
   readonly newest: ClusterMap;
 }
 
+/** Writes the newest map (`node/directory/directory-files.ts`). */
+interface MapFiles {
+  readonly mayBlock: boolean;
+  replaceInBackground(path: string, bytes: Uint8Array, onStored: () => void): void;
+}
+
+function sealMap(map: ClusterMap): Buffer {
+  return sealJson(JSON.parse(encodeMap(map).toString('utf8')) as object);
+}
+
 /** A size-limited cache of the most recent superseded maps, in encoded form. */
 class EarlierMaps {
   /** Encoded maps by epoch, in ascending order. */
@@ -65,6 +75,8 @@ export class KnownMap {
   readonly #firstPath: string;
   readonly #newestPath: string;
   #map: ClusterMap | undefined;
+  /** Newer maps that are not durable yet, in order. */
+  readonly #unstored: ClusterMap[] = [];
   #first: ClusterMap | undefined;
   #incarnations: ReadonlyMap<NodeId, string> = new Map();
   readonly #earlier = new EarlierMaps();
@@ -83,6 +95,15 @@ export class KnownMap {
 
   get current(): ClusterMap | undefined {
     return this.#map;
+  }
+
+  /** The newest map, even if it is not stored yet. A change must build on this one, or it would undo an earlier change. */
+  get latest(): ClusterMap | undefined {
+    return this.#unstored.at(-1) ?? this.#map;
+  }
+
+  get latestEpoch(): number {
+    return this.latest?.epoch ?? 0;
   }
 
   /** Buckets of one replication, by id. */
@@ -129,7 +150,7 @@ export class KnownMap {
   }
 
   #write(path: string, map: ClusterMap): void {
-    this.#disk.replace(path, sealJson(JSON.parse(encodeMap(map).toString('utf8')) as object));
+    this.#disk.replace(path, sealMap(map));
   }
 
   /** Stores the first map, durably, unless one is stored. */
@@ -143,9 +164,20 @@ export class KnownMap {
     for (const path of [this.#newestPath, this.#firstPath]) this.#write(path, map);
   }
 
-  /** Stores the current map durably. */
-  storeNewest(): void {
-    if (this.#map !== undefined) this.#write(this.#newestPath, this.#map);
+  /** Stores a newer map, and passes it to `use` when it is durable. Maps are passed in order, but some may be skipped. */
+  storeNewest(map: ClusterMap, files: MapFiles, use: (map: ClusterMap) => void): void {
+    invariant(map.epoch > this.latestEpoch, 'the stored epoch never goes back');
+    if (files.mayBlock && this.#unstored.length === 0) {
+      this.#write(this.#newestPath, map);
+      use(map);
+      return;
+    }
+    if (this.#unstored.push(map) > LIMITS.maxUnstoredMaps) this.#unstored.splice(-2, 1);
+    const { epoch } = map;
+    files.replaceInBackground(this.#newestPath, sealMap(map), () => {
+      while (this.#unstored[0] !== undefined && this.#unstored[0].epoch <= epoch)
+        use(this.#unstored.shift()!);
+    });
   }
 
   /** Makes `map` the current map. Returns false, and changes nothing, if the current map is at least as new. */

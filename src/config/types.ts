@@ -14,7 +14,7 @@ import type { FoundingRule, TopologyName } from '../topology/names.js';
 import type { ShardDescription } from '../topology/static/shards.js';
 import type { SyncMode } from '../wal/types.js';
 
-/** `auto` measures the disk and chooses. The other two force how the log is synced. */
+/** `auto` means `background` on a node with peers; a single node measures its disk. The other two force how the log is synced. */
 export type ConfiguredSyncStrategy = 'auto' | 'blocking' | 'background';
 
 export type LogLevel = 'trace' | 'debug' | 'info' | 'warn' | 'error' | 'silent';

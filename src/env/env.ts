@@ -114,10 +114,15 @@ export interface DiskSpace {
   readonly totalBytes: number;
 }
 
-/** Files. Paths use `/`. */
+export interface NameChangeOptions {
+  /** With `false` the call does not sync, and the change is durable only after a sync of its directory. */
+  readonly sync: boolean;
+}
+
+/** Files. Paths use `/`. A serving node with peers makes no call that syncs on the event loop (`background-syncs.ts`). */
 export interface Disk {
-  /** Creates the directory and its parents when they are missing. */
-  makeDirectory(path: string): void;
+  /** Creates the directory and its parents when they are missing, durably. */
+  makeDirectory(path: string, options?: NameChangeOptions): void;
   /** Names (not paths) in a directory, sorted, without files that systems leave there; empty when the directory does not exist. */
   list(path: string): string[];
   exists(path: string): boolean;
@@ -130,7 +135,7 @@ export interface Disk {
   replaceInBackground(path: string, bytes: Uint8Array, callback: (error: Error | undefined) => void): void;
   remove(path: string): void;
   /** Moves a file to another path, replacing any file there, durably and atomically. */
-  move(from: string, to: string): void;
+  move(from: string, to: string, options?: NameChangeOptions): void;
   /** Removes a file, durably, off the event loop. */
   removeInBackground(path: string, callback: (error: Error | undefined) => void): void;
   removeDirectory(path: string): void;
@@ -150,6 +155,7 @@ export interface Disk {
   protectFiles?(directory: string): readonly Error[];
   /** Makes creations and removals in a directory durable. */
   syncDirectory(path: string): void;
+  syncDirectoryInBackground(path: string, callback: (error: Error | undefined) => void): void;
   /** Measures the space at this path off the event loop. The callback gets undefined if the system does not report it. */
   measureSpace(path: string, callback: (space: DiskSpace | undefined) => void): void;
   /**

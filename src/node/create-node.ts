@@ -21,6 +21,7 @@ import { holdsReplication } from '../topology/names.js';
 import type { WriteAheadLog } from '../wal/types.js';
 import { openLog } from '../wal/write-ahead-log.js';
 import { takeCopy } from './directory/copied-directory.js';
+import { DirectoryFiles } from './directory/directory-files.js';
 import { emptyDirectory } from './directory/empty-directory.js';
 import { type Identity, openIdentity, openLevel, requireReadable } from './directory/identity.js';
 import { checkNoRecovery } from './directory/new-cluster/marker.js';
@@ -157,7 +158,8 @@ async function openNode(
     );
     // A new node stores its first map when it is admitted, and cannot wait for space then.
     if (!env.disk.exists(`${directory}/${FIRST_MAP_FILE}`)) diskSpaceMonitor.requireSmallReserve();
-    const level = openLevel(env.disk, directory, identity, ownRelease, dependencies.logger);
+    const files = new DirectoryFiles(env.disk);
+    const level = openLevel(env.disk, directory, identity, ownRelease, dependencies.logger, files);
     const self = describe(configuration, identity, ownRelease);
     const open = (): WriteAheadLog =>
       openLog(env.disk, env.clock, `${directory}/log`, {
@@ -171,6 +173,7 @@ async function openNode(
     const readStarts = (): Starts =>
       new Starts({
         disk: env.disk,
+        files,
         random: env.random,
         directory,
         mayBeMissing: identity.isOld === true || !env.disk.exists(`${directory}/${FIRST_MAP_FILE}`),
@@ -225,6 +228,7 @@ async function openNode(
         logger: dependencies.logger,
         begins: async () => dependencies.beforeLoading?.(stored.nodes.length === 1),
       });
+    mirror?.keepLog(log);
     mirror?.keepStore((copy) => host.copyTo(copy));
     node = new Node(
       configuration,
@@ -237,6 +241,7 @@ async function openNode(
         diskSpaceMonitor,
         repairedLocations,
         starts,
+        files,
         engines,
         users: dependencies.users ?? [],
         skippedCommands: dependencies.skippedCommands,

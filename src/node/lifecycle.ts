@@ -111,6 +111,14 @@ export class NodeLifecycle implements Ticked, LifecycleControl {
       this,
     );
     this.parts = new NodeParts(configuration, env, logger, resources, this);
+    resources.files.serve({
+      log: resources.log,
+      mayBlock: () =>
+        this.phase === 'starting' ||
+        configuration.storage.syncStrategy === 'blocking' ||
+        this.parts.known.current?.nodes.length === 1,
+      onFailure: (error) => this.fail(error),
+    });
   }
 
   /**
@@ -237,7 +245,7 @@ export class NodeLifecycle implements Ticked, LifecycleControl {
     });
   }
 
-  /** Applies a map from a peer, or one that was decided here. Maps that are not newer are ignored. */
+  /** Applies a map from a peer, or one that was decided here, once it is stored. Maps that are not newer are ignored. */
   applyMap(map: ClusterMap): void {
     if (this.phase === 'failed') return;
     const { known } = this.parts;
@@ -247,6 +255,15 @@ export class NodeLifecycle implements Ticked, LifecycleControl {
       return;
     }
     if (getLevel(map) > this.parts.level.inUse) this.#guarded(() => this.#raiseToMapLevel(map));
+    if (this.failure !== undefined) return;
+    if (begins) this.#useMap(map);
+    else if (map.epoch > known.latestEpoch)
+      this.#guarded(() => known.storeNewest(map, this.#resources.files, (stored) => this.#useMap(stored)));
+  }
+
+  #useMap(map: ClusterMap): void {
+    const { known } = this.parts;
+    const begins = known.current === undefined;
     if (this.failure !== undefined || !known.update(map)) return;
     this.noteActivity();
     this.isLeaving = isNodeLeaving(map, this.#resources.self.id);
@@ -256,7 +273,6 @@ export class NodeLifecycle implements Ticked, LifecycleControl {
         if (this.failure === undefined) this.#serve();
         return;
       }
-      known.storeNewest();
       // A node that is recovering or waiting for others does not use the map yet.
       if (this.phase === 'serving') this.parts.follow(map);
     });
@@ -271,7 +287,7 @@ export class NodeLifecycle implements Ticked, LifecycleControl {
    * that no request fails.
    */
   #leave(map: ClusterMap): void {
-    if (map.epoch <= this.parts.known.epoch || this.#hasLeft) return;
+    if (map.epoch <= this.parts.known.latestEpoch || this.#hasLeft) return;
     this.#hasLeft = true;
     const reason = hasLeft(this.#resources.self);
     if (this.phase === 'starting') this.fail(reason);
@@ -343,6 +359,7 @@ export class NodeLifecycle implements Ticked, LifecycleControl {
     if (clean && !(await checkpointer.finish(LIMITS.stopCheckpointMs)))
       this.#logger.warn({}, 'the last checkpoint is not complete, so the next start takes longer');
     await this.parts.epochs.close();
+    await this.#resources.files.close();
     await mirror?.stop();
     await log.close();
     await histories.close();

@@ -83,7 +83,8 @@ export class StatusService implements StatusApi {
 
   users(): KnownUsers {
     const { known, topology } = this.#parts;
-    const map = known.current ?? this.#lifecycle.storedMap;
+    // Revoked rights must not wait for a disk that hangs.
+    const map = known.latest ?? this.#lifecycle.storedMap;
     if (map !== undefined) return map.users;
     if (!topology.isFirst) return 'unknown';
     const { users } = this.#resources;

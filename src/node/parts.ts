@@ -60,6 +60,7 @@ import { createTopology } from '../topology/index.js';
 import type { Topology } from '../topology/topology.js';
 import type { WriteAheadLog } from '../wal/types.js';
 import { hasHandedOverAll } from './cleaning.js';
+import type { DirectoryFiles } from './directory/directory-files.js';
 import { RollbackCheck } from './directory/rollback-check.js';
 import type { Starts } from './directory/starts.js';
 import { LeaderGossip } from './leader-gossip.js';
@@ -83,6 +84,7 @@ export interface NodeResources {
   /** Number of damaged regions of the log that were repaired at startup. */
   readonly repairedLocations: number;
   readonly starts: Starts;
+  readonly files: DirectoryFiles;
   readonly level: NodeLevel;
   readonly engines: EngineHost;
   /** The users in the configuration. */

@@ -161,7 +161,10 @@ export class PeerListener implements PeerHandlers {
     }
   }
 
-  onNewerEpoch(from: NodeId): void {
+  onNewerEpoch(from: NodeId, epoch: number): void {
+    const { known } = this.#parts;
+    // The map may have arrived already, and wait for the disk.
+    if (epoch > known.epoch && epoch <= known.latestEpoch) return;
     this.#parts.topology.newerMapSeen(from);
   }
 

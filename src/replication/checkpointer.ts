@@ -12,7 +12,7 @@
  * Memory engines of eventual buckets, and the journal from which they are recovered, are written back less often. The same keys
  * are overwritten again and again, and each write-back is a load on all nodes at once.
  */
-import { asError, invariant } from '../base/errors.js';
+import { invariant } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import type { EngineHost } from '../engine/engine-host.js';
 import type { Clock } from '../env/env.js';
@@ -163,11 +163,13 @@ export class Checkpointer {
 
   /**
    * Like `mayApply`, for writes whose clients are waiting. A checkpoint of scattered keys may take longer than the request
-   * timeout, so these writes do not all wait for its end: they are admitted gradually as it progresses.
+   * timeout, so these writes do not all wait for its end: they are admitted gradually as it progresses. They also wait while the
+   * log is held, because they may depend on the file that it waits for.
    */
   mayApplyNext(): boolean {
     const ledgerBytes = this.#engines.ledgerBytes();
-    const mayApply = ledgerBytes < this.#openLedgerBytes && !this.#exceedsBacklog(ledgerBytes);
+    const mayApply =
+      !this.#log.isHeld && ledgerBytes < this.#openLedgerBytes && !this.#exceedsBacklog(ledgerBytes);
     if (!mayApply) this.#isHoldingWrites = true;
     return mayApply;
   }
@@ -299,24 +301,21 @@ export class Checkpointer {
   #start(): void {
     invariant(!this.#running, 'one checkpoint at a time');
     this.#running = true;
-    if (!this.#log.syncsLater) {
-      this.#writeBack();
-      return;
-    }
-    // The first commit syncs most of the log in the background, and the second one the entries that arrived in the meantime.
+    if (this.#log.syncsLater || this.#log.isHeld) this.#writeBackAfterSync();
+    else this.#writeBack();
+  }
+
+  /** Commits are acknowledged in order. So when this one is, every entry that may have been applied is durable. */
+  #writeBackAfterSync(): void {
     this.#log.demandSync();
     this.#log.commit((error) => {
       if (this.#stopped && this.#afterStop === undefined) return;
-      try {
-        if (error !== undefined) throw error;
-        this.#log.syncNow();
-      } catch (failure) {
+      if (error !== undefined) {
         this.#running = false;
-        this.#fail(asError(failure));
-        this.#afterStop?.(asError(failure));
-        return;
-      }
-      this.#writeBack();
+        this.#fail(error);
+        this.#afterStop?.(error);
+      } else if (this.#log.isHeld) this.#writeBackAfterSync();
+      else this.#writeBack();
     });
   }
 

@@ -9,9 +9,15 @@
  */
 import { createHash, createPrivateKey, createPublicKey, type KeyObject, X509Certificate } from 'node:crypto';
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { QuoinError } from '../base/errors.js';
-import { makeOwnedDirectory, replaceWithDraft, writeDurableFile } from '../env/real/permissions.js';
+import {
+  makeOwnedDirectory,
+  replaceWithDraft,
+  replaceWithDraftInBackground,
+  writeDurableFile,
+} from '../env/real/permissions.js';
 import { type Issuer, issueCertificate, keyPem, newKey } from './issue.js';
 import { formatJoinToken, newJoinToken } from './join-token.js';
 import { checkNameForCertificates, nodeUri } from './node-names.js';
@@ -49,6 +55,13 @@ export function writeSecret(path: string, text: string): void {
   replaceWithDraft(path, draft);
 }
 
+/** Like `writeSecret`, for a node that serves. Only one call per path may be in flight. */
+export async function writeSecretInBackground(path: string, text: string): Promise<void> {
+  const draft = `${path}.${process.pid}.new`;
+  await writeFile(draft, text, { mode: 0o600, flush: true });
+  await replaceWithDraftInBackground(path, draft);
+}
+
 function joinTokenError(message: string): QuoinError {
   return new QuoinError('WRONG_ARGUMENTS', message, {
     remedy: 'Make a new token with `quoin init token` where the authority of the cluster is.',
@@ -60,6 +73,7 @@ export class Authority {
   readonly #joinTokensDirectory: string;
   readonly #clusterName: string;
   readonly #issuer: Issuer;
+  #lastAdmission: Promise<unknown> = Promise.resolve();
 
   /** Throws CONFIG_INVALID when the directory is not an authority's. */
   constructor(directory: string) {
@@ -114,7 +128,18 @@ export class Authority {
     secret: Buffer,
     request: NodeCertificateRequest,
     known: readonly string[],
-  ): { node: string; certificate: string } {
+  ): Promise<{ node: string; certificate: string }> {
+    // Each admission must see the tokens and ids that the earlier ones have used.
+    const admitted = this.#lastAdmission.then(() => this.#admit(secret, request, known));
+    this.#lastAdmission = admitted.catch(() => {});
+    return admitted;
+  }
+
+  async #admit(
+    secret: Buffer,
+    request: NodeCertificateRequest,
+    known: readonly string[],
+  ): Promise<{ node: string; certificate: string }> {
     const id = sha256Hex(secret);
     const joinToken = this.#read(id);
     if (joinToken === undefined) throw joinTokenError('this cluster does not know the token');
@@ -129,7 +154,10 @@ export class Authority {
     if (joinToken.node === undefined && joinToken.usedBy === undefined && known.includes(node))
       throw joinTokenError(`there is a node '${node}' already, and the token is for a new one`);
     const certificate = this.issue(node, request.hosts, request.publicKey);
-    this.#store(id, { ...joinToken, usedBy: { node, key } });
+    await writeSecretInBackground(
+      join(this.#joinTokensDirectory, `${id}.json`),
+      JSON.stringify({ ...joinToken, usedBy: { node, key } }),
+    );
     return { node, certificate };
   }
 

@@ -132,7 +132,11 @@ function checkHosts(
   }
 }
 
-function handleRequest(request: Request, socket: TLSSocket, host: EnrolmentHost): EnrolmentResponse {
+async function handleRequest(
+  request: Request,
+  socket: TLSSocket,
+  host: EnrolmentHost,
+): Promise<EnrolmentResponse> {
   const { authority, clusterName } = host;
   const known = host.nodes();
   if (known === undefined) throw new QuoinError('STARTING', 'the node does not know its cluster yet');
@@ -151,7 +155,7 @@ function handleRequest(request: Request, socket: TLSSocket, host: EnrolmentHost)
   const hosts = (request.hosts ?? []).map((text) => parseHost(String(text)));
   checkHosts(hosts, known, request.node ?? authority.findTokenNode(secret), socket.remoteAddress ?? '');
   const ids = known.map(({ id }) => id);
-  const admitted = authority.admit(secret, { node: request.node, hosts, publicKey }, ids);
+  const admitted = await authority.admit(secret, { node: request.node, hosts, publicKey }, ids);
   const member = known.find(({ id }) => id === admitted.node);
   const predecessor = member && { resp: member.resp, http: member.http, grpc: member.grpc };
   return { ...admitted, clusterName, nodes, predecessor };
@@ -164,7 +168,7 @@ export async function serveEnrolment(socket: TLSSocket, host: EnrolmentHost): Pr
     const line = await readLine(socket);
     let response: EnrolmentResponse;
     try {
-      response = handleRequest(JSON.parse(line) as Request, socket, host);
+      response = await handleRequest(JSON.parse(line) as Request, socket, host);
     } catch (error) {
       const { code, message, remedy } =
         error instanceof QuoinError ? error : new QuoinError('WRONG_ARGUMENTS', asError(error).message);

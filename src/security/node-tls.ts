@@ -22,7 +22,7 @@ import type {
   PeerSecurity,
   PortOptions,
 } from '../base/network/connection-security.js';
-import { Authority, writeSecret } from './authority.js';
+import { Authority, writeSecretInBackground } from './authority.js';
 import { type Credentials, readCredentials, type TlsFiles } from './credentials.js';
 import { type ClusterNode, ENROLMENT, renewCertificate, serveEnrolment } from './enrolment.js';
 import { keyPem, newKey, publicKeyPem } from './issue.js';
@@ -175,7 +175,7 @@ export class NodeTls implements ConnectionSecurity, PeerSecurity {
     const renewed =
       this.#authority?.issue(own, listCertifiedHosts(certificate), publicKey) ??
       (await renewCertificate(this.#contacts(node), this.#context(), publicKeyPem(publicKey))).certificate;
-    writeSecret(configuration.cert, keyPem(key) + renewed);
+    await writeSecretInBackground(configuration.cert, keyPem(key) + renewed);
     logger.info({ name: own }, 'the certificate has been renewed');
     this.reload();
   }

@@ -65,15 +65,6 @@ export class DeferredSync {
     this.#advance();
   }
 
-  /** Makes everything written so far durable, and blocks the event loop meanwhile. Throws the disk's errors. */
-  syncNow(): void {
-    if (this.#synced >= this.#written) return;
-    const { clock, file } = this.#options;
-    const startMs = clock.monotonicMs();
-    file().syncBlocking();
-    this.#reached(this.#written, clock.monotonicMs() - startMs);
-  }
-
   /** Syncs the rest at once and calls back, never from within the call. Nothing may be written meanwhile. */
   whenSettled(callback: () => void): void {
     this.#onSettled = callback;
@@ -141,8 +132,7 @@ export class DeferredSync {
   }
 
   #reached(sequence: number, tookMs: number): void {
-    // A blocking sync may have advanced `#synced` further in the meantime.
-    this.#synced = Math.max(this.#synced, sequence);
+    this.#synced = sequence;
     this.#options.synced(this.#synced, tookMs);
     this.#acknowledgeReady();
     this.#advance();

@@ -98,17 +98,17 @@ export class EndMarker {
       );
   }
 
-  /** Called when the log has been opened, with its end. */
-  begin(end: LogEnd): void {
-    if (this.#known === undefined) {
+  /** Called when the log has been opened, with its end. Without `sync`, the caller syncs the marker before the first batch. */
+  begin(end: LogEnd, { sync }: { readonly sync: boolean }): void {
+    if (this.#known === undefined && sync) {
       const bytes = Buffer.alloc(2 * SLOT_DISTANCE_BYTES);
       for (const at of [0, SLOT_DISTANCE_BYTES]) this.#encode(end).copy(bytes, at);
       this.#disk.replace(this.#path, bytes);
     }
-    this.#file = this.#disk.open(this.#path, { create: false });
-    if (this.#known !== undefined && this.#known.syncsLater !== this.#syncsLater) {
+    this.#file = this.#disk.open(this.#path, { create: !sync });
+    if (this.#known === undefined ? !sync : this.#known.syncsLater !== this.#syncsLater) {
       for (const at of [0, SLOT_DISTANCE_BYTES]) this.#file.writeAt(at, this.#encode(end));
-      this.#file.syncBlocking();
+      if (sync) this.#file.syncBlocking();
     }
     // After a power failure the file may be older than the log.
     this.write(end);
@@ -117,6 +117,10 @@ export class EndMarker {
   /** Called when a sync has made this batch durable. */
   write(end: LogEnd): void {
     this.#file?.writeAt((end.sequence % 2) * SLOT_DISTANCE_BYTES, this.#encode(end));
+  }
+
+  sync(callback: (error: Error | undefined) => void): void {
+    this.#file?.sync(callback);
   }
 
   close(): void {

@@ -255,16 +255,13 @@ export function recover(options: RecoveryOptions): Recovered {
   if (typeof groups === 'string') throw damaged(found[0]?.path ?? directory, SEGMENT_HEADER_BYTES, groups);
   endMarker?.check(directory, segments, nextSequence);
 
-  // Nothing on disk has been changed up to here.
+  // Nothing on disk has been changed up to here. The caller syncs the directory and the last segment.
   if (unfinished !== undefined) disk.remove(unfinished);
-  // The last process may have been killed between creating a segment and syncing its name.
-  disk.syncDirectory(directory);
   if (last !== undefined) {
     const { segment, scan, bytes } = last;
     if (scan.torn) segment.zeroFrom(scan.tail);
     const inDoubt = scan.inDoubt === -1 ? 0 : scan.inDoubt;
     segment.file.writeAt(inDoubt, bytes.subarray(inDoubt, scan.tail));
-    segment.file.syncBlocking();
   }
   return { segments, groups, nextSequence };
 }

@@ -40,14 +40,20 @@ export class LogSegment {
     this.filled = filled;
   }
 
-  /** Creates the file with a durable header. Overwrites any file left by an interrupted creation under the same name. */
-  static create(advanceTail: SegmentLocation, number: number, firstSequence: number): LogSegment {
+  /** Creates the file with its header. Overwrites any file left by an interrupted creation under the same name. */
+  static create(
+    advanceTail: SegmentLocation,
+    number: number,
+    firstSequence: number,
+    { sync }: { readonly sync: boolean },
+  ): LogSegment {
     const { disk, directory } = advanceTail;
     const { segment, header } = LogSegment.#new(advanceTail, number, firstSequence);
     const file = disk.open(segment.path, { create: true });
     segment.#file = file;
     file.truncate(0);
     file.writeAt(0, header);
+    if (!sync) return segment;
     file.syncBlocking();
     disk.syncDirectory(directory);
     return segment;

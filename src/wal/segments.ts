@@ -34,8 +34,8 @@ export class Segments {
   }
 
   /** Takes the segments that recovery has found; a new log gets its first segment. */
-  open(found: readonly LogSegment[], nextSequence: number): void {
-    this.#all = found.length > 0 ? [...found] : [LogSegment.create(this.#options, 1, nextSequence)];
+  open(found: readonly LogSegment[], nextSequence: number, opening: { readonly sync: boolean }): void {
+    this.#all = found.length > 0 ? [...found] : [LogSegment.create(this.#options, 1, nextSequence, opening)];
     this.#options.manifest?.extend(this.active.number);
   }
 

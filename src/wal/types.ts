@@ -94,8 +94,9 @@ export interface WriteAheadLog {
   demandSync(): void;
   /** With peers, the strategy `auto` never blocks the event loop. */
   setHasPeers(hasPeers: boolean): void;
-  /** Makes all acknowledged commits durable before it returns, which may take long. */
-  syncNow(): void;
+  /** Begins no write and no commit until the returned function is called. With an error, that fails the log and keeps it held. */
+  hold(): (error?: Error) => void;
+  readonly isHeld: boolean;
   /** Set once a write or sync has failed. */
   readonly failure: Error | undefined;
   statistics(): LogStatistics;

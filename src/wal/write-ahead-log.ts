@@ -64,6 +64,8 @@ export interface LogOptions {
   readonly endPath?: string;
   /** Identifies the log's owner: a random text that no other node has. */
   readonly owner?: string;
+  /** The syncs of opening run in the background. A power failure meanwhile may leave a log that counts as damaged. */
+  readonly opensInBackground?: boolean;
 }
 
 /** Opens the log in `directory`, which is created when missing. Throws LOG_DAMAGED, LOG_TOO_NEW or FOREIGN_DIRECTORY. */
@@ -117,6 +119,7 @@ class SegmentedLog implements WriteAheadLog {
   #waiting: OnDurable[] = [];
   #failure: Error | undefined;
   #closed = false;
+  #holds = 0;
   #ending: Promise<void> | undefined;
   #onEnd: () => void = () => {};
   /** Set when the next batch should check whether segments can be deleted. */
@@ -166,7 +169,8 @@ class SegmentedLog implements WriteAheadLog {
       onDeleted: () => this.#endIfClosed(),
     });
     this.#segments = segments;
-    disk.makeDirectory(directory);
+    const opening = { sync: options.opensInBackground !== true };
+    disk.makeDirectory(directory, opening);
     const recovered = recover({
       disk,
       directory,
@@ -176,20 +180,33 @@ class SegmentedLog implements WriteAheadLog {
       manifest,
       endMarker: this.#endMarker,
     });
-    const last = recovered.segments[recovered.segments.length - 1];
+    const last = recovered.segments.at(-1);
+    if (opening.sync) {
+      // The last process may have been killed before it synced a segment or its name.
+      disk.syncDirectory(directory);
+      last?.file.syncBlocking();
+    }
     // The end marker must exist before `manifest.ts` records that there is one.
-    this.#endMarker?.begin({
-      segment: last?.number ?? 0,
-      salt: last?.salt ?? 0,
-      sequence: recovered.nextSequence - 1,
-    });
-    segments.open(recovered.segments, recovered.nextSequence);
+    this.#endMarker?.begin(
+      {
+        segment: last?.number ?? 0,
+        salt: last?.salt ?? 0,
+        sequence: recovered.nextSequence - 1,
+      },
+      opening,
+    );
+    segments.open(recovered.segments, recovered.nextSequence, opening);
     this.#groups = recovered.groups;
     this.#recovered = new Set(recovered.groups.keys());
     this.#sequence = recovered.nextSequence;
     this.#written = this.#end;
     this.#locate();
     this.#deferredSync = sync === 'always' ? undefined : this.#createDeferredSync(sync);
+    if (opening.sync) return;
+    segments.active.file.sync(this.hold());
+    this.#endMarker?.sync(this.hold());
+    for (const path of [directory, directory.slice(0, directory.lastIndexOf('/'))])
+      disk.syncDirectoryInBackground(path, this.hold());
   }
 
   #createDeferredSync(mode: Exclude<SyncMode, 'always'>): DeferredSync {
@@ -334,14 +351,19 @@ class SegmentedLog implements WriteAheadLog {
     this.#demandsSync = true;
   }
 
-  syncNow(): void {
-    if (this.#deferredSync === undefined || this.#failure !== undefined || this.#closed) return;
-    try {
-      this.#deferredSync.syncNow();
-    } catch (error) {
-      this.#fail(error, 'sync', []);
-      throw this.#failure ?? error;
-    }
+  get isHeld(): boolean {
+    return this.#holds > 0;
+  }
+
+  hold(): (error?: Error) => void {
+    this.#holds++;
+    return (error) => {
+      invariant(this.#holds > 0, 'a hold of the log is released once');
+      if (error === undefined) this.#holds--;
+      if (this.#closed || this.#failure !== undefined) return;
+      if (error !== undefined) this.#fail(error, 'write', []);
+      else if (this.#phase === 'idle' && this.#waiting.length > 0) this.#start();
+    };
   }
 
   admitLargeEntry(begin: () => void): void {
@@ -438,6 +460,7 @@ class SegmentedLog implements WriteAheadLog {
   #flush(): void {
     if (this.#closed) return;
     this.#phase = 'idle';
+    if (this.isHeld) return;
     if (!this.#writer.isEmpty && this.#batchSegment !== this.#segments.active.number) {
       this.#phase = 'working';
       if (this.#deferredSync === undefined) this.#makeSegment();

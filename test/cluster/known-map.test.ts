@@ -4,6 +4,7 @@ import { firstMap } from '../../src/cluster/formation.js';
 import { KnownMap } from '../../src/cluster/known-map.js';
 import type { ClusterMap } from '../../src/cluster/map.js';
 import { encodeMap } from '../../src/cluster/map-codec.js';
+import { DirectoryFiles } from '../../src/node/directory/directory-files.js';
 import { manualEnv } from '../support/fakes/manual-env.js';
 import { SPREAD_BUCKET } from '../support/nodes/nodes.js';
 
@@ -39,8 +40,7 @@ describe('the map that a node knows', () => {
     known.update(FIRST);
     known.storeFirst(FIRST);
     expect(new KnownMap(disk, '/data').stored()).toEqual({ first: FIRST, newest: FIRST });
-    known.update(ofEpoch(7));
-    known.storeNewest();
+    known.storeNewest(ofEpoch(7), new DirectoryFiles(disk), () => {});
     expect(new KnownMap(disk, '/data').stored()).toEqual({ first: FIRST, newest: ofEpoch(7) });
   });
 

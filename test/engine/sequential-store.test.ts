@@ -114,6 +114,10 @@ test('the names of the data file and of its copy are synced', async () => {
   const synced: string[] = [];
   const watched = new RealDisk();
   watched.syncDirectory = (path) => void synced.push(...disk.list(path).map((name) => join(path, name)));
+  watched.syncDirectoryInBackground = (path, callback) => {
+    watched.syncDirectory(path);
+    setImmediate(callback, undefined);
+  };
   const store = new LmdbDiskStore({ directory, clock, disk: watched });
   await store.copyTo(copy);
   await store.close();

@@ -131,7 +131,13 @@ test('writes, clears, drops and notes between the steps all reach the new file',
 test('the files that a kill leaves at each step open with all records', async () => {
   const { directory, disk, store } = await openFilled(200);
   const images: string[] = [];
-  for (const method of ['measureSpace', 'syncDirectory', 'move', 'removeDirectory'] as const) {
+  for (const method of [
+    'measureSpace',
+    'makeDirectory',
+    'syncDirectoryInBackground',
+    'move',
+    'removeDirectory',
+  ] as const) {
     const original = disk[method].bind(disk) as (...args: unknown[]) => void;
     disk[method] = (...args: unknown[]): void => {
       images.push(createTestDirectory());
@@ -162,13 +168,10 @@ test('commits go on after a failed rename, but not after one that may not be dur
   const fail = (): never => {
     throw new QuoinError('DISK_FAILED', 'planted');
   };
-  const move = vi.spyOn(disk, 'move').mockImplementationOnce(fail);
+  vi.spyOn(disk, 'move').mockImplementationOnce(fail);
   await expect(store.file.compact()).rejects.toThrow('planted');
   await write(store, 't', listWrites(1, 'new'));
-  move.mockImplementationOnce((from, to) => {
-    new RealDisk().move(from, to);
-    fail();
-  });
+  vi.spyOn(disk, 'syncDirectoryInBackground').mockImplementationOnce(fail);
   await expect(store.file.compact()).rejects.toThrow('planted');
   await expect(write(store, 't', listWrites(1, 'lost'))).rejects.toMatchObject({ code: 'SYNC_FAILED' });
 });

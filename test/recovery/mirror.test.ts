@@ -52,7 +52,7 @@ test.each(SIDES)('goes on without the %s while that fails, and catches it up', a
   expect(areEqual(disk)).toBe(false);
 
   disk.onWrite = () => {};
-  const catchUp = new MirrorCatchUp(mirrored, () => {});
+  const catchUp = new MirrorCatchUp(mirrored, log, async () => {});
   for (let turn = 0; turn < 50 && mirrored.lost !== undefined; turn++) {
     catchUp.tick(clock.monotonicMs());
     clock.elapse(1000);

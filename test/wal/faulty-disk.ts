@@ -284,6 +284,10 @@ export class FaultyDisk implements Disk {
     throw new Error('the log does not ask when the machine started');
   }
 
+  syncDirectoryInBackground(_path: string, callback: (error: Error | undefined) => void): void {
+    this.#inBackground(() => this.syncDirectory(), callback);
+  }
+
   measureSpace(_path: string, callback: (space: DiskSpace | undefined) => void): void {
     callback(undefined);
   }

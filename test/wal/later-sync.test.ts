@@ -29,6 +29,11 @@ function losePower(harness: LogHarness): void {
   harness.disk.crash(() => 0);
 }
 
+function syncLog(harness: LogHarness): Error | undefined {
+  harness.log.demandSync();
+  return harness.commit();
+}
+
 describe.each(['interval', 'never'] as const)('a log with sync: %s', (sync) => {
   test('answers a commit that is written, and loses nothing when the process dies', () => {
     const harness = logOf(sync);
@@ -41,7 +46,7 @@ describe.each(['interval', 'never'] as const)('a log with sync: %s', (sync) => {
   test('opens after a power failure with what was synced', () => {
     const harness = logOf(sync);
     commit(harness, 1);
-    harness.log.syncNow();
+    syncLog(harness);
     for (let index = 2; index <= 5; index++) commit(harness, index);
     losePower(harness);
     expect(harness.reopen().group(1).lastIndex()).toBe(1);
@@ -87,7 +92,7 @@ describe.each(['interval', 'never'] as const)('a log with sync: %s', (sync) => {
     const harness = logOf(sync);
     commit(harness, 1);
     harness.disk.failSyncs = true;
-    expect(() => harness.log.syncNow()).toThrow(expect.objectContaining({ code: 'SYNC_FAILED' }));
+    expect(syncLog(harness)).toMatchObject({ code: 'SYNC_FAILED' });
     harness.log.append(1, [entry(2, 1)]);
     expect(harness.commit()).toMatchObject({ code: 'SYNC_FAILED' });
   });
@@ -122,7 +127,7 @@ describe('a tail that a power failure has torn out of order', () => {
     const harness = logOf(sync);
     commit(harness, 1);
     if (sync === 'always') harness.settle();
-    else harness.log.syncNow();
+    else syncLog(harness);
     for (let index = 2; index <= 4; index++) {
       commit(harness, index, Buffer.alloc(4 * SECTOR_BYTES, index));
       if (sync === 'always') harness.settle();

@@ -1,5 +1,7 @@
 /** Copies files of a store while the store is in use, yielding to the event loop between steps. */
-import type { Disk, DiskFile } from '../../env/env.js';
+
+import { makeDurableDirectory, syncFile, syncNames } from '../../env/background-syncs.js';
+import type { Disk } from '../../env/env.js';
 import type { WriteSlices } from './write-slices.js';
 
 /** Bytes copied in one step. */
@@ -13,12 +15,12 @@ export async function copyFiles(
   slices: WriteSlices,
 ): Promise<void> {
   for (const path of paths) {
+    if (!disk.exists(target) && disk.exists(path)) await makeDurableDirectory(disk, target);
     // The removal of an obsolete file may have begun before the copy.
     if (!disk.exists(path)) continue;
-    if (!disk.exists(target)) disk.makeDirectory(target);
     await copyFile(disk, path, `${target}/${path.slice(path.lastIndexOf('/') + 1)}`, slices);
   }
-  if (disk.exists(target)) disk.syncDirectory(target);
+  if (disk.exists(target)) await syncNames(disk, target);
 }
 
 async function copyFile(disk: Disk, from: string, to: string, slices: WriteSlices): Promise<void> {
@@ -35,10 +37,4 @@ async function copyFile(disk: Disk, from: string, to: string, slices: WriteSlice
     source.close();
     target.close();
   }
-}
-
-export function syncFile(file: DiskFile): Promise<void> {
-  return new Promise((resolve, reject) => {
-    file.sync((error) => (error === undefined ? resolve() : reject(error)));
-  });
 }

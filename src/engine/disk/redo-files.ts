@@ -7,6 +7,7 @@
  */
 import { sliceBytes } from '../../base/encoding/short-bytes.js';
 import { KEY_HASH_END, SLOT_COUNT } from '../../base/slots.js';
+import { makeDurableDirectory, syncNames } from '../../env/background-syncs.js';
 import type { Clock, Disk } from '../../env/env.js';
 import { DamageTracker } from '../repair/damage.js';
 import { createPart, decodeFilesNote, encodeFilesNote } from '../sequential/files-note.js';
@@ -54,7 +55,7 @@ export class RedoFiles {
     throttle: BatchThrottle | undefined,
   ): Promise<{ readonly note: Buffer; readonly remove: () => void }> {
     const { directory, disk, clock } = this.#options;
-    if (!disk.exists(directory)) disk.makeDirectory(directory);
+    if (!disk.exists(directory)) await makeDurableDirectory(disk, directory);
     const throttled = new ThrottledWrites(new WriteSlices(clock, throttle));
     const writers = new Map<string, PartWriter>();
     const unsynced = new UnsyncedFiles();
@@ -82,7 +83,7 @@ export class RedoFiles {
       remove();
       throw error;
     }
-    disk.syncDirectory(directory);
+    await syncNames(disk, directory);
     const parts = [...writers].map(([table, { part, sizeBytes }]) => [table, [{ part, sizeBytes }]] as const);
     return { note: encodeFilesNote(this.#next, new Map(parts)), remove };
   }

@@ -54,9 +54,9 @@ interface CompactionOptions<Store> {
   readonly clock: Clock;
   /** Resolves when the commit that is in flight at the beginning has ended. */
   readonly after: Promise<void>;
-  readonly openCopy: (directory: string) => Store;
+  readonly openCopy: (directory: string) => Promise<Store>;
   /** Exchanges the files of the two stores. The copy is then closed with the old file. */
-  readonly install: (copy: Store) => void;
+  readonly install: (copy: Store) => Promise<void>;
 }
 
 export function getCompactionDirectory(storeDirectory: string): string {
@@ -113,7 +113,7 @@ export class LmdbCompaction<Store extends CopiedStore> {
       await this.#step(() => this.#begin());
       for (const table of this.#cursors.keys())
         while (this.#cursors.has(table)) await this.#step(() => this.#copyRecords(table));
-      await this.#step(async () => this.#install());
+      await this.#step(() => this.#install());
     } finally {
       await this.#cleanUp();
     }
@@ -140,7 +140,7 @@ export class LmdbCompaction<Store extends CopiedStore> {
     this.#spareBytes = MIB + Math.min(LIMITS.minFreeDiskBytes, (space?.totalBytes ?? 0) / 16, copyBytes);
     requireSpace(space, copyBytes + this.#spareBytes);
     disk.removeDirectory(getCompactionDirectory(directory));
-    const copy = openCopy(getCompactionDirectory(directory));
+    const copy = await openCopy(getCompactionDirectory(directory));
     this.#copy = copy;
     const tables = new Map(source.tables().map((table) => [table, []]));
     for (const table of tables.keys()) {
@@ -179,7 +179,7 @@ export class LmdbCompaction<Store extends CopiedStore> {
     records.length = 0;
   }
 
-  #install(): void {
+  async #install(): Promise<void> {
     const { source, install } = this.#options;
     const copy = this.#copy!;
     const count = (store: Store, table: string): number | undefined =>
@@ -188,7 +188,7 @@ export class LmdbCompaction<Store extends CopiedStore> {
     for (const table of source.tables())
       if (count(source, table) !== count(copy, table)) throw this.#createDamageError(table);
     this.#isFollowing = false;
-    install(copy);
+    await install(copy);
   }
 
   async #cleanUp(): Promise<void> {

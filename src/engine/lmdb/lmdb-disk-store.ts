@@ -20,9 +20,9 @@ import { ScratchBuffer } from '../../base/encoding/scratch-buffer.js';
 import { asError, invariant, QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { KEY_HASH_END } from '../../base/slots.js';
+import { syncFile, syncNames } from '../../env/background-syncs.js';
 import type { Clock, Disk } from '../../env/env.js';
 import { isTransientDiskError } from '../../env/system-errors.js';
-import { syncFile } from '../disk/copy-files.js';
 import { decodeNote, diskKey, encodeKeyHash, encodeNote, encodeRecord } from '../disk/record-codec.js';
 import { SLICE_BYTES, WriteSlices } from '../disk/write-slices.js';
 import type { KeyHashRange } from '../record.js';
@@ -70,6 +70,8 @@ export interface LmdbDiskStoreOptions {
   readonly clock: Clock;
   /** For checking the data file before LMDB maps it. */
   readonly disk: Disk;
+  /** The store is the copy of a compaction, which a crash discards. */
+  readonly isTemporary?: boolean;
 }
 
 export class LmdbDiskStore implements DiskStore {
@@ -116,15 +118,7 @@ export class LmdbDiskStore implements DiskStore {
     this.#preloader = new Preloader(options.clock, this.#search);
     this.#guard = checkDataFile(options.disk, directory, options.clock);
     try {
-      this.#root = open<Buffer, Buffer>({
-        ...BINARY,
-        ...NO_READ_AHEAD,
-        ...FILE_MODE,
-        path: directory,
-        noSubdir: false,
-        overlappingSync: false,
-        maxDbs: MAX_DATABASES,
-      });
+      this.#root = openEnvironment(directory);
     } catch (error) {
       this.#guard?.close();
       throw lmdbError(error, `cannot open the data in ${directory}`, 'DISK_FAILED');
@@ -133,7 +127,7 @@ export class LmdbDiskStore implements DiskStore {
     try {
       this.#notes = this.#openAll(directory);
       // LMDB syncs the content of its data file, but never its name.
-      options.disk.syncDirectory(directory);
+      if (options.isTemporary !== true) options.disk.syncDirectory(directory);
     } catch (error) {
       this.#guard?.close();
       void this.#root.close();
@@ -422,7 +416,7 @@ export class LmdbDiskStore implements DiskStore {
       // LMDB syncs nothing of a copy.
       const copy = this.#disk.open(dataFilePath(directory), { create: false });
       await syncFile(copy).finally(() => copy.close());
-      this.#disk.syncDirectory(directory);
+      await syncNames(this.#disk, directory);
       this.#disk.protectFiles?.(directory);
     } catch (error) {
       throw lmdbError(error, `cannot copy the data to ${directory}`, 'DISK_FAILED');
@@ -441,7 +435,10 @@ export class LmdbDiskStore implements DiskStore {
       ...options,
       source: this,
       after: this.#lastCommit,
-      openCopy: (directory) => new LmdbDiskStore({ ...options, directory }),
+      openCopy: async (directory) => {
+        await createEmptyStore(this.#disk, directory);
+        return new LmdbDiskStore({ ...options, directory, isTemporary: true });
+      },
       install: (copy) => this.#exchangeFiles(copy),
     });
     try {
@@ -456,17 +453,9 @@ export class LmdbDiskStore implements DiskStore {
   }
 
   /** Continues with the environment of an equal store, and leaves the old one to that store to close. No commit is in flight. */
-  #exchangeFiles(copy: LmdbDiskStore): void {
+  async #exchangeFiles(copy: LmdbDiskStore): Promise<void> {
     if (this.#failure !== undefined) throw this.#failure;
-    const copyPath = dataFilePath(copy.#directory);
-    try {
-      this.#disk.move(copyPath, dataFilePath(this.#directory));
-    } catch (error) {
-      // If only the sync has failed, a start may find either file, so neither may get another commit.
-      if (!this.#disk.exists(copyPath))
-        this.#failure = new QuoinError('SYNC_FAILED', asError(error).message, { cause: error });
-      throw error;
-    }
+    this.#disk.move(dataFilePath(copy.#directory), dataFilePath(this.#directory), { sync: false });
     [this.#root, copy.#root] = [copy.#root, this.#root];
     copy.#lastCopy = this.#lastCopy;
     this.#notes = copy.#notes;
@@ -474,8 +463,15 @@ export class LmdbDiskStore implements DiskStore {
     for (const [name, table] of this.#tables) table.database = copy.openTable(name).database;
     this.#guard?.close();
     this.#search.close();
+    try {
+      await syncNames(this.#disk, this.#directory);
+    } catch (error) {
+      // A start may find either file, so neither may get another commit.
+      this.#failure = new QuoinError('SYNC_FAILED', asError(error).message, { cause: error });
+      throw error;
+    }
     // A crash before this move is harmless: the first process that opens a store resets its lock file.
-    this.#disk.move(`${copy.#directory}/lock.mdb`, `${this.#directory}/lock.mdb`);
+    this.#disk.move(`${copy.#directory}/lock.mdb`, `${this.#directory}/lock.mdb`, { sync: false });
   }
 
   async close(): Promise<void> {
@@ -492,6 +488,36 @@ export class LmdbDiskStore implements DiskStore {
     this.#guard?.close();
     this.#search.close();
     await this.#root.close();
+  }
+}
+
+function openEnvironment(directory: string): RootDatabase<Buffer, Buffer> {
+  return open<Buffer, Buffer>({
+    ...BINARY,
+    ...NO_READ_AHEAD,
+    ...FILE_MODE,
+    path: directory,
+    noSubdir: false,
+    overlappingSync: false,
+    maxDbs: MAX_DATABASES,
+  });
+}
+
+/** Makes a store's first commit on LMDB's writer thread. The constructor would sync it on the event loop. */
+async function createEmptyStore(disk: Disk, directory: string): Promise<void> {
+  disk.makeDirectory(directory, { sync: false });
+  checkSpaceToOpen(disk, directory);
+  let root: RootDatabase<Buffer, Buffer> | undefined;
+  try {
+    root = openEnvironment(directory);
+    await root.childTransaction(() => {
+      void root?.committed.then(ignore, ignore);
+      root?.openDB<Buffer, Buffer>(NOTES, BINARY).putSync(FORMAT_KEY, Buffer.from(FORMAT));
+    });
+  } catch (error) {
+    throw lmdbError(await resolveCause(error), `cannot create a store in ${directory}`, 'DISK_FAILED');
+  } finally {
+    await root?.close();
   }
 }
 

@@ -5,8 +5,8 @@
  * number of the last batch is the value of the key with one zero byte.
  *
  * The library writes on the calling thread. So a batch is written in slices, none of them synced, yielding to the event loop
- * between them; the system is asked to write RocksDB's log out in the background; and finally only the number is written with a
- * sync. RocksDB's log keeps the order of writes: when the number is there, everything before it is.
+ * between them; RocksDB's log is synced in the background; and finally the number is written, and synced in the same
+ * way. RocksDB's log keeps the order of writes: when the number is there, everything before it is.
  */
 
 import { ByteReader, ByteWriter } from '../../base/encoding/bytes.js';
@@ -15,6 +15,7 @@ import { copyBytes } from '../../base/encoding/short-bytes.js';
 import { invariant } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { KEY_HASH_END } from '../../base/slots.js';
+import { makeDurableDirectory, syncFile, syncNames } from '../../env/background-syncs.js';
 import type { Clock, Disk, DiskFile } from '../../env/env.js';
 import { isDiskFull } from '../../env/system-errors.js';
 import { diskKey, encodeKeyHash, encodeRecord } from '../disk/record-codec.js';
@@ -115,7 +116,7 @@ export class RocksDbStore implements SideStore {
   }
 
   async #open(): Promise<RocksDatabase> {
-    this.#disk.makeDirectory(this.#directory);
+    await makeDurableDirectory(this.#disk, this.#directory);
     const database = this.#createDatabase();
     await database.open(OPTIONS);
     this.#database = database;
@@ -210,30 +211,30 @@ export class RocksDbStore implements SideStore {
       else batch._put(key, record, DEFAULTS);
       written++;
       if (!slices.isOver(key.length + (record?.length ?? 0))) continue;
-      writeOut(batch, false);
+      writeOut(batch);
       await avoidWriteStall(database, this.#clock);
       await slices.pause(written);
       batch = database._chainedBatch();
     }
-    writeOut(batch, false);
+    writeOut(batch);
     await avoidWriteStall(database, this.#clock);
     await this.#syncLogs();
     const last = database._chainedBatch();
     const bytes = new ByteWriter(8);
     bytes.varint(number);
     last._put(NUMBER_KEY, bytes.take(), DEFAULTS);
-    writeOut(last, true);
+    writeOut(last);
+    await this.#syncLogs();
+    await syncNames(this.#disk, this.#directory);
     this.applied = number;
   }
 
-  /** Makes the system write RocksDB's log out off the event loop, so that the final sync has little left to do. */
+  /** Syncs RocksDB's log off the event loop. RocksDB removes a log file only after its content is durable in a table file. */
   async #syncLogs(): Promise<void> {
     for (const name of this.#disk.list(this.#directory)) {
       const file = name.endsWith('.log') ? this.#openLog(`${this.#directory}/${name}`) : undefined;
       if (file === undefined) continue;
-      await new Promise<void>((resolve, reject) => {
-        file.sync((error) => (error === undefined ? resolve() : reject(error)));
-      }).finally(() => file.close());
+      await syncFile(file).finally(() => file.close());
     }
   }
 
@@ -299,9 +300,9 @@ function clearRange(database: RocksDatabase, range: Required<RocksRange>): Promi
   });
 }
 
-function writeOut(batch: RocksBatch, sync: boolean): void {
+function writeOut(batch: RocksBatch): void {
   try {
-    batch._writeSync({ sync });
+    batch._writeSync({ sync: false });
   } finally {
     batch.close(() => {});
   }

@@ -13,6 +13,7 @@
  */
 import { asError, invariant } from '../../base/errors.js';
 import { SLOT_COUNT } from '../../base/slots.js';
+import { makeDurableDirectory, syncNames } from '../../env/background-syncs.js';
 import type { Clock, Disk } from '../../env/env.js';
 import { isTransientDiskError } from '../../env/system-errors.js';
 import { copyFiles } from '../disk/copy-files.js';
@@ -201,7 +202,6 @@ export class SequentialStore implements DiskStore {
     if (this.#failure !== undefined) throw this.#failure;
     const dropped = this.#pendingDrops;
     this.#pendingDrops = new Set();
-    if (!this.#disk.exists(this.#directory)) this.#disk.makeDirectory(this.#directory);
     const changes = own.flatMap((table) =>
       dropped.has(table.name)
         ? []
@@ -224,12 +224,13 @@ export class SequentialStore implements DiskStore {
     const unsynced = new UnsyncedFiles();
     let isDeciding = false;
     try {
+      if (!this.#disk.exists(this.#directory)) await makeDurableDirectory(this.#disk, this.#directory);
       for (const change of changes) {
         await change.write(batch.tables.get(change.table.name) ?? [], throttled);
         await unsynced.add(change, change.parts.length);
       }
       await unsynced.sync();
-      if (changes.some(({ hasCreatedFile }) => hasCreatedFile)) this.#disk.syncDirectory(this.#directory);
+      if (changes.some(({ hasCreatedFile }) => hasCreatedFile)) await syncNames(this.#disk, this.#directory);
       isDeciding = true;
       await this.#decide(
         batch,

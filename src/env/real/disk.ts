@@ -30,7 +30,7 @@ import {
 import { open, rename, rm } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import { invariant, QuoinError } from '../../base/errors.js';
-import type { DirectoryLock, Disk, DiskFile, DiskSpace } from '../env.js';
+import type { DirectoryLock, Disk, DiskFile, DiskSpace, NameChangeOptions } from '../env.js';
 import { readBootId } from './boot-id.js';
 import { lockDirectory } from './directory-lock.js';
 import { diskError, systemCode } from './disk-errors.js';
@@ -220,7 +220,7 @@ export class RealDisk implements Disk {
   readonly #space = new DiskSpaceMeter();
   #replacements = 0;
 
-  makeDirectory(path: string): void {
+  makeDirectory(path: string, options?: NameChangeOptions): void {
     const missing: string[] = [];
     for (let wanted = resolve(path); !existsSync(wanted); wanted = dirname(wanted)) missing.push(wanted);
     // Node.js's own recursive mkdir loops forever if the parent does not allow new directories (as in `/proc`).
@@ -234,7 +234,7 @@ export class RealDisk implements Disk {
           throw diskError(error, 'create directory', path);
       }
       // A new directory is an entry of its parent: durable once the parent has been synced.
-      this.syncDirectory(dirname(one));
+      if (options?.sync !== false) this.syncDirectory(dirname(one));
     }
     if (missing.length === 0 && !isDirectory(path))
       throw new QuoinError(
@@ -330,13 +330,13 @@ export class RealDisk implements Disk {
     }
   }
 
-  move(from: string, to: string): void {
+  move(from: string, to: string, options?: NameChangeOptions): void {
     try {
       renameSync(from, to);
     } catch (error) {
       throw diskError(error, 'move', from);
     }
-    this.syncDirectory(dirname(to));
+    if (options?.sync !== false) this.syncDirectory(dirname(to));
   }
 
   removeInBackground(path: string, callback: (error: Error | undefined) => void): void {
@@ -393,6 +393,10 @@ export class RealDisk implements Disk {
     } catch (error) {
       throw diskError(error, 'sync directory', path);
     }
+  }
+
+  syncDirectoryInBackground(path: string, callback: (error: Error | undefined) => void): void {
+    settle(syncDirectory(path), 'sync directory', path, callback);
   }
 
   measureSpace(path: string, callback: (space: DiskSpace | undefined) => void): void {

@@ -27,7 +27,7 @@ import {
 } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { diskError, systemCode } from './disk-errors.js';
-import { syncDirectoryBlocking } from './sync-directory.js';
+import { syncDirectory, syncDirectoryBlocking } from './sync-directory.js';
 
 export const DATA_FILE_MODE = 0o640;
 const ROOT = 0;
@@ -85,6 +85,13 @@ export function replaceWithDraft(path: string, draft: string): void {
   inheritOwner(draft, path);
   renameSync(draft, path);
   syncDirectoryBlocking(dirname(path));
+}
+
+/** Like `replaceWithDraft`, but syncs off the event loop. */
+export async function replaceWithDraftInBackground(path: string, draft: string): Promise<void> {
+  inheritOwner(draft, path);
+  renameSync(draft, path);
+  await syncDirectory(dirname(path));
 }
 
 /** Durably creates a directory and its missing parents, each of which inherits its owner. */

@@ -79,18 +79,19 @@ export function requireReadable(disk: Disk, directory: string, release: Release 
     );
 }
 
-/** Returns the level at which a node starts in its directory. Each higher level is recorded there before it is used. */
+/** Returns the level at which a node starts in its directory. Each higher level is recorded there before anything of it is stored. */
 export function openLevel(
   disk: Disk,
   directory: string,
   identity: Identity,
   release: Release,
   logger: Logger,
+  files: Pick<Disk, 'replace'> = disk,
 ): NodeLevel {
   const nodeLevel = new NodeLevel(release, parseLevel(directory, readContents(disk, directory)).level);
   nodeLevel.addListener({
     onLevelRaise(level) {
-      disk.replace(`${directory}/${IDENTITY_FILE}`, encodeIdentity(identity, level, release));
+      files.replace(`${directory}/${IDENTITY_FILE}`, encodeIdentity(identity, level, release));
       logger.info(
         { clusterLevel: level },
         'the node uses this level from now on: a version without it cannot open its directory',

@@ -48,6 +48,8 @@ interface StoredStarts extends StartHistory {
 
 export interface StartsOptions {
   readonly disk: Disk;
+  /** Replaces the file, for a running node (`directory-files.ts`). Default: `disk`. */
+  readonly files?: Pick<Disk, 'replace'>;
   readonly random: Random;
   readonly directory: string;
   /**
@@ -159,7 +161,7 @@ export class Starts {
     this.#hasSeenMore = true;
   }
 
-  /** Makes the seen starts durable. Call it before each loop iteration in which messages are sent. */
+  /** Stores the seen starts. Call it before each loop iteration in which messages are sent. */
   record(): void {
     if (this.#hasSeenMore) this.#store({});
   }
@@ -172,7 +174,8 @@ export class Starts {
 
   #store(changes: Partial<StoredStarts>): void {
     this.#stored = { ...this.#stored, ...changes };
-    this.#options.disk.replace(this.#path, sealJson({ format: FORMAT, ...this.#stored }));
+    const { disk, files = disk } = this.#options;
+    files.replace(this.#path, sealJson({ format: FORMAT, ...this.#stored }));
     this.#hasSeenMore = false;
   }
 }

@@ -93,6 +93,8 @@ export class DiskSpaceMonitor {
   #measuredLogBytes = 0;
   #checkpointedLogBytes = 0;
   #isCheckpointing = false;
+  /** The number of operations that use the space of the small reserve. */
+  #borrowers = 0;
   /** The error of the last rejected write. It is cleared once the reserve exists again. */
   #rejection: Error | undefined;
   #isStopped = false;
@@ -115,7 +117,7 @@ export class DiskSpaceMonitor {
       disk,
       clock: this.#clock,
       onRefused: (error) => this.#refused(error),
-      lendSpace: (work) => this.#lendSpace(work),
+      lendSpace: () => this.#lendSpace(),
     });
     return this.#retryingDisk;
   }
@@ -270,12 +272,11 @@ export class DiskSpaceMonitor {
     return isSpaceFreed;
   }
 
-  #lendSpace<T>(work: () => T): T {
+  #lendSpace(): () => void {
+    this.#borrowers++;
     this.#smallReserve.release();
-    try {
-      return work();
-    } finally {
-      this.#smallReserve.makeNow(LIMITS.smallDiskReserveBytes);
-    }
+    return () => {
+      if (--this.#borrowers === 0) this.#smallReserve.makeNow(LIMITS.smallDiskReserveBytes);
+    };
   }
 }

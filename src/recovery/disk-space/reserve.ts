@@ -52,10 +52,22 @@ export class Reserve {
   makeNow(sizeBytes: number): void {
     for (let leftBytes = sizeBytes; !this.#exists && leftBytes >= sizeBytes / 8; leftBytes *= 3 / 4) {
       try {
-        this.makeOrThrow(Math.floor(leftBytes));
+        this.#writeUnsynced(Math.floor(leftBytes));
       } catch {
         // A smaller file may fit. Otherwise the file is created when there is space again.
       }
+    }
+  }
+
+  /** A write takes its space before any sync. */
+  #writeUnsynced(sizeBytes: number): void {
+    const file = this.#disk.open(this.#path, { create: true });
+    try {
+      file.writeAt(0, incompressible(sizeBytes));
+      this.#exists = true;
+    } finally {
+      file.close();
+      if (!this.#exists) this.#disk.remove(this.#path);
     }
   }
 }

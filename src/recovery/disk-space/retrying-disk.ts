@@ -9,7 +9,15 @@
  *
  * Blocking operations cannot wait. They are retried once with the space freed from a reserve file, and fail otherwise.
  */
-import type { Clock, DirectoryLock, Disk, DiskFile, DiskSpace, Timer } from '../../env/env.js';
+import type {
+  Clock,
+  DirectoryLock,
+  Disk,
+  DiskFile,
+  DiskSpace,
+  NameChangeOptions,
+  Timer,
+} from '../../env/env.js';
 import { isTransientDiskError } from '../../env/system-errors.js';
 
 /** The delay between retries of a rejected write. */
@@ -22,8 +30,8 @@ export interface RetryingDiskOptions {
   readonly clock: Clock;
   /** Called when the disk has rejected a write. Returns whether space was freed. */
   readonly onRefused: (error: Error) => boolean;
-  /** Runs a small operation with some space temporarily freed for it. */
-  readonly lendSpace: <T>(work: () => T) => T;
+  /** Frees some space for a small operation. Returns the function that reserves it again. */
+  readonly lendSpace: () => () => void;
 }
 
 export class RetryingDisk implements Disk {
@@ -73,7 +81,12 @@ export class RetryingDisk implements Disk {
       return work();
     } catch (error) {
       if (!isTransientDiskError(error)) throw error;
-      return this.#lendSpace(work);
+    }
+    const reserveAgain = this.#lendSpace();
+    try {
+      return work();
+    } finally {
+      reserveAgain();
     }
   }
 
@@ -101,8 +114,8 @@ export class RetryingDisk implements Disk {
     );
   }
 
-  makeDirectory(path: string): void {
-    this.#change(() => this.#disk.makeDirectory(path));
+  makeDirectory(path: string, options?: NameChangeOptions): void {
+    this.#change(() => this.#disk.makeDirectory(path, options));
   }
 
   replace(path: string, bytes: Uint8Array): void {
@@ -110,7 +123,20 @@ export class RetryingDisk implements Disk {
   }
 
   replaceInBackground(path: string, bytes: Uint8Array, callback: Callback): void {
-    this.retryInBackground((done) => this.#disk.replaceInBackground(path, bytes, done), callback);
+    const replace = (done: Callback): void => this.#disk.replaceInBackground(path, bytes, done);
+    // A full disk must still take a new map, which may drop the bucket that fills it.
+    replace((error) => {
+      if (!isTransientDiskError(error) || this.#isStopped) {
+        callback(error);
+        return;
+      }
+      const reserveAgain = this.#lendSpace();
+      replace((secondError) => {
+        reserveAgain();
+        if (isTransientDiskError(secondError)) this.retryInBackground(replace, callback);
+        else callback(secondError);
+      });
+    });
   }
 
   removeInBackground(path: string, callback: Callback): void {
@@ -133,8 +159,8 @@ export class RetryingDisk implements Disk {
     this.#disk.remove(path);
   }
 
-  move(from: string, to: string): void {
-    this.#change(() => this.#disk.move(from, to));
+  move(from: string, to: string, options?: NameChangeOptions): void {
+    this.#change(() => this.#disk.move(from, to, options));
   }
 
   removeDirectory(path: string): void {
@@ -151,6 +177,10 @@ export class RetryingDisk implements Disk {
 
   syncDirectory(path: string): void {
     this.#disk.syncDirectory(path);
+  }
+
+  syncDirectoryInBackground(path: string, callback: Callback): void {
+    this.#disk.syncDirectoryInBackground(path, callback);
   }
 
   measureSpace(path: string, callback: (space: DiskSpace | undefined) => void): void {

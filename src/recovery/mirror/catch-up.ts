@@ -1,16 +1,21 @@
 /**
  * Resynchronizes a directory that could not be written for a while, while the node continues to write to the other one.
  *
- * Segments grow only at their ends. So most of the log is copied in the background. Then, within one event loop iteration, the
+ * Segments grow only at their ends. So most of the log is copied in the background. Then, while the log is held, the
  * remaining changes are copied together with the small files. From then on everything is written to both directories.
  */
+
+import { makeDurableDirectory, replaceDurably, syncFile, syncNames } from '../../env/background-syncs.js';
 import type { Disk, DiskFile } from '../../env/env.js';
+import type { WriteAheadLog } from '../../wal/types.js';
 import { type MirroredDisk, type MirroredFile, otherSide, type Side } from './mirrored-disk.js';
 
 const RETRY_MS = 10_000;
+/** The longest time for which the returning disk may delay writes. The attempt then fails, unless the node is idle. */
+const MAX_HOLD_MS = 3000;
 const CHUNK_BYTES = 1024 * 1024;
 /**
- * Size of the tail that is copied synchronously: the end of the newest segment, which consists of zeros and the data written over
+ * Size of the tail that is copied while the log is held: the end of the newest segment, which consists of zeros and the data written over
  * them.
  */
 const END_BYTES = 2 * 1024 * 1024;
@@ -18,12 +23,14 @@ const END_BYTES = 2 * 1024 * 1024;
 export class MirrorCatchUp {
   readonly #disk: MirroredDisk;
   /** Called when the log in the directory was replaced, so that it no longer fits an earlier copy of the store. */
-  readonly #onReplaced: () => void;
+  readonly #onReplaced: () => Promise<void>;
+  readonly #log: Pick<WriteAheadLog, 'hold'>;
   #nextMs = 0;
   #isRunning = false;
   #stopped = false;
 
-  constructor(disk: MirroredDisk, onReplaced: () => void) {
+  constructor(disk: MirroredDisk, log: Pick<WriteAheadLog, 'hold'>, onReplaced: () => Promise<void>) {
+    this.#log = log;
     this.#disk = disk;
     this.#onReplaced = onReplaced;
   }
@@ -52,7 +59,7 @@ export class MirrorCatchUp {
     const { disk, directories } = this.#disk;
     const from = directories[otherSide(side)];
     const to = directories[side];
-    disk.makeDirectory(`${to}/log`);
+    await makeDurableDirectory(disk, `${to}/log`);
     const copied = new Map<string, number>();
     for (;;) {
       if (this.#stopped) return;
@@ -69,39 +76,66 @@ export class MirrorCatchUp {
           isClose = false;
         }
       }
-      const isWriting = [...this.#disk.files].some(({ isBeingWritten }) => isBeingWritten);
-      if (isClose && !isWriting) {
-        this.#finish(side, from, to, copied);
-        return;
-      }
+      if (isClose) break;
       await this.#pause();
+    }
+    await this.#onReplaced();
+    await this.#whileLogIsHeld(async () => {
+      if (this.#disk.isBusy) return false;
+      const { changes } = this.#disk;
+      await this.#copyRest(from, to, copied);
+      if (this.#disk.changes !== changes || this.#stopped) return false;
+      this.#attach(side);
+      return true;
+    });
+  }
+
+  /** Repeats an attempt until it succeeds or the hold ends. */
+  async #whileLogIsHeld(attempt: () => Promise<boolean>): Promise<void> {
+    const releases = [this.#log.hold()];
+    const release = (): void => releases.pop()?.();
+    const timer = this.#disk.clock.setTimer(MAX_HOLD_MS, release);
+    try {
+      while (releases.length > 0 && !this.#stopped && !(await attempt())) await this.#pause();
+    } finally {
+      timer.cancel();
+      release();
     }
   }
 
-  /** Copies the remaining changes within one event loop iteration. */
-  #finish(side: Side, from: string, to: string, copied: ReadonlyMap<string, number>): void {
-    const { disk, files } = this.#disk;
-    this.#onReplaced();
+  /** The small files come last, because they say how far the log reaches. */
+  async #copyRest(from: string, to: string, copied: ReadonlyMap<string, number>): Promise<void> {
+    const { disk } = this.#disk;
+    const smallFiles = disk
+      .list(from)
+      .filter((name) => /\.(json|end)$/.test(name))
+      .map((name) => ({ name, bytes: disk.read(`${from}/${name}`) }));
     const segments = disk.list(`${from}/log`).filter((name) => name.endsWith('.log'));
     for (const name of disk.list(`${to}/log`)) if (!segments.includes(name)) disk.remove(`${to}/log/${name}`);
     for (const name of segments) {
-      const source = disk.open(`${from}/log/${name}`, { create: false });
-      const target = disk.open(`${to}/log/${name}`, { create: true });
-      const at = copied.get(name) ?? 0;
-      target.writeAt(at, source.readAt(at, Math.max(0, source.sizeBytes() - at)));
-      target.truncate(source.sizeBytes());
-      target.syncBlocking();
-      source.close();
-      target.close();
+      const [source, target] = [`${from}/log/${name}`, `${to}/log/${name}`];
+      const start = copied.get(name) ?? 0;
+      const end = readFileSize(disk, source);
+      if (start < end || readFileSize(disk, target) > end) await this.#copyPart(source, target, start, end);
     }
-    copySmallFiles(disk, from, to);
+    await syncNames(disk, `${to}/log`);
+    for (const { name, bytes } of smallFiles) {
+      const path = `${to}/${name}`;
+      if (this.#stopped) return;
+      // `log.end` must stay the same file.
+      if (name.endsWith('.end')) await overwriteFile(disk, path, bytes);
+      else await replaceDurably(disk, path, bytes);
+    }
+  }
+
+  #attach(side: Side): void {
+    const { disk, files } = this.#disk;
     const opened = new Map<MirroredFile, DiskFile>();
     for (const file of files) {
       const path = this.#disk.pathOn(side, file.path);
       if (path !== undefined && disk.exists(path)) opened.set(file, disk.open(path, { create: false }));
     }
     for (const [file, twin] of opened) file.attach(side, twin);
-    disk.syncDirectory(`${to}/log`);
     this.#disk.regain();
   }
 
@@ -116,9 +150,8 @@ export class MirrorCatchUp {
           target.writeInBackground(at, [bytes], (error) => (error === undefined ? resolve() : reject(error))),
         );
       }
-      await new Promise<void>((resolve, reject) =>
-        target.sync((error) => (error === undefined ? resolve() : reject(error))),
-      );
+      if (target.sizeBytes() > source.sizeBytes()) target.truncate(source.sizeBytes());
+      await syncFile(target);
     } finally {
       source.close();
       target.close();
@@ -139,20 +172,12 @@ function readFileSize(disk: Disk, path: string): number {
   }
 }
 
-/**
- * Copies the files of the directory itself: identity, maps and notes. `log.end` is overwritten in place, because it must stay the
- * same file.
- */
-export function copySmallFiles(disk: Disk, from: string, to: string): void {
-  for (const name of disk.list(from)) {
-    if (!/\.(json|end)$/.test(name)) continue;
-    const bytes = disk.read(`${from}/${name}`);
-    if (name.endsWith('.json')) disk.replace(`${to}/${name}`, bytes);
-    else {
-      const file = disk.open(`${to}/${name}`, { create: true });
-      file.writeAt(0, bytes);
-      file.syncBlocking();
-      file.close();
-    }
+async function overwriteFile(disk: Disk, path: string, bytes: Buffer): Promise<void> {
+  const file = disk.open(path, { create: true });
+  try {
+    file.writeAt(0, bytes);
+    await syncFile(file);
+  } finally {
+    file.close();
   }
 }

@@ -1,6 +1,7 @@
 /** The mirror of a node's data directory (`storage.mirrorDir`), as the rest of the node uses it. */
 import type { Logger } from '../../base/logger.js';
 import type { DirectoryLock, Disk, Env } from '../../env/env.js';
+import type { WriteAheadLog } from '../../wal/types.js';
 import { MirrorCatchUp } from './catch-up.js';
 import { MirroredDisk } from './mirrored-disk.js';
 import { reconcile } from './reconcile.js';
@@ -16,7 +17,7 @@ export interface MirrorOptions {
 export class DirectoryMirror {
   readonly #options: MirrorOptions;
   readonly #disk: MirroredDisk;
-  readonly #catchUp: MirrorCatchUp;
+  #catchUp: MirrorCatchUp | undefined;
   readonly #lock: DirectoryLock;
   #storeCopy: StoreCopy | undefined;
   /** Number of damaged regions of the log that were repaired from the other directory at startup. */
@@ -50,7 +51,6 @@ export class DirectoryMirror {
           );
       },
     });
-    this.#catchUp = new MirrorCatchUp(this.#disk, () => this.#storeCopy?.forget());
   }
 
   /** The disk that writes to both directories. */
@@ -61,6 +61,11 @@ export class DirectoryMirror {
   /** Number of directories that the log is currently written to. */
   get copies(): number {
     return this.#disk.sides.length;
+  }
+
+  /** From now on, copies the log again to a directory that was lost. */
+  keepLog(log: Pick<WriteAheadLog, 'hold'>): void {
+    this.#catchUp = new MirrorCatchUp(this.#disk, log, async () => this.#storeCopy?.forget());
   }
 
   /** Keeps copies of the store from now on. `copyTo` writes a consistent copy. */
@@ -84,13 +89,13 @@ export class DirectoryMirror {
   }
 
   tick(nowMs: number): void {
-    this.#catchUp.tick(nowMs);
+    this.#catchUp?.tick(nowMs);
     if (this.#disk.lost === undefined) this.#storeCopy?.tick(nowMs);
   }
 
   /** Resolves when all background work has ended. */
   async stop(): Promise<void> {
-    this.#catchUp.stop();
+    this.#catchUp?.stop();
     await this.#storeCopy?.ended();
   }
 

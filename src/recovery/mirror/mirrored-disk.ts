@@ -11,7 +11,7 @@
  * The store does not use this disk. The mirror has copies of it instead (`store-copy.ts`).
  */
 import { asError } from '../../base/errors.js';
-import type { Clock, DirectoryLock, Disk, DiskFile, DiskSpace } from '../../env/env.js';
+import type { Clock, DirectoryLock, Disk, DiskFile, DiskSpace, NameChangeOptions } from '../../env/env.js';
 
 /** The data directory, and its mirror. */
 export const SIDES = ['primary', 'mirror'] as const;
@@ -39,6 +39,9 @@ export class MirroredDisk implements Disk {
   readonly files = new Set<MirroredFile>();
   readonly #onChange: MirroredDiskOptions['onChange'];
   #lost: Side | undefined;
+  /** Counts the operations on mirrored files, so that a copy can tell whether it is still complete. */
+  changes = 0;
+  #inFlight = 0;
 
   constructor({ disk, clock, directories, onChange }: MirroredDiskOptions) {
     this.disk = disk;
@@ -50,6 +53,11 @@ export class MirroredDisk implements Disk {
   /** The directory that is currently not being written. */
   get lost(): Side | undefined {
     return this.#lost;
+  }
+
+  /** Whether an operation in the background is in progress. */
+  get isBusy(): boolean {
+    return this.#inFlight > 0;
   }
 
   get sides(): readonly Side[] {
@@ -88,6 +96,7 @@ export class MirroredDisk implements Disk {
       work(path);
       return;
     }
+    this.changes++;
     for (const side of this.sides) {
       try {
         work(this.pathOn(side, path) ?? path);
@@ -103,11 +112,14 @@ export class MirroredDisk implements Disk {
     work: (side: Side, callback: Callback) => void,
     callback: Callback,
   ): void {
+    this.changes++;
+    this.#inFlight++;
     const waiting = new Set(sides);
     let isOver = false;
     const end = (error?: Error): void => {
       if (isOver) return;
       isOver = true;
+      this.#inFlight--;
       timer?.cancel();
       callback(error);
     };
@@ -139,8 +151,8 @@ export class MirroredDisk implements Disk {
     return this.#lost === 'primary' ? (this.pathOn('mirror', path) ?? path) : path;
   }
 
-  makeDirectory(path: string): void {
-    this.#both(path, (one) => this.disk.makeDirectory(one));
+  makeDirectory(path: string, options?: NameChangeOptions): void {
+    this.#both(path, (one) => this.disk.makeDirectory(one, options));
   }
 
   list(path: string): string[] {
@@ -181,8 +193,8 @@ export class MirroredDisk implements Disk {
   }
 
   /** Only files of the store are moved, and these are not mirrored. */
-  move(from: string, to: string): void {
-    this.disk.move(from, to);
+  move(from: string, to: string, options?: NameChangeOptions): void {
+    this.disk.move(from, to, options);
   }
 
   removeInBackground(path: string, callback: Callback): void {
@@ -215,6 +227,10 @@ export class MirroredDisk implements Disk {
     this.#both(path, (one) => this.disk.syncDirectory(one));
   }
 
+  syncDirectoryInBackground(path: string, callback: Callback): void {
+    this.#inBackground(path, (one, done) => this.disk.syncDirectoryInBackground(one, done), callback);
+  }
+
   measureSpace(path: string, callback: (space: DiskSpace | undefined) => void): void {
     this.disk.measureSpace(path, callback);
   }
@@ -229,18 +245,12 @@ export class MirroredFile implements DiskFile {
   readonly path: string;
   readonly #disk: MirroredDisk;
   readonly #opened: Map<Side, DiskFile>;
-  #writes = 0;
 
   constructor(disk: MirroredDisk, path: string, opened: Map<Side, DiskFile>) {
     this.#disk = disk;
     this.path = path;
     this.#opened = opened;
     disk.files.add(this);
-  }
-
-  /** Whether a write in the background is in progress. */
-  get isBeingWritten(): boolean {
-    return this.#writes > 0;
   }
 
   detach(side: Side): void {
@@ -259,6 +269,7 @@ export class MirroredFile implements DiskFile {
   }
 
   #both(work: (file: DiskFile) => void): void {
+    this.#disk.changes++;
     for (const [side, file] of [...this.#opened]) {
       try {
         work(file);
@@ -292,14 +303,7 @@ export class MirroredFile implements DiskFile {
   }
 
   writeInBackground(position: number, parts: readonly Uint8Array[], callback: Callback): void {
-    this.#writes++;
-    this.#inBackground(
-      (file, done) => file.writeInBackground(position, parts, done),
-      (error) => {
-        this.#writes--;
-        callback(error);
-      },
-    );
+    this.#inBackground((file, done) => file.writeInBackground(position, parts, done), callback);
   }
 
   syncBlocking(): void {

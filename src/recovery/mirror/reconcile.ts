@@ -12,7 +12,6 @@ import type { Disk } from '../../env/env.js';
 import { isAccessError } from '../../env/system-errors.js';
 import { readNewestMarker } from '../../wal/end-marker.js';
 import { mergeSegments } from '../../wal/merge-segments.js';
-import { copySmallFiles } from './catch-up.js';
 import type { Side } from './mirrored-disk.js';
 import { newestCopy } from './store-copy.js';
 
@@ -217,4 +216,22 @@ function mergeEndNotes(disk: Disk, directories: readonly string[]): void {
   file.writeAt(0, files[best]!);
   file.syncBlocking();
   file.close();
+}
+
+/**
+ * Copies the files of the directory itself: identity, maps and notes. `log.end` is overwritten in place, because it must stay the
+ * same file.
+ */
+function copySmallFiles(disk: Disk, from: string, to: string): void {
+  for (const name of disk.list(from)) {
+    if (!/\.(json|end)$/.test(name)) continue;
+    const bytes = disk.read(`${from}/${name}`);
+    if (name.endsWith('.json')) disk.replace(`${to}/${name}`, bytes);
+    else {
+      const file = disk.open(`${to}/${name}`, { create: true });
+      file.writeAt(0, bytes);
+      file.syncBlocking();
+      file.close();
+    }
+  }
 }

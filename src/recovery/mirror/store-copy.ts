@@ -9,6 +9,7 @@
 
 import { sealJson, unsealJson } from '../../base/encoding/sealed-json.js';
 import { asError } from '../../base/errors.js';
+import { makeDurableDirectory, replaceDurably, syncNames } from '../../env/background-syncs.js';
 import type { Clock, Disk } from '../../env/env.js';
 import { isAccessError } from '../../env/system-errors.js';
 
@@ -64,11 +65,11 @@ export class StoreCopy {
   }
 
   /** Forgets the copies, because the log no longer fits them and need not be kept for them. */
-  forget(): void {
+  async forget(): Promise<void> {
     const { disk, mirror } = this.#options;
     const path = `${mirror}/${NAME_FILE}`;
     if (disk.exists(path)) disk.remove(path);
-    disk.syncDirectory(mirror);
+    await syncNames(disk, mirror);
     this.#kept = undefined;
     this.#nextMs = 0;
   }
@@ -86,8 +87,8 @@ export class StoreCopy {
     this.#running = this.#copy(new Map(this.#checkpointed))
       .then(
         () => onOutcome(undefined),
-        (error: unknown) => {
-          this.forget();
+        async (error: unknown) => {
+          await this.forget();
           onOutcome(asError(error));
         },
       )
@@ -105,9 +106,9 @@ export class StoreCopy {
     const { disk, mirror, copyTo } = this.#options;
     const directory = newestCopy(disk, mirror)?.endsWith('store-1') === true ? 'store-2' : 'store-1';
     disk.removeDirectory(`${mirror}/${directory}`);
-    disk.makeDirectory(`${mirror}/${directory}`);
+    await makeDurableDirectory(disk, `${mirror}/${directory}`);
     await copyTo(`${mirror}/${directory}`);
-    disk.replace(`${mirror}/${NAME_FILE}`, sealJson({ format: 1, directory }));
+    await replaceDurably(disk, `${mirror}/${NAME_FILE}`, sealJson({ format: 1, directory }));
     this.#kept = reflected;
   }
 }

@@ -84,6 +84,7 @@ export class StoredHistories {
         }
         const options = {
           sync: 'never',
+          opensInBackground: true,
           segmentBytes,
           fillBytes: 0,
           cacheBytes: CACHE_BYTES,

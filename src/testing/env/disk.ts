@@ -159,6 +159,10 @@ export class MemoryDisk implements Disk {
 
   syncDirectory(): void {}
 
+  syncDirectoryInBackground(_path: string, callback: Done): void {
+    this.#clock.defer(() => callback(undefined));
+  }
+
   measureSpace(_path: string, callback: (space: DiskSpace | undefined) => void): void {
     this.#clock.defer(() => callback(undefined));
   }

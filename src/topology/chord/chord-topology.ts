@@ -79,14 +79,14 @@ export class ChordTopology extends ManagedTopology {
       host.onMap(next);
     };
     const learn = (map: ClusterMap): void => {
-      const { current } = known;
+      const current = known.latest;
       const theirs = map.history === undefined ? firstRingMap(map) : withIdentities(map);
       if (current === undefined) host.onMap(theirs);
       else if (theirs.clusterId === current.clusterId) follow(current, mergeMaps(current, theirs));
     };
     const responses = new ResponseCache();
     const propose = (pending: PendingChange): void => {
-      const { current } = known;
+      const current = known.latest;
       if (current === undefined) return;
       const { requestId: id, change } = pending;
       const remembered = responses.get(id);
@@ -141,6 +141,8 @@ export class ChordTopology extends ManagedTopology {
       const areApart =
         !hasNode(map, self) || hasRemoved(current, hello.node.id) || disagreeOnNumbers(current, map);
       if (map.clusterId === current.clusterId && areApart) this.#learn(map);
+      // Until the merged map is in use, the peer's records would go to the wrong bucket.
+      if (known.latest !== known.current && disagreeOnNumbers(current, map)) return false;
     }
     return super.receiveHello(hello);
   }
@@ -150,13 +152,14 @@ export class ChordTopology extends ManagedTopology {
       this.#neighbours.receive(from, body);
       return;
     }
-    const { current } = this.#host.known;
-    if (current === undefined || body.length === 0) super.receive(from, kind, group, body);
+    const { current, latest } = this.#host.known;
+    if (current === undefined || latest === undefined || body.length === 0)
+      super.receive(from, kind, group, body);
     else if (kind === MESSAGE.mapRequest) this.#sendMissingChanges(from, decode(mapRequest, body), current);
     else if (kind === MESSAGE.mapChanges)
       this.#follow(
-        current,
-        parseOrReject(() => mergeEncodedChanges(current, body)),
+        latest,
+        parseOrReject(() => mergeEncodedChanges(latest, body)),
       );
     else super.receive(from, kind, group, body);
   }

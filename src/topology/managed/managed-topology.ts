@@ -7,12 +7,14 @@ import { DecodeError } from '../../base/encoding/bytes.js';
 import { QuoinError } from '../../base/errors.js';
 import { getLevel } from '../../base/levels.js';
 import type { ClusterMap } from '../../cluster/map.js';
+import type { MapResponse } from '../../cluster/map-change.js';
 import { decodeMap, encodeMap, parseClusterId } from '../../cluster/map-codec.js';
 import { MESSAGE, type MessageKind } from '../../peers/frame.js';
 import type { EntryRejection, FoundingVote, Hello } from '../../peers/hello.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import type { RecoverGroup } from '../../replication/log/log-groups.js';
 import type { ReplicaHost } from '../../replication/log/replica/replica-host.js';
+import { waitForStoredMap } from '../stored-map.js';
 import type {
   NodeAdministration,
   SlotAdministration,
@@ -74,7 +76,7 @@ export class ManagedTopology implements Topology {
     this.#deciders = decider === undefined ? 'a majority' : 'one';
     this.#formation = new Formation(host, new StoredVote(env.disk, host.directory));
     this.#administration = new Administration(host);
-    this.#administration.decider = decider;
+    this.#administration.decider = decider && respondWhenStored(host, decider);
     this.buckets = new MapChanges(host, this.#administration);
     const getRevision = (name: string): number | undefined =>
       known.current?.users?.find((user) => user.name === name)?.revision;
@@ -250,7 +252,7 @@ export class ManagedTopology implements Topology {
 
   openMapReplica(host: ReplicaHost, recover: RecoverGroup): MapReplica {
     const replica = openMapReplica(host, recover, this.#host.known.first, (map) => this.#host.onMap(map));
-    this.#administration.decider = replica;
+    this.#administration.decider = respondWhenStored(this.#host, replica);
     return replica;
   }
 
@@ -292,6 +294,24 @@ export class ManagedTopology implements Topology {
   stop(): void {
     this.#administration.stop();
   }
+}
+
+/** Delays the responses of a decider until this node uses the changed map. On a ring no other node has the change before that. */
+function respondWhenStored(host: TopologyHost, decider: MapDecider): MapDecider {
+  const { known, driver } = host;
+  return {
+    propose: (pending) => {
+      const respond = (response: MapResponse): void => {
+        if (known.latest === known.current) pending.respond(response);
+        else
+          void waitForStoredMap(host).then((isStored) => {
+            if (isStored) pending.respond(response);
+            driver.schedule();
+          });
+      };
+      decider.propose({ ...pending, respond });
+    },
+  };
 }
 
 /**

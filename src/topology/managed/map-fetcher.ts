@@ -41,6 +41,6 @@ export class MapFetcher {
     const peer = this.#nextPeer;
     this.#waitsUntilMs = Number.NEGATIVE_INFINITY;
     this.#nextPeer = undefined;
-    if (peer !== undefined && peers.getEpoch(peer) > known.epoch) this.request(peer);
+    if (peer !== undefined && peers.getEpoch(peer) > known.latestEpoch) this.request(peer);
   }
 }

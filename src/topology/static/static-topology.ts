@@ -14,6 +14,7 @@ import { decodeMap, encodeMap } from '../../cluster/map-codec.js';
 import { MESSAGE, type MessageKind } from '../../peers/frame.js';
 import type { Hello } from '../../peers/hello.js';
 import type { NodeId } from '../../protocol/log-core.js';
+import { waitForStoredMap } from '../stored-map.js';
 import type {
   BucketAdministration,
   NodeAdministration,
@@ -100,7 +101,7 @@ export class StaticTopology implements Topology {
     this.slots = {
       plan: ofSlots,
       pause: ofSlots,
-      moved: async (slots, replications) => this.#applyChange((map) => withArrived(map, slots, replications)),
+      moved: (slots, replications) => this.#changeDurably((map) => withArrived(map, slots, replications)),
     };
     this.shards = { reshard: async (wanted) => this.#reshard(wanted) };
   }
@@ -118,7 +119,7 @@ export class StaticTopology implements Topology {
 
   /** Changes this node's map; the others notice that it is newer. */
   #applyChange(change: (map: ClusterMap) => ClusterMap): void {
-    const { current } = this.#host.known;
+    const current = this.#host.known.latest;
     if (current === undefined) return;
     const next = change(current);
     if (next.epoch <= current.epoch) return;
@@ -134,11 +135,17 @@ export class StaticTopology implements Topology {
     else this.#host.onMap(next);
   }
 
+  async #changeDurably(change: (map: ClusterMap) => ClusterMap): Promise<void> {
+    this.#applyChange(change);
+    if (!(await waitForStoredMap(this.#host)))
+      throw new QuoinError('OUTCOME_UNKNOWN', 'the changed cluster map was not stored in time');
+  }
+
   async #reshard(shards: readonly ShardDescription[]): Promise<ClusterMap> {
     const { known } = this.#host;
     const reason = this.#host.notServing();
-    if (reason !== undefined || known.current === undefined) throw new QuoinError('STARTING', reason ?? '');
-    const currentShards = describeShards(known.current);
+    if (reason !== undefined || known.latest === undefined) throw new QuoinError('STARTING', reason ?? '');
+    const currentShards = describeShards(known.latest);
     const difference = differenceBetween(currentShards, shards);
     const isHalf = 2 * shards.length === currentShards.length;
     if (difference !== undefined || (shards.length < currentShards.length && !isHalf))
@@ -150,14 +157,15 @@ export class StaticTopology implements Topology {
             'List the current shards as `GET /v1/cluster/shards` returns them, followed by as many new ones; or list only the first half.',
         },
       );
-    const next = isHalf ? withHalf(known.current) : withShards(known.current, shards, 'the new shards');
-    this.#applyChange((map) => ({ ...next, epoch: Math.max(next.epoch, map.epoch + 1) }));
-    return known.current;
+    const next = isHalf ? withHalf(known.latest) : withShards(known.latest, shards, 'the new shards');
+    await this.#changeDurably((map) => ({ ...next, epoch: Math.max(next.epoch, map.epoch + 1) }));
+    return known.latest;
   }
 
   raiseLevel(level: number): Promise<void> {
-    this.#applyChange((map) => (level > getLevel(map) ? { ...map, level, epoch: map.epoch + 1 } : map));
-    return Promise.resolve();
+    return this.#changeDurably((map) =>
+      level > getLevel(map) ? { ...map, level, epoch: map.epoch + 1 } : map,
+    );
   }
 
   check(map: ClusterMap): Promise<ClusterMap> {
@@ -236,7 +244,7 @@ export class StaticTopology implements Topology {
   /** Handles a node without a map: it is new, or has lost its disk. It repeats its hello until a map includes it. */
   #admit(node: NodeDescription): void {
     const { known, peers, logger } = this.#host;
-    const recorded = known.current?.nodes.find(({ id }) => id === node.id);
+    const recorded = known.latest?.nodes.find(({ id }) => id === node.id);
     if (recorded === undefined || recorded.incarnation === node.incarnation) return;
     if (recorded.incarnation !== '') {
       // A second process may have been started by mistake.

@@ -21,6 +21,10 @@ export function memoryDisk(): Disk {
     };
     return file;
   };
+  disk.syncDirectoryInBackground = (path, callback) => {
+    disk.syncDirectory(path);
+    setImmediate(callback, undefined);
+  };
   return disk;
 }
 

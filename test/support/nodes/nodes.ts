@@ -39,6 +39,7 @@ export interface StartOptions {
   readonly buckets?: readonly BucketSpecification[];
   readonly checkpointIntervalMs?: number;
   readonly sync?: SyncMode;
+  readonly syncStrategy?: 'auto' | 'blocking';
   readonly roles?: readonly NodeRole[];
   readonly checkEngine?: NodeDependencies['checkEngine'];
   readonly release?: NodeDependencies['release'];
@@ -178,7 +179,7 @@ export class NodeWorld {
         storage: {
           ...defaults.storage,
           sync: options.sync ?? 'always',
-          syncStrategy: 'blocking',
+          syncStrategy: options.syncStrategy ?? 'auto',
           checkpointIntervalMs: options.checkpointIntervalMs ?? 1000,
         },
         quorum: { ...defaults.quorum, ...options.quorum },

@@ -38,6 +38,7 @@ export class Spool {
   #sizeBytes = 0;
   #syncedBytes = 0;
   #isSyncing = false;
+  #unsyncedDirectories = 0;
   #failure: Error | undefined;
 
   constructor(options: SpoolOptions) {
@@ -46,11 +47,21 @@ export class Spool {
     this.#options = options;
     this.#path = `${directory}/${name}`;
     this.#attempt(() => {
-      if (isNew) disk.makeDirectory(directory);
+      if (isNew) disk.makeDirectory(directory, { sync: false });
       this.#file = disk.open(this.#path, { create: isNew });
       this.#sizeBytes = this.#file.sizeBytes();
       this.#syncedBytes = this.#sizeBytes;
-      if (isNew) disk.syncDirectory(directory);
+      if (isNew)
+        for (const path of [directory, directory.slice(0, directory.lastIndexOf('/'))])
+          this.#syncDirectory(path);
+    });
+  }
+
+  #syncDirectory(path: string): void {
+    this.#unsyncedDirectories++;
+    this.#options.disk.syncDirectoryInBackground(path, (error) => {
+      if (error === undefined) this.#unsyncedDirectories--;
+      else if (this.#file !== undefined && this.#failure === undefined) this.#fail(error);
     });
   }
 
@@ -67,7 +78,9 @@ export class Spool {
   }
 
   get isSynced(): boolean {
-    return this.#failure === undefined && this.#syncedBytes === this.#sizeBytes;
+    return (
+      this.#failure === undefined && this.#unsyncedDirectories === 0 && this.#syncedBytes === this.#sizeBytes
+    );
   }
 
   append(payload: Buffer): void {
@@ -88,7 +101,7 @@ export class Spool {
 
   /** Starts a sync in the background, unless one is running. */
   sync(): void {
-    if (this.#isSyncing || this.isSynced || this.#failure !== undefined) return;
+    if (this.#isSyncing || this.#syncedBytes === this.#sizeBytes || this.#failure !== undefined) return;
     const sizeBytes = this.#sizeBytes;
     this.#isSyncing = true;
     this.#openFile.sync((error) => {

@@ -1,0 +1,98 @@
+/** A node whose syncs stall keeps its event loop, and relies on nothing that it has not stored. */
+import { expect, onTestFinished, test } from 'vitest';
+import { DiskView } from '../../../sim/env/disk.js';
+import { patchMethod } from '../../../sim/patch.js';
+import { newUser } from '../../../src/access/user.js';
+import { THIS_RELEASE } from '../../../src/base/levels.js';
+import { EVENTUAL_BUCKET, NodeWorld, SPREAD_BUCKET, type StartOptions } from '../../support/nodes/nodes.js';
+
+async function startCluster(options: StartOptions = {}) {
+  const world = new NodeWorld('stalled syncs', 3);
+  const nodes = await world.startAll(options);
+  await world.pass(3000);
+  const { disk } = world.machines[2]!;
+  const blockingSyncs: string[] = [];
+  disk.onBlockingSync = (path) => blockingSyncs.push(path);
+  return { world, first: nodes[0]!, last: nodes[2]!, disk, blockingSyncs };
+}
+
+test.each(['always', 'never'] as const)(
+  'buckets, users, checkpoints and restarts of peers block nothing (sync: %s)',
+  async (sync) => {
+    const { world, first, last, blockingSyncs } = await startCluster({ sync });
+    await world.settled(
+      first.admin.buckets.create({ ...SPREAD_BUCKET, name: 'shop', historyBytes: 2 ** 20 }),
+    );
+    await world.settled(first.admin.users.set(newUser('ada')));
+    world.crash(1, 'keep');
+    await world.start(1, { sync });
+    for (let key = 0; key < 20; key++) {
+      expect(await world.run(last, ['SET', key, 1], { bucket: 'shop' })).toBe('+OK');
+      await world.pass(100);
+    }
+    expect(blockingSyncs).toEqual([]);
+  },
+);
+
+test('a node uses a bucket only once its map is stored, but forgets a removed user at once', async () => {
+  const { world, first, last, disk } = await startCluster();
+  await world.settled(first.admin.users.set(newUser('ada')));
+  disk.hang();
+  await world.settled(first.admin.buckets.create(EVENTUAL_BUCKET));
+  await world.settled(first.admin.users.remove(['ada']));
+  expect(last.data.bucketByName('eventual')).toBeUndefined();
+  expect(JSON.stringify(last.status.users() ?? [])).not.toContain('ada');
+  disk.resume();
+  await world.until('the node has the bucket', () => last.data.bucketByName('eventual') !== undefined, 100);
+});
+
+test('changes of a ring that wait for one sync all count, and are answered after it', async () => {
+  const { world, first } = await startCluster({ topology: 'chord' });
+  const untilMs = world.scheduler.nowMs + 500;
+  world.machines[0]!.disk.stallUntil(untilMs);
+  const names = ['a', 'b', 'c'];
+  await world.settled(
+    Promise.all(names.map((name) => first.admin.buckets.create({ ...EVENTUAL_BUCKET, name }))),
+  );
+  expect(world.scheduler.nowMs).toBeGreaterThanOrEqual(untilMs);
+  expect(names.map((name) => first.data.bucketByName(name)?.name)).toEqual(names);
+});
+
+test.each(['the start of a peer', 'a higher level'])(
+  'the log takes nothing until %s is stored',
+  async (change) => {
+    const options = { raiseLevelAfterMs: 600_000 };
+    const release = { ...THIS_RELEASE, highestLevel: THIS_RELEASE.highestLevel - 1 };
+    const { world, first } = await startCluster({ ...options, release });
+    const restart = async (number: number) => {
+      world.crash(number, 'keep');
+      const node = await world.start(number, options);
+      await world.pass(1000);
+      return node;
+    };
+    expect(await world.run(first, ['SET', 'k', 0])).toBe('+OK');
+    const nodes = [await restart(0), await restart(1), await restart(2)];
+    const delayed: (() => void)[] = [];
+    const undo = patchMethod(
+      DiskView.prototype,
+      'replaceInBackground',
+      (original) =>
+        function (this: DiskView, path, bytes, callback) {
+          const replace = (): void => original.call(this, path, bytes, callback);
+          if (this.process.node === 2 && /(starts|node)\.json/.test(path)) delayed.push(replace);
+          else replace();
+        },
+    );
+    onTestFinished(undo);
+    if (change === 'a higher level') await world.settled(nodes[0]!.admin.level.raise());
+    else await restart(1);
+    const measure = () => nodes[2]!.status.counters().logWrittenBytes;
+    const writtenBytes = measure();
+    expect(await world.run(nodes[0]!, ['SET', 'k', 1])).toBe('+OK');
+    await world.pass(100);
+    expect([delayed.length, measure()]).toEqual([1, writtenBytes]);
+    expect(nodes[2]!.status.map()?.level).toBe(release.highestLevel);
+    delayed[0]!();
+    await world.until('the log continues', () => measure() > writtenBytes, 100);
+  },
+);
