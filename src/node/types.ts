@@ -231,6 +231,8 @@ export interface StatusApi {
     onAbsence(listener: (nowMs: number) => void): void;
     /** Grows whenever an absence makes more connections outdated. */
     readonly revision: number;
+    /** Whether the node may still be finding out which writes its last absence has made late. */
+    readonly wasAbsentRecently: boolean;
     /** Notices a stall that has just ended, and returns the node's monotonic time. */
     checkClock(nowMs?: number): number;
     /** Returns whether all writes to a log are late on a connection that was opened at this time. */

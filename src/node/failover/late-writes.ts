@@ -102,6 +102,10 @@ export class LateWrites {
     return nowMs;
   }
 
+  get wasAbsentRecently(): boolean {
+    return this.#awakeAtMs - this.#absentAtMs < this.#maxStallMs;
+  }
+
   get #isAlone(): boolean {
     return this.#parts.known.current?.nodes.length === 1;
   }

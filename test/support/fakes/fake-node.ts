@@ -262,6 +262,7 @@ function createStatus(node: FakeNode): StatusApi {
     lateWrites: {
       onAbsence: () => {},
       revision: 0,
+      wasAbsentRecently: false,
       awaitsEnd: () => false,
       checkClock: () => 0,
       isOutdated: () => false,

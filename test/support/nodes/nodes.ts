@@ -45,6 +45,7 @@ export interface StartOptions {
   readonly release?: NodeDependencies['release'];
   readonly raiseLevelAfterMs?: number;
   readonly electionTimeoutMs?: number;
+  readonly heartbeatIntervalMs?: number;
   readonly spare?: boolean;
   readonly replaceAfterMs?: number;
   readonly rebalanceEveryMs?: number;
@@ -172,7 +173,7 @@ export class NodeWorld {
           rebalanceEveryMs: options.rebalanceEveryMs ?? 0,
           moveBytesPerSecond: options.moveBytesPerSecond ?? defaults.cluster.moveBytesPerSecond,
           electionTimeoutMs: options.electionTimeoutMs ?? ELECTION_TIMEOUT_MS,
-          heartbeatIntervalMs: 30,
+          heartbeatIntervalMs: options.heartbeatIntervalMs ?? 30,
           topology,
           ...(options.shards === undefined ? {} : { shards: options.shards, shardsFile: 'shards.yaml' }),
         },

@@ -403,7 +403,7 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pau
       pending.reply = addDatabaseHint(pending.reply, pending.numberedBucket);
     const isFirst = this.#replies.hold(pending);
     // `flush` also resumes a command that is waiting for earlier ones.
-    if ((isFirst || this.#deferredEntry !== undefined || this.isAbandoned) && !this.dirty)
+    if ((isFirst || this.#deferredEntry !== undefined || this.#replies.isWithholding) && !this.dirty)
       this.#loop.willFlush(this);
   }
 
@@ -412,7 +412,10 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pau
     this.dirty = false;
     this.#pipeline.flush();
     if (this.#closed || this.#output.isEnding) return;
-    if (this.isAbandoned) this.#replies.chooseLast(this.#server.node.status.isolation.hasLostLogs);
+    const { isolation, lateWrites } = this.#server.node.status;
+    const awaitsLog = this.pendingWrites > 0 && this.session.wait === undefined;
+    if (this.isAbandoned) this.#replies.chooseLast(isolation.hasLostLogs);
+    else this.#replies.chooseNext(awaitsLog && lateWrites.wasAbsentRecently);
     if (this.#writeReplies(writer, nowMs)?.closes === true || this.#replies.isFinished) {
       this.#finish();
     } else if (this.#replies.ready) {

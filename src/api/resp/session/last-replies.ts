@@ -47,3 +47,11 @@ export function chooseLastReplies(first: PendingReply | undefined, isCutOff: boo
   }
   return { firstWithheld: isRestComplete ? undefined : rest, mayChange };
 }
+
+/** Chooses for a connection with a write that may still be cancelled. A handshake or a health check before it does not wait. */
+export function chooseCertainReplies(first: PendingReply | undefined): LastReplies {
+  let pending = first;
+  while (pending !== undefined && !(pending instanceof StoreRequest) && pending.entry?.name !== 'multi')
+    pending = pending.next;
+  return { ...chooseLastReplies(pending, false), mayChange: true };
+}

@@ -16,7 +16,7 @@ import { mayRunScript } from '../../../store/scripts/trial/runs-script.js';
 import { MonitorLine } from '../info/monitors.js';
 import type { ServerState } from '../server-state.js';
 import { REPLY_STEP_BYTES, type ReplyWriter } from '../wire/writer.js';
-import { chooseLastReplies, type LastReplies } from './last-replies.js';
+import { chooseCertainReplies, chooseLastReplies, type LastReplies } from './last-replies.js';
 import { type PendingReply, StoreRequest } from './pending.js';
 
 /** Approximate memory that a line for a monitor takes in the queue, besides its text. */
@@ -63,7 +63,7 @@ export class ReplyQueue {
   #window = FIRST_WINDOW;
   /** The remaining steps of the first reply, if it is long and partly written. */
   #steps: Iterator<void> | undefined;
-  /** Set once the connection is abandoned. */
+  /** Set while the connection is abandoned, or may soon be. */
   #last: LastReplies | undefined;
 
   /** Number of requests whose reply has not been written. */
@@ -96,9 +96,24 @@ export class ReplyQueue {
     return this.#last?.mayChange === false && this.#head === this.#last.firstWithheld;
   }
 
-  /** Decides which replies an abandoned connection writes next. One that is partly written is completed. */
+  /** Whether any reply may change which ones can be written. */
+  get isWithholding(): boolean {
+    return this.#last !== undefined;
+  }
+
+  /** A reply that is partly written is always completed. */
+  get #firstUnwritten(): PendingReply | undefined {
+    return this.#steps === undefined ? this.#head : this.#head?.next;
+  }
+
+  /** Decides which replies an abandoned connection writes next. */
   chooseLast(isCutOff: boolean): void {
-    this.#last = chooseLastReplies(this.#steps === undefined ? this.#head : this.#head?.next, isCutOff);
+    this.#last = chooseLastReplies(this.#firstUnwritten, isCutOff);
+  }
+
+  /** Decides which replies an open connection writes next. */
+  chooseNext(mayBeAbandoned: boolean): void {
+    this.#last = mayBeAbandoned ? chooseCertainReplies(this.#firstUnwritten) : undefined;
   }
 
   /** Whether many messages can be written. No request may be among them, since it could be in the middle of its completion. */
