@@ -47,6 +47,44 @@ test('results keep 64-bit integers, and the text of INFO', async () => {
   expect(await run('INFO', 'server')).toContain('redis_version:');
 });
 
+test('numbers keep their digits, and strings their text', async () => {
+  const numbers = [
+    '1790000000000000001',
+    '1790000000000000002',
+    '-9007199254740993',
+    '0.12345678901234567890',
+    '1E400',
+  ];
+  const texts = ['\\', '",1790000000000000001,'];
+  const body = `[["RPUSH","l",${texts.map((text) => JSON.stringify(text)).join()},true, ${numbers.join(' ,\n')}],["RPUSH","l",60.0,1e3]]`;
+  await fetch(`${base}/pipeline`, { method: 'POST', body });
+  expect(await run('LRANGE', 'l', 0, -1)).toEqual([...texts, 'true', ...numbers, '60', '1000']);
+  expect((await fetch(base, { method: 'POST', body: '["ECHO",01790000000000000001]' })).status).toBe(400);
+});
+
+test('an invalid argument fails only its own command of a pipeline', async () => {
+  const commands = [
+    ['INCR', 'a'],
+    ['HSET', 'h', 'b', null],
+    [],
+    ['GET', 'h'],
+    ['SET', 'a', {}],
+    ['INCR', 'a'],
+  ];
+  expect(await post('/pipeline', commands)).toEqual([
+    200,
+    [
+      { result: 1 },
+      failure(/^ERR \[1\]\[3\]: must be/),
+      failure(/empty/),
+      { result: null },
+      failure(/must be/),
+      { result: 2 },
+    ],
+  ]);
+  expect(await post('/pipeline', [[null]])).toEqual([200, [failure(/must be/)]]);
+});
+
 test.each([
   ['', [], 400, /empty/],
   ['', { set: 'a' }, 400, /JSON list/],
@@ -59,6 +97,7 @@ test.each([
   ['/pipeline', ['SET', 'a', 1], 400, /must be a list/],
   ['/pipeline', split('SET a 1', 'SELECT 1'), 501, /connection of its own/],
   ['/multi-exec', split('SET a 1', 'Exec', 'MULTI'), 501, /'Exec' is not supported/],
+  ['/multi-exec', [...split('SET a 1'), ['SET', 'b', null]], 400, /must be a string/],
   ['/multi-exec', split('SET a 1', 'GET'), 400, /wrong number of arguments/],
 ])('%s %j fails with an error, and writes nothing', async (path, body, status, pattern) => {
   expect(await post(path, body)).toMatchObject([status, failure(pattern)]);

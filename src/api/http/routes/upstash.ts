@@ -19,7 +19,7 @@ import { UPSTASH_PATH } from '../problem.js';
 import { type HttpRoute, json, jsonResponse, type RouteContext } from '../route.js';
 import { arraySchema, objectSchema, STRING_SCHEMA, withDescription } from '../schemas.js';
 import { encodeUpstashBatch, encodeUpstashReply, type UpstashEncoding } from '../upstash/replies.js';
-import { parseUpstashBatch, parseUpstashCommand } from '../upstash/requests.js';
+import { parseUpstashCommand, parseUpstashPipeline, parseUpstashTransaction } from '../upstash/requests.js';
 import { runRedisCommands } from './console.js';
 
 const MULTI = [Buffer.from('MULTI')];
@@ -126,7 +126,15 @@ export const runUpstashPipeline: HttpRoute = {
   summary: "Run Redis commands in order, as in Upstash's REST API",
   async handle(call) {
     const encoding = parseEncoding(call);
-    const replies = await collectReplies(call, parseUpstashBatch(call.body));
+    const commands = parseUpstashPipeline(call.body);
+    const results = await collectReplies(
+      call,
+      commands.filter((command) => Array.isArray(command)),
+    );
+    let next = 0;
+    const replies = commands.map((command) =>
+      Array.isArray(command) ? (results[next++] ?? null) : ErrorReply.of('WRONG_ARGUMENTS', command.problem),
+    );
     return send(call, replies, encodeUpstashBatch(replies, encoding));
   },
 };
@@ -137,7 +145,7 @@ export const runUpstashTransaction: HttpRoute = {
   summary: "Run Redis commands atomically, as in Upstash's REST API",
   async handle(call) {
     const encoding = parseEncoding(call);
-    const replies = await collectReplies(call, [MULTI, ...parseUpstashBatch(call.body), EXEC]);
+    const replies = await collectReplies(call, [MULTI, ...parseUpstashTransaction(call.body), EXEC]);
     // The first error names the cause, whereas EXEC only says that there was one.
     const error = replies.find((reply) => reply instanceof ErrorReply);
     if (error !== undefined) return send(call, error, encodeUpstashReply(error, encoding));
