@@ -118,6 +118,7 @@ export function toConfigurationDocument(configuration: NodeConfiguration): Secti
           slack: {
             listen: slack.listen,
             responseType: slack.responseType,
+            ...(slack.user === undefined ? {} : { user: slack.user }),
             permissions: slack.permissions.map(({ buckets: bucket, ...permission }) => ({
               ...permission,
               bucket,

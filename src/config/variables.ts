@@ -14,6 +14,22 @@ const PATH_KEY = /^(node\.dataDir|storage\.mirrorDir|security\.(audit|tls\.(cert
 /** No key of the schema lies deeper. The limit ends the cycles that aliases can form. */
 const MAX_DEPTH = 5;
 
+/** Shells, Compose, Kubernetes, templates and Windows replace these: `$NAME`, `${NAME:-a}`, `$(NAME)`, `{{ name }}`, `%NAME%`. */
+const LOOKS_LIKE_VARIABLE = /\$[A-Za-z_{(]|\{\{|%[A-Za-z_]\w*%/;
+/** Paths have their own rules for `$NAME` and `${NAME}`. */
+const LOOKS_LIKE_VARIABLE_IN_PATH = /\$\(|\{\{|%[A-Za-z_]\w*%/;
+
+/** Returns the keys whose values still look like variables. `value` must not have secrets, in which a `$` means nothing. */
+export function findUnexpandedKeys(value: unknown, path: Path = []): string[] {
+  if (typeof value === 'object' && value !== null)
+    return Object.entries(value).flatMap(([key, item]) =>
+      findUnexpandedKeys(item, [...path, Array.isArray(value) ? Number(key) : key]),
+    );
+  const key = formatPath(path);
+  const pattern = PATH_KEY.test(key) ? LOOKS_LIKE_VARIABLE_IN_PATH : LOOKS_LIKE_VARIABLE;
+  return typeof value === 'string' && pattern.test(value) ? [key] : [];
+}
+
 function checkContent(content: unknown): string | undefined {
   if (typeof content !== 'string') return 'is not set';
   if (content.trim() === '') return 'is empty';

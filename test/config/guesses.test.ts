@@ -70,6 +70,24 @@ test.each([
   expect(warnings).toHaveLength(count);
 });
 
+test.each([
+  ...[`aws-${VARIABLE}`, `\${${NAME}:-a}`, `$${NAME}`, 'aws-$zone', '$(ZONE)', '{{ zone }}', '%ZONE%'].map(
+    (zone) => [`node.zone="${zone}"`, 'node.zone'],
+  ),
+  ['node.dataDir=/data/$(POD)', 'node.dataDir'],
+  [`security.users=[{name: a, password: b, rules: "~${VARIABLE}:* +get"}]`, 'security.users[0].rules'],
+])('%s gets a warning', (assignment, key) => {
+  expect(loadConfiguration(undefined, [assignment]).warnings).toEqual([expect.stringContaining(key)]);
+});
+
+test('variables that are expanded get no warning, nor do rules with tags', () => {
+  vi.stubEnv(NAME, 'a');
+  const users = 'security.users=[{name: a, password: b, rules: "%R~{a}:* %W~b +get"}]';
+  expect(
+    loadConfiguration(undefined, [`node.zone=${VARIABLE}`, `node.dataDir=/data/${VARIABLE}`, users]).warnings,
+  ).toEqual([]);
+});
+
 test('the options of a program are not expanded', () => {
   const users = [{ name: 'admin', password: VARIABLE }];
   expect(checkConfiguration({ security: { users } }, 'open').security).toMatchObject({ users });

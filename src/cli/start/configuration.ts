@@ -4,9 +4,11 @@ import { dirname, resolve } from 'node:path';
 import { QuoinError } from '../../base/errors.js';
 import {
   decodeText,
+  findUnexpandedKeys,
   type NodeConfiguration,
   type NodeSelection,
   parseConfiguration,
+  toConfigurationDocument,
 } from '../../config/index.js';
 import { ConfiguredPaths } from './paths.js';
 
@@ -72,18 +74,30 @@ function findIneffectiveSettings({ node, cluster }: NodeConfiguration): readonly
 /** Other programs replace these: `$NAME`, `${NAME:-default}`, `$(NAME)`, `{{ name }}`, and YAML's words for no value. */
 const PLACEHOLDER = /^(\$[A-Z_][A-Z\d_]*|\$\(.+\)|\{\{.+\}\}|null|~)$|\$\{.+\}/;
 
-/** Such a text is a valid secret, so it gets only a warning. */
+/** Returns the keys of the secrets that look like placeholders. */
 function findPlaceholderSecrets({ security, slack }: NodeConfiguration): readonly string[] {
   const passwords = (security?.users ?? []).map(({ password }, index) => ({
     key: `security.users[${index}].password`,
     secret: password,
   }));
-  return [...passwords, { key: 'slack.signingSecret', secret: slack?.signingSecret }]
+  return [
+    ...passwords,
+    { key: 'slack.signingSecret', secret: slack?.signingSecret },
+    { key: 'slack.botToken', secret: slack?.botToken },
+  ]
     .filter(({ secret = '' }) => PLACEHOLDER.test(secret))
-    .map(
-      ({ key }) =>
-        `${key} looks like a placeholder, but is used as written: only a whole value \${NAME} is replaced`,
-    );
+    .map(({ key }) => key);
+}
+
+/** Such a text is a valid value, so it gets only a warning. */
+function findPlaceholders(configuration: NodeConfiguration): readonly string[] {
+  return [
+    ...findUnexpandedKeys(toConfigurationDocument(configuration)),
+    ...findPlaceholderSecrets(configuration),
+  ].map(
+    (key) =>
+      `${key} looks like a placeholder, but is used as written: only a whole value \${NAME} is replaced`,
+  );
 }
 
 /** Throws CONFIG_INVALID. Without a file the defaults apply. */
@@ -109,7 +123,7 @@ export function loadConfiguration(
     warnings: [
       ...paths.warnings,
       ...findIneffectiveSettings(configuration),
-      ...findPlaceholderSecrets(configuration),
+      ...findPlaceholders(configuration),
     ],
   };
 }
