@@ -179,6 +179,20 @@ describe('the LMDB store', () => {
     expect(() => openLmdb(directory)).toThrow(expect.objectContaining({ code: 'LOG_TOO_NEW' }));
   });
 
+  test('a file whose last pages were freed before they were written opens, and takes writes', async () => {
+    const listWrites = (length: number, value: string | undefined) =>
+      Array.from({ length }, (_, i) => writeOf(`key-${i}`, value));
+    const filling = listWrites(2000, 'v'.repeat(100));
+    for (const batches of [[filling, listWrites(1900, undefined)], [filling], [filling]]) {
+      const store = openLmdb(directory);
+      store.openTable('t');
+      for (const writes of batches)
+        await commit(store, { tables: new Map([['t', writes]]), notes: new Map([['t', Buffer.from('x')]]) });
+      expect(contents(store.openTable('t'))).toHaveLength(batches.length === 1 ? 2000 : 100);
+      await store.close();
+    }
+  });
+
   test('a file that was cut short is refused instead of ending the process', async () => {
     const store = openLmdb(directory);
     store.openTable('t');

@@ -104,13 +104,7 @@ export function listMetaPages(file: DiskFile): MetaPage[] {
   return metaPages.sort((left, right) => right.transaction - left.transaction);
 }
 
-/** Throws when the file ends before the last page in use. */
-export function checkLength({ file, pageBytes, pages }: DataFile): void {
-  const sizeBytes = file.sizeBytes();
-  if (sizeBytes < pages * pageBytes) throw truncatedError(file.path, sizeBytes);
-}
-
-function truncatedError(path: string, sizeBytes: number): QuoinError {
+export function truncatedError(path: string, sizeBytes: number): QuoinError {
   return new QuoinError('CHECKPOINT_DAMAGED', `${path} has been cut short: it holds ${sizeBytes} bytes`);
 }
 

@@ -94,13 +94,17 @@ export function databaseTrees(from: DataFile, trees: Buffer, names = new Set<str
  * Throws CHECKPOINT_DAMAGED, naming the page, unless the trees are intact. `trees` are the records of the free list and of the
  * list of tables, one after the other, from the newest meta page of the file. Returns false when leaves were not checked.
  */
-export function checkTrees(from: DataFile, trees: Buffer): boolean {
+export function checkTrees(
+  from: DataFile,
+  trees: Buffer,
+  checksLeaves = from.pages <= SMALL_FILE_PAGES,
+): boolean {
   return reportingDamage(from, () => {
     const walk = new Walk(from);
     const free = treeAt('the free list', trees, 0);
     if (free !== undefined) walk.visit(free, () => {});
-    const isSmall = from.pages <= SMALL_FILE_PAGES;
-    for (const tree of databaseTrees(from, trees).values()) walk.visit(tree, isSmall ? () => {} : undefined);
-    return isSmall;
+    for (const tree of databaseTrees(from, trees).values())
+      walk.visit(tree, checksLeaves ? () => {} : undefined);
+    return checksLeaves;
   });
 }

@@ -8,10 +8,12 @@
  * - a page that was checked, or written since the start, is not checked again;
  * - the guard walks the trees of the last commit that the store has reported. A commit in flight overwrites no page of them.
  */
+
 import { compareBytes } from '../../base/encoding/short-bytes.js';
+import { QuoinError } from '../../base/errors.js';
 import type { Clock, Disk, DiskFile, Timer } from '../../env/env.js';
 import { decodeKeyHash } from '../disk/record-codec.js';
-import { checkLength, dataFilePath, type MetaPage, readMetaPage } from './data-file.js';
+import { dataFilePath, type MetaPage, readMetaPage, truncatedError } from './data-file.js';
 import { checkTrees, databaseTrees, reportingDamage } from './page-check.js';
 import { checkPage, readPage, type Tree, TreePage } from './pages.js';
 
@@ -257,6 +259,22 @@ export class PageGuard {
 }
 
 /**
+ * LMDB does not write pages that a transaction has allocated and freed again, so after many deletions an intact file may end before
+ * its last page. Throws if a page in use is missing.
+ */
+function checkShortFile(metaPage: MetaPage): void {
+  const { file, pageBytes, pages, trees } = metaPage;
+  // Only a damaged meta page counts that many, since a transaction copies each page once.
+  if (pages * pageBytes > 2 * file.sizeBytes()) throw truncatedError(file.path, file.sizeBytes());
+  try {
+    checkTrees({ ...metaPage, pages: Math.floor(file.sizeBytes() / pageBytes) }, trees, true);
+  } catch (error) {
+    const isDamaged = error instanceof QuoinError && error.code === 'CHECKPOINT_DAMAGED';
+    throw isDamaged ? truncatedError(file.path, file.sizeBytes()) : error;
+  }
+}
+
+/**
  * Throws unless the data file is missing, empty, or a valid one of LMDB as far as it can be checked while the start waits.
  * Returns a guard that checks the rest, if there is any.
  */
@@ -268,8 +286,8 @@ export function checkDataFile(disk: Disk, directory: string, clock: Clock): Page
   try {
     const metaPage = readMetaPage(file);
     if (metaPage === undefined) return undefined;
-    checkLength(metaPage);
-    if (!checkTrees(metaPage, metaPage.trees)) guard = new PageGuard(file, metaPage, clock);
+    if (file.sizeBytes() < metaPage.pages * metaPage.pageBytes) checkShortFile(metaPage);
+    else if (!checkTrees(metaPage, metaPage.trees)) guard = new PageGuard(file, metaPage, clock);
     return guard;
   } finally {
     if (guard === undefined) file.close();
