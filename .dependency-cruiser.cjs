@@ -83,7 +83,7 @@ const PUBLIC_FILES = {
   config: 'buckets document index schema types units',
   recovery: `
     collection-scrubber damage-log damage-monitor damaged-store scrubber verification disk-space/(cluster-disk-space
-    compactor disk-space-monitor) log-repair/(log-repair lost-records small-files) mirror/(mirror store-copy)`,
+    compactor disk-space-monitor pending-deletions) log-repair/(log-repair lost-records small-files) mirror/(mirror store-copy)`,
   services: `
     backup/(format index) blocking/(wait waits) levels/(cluster-level level-gate peer-releases) pubsub/(channels
     key-events map-barrier subscriptions) rebalance/(periodic-balance rebalancer types) watch/(index watch)`,

@@ -447,6 +447,8 @@ export interface CompactedSizes {
 
 /** A data file that keeps its size when records are removed. */
 export interface StoreFile {
+  /** Returns the tables in this file, without those of other engines. */
+  listTables(): string[];
   readonly usage: StoreUsage;
   /** A checkpoint with more writes is split. The monitor of the disk sets this, because a transaction copies each page that it changes. */
   maxTransactionWrites: number;

@@ -1,6 +1,6 @@
 /** A compaction shrinks LMDB's file while commits go on, and neither a crash nor an error at any of its steps loses a record. */
-import { cpSync, readdirSync, statSync } from 'node:fs';
-import { join } from 'node:path';
+import { cpSync, readdirSync, readlinkSync, renameSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
+import { join, relative } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { QuoinError } from '../../src/base/errors.js';
 import { KEY_HASH_END } from '../../src/base/slots.js';
@@ -69,6 +69,31 @@ test('half-empty pages are merged as estimated, and keep space for new keys', as
   expect(Math.abs(expectedBytes / liveBytes - 1)).toBeLessThan(0.2);
   await write(store, 't', listWrites(150, VALUE));
   expect(usage.measureFileBytes() - usage.measureReusableBytes()).toBeLessThan(liveBytes * 1.2);
+});
+
+test('a data file that is a symbolic link stays one, and its target shrinks', async () => {
+  const filled = await openFilled(2000);
+  await write(filled.store, 't', listWrites(1900, undefined));
+  await filled.store.close();
+  const { directory } = filled;
+  const elsewhere = createTestDirectory();
+  const [link, target] = [join(directory, 'data.mdb'), join(elsewhere, 'n1.mdb')];
+  renameSync(link, target);
+  symlinkSync(relative(directory, target), link);
+  writeFileSync(`${target}.compacting`, 'left by a crash');
+  const store = openLmdb(directory);
+  expect(readdirSync(elsewhere)).toEqual(['n1.mdb']);
+  const { beforeBytes, afterBytes } = await store.file.compact();
+  expect(afterBytes).toBeLessThan(beforeBytes / 2);
+  expect([readlinkSync(link), statSync(target).size, readdirSync(elsewhere)]).toEqual([
+    relative(directory, target),
+    afterBytes,
+    ['n1.mdb'],
+  ]);
+  await write(store, 't', listWrites(10, 'later'));
+  const expected = dump(store);
+  await store.close();
+  expect(await dumpDirectory(directory)).toBe(expected);
 });
 
 test('a checkpoint in small transactions needs few pages beside those that it changes', async () => {

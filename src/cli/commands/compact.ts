@@ -3,7 +3,7 @@ import { type Command, Option } from 'commander';
 import { formatBytes } from '../../api/status/figures.js';
 import { asList, asObject } from '../../base/encoding/json-values.js';
 import { QuoinError } from '../../base/errors.js';
-import type { CompactedSizes } from '../../engine/types.js';
+import type { CompactionResult } from '../../recovery/disk-space/compactor.js';
 import type { ClusterClient } from '../clients/cluster-client.js';
 import { compactNode } from '../compact/serving-node.js';
 import { type NodeOptions, withCluster, withHttp } from '../connection.js';
@@ -24,8 +24,14 @@ Examples:
   $ quoin compact n2
   $ quoin compact --dir /var/lib/quoin`;
 
-function describeSizes(name: string, { beforeBytes, afterBytes }: CompactedSizes): string {
-  return `${name}: compacted from ${formatBytes(beforeBytes)} to ${formatBytes(afterBytes)}`;
+function describeSizes(
+  name: string,
+  { beforeBytes, afterBytes, hasPendingDeletions }: CompactionResult,
+): string {
+  const more = hasPendingDeletions
+    ? '; deleted collections are still being removed, so compact again after the node has served for a while to free more'
+    : '';
+  return `${name}: compacted from ${formatBytes(beforeBytes)} to ${formatBytes(afterBytes)}${more}`;
 }
 
 async function compactCluster(

@@ -4,7 +4,7 @@ import type { JsonObject } from '../../base/encoding/json-values.js';
 import { QuoinError } from '../../base/errors.js';
 import { isErrorCode } from '../../client/transport/http-errors.js';
 import { queryNode } from '../../client/transport/single-request.js';
-import type { CompactedSizes } from '../../engine/types.js';
+import type { CompactionResult } from '../../recovery/disk-space/compactor.js';
 import { type ClusterClient, createOtherNodeError } from '../clients/cluster-client.js';
 
 const PATH = '/v1/compaction';
@@ -15,7 +15,7 @@ export async function compactNode(
   cluster: ClusterClient,
   node: JsonObject,
   timeoutMs: number,
-): Promise<CompactedSizes> {
+): Promise<CompactionResult> {
   const { login } = cluster;
   const { address, map } = await cluster.findMember(String(node.id), String(node.http), timeoutMs);
   if (map.id !== cluster.map.id) throw createOtherNodeError(address);
@@ -34,7 +34,12 @@ export async function compactNode(
   // A load balancer may give each request to another node.
   if (status.node !== node.id) throw createOtherNodeError(address);
   const { state, beforeBytes, afterBytes, code, detail, remedy } = status;
-  if (state === 'done') return { beforeBytes: Number(beforeBytes), afterBytes: Number(afterBytes) };
+  if (state === 'done')
+    return {
+      beforeBytes: Number(beforeBytes),
+      afterBytes: Number(afterBytes),
+      hasPendingDeletions: status.hasPendingDeletions === true,
+    };
   if (state === 'failed')
     throw new QuoinError(isErrorCode(code) ? code : 'INTERNAL', String(detail), { remedy: String(remedy) });
   throw new QuoinError('UNREACHABLE', 'the node has restarted meanwhile', {

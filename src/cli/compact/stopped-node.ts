@@ -1,18 +1,31 @@
 /** Compacts the store in the directory of a stopped node. */
+
 import { existsSync } from 'node:fs';
 import { QuoinError } from '../../base/errors.js';
 import { openStores } from '../../engine/disk/open-stores.js';
+import { parseBucketId } from '../../engine/disk/table-names.js';
+import { EngineHost } from '../../engine/engine-host.js';
 import { dataFilePath } from '../../engine/lmdb/data-file.js';
-import type { CompactedSizes } from '../../engine/types.js';
+import type { DiskStore } from '../../engine/types.js';
 import { RealClock } from '../../env/real/clock.js';
 import { RealDisk } from '../../env/real/disk.js';
 import { checkPathAccess } from '../../env/real/permissions.js';
 import { requireReadable } from '../../node/directory/identity.js';
 import { checkNoRecovery } from '../../node/directory/new-cluster/marker.js';
 import { DAMAGED_STORE_FILE } from '../../recovery/damaged-store.js';
+import type { CompactionResult } from '../../recovery/disk-space/compactor.js';
 import { limitTransactions } from '../../recovery/disk-space/disk-space-monitor.js';
+import { hasRemovalMarker, isElementsTable } from '../../recovery/disk-space/pending-deletions.js';
 
-export async function compactDirectory(directory: string): Promise<CompactedSizes> {
+/** Only a leader can delete the elements of removed collections, so a stopped node keeps them. Nothing is written here. */
+async function detectPendingDeletions(stores: DiskStore): Promise<boolean> {
+  const engines = new EngineHost({ openDiskStore: () => stores, clock: new RealClock() });
+  for (const name of stores.file!.listTables().filter(isElementsTable))
+    if (await hasRemovalMarker(engines.open({ id: parseBucketId(name)!, name, engine: 'lmdb' }))) return true;
+  return false;
+}
+
+export async function compactDirectory(directory: string): Promise<CompactionResult> {
   const store = `${directory}/store`;
   checkPathAccess(dataFilePath(store));
   if (!existsSync(`${directory}/node.json`) || !existsSync(dataFilePath(store)))
@@ -36,7 +49,8 @@ export async function compactDirectory(directory: string): Promise<CompactedSize
       await limitTransactions(stores.file!, disk, directory);
       // An interrupted checkpoint may have the deletions whose space is wanted.
       await stores.recover?.();
-      return await stores.file!.compact();
+      const hasPendingDeletions = await detectPendingDeletions(stores);
+      return { ...(await stores.file!.compact()), hasPendingDeletions };
     } finally {
       await stores.close();
     }

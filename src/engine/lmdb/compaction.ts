@@ -56,17 +56,38 @@ interface CompactionOptions<Store> {
   readonly after: Promise<void>;
   readonly openCopy: (directory: string) => Promise<Store>;
   /** Exchanges the files of the two stores. The copy is then closed with the old file. */
-  readonly install: (copy: Store) => Promise<void>;
+  readonly install: (copy: Store, files: CompactionFiles) => Promise<void>;
 }
 
-export function getCompactionDirectory(storeDirectory: string): string {
+export interface CompactionFiles {
+  /** The data file, or the target of its symbolic link. */
+  readonly replaced: string;
+  /** The data file of the copy, on the same file system. */
+  readonly draft: string;
+}
+
+function getCompactionDirectory(storeDirectory: string): string {
   return `${storeDirectory}/compacting`;
+}
+
+function locateFiles(disk: Disk, directory: string): CompactionFiles {
+  const target = disk.resolveLink?.(dataFilePath(directory));
+  return target === undefined
+    ? { replaced: dataFilePath(directory), draft: dataFilePath(getCompactionDirectory(directory)) }
+    : { replaced: target, draft: `${target}.compacting` };
+}
+
+export function removeIncompleteCopy(disk: Disk, directory: string): void {
+  const { draft } = locateFiles(disk, directory);
+  if (disk.exists(draft)) disk.remove(draft);
+  disk.removeDirectory(getCompactionDirectory(directory));
 }
 
 export class LmdbCompaction<Store extends CopiedStore> {
   /** Settles when the space of the old file, or of an abandoned copy, is free. */
   readonly done: Promise<void>;
   readonly #options: CompactionOptions<Store>;
+  readonly #files: CompactionFiles;
   /** The lowest key that is still to be copied, for each incomplete table. */
   readonly #cursors = new Map<string, Buffer>();
   #queue: Promise<unknown>;
@@ -78,6 +99,7 @@ export class LmdbCompaction<Store extends CopiedStore> {
 
   constructor(options: CompactionOptions<Store>) {
     this.#options = options;
+    this.#files = locateFiles(options.disk, options.directory);
     this.#queue = options.after;
     this.done = this.#run();
   }
@@ -139,8 +161,14 @@ export class LmdbCompaction<Store extends CopiedStore> {
     // A small copy is soon over, and may be the only way to get space on a full disk.
     this.#spareBytes = MIB + Math.min(LIMITS.minFreeDiskBytes, (space?.totalBytes ?? 0) / 16, copyBytes);
     requireSpace(space, copyBytes + this.#spareBytes);
-    disk.removeDirectory(getCompactionDirectory(directory));
-    const copy = await openCopy(getCompactionDirectory(directory));
+    removeIncompleteCopy(disk, directory);
+    const copyDirectory = getCompactionDirectory(directory);
+    const { draft, replaced } = this.#files;
+    if (draft !== dataFilePath(copyDirectory)) {
+      disk.makeDirectory(copyDirectory, { sync: false });
+      disk.createLinkedDraft?.(dataFilePath(copyDirectory), draft, replaced);
+    }
+    const copy = await openCopy(copyDirectory);
     this.#copy = copy;
     const tables = new Map(source.tables().map((table) => [table, []]));
     for (const table of tables.keys()) {
@@ -188,20 +216,20 @@ export class LmdbCompaction<Store extends CopiedStore> {
     for (const table of source.tables())
       if (count(source, table) !== count(copy, table)) throw this.#createDamageError(table);
     this.#isFollowing = false;
-    await install(copy);
+    await install(copy, this.#files);
   }
 
   async #cleanUp(): Promise<void> {
     const { disk } = this.#options;
     const directory = getCompactionDirectory(this.#options.directory);
     await this.#copy?.close();
-    await new Promise((resolve) => disk.removeInBackground(dataFilePath(directory), resolve));
+    await new Promise((resolve) => disk.removeInBackground(this.#files.draft, resolve));
     disk.removeDirectory(directory);
   }
 
   #measureSpace(): Promise<DiskSpace | undefined> {
-    const { disk, directory } = this.#options;
-    return new Promise((resolve) => disk.measureSpace(directory, resolve));
+    const { disk } = this.#options;
+    return new Promise((resolve) => disk.measureSpace(this.#files.replaced, resolve));
   }
 
   #createDamageError(table: string): QuoinError {

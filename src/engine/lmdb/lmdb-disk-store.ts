@@ -27,7 +27,13 @@ import { decodeNote, diskKey, encodeKeyHash, encodeNote, encodeRecord } from '..
 import { SLICE_BYTES, WriteSlices } from '../disk/write-slices.js';
 import type { KeyHashRange } from '../record.js';
 import type { CompactedSizes, DiskStore, EngineKind, StoreFile } from '../types.js';
-import { appendRecords, getCompactionDirectory, type LmdbBatch, LmdbCompaction } from './compaction.js';
+import {
+  appendRecords,
+  type CompactionFiles,
+  type LmdbBatch,
+  LmdbCompaction,
+  removeIncompleteCopy,
+} from './compaction.js';
 import { checkSpaceToOpen, dataFilePath, isBadPageNumberError, isOutOfSpace } from './data-file.js';
 import { type CommittedTrees, FileUsage } from './file-usage.js';
 import { lmdbError } from './lmdb-errors.js';
@@ -79,6 +85,7 @@ export class LmdbDiskStore implements DiskStore {
   readonly file: StoreFile = {
     usage: new FileUsage(() => this.readTrees()),
     maxTransactionWrites: Number.POSITIVE_INFINITY,
+    listTables: () => this.tables(),
     compact: () => this.#compact(),
   };
   readonly #clock: Clock;
@@ -111,7 +118,7 @@ export class LmdbDiskStore implements DiskStore {
     const { directory } = options;
     options.disk.makeDirectory(directory);
     // A crash may have left an incomplete copy.
-    options.disk.removeDirectory(getCompactionDirectory(directory));
+    removeIncompleteCopy(options.disk, directory);
     checkSpaceToOpen(options.disk, directory);
     this.#search = new PageSearch(options.disk, directory);
     this.#readAhead = new ReadAhead(options.disk, directory, this.#search);
@@ -439,7 +446,7 @@ export class LmdbDiskStore implements DiskStore {
         await createEmptyStore(this.#disk, directory);
         return new LmdbDiskStore({ ...options, directory, isTemporary: true });
       },
-      install: (copy) => this.#exchangeFiles(copy),
+      install: (copy, files) => this.#exchangeFiles(copy, files),
     });
     try {
       await this.#compaction.done;
@@ -453,9 +460,9 @@ export class LmdbDiskStore implements DiskStore {
   }
 
   /** Continues with the environment of an equal store, and leaves the old one to that store to close. No commit is in flight. */
-  async #exchangeFiles(copy: LmdbDiskStore): Promise<void> {
+  async #exchangeFiles(copy: LmdbDiskStore, { draft, replaced }: CompactionFiles): Promise<void> {
     if (this.#failure !== undefined) throw this.#failure;
-    this.#disk.move(dataFilePath(copy.#directory), dataFilePath(this.#directory), { sync: false });
+    this.#disk.move(draft, replaced, { sync: false });
     [this.#root, copy.#root] = [copy.#root, this.#root];
     copy.#lastCopy = this.#lastCopy;
     this.#notes = copy.#notes;
@@ -464,7 +471,7 @@ export class LmdbDiskStore implements DiskStore {
     this.#guard?.close();
     this.#search.close();
     try {
-      await syncNames(this.#disk, this.#directory);
+      await syncNames(this.#disk, replaced.slice(0, replaced.lastIndexOf('/')) || '/');
     } catch (error) {
       // A start may find either file, so neither may get another commit.
       this.#failure = new QuoinError('SYNC_FAILED', asError(error).message, { cause: error });

@@ -15,15 +15,18 @@ import {
   fstatSync,
   fsyncSync,
   ftruncateSync,
+  lstatSync,
   mkdirSync,
   openSync,
   read,
   readdirSync,
   readFileSync,
   readSync,
+  realpathSync,
   renameSync,
   rmSync,
   statSync,
+  symlinkSync,
   write,
   writeSync,
 } from 'node:fs';
@@ -337,6 +340,25 @@ export class RealDisk implements Disk {
       throw diskError(error, 'move', from);
     }
     if (options?.sync !== false) this.syncDirectory(dirname(to));
+  }
+
+  resolveLink(path: string): string | undefined {
+    try {
+      return lstatSync(path).isSymbolicLink() ? realpathSync(path) : undefined;
+    } catch (error) {
+      if (systemCode(error) === 'ENOENT') return undefined;
+      throw diskError(error, 'look at', path);
+    }
+  }
+
+  createLinkedDraft(link: string, draft: string, replaced: string): void {
+    try {
+      closeSync(openSync(draft, 'wx', DATA_FILE_MODE));
+      inheritOwner(draft, replaced);
+      symlinkSync(draft, link);
+    } catch (error) {
+      throw diskError(error, 'create', draft);
+    }
   }
 
   removeInBackground(path: string, callback: (error: Error | undefined) => void): void {

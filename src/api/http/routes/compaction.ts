@@ -2,7 +2,14 @@
 import { QuoinError } from '../../../base/errors.js';
 import { ANY_USER } from '../../auth/requirements.js';
 import { type HttpRoute, jsonResponse } from '../route.js';
-import { COUNT_SCHEMA, enumSchema, objectSchema, STRING_SCHEMA, withDescription } from '../schemas.js';
+import {
+  BOOLEAN_SCHEMA,
+  COUNT_SCHEMA,
+  enumSchema,
+  objectSchema,
+  STRING_SCHEMA,
+  withDescription,
+} from '../schemas.js';
 
 const STATUS = jsonResponse(
   'The last compaction since the node has started.',
@@ -11,6 +18,10 @@ const STATUS = jsonResponse(
     state: enumSchema(['none', 'running', 'done', 'failed']),
     'beforeBytes?': withDescription(COUNT_SCHEMA, 'When done: the size of the old data file.'),
     'afterBytes?': withDescription(COUNT_SCHEMA, 'When done: the size of the new one.'),
+    'hasPendingDeletions?': withDescription(
+      BOOLEAN_SCHEMA,
+      'When done: whether it still has elements of deleted collections.',
+    ),
     'code?': withDescription(STRING_SCHEMA, 'When failed: the code of the error.'),
     'detail?': STRING_SCHEMA,
     'remedy?': STRING_SCHEMA,
