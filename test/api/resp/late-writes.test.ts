@@ -247,3 +247,13 @@ test('a shard keeps its clients while a larger one is down', async () => {
   expect(await run(client, 'CLUSTER SLOTS')).toBeInstanceOf(Array);
   expect(await run(subscriber, 'PING')).toEqual(['pong', '']);
 });
+
+test('a server that stops cancels the writes that still wait for a leader', async () => {
+  const { world, nodes, servers, master, follower, connect, write, expectDropped } = await open();
+  const client = await connect(follower);
+  world.crash(nodes.indexOf(master));
+  await world.pass(5);
+  await write(client, 'SET k old');
+  await servers[nodes.indexOf(follower)]!.close();
+  await expectDropped(client);
+});

@@ -59,6 +59,7 @@ export async function openSimulatedCluster(
   return {
     world,
     nodes,
+    servers,
     settle,
     run,
     connect: connectTo('address'),
