@@ -23,6 +23,10 @@ export function listShards(machineCount: number): ShardDescription[] {
   return shards;
 }
 
+export function isInShardOfTwo(machine: number, machineCount: number): boolean {
+  return machineCount % SHARD_SIZE === 2 && machine >= machineCount - 2;
+}
+
 /** Returns the id of the node on a machine, which follows from its shard. */
 export function findShardNodeId(machine: number, machineCount: number): string {
   return listShardNodes(listShards(machineCount))[machine]!.id;

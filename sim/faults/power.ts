@@ -10,6 +10,7 @@
 import { LIMITS } from '../../src/base/limits.js';
 import type { ClusterNode } from '../cluster-node.js';
 import type { CrashMode } from '../env/inode.js';
+import { isInShardOfTwo } from '../shards.js';
 import type { Swarm } from '../swarm.js';
 
 /** No sync takes longer than this multiple of the mean, except on stalled disks. */
@@ -33,7 +34,9 @@ export class Power {
     if (this.#swarm.sync === 'always' || wanted === 'keep') return wanted;
     for (const weak of this.#weak) if (hasCaughtUp(weak)) this.#weak.delete(weak);
     const isAlone = [...this.#weak].every((weak) => weak === node);
-    if (!isAlone || this.#nodes.length < 3) return 'keep';
+    // Of a shard of two nodes, no majority would keep its power.
+    const isInPair = this.#swarm.topology === 'static' && isInShardOfTwo(node.index, this.#nodes.length);
+    if (!isAlone || isInPair || this.#nodes.length < 3) return 'keep';
     this.#weak.add(node);
     this.losses.push({ node: node.id, atMs: nowMs });
     return wanted;

@@ -80,6 +80,8 @@ export interface LogCoreOptions {
    * a primary.
    */
   readonly hasManualFailover?: boolean;
+  /** Whether some writes of such a log are acknowledged only once a replica has them. */
+  readonly awaitsReplicas?: boolean;
   /** Returns the highest epoch of such a log that the node has seen, or undefined at a level at which nodes keep none. */
   readonly findLatestEpoch?: () => number | undefined;
   /** A float in [0, 1). */

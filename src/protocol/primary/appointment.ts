@@ -7,12 +7,13 @@
  *   member, and a primary that starts again takes the next one of its range;
  * - no member leads below an appointment that its node knows of (`LogCoreOptions.findLatestEpoch`). A primary that starts again
  *   also waits a moment for a successor's messages before it continues;
+ * - a primary that has lost entries in a power failure does not resume while another member is known to have them;
  * - before a primary hands over it durably records that it is no longer the primary.
  *
  * A member whose stored epoch was damaged takes the newest epoch that remains in its log, whose range identifies the primary at
  * that time.
  */
-import type { AppointmentStatus, HardState, NodeId } from '../log-core.js';
+import type { AppointmentStatus, HardState, LastEntry, NodeId } from '../log-core.js';
 import type { Roles } from '../raft/roles.js';
 import type { PrimaryState } from './state.js';
 
@@ -118,6 +119,13 @@ export class Appointment {
     this.#stepDown();
   }
 
+  /** After a power failure a replica may have more than its primary. The members then appoint the one with the longest log. */
+  heardOfLog({ term, index }: LastEntry): void {
+    const { lastTerm, lastIndex } = this.#state.log;
+    const isAhead = term > lastTerm || (term === lastTerm && index > lastIndex);
+    if (isAhead && this.usesFences) this.#resumesAtMs = Number.POSITIVE_INFINITY;
+  }
+
   #stepDown(): void {
     const state = this.#state;
     if (state.role === 'leader') this.#roles.becomeFollower(state.term, undefined);
@@ -132,6 +140,8 @@ export class Appointment {
     if (toEpochRange(state.term) !== this.#range || this.isSuperseded()) this.#stepDown();
     if (state.leader !== undefined) this.#resumesAtMs = Number.POSITIVE_INFINITY;
     if (state.nowMs < this.#resumesAtMs) return;
+    // A replica that has not reported yet may have the only copy of a write that has waited for it.
+    if (state.doubt !== undefined && state.options.awaitsReplicas === true && this.usesFences) return;
     this.#resumesAtMs = Number.POSITIVE_INFINITY;
     state.appoint(state.id);
   }

@@ -12,7 +12,7 @@
  * others' at a point that its state already reflects: a snapshot replaces both (`ToleratedLosses`).
  */
 import { invariant } from '../../base/errors.js';
-import type { Configuration, LogEntry, NodeId, PrimaryLog, RestorePlan } from '../log-core.js';
+import type { Configuration, LogEntry, NodeId, OtherLog, PrimaryLog, RestorePlan } from '../log-core.js';
 import type { LogCoreOptions } from '../log-core-options.js';
 import { RaftCore, type RaftParts } from '../raft/core.js';
 import type { RaftMessage } from '../raft/types.js';
@@ -51,6 +51,11 @@ export class PrimaryCore extends RaftCore implements PrimaryLog {
   override tick(nowMs: number): void {
     this.appointment?.tick();
     super.tick(nowMs);
+  }
+
+  override heardOfLog(member: NodeId, log: OtherLog, nowMs: number): void {
+    super.heardOfLog(member, log, nowMs);
+    this.appointment?.heardOfLog(log);
   }
 
   /** Where operators appoint the primary, it never hands over by itself. */

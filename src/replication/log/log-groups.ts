@@ -14,6 +14,7 @@ import { type ClusterMap, type GroupDescription, getVoters, hasManualFailover } 
 import type { ArrivedSlots, MigrationReport } from '../../cluster/map-change.js';
 import type { EngineHost } from '../../engine/engine-host.js';
 import type { ReplicationName } from '../../keyspace/replication-kinds/index.js';
+import { replicasAwaited } from '../../keyspace/replication-kinds/primary.js';
 import { MESSAGE, type MessageKind } from '../../peers/frame.js';
 import type { Membership } from '../../peers/membership.js';
 import type { NodeId } from '../../protocol/log-core.js';
@@ -541,6 +542,11 @@ export class LogGroups implements ReplicationRuntime {
       // slots arrive with the next state.
       ...(group === 0 ? {} : { restoreInterrupted: restoreMetadata }),
     });
-    return { ...start, isShard: description.name !== undefined, hasManualFailover: isByHand };
+    return {
+      ...start,
+      isShard: description.name !== undefined,
+      hasManualFailover: isByHand,
+      awaitsReplicas: map.buckets.some((bucket) => replicasAwaited(bucket) > 0),
+    };
   }
 }

@@ -207,3 +207,16 @@ test('a shard whose hand-over was interrupted by a crash of all nodes gets a pri
   await world.startAll(PAIR);
   expect(await read(2)).toBe('1');
 });
+
+test('a primary that has lost unsynced writes waits for its replicas, and yields to one that has them', async () => {
+  const { world, increment, restart, read } = await startStore({
+    ...trio(1),
+    sync: 'never',
+    checkpointIntervalMs: 60_000,
+  });
+  await increment(0, 3);
+  world.crash(0, 'lose');
+  for (const number of [1, 2]) world.crash(number, 'keep');
+  for (const number of [0, 1, 2]) await restart(number);
+  expect(await read(0)).toBe('3');
+});

@@ -117,7 +117,8 @@ export class Takeovers {
         reason = `${best.node} has not taken over`;
         logger.info({ group: shard.id, to: best.node, silent: survey.silent }, 'appointing a primary');
         await this.#appoint(survey, best, isOver, survey.mayLoseReplicated());
-      } else if (survey.findLatest('resuming') === undefined) throw lossyFailoverError(shard, survey.silent);
+      } else if (survey.findLatest('resuming')?.isInDoubt !== false)
+        throw lossyFailoverError(shard, survey.silent);
       const before = leaders.of(log);
       await conditions.until(() => (leaders.of(log) ?? before) !== before || isOver(), RETRY_MS);
       if (expected !== undefined && expected !== before && leaders.of(log) === expected) return expected;

@@ -62,6 +62,7 @@ export function buildCoreOptions(host: ReplicaHost, start: ReplicaStart, groupLo
     maxUncommittedBytes: timing.maxUncommittedBytes,
     mayForget,
     hasManualFailover,
+    awaitsReplicas: start.awaitsReplicas ?? false,
     findLatestEpoch: () =>
       host.epochs?.isEnabled === true ? (host.epochs.find(group)?.epoch ?? 0) : undefined,
     doubtTimeoutMs: mayForget && isInDoubt && !isNewcomer ? LIMITS.powerLossTimeoutMs : undefined,

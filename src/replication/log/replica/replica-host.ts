@@ -66,6 +66,8 @@ export interface ReplicaStart {
   readonly isShard?: boolean;
   /** Whether only operators appoint the group's primary (`cluster/map.ts`). Default: false. */
   readonly hasManualFailover?: boolean;
+  /** See `LogCoreOptions.awaitsReplicas`. */
+  readonly awaitsReplicas?: boolean;
   /** The configuration that a checkpoint recorded. If undefined, the founders are the members. */
   readonly configuration: ConfigurationAt | undefined;
   readonly appliedIndex: number;
