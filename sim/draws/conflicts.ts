@@ -17,6 +17,7 @@ const NEEDS: Partial<Record<SwitchName, SwitchName>> = {
   blackouts: 'deferred sync',
   'missed migrations': 'slot migrations',
   'mass crashes': 'crashes',
+  'manual failovers': 'ordered failovers',
   'disk stays full': 'lasting fault',
   'flipped bits': 'crashes',
   'suspended machines': 'pauses',
@@ -71,6 +72,11 @@ const CONFLICTS: readonly Conflict[] = [
     ['default as shipped'],
     ['spread keys', 'primary', 'mencius', 'memory engine', 'side engine', 'stored history'],
     'these change the bucket `default`',
+  ],
+  [
+    ['manual failovers'],
+    LOG_CLIENTS.filter((name) => name !== 'write-once keys' && name !== 'counters'),
+    'without elections a read may return a write that no replica has, and that a failover then discards',
   ],
   [['primary'], ['mencius'], 'a bucket has one replication'],
   [['memory engine'], ['side engine'], 'a bucket has one engine'],
@@ -201,6 +207,7 @@ type Exclusion = readonly [applies: (setup: Setup) => boolean, names: readonly S
 
 const EXCLUSIONS: readonly Exclusion[] = [
   [({ topology }) => topology !== 'chord', ['ring changes'], 'only --topology chord has a ring'],
+  [({ topology }) => topology !== 'static', ['manual failovers'], 'only a shard can do without elections'],
   [
     ({ topology }) => topology === 'chord',
     [

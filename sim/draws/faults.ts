@@ -86,6 +86,7 @@ export const FAULTS = {
   'replaced nodes': fault(0.07, 'replaceNodesEveryMs', [100, 2000], 'returnedNodes'),
   'ring changes': fault(0.65, 'ringChangesEveryMs', [500, 2000], 'joins', 'departures', 'deaths'),
   'ordered failovers': fault(0.2, 'failoverEveryMs', [200, 2000], 'failovers'),
+  'manual failovers': { chance: 0.2, on: () => ({ hasManualFailover: true }), counters: ['failovers'] },
   updates: fault(0.08, 'updateEveryMs', [150, 600], 'updatedNodes'),
   'node stays dead': {
     chance: 0.35,

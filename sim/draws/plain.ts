@@ -57,14 +57,13 @@ function applySettings(swarm: Swarm, settings: readonly Focus[]): Swarm {
 }
 
 /** Returns the settings that follow from the topology and the switches. */
-function deriveSettings({ topology }: Setup, switches: readonly SwitchName[], random: SeededRandom): Focus {
+function deriveSettings({ topology }: Setup, switches: readonly SwitchName[]): Focus {
   if (topology === 'static')
     return {
       topology,
       replication: 'primary',
       keysTogether: false,
       awaitsReplica: PRIMARY_LOSSES.some((name) => switches.includes(name)),
-      hasManualFailover: switches.includes('ordered failovers') && random.fork('manual failover').chance(0.7),
     };
   if (topology === 'chord')
     return {
@@ -88,7 +87,7 @@ export function drawPlainSwarm(
   const settings = [
     ...NAMES.map((name) => SWITCHES[name].off ?? {}),
     ...switches.map((name) => SWITCHES[name].on(random.fork(`settings/${name}`), setup.nodes)),
-    deriveSettings(setup, switches, random),
+    deriveSettings(setup, switches),
     { limits: { backgroundRedoBytes: random.fork('redo').pick([1, LIMITS.backgroundRedoBytes]) } },
     { limits: { maxUnsortedKeys: random.fork('sorted runs').pick([1, LIMITS.maxUnsortedKeys]) } },
   ];

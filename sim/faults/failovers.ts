@@ -9,6 +9,7 @@ import { TakeoverResponder } from '../../src/replication/log/failover/takeover-r
 import type { SimulatedCluster } from '../cluster.js';
 import type { SeededRandom } from '../env/random.js';
 import { patchMethod } from '../patch.js';
+import type { Swarm } from '../swarm.js';
 
 const LATE_ORDER_RATE = 0.15;
 const LATE_ORDER_MEAN_MS = 1000;
@@ -38,17 +39,20 @@ export class FailoverOperator {
   readonly #cluster: SimulatedCluster;
   readonly #random: SeededRandom;
   readonly #everyMs: number;
+  readonly #isManual: boolean;
   #isStopped = false;
 
-  constructor(cluster: SimulatedCluster, random: SeededRandom, everyMs: number) {
+  constructor(cluster: SimulatedCluster, random: SeededRandom, swarm: Swarm) {
     this.#cluster = cluster;
     this.#random = random;
-    this.#everyMs = everyMs;
+    this.#everyMs = swarm.failoverEveryMs;
+    this.#isManual = swarm.hasManualFailover;
   }
 
   observe(): () => void {
     return interceptOrders((_kind, deliver, clock) => {
-      if (this.#everyMs === 0 || this.#isStopped || !this.#random.chance(LATE_ORDER_RATE)) deliver();
+      if (!this.#isManual || this.#everyMs === 0 || this.#isStopped || !this.#random.chance(LATE_ORDER_RATE))
+        deliver();
       else {
         this.lateOrders++;
         clock.setTimer(this.#random.exponential(LATE_ORDER_MEAN_MS), deliver);
@@ -69,8 +73,10 @@ export class FailoverOperator {
 
   #order(): void {
     const random = this.#random;
-    const group = random.pick(this.#cluster.layout.groups.filter(({ id }) => id !== 0));
-    const { id, members } = group;
+    const groups = this.#cluster.layout.groups.filter(({ id }) => id !== 0);
+    // Beside shards with elections, clients check their reads, which a manual failover does not preserve.
+    const electing = groups.filter((group) => !hasManualFailover(group));
+    const { id, members } = random.pick(electing.length > 0 ? electing : groups);
     const to = random.chance(0.8) ? random.pick(members) : undefined;
     this.#cluster.gateway.administer(
       random,
@@ -79,7 +85,7 @@ export class FailoverOperator {
         if ((await failovers.order(id, to)) !== before) this.failovers++;
       },
       () => this.start(),
-      hasManualFailover(group) ? random.exponential(this.#everyMs) : undefined,
+      this.#isManual ? random.exponential(this.#everyMs) : undefined,
     );
   }
 }

@@ -50,7 +50,7 @@ export class FaultInjectors {
     this.replacements = new Replacements(cluster, random.fork('replacements'), swarm.replaceNodesEveryMs);
     this.updates = new Updates(cluster, random.fork('updates'), swarm.updateEveryMs);
     this.memberChanges = new MemberChanges(cluster, random.fork('member changes'), swarm.exchangeEveryMs);
-    this.failovers = new FailoverOperator(cluster, random.fork('failovers'), swarm.failoverEveryMs);
+    this.failovers = new FailoverOperator(cluster, random.fork('failovers'), swarm);
     this.slotMoves = new SlotMigrationOperator(cluster, random.fork('slot moves'), swarm, () =>
       workloads.listUsedSlots(),
     );

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { SimulatedCluster } from '../../sim/cluster.js';
 import { SimulatedDisk } from '../../sim/env/disk.js';
 import { countDamage } from '../../sim/env/salvage.js';
-import { withoutSlowFaults } from '../../sim/mutations/focus.js';
+import { IDLE, withoutSlowFaults } from '../../sim/mutations/focus.js';
 import { CHANGING_REPLICAS } from '../../sim/mutations/replicas.js';
 import { reach, wait } from '../../sim/mutations/scenarios.js';
 import { DAMAGED_STORES, LOST_MAJORITY } from '../../sim/mutations/store.js';
@@ -13,6 +13,7 @@ import type { Focus } from '../../sim/swarm.js';
 import { Relays } from '../../src/peers/relays.js';
 import { HintHandoff } from '../../src/protocol/hints/hint-handoff.js';
 import { Proposer } from '../../src/protocol/mencius/proposer.js';
+import { Takeovers } from '../../src/replication/log/failover/takeovers.js';
 import { Replica } from '../../src/replication/log/replica/replica.js';
 import { Journal } from '../../src/replication/quorum/journal.js';
 import { StoredBucket } from '../../src/store/eventual/stored-bucket.js';
@@ -111,6 +112,19 @@ const AIMED: readonly (readonly [name: string, mark: Mark, focus: Focus])[] = [
     LOST_MAJORITY,
   ],
   ['in a static store', CRASH, { topology: 'static' }],
+  [
+    'when manual failovers meet late orders and restarts',
+    markCall(Takeovers.prototype, 'fence'),
+    {
+      ...IDLE,
+      topology: 'static',
+      hasManualFailover: true,
+      awaitsReplica: true,
+      failoverEveryMs: 200,
+      crashEveryMs: 400,
+      writeOnceClients: 3,
+    },
+  ],
   ['when keys of eventual buckets get other replicas', REPLICA_CHANGE, CHANGING_REPLICAS],
   [
     'when members of groups are exchanged, and with them replicas of eventual buckets',
