@@ -13,7 +13,7 @@ import type { ShardEpoch } from '../../../peers/hello.js';
 import type { AppointmentStatus, LastEntry, NodeId } from '../../../protocol/log-core.js';
 
 /** The state of a member at one moment. An order returns it to that member, which obeys only while it still holds. */
-export interface MemberReport extends AppointmentStatus {
+export interface ShardMemberReport extends AppointmentStatus {
   /** The member's process, and the time on its monotonic clock. */
   readonly boot: string;
   readonly atMs: number;
@@ -33,7 +33,7 @@ export interface ShardReport {
   readonly epoch: number;
   readonly storedEpoch: number;
   /** Undefined if the node has no replica of the shard. */
-  readonly member: MemberReport | undefined;
+  readonly member: ShardMemberReport | undefined;
 }
 
 export type ShardReports = ReadonlyMap<NodeId, ShardReport>;
@@ -41,10 +41,10 @@ export type ShardReports = ReadonlyMap<NodeId, ShardReport>;
 /** The response to each request is a report. */
 export type TakeoverRequest =
   | { readonly kind: 'survey' }
-  | { readonly kind: 'fence'; readonly epoch: number; readonly seen: MemberReport }
+  | { readonly kind: 'fence'; readonly epoch: number; readonly seen: ShardMemberReport }
   | { readonly kind: 'store'; readonly epoch: ShardEpoch }
-  | { readonly kind: 'lead'; readonly seen: MemberReport }
-  | { readonly kind: 'hand-over'; readonly to: NodeId; readonly seen: MemberReport };
+  | { readonly kind: 'lead'; readonly seen: ShardMemberReport }
+  | { readonly kind: 'hand-over'; readonly to: NodeId; readonly seen: ShardMemberReport };
 
 export interface TakeoverMessage {
   /** The poll that a report belongs to. A request with `NO_RESPONSE` gets none. */
@@ -58,7 +58,7 @@ export const NO_RESPONSE = 0;
 const logEnd: Codec<LastEntry> = record({ term: varint, index: varint });
 
 /** @level 5 */
-const memberReport: Codec<MemberReport> = record({
+const memberReport: Codec<ShardMemberReport> = record({
   boot: text,
   atMs: varint,
   term: varint,

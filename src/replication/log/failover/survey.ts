@@ -9,10 +9,10 @@ import type { ClusterMap, GroupDescription } from '../../../cluster/map.js';
 import { replicasAwaited } from '../../../keyspace/replication-kinds/primary.js';
 import type { LastEntry, NodeId } from '../../../protocol/log-core.js';
 import { chooseEpoch, isLaterAppointment } from '../../../protocol/primary/appointment.js';
-import type { MemberReport, ShardReports } from './messages.js';
+import type { ShardMemberReport, ShardReports } from './messages.js';
 
 /** A member that can lead. */
-export interface Candidate extends MemberReport {
+export interface Candidate extends ShardMemberReport {
   readonly node: NodeId;
   readonly seat: number;
   readonly end: LastEntry;
@@ -63,11 +63,11 @@ export class Survey {
   }
 
   /** Returns the candidate with this role, unless a later appointment is known. */
-  findLatest(role: MemberReport['role']): Candidate | undefined {
+  findLatest(role: ShardMemberReport['role']): Candidate | undefined {
     return this.candidates.find((one) => one.role === role && this.isLatest(one));
   }
 
-  isLatest({ term }: MemberReport): boolean {
+  isLatest({ term }: ShardMemberReport): boolean {
     return !isLaterAppointment(this.#highestEpoch, term);
   }
 

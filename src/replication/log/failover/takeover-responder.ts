@@ -10,7 +10,7 @@ import { PRIMARY } from '../primary-protocol.js';
 import type { DataReplica } from '../replica/data-replica.js';
 import { resignWhenCaughtUp } from './hand-over.js';
 import { type FailoversHost, REPORT_TIMEOUT_MS } from './host.js';
-import type { MemberReport, ShardReport, TakeoverRequest } from './messages.js';
+import type { ShardMemberReport, ShardReport, TakeoverRequest } from './messages.js';
 
 /** Another order passes over a member only after this much silence, so the earlier order has expired by then. */
 const ORDER_LIFETIME_MS = REPORT_TIMEOUT_MS;
@@ -38,7 +38,7 @@ export class TakeoverResponder {
     };
   }
 
-  #describe(replica: DataReplica): MemberReport | undefined {
+  #describe(replica: DataReplica): ShardMemberReport | undefined {
     const appointment = replica.core.primary?.appointment;
     if (appointment === undefined) return undefined;
     const { term, leader } = replica.status();
@@ -73,7 +73,7 @@ export class TakeoverResponder {
   }
 
   /** Returns whether an order that rests on the report `seen` is still valid. */
-  isCurrent(seen: MemberReport, now: MemberReport): boolean {
+  isCurrent(seen: ShardMemberReport, now: ShardMemberReport): boolean {
     const isRecent = seen.boot === now.boot && now.atMs - seen.atMs < ORDER_LIFETIME_MS;
     const hasNoNewPrimary = now.leader === undefined || now.leader === seen.leader;
     return isRecent && hasNoNewPrimary && now.term === seen.term && now.role === seen.role;
