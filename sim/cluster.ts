@@ -159,6 +159,11 @@ export class SimulatedCluster implements ClusterGateway {
     return this.#scheduler.schedule(delayMs, undefined, callback);
   }
 
+  /** The process whose event is being executed, if any. */
+  get currentProcess(): Scheduler['running'] {
+    return this.#scheduler.running;
+  }
+
   /** Runs `work` in the process of a node, between two of its own events. */
   within(id: string, work: () => void): void {
     const process = this.nodes.find((node) => node.id === id)?.machine.process;

@@ -28,7 +28,7 @@ const SCRIPTED = new Set([
 ]);
 
 const QUICK = Buffer.from('return redis.call(unpack(ARGV))');
-/** This script runs long enough to be announced. */
+/** This script runs long enough to count as slow. */
 const SLOW = Buffer.from("for i = 1, 400 do redis.call('PING') end return redis.call(unpack(ARGV))");
 /** This script is aborted after its write, which must then have no effect. */
 const ENDLESS = Buffer.from("redis.call(unpack(ARGV)) while true do redis.call('PING') end");

@@ -72,9 +72,9 @@ export interface Swarm {
   readonly diskStallMeanMs: number;
   /** One disk or most disks fill up for a while. */
   readonly fullDiskEveryMs: number;
-  /** The share of the nodes that keep announcing work, whether they lead or not. */
+  /** The share of the nodes that keep running short tasks, whether they lead or not. */
   readonly busyNodeRate: number;
-  /** The share of the entries that wait for a brief notice before they are applied. */
+  /** The share of the entries that take long to apply, outside the breaks after such entries. */
   readonly slowEntryRate: number;
   readonly partitionEveryMs: number;
   readonly partitionMeanMs: number;

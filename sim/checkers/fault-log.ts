@@ -7,11 +7,12 @@
  * - `crash`: the process ended, and lost its memory.
  * - `down`: the node does not serve, because it is dead or still starting.
  * - `pause`: the process executes nothing.
+ * - `task`: the process computes for a moment, and executes nothing else.
  * - `disk`: the disk stalls, hangs or is full.
  * - `link`: frames between the node and `peer` are blocked, lost or late.
  * - `damage`: stored data was destroyed or replaced.
  */
-export type FaultKind = 'crash' | 'down' | 'pause' | 'disk' | 'link' | 'damage';
+export type FaultKind = 'crash' | 'down' | 'pause' | 'task' | 'disk' | 'link' | 'damage';
 
 export interface Fault {
   readonly kind: FaultKind;

@@ -11,6 +11,8 @@ import type { Fault, FaultKind } from './fault-log.js';
 const SAMPLE_EVERY_MS = 10;
 /** A process that is busy for less than this is doing ordinary work, such as a blocking sync. */
 const MIN_PAUSE_MS = 50;
+/** Longer work counts as a pause. */
+const MAX_TASK_MS = 200;
 
 export class FaultMonitor {
   readonly #cluster: SimulatedCluster;
@@ -43,7 +45,11 @@ export class FaultMonitor {
     const { nodes, nowMs, fabric } = this.#cluster;
     const sinceMs = this.#sampledAtMs;
     if (server?.status.state().phase !== 'serving') found('down');
-    if ((machine.process?.busyUntilMs ?? 0) > nowMs + MIN_PAUSE_MS) found('pause');
+    const { process } = machine;
+    if (process !== undefined && process.busyUntilMs > nowMs + MIN_PAUSE_MS) {
+      const workMs = process.getProcessorMs(nowMs + MAX_TASK_MS) - process.getProcessorMs(nowMs);
+      found(process.busyUntilMs > nowMs + workMs + MIN_PAUSE_MS ? 'pause' : 'task');
+    }
     if (Math.max(machine.disk.slowUntilMs, machine.disk.lowOnSpaceUntilMs) > sinceMs) found('disk');
     for (const peer of nodes)
       if (fabric.isDisturbed(index, peer.index, sinceMs) || fabric.isDisturbed(peer.index, index, sinceMs))

@@ -24,7 +24,12 @@ export function mayHaveForgotten(
 ): boolean {
   const { faults, placements, lostPower } = history;
   return placements.listHolders(computeSlot(Buffer.from(key))).some((holder) => {
-    const durableMs = faults.findCalmEnd(holder, ['down', 'pause', 'disk'], returnedMs, DURABLE_WITHIN_MS);
+    const durableMs = faults.findCalmEnd(
+      holder,
+      ['down', 'pause', 'task', 'disk'],
+      returnedMs,
+      DURABLE_WITHIN_MS,
+    );
     return (
       faults.list(holder, ['crash'], calledMs).some(({ fromMs }) => fromMs <= durableMs) ||
       faults.has(holder, ['damage'], calledMs) ||

@@ -35,7 +35,7 @@ export function checkReset(cluster: SimulatedCluster, swarm: Swarm, reset: Watch
   // No run writes enough to fill a history of the usual size.
   if (hasWaited && swarm.limits.maxChangeHistoryBytes !== undefined) return;
   const wasOutOfReach = (member: string): boolean =>
-    faults.list(member, ['pause', 'link'], syncedAtMs).some(({ peer = node }) => peer === node);
+    faults.list(member, ['pause', 'task', 'link'], syncedAtMs).some(({ peer = node }) => peer === node);
   const mayLackChanges = (member: string, group: number): boolean =>
     faults.has(member, ['crash', 'down', 'damage'], syncedAtMs) ||
     checkers.histories.hasGap(member, group, syncedAtMs) ||

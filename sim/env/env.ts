@@ -1,11 +1,11 @@
 /** The `Env` of one simulated node: its machine (disk and clock, which outlive the process) and one incarnation of its process. */
-import type { Env, PulseEvents, PulseThread } from '../../src/env/env.js';
-import { PulseSender } from '../../src/env/pulse-sender.js';
+import type { Env, PulseOptions, PulseThread } from '../../src/env/env.js';
 import { addressOfNode } from './addresses.js';
 import { MachineClock, SimulatedClock } from './clock.js';
 import { type DiskFaults, SimulatedDisk } from './disk.js';
 import type { CrashMode } from './inode.js';
 import type { SimulatedFabric } from './network.js';
+import { simulatePulseThread } from './pulse-thread.js';
 import type { SeededRandom } from './random.js';
 import { type Scheduler, SimulatedProcess } from './scheduler.js';
 import { SimulatedWatchdog } from './watchdog.js';
@@ -64,7 +64,7 @@ export class SimulatedMachine {
   /** Starts a process. The previous one must have been killed. */
   start(): { readonly process: SimulatedProcess; readonly env: Env } {
     if (this.#process !== undefined) throw new Error(`node ${this.node} runs already`);
-    const process = new SimulatedProcess(this.node);
+    const process = new SimulatedProcess(this.node, this.#scheduler);
     this.#process = process;
     const random = this.#random.fork(`life-${this.#lives++}`);
     const clock = new SimulatedClock(this.#scheduler, this.clock, process, random.fork('clock'));
@@ -76,22 +76,28 @@ export class SimulatedMachine {
         random: random.fork('env'),
         disk: this.disk.view(process),
         network: this.#fabric.view(process),
-        startPulseThread: (events) => this.#startPulseThread(process, random.fork('pulses'), events),
+        startPulseThread: (options) => this.#startPulseThread(process, random.fork('pulses'), options),
       },
     };
   }
 
-  #startPulseThread(process: SimulatedProcess, random: SeededRandom, events: PulseEvents): PulseThread {
+  #startPulseThread(
+    process: SimulatedProcess,
+    random: SeededRandom,
+    { overdueMs }: PulseOptions,
+  ): PulseThread {
     const thread = new SimulatedProcess(this.node);
     thread.alive = process.alive;
     process.pulseThread = thread;
     const clock = new SimulatedClock(this.#scheduler, this.clock, thread, random);
-    const sender = new PulseSender(clock, this.#fabric.view(thread), (address, isOpen) =>
-      this.#scheduler.schedule(0, process, () => {
-        if (thread.alive) events.onLink(address, isOpen);
-      }),
-    );
-    return { order: (order) => clock.soon(() => sender.order(order)), close: () => this.#end(thread) };
+    return simulatePulseThread({
+      scheduler: this.#scheduler,
+      loop: process,
+      clock,
+      network: this.#fabric.view(thread),
+      overdueMs,
+      close: () => this.#end(thread),
+    });
   }
 
   #end(process: SimulatedProcess): void {

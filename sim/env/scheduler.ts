@@ -3,7 +3,7 @@
  * are equal.
  *
  * An event belongs to a process (one incarnation of a node) or to the simulator itself. A killed process executes nothing more. The
- * events of a process that is paused (SIGSTOP) or busy (a blocking sync) are postponed until it continues.
+ * events of a process that is paused (SIGSTOP) or busy (work, or a blocking sync) are postponed until it continues.
  *
  * Invariants:
  * - time never goes back, and a callback never runs inside the call that scheduled it;
@@ -16,13 +16,44 @@ import type { Trace } from '../trace.js';
 export class SimulatedProcess {
   readonly node: number;
   alive = true;
-  /** No event of this process runs before this time. */
+  /** No event of this process runs before this time. Setting it blocks the event loop without using the processor. */
   busyUntilMs = 0;
   /** The pulse thread has events of its own, which continue while the event loop is busy. */
   pulseThread: SimulatedProcess | undefined;
+  readonly #time: { readonly nowMs: number };
+  /** The periods of work that may not have ended yet, and the total of the earlier ones. */
+  readonly #work: { readonly fromMs: number; untilMs: number }[] = [];
+  #earlierWorkMs = 0;
 
-  constructor(node: number) {
+  constructor(node: number, time: { readonly nowMs: number } = { nowMs: 0 }) {
     this.node = node;
+    this.#time = time;
+  }
+
+  /** Lets the event loop compute until this time, after whatever blocks it already. */
+  workUntil(timeMs: number): void {
+    const { nowMs } = this.#time;
+    const fromMs = Math.max(nowMs, this.busyUntilMs);
+    if (timeMs <= fromMs) return;
+    if (this.busyUntilMs <= nowMs) {
+      this.#earlierWorkMs = this.getProcessorMs(nowMs);
+      this.#work.length = 0;
+    }
+    const last = this.#work.at(-1);
+    if (last?.untilMs === fromMs) last.untilMs = timeMs;
+    else this.#work.push({ fromMs, untilMs: timeMs });
+    this.busyUntilMs = timeMs;
+  }
+
+  workFor(durationMs: number): void {
+    this.workUntil(Math.max(this.#time.nowMs, this.busyUntilMs) + durationMs);
+  }
+
+  /** Returns the processor time of the event loop at a time that has not passed yet. */
+  getProcessorMs(timeMs: number): number {
+    let totalMs = this.#earlierWorkMs;
+    for (const { fromMs, untilMs } of this.#work) totalMs += Math.max(0, Math.min(timeMs, untilMs) - fromMs);
+    return totalMs;
   }
 
   /** Stops all threads, as SIGSTOP does. */
@@ -55,6 +86,8 @@ const SWEEP_FROM = 4096;
 
 export class Scheduler {
   readonly trace: Trace;
+  /** The process of the latest event. */
+  running: SimulatedProcess | undefined;
   #nowMs = 0;
   #order = 0;
   #steps = 0;
@@ -105,6 +138,7 @@ export class Scheduler {
         }
       }
       this.#nowMs = event.timeMs;
+      this.running = process;
       this.#steps++;
       event.callback = undefined;
       this.trace.addFloat(event.timeMs);

@@ -22,7 +22,7 @@ export class SimulatedWatchdog implements Watchdog {
 
   nowMs(): number {
     const workMs = ++this.#clockReads > MAX_SHORT_READS ? LONG_WORK_MS : WORK_MS;
-    this.#process.busyUntilMs = Math.max(this.#scheduler.nowMs, this.#process.busyUntilMs) + workMs;
+    this.#process.workUntil(Math.max(this.#scheduler.nowMs, this.#process.busyUntilMs) + workMs);
     return this.#clock.monotonicMs();
   }
 

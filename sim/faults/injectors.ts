@@ -45,7 +45,7 @@ export class FaultInjectors {
       swarm.replicaChangesEveryMs,
     );
     this.busyNodes = new BusyNodes(cluster, random.fork('busy nodes'), swarm.busyNodeRate);
-    this.slowEntries = new SlowEntries(random.fork('slow entries'), swarm.slowEntryRate);
+    this.slowEntries = new SlowEntries(cluster, random.fork('slow entries'), swarm.slowEntryRate);
     this.ringMembers = new RingMembers(cluster, random.fork('ring members'), swarm.ringChangesEveryMs);
     this.replacements = new Replacements(cluster, random.fork('replacements'), swarm.replaceNodesEveryMs);
     this.updates = new Updates(cluster, random.fork('updates'), swarm.updateEveryMs);
@@ -68,7 +68,6 @@ export class FaultInjectors {
     return undoAll([
       this.memberChanges.observe(),
       this.lostSlots.observe(),
-      this.busyNodes.observe(),
       this.slowEntries.observe(),
       this.replicaChanges.observe(),
       this.updates.observe(),
@@ -80,6 +79,7 @@ export class FaultInjectors {
   start(): void {
     this.nemesis.start();
     this.busyNodes.start();
+    this.slowEntries.start();
     this.transfers.start();
     this.memberChanges.start();
     this.slotMoves.start();
@@ -95,6 +95,7 @@ export class FaultInjectors {
   /** Starts no further faults. Migrations, updates and changes of a ring are ended separately, later. */
   stop(): void {
     this.nemesis.stop();
+    this.slowEntries.stop();
     this.transfers.stop();
     this.slotMoves.missed.stop();
     this.lostSlots.stop();

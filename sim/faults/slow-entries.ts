@@ -1,49 +1,55 @@
-/** Entries that are expected to be slow, as on a newly started node. Each waits for a brief notice, and then takes no time. */
-import { BRIEF_NOTICE_MS } from '../../src/replication/busy-notices.js';
-import { ApplySpeed } from '../../src/replication/log/replica/apply-speed.js';
+/** Entries that take long to apply on one replica, whatever their commands, as on a newly started node or under a CPU quota. */
+import { WritePath } from '../../src/replication/log/replica/writes/write-path.js';
+import type { SimulatedCluster } from '../cluster.js';
 import type { SeededRandom } from '../env/random.js';
-import { patchMethod, undoAll } from '../patch.js';
+import { patchMethod } from '../patch.js';
+
+const WORK_MS = [100, 1500] as const;
+/** After a slow entry the cluster gets this multiple of its time, so that the workloads still advance. */
+const BREAK_FACTOR = 4;
 
 export class SlowEntries {
   count = 0;
+  readonly #cluster: SimulatedCluster;
   readonly #random: SeededRandom;
   readonly #rate: number;
-  /** A replica asks again until it has its notice, so a prediction holds until the entry is applied. */
-  readonly #slowReplicas = new WeakSet<ApplySpeed>();
+  #nextMs = Number.POSITIVE_INFINITY;
 
-  constructor(random: SeededRandom, rate: number) {
+  constructor(cluster: SimulatedCluster, random: SeededRandom, rate: number) {
+    this.#cluster = cluster;
     this.#random = random;
     this.#rate = rate;
   }
 
-  /** Installs the patches, and returns a function that removes them. */
-  observe(): () => void {
-    if (this.#rate === 0) return () => {};
-    const slowReplicas = this.#slowReplicas;
-    const drawNext = this.#drawNext.bind(this);
-    return undoAll([
-      patchMethod(
-        ApplySpeed.prototype,
-        'predictMs',
-        (original) =>
-          function (this: ApplySpeed, work) {
-            return slowReplicas.has(this) ? BRIEF_NOTICE_MS : original.call(this, work);
-          },
-      ),
-      patchMethod(
-        ApplySpeed.prototype,
-        'record',
-        (original) =>
-          function (this: ApplySpeed, work, tookMs) {
-            original.call(this, work, tookMs);
-            drawNext(this);
-          },
-      ),
-    ]);
+  start(): void {
+    this.#nextMs = 0;
   }
 
-  #drawNext(speed: ApplySpeed): void {
-    if (this.#slowReplicas.delete(speed)) this.count++;
-    if (this.#random.chance(this.#rate)) this.#slowReplicas.add(speed);
+  stop(): void {
+    this.#nextMs = Number.POSITIVE_INFINITY;
+  }
+
+  /** Installs the patch, and returns a function that removes it. */
+  observe(): () => void {
+    if (this.#rate === 0) return () => {};
+    const work = this.#work.bind(this);
+    return patchMethod(
+      WritePath.prototype,
+      'apply',
+      (original) =>
+        function (this: WritePath, entry) {
+          work();
+          original.call(this, entry);
+        },
+    );
+  }
+
+  #work(): void {
+    const { nowMs, currentProcess } = this.#cluster;
+    if (currentProcess === undefined || nowMs < this.#nextMs || !this.#random.chance(this.#rate)) return;
+    const workMs = this.#random.between(...WORK_MS);
+    this.#nextMs = nowMs + (1 + BREAK_FACTOR) * workMs;
+    this.count++;
+    currentProcess.workFor(workMs);
   }
 }

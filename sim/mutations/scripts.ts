@@ -1,6 +1,5 @@
 /** Planted bugs in the replication of scripts by their effects. */
 
-import { Pulses } from '../../src/peers/pulses.js';
 import { DataReplica } from '../../src/replication/log/replica/data-replica.js';
 import { BucketKeySpace } from '../../src/store/buckets/bucket-key-space.js';
 import { EntryGuard } from '../../src/store/scripts/trial/entry-guard.js';
@@ -8,12 +7,11 @@ import { OverlayEngine } from '../../src/store/scripts/trial/overlay-engine.js';
 import { Trial } from '../../src/store/scripts/trial/trial.js';
 import { SessionTable } from '../../src/store/sessions/sessions.js';
 import { patchMethod, undoAll } from '../patch.js';
-import { toScriptArguments } from '../scripts.js';
 import type { Focus } from '../swarm.js';
 import { COLLECTIONS } from './collections.js';
 import { IDLE, withoutSlowFaults } from './focus.js';
 import type { Mutation } from './mutation.js';
-import { findLeader, isolate, reach, runFor, wait } from './scenarios.js';
+import { runFor } from './scenarios.js';
 
 /** Half of the writes are scripts, on keys that plain commands change too, while slots move and are lost and nodes crash. */
 export const SCRIPTS: Focus = {
@@ -40,39 +38,6 @@ function keepProposing(): () => void {
 }
 
 export const SCRIPT_MUTATIONS: readonly Mutation[] = [
-  {
-    name: 'notice-holds-without-pulses',
-    sentence: 'Followers wait out the announced work of a leader whose pulses have ended.',
-    checker: 'availability',
-    // Every script that writes is announced for half a minute.
-    focus: { ...IDLE, limits: { largeScriptRecords: 0 } },
-    nodes: 3,
-    scenario: async (cluster, until) => {
-      await wait(until, 1000);
-      const leader = findLeader(cluster, 'long');
-      const source = Buffer.from("for i = 1, 550 do redis.call(unpack(ARGV)) redis.call('DEL', ARGV[2]) end");
-      const args = toScriptArguments(source, 'incr', [Buffer.from('long')]);
-      cluster.attemptAt(
-        leader,
-        {
-          command: 'quoin.eval',
-          bucket: 'default',
-          args,
-          consistency: 'linearizable',
-          session: undefined,
-          home: undefined,
-        },
-        () => {},
-      );
-      await reach(
-        until,
-        'the leader runs the script',
-        () => (leader.machine.process?.busyUntilMs ?? 0) > cluster.nowMs + 1000,
-      );
-      isolate(cluster, leader);
-    },
-    apply: () => patchMethod(Pulses.prototype, 'reaches', () => () => false),
-  },
   {
     name: 'guard-ignored',
     sentence: 'The effects of a script are applied although another entry has come before them.',

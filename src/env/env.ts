@@ -231,25 +231,29 @@ export interface Network {
   dial(address: string, events: LinkEvents): Link;
 }
 
-/** What a pulse thread does until its next order. */
-export interface PulseOrder {
-  /** The thread opens links to these addresses, and closes all others. */
-  readonly addresses: readonly string[];
-  readonly frame: Uint8Array;
-  /** How long the frame is repeated on each link. With 0 the links are only opened. */
-  readonly durationMs: number;
-}
+/** An event loop that computes for longer than this without a tick counts as hung. */
+export const MAX_WORK_MS = 120_000;
 
-/** No event comes after `onFailure` or `PulseThread.close`. */
-export interface PulseEvents {
-  /** A link has opened, has closed, or could not be opened. */
-  onLink(address: string, isOpen: boolean): void;
+/** The frames that tell one peer that work has begun, goes on, and has ended. */
+export type PulseFrames = Readonly<Record<'busy' | 'pulse' | 'done', Uint8Array>>;
+
+/** The addresses to which a pulse thread keeps links, each with the frames for the peers that it leads to. */
+export type PulseOrder = ReadonlyMap<string, readonly PulseFrames[]>;
+
+export interface PulseOptions {
+  /** How late a tick must be before the thread reports work. */
+  readonly overdueMs: number;
+  /** Called at most once, and not after `PulseThread.close`. */
   onFailure(error: Error): void;
 }
 
-/** A thread that sends frames while the event loop is blocked. It stops with its process, and does not keep that alive. */
+/** A thread that sends frames while the event loop computes. It stops with its process, and does not keep that alive. */
 export interface PulseThread {
   order(order: PulseOrder): void;
+  /** Tells the thread when the event loop's next tick is due. */
+  planTick(dueMs: number): void;
+  /** Returns the total time for which the thread has seen the loop compute past a due tick. */
+  readWorkedMs(): number;
   close(): void;
 }
 
@@ -261,5 +265,5 @@ export interface Env {
   readonly network: Network;
   readonly watchdog: Watchdog;
   /** Throws if the thread cannot start. It is absent where all nodes share one event loop, and so cannot miss each other. */
-  readonly startPulseThread?: (events: PulseEvents) => PulseThread;
+  readonly startPulseThread?: (options: PulseOptions) => PulseThread;
 }

@@ -1,61 +1,144 @@
-/** The program of a pulse thread. The real thread and the simulated one both run it. */
-import type { Clock, Link, Network, PulseEvents, PulseOrder, Timer } from './env.js';
+/**
+ * The program of a pulse thread, which the real thread and the simulated one both run. It watches the event loop's ticks. While one
+ * is overdue and the loop's processor time advances, the loop is working, and the thread tells the peers so.
+ *
+ * Invariants:
+ * - a loop that waits, as for a disk or a lock, causes no frame, and neither does a paused process;
+ * - one stall counts as work for at most `MAX_WORK_MS`;
+ * - on each link, `busy` comes before the pulses of a stall.
+ */
+import {
+  type Clock,
+  type Link,
+  MAX_WORK_MS,
+  type Network,
+  type PulseFrames,
+  type PulseOrder,
+} from './env.js';
 
 const PULSE_INTERVAL_MS = 100;
+const SAMPLES_PER_OVERDUE = 4;
+/** Progress is enough, since a CPU quota may leave any share. Less than this is noise, such as the handling of a signal. */
+const MIN_PROGRESS_MS = 1;
+/** A CPU quota stops a process for less than this. The rest of a longer time without progress is a hang. */
+const MAX_GAP_MS = 300;
+const REDIAL_INTERVAL_MS = 1000;
+
+/** What the thread shares with the event loop. */
+export interface WatchedLoop {
+  /** Returns when the next tick is due, on the thread's clock. The value stays until that tick has ended. */
+  readDueMs(): number;
+  readProcessorMs(): number;
+  addWork(durationMs: number): void;
+}
 
 interface PulseLink {
   readonly link: Link;
   isWritable: boolean;
+  hasSentBusy: boolean;
+}
+
+interface Stall {
+  readonly dueMs: number;
+  processorMs: number;
+  progressedAtMs: number;
+  nextPulseMs: number;
 }
 
 export class PulseSender {
   readonly #clock: Clock;
   readonly #network: Pick<Network, 'dial'>;
-  readonly #onLink: PulseEvents['onLink'];
+  readonly #loop: WatchedLoop;
+  readonly #overdueMs: number;
   readonly #links = new Map<string, PulseLink>();
-  #timer: Timer | undefined;
+  #order: PulseOrder = new Map();
+  #nextDialMs = 0;
+  #stall: Stall | undefined;
 
-  constructor(clock: Clock, network: Pick<Network, 'dial'>, onLink: PulseEvents['onLink']) {
+  constructor(clock: Clock, network: Pick<Network, 'dial'>, loop: WatchedLoop, overdueMs: number) {
     this.#clock = clock;
     this.#network = network;
-    this.#onLink = onLink;
+    this.#loop = loop;
+    this.#overdueMs = overdueMs;
+    clock.setTimer(0, this.#wake);
   }
 
   order(order: PulseOrder): void {
-    this.#timer?.cancel();
+    this.#order = order;
     for (const [address, { link }] of this.#links) {
-      if (order.addresses.includes(address)) continue;
-      link.close();
+      if (order.has(address)) continue;
       this.#links.delete(address);
+      link.close();
     }
-    this.#pulse(order, this.#clock.monotonicMs() + order.durationMs);
+    this.#dialMissing();
   }
 
-  #pulse(order: PulseOrder, untilMs: number): void {
-    // The event loop may be blocked when a link breaks, so this thread dials again by itself.
-    for (const address of order.addresses) if (!this.#links.has(address)) this.#dial(address);
-    if (this.#clock.monotonicMs() >= untilMs) return;
-    for (const entry of this.#links.values()) entry.isWritable &&= entry.link.send(order.frame);
-    this.#timer = this.#clock.setTimer(PULSE_INTERVAL_MS, () => this.#pulse(order, untilMs));
+  readonly #wake = (): void => {
+    const nowMs = this.#clock.monotonicMs();
+    if (nowMs >= this.#nextDialMs) this.#dialMissing();
+    this.#clock.setTimer(this.#watch(nowMs), this.#wake);
+  };
+
+  /** Returns the time until the next look. */
+  #watch(nowMs: number): number {
+    const dueMs = this.#loop.readDueMs();
+    if (this.#stall !== undefined && this.#stall.dueMs !== dueMs) this.#endStall();
+    const sampleMs = this.#overdueMs / SAMPLES_PER_OVERDUE;
+    // The first sample is only the base for the second.
+    const waitMs = dueMs + this.#overdueMs - sampleMs - nowMs;
+    if (waitMs > 0) return Math.min(waitMs, REDIAL_INTERVAL_MS);
+    if (nowMs - dueMs > MAX_WORK_MS) return this.#overdueMs;
+    const processorMs = this.#loop.readProcessorMs();
+    this.#stall ??= { dueMs, processorMs, progressedAtMs: dueMs, nextPulseMs: nowMs };
+    if (processorMs - this.#stall.processorMs >= MIN_PROGRESS_MS) this.#noteProgress(this.#stall, nowMs);
+    this.#stall.processorMs = processorMs;
+    return sampleMs;
+  }
+
+  #noteProgress(stall: Stall, nowMs: number): void {
+    this.#loop.addWork(Math.min(nowMs - stall.progressedAtMs, MAX_GAP_MS));
+    stall.progressedAtMs = nowMs;
+    if (nowMs < stall.nextPulseMs) return;
+    stall.nextPulseMs = nowMs + PULSE_INTERVAL_MS;
+    this.#dialMissing();
+    for (const [address, entry] of this.#links) {
+      if (!entry.isWritable) continue;
+      this.#send(address, entry, entry.hasSentBusy ? 'pulse' : 'busy');
+      entry.hasSentBusy = true;
+    }
+  }
+
+  #endStall(): void {
+    this.#stall = undefined;
+    for (const [address, entry] of this.#links) {
+      if (entry.hasSentBusy) this.#send(address, entry, 'done');
+      entry.hasSentBusy = false;
+    }
+  }
+
+  #send(address: string, entry: PulseLink, kind: keyof PulseFrames): void {
+    for (const frames of this.#order.get(address) ?? []) entry.isWritable = entry.link.send(frames[kind]);
+  }
+
+  /** Links are open before the work, because a TLS handshake may take longer than followers wait. */
+  #dialMissing(): void {
+    this.#nextDialMs = this.#clock.monotonicMs() + REDIAL_INTERVAL_MS;
+    for (const address of this.#order.keys()) if (!this.#links.has(address)) this.#dial(address);
   }
 
   #dial(address: string): void {
+    const setWritable = (): void => {
+      entry.isWritable = true;
+    };
     const link = this.#network.dial(address, {
-      onOpen: () => {
-        entry.isWritable = true;
-        this.#onLink(address, true);
-      },
+      onOpen: setWritable,
       onFrame: () => {},
-      onDrain: () => {
-        entry.isWritable = true;
-      },
+      onDrain: setWritable,
       onClose: () => {
-        if (this.#links.get(address) !== entry) return;
-        this.#links.delete(address);
-        this.#onLink(address, false);
+        if (this.#links.get(address) === entry) this.#links.delete(address);
       },
     });
-    const entry: PulseLink = { link, isWritable: false };
+    const entry: PulseLink = { link, isWritable: false, hasSentBusy: false };
     this.#links.set(address, entry);
   }
 }

@@ -6,7 +6,7 @@
  * - a log counts as lost only while this node has contact with neither its leader nor a majority of its voters, so an election
  *   among nodes that hear each other loses none, however long it takes;
  * - the loss of one log does not affect requests to another;
- * - time for which this node was stalled does not count. A peer that has announced long work on a link that is still open counts as
+ * - time for which this node was stalled does not count. A peer that reports long work on a link that is still open counts as
  *   in contact until that notice ends.
  */
 import { getFirstReplication, keepsLogsFor, loggedReplications } from '../cluster/logs.js';

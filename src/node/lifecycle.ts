@@ -350,6 +350,7 @@ export class NodeLifecycle implements Ticked, LifecycleControl {
     const { diskSpaceMonitor, mirror, log, engines, releaseDirectory } = this.#resources;
     if (clean) await logs.handOver(this.#configuration.cluster.electionTimeoutMs);
     this.#tickScheduler.stop();
+    peers.pulses.close();
     diskSpaceMonitor.stop();
     this.parts.endRequests();
     if (clean) for (const runtime of runtimes) await runtime.finish();

@@ -228,7 +228,14 @@ export class NodeParts {
     this.#heartbeats = new HeartbeatSchedule(cluster.heartbeatIntervalMs, this.time);
     this.driver = new Driver(clock, log, this.peers, (error) => lifecycle.fail(error));
     this.driver.addParticipant({ beginIteration: () => starts.record(), endIteration: () => {} });
-    this.busy = new BusyNotices({ self: self.id, clock, peers: this.peers, driver: this.driver });
+    this.busy = new BusyNotices({
+      self: self.id,
+      clock,
+      peers: this.peers,
+      driver: this.driver,
+      leaderSilenceMs: Math.min(cluster.leaderSilenceMs, cluster.electionTimeoutMs),
+      hasLogs: () => this.logs.runtimes.length > 0,
+    });
     this.membership = new Membership({
       env,
       self: self.id,
@@ -236,6 +243,7 @@ export class NodeParts {
       // A pause that a leader survives must not fail the requests of eventual buckets either.
       timing: { minSuspicionMs: cluster.leaderSilenceMs },
       isIdle: () => this.isIdle,
+      isBusy: (node) => this.busy.isBusy(node, clock.monotonicMs()),
     });
     this.checkpointer = new Checkpointer({
       clock,
@@ -459,6 +467,7 @@ export class NodeParts {
   planTick(dueMs: number): void {
     this.#heartbeats.nextTickMs = dueMs;
     this.membership.planTick(dueMs);
+    this.busy.planTick(dueMs);
   }
 
   /** `lateMs` is the delay of this tick. `isResting` means that nothing has happened since the previous one. */

@@ -267,7 +267,7 @@ export class PeerListener implements PeerHandlers {
   onPulseFailure({ message }: Error): void {
     this.#options.logger.warn(
       { error: message },
-      'the pulse thread does not run: if this node stops during long work, it is replaced later than usual',
+      'the pulse thread does not run: a long command or script on this node can cause an election',
     );
   }
 

@@ -60,12 +60,15 @@ export interface MembershipOptions {
   readonly timing?: Partial<SwimTiming>;
   /** Returns whether this node is idle. */
   readonly isIdle?: () => boolean;
+  /** Returns whether long work explains a member's silence. */
+  readonly isBusy?: (node: NodeId) => boolean;
 }
 
 export class Membership {
   readonly #env: MembershipOptions['env'];
   readonly #self: NodeId;
   readonly #peers: MembershipOptions['peers'];
+  readonly #isBusy: MembershipOptions['isBusy'];
   readonly #core: SwimCore;
   readonly #listeners: MemberListener[] = [];
   /** The last reported state of the other members. */
@@ -79,10 +82,11 @@ export class Membership {
   #monitored: readonly NodeId[] | undefined;
   #seenConnectionChanges = -1;
 
-  constructor({ env, self, peers, timing, isIdle }: MembershipOptions) {
+  constructor({ env, self, peers, timing, isIdle, isBusy }: MembershipOptions) {
     this.#env = env;
     this.#self = self;
     this.#peers = peers;
+    this.#isBusy = isBusy;
     this.#core = new SwimCore({
       self,
       random: () => env.random.float(),
@@ -188,6 +192,14 @@ export class Membership {
     if (node === this.#self) return true;
     const state = this.#core.getState(node);
     return state !== undefined && state !== 'dead' && this.#peers.connected(node);
+  }
+
+  /**
+   * Like `reachable`, for messages that no other node can take. A busy node answers no probes, so that eventual buckets turn to other
+   * replicas, but it reads its messages after the work.
+   */
+  isReachableOrBusy(node: NodeId): boolean {
+    return this.reachable(node) || (this.#isBusy?.(node) === true && this.#peers.connected(node));
   }
 
   /** Returns how long this member is known to have been dead, or 0 if it is not dead. */

@@ -39,7 +39,7 @@ import { KeptLinks } from './kept-links.js';
 import { ChunkAssembler, PeerOutbox } from './outbox.js';
 import { OUTCOMES, Peer } from './peer.js';
 import { ProcessArbiter, RESPONSE_TIMEOUT_MS, type Rival } from './process-arbiter.js';
-import { Pulses } from './pulses.js';
+import { isPulseFrame, Pulses } from './pulses.js';
 import { Relays } from './relays.js';
 
 /** Outcomes of a dial that mean that no node can be reached there. */
@@ -182,12 +182,11 @@ export class PeerHub {
     this.pulses = new Pulses({
       env,
       header: () => this.#header,
-      listAddresses: () =>
-        new Map(
-          this.#linkedPeers
-            .filter((peer) => peer.outbox.connected && !this.#relays.hasDetour(peer.id))
-            .map(({ id, address }) => [id, address]),
-        ),
+      listRoutes: () =>
+        this.#linkedPeers
+          .filter((peer) => peer.outbox.connected)
+          .map(({ id, address }) => ({ id, address, relayAddress: this.#relays.getRelayAddress(id) })),
+      countRouteChanges: () => this.connectionChanges,
       onFailure: (error) => handlers.onPulseFailure?.(error),
     });
     this.#relays = new Relays({
@@ -376,7 +375,7 @@ export class PeerHub {
 
   /** Returns whether this node keeps a link to the peer, and uses no relay for it. */
   hasDirectLink(node: NodeId): boolean {
-    return this.#links.has(node) && !this.#relays.hasDetour(node);
+    return this.#links.has(node) && this.#relays.getRelayAddress(node) === undefined;
   }
 
   /** Returns whether messages can be sent to this peer. A link that was closed as idle is reopened on sending. */
@@ -625,10 +624,8 @@ export class PeerHub {
         this.#endSource(source);
         return;
       }
-      if (frame[reader.position] === MESSAGE.pulse) {
-        // A pulse proves nothing about the peer's event loop or its main link, so it does not count as contact.
-        if (header.boot === this.#peers.get(header.from)?.arbiter.boot)
-          this.#handlers.onMessage(header.from, MESSAGE.pulse, 0, Buffer.alloc(0));
+      if (isPulseFrame(frame, reader.position)) {
+        this.#receivePulse(header, reader, source);
         return;
       }
       const belongs = this.#belongs(header, source);
@@ -663,6 +660,15 @@ export class PeerHub {
       this.framesRefused++;
       this.#endSource(source);
     }
+  }
+
+  /** A frame of a pulse thread proves nothing about the peer's event loop or its main link, so it does not count as contact. */
+  #receivePulse({ from, boot }: FrameHeader, reader: ByteReader, { link, isRelayed }: Source): void {
+    if (boot === '' || boot !== this.getBootId(from)) return;
+    decodeMessages(reader, (kind, group, body) => {
+      if (kind === MESSAGE.busy || kind === MESSAGE.pulse) this.#handlers.onMessage(from, kind, group, body);
+      else if (kind === MESSAGE.relay && isRelayed !== true) this.#relays.receive(from, link, body);
+    });
   }
 
   #followsLevel({ from, level }: FrameHeader): boolean {

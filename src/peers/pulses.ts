@@ -1,15 +1,17 @@
 /**
- * Shows peers that this process lives while announced work blocks its event loop. A second thread sends them pulses, on links of its
- * own. A probe by the peers would not do, because the kernel accepts connections for a stopped process too.
+ * Runs the thread that tells peers when this node's event loop is working (`env/pulse-sender.ts`), and gives it its frames and
+ * addresses in advance. A probe by the peers would not do, because the kernel accepts connections for a stopped process too.
  *
  * Invariants:
- * - the thread runs only from the first announced work until `IDLE_MS` after the last;
- * - work waits for a link at most `MAX_WAIT_MS`, and not again until that link has been open.
+ * - the thread starts only once there is a peer to tell;
+ * - each of its frames has one message, of `PULSE_GROUP`;
+ * - `workedMs` never falls, also when the thread fails.
  */
 import { ByteWriter } from '../base/encoding/bytes.js';
+import { type Codec, encode, flag, fromLevel, text, variants, varint } from '../base/encoding/codec.js';
 import { asError } from '../base/errors.js';
 import { getLevel } from '../base/levels.js';
-import type { Env, PulseThread, Timer } from '../env/env.js';
+import { type Env, MAX_WORK_MS, type PulseFrames, type PulseOrder, type PulseThread } from '../env/env.js';
 import type { NodeId } from '../protocol/log-core.js';
 import {
   beginMessage,
@@ -18,136 +20,157 @@ import {
   type FrameHeader,
   MESSAGE,
   MESSAGE_LEVELS,
+  type MessageKind,
 } from './frame.js';
 
-const MAX_WAIT_MS = 1000;
-const IDLE_MS = 600_000;
-const RESTART_AFTER_MS = 60_000;
+/** This group number marks the messages of a pulse thread. Earlier releases ignore the group of these kinds. */
+export const PULSE_GROUP = 1;
+/** A notice of up to this duration is brief: it has no minimum time to recover. */
+export const BRIEF_NOTICE_MS = 1000;
+/** The order is repeated, so that the thread gets renewed certificates. A thread that has failed starts again then. */
+const RENEW_AFTER_MS = 60_000;
+
+type Notice =
+  | {
+      readonly kind: 'busy';
+      readonly id: number;
+      readonly durationMs: number;
+      readonly hasPulses: boolean | undefined;
+    }
+  | { readonly kind: 'acknowledged'; readonly id: number }
+  | { readonly kind: 'done' };
+
+/** @level 2 */
+export const BUSY_NOTICE: Codec<Notice> = variants('kind', {
+  busy: [1, { id: varint, durationMs: varint, hasPulses: fromLevel(3, flag) }],
+  acknowledged: [2, { id: varint }],
+  done: [3, {}],
+});
+
+/** Returns whether the frame whose messages begin at `position` comes from a pulse thread. */
+export function isPulseFrame(frame: Buffer, position: number): boolean {
+  const kind = frame[position];
+  if (kind === MESSAGE.pulse) return true;
+  return (kind === MESSAGE.busy || kind === MESSAGE.relay) && frame[position + 1] === PULSE_GROUP;
+}
+
+function buildFrame(header: FrameHeader, kind: MessageKind, ...parts: Uint8Array[]): Uint8Array {
+  const writer = new ByteWriter(128);
+  encodeFrameHeader(writer, header);
+  const position = beginMessage(writer, kind, PULSE_GROUP);
+  for (const part of parts) writer.raw(part);
+  endMessage(writer, position);
+  // A view would be copied to the thread with the whole pool that it lies in.
+  return new Uint8Array(writer.take());
+}
+
+function buildFrames(header: FrameHeader): PulseFrames {
+  const level = getLevel(header);
+  const hasPulses = level >= MESSAGE_LEVELS[MESSAGE.pulse]!;
+  const toFrame = (notice: Notice) => buildFrame(header, MESSAGE.busy, encode(BUSY_NOTICE, notice, level));
+  const durationMs = hasPulses ? MAX_WORK_MS : BRIEF_NOTICE_MS;
+  const busy = toFrame({ kind: 'busy', id: 0, durationMs, hasPulses });
+  // Level 2 has no pulses, so a brief notice is repeated there.
+  return {
+    busy,
+    pulse: hasPulses ? buildFrame(header, MESSAGE.pulse) : busy,
+    done: toFrame({ kind: 'done' }),
+  };
+}
+
+function wrapForRelay(header: FrameHeader, target: NodeId, { busy, pulse, done }: PulseFrames): PulseFrames {
+  const wrap = (frame: Uint8Array) => buildFrame(header, MESSAGE.relay, encode(text, target), frame);
+  return { busy: wrap(busy), pulse: wrap(pulse), done: wrap(done) };
+}
+
+interface PulseRoute {
+  readonly id: NodeId;
+  readonly address: string;
+  readonly relayAddress: string | undefined;
+}
 
 export interface PulsesHost {
-  readonly env: Pick<Env, 'clock' | 'startPulseThread'>;
+  readonly env: Pick<Env, 'startPulseThread'>;
   header(): FrameHeader;
-  /** Returns the addresses of the peers that this node is connected to. */
-  listAddresses(): ReadonlyMap<NodeId, string>;
+  /** Returns the peers that this node is connected to. */
+  listRoutes(): readonly PulseRoute[];
+  /** Returns a number that grows when these may have changed. */
+  countRouteChanges(): number;
+  /** Called for the first failure of the thread. */
   onFailure(error: Error): void;
 }
 
 export class Pulses {
   readonly #host: PulsesHost;
   #thread: PulseThread | undefined;
-  #nextStartMs = 0;
-  #addresses: ReadonlyMap<NodeId, string> = new Map();
-  /** The state of each link by its address. The thread dials a `failed` one again, but work does not wait for that. */
-  readonly #links = new Map<string, 'awaited' | 'open' | 'failed'>();
-  #waiter: { readonly timer: Timer; readonly ready: () => void } | undefined;
-  #untilMs = 0;
-  /** This timer ends the pulses, and later the thread. */
-  #timer: Timer | undefined;
+  #nextStartMs = Number.NEGATIVE_INFINITY;
+  #hasFailed = false;
+  #ordered:
+    | { readonly header: FrameHeader; readonly routeChanges: number; readonly atMs: number }
+    | undefined;
+  /** The work that earlier threads have observed. */
+  #earlierWorkMs = 0;
 
   constructor(host: PulsesHost) {
     this.#host = host;
   }
 
-  /** Opens the links, and then calls `ready`, possibly at once. A peer that `isBusy` accepts no link now, and is not waited for. */
-  prepare(isBusy: (peer: NodeId) => boolean, ready: () => void): void {
-    this.#timer?.cancel();
-    this.#addresses = this.#host.listAddresses();
-    if (this.#thread === undefined) this.#startThread();
-    const wanted = new Set(this.#addresses.values());
-    for (const address of this.#links.keys()) if (!wanted.has(address)) this.#links.delete(address);
-    if (this.#thread !== undefined)
-      for (const [peer, address] of this.#addresses)
-        if (!this.#links.has(address)) this.#links.set(address, isBusy(peer) ? 'failed' : 'awaited');
-    if (this.#awaitsLinks) {
-      this.#waiter = { ready, timer: this.#host.env.clock.setTimer(MAX_WAIT_MS, () => this.#endWait()) };
-      this.#order();
-    } else ready();
+  get workedMs(): number {
+    return this.#earlierWorkMs + (this.#thread?.readWorkedMs() ?? 0);
   }
 
-  /** Returns whether pulses can be promised to this peer. */
-  reaches(peer: NodeId): boolean {
-    return this.#links.get(this.#addresses.get(peer) ?? '') === 'open';
+  planTick(dueMs: number): void {
+    this.#thread?.planTick(dueMs);
   }
 
-  /** Sends pulses for at most this time. */
-  start(durationMs: number): void {
-    this.#untilMs = this.#host.env.clock.monotonicMs() + durationMs;
-    this.#order();
-  }
-
-  /** Ends the pulses after this time. They continue if the event loop is blocked then. */
-  stopAfter(delayMs: number): void {
-    if (this.#thread === undefined) return;
-    const { clock } = this.#host.env;
-    this.#timer = clock.setTimer(delayMs, () => {
-      this.start(0);
-      this.#timer = clock.setTimer(IDLE_MS, () => this.#closeThread());
-    });
+  /** Starts the thread if necessary, and keeps its order up to date. */
+  maintain(nowMs: number, overdueMs: number): void {
+    const header = this.#host.header();
+    const routeChanges = this.#host.countRouteChanges();
+    const last = this.#ordered;
+    if (last?.header === header && last.routeChanges === routeChanges && nowMs - last.atMs < RENEW_AFTER_MS)
+      return;
+    this.#ordered = { header, routeChanges, atMs: nowMs };
+    if (getLevel(header) < MESSAGE_LEVELS[MESSAGE.busy]!) return;
+    const order = this.#buildOrder(header);
+    if (this.#thread === undefined && order.size > 0 && nowMs >= this.#nextStartMs)
+      this.#start(nowMs, overdueMs);
+    this.#thread?.order(order);
   }
 
   close(): void {
-    this.#waiter?.timer.cancel();
-    this.#closeThread();
+    this.#earlierWorkMs = this.workedMs;
+    this.#thread?.close();
+    this.#thread = undefined;
   }
 
-  #startThread(): void {
-    const { env } = this.#host;
-    if (getLevel(this.#host.header()) < MESSAGE_LEVELS[MESSAGE.pulse]!) return;
-    if (this.#addresses.size === 0 || env.clock.monotonicMs() < this.#nextStartMs) return;
+  #start(nowMs: number, overdueMs: number): void {
+    this.#nextStartMs = nowMs + RENEW_AFTER_MS;
     try {
-      this.#thread = env.startPulseThread?.({
-        onLink: (address, isOpen) => this.#noteLink(address, isOpen),
+      this.#thread = this.#host.env.startPulseThread?.({
+        overdueMs,
         onFailure: (error) => this.#fail(error),
       });
+      this.planTick(nowMs);
     } catch (error) {
       this.#fail(asError(error));
     }
   }
 
-  #closeThread(): void {
-    this.#timer?.cancel();
-    this.#thread?.close();
-    this.#thread = undefined;
-    this.#links.clear();
-  }
-
   #fail(error: Error): void {
-    this.#closeThread();
-    this.#nextStartMs = this.#host.env.clock.monotonicMs() + RESTART_AFTER_MS;
-    this.#host.onFailure(error);
-    this.#endWait();
+    this.close();
+    if (!this.#hasFailed) this.#host.onFailure(error);
+    this.#hasFailed = true;
   }
 
-  #noteLink(address: string, isOpen: boolean): void {
-    if (![...this.#addresses.values()].includes(address)) return;
-    const state = this.#links.get(address);
-    if (isOpen) this.#links.set(address, 'open');
-    else if (state === 'open') this.#links.delete(address);
-    else if (state === 'awaited') this.#links.set(address, 'failed');
-    if (!this.#awaitsLinks) this.#endWait();
-  }
-
-  get #awaitsLinks(): boolean {
-    return [...this.#links.values()].includes('awaited');
-  }
-
-  #endWait(): void {
-    for (const [address, state] of this.#links) if (state === 'awaited') this.#links.set(address, 'failed');
-    const waiter = this.#waiter;
-    this.#waiter = undefined;
-    waiter?.timer.cancel();
-    waiter?.ready();
-  }
-
-  #order(): void {
-    if (this.#thread === undefined) return;
-    const writer = new ByteWriter(128);
-    encodeFrameHeader(writer, this.#host.header());
-    endMessage(writer, beginMessage(writer, MESSAGE.pulse, 0));
-    this.#thread.order({
-      addresses: [...this.#addresses.values()],
-      frame: writer.take(),
-      durationMs: Math.max(0, this.#untilMs - this.#host.env.clock.monotonicMs()),
-    });
+  #buildOrder(header: FrameHeader): PulseOrder {
+    const direct = buildFrames(header);
+    const order = new Map<string, PulseFrames[]>();
+    for (const { id, address, relayAddress } of this.#host.listRoutes()) {
+      const frames = order.get(relayAddress ?? address) ?? [];
+      frames.push(relayAddress === undefined ? direct : wrapForRelay(header, id, direct));
+      order.set(relayAddress ?? address, frames);
+    }
+    return order;
   }
 }

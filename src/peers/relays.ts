@@ -152,8 +152,9 @@ export class Relays {
     this.#linkStates.delete(id);
   }
 
-  hasDetour(id: NodeId): boolean {
-    return this.#linkStates.get(id)?.detour !== undefined;
+  /** Returns the address of the relay through which a peer is reached, or undefined for a direct link. */
+  getRelayAddress(id: NodeId): string | undefined {
+    return this.#linkStates.get(id)?.detour?.relay.address;
   }
 
   /** Ends the detour to a peer whose link has opened or is no longer needed. Returns whether there was a detour. */

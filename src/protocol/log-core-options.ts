@@ -54,7 +54,7 @@ export interface LogCoreOptions {
    */
   readonly silentMs?: (member: NodeId) => number;
   /**
-   * Returns whether announced work explains why a member has not sent the awaited message since `heardAtMs`. That is the time of
+   * Returns whether long work explains why a member has not sent the awaited message since `heardAtMs`. That is the time of
    * its last real message in this role, never one that a stall or an excuse has moved. Default: no silence is excused.
    */
   readonly isSilenceExcused?: (

@@ -227,7 +227,7 @@ export interface PrimaryLog {
    * next primary has the entry, and capped at the number of other voters. A member that does not lead has only partial knowledge.
    */
   storedIndex(replicas: number): number;
-  /** Returns whether announced work explains a follower's silence, so that it still counts as reachable. */
+  /** Returns whether long work explains a follower's silence, so that it still counts as reachable. */
   isFollowerExcused(member: NodeId): boolean;
   /** The greatest index that this member knows to be committed as in Raft, so that every elected primary has its entry. */
   readonly settledIndex: number;

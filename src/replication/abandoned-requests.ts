@@ -3,6 +3,7 @@
  * leader drops those that it has not begun. A lost report only costs that work.
  */
 import { type Codec, decode, encode, record, text, varint } from '../base/encoding/codec.js';
+import type { CommandDefinition } from '../commands/definition.js';
 import { ErrorReply } from '../keyspace/reply.js';
 import type { RequestId } from '../keyspace/types.js';
 import { MESSAGE, type MessageKind } from '../peers/frame.js';
@@ -24,6 +25,11 @@ export const DROPPED_WRITE = ErrorReply.of(
   'OUTCOME_UNKNOWN',
   'no answer in time; the write may have happened',
 );
+
+/** Returns whether a command reads, and may take longer the more data there is. */
+export function isSlowRead({ isWrite, flags, estimateElements }: CommandDefinition): boolean {
+  return !isWrite && (estimateElements !== undefined || !flags.includes('fast'));
+}
 
 const toName = ({ session, sequence }: Report): string => `${session} ${sequence}`;
 

@@ -1,36 +1,30 @@
 /**
- * Announces work that blocks this node's event loop for longer than peers wait for a heartbeat, and tracks such announcements of
- * peers.
- * While a node is busy, its silence starts no election, and its work does not count against the deadlines of requests. A closed
- * connection ends that: a node that has died is not busy.
+ * Tracks which nodes, including this one, are busy: their event loop computes for longer than peers wait for a heartbeat. While a
+ * node is busy, its silence starts no election, and its work does not count against the deadlines of requests.
  *
- * Messages cannot be sent while the work blocks the event loop, especially with TLS. So the node sends a notice, waits until its
- * peers have acknowledged it, works during one iteration of the event loop, and then says that it is done.
+ * A node's pulse thread observes such work, and sends a notice, pulses and `done` (`peers/pulses.ts`). The notice holds only while
+ * pulses arrive, so a node that stops during the work is replaced almost as soon as an idle one.
  *
- * From level 3 on a notice promises pulses (`peers/pulses.ts`), and holds only while they arrive. So a node that loses power or its
- * network during the work is replaced almost as soon as an idle one. A peer that pulses cannot reach waits for the announced time.
- *
- * A brief notice is a precaution, so it must cost little if the work proves quick. It has no pulses, and no minimum time to recover.
+ * Releases up to 0.6 predict their work. Their event loop sends a notice with a duration beforehand, and awaits an acknowledgement.
  *
  * Invariants:
  * - a notice only delays timeouts, by a bounded time. No safety property depends on it;
  * - a notice extends contact, and is not contact itself. It excuses a member only in a log in which that member was heard, in its
  *   role, shortly before the latest few notices or since. So a node that stays busy keeps no role that it has lost.
  */
-import { type Codec, decode, encode, flag, fromLevel, variants, varint } from '../base/encoding/codec.js';
-import type { Clock, Timer } from '../env/env.js';
+import { decode } from '../base/encoding/codec.js';
+import { type Clock, MAX_WORK_MS } from '../env/env.js';
 import { MESSAGE, type MessageKind } from '../peers/frame.js';
 import type { PeerHub } from '../peers/peer-hub.js';
+import { BRIEF_NOTICE_MS, BUSY_NOTICE, PULSE_GROUP } from '../peers/pulses.js';
 import type { NodeId } from '../protocol/log-core.js';
 import { AbandonedRequests } from './abandoned-requests.js';
-import type { Driven, Driver, IterationParticipant } from './driver.js';
+import type { Driver } from './driver.js';
 import type { MessageReceiver } from './runtime.js';
 
-/** A notice of up to this duration is brief. */
-export const BRIEF_NOTICE_MS = 1000;
-/** A peer that has not acknowledged by then is busy itself, and finds the notice when it reads its socket again. */
-const ACKNOWLEDGEMENT_MS = 50;
-/** After its work a node writes the result and collects its garbage. It counts as busy for as long again as it has worked, and at least this long. */
+/** Work is observed once a tick is this late, or sooner if followers wait for less than four times as long. */
+const OVERDUE_MS = 100;
+/** After its work a node counts as busy for as long again. A node that predicts long work relies on at least this time. */
 const MIN_RECOVERY_MS = 1000;
 /** A heartbeat that is due between two tasks may leave only after the second, so it may be missing for this many notices. */
 const NOTICES_PER_HEARTBEAT = 2;
@@ -38,17 +32,15 @@ const NOTICES_PER_HEARTBEAT = 2;
 const NOTICES_PER_RESPONSE = 3;
 /** A notice that promises pulses lapses after this time without one. */
 const PULSE_TIMEOUT_MS = 1000;
-/** During a task of this length, peers that are cut off from this node may elect other leaders. */
-const LONG_TASK_MS = 500;
 
 const NO_STARTS: readonly number[] = [];
 
 interface BusyPeriod {
   readonly sinceMs: number;
-  readonly untilMs: number;
+  untilMs: number;
   /** When the recovery would end without its minimum, or infinity during the work. */
-  readonly blockedUntilMs: number;
-  readonly isBrief: boolean;
+  blockedUntilMs: number;
+  readonly minRecoveryMs: number;
   /** When the latest notices began that have followed each other without a break, oldest first. */
   readonly startsMs: readonly number[];
   /** Since when this node had been busy itself when the notice arrived, so that the peer had nothing to respond to. */
@@ -57,223 +49,145 @@ interface BusyPeriod {
   pulsedAtMs: number | undefined;
 }
 
-type Notice =
-  | {
-      readonly kind: 'busy';
-      readonly id: number;
-      readonly durationMs: number;
-      readonly hasPulses: boolean | undefined;
-    }
-  | { readonly kind: 'acknowledged'; readonly id: number }
-  | { readonly kind: 'done' };
-
-/** @level 2 */
-const NOTICE: Codec<Notice> = variants('kind', {
-  busy: [1, { id: varint, durationMs: varint, hasPulses: fromLevel(3, flag) }],
-  acknowledged: [2, { id: varint }],
-  done: [3, {}],
-});
-
-export interface BusyNoticesHost {
+interface BusyNoticesHost {
   readonly self: NodeId;
   readonly clock: Clock;
-  readonly peers: Pick<PeerHub, 'linkedIds' | 'beginMessage' | 'endMessage' | 'sendMessage' | 'pulses'>;
-  readonly driver: Pick<Driver, 'addParticipant' | 'markDirty' | 'schedule'>;
+  readonly peers: Pick<PeerHub, 'beginMessage' | 'endMessage' | 'sendMessage' | 'pulses'>;
+  readonly driver: Pick<Driver, 'schedule'>;
+  readonly leaderSilenceMs?: number;
+  /** Returns whether the topology has replicated logs. Without them no node is waited for, so no thread starts. */
+  hasLogs(): boolean;
 }
 
-export class BusyNotices implements MessageReceiver, IterationParticipant {
+export class BusyNotices implements MessageReceiver {
   readonly messageKinds: readonly MessageKind[] = [MESSAGE.busy, MESSAGE.pulse];
-  /** The requests that are no longer worth a notice. */
+  /** The requests that are no longer worth long work. */
   readonly abandoned: AbandonedRequests;
   readonly #host: BusyNoticesHost;
+  readonly #overdueMs: number;
   readonly #busy = new Map<NodeId, BusyPeriod>();
-  #state: 'idle' | 'preparing' | 'sent' | 'acknowledged' | 'ready' | 'working' = 'idle';
-  #id = 0;
-  #announcedMs = 0;
-  readonly #awaitedPeers = new Set<NodeId>();
-  #timer: Timer | undefined;
-  /** The longest duration that each replica has asked for. The next notice belongs to the first replica. */
-  readonly #waiting = new Map<Driven, number>();
+  #dueMs = Number.POSITIVE_INFINITY;
   #tickedAtMs = 0;
   /** The sockets have been read since this time. Pulses are judged by it, so that a stall of this node does not count against a peer. */
   #polledAtMs = 0;
-  #longTaskCount = 0;
+  #stallCount = 0;
+  /** The value of `workedMs` when the next tick was planned, and the part of it that this node's own period reflects. */
+  #plannedWorkMs = 0;
+  #notedWorkMs = 0;
 
   constructor(host: BusyNoticesHost) {
     this.#host = host;
+    this.#overdueMs = Math.min(OVERDUE_MS, (host.leaderSilenceMs ?? Number.POSITIVE_INFINITY) / 4);
     this.abandoned = new AbandonedRequests(host.self, host.peers);
-    host.driver.addParticipant(this);
   }
 
   /**
-   * Returns whether the caller may now block the event loop for up to `durationMs`. If not, `replica` is scheduled for a later
-   * iteration and must call again. One notice covers one task.
+   * The total of this node's stalled time that was work, including a stall that still lasts. A stall counts from when its tick was
+   * due, until the thread's latest sample. Without a pulse thread nothing counts.
    */
-  announce(replica: Driven, durationMs: number): boolean {
-    const longestMs = Math.max(durationMs, this.#waiting.get(replica) ?? 0);
-    // The recovery from long work may cover a brief task, and another notice would cut it short.
-    const isBriefAndIdle = durationMs <= BRIEF_NOTICE_MS && this.#state === 'idle';
-    if (isBriefAndIdle && this.hasLongWork(this.#host.clock.monotonicMs() + durationMs)) {
-      if (longestMs <= BRIEF_NOTICE_MS) this.#waiting.delete(replica);
-      return true;
-    }
-    this.#waiting.set(replica, longestMs);
-    const [first, firstMs] = this.#waiting.entries().next().value!;
-    if (this.#state === 'idle') this.#prepare(Math.ceil(firstMs));
-    if (this.#state !== 'ready' || replica !== first || durationMs > this.#announcedMs) return false;
-    this.#waiting.delete(replica);
-    // The replica may have asked for another task too.
-    this.#host.driver.markDirty(replica);
-    this.#state = 'working';
-    return true;
+  get workedMs(): number {
+    return this.#host.peers.pulses.workedMs;
   }
 
-  #prepare(durationMs: number): void {
-    const { peers, clock } = this.#host;
-    if (durationMs <= BRIEF_NOTICE_MS) {
-      this.#sendNotice(durationMs);
-      return;
-    }
-    this.#state = 'preparing';
-    let hasWaited = false;
-    peers.pulses.prepare(
-      (peer) => this.isBusy(peer, clock.monotonicMs()),
-      () => {
-        this.#sendNotice(durationMs);
-        // All peers have gone meanwhile, so no acknowledgement will schedule the work.
-        if (hasWaited && this.#state === 'ready') this.#acknowledged();
-      },
-    );
-    hasWaited = true;
+  /** The number of stalls of any cause, including the running one, during which this node may have been deposed without noticing. */
+  get stallCount(): number {
+    // An idle leader has used up half of its followers' timeout when its tick is due.
+    const isStalled = this.#host.clock.monotonicMs() - this.#dueMs >= 2 * this.#overdueMs;
+    return this.#stallCount + (isStalled ? 1 : 0);
   }
 
-  #sendNotice(durationMs: number): void {
-    const { self, peers, clock } = this.#host;
-    this.#announcedMs = durationMs;
-    this.#noteBusy(self, durationMs, false);
-    const needsPulses = durationMs > BRIEF_NOTICE_MS;
-    // The recovery may take as long as the work.
-    if (needsPulses) peers.pulses.start(2 * (durationMs + MIN_RECOVERY_MS));
-    const notice = { kind: 'busy', id: ++this.#id, durationMs } as const;
-    for (const peer of peers.linkedIds())
-      if (this.#send(peer, { ...notice, hasPulses: needsPulses && peers.pulses.reaches(peer) }))
-        this.#awaitedPeers.add(peer);
-    this.#state = this.#awaitedPeers.size === 0 ? 'ready' : 'sent';
-    if (this.#state === 'sent') this.#timer = clock.setTimer(ACKNOWLEDGEMENT_MS, () => this.#acknowledged());
-  }
-
-  #send(to: NodeId, notice: Notice): boolean {
-    const { peers, driver } = this.#host;
-    const writer = peers.beginMessage(to, MESSAGE.busy, 0);
-    if (writer === undefined) return false;
-    writer.raw(encode(NOTICE, notice, writer.level));
-    driver.schedule();
-    // A notice must not wait behind a large entry.
-    return peers.endMessage(to, false);
-  }
-
-  #acknowledged(): void {
-    this.#timer?.cancel();
-    this.#awaitedPeers.clear();
-    this.#state = 'acknowledged';
-    this.#wake();
-  }
-
-  #wake(): void {
-    for (const replica of this.#waiting.keys()) this.#host.driver.markDirty(replica);
-  }
-
-  beginIteration(): void {
-    if (this.#state === 'acknowledged') this.#state = 'ready';
-  }
-
-  endIteration(): void {
-    // Replicas that were woken and have not asked again need no notice.
-    if (this.#state === 'idle' && this.#waiting.size > 0) this.#waiting.clear();
-    if (this.#state !== 'ready' && this.#state !== 'working') return;
-    this.#wake();
-    if (this.#state === 'ready') this.#waiting.delete(this.#waiting.keys().next().value!);
-    const { self, peers } = this.#host;
-    this.#longTaskCount = this.longTaskCount;
-    this.#state = 'idle';
-    const recoveryMs = this.#noteDone(self);
-    if (this.#announcedMs > BRIEF_NOTICE_MS) peers.pulses.stopAfter(recoveryMs);
-    for (const peer of peers.linkedIds()) this.#send(peer, { kind: 'done' });
-  }
-
-  isWaiting(replica: Driven): boolean {
-    return this.#waiting.has(replica);
-  }
-
-  /** The number of tasks, including the running one, during which this node may have been deposed without noticing. */
-  get longTaskCount(): number {
-    const { self, clock } = this.#host;
-    const isLong =
-      this.#state === 'working' && clock.monotonicMs() - this.#busy.get(self)!.sinceMs >= LONG_TASK_MS;
-    return this.#longTaskCount + (isLong ? 1 : 0);
+  planTick(dueMs: number): void {
+    this.#stallCount = this.stallCount;
+    this.#dueMs = dueMs;
+    this.#host.peers.pulses.planTick(dueMs);
+    this.#noteOwnWork();
+    this.#plannedWorkMs = this.#notedWorkMs;
   }
 
   tick(nowMs: number): void {
     this.#polledAtMs = this.#tickedAtMs;
     this.#tickedAtMs = nowMs;
+    if (this.#host.hasLogs()) this.#host.peers.pulses.maintain(nowMs, this.#overdueMs);
   }
 
-  receive(from: NodeId, kind: MessageKind, _group: number, body: Buffer): void {
-    const period = this.#busy.get(from);
-    if (period?.pulsedAtMs !== undefined) period.pulsedAtMs = this.#host.clock.monotonicMs();
-    if (kind === MESSAGE.pulse) return;
-    const notice = decode(NOTICE, body);
-    if (notice.kind === 'done') this.#noteDone(from);
-    else if (notice.kind === 'busy') {
-      this.#noteBusy(from, notice.durationMs, notice.hasPulses === true);
-      this.#send(from, { kind: 'acknowledged', id: notice.id });
-    } else if (notice.id === this.#id && this.#awaitedPeers.delete(from) && this.#awaitedPeers.size === 0)
-      this.#acknowledged();
+  /** Begins or extends this node's own period, if the thread has observed more work. */
+  #noteOwnWork(): void {
+    const { workedMs } = this;
+    if (workedMs === this.#notedWorkMs) return;
+    const { self, clock } = this.#host;
+    const isNewStall = this.#notedWorkMs === this.#plannedWorkMs;
+    this.#notedWorkMs = workedMs;
+    const nowMs = clock.monotonicMs();
+    const stallWorkMs = workedMs - this.#plannedWorkMs;
+    if (isNewStall) this.#noteBusy(self, nowMs - stallWorkMs, { untilMs: nowMs, pulsedAtMs: undefined });
+    this.#beginRecovery(this.#busy.get(self)!, nowMs, stallWorkMs);
   }
 
-  #noteBusy(node: NodeId, durationMs: number, hasPulses: boolean): void {
-    const sinceMs = this.#host.clock.monotonicMs();
-    this.#busy.set(node, {
-      sinceMs,
-      startsMs: [...this.#listStarts(node, sinceMs), sinceMs].slice(-NOTICES_PER_RESPONSE),
-      unaskedSinceMs: this.#listStarts(this.#host.self, sinceMs)[0] ?? sinceMs,
-      untilMs: sinceMs + durationMs + MIN_RECOVERY_MS,
-      blockedUntilMs: Number.POSITIVE_INFINITY,
-      isBrief: durationMs <= BRIEF_NOTICE_MS,
-      pulsedAtMs: hasPulses ? sinceMs : undefined,
-    });
-  }
-
-  /** Returns how long the node still counts as busy. */
-  #noteDone(node: NodeId): number {
+  receive(from: NodeId, kind: MessageKind, group: number, body: Buffer): void {
     const nowMs = this.#host.clock.monotonicMs();
-    const {
-      sinceMs = nowMs,
-      untilMs = nowMs,
-      unaskedSinceMs = nowMs,
-      isBrief = false,
-      pulsedAtMs,
-    } = this.#busy.get(node) ?? {};
-    // A notice that has run out, or was lost, says nothing about how long the work took.
-    const workedMs = nowMs < untilMs ? nowMs - sinceMs : 0;
-    const recoveryMs = isBrief ? workedMs : Math.max(MIN_RECOVERY_MS, workedMs);
-    const startsMs = this.#listStarts(node, nowMs);
+    const period = this.#busy.get(from);
+    const isWorking = period?.blockedUntilMs === Number.POSITIVE_INFINITY && this.isBusy(from, nowMs);
+    const notice = kind === MESSAGE.pulse ? undefined : decode(BUSY_NOTICE, body);
+    if (notice?.kind === 'acknowledged') return;
+    if (notice?.kind === 'done') {
+      // A notice that has lapsed says nothing about how long the work took.
+      if (isWorking) this.#beginRecovery(period, nowMs, nowMs - period.sinceMs);
+      else this.#busy.delete(from);
+    } else if (notice !== undefined && group !== PULSE_GROUP) {
+      this.#noteBusy(from, nowMs, {
+        untilMs: nowMs + notice.durationMs + MIN_RECOVERY_MS,
+        pulsedAtMs: notice.hasPulses === true ? nowMs : undefined,
+        minRecoveryMs: notice.durationMs <= BRIEF_NOTICE_MS ? 0 : MIN_RECOVERY_MS,
+      });
+      this.#acknowledge(from, notice.id);
+    } else if (notice !== undefined && !isWorking) {
+      // The notice may have waited in its socket while this node was stalled. A repeated one counts as a pulse.
+      this.#noteBusy(from, this.#polledAtMs, {
+        untilMs: nowMs + MAX_WORK_MS,
+        pulsedAtMs: nowMs,
+        sinceMs: nowMs - this.#overdueMs,
+      });
+    }
+    if (period?.pulsedAtMs !== undefined) period.pulsedAtMs = nowMs;
+  }
+
+  #acknowledge(to: NodeId, id: number): void {
+    const { peers, driver } = this.#host;
+    const writer = peers.beginMessage(to, MESSAGE.busy, 0);
+    if (writer === undefined) return;
+    BUSY_NOTICE.write(writer, { kind: 'acknowledged', id });
+    // An acknowledgement must not wait behind a large entry.
+    peers.endMessage(to, false);
+    driver.schedule();
+  }
+
+  #noteBusy(
+    node: NodeId,
+    startMs: number,
+    terms: Pick<BusyPeriod, 'untilMs' | 'pulsedAtMs'> & Partial<BusyPeriod>,
+  ): void {
+    const earlierStartsMs = this.#listStarts(node, startMs);
+    // A short task does not end the recovery from a long one.
+    const recoveryLeftMs =
+      earlierStartsMs.length === 0 ? 0 : this.#busy.get(node)!.untilMs - (terms.sinceMs ?? startMs);
     this.#busy.set(node, {
-      sinceMs: nowMs,
-      untilMs: nowMs + recoveryMs,
-      // This node learns only at its next tick that requests have waited, also if the work has outlasted its notice.
-      blockedUntilMs: nowMs + (node === this.#host.self ? nowMs - sinceMs : workedMs),
-      isBrief,
-      pulsedAtMs,
-      ...(startsMs.at(-1) === sinceMs
-        ? { startsMs, unaskedSinceMs }
-        : { startsMs: [nowMs], unaskedSinceMs: nowMs }),
+      sinceMs: startMs,
+      startsMs: [...earlierStartsMs, startMs].slice(-NOTICES_PER_RESPONSE),
+      unaskedSinceMs: this.#listStarts(this.#host.self, startMs)[0] ?? startMs,
+      blockedUntilMs: Number.POSITIVE_INFINITY,
+      minRecoveryMs: Math.min(recoveryLeftMs, MIN_RECOVERY_MS),
+      ...terms,
     });
-    return recoveryMs;
+  }
+
+  #beginRecovery(period: BusyPeriod, nowMs: number, workedMs: number): void {
+    period.blockedUntilMs = nowMs + workedMs;
+    period.untilMs = nowMs + Math.max(period.minRecoveryMs, workedMs);
   }
 
   /** Returns whether a node, which may be this one, is working or has only just finished. */
   isBusy(node: NodeId, nowMs: number): boolean {
+    if (node === this.#host.self) this.#noteOwnWork();
     const period = this.#busy.get(node);
     if (period === undefined || period.untilMs <= nowMs) return false;
     return period.pulsedAtMs === undefined || this.#polledAtMs - period.pulsedAtMs < PULSE_TIMEOUT_MS;
@@ -281,13 +195,10 @@ export class BusyNotices implements MessageReceiver, IterationParticipant {
 
   /** Returns whether a node's work explains why requests wait. Short tasks can keep a node busy forever, but it serves between them. */
   delaysRequests(node: NodeId, nowMs: number): boolean {
-    return this.isBusy(node, nowMs) && nowMs < this.#busy.get(node)!.blockedUntilMs;
-  }
-
-  /** Returns whether this node is busy under a notice that is not brief. */
-  hasLongWork(nowMs: number): boolean {
-    const { self } = this.#host;
-    return this.isBusy(self, nowMs) && !this.#busy.get(self)!.isBrief;
+    const isBusy = this.isBusy(node, nowMs);
+    const blockedUntilMs = this.#busy.get(node)?.blockedUntilMs ?? nowMs;
+    // The recovery needs no pulses here: a leader's followers apply its long entry then, and commit nothing meanwhile.
+    return blockedUntilMs === Number.POSITIVE_INFINITY ? isBusy : nowMs < blockedUntilMs;
   }
 
   #listStarts(node: NodeId, nowMs: number): readonly number[] {

@@ -13,8 +13,8 @@ import { scriptEnded } from '../store/scripts/trial/trial-state.js';
 
 /**
  * A script that outgrows its tier is stopped, and run again in a higher one. A `quick` script has `QUICK_SCRIPT_MS`. A `slow` one has
- * the configured timeout. A `large` one has read or written many records, and has a multiple of that timeout. The higher two tiers are
- * announced to the peers (`busy-notices.ts`), and run alone.
+ * the configured timeout. A `large` one has read or written many records, and has a multiple of that timeout. The higher two tiers
+ * run alone.
  */
 export type ScriptTier = 'quick' | 'slow' | 'large';
 
@@ -133,11 +133,6 @@ export class ScriptWatch {
     };
   }
 
-  /** Returns the longest time for which a script can block the node. */
-  longestRunMs(tier: ScriptTier): number {
-    return this.#limitsMs[tier] + WATCHDOG_MARGIN_MS;
-  }
-
   createDeadline(tier: ScriptTier): Deadline {
     const maxRecords = tier === 'large' ? Number.POSITIVE_INFINITY : LIMITS.largeScriptRecords;
     return new Deadline(this.#env.watchdog, this.#limitsMs[tier], maxRecords);
@@ -162,7 +157,7 @@ export class ScriptWatch {
     return tier !== 'quick' && this.#restricted.has(hash, bucketId) ? RESTRICTED : undefined;
   }
 
-  /** Logs an announced run if it was slow, and counts it against the script if it reached the time limit. */
+  /** Logs a run of a higher tier if it was slow, and counts it against the script if it reached the time limit. */
   noteRun(
     hash: string,
     bucketId: number,

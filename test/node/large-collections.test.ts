@@ -1,11 +1,9 @@
-/** Commands over large collections on whole nodes: long ones are announced, and oversized ones never reach the log. */
+/** Commands over large collections on whole nodes: long ones cost no election, and oversized ones never reach the log. */
 
 import { expect, onTestFinished, test, vi } from 'vitest';
-import type { SimulatedProcess } from '../../sim/env/scheduler.js';
 import type { BucketSpecification } from '../../src/cluster/map.js';
 import { encodeTransaction } from '../../src/commands/internal/transaction.js';
 import type { Reply } from '../../src/keyspace/reply.js';
-import { BusyNotices } from '../../src/replication/busy-notices.js';
 import { CommandBatches } from '../../src/replication/log/replica/command-batches.js';
 import { ELECTION_TIMEOUT_MS, NodeWorld, SPREAD_BUCKET } from '../support/nodes/nodes.js';
 import { bytes, command, plain, type Word } from '../support/nodes/test-machine.js';
@@ -30,17 +28,10 @@ async function startCluster(replication: BucketSpecification['replication'] = 'r
 
 /** Makes commands block their node for many election timeouts of simulated time. */
 function slowDown({ scheduler }: NodeWorld, names: readonly string[]): void {
-  let running: SimulatedProcess | undefined;
-  const schedule = scheduler.schedule.bind(scheduler);
-  scheduler.schedule = (delayMs, process, callback) =>
-    schedule(delayMs, process, () => {
-      running = process;
-      callback();
-    });
   for (const definition of names.map(command)) {
     const { execute } = definition;
     vi.spyOn(definition, 'execute').mockImplementation((context, args) => {
-      running!.busyUntilMs = Math.max(running!.busyUntilMs, scheduler.nowMs) + 15 * ELECTION_TIMEOUT_MS;
+      scheduler.running!.workFor(15 * ELECTION_TIMEOUT_MS);
       return execute(context, args);
     });
   }
@@ -85,23 +76,6 @@ test('a long read sees neither more nor less than the earlier writes of its pipe
   expect(plain(replies.flat())).toEqual([SIZE, 1, SIZE + 1, 1, 0]);
 });
 
-test('small commands on a large collection are not announced, and a large one in chunks is', async () => {
-  const { world, nodes } = await startCluster();
-  const announce = vi.spyOn(BusyNotices.prototype, 'announce');
-  for (const words of [
-    ['SADD', 's', 'new'],
-    ['SPOP', 's', 5],
-    ['SINTER', 's', 'none'],
-    ['RENAME', 's', 't'],
-  ])
-    await world.run(nodes[0]!, words);
-  expect(announce).not.toHaveBeenCalled();
-  const long = MEMBERS.map((member) => member.padEnd(150));
-  expect(await world.run(nodes[0]!, ['SREM', 't', ...long])).toBe(0);
-  await world.pass(500);
-  expect(new Set(announce.mock.contexts).size).toBe(nodes.length);
-});
-
 test('an oversized request is rejected, and never reaches the log', async () => {
   const { world, nodes } = await startCluster();
   const logged = vi.spyOn(CommandBatches.prototype, 'add');
@@ -126,9 +100,10 @@ test('a primary that is cut off stops acknowledging writes, although it stays bu
   world.separate([0], [1]);
   const rounds: (readonly Reply[])[][] = [];
   for (let round = 0; round < 12; round++) {
-    for (const node of nodes) world.submit(node, ['SINTERCARD', 1, 's'], { consistency: 'stale' });
     rounds.push(nodes.map((node) => world.submit(node, ['SET', 'k', round])));
-    await world.pass(500);
+    await world.pass(100);
+    for (const { process } of world.machines) process!.workFor(400);
+    await world.pass(400);
   }
   const isAcknowledged = rounds.map((replies) => replies.flat().map(plain).includes('+OK'));
   expect(isAcknowledged[0]).toBe(true);

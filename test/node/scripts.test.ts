@@ -129,7 +129,7 @@ test('a slow read-only script is answered by the leader, also when a replica was
   expect(listTerms()).toBe(terms);
 });
 
-test('a leader that dies during an announced script is replaced at once, and the script runs once', async () => {
+test('a leader that dies during a slow script is replaced at once, and the script runs once', async () => {
   const { world, leader, follower } = await startCluster();
   const replies = world.submit(follower, evalWords(`${SLOW} ${PUSH}`, 'list', 'a'));
   const { scheduler, machines } = world;

@@ -1,4 +1,4 @@
-/** Nodes that announce one task after the other keep the roles that they fill, and no others. */
+/** Nodes that run one task after the other keep the roles that they fill, and no others. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { patchMethod } from '../../sim/patch.js';
 import type { BucketSpecification } from '../../src/cluster/map.js';
@@ -20,14 +20,14 @@ async function startCluster(bucket: Partial<BucketSpecification> = {}) {
   const replicas = new Map<number, DataReplica>();
   const tasks = new Map<number, { readonly workMs: number; readonly breakMs: number; dueMs: number }>();
   const work = (replica: DataReplica): void => {
-    const { self, busy, protocol } = replica.host;
+    const { self, protocol } = replica.host;
     const number = nodes.findIndex(({ id }) => id === self);
     if (replica.group === locate(number).group && protocol.replication === description.replication)
       replicas.set(number, replica);
     const task = tasks.get(number);
     const { nowMs } = world.scheduler;
-    if (task === undefined || nowMs < task.dueMs || !busy.announce(replica, 5000)) return;
-    getProcess(number).busyUntilMs = nowMs + task.workMs;
+    if (task === undefined || nowMs < task.dueMs) return;
+    getProcess(number).workUntil(nowMs + task.workMs);
     task.dueMs = nowMs + task.workMs + task.breakMs;
     replica.markDirty();
   };
@@ -43,7 +43,7 @@ async function startCluster(bucket: Partial<BucketSpecification> = {}) {
           },
       ),
     );
-  const keepBusy = async (number: number, workMs = 5, breakMs = 300): Promise<void> => {
+  const keepBusy = async (number: number, workMs = 150, breakMs = 300): Promise<void> => {
     tasks.set(number, { workMs, breakMs, dueMs: 0 });
     await world.pass(500);
   };
@@ -88,7 +88,7 @@ test.each(['leader', 'follower'] as const)(
   'a forwarded request that was lost is sent again between the short tasks of the %s',
   async (role) => {
     const { world, leader, first, replicas, keepBusy, write } = await startCluster();
-    await keepBusy(role === 'leader' ? leader : first);
+    await keepBusy(role === 'leader' ? leader : first, 150, 850);
     vi.spyOn(replicas.get(leader)!, 'enqueue').mockImplementationOnce(() => {});
     const beganMs = world.scheduler.nowMs;
     expect(await write(first)).toBe('+OK');
@@ -109,7 +109,7 @@ test('a primary does not count busy nodes that have left its log as replicas', a
 
 test('followers that work with short breaks replace a leader that hangs', async () => {
   const { world, leader, first, second, replicas, keepBusy, pause } = await startCluster();
-  for (const number of [first, second]) await keepBusy(number, 150, 0);
+  for (const number of [first, second]) await keepBusy(number, 150, 20);
   pause(leader, 600_000);
   await world.pass(8000);
   expect([first, second].some((number) => replicas.get(number)!.leading)).toBe(true);

@@ -1,17 +1,10 @@
-/** Announced work on whole nodes: peers wait for a node that lives, and replace one that has stopped. */
+/** Long work on whole nodes: peers wait for a node that lives, and replace one that has stopped. */
 import { expect, onTestFinished, test, vi } from 'vitest';
-import type { SimulatedProcess } from '../../sim/env/scheduler.js';
 import { SimulatedWatchdog } from '../../sim/env/watchdog.js';
-import { patchHidden } from '../../sim/patch.js';
 import { SILENT_LOGGER } from '../../src/base/logger.js';
 import type { BucketSpecification } from '../../src/cluster/map.js';
-import { encodeTransaction } from '../../src/commands/internal/transaction.js';
-import { PulseSender } from '../../src/env/pulse-sender.js';
-import { LateWrites } from '../../src/node/failover/late-writes.js';
-import { BRIEF_NOTICE_MS, BusyNotices, type BusyNoticesHost } from '../../src/replication/busy-notices.js';
-import type { Driven } from '../../src/replication/driver.js';
 import { NodeWorld, SPREAD_BUCKET, type StartOptions } from '../support/nodes/nodes.js';
-import { bytes, command, plain, TestMachine, type Word } from '../support/nodes/test-machine.js';
+import { plain } from '../support/nodes/test-machine.js';
 import { evalWords } from '../support/nodes/trial-machine.js';
 
 /** In the simulator this takes about four seconds. */
@@ -47,7 +40,6 @@ test.each([
   ['primary', 'during', 100],
 ] as const)('a %s leader that stops %s long work is replaced soon', async (replication, _when, afterMs) => {
   const { world, follower, process, beginWork } = await startCluster({ replication });
-  expect(process.pulseThread).toBeUndefined();
   await beginWork();
   await world.pass(afterMs);
   const stoppedAtMs = world.scheduler.nowMs;
@@ -71,192 +63,13 @@ test('a busy leader stays although its pulse links break and its followers stall
   expect([replies, listTerms()]).toEqual([[1], terms]);
 });
 
-test.each([
-  ['whose pulse thread opens no links', {}, true],
-  ['at level 2', { release: { version: 'older', lowestLevel: 1, highestLevel: 2 } }, false],
-])('a busy leader %s stays for the announced time', async (_name, options, hasThread) => {
-  const { world, process, beginWork, listTerms } = await startCluster({}, options);
-  vi.spyOn(PulseSender.prototype, 'order').mockImplementation(() => {});
+test('a busy leader stays at level 2, which has no pulses', async () => {
+  const release = { version: 'older', lowestLevel: 1, highestLevel: 2 };
+  const { world, beginWork, listTerms } = await startCluster({}, { release });
   const terms = listTerms();
   const replies = await beginWork();
   await world.pass(5000);
-  expect([replies, listTerms(), process.pulseThread !== undefined]).toEqual([[1], terms, hasThread]);
-});
-
-/** Makes each entry take this long at its proposer, until the returned function is called. */
-function slowDownLeader(world: NodeWorld, process: SimulatedProcess, applyMs: number): () => void {
-  const speedUp = patchHidden(
-    Object.getPrototypeOf(new TestMachine().machine) as object,
-    'apply',
-    (_machine, args, next) => {
-      const [, , isResponding] = args;
-      if (isResponding === true) process.busyUntilMs = world.scheduler.nowMs + applyMs;
-      return next(args);
-    },
-  );
-  onTestFinished(speedUp);
-  return speedUp;
-}
-
-const MEMBERS = Array.from({ length: 1000 }, (_, member) => member);
-const ADDITIONS = MEMBERS.map((member) => ({
-  bucketId: 0,
-  definition: command('sadd'),
-  args: ['k', member].map(bytes),
-}));
-
-test.each<[string, Word[][]]>([
-  ['command', [['SADD', 'k', ...MEMBERS]]],
-  ['pipeline', MEMBERS.map((member) => ['SADD', 'k', member])],
-  ['transaction', [['quoin.exec', ...encodeTransaction(bytes('k'), [], ADDITIONS)]]],
-])('a %s of a thousand elements is announced until such entries prove quick', async (_name, commands) => {
-  const { world, leader, process, listTerms } = await startCluster();
-  const terms = listTerms();
-  const send = async () => {
-    const replies = commands.map((words) => world.submit(leader, words));
-    await world.until('all have replies', () => replies.every(({ length }) => length > 0));
-    await world.pass(2000);
-  };
-  // The speed of another command says nothing.
-  for (let entry = 0; entry < 6; entry++) await world.run(leader, ['RPUSH', 'list', ...MEMBERS]);
-  await world.pass(2000);
-  const speedUp = slowDownLeader(world, process, 1200);
-  await send();
-  await send();
-  speedUp();
-  expect([await world.run(leader, ['SCARD', 'k']), listTerms()]).toEqual([MEMBERS.length, terms]);
-  for (let entry = 0; entry < 10; entry++) await world.run(leader, ['SADD', 'k', ...MEMBERS]);
-  const announce = vi.spyOn(BusyNotices.prototype, 'announce');
-  await send();
-  expect(announce.mock.calls.length).toBe(0);
-});
-
-test('a brief notice for an entry that proves quick starts no thread, and delays no failover', async () => {
-  const { world, leader, follower, process } = await startCluster();
-  await world.run(leader, ['SADD', 'set', ...MEMBERS]);
-  await world.pass(20);
-  const stoppedAtMs = world.scheduler.nowMs;
-  process.pauseUntil(stoppedAtMs + 600_000);
-  expect(await world.run(follower, ['SET', 'k', 1])).toBe('+OK');
-  expect(world.scheduler.nowMs - stoppedAtMs).toBeLessThan(900);
-  expect(process.pulseThread).toBeUndefined();
-});
-
-test.each([1700, 3000])(
-  'a brief notice does not excuse a hang of %i ms, after which writes may be late',
-  async (hangMs) => {
-    const { world, leader, process } = await startCluster();
-    const noteAbsence = vi.spyOn(LateWrites.prototype, 'noteAbsence');
-    slowDownLeader(world, process, hangMs);
-    world.submit(leader, ['SADD', 'k', ...MEMBERS]);
-    await world.pass(hangMs + 500);
-    expect(noteAbsence.mock.calls.map(([reason]) => reason)).toContainEqual(
-      expect.stringMatching(/^stalled/),
-    );
-  },
-);
-
-/** Creates the notices of a node without peers, which needs no acknowledgements. */
-function createNotices(monotonicMs = () => 0): BusyNotices {
-  const pulses: Partial<BusyNoticesHost['peers']['pulses']> = {
-    prepare: (_isBusy, onReady) => onReady(),
-    start: vi.fn(),
-    stopAfter: vi.fn(),
-  };
-  return new BusyNotices({
-    self: 'n1',
-    clock: { monotonicMs } as BusyNoticesHost['clock'],
-    peers: { linkedIds: (): readonly string[] => [], pulses } as BusyNoticesHost['peers'],
-    driver: { addParticipant: vi.fn(), markDirty: vi.fn(), schedule: vi.fn() },
-  });
-}
-
-test('the notice of a replica with two tasks is long enough for either', () => {
-  const busy = createNotices();
-  const [first, second] = [{}, {}] as [Driven, Driven];
-  const iterate = () => {
-    const granted = [busy.announce(first, 5000), busy.announce(second, 9000), busy.announce(second, 5000)];
-    busy.endIteration();
-    return granted.indexOf(true);
-  };
-  expect([iterate(), iterate()]).toEqual([0, 1]);
-});
-
-test.each([
-  [BRIEF_NOTICE_MS, false],
-  [5000, true],
-])(
-  'a brief task in the recovery from long work leaves a request for %i ms queued: %s',
-  (askedMs, isQueued) => {
-    let nowMs = 0;
-    const busy = createNotices(() => nowMs);
-    const [first, second] = [{}, {}] as [Driven, Driven];
-    expect([busy.announce(first, 5000), busy.announce(second, askedMs)]).toEqual([true, false]);
-    nowMs += 3000;
-    busy.endIteration();
-    expect([busy.announce(second, BRIEF_NOTICE_MS), busy.isWaiting(second)]).toEqual([true, isQueued]);
-  },
-);
-
-test('work that outlasts its notice still extends the deadlines at its own node', () => {
-  let nowMs = 0;
-  const busy = createNotices(() => nowMs);
-  busy.announce({} as Driven, 5000);
-  nowMs += 11_000;
-  busy.endIteration();
-  expect(busy.delaysRequests('n1', nowMs + 1)).toBe(true);
-});
-
-test('replicas get notices in turn, also if one always asks first and another never returns', () => {
-  const busy = createNotices();
-  const [eager, gone, other] = [{}, {}, {}] as [Driven, Driven, Driven];
-  const iterate = (...replicas: Driven[]) => {
-    busy.beginIteration();
-    const granted = replicas.map((replica) => busy.announce(replica, BRIEF_NOTICE_MS));
-    busy.endIteration();
-    return granted.indexOf(true);
-  };
-  expect(iterate(eager, gone, other)).toBe(0);
-  expect(Array.from({ length: 4 }, () => iterate(eager, other))).toEqual([-1, 1, 0, 1]);
-});
-
-test('a replica that waits for a notice does not postpone its entries', async () => {
-  const { world, leader } = await startCluster();
-  const mayPostpone = new Set<boolean | undefined>();
-  onTestFinished(
-    patchHidden(BusyNotices.prototype, 'announce', (_busy, args, next) => {
-      const isGranted = next(args);
-      if (isGranted === false) mayPostpone.add((args[0] as Driven).canApplyLater);
-      return isGranted;
-    }),
-  );
-  await world.run(leader, ['SADD', 'k', ...MEMBERS]);
-  await world.pass(500);
-  expect([...mayPostpone]).toEqual([false]);
-});
-
-test('long stale reads that follow each other do not starve an entry that needs a notice', async () => {
-  const { world, leader } = await startCluster();
-  const elements = Array.from({ length: 10_000 }, (_, element) => element);
-  await world.run(leader, ['RPUSH', 'list', ...elements]);
-  const read = () => world.submit(leader, ['LPOS', 'list', 'none'], { consistency: 'stale' });
-  const written = world.submit(leader, ['SADD', 'k', ...MEMBERS]);
-  for (let count = 0; count < 40 && written.length === 0; count++) {
-    const replies = read();
-    await world.until('the read is served', () => replies.length > 0);
-  }
-  expect(written).toEqual([MEMBERS.length]);
-});
-
-test('a brief task does not shorten the recovery from long work', async () => {
-  const { world, leader, process, listTerms } = await startCluster();
-  const terms = listTerms();
-  await world.run(leader, evalWords(SLOW, 'runs'));
-  await world.run(leader, ['SADD', 'k', ...MEMBERS]);
-  await world.pass(1200);
-  process.busyUntilMs = world.scheduler.nowMs + 1400;
-  await world.pass(2000);
-  expect(listTerms()).toEqual(terms);
+  expect([replies, listTerms()]).toEqual([[1], terms]);
 });
 
 test('a primary with acks 0 that was cut off during long work acknowledges nothing afterwards', async () => {

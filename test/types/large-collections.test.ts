@@ -7,7 +7,6 @@ import { LIMITS } from '../../src/base/limits.js';
 import type { BucketCommand } from '../../src/commands/definition.js';
 import { encodeTransaction } from '../../src/commands/internal/transaction.js';
 import type { SetReply } from '../../src/keyspace/reply.js';
-import { BatchBuilder } from '../../src/store/machine/batch.js';
 import { elementCount, loseElements, removeLeftOvers } from '../support/elements.js';
 import { bucketOf, bytes, command, plain, TestMachine, type Word } from '../support/nodes/test-machine.js';
 
@@ -167,17 +166,6 @@ describe('an estimate', () => {
     expect(estimate(['quoin.exec', ...encodeTransaction(bytes('s'), [], commands.map(toCommand))])).toBe(
       3 * SIZE,
     );
-  });
-
-  test('of an entry counts arguments, and reads only where they run', () => {
-    const builder = new BatchBuilder();
-    for (const words of [['set', 'k', 'v'], FILLS.s, ['smembers', 's']] as const) {
-      const { definition, args } = toCommand(words);
-      builder.addControl(0, definition, args);
-    }
-    const payload = builder.take(store.nowMs, 2);
-    const counts = [false, true].map((reads) => store.machine.beginEstimate().countEntry(payload, reads));
-    expect(counts.map((work) => work.elementCount)).toEqual([SIZE - 1, 2 * SIZE - 1]);
   });
 });
 

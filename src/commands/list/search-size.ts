@@ -18,7 +18,7 @@ interface Search {
 export function estimateSearch(sizes: CollectionSizes, key: Buffer, search: Search): number {
   const { value, matchCount, isReverse, maxCompared = Number.POSITIVE_INFINITY } = search;
   const bound = sizes.count(key, maxCompared);
-  // Probing repeats work, so it only pays off where it can avoid announcing the command as long-running.
+  // Probing repeats work, so it only pays off for lists that count noticeably against the limits of a request.
   if (bound < 10 * PROBED_ELEMENTS || matchCount > PROBED_ELEMENTS) return bound;
   return sizes.countPart(key, bound, () => {
     let [compared, missing] = [0, matchCount];

@@ -19,6 +19,6 @@ export function realEnv(
     disk: new RealDisk(),
     network: new GrpcNetwork(offer, security),
     watchdog: new RealWatchdog(),
-    startPulseThread: (events) => startPulseThread(security, events),
+    startPulseThread: (options) => startPulseThread(security, options),
   };
 }

@@ -3,31 +3,43 @@ import type { ConnectionOptions } from 'node:tls';
 import { Worker } from 'node:worker_threads';
 import type { PeerSecurity } from '../../base/network/connection-security.js';
 import { sourceUrl } from '../../base/source-folder.js';
-import type { PulseEvents, PulseOrder, PulseThread } from '../env.js';
+import type { PulseOptions, PulseOrder, PulseThread } from '../env.js';
 import { probeDescriptors } from './open-files.js';
+import { findThreadStatistics, SharedLoop } from './shared-loop.js';
 
 /** The thread and its links must not take the last descriptors, which the log needs. */
 const MIN_FREE_DESCRIPTORS = 32;
 
-export interface PulseWorkerOrder extends PulseOrder {
+export interface PulseWorkerData {
+  readonly cells: SharedLoop['cells'];
+  readonly statisticsPath: string | undefined;
+  readonly overdueMs: number;
+}
+
+export interface PulseWorkerOrder {
+  readonly order: PulseOrder;
   /** The TLS options by address. Each order has them, so that new links use a renewed certificate. */
   readonly tls: ReadonlyMap<string, ConnectionOptions | undefined>;
 }
 
-export function startPulseThread(security: PeerSecurity | undefined, events: PulseEvents): PulseThread {
+export function startPulseThread(security: PeerSecurity | undefined, pulse: PulseOptions): PulseThread {
   if (probeDescriptors(MIN_FREE_DESCRIPTORS) === undefined) throw new Error('too many files are open');
+  const loop = new SharedLoop();
+  const workerData: PulseWorkerData = {
+    cells: loop.cells,
+    statisticsPath: findThreadStatistics(),
+    overdueMs: pulse.overdueMs,
+  };
   // Without flags and variables, the thread loads none of the modules that an application preloads.
   const worker = new Worker(sourceUrl('env/real/pulse-worker.js'), {
     name: 'quoin pulse',
     execArgv: [],
     env: {},
+    workerData,
   });
   let isClosed = false;
-  worker.on('message', ([address, isOpen]: Parameters<PulseEvents['onLink']>) => {
-    if (!isClosed) events.onLink(address, isOpen);
-  });
   worker.on('error', (error) => {
-    if (!isClosed) events.onFailure(error);
+    if (!isClosed) pulse.onFailure(error);
     isClosed = true;
   });
   worker.unref();
@@ -38,10 +50,11 @@ export function startPulseThread(security: PeerSecurity | undefined, events: Pul
   };
   return {
     order: (order) => {
-      const tls = new Map(order.addresses.map((address) => [address, getTlsOptions(address)]));
-      // A view would be copied with the whole pool that it lies in.
-      worker.postMessage({ ...order, frame: new Uint8Array(order.frame), tls } satisfies PulseWorkerOrder);
+      const tls = new Map([...order.keys()].map((address) => [address, getTlsOptions(address)]));
+      worker.postMessage({ order, tls } satisfies PulseWorkerOrder);
     },
+    planTick: (dueMs) => loop.planTick(dueMs),
+    readWorkedMs: () => loop.readWorkedMs(),
     close: () => {
       isClosed = true;
       void worker.terminate();

@@ -1,11 +1,14 @@
-/** The entry of the pulse thread. The build makes one small file of it, because long work waits for its start. */
-import { parentPort } from 'node:worker_threads';
+/** The entry of the pulse thread. The build makes one small file of it, to keep the thread's memory low. */
+import { parentPort, workerData } from 'node:worker_threads';
 import { SharedReads } from '../../base/network/shared-reads.js';
 import { PulseSender } from '../pulse-sender.js';
 import { RealClock } from './clock.js';
 import { type DialSecurity, dialLink } from './grpc-dial.js';
-import type { PulseWorkerOrder } from './pulse-thread.js';
+import type { PulseWorkerData, PulseWorkerOrder } from './pulse-thread.js';
+import { openProcessorTime, SharedLoop } from './shared-loop.js';
 
+const { cells, statisticsPath, overdueMs } = workerData as PulseWorkerData;
+const loop = new SharedLoop(cells);
 const reads = new SharedReads();
 let tls: PulseWorkerOrder['tls'] = new Map();
 
@@ -23,10 +26,15 @@ const security: DialSecurity = {
 const sender = new PulseSender(
   new RealClock(),
   { dial: (address, events) => dialLink(reads, security, address, events) },
-  (...event) => parentPort?.postMessage(event),
+  {
+    readDueMs: () => loop.readDueMs(),
+    readProcessorMs: openProcessorTime(statisticsPath),
+    addWork: (durationMs) => loop.addWork(durationMs),
+  },
+  overdueMs,
 );
 
-parentPort?.on('message', (order: PulseWorkerOrder) => {
-  tls = order.tls;
-  sender.order(order);
+parentPort?.on('message', (message: PulseWorkerOrder) => {
+  tls = message.tls;
+  sender.order(message.order);
 });

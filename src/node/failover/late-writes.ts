@@ -4,10 +4,10 @@
  *
  * A write is late if its connection was open while this node:
  * - was replaced as the master without a handover (`master-role.ts`);
- * - stalled without a notice of long work, unless the write's log cannot have gone on meanwhile (`kept-terms.ts`);
+ * - stalled without computing, unless the write's log cannot have gone on meanwhile (`kept-terms.ts`);
  * - became cut off from the write's log (`../isolation.ts`).
  *
- * After announced work or a shorter silence most clients are still waiting, so a write is late only if its connection has ended.
+ * After long work or a shorter silence most clients are still waiting, so a write is late only if its connection has ended.
  *
  * Invariants:
  * - a stall is noticed before the first write after it is sent, whether or not a tick comes first;
@@ -34,6 +34,8 @@ export class LateWrites {
   readonly #maxStallMs: number;
   readonly #listeners: ((nowMs: number) => void)[] = [];
   #awakeAtMs = Infinity;
+  /** The node's total of observed work at that time. */
+  #workedMs = 0;
   #absentAtMs = -Infinity;
   #recalledAtMs = -Infinity;
   readonly #kept: KeptTerms;
@@ -77,6 +79,7 @@ export class LateWrites {
   tick(nowMs: number): void {
     this.checkClock(nowMs);
     this.#awakeAtMs = nowMs;
+    this.#workedMs = this.#parts.busy.workedMs;
     this.#ticksAtMs.shift();
     this.#ticksAtMs.push(nowMs);
     if (this.#readingUntilMs === Infinity && this.#ticksAtMs[0]! > this.#stalledAtMs)
@@ -90,10 +93,12 @@ export class LateWrites {
     if (stalledMs < this.#minStallMs) return nowMs;
     this.#awakeAtMs = nowMs;
     const { busy, env } = this.#parts;
+    const { workedMs } = busy;
+    const hungMs = stalledMs - (workedMs - this.#workedMs);
+    this.#workedMs = workedMs;
     if (this.#isAlone || env.clock.isSharedByCluster === true) return nowMs;
-    const isAnnounced = busy.hasLongWork(nowMs);
-    if (!isAnnounced) this.#master.doubt(nowMs);
-    if (!isAnnounced && stalledMs >= this.#maxStallMs)
+    this.#master.doubt(nowMs);
+    if (hungMs >= this.#maxStallMs)
       this.noteAbsence(`stalled for ${Math.round(stalledMs)} ms`, nowMs - stalledMs);
     if (stalledMs >= LONG_STALL_MS) {
       this.#stalledAtMs = nowMs;

@@ -93,7 +93,7 @@ export class MemberLiveness {
       for (const [member, heardMs] of heard) heard.set(member, heardMs + durationMs);
   }
 
-  /** Members whose announced work explains their silence count as heard. */
+  /** Members whose long work explains their silence count as heard. */
   excuse(isExcused: NonNullable<LogCoreOptions['isSilenceExcused']>, nowMs: number): void {
     for (const [member, { atMs, sharesOrder }] of this.#contacts) {
       if (!isExcused(member, 'heartbeat', atMs)) continue;

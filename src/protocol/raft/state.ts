@@ -429,7 +429,7 @@ export class RaftState {
     progress.lastHeardMs = this.nowMs;
   }
 
-  /** On the leader, returns whether announced work explains a follower's silence. */
+  /** On the leader, returns whether long work explains a follower's silence. */
   isFollowerExcused(member: NodeId): boolean {
     const heardAtMs = this.progress.get(member)?.lastHeardMs;
     return heardAtMs !== undefined && this.options.isSilenceExcused?.(member, 'response', heardAtMs) === true;

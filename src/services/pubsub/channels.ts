@@ -30,7 +30,7 @@ import { MapBarrier, type MapBarrierHost } from './map-barrier.js';
 import { type ChannelRequest, type ChannelResponse, channelResponse, numberedRequest } from './messages.js';
 import { type ChannelMessage, type SubscriptionKind, Subscriptions } from './subscriptions.js';
 
-/** The response timeout. It is longer than a busy node stays silent. */
+/** A node that is busy for longer still gets the message, but its subscribers are not counted. */
 const RESPONSE_TIMEOUT_MS = 2000;
 /** Approximate memory of a held message besides its bytes. */
 const HELD_MESSAGE_BYTES = 512;
@@ -42,7 +42,7 @@ export interface ChannelsHost extends KeyspaceEventsHost {
   readonly time: Pick<ClusterTime, 'at'>;
   readonly peers: Pick<PeerHub, 'boot' | 'sendMessage' | 'sendLarge' | 'queuedBytes'> &
     MapBarrierHost['peers'];
-  readonly membership: Pick<Membership, 'reachable'>;
+  readonly membership: Pick<Membership, 'isReachableOrBusy'>;
   readonly driver: Pick<Driver, 'schedule'>;
 }
 
@@ -212,7 +212,9 @@ export class Channels implements MessageReceiver {
   /** Sends the request to all other nodes before it returns. Resolves to the responses that arrive in time. Throws OVERLOADED. */
   #broadcast(request: ChannelRequest): Promise<readonly ChannelResponse[]> {
     const { self, known, membership } = this.#host;
-    const others = (known.current?.nodes ?? []).filter(({ id }) => id !== self && membership.reachable(id));
+    const others = (known.current?.nodes ?? []).filter(
+      ({ id }) => id !== self && membership.isReachableOrBusy(id),
+    );
     if (others.length === 0) return Promise.resolve([]);
     if (this.#requests.size >= LIMITS.maxChannelRequests)
       throw new QuoinError(

@@ -1,11 +1,11 @@
 /**
- * Estimates how many elements commands will read or write, and how much they will hold in memory, before they run. Long work is
- * announced to peers, and a command past a limit is rejected (`replication/log/replica/long-entries.ts`).
+ * Estimates how many elements commands will read or write, and how much they will hold in memory, before they run. A command
+ * past a limit is rejected (`replication/log/replica/size-limits.ts`).
  *
  * Invariant: an estimate changes nothing, and the result of a logged command never depends on it, so replicas need not agree on it.
  */
 
-import { ByteReader, DecodeError } from '../../base/encoding/bytes.js';
+import { DecodeError } from '../../base/encoding/bytes.js';
 import { checkArity } from '../../commands/arity.js';
 import type { BucketCommand, CommandDefinition } from '../../commands/definition.js';
 import { quoinWithChunks } from '../../commands/internal/chunks.js';
@@ -19,7 +19,6 @@ import { CollectionSizes } from '../../types/collections/collection-sizes.js';
 import { CommandRejection } from '../../types/collections/command-rejection.js';
 import { type KeyChanges, type Measurement, ValueSizes } from '../../types/collections/value-sizes.js';
 import type { BucketKeySpace } from '../buckets/bucket-key-space.js';
-import { COMMANDS_HEADER_BYTES, SUB_BATCH_COUNT_AT } from './batch.js';
 import { joinCommand } from './chunked-run.js';
 
 /** Arguments that are not counted: a key, a field and a value. Each further argument counts as an element. */
@@ -70,17 +69,9 @@ export interface MeasuringOptions {
   readonly pending?: KeyChanges;
 }
 
-export interface EntryWork {
-  /** Each command counts as at least one element, also in a transaction. */
-  readonly elementCount: number;
-  readonly countsByCommand: ReadonlyMap<CommandDefinition, number>;
-}
-
-type CountsByCommand = Map<CommandDefinition, number>;
-
 const NO_CHANGES: KeyChanges = new Map();
 
-/** The estimate for one command, or for the commands of one entry in their order. */
+/** The estimate for one command, or for the commands of one transaction in their order. */
 export class WorkEstimate {
   readonly #openBucket: (bucketId: number) => BucketKeySpace | undefined;
   #sizes: Map<number, CollectionSizes> | undefined;
@@ -179,45 +170,6 @@ export class WorkEstimate {
     if (keyspace !== undefined) this.#sizes.set(bucketId, new CollectionSizes(keyspace));
     return this.#sizes.get(bucketId);
   }
-
-  /** Every entry passes through here, so the arguments of ordinary commands are skipped and not decoded. */
-  countEntry(payload: Buffer, includesReads: boolean): EntryWork {
-    const counts: CountsByCommand = new Map();
-    unlessInvalid(() => this.#countBatch(payload, includesReads, counts));
-    let elementCount = 0;
-    for (const count of counts.values()) elementCount += count;
-    return { elementCount, countsByCommand: counts };
-  }
-
-  #countBatch(payload: Buffer, includesReads: boolean, counts: CountsByCommand): void {
-    const reader = new ByteReader(payload, COMMANDS_HEADER_BYTES);
-    while (reader.remainingBytes > 0) {
-      reader.skip(SUB_BATCH_COUNT_AT);
-      const commandCount = reader.u32();
-      reader.varint();
-      for (let left = commandCount; left > 0; left--) this.#countNext(reader, includesReads, counts);
-    }
-  }
-
-  #countNext(reader: ByteReader, includesReads: boolean, counts: CountsByCommand): void {
-    const bucketId = reader.varint();
-    const definition = commandById(reader.varint());
-    const argumentCount = reader.varint();
-    const runs = definition !== undefined && (definition.isWrite || includesReads);
-    if (runs && needsEstimate(definition)) {
-      const args: Buffer[] = [];
-      while (args.length < argumentCount) args.push(reader.bytes());
-      for (const command of this.#listCommands({ bucketId, definition, args }))
-        addCount(counts, command.definition, this.#countSingle(command));
-      return;
-    }
-    for (let i = 0; i < argumentCount; i++) reader.skip(reader.varint());
-    if (runs) addCount(counts, definition, countArguments(argumentCount));
-  }
-}
-
-function addCount(counts: CountsByCommand, definition: CommandDefinition, elementCount: number): void {
-  counts.set(definition, (counts.get(definition) ?? 0) + Math.max(1, elementCount));
 }
 
 /** Returns undefined for a wrong type, a damaged record or malformed input. The command reports these when it runs. */

@@ -1,5 +1,5 @@
 /**
- * COPY of a collection. All elements are copied in one log entry, so level 1, which cannot announce long-running work, has a low
+ * COPY of a collection. All elements are copied in one log entry, so level 1, which has no notices of long work, has a low
  * limit on their number.
  */
 

@@ -123,12 +123,12 @@ test('a write that a follower forwarded into a partition takes effect only if it
   expect(await settle(waiting.next())).toBe(1);
 });
 
-test('after announced work only the writes of connections that have ended are dropped', async () => {
+test('after long work only the writes of connections that have ended are dropped', async () => {
   const { world, follower, connect, settle, hang, write, expectDropped } = await open();
   const [gone, waiting] = [await connect(follower), await connect(follower, 'SET other 1')];
   await hang(follower, LONG_MS);
   // With a notice, the node knows why it has stalled, and the leader does not take that for a silence.
-  const notice = vi.spyOn(BusyNotices.prototype, 'hasLongWork').mockReturnValue(true);
+  const notice = vi.spyOn(BusyNotices.prototype, 'workedMs', 'get').mockReturnValue(LONG_MS);
   follower.status.lateWrites.checkClock();
   notice.mockRestore();
   const admission = vi.spyOn(SilentSenders.prototype, 'admitsWrite').mockReturnValue(true);

@@ -7,7 +7,7 @@ import { IS_CAMPAIGN } from '../../support/effort.js';
 import { ELECTION_TIMEOUT_MS, Fleet, portOf } from '../../support/processes/fleet.js';
 import { RespClient, RespError } from '../../support/resp-client.js';
 
-/** Even the smaller number is long work, which nodes announce. */
+/** Even the smaller number is long work. */
 const MEMBERS = IS_CAMPAIGN ? 50_000 : 11_000;
 
 const authority = new TestAuthority();
@@ -74,13 +74,11 @@ test('hostile scripts get an error, change nothing, move no leader, and do not c
   ]);
 });
 
-test('a leader whose machine stops during a script is replaced before the announced minute has passed', async () => {
+test('a leader whose machine stops during a script is replaced before its time limit has passed', async () => {
   const { leader } = await connectToFollower();
   const port = portOf(fleet.node(leader).resp);
   const [caller, probe] = [await RespClient.open(port), await RespClient.open(port)];
   const fill = "for i = 1, 6000 do redis.call('set', KEYS[1] .. i, i) end";
-  // On a busy machine, the first announced work may begin before the pulse thread has started.
-  await caller.call('EVAL', fill, 1, 'filled');
   const isAnswered = (): Promise<boolean> =>
     Promise.race([probe.call('PING').then(Boolean, () => false), delay(3000, false)]);
   caller.call('EVAL', `${fill} while true do end`, 1, 'endless').catch(() => {});

@@ -18,7 +18,7 @@ class Fixture {
     logger: SILENT_LOGGER,
     peers: this.hub,
     time: NO_TIME,
-    membership: { reachable: (node) => !this.unreachable.has(node) },
+    membership: { isReachableOrBusy: (node) => !this.unreachable.has(node) },
   });
 
   constructor() {

@@ -33,7 +33,7 @@ class Fixture {
         env: ENV,
         log: { admitLargeEntry: NOTHING },
         driver: { markDirty: NOTHING },
-        busy: { abandoned: new AbandonedRequests('n1', { sendMessage: () => false }), announce: () => true },
+        busy: { abandoned: new AbandonedRequests('n1', { sendMessage: () => false }) },
         scriptWatch: new ScriptWatch(ENV, SILENT_LOGGER, 1),
       },
       ...{ gather: NOTHING, collect: NOTHING, applyCommitted: NOTHING, synced: NOTHING },

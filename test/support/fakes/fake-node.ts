@@ -76,7 +76,7 @@ const FIXED_COUNTERS = {
 const WITHOUT_PEERS = {
   clock: new RealClock(),
   peers: { boot: '0', sendMessage: () => false, sendLarge: () => false, queuedBytes: () => 0 },
-  membership: { reachable: () => false },
+  membership: { reachable: () => false, isReachableOrBusy: () => false },
   conditions: { until: async () => true },
   driver: { schedule: () => {} },
   time: { at: () => 1 },

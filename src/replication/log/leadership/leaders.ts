@@ -58,7 +58,7 @@ export interface LeadersOptions {
   readonly logger: Logger;
   readonly peers: PeerHub;
   readonly time: Pick<ClusterTime, 'isAgreed' | 'reportTo' | 'receive'>;
-  readonly membership: Pick<Membership, 'reachable'>;
+  readonly membership: Pick<Membership, 'isReachableOrBusy'>;
   /** Returns whether this node is idle. If absent, it never is. */
   readonly isIdle?: () => boolean;
 }
@@ -100,7 +100,7 @@ export class Leaders {
     const leader = this.#known.get(logNumber)?.leader;
     if (leader === undefined || this.#isMember(logNumber)) return leader;
     const { self, membership } = this.#options;
-    return leader !== self && membership.reachable(leader) ? leader : undefined;
+    return leader !== self && membership.isReachableOrBusy(leader) ? leader : undefined;
   }
 
   /**

@@ -16,17 +16,18 @@ import type { DataReplicaHost } from '../data-replica-host.js';
 import { countDiscardedWrites } from '../failover/discarded-writes.js';
 import type { SnapshotTarget } from '../transfer/snapshot-download.js';
 import { Cuts } from './cuts.js';
-import { LongWork } from './long-entries.js';
 import { OpenCuts } from './open-cuts.js';
 import type { PendingRequest } from './pending.js';
 import { DiskWaits } from './reads/disk-waits.js';
 import { LocalReads } from './reads/local-reads.js';
 import type { LaterReads } from './reads/pending-reads.js';
+import { SlowReads } from './reads/slow-reads.js';
 import { Replica } from './replica.js';
 import type { ReplicaStart } from './replica-host.js';
 import { ReplicaSlots } from './replica-slots.js';
 import type { ReplicaView } from './replica-view.js';
 import type { Replies } from './replies.js';
+import { SizeLimits } from './size-limits.js';
 import { ClientTimes } from './time/client-times.js';
 import { LogTime } from './time/log-time.js';
 import { WriteHold } from './write-hold.js';
@@ -47,7 +48,8 @@ export class DataReplica extends Replica<PendingRequest> implements ReplicaView 
   readonly #replies: Replies;
   readonly #time: LogTime;
   readonly #clientTimes: ClientTimes;
-  readonly #longWork = new LongWork(this);
+  readonly #sizeLimits = new SizeLimits(this);
+  readonly #slowReads = new SlowReads(this, this.#sizeLimits);
   readonly #diskWaits: DiskWaits;
   entriesApplied = 0;
   /** The last term of the log whose discarded writes were reported. A dropped state keeps its log until a snapshot arrives. */
@@ -63,7 +65,7 @@ export class DataReplica extends Replica<PendingRequest> implements ReplicaView 
     const clientTimes = new ClientTimes(time, clock);
     const hold = new WriteHold();
     const openCuts = new OpenCuts(clock);
-    const longWork = this.#longWork;
+    const slowReads = this.#slowReads;
     const replies = this.policy.createReplies({
       openCuts,
       replicasAwaited: (bucketId) =>
@@ -74,7 +76,7 @@ export class DataReplica extends Replica<PendingRequest> implements ReplicaView 
         ),
     });
     const flush = (): void => this.proposeBuffered(clock.monotonicMs());
-    const writes = new WritePath(this, { time, hold, longWork, replies, flush });
+    const writes = new WritePath(this, { time, hold, sizeLimits: this.#sizeLimits, replies, flush });
     this.#time = time;
     this.#clientTimes = clientTimes;
     this.#replies = replies;
@@ -86,7 +88,7 @@ export class DataReplica extends Replica<PendingRequest> implements ReplicaView 
     };
     const diskWaits = new DiskWaits(this);
     this.#diskWaits = diskWaits;
-    this.reads = new LocalReads(this, { time, clientTimes, longWork, diskWaits, replies, writes, barriers });
+    this.reads = new LocalReads(this, { time, clientTimes, slowReads, diskWaits, replies, writes, barriers });
     this.cuts = new Cuts(this, { clock, time, clientTimes, hold, openCuts, batches: writes.batches });
     this.slots = new ReplicaSlots(this, this.#entries);
   }
@@ -146,8 +148,8 @@ export class DataReplica extends Replica<PendingRequest> implements ReplicaView 
     const refuseAll = this.#writes.clear();
     this.cuts.abandon();
     this.#replies.rejectAll();
-    this.#longWork.rejectReads();
     // Stale reads need no leader, but their retries would.
+    this.#slowReads.rejectReads({ keepsStale: this.isReady });
     this.#diskWaits.rejectReads({ keepsStale: this.isReady });
     refuseAll();
   }
@@ -168,19 +170,16 @@ export class DataReplica extends Replica<PendingRequest> implements ReplicaView 
   get canApplyLater(): boolean {
     // A cold replica applies one entry in an iteration, and would fall behind if each waited for a sync.
     if (this.#diskWaits.isActive || this.#diskWaits.hasReads) return false;
-    // A notice holds for one iteration only.
-    if (this.host.busy.isWaiting(this)) return false;
     return (
-      this.applyBacklog && !this.leading && !this.accepts && !this.hasReadyReads && !this.#longWork.hasReads
+      this.applyBacklog && !this.leading && !this.accepts && !this.hasReadyReads && !this.#slowReads.hasReads
     );
   }
 
   override applyCommitted(): void {
     const appliedBefore = this.appliedIndex;
     if (this.#diskWaits.hasReads) this.guard(() => this.#diskWaits.serveLoaded());
-    if (this.#longWork.hasReads) this.guard(() => this.#longWork.serveReads());
+    if (this.#slowReads.hasReads) this.guard(() => this.#slowReads.serveWaiting());
     super.applyCommitted();
-    this.#longWork.afterEntries();
     if (this.failed) return;
     // Commands that were collected in the meantime can be proposed now.
     if (this.appliedIndex > appliedBefore && this.#writes.batches.isWaiting) this.markDirty();
@@ -191,9 +190,9 @@ export class DataReplica extends Replica<PendingRequest> implements ReplicaView 
   protected override mayApply(entry: LogEntry): boolean {
     const { payload } = entry;
     const isResponding = this.#writes.batches.of(entry) !== undefined;
-    if (this.#longWork.hasReads || !this.#diskWaits.mayApply(entry, isResponding)) return false;
-    if (isSlotEntry(payload)) return this.slots.mayApply(entry);
-    return this.#longWork.mayApply(payload, isResponding);
+    if (!this.#slowReads.mayApply(entry.index) || !this.#diskWaits.mayApply(entry, isResponding))
+      return false;
+    return !isSlotEntry(payload) || this.slots.mayApply(entry);
   }
 
   protected override applyEntry(entry: LogEntry): void {
@@ -221,6 +220,7 @@ export class DataReplica extends Replica<PendingRequest> implements ReplicaView 
   }
 
   override tick(nowMs: number): void {
+    this.#slowReads.tick(nowMs);
     this.#time.follow(this.machine.logTimeMs, nowMs);
     this.slots.protectCopies();
     super.tick(nowMs);
@@ -232,7 +232,7 @@ export class DataReplica extends Replica<PendingRequest> implements ReplicaView 
   }
 
   override get isIdle(): boolean {
-    return super.isIdle && !this.slots.isBusy;
+    return super.isIdle && !this.slots.isBusy && !this.#slowReads.hasReads;
   }
 
   override get nextDueMs(): number {
@@ -289,7 +289,7 @@ export class DataReplica extends Replica<PendingRequest> implements ReplicaView 
   override onStateDiscarded(): void {
     this.slots.onStateDiscarded();
     this.#diskWaits.rejectReads();
-    this.#longWork.rejectReads();
+    this.#slowReads.rejectReads();
   }
 
   override reportDiscardedWrites(cutIndex?: number): void {

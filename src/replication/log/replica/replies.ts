@@ -9,8 +9,8 @@ import type { PendingRequest } from './pending.js';
 export interface Replies {
   /** Called when this node starts to lead, with a log that ends at this index. */
   begin(lastIndex: number): void;
-  /** Called after work that took long enough for an election, with the end of the log at that time. */
-  noteLongWork(lastIndex: number): void;
+  /** Called after a stall that took long enough for an election, with the end of the log at that time. */
+  noteStall(lastIndex: number): void;
   updateReachability(status: LogStatus, nowMs: number): void;
   /** Returns whether a write to this bucket would wait for unreachable replicas. */
   lacksReplicas(bucketId: number): boolean;
@@ -57,7 +57,7 @@ export class DirectReplies implements Replies {
   }
 
   begin(): void {}
-  noteLongWork(): void {}
+  noteStall(): void {}
   updateReachability(): void {}
   applied(): void {}
   release(): void {}

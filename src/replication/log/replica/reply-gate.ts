@@ -5,8 +5,8 @@
  *
  * Invariants:
  * - a write is answered when as many replicas as its bucket requires have it, and never earlier;
- * - after long work, during which this node may have been deposed, an elected primary answers writes only once replicas have them,
- *   until they have one that was appended after the work;
+ * - after a stall, during which this node may have been deposed, an elected primary answers writes only once replicas have them,
+ *   until they have one that was appended after the stall;
  * - a read is answered when the next leader is certain to have the data that it returns;
  * - requests that are still waiting when leadership ends are rejected, because the next leader may lack their entries.
  */
@@ -105,7 +105,7 @@ export class ReplyGate implements Replies {
     );
   }
 
-  noteLongWork(lastIndex: number): void {
+  noteStall(lastIndex: number): void {
     // An appointed primary leads without a majority.
     if (this.#options.replicasToRead > 0) this.#unconfirmedIndex = lastIndex + 1;
   }

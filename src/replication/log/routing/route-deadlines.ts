@@ -7,8 +7,8 @@
  * - every other extension is bounded, so every request ends.
  */
 import { LIMITS } from '../../../base/limits.js';
-import { needsEstimate } from '../../../store/machine/work-estimate.js';
 import { mayRunScript } from '../../../store/scripts/trial/runs-script.js';
+import { isSlowRead } from '../../abandoned-requests.js';
 import type { LocalGroups } from '../local-groups.js';
 import type { RequestWindow } from './request-window.js';
 import type { RoutedRequest } from './routed-request.js';
@@ -77,7 +77,7 @@ export class RouteDeadlines {
       const hasLeft = (request.client ?? request.caller)?.hasLeft === true;
       if (!hasLeft && !this.hasTimedOut(routed, nowMs)) continue;
       routed.abandonedAt = sentTo;
-      if (needsEstimate(definition) || mayRunScript(definition, args))
+      if (isSlowRead(definition) || mayRunScript(definition, args))
         this.#host.busy.abandoned.report(sentTo, routed);
     }
   }

@@ -50,8 +50,8 @@ export interface QueuedLogCommand extends BucketCommand {
   checkSize?: SizeCheck | undefined;
 }
 
-/** Returns the error if a command is too large, or 'later' if it has to be called again. */
-export type SizeCheck = () => ErrorReply | 'later' | undefined;
+/** Returns the error if a command is too large. */
+export type SizeCheck = () => ErrorReply | undefined;
 
 /** A queued command in the form in which it is logged. */
 export interface TrialCommand extends Pick<BucketCommand, 'definition' | 'args'> {
@@ -76,7 +76,7 @@ export class EntryTrial {
   readonly #watch: ScriptWatch;
   readonly #deadline: Deadline;
   readonly #trial: Trial;
-  readonly #isAnnounced: boolean;
+  readonly #isSlow: boolean;
   #sizeBytes = 0;
   /** The bucket of the script that runs, or ran last. */
   #bucketId = 0;
@@ -85,7 +85,7 @@ export class EntryTrial {
   constructor(machine: ScriptMachine, watch: ScriptWatch, timeMs: number, tier: ScriptTier) {
     this.#machine = machine;
     this.#watch = watch;
-    this.#isAnnounced = tier !== 'quick';
+    this.#isSlow = tier !== 'quick';
     this.#deadline = watch.createDeadline(tier);
     this.#trial = machine.beginTrial(timeMs, {
       timeLimit: this.#deadline,
@@ -108,7 +108,7 @@ export class EntryTrial {
     else if (outcome !== 'done') this.#interrupted(commands[this.count], outcome === 'hung');
     this.#trial.finish();
     const hash = this.#trial.lastScript;
-    if (this.#isAnnounced && hash !== undefined)
+    if (this.#isSlow && hash !== undefined)
       this.#watch.noteRun(
         hash,
         this.#bucketId,
@@ -155,7 +155,7 @@ export class EntryTrial {
       return false;
     }
     const { hasExpired, hasTooManyRecords } = this.#deadline;
-    if (!evaluation.isComplete && (hasTooManyRecords || (hasExpired && !this.#isAnnounced))) {
+    if (!evaluation.isComplete && (hasTooManyRecords || (hasExpired && !this.#isSlow))) {
       queued.tier = hasTooManyRecords ? 'large' : 'slow';
       return false;
     }
@@ -188,7 +188,7 @@ export class EntryTrial {
     const hash = this.#trial.lastScript;
     if (hasHung && hash !== undefined) this.#watch.block(hash, this.#bucketId);
     if (!queued.hasScript) this.#log(asLogged(queued));
-    else if (this.#isAnnounced) this.#logEffects(queued, this.#trial.fail(queued, scriptEnded(DID_NOT_STOP)));
+    else if (this.#isSlow) this.#logEffects(queued, this.#trial.fail(queued, scriptEnded(DID_NOT_STOP)));
     else if (hasHung) this.rejected.push({ queued, reason: STALLED });
     else queued.tier = 'slow';
   }

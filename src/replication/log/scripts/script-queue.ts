@@ -2,7 +2,7 @@
  * The queue for a script, and all commands after it, that wait to enter the log. From level 2 on the leader runs each script
  * once, on the state as of the end of its log, and the entry carries the effects (`docs/internals/decisions/replication/scripts-run-once.md`).
  *
- * A command whose size is known only when all before it are applied waits here too (`replica/long-entries.ts`).
+ * A command whose size is known only when all before it are applied waits here too (`replica/size-limits.ts`).
  *
  * Invariants:
  * - commands leave in the order in which they came. Outdated commands return to the front;
@@ -48,7 +48,7 @@ export interface ScriptReplica extends Driven {
   /** Whether a trial would see the same state that its entry will be applied to, as far as this member can know. */
   readonly isLogApplied: boolean;
   readonly host: {
-    readonly busy: Pick<BusyNotices, 'announce' | 'abandoned'>;
+    readonly busy: Pick<BusyNotices, 'abandoned'>;
     readonly scriptWatch: ScriptWatch;
   };
 }
@@ -151,8 +151,6 @@ export class ScriptQueue {
       return nothing;
     }
     if (!this.#replica.isLogApplied) return nothing;
-    if (tier !== 'quick' && !host.busy.announce(this.#replica, host.scriptWatch.longestRunMs(tier)))
-      return nothing;
     this.#maxCount *= 2;
     const trial = new EntryTrial(machine, host.scriptWatch, timeMs, tier);
     trial.run(commands);
@@ -171,7 +169,7 @@ export class ScriptQueue {
     const first = this.#commands[0];
     const outcome = first?.checkSize?.();
     if (outcome instanceof ErrorReply) this.#reject({ queued: this.remove(1)[0]!, reason: outcome });
-    else if (first !== undefined && outcome === undefined) first.checkSize = undefined;
+    else if (first !== undefined) first.checkSize = undefined;
     return outcome === undefined;
   }
 
@@ -190,7 +188,7 @@ export class ScriptQueue {
     return removed;
   }
 
-  /** Returns as many commands as one entry can hold. An announced script is alone in its entry. */
+  /** Returns as many commands as one entry can hold. A slow script is alone in its entry. */
   #peek(): QueuedLogCommand[] {
     let [count, sizeBytes, heldBytes] = [0, 0, 0];
     for (const command of this.#commands) {

@@ -1,4 +1,4 @@
-/** Runs read-only scripts on the applied state. One that takes long goes through the log instead, where it is announced (`script-queue.ts`). */
+/** Runs read-only scripts on the applied state. One that takes long goes through the log instead, where it gets the full time limit (`script-queue.ts`). */
 
 import { LIMITS } from '../../../base/limits.js';
 import { MEMORY_GUARD } from '../../../base/memory/guard.js';

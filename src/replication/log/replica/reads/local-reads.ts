@@ -16,9 +16,9 @@ import type { NodeId } from '../../../../protocol/log-core.js';
 import type { ReadMachine } from '../../../../store/machine/roles.js';
 import { CLOCK_BEHIND } from '../../../../store/machine/roles.js';
 import { EFFECTS_LEVEL } from '../../../../store/scripts/trial/runs-script.js';
+import { isSlowRead } from '../../../abandoned-requests.js';
 import { getReadPosition } from '../../../read-position.js';
 import { readWithScripts } from '../../scripts/script-reads.js';
-import type { LongWork } from '../long-entries.js';
 import { isMoved } from '../moved-slots.js';
 import { type PendingRequest, TranslatedRequest } from '../pending.js';
 import type { ReplicaView } from '../replica-view.js';
@@ -28,6 +28,7 @@ import type { LogTime } from '../time/log-time.js';
 import type { WritePath } from '../writes/write-path.js';
 import type { DiskWaits } from './disk-waits.js';
 import type { LaterReads } from './pending-reads.js';
+import type { SlowReads } from './slow-reads.js';
 
 /** The replies of the scripts that share a watchdog are held until the last one has run. */
 const MAX_BATCHED_SCRIPTS = 64;
@@ -51,7 +52,7 @@ type ReadReplica = Pick<
 interface ReadParts {
   readonly time: Pick<LogTime, 'at'>;
   readonly clientTimes: Pick<ClientTimes, 'translate'>;
-  readonly longWork: Pick<LongWork, 'isShort' | 'deferRead'>;
+  readonly slowReads: Pick<SlowReads, 'hasReads' | 'admit'>;
   readonly diskWaits: Pick<DiskWaits, 'isActive' | 'prepareRead' | 'deferRead' | 'admitStaleRead'>;
   readonly replies: Pick<Replies, 'respondToRead' | 'respondAsFollower'>;
   readonly writes: Pick<WritePath, 'buckets' | 'noteAccess' | 'addRead'>;
@@ -177,8 +178,9 @@ export class LocalReads {
       return;
     }
     const request = this.#parts.clientTimes.translate(original);
-    if (this.#parts.longWork.isShort(request)) this.#serveStale(request);
-    else this.#parts.longWork.deferRead(request, () => this.#serveStale(request));
+    const { slowReads } = this.#parts;
+    if (!slowReads.hasReads && !isSlowRead(request.definition)) this.#serveStale(request);
+    else slowReads.admit(request, true, () => this.#serveStale(request));
   }
 
   #serveStale(request: PendingRequest): void {
@@ -201,10 +203,7 @@ export class LocalReads {
 
   #isBatchable(request: PendingRequest): boolean {
     return (
-      this.#isTimedScript(request) &&
-      request.done !== true &&
-      this.#machine.buckets.has(request.bucketId) &&
-      this.#parts.longWork.isShort(request)
+      this.#isTimedScript(request) && request.done !== true && this.#machine.buckets.has(request.bucketId)
     );
   }
 
@@ -219,8 +218,8 @@ export class LocalReads {
 
   #serveLoaded(request: PendingRequest, later?: LaterReads<PendingRequest>): void {
     if (later !== undefined && this.#isBatchable(request)) this.#serveScripts(request, later);
-    else if (this.#parts.longWork.isShort(request)) this.#serveCurrent(request);
-    else this.#parts.longWork.deferRead(request, () => this.#serveCurrent(request));
+    else if (!isSlowRead(request.definition)) this.#serveCurrent(request);
+    else this.#parts.slowReads.admit(request, false, () => this.#serveCurrent(request));
   }
 
   #serveScripts(first: PendingRequest, later: LaterReads<PendingRequest>): void {

@@ -23,11 +23,11 @@ import { SLOT_MISSING } from '../../../../store/machine/roles.js';
 import { SOURCE_FORGOTTEN } from '../../../../store/scripts/scripts.js';
 import { getReadPosition } from '../../../read-position.js';
 import { type BatchingReplica, CommandBatches } from '../command-batches.js';
-import type { LongWork } from '../long-entries.js';
 import { isMoved } from '../moved-slots.js';
 import type { PendingRequest, Rejection } from '../pending.js';
 import type { ReplicaView } from '../replica-view.js';
 import type { Replies } from '../replies.js';
+import type { SizeLimits } from '../size-limits.js';
 import type { LogTime } from '../time/log-time.js';
 import type { WriteHold } from '../write-hold.js';
 import { ExpiryMaintenance } from './expiry-maintenance.js';
@@ -47,8 +47,8 @@ type WritingReplica = Pick<
 interface WriteParts {
   readonly time: LogTime;
   readonly hold: WriteHold;
-  readonly longWork: Pick<LongWork, 'checkSize' | 'checkSizeAgain' | 'noteApplied'>;
-  readonly replies: Pick<Replies, 'lacksReplicas' | 'noteLongWork' | 'applied' | 'respond'>;
+  readonly sizeLimits: Pick<SizeLimits, 'checkSize' | 'checkSizeAgain'>;
+  readonly replies: Pick<Replies, 'lacksReplicas' | 'noteStall' | 'applied' | 'respond'>;
   /** Proposes a full batch at once, after the reads that were collected before it. */
   flush(): void;
 }
@@ -69,7 +69,7 @@ export class WritePath {
   #leadsSinceMs = -1;
   /** The end of the log when this node began to lead in a term. */
   #inherited = { term: -1, index: 0 };
-  #longTaskCount = 0;
+  #stallCount = 0;
 
   constructor(replica: WritingReplica, parts: WriteParts) {
     const { host, machine, core } = replica;
@@ -114,7 +114,7 @@ export class WritePath {
   add(request: PendingRequest): void {
     // Requests that were rejected after their admission have left their changes behind.
     if (this.#pending.sums.size > 0 && this.batches.requestCount === 0) this.#pending.clear();
-    const cost = this.#parts.longWork.checkSize(request, this.#pending.sums);
+    const cost = this.#parts.sizeLimits.checkSize(request, this.#pending.sums);
     if (cost instanceof ErrorReply) {
       request.respond(cost);
       return;
@@ -141,8 +141,8 @@ export class WritePath {
     else this.#addToLog(request, request.definition, request.args, cost?.heldBytes);
   }
 
-  #checkSizeAgain(request: PendingRequest): ErrorReply | 'later' | undefined {
-    const outcome = this.#parts.longWork.checkSizeAgain(request);
+  #checkSizeAgain(request: PendingRequest): ErrorReply | undefined {
+    const outcome = this.#parts.sizeLimits.checkSizeAgain(request);
     if (outcome instanceof ErrorReply) this.#pending.release(request);
     return outcome;
   }
@@ -185,9 +185,8 @@ export class WritePath {
     const replies = this.#machine.apply(entry.index, entry.payload, batch !== undefined);
     const tookMs = this.#clock.monotonicMs() - beganMs;
     this.#replica.host.checkpointer.noteApplied(tookMs);
-    this.#parts.longWork.noteApplied(tookMs);
     this.compact();
-    this.#noteLongWork();
+    this.#noteStall();
     if (batch === undefined) return;
     this.batches.applied(batch, replies, tookMs);
     batch.cut?.(true);
@@ -209,11 +208,11 @@ export class WritePath {
     this.buckets.applied();
   }
 
-  #noteLongWork(): void {
+  #noteStall(): void {
     const { host, core } = this.#replica;
-    const { longTaskCount } = host.busy;
-    if (longTaskCount !== this.#longTaskCount) this.#parts.replies.noteLongWork(core.status().lastIndex);
-    this.#longTaskCount = longTaskCount;
+    const { stallCount } = host.busy;
+    if (stallCount !== this.#stallCount) this.#parts.replies.noteStall(core.status().lastIndex);
+    this.#stallCount = stallCount;
   }
 
   /** Queues a script again whose source was forgotten, so that the next entry carries the source. */
