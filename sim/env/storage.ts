@@ -58,6 +58,7 @@ export class NodeStorage {
   constructor(random: SeededRandom, meanLatencyMs: number, disk: SimulatedDisk, files: SimulatedDisk) {
     this.#disk = disk;
     this.#files = files;
+    files.onBlockingSync = (path) => disk.onBlockingSync?.(path);
     this.#random = random;
     this.#meanLatencyMs = meanLatencyMs;
   }

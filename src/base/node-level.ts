@@ -5,7 +5,7 @@
  * Invariants:
  * - the level never goes back, and the node's release speaks it;
  * - a node reaches a level before it stores, applies or sends anything of that level. So the level in its data directory and in
- *   its frames covers all that they contain.
+ *   its frames covers all that they contain. Writes wait until the level is durable (`node/directory/directory-files.ts`).
  */
 import { type LevelSource, type Release, THIS_RELEASE, wrongVersionError } from './levels.js';
 

@@ -64,6 +64,8 @@ export interface LogCoreOptions {
   ) => boolean;
   /** Members that lead only when no other member can, and only briefly: log replicas. Default: none. */
   readonly isReserve?: (member: NodeId) => boolean;
+  /** Members, possibly this one, that are known to be late in applying committed entries. Others lead first. Default: none. */
+  readonly isLagging?: (member: NodeId) => boolean;
   /**
    * Members may acknowledge entries before these are synced. Then a member that loses power forgets some; when a majority does,
    * even committed entries are lost, and a leader may lack entries that are committed here. Default: false, which makes that a

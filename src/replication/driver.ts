@@ -10,7 +10,7 @@
  * 5. the log is made durable with one write and one sync for all groups;
  * 6. after the sync, and never before, the promises (votes, acknowledgements) leave with the frames of the next iteration.
  *
- * A sync may block the event loop, on a busy machine for longer than everything else takes. So there is only one in each iteration,
+ * On a single node a sync may block the event loop, for longer than everything else takes. So there is only one in each iteration,
  * and everything that can be done before it is done first. A write then needs fewer iterations, and each iteration serves more
  * writes.
  *

@@ -314,6 +314,7 @@ export class MenciusCore implements LogCore, SharedLog {
     const hasTakenOver = this.#liveness.tick(
       this.#nowMs,
       this.isVoter && !this.#isStuck && !this.#lacksState,
+      this.#isLagging,
     );
     if (beatMs !== this.#beatMs || hasTakenOver) this.#beat();
     this.#beatMs = beatMs;
@@ -324,6 +325,10 @@ export class MenciusCore implements LogCore, SharedLog {
     const awaited = Math.max(this.#highest, this.#reads.highestIndex, this.#configurations.boundary);
     this.#stallDetector.tick(awaited, this.#nowMs);
     this.#settle();
+  }
+
+  get #isLagging(): boolean {
+    return this.#options.isLagging?.(this.#options.id) === true;
   }
 
   #beat(): void {
@@ -348,7 +353,7 @@ export class MenciusCore implements LogCore, SharedLog {
       term,
       leader,
       leads: isLeader,
-      lacksState: this.#lacksState,
+      lacksState: this.#lacksState || this.#isLagging,
       highest: this.#highest,
       takenThrough: this.#instances.order.members.includes(to) ? this.#instances.takenThrough(to) : 0,
       extent: this.#extent,

@@ -27,7 +27,7 @@ export class MemberLiveness {
   readonly #peersMs = new Map<NodeId, number>();
   /** The last message of each member. Stalls and excuses do not move its time. */
   readonly #contacts = new Map<NodeId, { readonly atMs: number; readonly sharesOrder: boolean }>();
-  /** Members that have reported that they have no state. */
+  /** Members that have reported that they have no state, or that they lag. */
   readonly #unable = new Set<NodeId>();
   #members: readonly NodeId[] = [];
   #nowMs: number;
@@ -164,12 +164,13 @@ export class MemberLiveness {
   }
 
   /** Makes sure that there is a leader. Returns whether this member has just taken over. */
-  tick(nowMs: number, isAble: boolean): boolean {
+  tick(nowMs: number, isAble: boolean, isLagging: boolean): boolean {
     this.#nowMs = Math.max(this.#nowMs, nowMs);
     const { id, isReserve } = this.#options;
     if (!this.hearsMajority || this.leader !== undefined || !isAble) return false;
     const candidates = this.#members.filter((member) => this.mayLead(member));
-    const first = candidates.find((member) => !isReserve(member)) ?? candidates[0];
+    const withData = candidates.filter((member) => !isReserve(member));
+    const first = withData.find((member) => member !== id || !isLagging) ?? withData[0] ?? candidates[0];
     if (first !== id) return false;
     this.appoint(id);
     return true;

@@ -109,7 +109,7 @@ export interface MenciusHeartbeat extends MessageHeader {
   readonly leader: NodeId;
   /** Whether the sender is the leader. */
   readonly leads: boolean;
-  /** Whether the sender is waiting for the group's state, and so cannot lead. */
+  /** Whether the sender is waiting for the group's state or lags in applying its log, so that others should lead. */
   readonly lacksState: boolean;
   /** The highest instance with a value that the sender knows. */
   readonly highest: number;

@@ -14,6 +14,7 @@
  *   votes that follow;
  * - a member that gives a pre-vote delays its own campaign for a moment;
  * - a node whose disk hangs does not campaign: its request for votes could not leave, and its pre-vote would delay others;
+ * - a member that lags in applying its log campaigns half an election timeout later, unless another candidate lacks its entries;
  * - a reserve member (a log replica, `LogCoreOptions.isReserve`) campaigns when another candidate lacks entries that it has, and
  *   otherwise long after the others;
  * - where a leader may lack entries that another member has applied (`LogCoreOptions.mayForget`), a member without a state
@@ -55,16 +56,27 @@ export class Election {
     if (state.selfIsQuorum && state.mayCampaign) this.campaign(false);
     else if (state.nowMs < state.electionDeadlineMs) return;
     else if (!state.mayCampaign) this.#missLeader();
-    else if (!state.isFitToLead) return;
+    else if (!state.isFitToLead || this.#yieldsForLag()) return;
     else if (this.#yieldsForLackOfState()) this.#roles.becomeFollower(state.term, undefined);
     else this.preCampaign();
   }
 
+  /** Returns whether this member still leaves the election to others. It applies its backlog meanwhile, as it would have to as leader. */
+  #yieldsForLag(): boolean {
+    const { role, id, options, nowMs, electionDeadlineMs } = this.#state;
+    if (role !== 'follower' || this.#isNeeded || options.isLagging?.(id) !== true) return false;
+    return nowMs < electionDeadlineMs + options.electionTimeoutMs / 2;
+  }
+
+  get #isNeeded(): boolean {
+    const { options, nowMs } = this.#state;
+    return nowMs - this.#neededAtMs < NEEDED_ELECTION_TIMEOUTS * options.electionTimeoutMs;
+  }
+
   /** Returns whether this member leaves the election to members that have their state. */
   #yieldsForLackOfState(): boolean {
-    const { isStateMissing, options, nowMs } = this.#state;
-    const isNeeded = nowMs - this.#neededAtMs < NEEDED_ELECTION_TIMEOUTS * options.electionTimeoutMs;
-    return isStateMissing && options.mayForget === true && !isNeeded;
+    const { isStateMissing, options } = this.#state;
+    return isStateMissing && options.mayForget === true && !this.#isNeeded;
   }
 
   /** Makes a learner or a removed member forget its silent leader, since others may know the current one. */

@@ -14,6 +14,7 @@
 import { LIMITS } from '../../base/limits.js';
 import { EMPTY_CONFIGURATION } from '../configuration-codec.js';
 import type { ChangeOutcome, ChangeRejection, GroupMembers, NodeId } from '../log-core.js';
+import { preferUpToDate } from '../successors.js';
 import type { Roles } from './roles.js';
 import type { RaftState } from './state.js';
 import type { RaftLeadershipTransfer } from './transfer.js';
@@ -97,14 +98,17 @@ export class MembershipChanger {
     return successor !== undefined && this.#transfer.start(successor);
   }
 
-  /** The new voter with the longest log. */
+  /** The new voter with the longest log, preferably one that does not lag. */
   #pickSuccessor(): NodeId | undefined {
-    const { configurations, progress } = this.#state;
+    const { configurations, progress, options } = this.#state;
+    const candidates = configurations.latest.voters.filter(
+      (id) => this.#keepsUp(id) && !this.#state.isReserve(id),
+    );
     let successor: NodeId | undefined;
     let longest = -1;
-    for (const id of configurations.latest.voters) {
+    for (const id of preferUpToDate(candidates, options)) {
       const matchIndex = progress.get(id)?.matchIndex ?? -1;
-      if (!this.#keepsUp(id) || this.#state.isReserve(id) || matchIndex <= longest) continue;
+      if (matchIndex <= longest) continue;
       successor = id;
       longest = matchIndex;
     }

@@ -9,6 +9,7 @@
  */
 
 import type { NodeId } from '../log-core.js';
+import { preferUpToDate } from '../successors.js';
 import type { LeaderReads } from './reads.js';
 import type { RaftState } from './state.js';
 
@@ -62,7 +63,10 @@ export class RaftLeadershipTransfer {
     if (this.#target === undefined || state.nowMs < this.#resendAtMs) return;
     if (state.progress.get(this.#target)?.matchIndex !== state.log.lastIndex) return;
     this.#reads.forfeitLease();
-    this.#resendAtMs = state.nowMs + state.options.heartbeatIntervalMs;
+    const { heartbeatIntervalMs } = state.options;
+    // A target with a backlog may act a heartbeat later, and must not do so after this leader has resumed.
+    const isLast = state.nowMs + 2 * heartbeatIntervalMs > this.#deadlineMs;
+    this.#resendAtMs = isLast ? Number.POSITIVE_INFINITY : state.nowMs + heartbeatIntervalMs;
     state.outbox.send(this.#target, { kind: 'timeout-now', term: state.term });
   }
 
@@ -80,9 +84,10 @@ export class RaftLeadershipTransfer {
   #handOver(): void {
     const { voters, progress, options } = this.#state;
     if (!voters.hasMajority(this.#keepsUp)) return;
-    const successors = this.#state.configurations.latest.voters.filter(
+    const candidates = this.#state.configurations.latest.voters.filter(
       (id) => this.#keepsUp(id) && !this.#state.isReserve(id),
     );
+    const successors = preferUpToDate(candidates, options);
     if (successors.length === 0) return;
     const longest = Math.max(...successors.map((id) => progress.get(id)!.matchIndex));
     const best = successors.filter((id) => progress.get(id)!.matchIndex === longest);

@@ -434,7 +434,9 @@ export class LogGroups implements ReplicationRuntime {
   }
 
   #receiveStateReport(from: NodeId, group: number, body: Buffer): void {
-    const { durableIndex, completeIndex = 0 } = decode(STATE_REPORT, body);
+    const { durableIndex, completeIndex = 0, appliedIndex } = decode(STATE_REPORT, body);
+    if (appliedIndex !== undefined)
+      this.replicas.get(group)?.lag.reported(this.host.memberIds.getMemberId(from), appliedIndex);
     this.replicas.get(group)?.keptLog.reported(from, durableIndex);
     this.data(group)?.slots.copies.reported(from, completeIndex);
   }

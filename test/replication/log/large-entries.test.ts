@@ -49,11 +49,13 @@ test('a leader gives its place to the preferred member when no large entries are
       self,
       env: life.env,
       memberIds: world.memberIds,
+      timing: life.replica.host.timing,
       peers: life.hub,
       diskSpace: UNLIMITED_DISK_SPACE,
     },
     core,
     policy: life.replica.policy,
+    lag: life.replica.lag,
     isReserve: () => false,
     isSendingTo: () => false,
   });

@@ -234,6 +234,10 @@ export class NodeWorld {
     this.machines[number]!.kill(mode);
   }
 
+  getFileCache(number: number): SimulatedDiskStore['fileCache'] {
+    return this.#stores.get(number)!.fileCache;
+  }
+
   /** The process has ended by itself; its machine goes on. */
   ended(number: number): void {
     this.crash(number, 'keep');

@@ -1,8 +1,10 @@
 /** Decides when a leader transfers leadership, and to which member (Ongaro's thesis, 3.10). */
 import type { LogCore, NodeId } from '../../../protocol/log-core.js';
+import { preferUpToDate } from '../../../protocol/successors.js';
 import type { ReplicaPolicy } from '../policy/replica-policy.js';
 import type { ReplicaHost } from '../replica/replica-host.js';
 import type { MemberId } from './member-ids.js';
+import type { MemberLag } from './member-lag.js';
 
 /** How often a leader checks whether a more suitable member could take over. */
 const CHECK_INTERVAL_MS = 2000;
@@ -12,11 +14,15 @@ const CHECK_INTERVAL_MS = 2000;
  */
 const MOST_UNCOMMITTED_BYTES = 4 * 1024 * 1024;
 
+/** A handover that fails has blocked writes for an election timeout, so each failure adds to the pause, up to this many. */
+const MAX_COUNTED_ATTEMPTS = 4;
+
 /** The view of a replica that leadership transfer uses. */
 export interface LeadingReplica {
-  readonly host: Pick<ReplicaHost, 'self' | 'env' | 'memberIds' | 'peers' | 'diskSpace'>;
+  readonly host: Pick<ReplicaHost, 'self' | 'env' | 'memberIds' | 'peers' | 'diskSpace' | 'timing'>;
   readonly core: Pick<LogCore, 'status' | 'transferLeadership' | 'uncommittedBytes'>;
   readonly policy: Pick<ReplicaPolicy, 'forceHandOver'>;
+  readonly lag: Pick<MemberLag, 'isLagging'>;
   /** Returns whether the member only keeps the log. */
   isReserve(member: MemberId): boolean;
   /** Returns whether a member is still receiving its state. */
@@ -26,32 +32,49 @@ export interface LeadingReplica {
 export class LeadershipTransfer {
   readonly #replica: LeadingReplica;
   #nextCheckMs = 0;
+  /** The members that were last asked to take over, while this one still leads in the same term. */
+  #attempts: { readonly term: number; readonly members: MemberId[]; readonly retryAtMs: number } | undefined;
 
   constructor(replica: LeadingReplica) {
     this.#replica = replica;
   }
 
-  /** Hands over to the voter with data whose log is the most complete. Returns false when there is none. */
-  toBest(nowMs: number, isChosen: (node: NodeId) => boolean = () => true): boolean {
-    const { core, host } = this.#replica;
-    const { matchIndexes, activePeers, configuration } = core.status();
-    let successor: MemberId | undefined;
-    for (const [member, index] of matchIndexes) {
-      const isVoter = activePeers.has(member) && configuration.voters.includes(member);
-      if (!isVoter || this.#replica.isReserve(member)) continue;
-      const node = host.memberIds.getNodeId(member);
-      if (node === undefined || !isChosen(node)) continue;
-      if (successor === undefined || index > (matchIndexes.get(successor) ?? 0)) successor = member;
-    }
-    return successor !== undefined && core.transferLeadership(successor, nowMs);
+  /** Hands over to the voter with data whose log is the most complete, if possible one that does not lag. Returns false when there is none. */
+  toBest(nowMs: number): boolean {
+    const { core, lag } = this.#replica;
+    const successors = preferUpToDate(
+      this.#listSuccessors(() => true),
+      lag,
+    );
+    return successors.some((member) => core.transferLeadership(member, nowMs));
   }
 
-  /** Hands over to a member with free disk space, because this node has none. */
-  toMemberWithSpace(nowMs: number): void {
+  /** Hands over to a member that has free disk space and does not lag, because this one has no space or is far behind. */
+  toHealthy(nowMs: number): void {
     if (nowMs < this.#nextCheckMs) return;
+    const { host, lag } = this.#replica;
+    const attempts = this.#listAttempts();
+    // Below level 5, only a failed attempt shows that a member lags.
+    const [successor] = this.#listSuccessors((node) => host.diskSpace.hasFreeSpace(node))
+      .filter((member) => !lag.isLagging(member))
+      .sort((a, b) => attempts.lastIndexOf(a) - attempts.lastIndexOf(b));
+    if (successor === undefined) return;
     this.#nextCheckMs = nowMs + CHECK_INTERVAL_MS;
-    const { diskSpace } = this.#replica.host;
-    this.toBest(nowMs, (node) => diskSpace.hasFreeSpace(node));
+    this.#attempt(successor, nowMs);
+  }
+
+  /** Returns the other active voters with data, those with the most complete log first. */
+  #listSuccessors(isChosen: (node: NodeId) => boolean): MemberId[] {
+    const { core, host } = this.#replica;
+    const { matchIndexes, activePeers, configuration } = core.status();
+    return [...matchIndexes]
+      .sort(([, a], [, b]) => b - a)
+      .map(([member]) => member)
+      .filter((member) => {
+        const isVoter = activePeers.has(member) && configuration.voters.includes(member);
+        const node = host.memberIds.getNodeId(member);
+        return isVoter && !this.#replica.isReserve(member) && node !== undefined && isChosen(node);
+      });
   }
 
   /** Hands over to the first of these members, once it has caught up and no large entries are in flight. */
@@ -60,13 +83,30 @@ export class LeadershipTransfer {
     const preferred = members[0]!;
     if (nowMs < this.#nextCheckMs || preferred === host.self || !host.diskSpace.hasFreeSpace(preferred))
       return;
-    this.#nextCheckMs = nowMs + CHECK_INTERVAL_MS;
     const member = host.memberIds.getMemberId(preferred);
+    if (this.#replica.lag.isLagging(member)) return;
+    this.#nextCheckMs = nowMs + CHECK_INTERVAL_MS;
     const { activePeers, matchIndexes, commitIndex } = core.status();
     if (!activePeers.has(member) || !host.peers.connected(preferred)) return;
     if (this.#replica.isSendingTo(preferred)) return;
     if ((matchIndexes.get(member) ?? 0) < commitIndex) return;
-    if (core.uncommittedBytes <= MOST_UNCOMMITTED_BYTES) core.transferLeadership(member, nowMs);
+    if (core.uncommittedBytes <= MOST_UNCOMMITTED_BYTES) this.#attempt(member, nowMs);
+  }
+
+  #attempt(member: MemberId, nowMs: number): void {
+    const { core, host } = this.#replica;
+    const { term } = core.status();
+    const earlier = this.#listAttempts();
+    if (earlier.includes(member) && nowMs < (this.#attempts?.retryAtMs ?? 0)) return;
+    const members = [...earlier, member].slice(-MAX_COUNTED_ATTEMPTS);
+    const pauseMs = core.transferLeadership(member, nowMs)
+      ? 2 * members.length * host.timing.electionTimeoutMs
+      : 0;
+    this.#attempts = { term, members, retryAtMs: nowMs + pauseMs };
+  }
+
+  #listAttempts(): readonly MemberId[] {
+    return this.#attempts?.term === this.#replica.core.status().term ? this.#attempts.members : [];
   }
 
   /**
@@ -78,9 +118,10 @@ export class LeadershipTransfer {
     if (nowMs < this.#nextCheckMs) return;
     this.#nextCheckMs = nowMs + CHECK_INTERVAL_MS;
     const self = host.memberIds.getMemberId(host.self);
-    const others = [...core.status().activePeers].filter(
+    const candidates = [...core.status().activePeers].filter(
       (member) => member !== self && !this.#replica.isReserve(member),
     );
+    const others = preferUpToDate(candidates, this.#replica.lag);
     const successor = others[host.env.random.integer(Math.max(1, others.length))];
     if (successor !== undefined) this.#replica.policy.forceHandOver(successor, nowMs);
   }

@@ -32,8 +32,10 @@ import type { GroupLog } from '../../../wal/types.js';
 import type { Checkpointed } from '../../checkpointer.js';
 import type { Driven } from '../../driver.js';
 import type { GroupNote } from '../../group-note.js';
+import { DeferredTakeover } from '../leadership/deferred-takeover.js';
 import { LeadershipTransfer } from '../leadership/leadership-transfer.js';
 import type { MemberId } from '../leadership/member-ids.js';
+import { MemberLag } from '../leadership/member-lag.js';
 import { MemberLookup, type MemberLookupReplica } from '../leadership/member-lookup.js';
 import { type SeenPromises, toLogNumber } from '../log-protocol.js';
 import type { ReplicaPolicy } from '../policy/replica-policy.js';
@@ -86,6 +88,8 @@ export abstract class Replica<Read>
   /** Waiting syncs, the oldest first. */
   readonly #unsynced: Unsynced[] = [];
   protected readonly leadershipTransfer: LeadershipTransfer;
+  readonly lag: MemberLag;
+  readonly #takeover: DeferredTakeover;
   /** Finds out who belongs to the group, when that was lost with the state. */
   readonly memberLookup: MemberLookup;
   readonly #heldMessages: HeldMessages;
@@ -116,7 +120,13 @@ export abstract class Replica<Read>
     this.groupLog.readIndex = () => this.#readIndex();
     this.state = new ReplicaState(this, start);
     const options = buildCoreOptions(host, start, this.groupLog);
-    this.core = host.protocol.createCore(options);
+    this.lag = new MemberLag(this.member, host.timing.electionTimeoutMs);
+    this.#takeover = new DeferredTakeover(
+      host.env.clock,
+      host.timing.heartbeatIntervalMs,
+      () => this.#isApplying && this.appliedIndex < this.core.status().commitIndex,
+    );
+    this.core = host.protocol.createCore({ ...options, isLagging: (member) => this.lag.isLagging(member) });
     this.policy = host.protocol.createPolicy(this.core, start);
     this.core.setStateMissing(start.stateMissing);
     if (start.spool !== undefined) this.policy.setRestoring(true);
@@ -139,6 +149,7 @@ export abstract class Replica<Read>
       host,
       core,
       policy,
+      lag: this.lag,
       isReserve: options.isReserve,
       isSendingTo: (node) => this.#outgoing.isSendingTo(node),
     });
@@ -265,6 +276,8 @@ export abstract class Replica<Read>
       this.state.followPrimary();
       this.core.setStateMissing(this.#yieldsToOthers);
       this.#reportReflected();
+      const { commitIndex } = this.core.status();
+      this.lag.tick(nowMs, commitIndex, this.#isApplying ? this.appliedIndex : commitIndex);
       this.core.tick(nowMs);
       this.#receiver.advance();
       this.#outgoing.tick(nowMs);
@@ -274,8 +287,8 @@ export abstract class Replica<Read>
       if (this.#staleIndex > 0) this.#outgrowStaleEntries();
       if (this.stateMissing) this.#seekState(nowMs);
       else if (this.#leading) {
-        if (!this.host.diskSpace.hasFreeSpace(this.host.self))
-          this.leadershipTransfer.toMemberWithSpace(nowMs);
+        if (!this.host.diskSpace.hasFreeSpace(this.host.self) || this.lag.isFarBehind)
+          this.leadershipTransfer.toHealthy(nowMs);
         else if (this.policy.prefersFirstMember) this.leadershipTransfer.toPreferred(this.members, nowMs);
         this.#settle(nowMs);
         this.lead(nowMs);
@@ -294,6 +307,11 @@ export abstract class Replica<Read>
     const { mayLead } = this.state.rules;
     const isLeaderless = this.#leader === undefined && !this.policy.keepsProposals;
     return !(mayLead === 'if leaderless' ? isLeaderless : mayLead) || this.isStalled;
+  }
+
+  /** A member that waits for its state or for imported slots does not count as lagging, because other rules say when it leads. */
+  get #isApplying(): boolean {
+    return this.state.rules.mayApply && !this.isStalled;
   }
 
   /** Whether the log has been waiting for data that is not in its entries. */
@@ -431,6 +449,7 @@ export abstract class Replica<Read>
     if (this.host.protocol.handsOver(message)) {
       if (this.state.rules.hasCopy && !this.policy.handsOverOnStop) this.#resumeState();
       else if (!this.state.rules.mayApply || !this.hasNoBetterSource) return;
+      else if (this.policy.handsOverOnStop && this.#takeover.holds(() => this.step(from, message))) return;
     }
     // The leader considers a learner that acknowledges all entries to have caught up, which is wrong without the state. The
     // learner must not vote either: it may have belonged to the group before, and its earlier acknowledgements are forgotten
@@ -486,6 +505,7 @@ export abstract class Replica<Read>
 
   peerDead(node: NodeId): void {
     if (this.#failed) return;
+    this.lag.noteDeath(this.host.memberIds.getMemberId(node));
     this.guard(() =>
       this.core.peerConnectionLost(this.host.memberIds.getMemberId(node), this.host.env.clock.monotonicMs()),
     );
@@ -655,6 +675,7 @@ export abstract class Replica<Read>
       }
       if ((state.rules.mayApply && state.committed.refill(state.appliedIndex)) || !isInTime) this.markDirty();
       if (state.appliedIndex > appliedBefore) this.core.applied(state.appliedIndex);
+      this.#takeover.resume();
     });
   }
 

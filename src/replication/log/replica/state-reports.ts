@@ -1,5 +1,6 @@
 /**
- * Tells the other members of a group how far this node's state is. Two kinds of groups need that: those with log replicas
+ * Tells the other members of a group how far this node's state is. From level 5 on, leaders choose their successors by it
+ * (`../leadership/member-lag.ts`). Below that, two kinds of groups need it: those with log replicas
  * (`kept-log.ts`), and those whose elected primary has imported slots (`../migration/slot-copies.ts`).
  */
 import { type Codec, encode, fromLevel, record, varint } from '../../../base/encoding/codec.js';
@@ -7,21 +8,25 @@ import { MESSAGE } from '../../../peers/frame.js';
 import type { LogStatus } from '../../../protocol/log-core.js';
 import type { DataReplicaHost } from '../data-replica-host.js';
 import type { MemberId } from '../leadership/member-ids.js';
+import { STATE_REPORT_MS } from '../leadership/member-lag.js';
 import type { SlotCopies } from '../migration/slot-copies.js';
 import { hasLogReplica } from './kept-log.js';
 
-const REPORT_MS = 1000;
+const APPLIED_INDEX_LEVEL = 5;
 
 interface StateReport {
   /** The state reflects the log durably up to this index. 0 means that the node has no state. */
   readonly durableIndex: number;
   /** The state has every slot that the group has imported up to this index. */
   readonly completeIndex: number | undefined;
+  /** The state reflects the log up to this index, or 0 without a state. */
+  readonly appliedIndex: number | undefined;
 }
 
 export const STATE_REPORT: Codec<StateReport> = record({
   durableIndex: varint,
   completeIndex: fromLevel(2, varint),
+  appliedIndex: fromLevel(5, varint),
 });
 
 /** A replica with data. */
@@ -32,6 +37,7 @@ interface StateHolder {
   readonly failed: boolean;
   readonly stateMissing: boolean;
   readonly durableIndex: number;
+  readonly appliedIndex: number;
   readonly slots: { readonly copies: Pick<SlotCopies, 'needsReports' | 'completeIndex'> };
   status(): LogStatus;
 }
@@ -46,7 +52,7 @@ export class StateReports {
 
   tick(replicas: Iterable<StateHolder>, nowMs: number): void {
     if (nowMs < this.#nextMs) return;
-    this.#nextMs = nowMs + REPORT_MS;
+    this.#nextMs = nowMs + STATE_REPORT_MS;
     for (const replica of replicas) if (replica.isMember && !replica.failed) this.#report(replica);
   }
 
@@ -54,10 +60,16 @@ export class StateReports {
     const { peers, memberIds, level } = this.#host;
     const { logNumber, stateMissing, slots } = replica;
     const { configuration } = replica.status();
-    if (!hasLogReplica(configuration, memberIds) && !slots.copies.needsReports) return;
+    if (
+      level.inUse < APPLIED_INDEX_LEVEL &&
+      !hasLogReplica(configuration, memberIds) &&
+      !slots.copies.needsReports
+    )
+      return;
     const report = {
       durableIndex: stateMissing ? 0 : replica.durableIndex,
       completeIndex: slots.copies.completeIndex,
+      appliedIndex: stateMissing ? 0 : replica.appliedIndex,
     };
     const body = encode(STATE_REPORT, report, level.inUse);
     for (const member of configuration.voters) {
