@@ -51,6 +51,11 @@ export abstract class ClientCall<Result> {
     return undefined;
   }
 
+  /** Whether an attempt stays open after its idle timeout, so that its response still counts while other nodes are tried. */
+  get isHedged(): boolean {
+    return false;
+  }
+
   /** Returns the nodes that can serve the call. */
   abstract selectNodes(transports: Transports): NodeSelector;
   /** Rejects with a `QuoinError` if the node returns an error, and with `NoResponseError` if it does not respond. */
@@ -67,10 +72,13 @@ export abstract class HttpApiCall<Result> extends ClientCall<Result> {
     return http.nodes;
   }
 
-  async attempt({ http }: Transports, { node, idleTimeoutMs, signal, requestId }: Attempt): Promise<Result> {
+  async attempt(
+    { http }: Transports,
+    { node, idleTimeoutMs, signal, requestId, onSilence }: Attempt,
+  ): Promise<Result> {
     const request = this.request();
     const headers = { ...request.headers, ...requestId?.headers() };
-    const response = await http.send(node, { ...request, headers }, idleTimeoutMs, signal);
+    const response = await http.send(node, { ...request, headers, onSilence }, idleTimeoutMs, signal);
     if (response.status >= 300) {
       const problem = parseProblemResponse(response, node.url);
       // A load balancer sends such a response when its node has failed, which may be after the write.

@@ -55,7 +55,19 @@ export class CollectionCommandCall extends KeyCall<PlainReply> {
   }
 
   override get isPipelined(): boolean {
-    return super.isPipelined && this.#command.isBulky !== true;
+    return super.isPipelined && this.#command.isBulky !== true && !this.isHedged;
+  }
+
+  override get isHedged(): boolean {
+    return this.#command.hedgeAfterMs !== undefined;
+  }
+
+  override get isIdempotent(): boolean {
+    return this.isHedged;
+  }
+
+  override get idleTimeoutMs(): number | undefined {
+    return this.#command.hedgeAfterMs;
   }
 
   write(writer: RequestWriter, requestId: WriteRequestId | undefined): void {
@@ -78,10 +90,11 @@ export class CollectionCommandCall extends KeyCall<PlainReply> {
   }
 
   request(): HttpRequest {
-    return toCommandRequest(
+    const request = toCommandRequest(
       `/v1/commands/${this.bucketArgs.name}${formatQuery({ token: this.#fencingToken })}`,
       this.#command,
     );
+    return { ...request, waits: this.isHedged };
   }
 
   decodeResponse(response: HttpResponse, url: string): PlainReply {

@@ -19,6 +19,8 @@ export interface CollectionCommand extends EncodedCommand {
   readonly isWrite: boolean;
   /** The reply may be large, so other calls should not wait behind it. */
   readonly isBulky?: boolean;
+  /** An idempotent command with a deadline is also sent to another node after this long, and the first reply counts. */
+  readonly hedgeAfterMs?: number;
 }
 
 export interface CollectionCommandRunner extends Pick<Bucket, 'delete'> {

@@ -8,14 +8,14 @@
  * - a lost lock is never held again under the same token.
  */
 
-import { asError, QuoinError } from '../../base/errors.js';
+import { asError, invariant, QuoinError } from '../../base/errors.js';
 import { quoteKeyText, toKeyText } from '../bucket/key-errors.js';
-import { abortableDelay, onAbort } from '../signals.js';
+import { onAbort } from '../signals.js';
 import type { LockQueues } from './lock-queue.js';
+import { startRenewals } from './renewals.js';
 
 /** The fraction of a lease during which the lock counts as held. The rest is a safety margin. */
-export const USABLE_LEASE_FRACTION = 0.8;
-const RENEWALS_PER_LEASE = 3;
+const USABLE_LEASE_FRACTION = 0.8;
 /** The delay before retrying a renewal that failed. */
 const RETRY_MS = 100;
 
@@ -46,7 +46,19 @@ export class Lease {
     const { closing } = queues;
     this.#forgetClosing = closing && onAbort(closing, () => this.#lose('the client was closed'));
     this.#renewed(sentAtMs);
-    void this.#renewLoop(sentAtMs);
+    const { signal } = this.#ending;
+    startRenewals({
+      clock: queues.clock,
+      leaseMs: ttlMs,
+      sinceMs: sentAtMs,
+      signal,
+      renew: () => queues.joinLockQueue(name, { token: fencingToken, ttlMs, waitMs: 0 }, signal),
+      onRenewed: (renewedAtMs) => this.#renewed(renewedAtMs),
+      onError: (error) => {
+        if (!isTransientError(error)) this.#lose(asError(error).message, error);
+        return RETRY_MS;
+      },
+    });
   }
 
   get signal(): AbortSignal {
@@ -83,33 +95,12 @@ export class Lease {
 
   /** Restarts the lease's deadline from `sentAtMs`. */
   #renewed(sentAtMs: number): void {
-    if (this.#ending.signal.aborted) return;
+    invariant(this.loss === undefined, 'a lost lock is not renewed');
     this.#cancelDeadline?.();
     const { clock } = this.#queues;
     const leftMs = sentAtMs + this.#ttlMs * USABLE_LEASE_FRACTION - clock.monotonicMs();
     const lose = (): void => this.#lose('the cluster did not renew it in time');
     if (leftMs > 0) this.#cancelDeadline = clock.startTimer(leftMs, lose);
     else lose();
-  }
-
-  async #renewLoop(heldSinceMs: number): Promise<void> {
-    const { signal } = this.#ending;
-    const { clock } = this.#queues;
-    const queueRequest = { token: this.token, ttlMs: this.#ttlMs, waitMs: 0 };
-    let nextAtMs = heldSinceMs + this.#ttlMs / RENEWALS_PER_LEASE;
-    for (;;) {
-      await abortableDelay(Math.max(0, nextAtMs - clock.monotonicMs()), signal, clock.startTimer);
-      if (signal.aborted) return;
-      const sentAtMs = clock.monotonicMs();
-      try {
-        await this.#queues.joinLockQueue(this.#name, queueRequest, signal);
-        this.#renewed(sentAtMs);
-        nextAtMs = sentAtMs + this.#ttlMs / RENEWALS_PER_LEASE;
-      } catch (error) {
-        if (signal.aborted) return;
-        if (!isTransientError(error)) this.#lose(asError(error).message, error);
-        nextAtMs = clock.monotonicMs() + RETRY_MS;
-      }
-    }
   }
 }

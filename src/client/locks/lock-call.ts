@@ -4,9 +4,7 @@ import { formatQuery, percentEncode } from '../calls/http-encoding.js';
 import { parseJsonObject } from '../transport/http-errors.js';
 import type { HttpRequest, HttpResponse } from '../transport/http-exchange.js';
 import type { LockQueueRequest, LockTicket } from './lock-queue.js';
-
-/** Each attempt gets this fraction of the lease, so that several nodes can be tried before it expires. */
-const ATTEMPTS_PER_LEASE = 5;
+import { ATTEMPTS_PER_LEASE } from './renewals.js';
 
 abstract class LockQueueCall<Result> extends HttpApiCall<Result> {
   readonly #bucket: string;
@@ -28,6 +26,10 @@ abstract class LockQueueCall<Result> extends HttpApiCall<Result> {
 
   get sizeBytes(): number {
     return this.#name.length;
+  }
+
+  override get isHedged(): boolean {
+    return true;
   }
 
   protected requestWith(method: 'POST' | 'DELETE', query: Parameters<typeof formatQuery>[0]): HttpRequest {

@@ -4,7 +4,7 @@ import { QuoinError } from '../../base/errors.js';
 import { type Bytes, copyToBuffer } from '../bucket/bucket.js';
 import { quoteKeyText, toKeyText } from '../bucket/key-errors.js';
 import { abortableDelay, onAbort, unlessAborted } from '../signals.js';
-import { isTransientError, Lease, USABLE_LEASE_FRACTION } from './lease.js';
+import { isTransientError, Lease } from './lease.js';
 import type { LockQueues, LockTicket } from './lock-queue.js';
 import {
   type AcquiredLock,
@@ -14,6 +14,7 @@ import {
   type LockSettings,
   parseLockOptions,
 } from './options.js';
+import { RENEWALS_PER_LEASE } from './renewals.js';
 
 /** Wait requests per lease. Each one also renews the queue entry. */
 const WAITS_PER_LEASE = 3;
@@ -55,8 +56,8 @@ class LockWaiter {
         const entry = await this.#joinOrRenew();
         this.#fencingToken = entry?.token ?? 0;
         if (entry?.isHeld === true) {
-          // A lease that was granted during a pause of this process is renewed once, so that the work does not start without it.
-          const isLate = clock.monotonicMs() - sentAtMs >= ttlMs * USABLE_LEASE_FRACTION;
+          // After slow writes or a pause of this process, little of the lease may be left. It is then renewed before the work starts.
+          const isLate = clock.monotonicMs() - sentAtMs >= ttlMs / RENEWALS_PER_LEASE;
           if (!isLate || wasLate) return new Lease(this.#queues, this.#name, entry.token, ttlMs, sentAtMs);
           wasLate = true;
         } else if (clock.monotonicMs() >= this.#untilMs)

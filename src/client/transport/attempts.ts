@@ -7,6 +7,7 @@
  */
 import { type ErrorCode, QuoinError } from '../../base/errors.js';
 import type { NodeAddress } from '../discovery/node-selector.js';
+import type { HttpRequest } from './http-exchange.js';
 import type { WriteRequestId } from './write-sessions.js';
 
 /** Errors caused by the node rather than by the request, so that another node may succeed. */
@@ -44,6 +45,7 @@ export interface Attempt {
   readonly signal: AbortSignal;
   /** The idempotency key by which the node recognizes a retried write. */
   readonly requestId: WriteRequestId | undefined;
+  readonly onSilence?: HttpRequest['onSilence'];
 }
 
 export class Attempts {

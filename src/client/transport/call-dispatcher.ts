@@ -365,6 +365,7 @@ export class CallDispatcher implements Transports {
         timeSource: call.needsVersion && this.#options.connectsToLeaders !== false ? this.nodes : undefined,
       }).run();
     } finally {
+      if (call.isHedged && attempts.last !== undefined) abort();
       clearTimeout(deadline);
       forgetSignal?.();
       this.#abortControllers.delete(ending);

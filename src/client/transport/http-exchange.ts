@@ -9,6 +9,7 @@ import { LIMITS } from '../../base/limits.js';
 import type { NodeAddress } from '../discovery/node-selector.js';
 import { builtinModule } from '../platform.js';
 import { linkSignals } from '../signals.js';
+import { startRealTimer } from '../timers.js';
 import { connectionProblem, type TlsOptions, tlsRemedy } from './tls.js';
 
 export interface HttpRequest {
@@ -21,12 +22,27 @@ export interface HttpRequest {
   readonly isInBackground?: boolean;
   /** Whether this is a long poll, which other requests must not queue behind. */
   readonly waits?: boolean;
+  /** If it is given, a request that may have arrived stays open at its idle timeout, and this is called instead. */
+  readonly onSilence?: (() => void) | undefined;
 }
 
 export interface HttpResponse {
   readonly status: number;
   readonly headers: IncomingHttpHeaders;
   readonly body: Buffer;
+}
+
+/** Returns a request that also calls `listener` if it stays open at its idle timeout. */
+export function addSilenceListener(request: HttpRequest, listener: () => void): HttpRequest {
+  const { onSilence } = request;
+  if (onSilence === undefined) return request;
+  return {
+    ...request,
+    onSilence: () => {
+      listener();
+      onSilence();
+    },
+  };
 }
 
 /** The error for a request that got no response. */
@@ -78,7 +94,7 @@ export function exchange(
 /** For runtimes without `node:http`. */
 async function sendWithFetch(
   node: NodeAddress,
-  { method, path, headers, body }: HttpRequest,
+  { method, path, headers, body, onSilence }: HttpRequest,
   idleTimeoutMs: number,
   signal: AbortSignal,
 ): Promise<HttpResponse> {
@@ -87,7 +103,11 @@ async function sendWithFetch(
   if (new URL(url).pathname !== path.split('?', 1)[0])
     throw new NoResponseError(`this runtime cannot send the path ${path}`, false, undefined);
   const ending = new AbortController();
-  const unlink = linkSignals(ending, [signal, AbortSignal.timeout(idleTimeoutMs)]);
+  const cancelTimer = onSilence && startRealTimer(idleTimeoutMs, onSilence);
+  const unlink = linkSignals(ending, [
+    signal,
+    onSilence ? undefined : AbortSignal.timeout(Math.ceil(idleTimeoutMs)),
+  ]);
   try {
     const response = await fetch(url, { method, headers, signal: ending.signal, ...(body && { body }) });
     const received = Buffer.from(await response.arrayBuffer());
@@ -95,6 +115,7 @@ async function sendWithFetch(
   } catch (error) {
     throw new NoResponseError(error instanceof Error ? connectionProblem(error) : String(error), true, error);
   } finally {
+    cancelTimer?.();
     unlink();
   }
 }
@@ -130,7 +151,10 @@ function sendWithNodeHttp(
       if (!socket.connecting) mayHaveArrived = true;
       else socket.once(connected, () => (mayHaveArrived = true));
     });
-    outgoing.on('timeout', () => outgoing.destroy(new Error(`silent for ${idleTimeoutMs} ms`)));
+    outgoing.on('timeout', () => {
+      if (mayHaveArrived && call.onSilence !== undefined) call.onSilence();
+      else outgoing.destroy(new Error(`silent for ${idleTimeoutMs} ms`));
+    });
     outgoing.on('error', fail);
     outgoing.on('response', (response) => {
       receive(response).then((received) => {

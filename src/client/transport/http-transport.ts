@@ -6,6 +6,7 @@
 import { isRedisAddress, type NodeAddress, NodeSelector } from '../discovery/node-selector.js';
 import { ClusterChecks, type PinnedCluster } from './cluster-checks.js';
 import {
+  addSilenceListener,
   createAgent,
   exchange,
   type HttpRequest,
@@ -84,17 +85,19 @@ export class HttpTransport {
   ): Promise<HttpResponse> {
     const server = isRedisAddress(node) ? await this.#servers.of(node, signal) : node;
     this.#agent ??= createAgent(this.login.tls);
+    const forget = (): void => this.#servers.forget(node);
     try {
-      return await this.#coordinators.send(server, request, (to, routed) =>
+      return await this.#coordinators.send(server, addSilenceListener(request, forget), (to, routed) =>
         this.checks.send(to, routed, (one) => {
           const headers = { ...one.headers, ...this.#loginHeaders };
           // A probe does not get the long timeout of a write or a poll.
-          const timeoutMs = one === request ? idleTimeoutMs : Math.min(idleTimeoutMs, this.#searchMs);
+          const timeoutMs =
+            one.path === request.path ? idleTimeoutMs : Math.min(idleTimeoutMs, this.#searchMs);
           return exchange(this.#agent, to, { ...one, headers }, timeoutMs, signal);
         }),
       );
     } catch (error) {
-      this.#servers.forget(node);
+      forget();
       throw error;
     }
   }

@@ -4,7 +4,7 @@
  */
 import { QuoinError } from '../../base/errors.js';
 import { type NodeAddress, parseNodeUrl } from '../discovery/node-selector.js';
-import { type HttpRequest, type HttpResponse, NoResponseError } from './http-exchange.js';
+import { addSilenceListener, type HttpRequest, type HttpResponse, NoResponseError } from './http-exchange.js';
 
 type Send = (node: NodeAddress, call: HttpRequest) => Promise<HttpResponse>;
 
@@ -79,7 +79,7 @@ export class Coordinators {
       if (this.#coordinatorByProxy.get(proxy) === coordinator) this.#coordinatorByProxy.delete(proxy);
     };
     try {
-      const response = await send(coordinator, call);
+      const response = await send(coordinator, addSilenceListener(call, forget));
       if (response.status >= 500) forget();
       return response;
     } catch (error) {

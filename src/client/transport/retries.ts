@@ -6,8 +6,11 @@
  * a write is retried, a node is asked for the kind of bucket. The result is not cached: a call without failures pays nothing for
  * it, and a bucket's name may be reused for another kind.
  *
- * Invariants: a call has one attempt in flight at a time; a write that may have been applied is retried only where the retry is
- * recognized.
+ * A slow node looks like a hung one. So a *hedged* call leaves a silent attempt open while it tries the next node, and takes the
+ * first response (Dean and Barroso, "The Tail at Scale", 2013).
+ *
+ * Invariants: a call that is not hedged has one attempt in flight at a time; a write that may have been applied is retried only
+ * where the retry is recognized.
  */
 import { asError, QuoinError } from '../../base/errors.js';
 import type { ClientCall, Transports } from '../calls/call.js';
@@ -20,6 +23,8 @@ import { NoResponseError, unreachable } from './http-exchange.js';
 
 const INITIAL_BACKOFF_MS = 20;
 const MAX_BACKOFF_MS = 500;
+/** Each open attempt holds a connection. Two suffice if one node hangs and the others are slow. */
+const MAX_SILENT_ATTEMPTS = 2;
 
 export interface RetryLoopOptions {
   readonly transports: Transports;
@@ -44,6 +49,9 @@ export class RetryLoop<Result> {
   #chosenAtMs = 0;
   /** Whether the bucket is known to deduplicate retries, or the call is idempotent. */
   #recognizesRepeats: boolean;
+  #silentAttempts = 0;
+  /** Settles a hedged call with the outcome of an attempt that the loop has left behind. */
+  #hedge: { resolve(result: Result): void; reject(error: Error): void } | undefined;
 
   constructor(call: ClientCall<Result>, attempts: Attempts, options: RetryLoopOptions) {
     this.#call = call;
@@ -53,8 +61,16 @@ export class RetryLoop<Result> {
     this.#recognizesRepeats = call.isIdempotent;
   }
 
-  /** Rejects with `QuoinError`. */
-  async run(): Promise<Result> {
+  /** Rejects with `QuoinError`. After a hedged call, the caller aborts the signal to end the other attempts. */
+  run(): Promise<Result> {
+    if (!this.#call.isHedged) return this.#tryNodes();
+    return new Promise((resolve, reject) => {
+      this.#hedge = { resolve, reject };
+      this.#tryNodes().then(resolve, reject);
+    });
+  }
+
+  async #tryNodes(): Promise<Result> {
     const { signal, preferred, timeSource } = this.#options;
     for (;;) {
       if (timeSource !== undefined && this.#tried.size === 0) await this.#assignVersion(timeSource);
@@ -67,7 +83,8 @@ export class RetryLoop<Result> {
         this.#tried.add(node);
         if (await this.#mayRetryOn(node))
           try {
-            return await this.#attemptOn(node);
+            const staysOpen = this.#call.isHedged && this.#silentAttempts < MAX_SILENT_ATTEMPTS;
+            return await (staysOpen ? this.#attemptHedged(node) : this.#attemptOn(node));
           } catch (error) {
             const final = this.#failed(node, error);
             if (final !== undefined) throw final;
@@ -94,13 +111,37 @@ export class RetryLoop<Result> {
     this.#nodes.markFailed(node, nowMs, nowMs - this.#chosenAtMs);
   }
 
-  async #attemptOn(node: NodeAddress): Promise<Result> {
+  /** Rejects at the idle timeout like any attempt, but a later response still settles the call. */
+  #attemptHedged(node: NodeAddress): Promise<Result> {
+    return new Promise((resolve, reject) => {
+      const attempt = this.#attemptOn(node, () => {
+        void this.#awaitLateResponse(attempt);
+        reject(new NoResponseError(`silent for ${this.#options.idleTimeoutMs} ms`, true, undefined));
+      });
+      attempt.then(resolve, reject);
+    });
+  }
+
+  async #awaitLateResponse(attempt: Promise<Result>): Promise<void> {
+    this.#silentAttempts++;
+    try {
+      this.#hedge?.resolve(await attempt);
+    } catch (error) {
+      const final = error instanceof QuoinError ? this.#attempts.recordRejection(error) : undefined;
+      if (final !== undefined) this.#hedge?.reject(final);
+    } finally {
+      this.#silentAttempts--;
+    }
+  }
+
+  async #attemptOn(node: NodeAddress, onSilence?: () => void): Promise<Result> {
     const { transports, idleTimeoutMs, signal } = this.#options;
     const result = await this.#call.attempt(transports, {
       node,
       idleTimeoutMs,
       signal,
       requestId: this.#attempts.requestId,
+      onSilence,
     });
     this.#nodes.markHealthy(node);
     return result;
