@@ -468,6 +468,12 @@ export const LIMITS = {
   maxPipelinedValueBytes: 64 * KIB,
   /** Calls queued in one client for an in-flight slot; past it OVERLOADED. */
   maxClientQueue: 10_000,
+  /** Reads that all transactions of a process have sent ahead of their loops; past it a loop reads one row at a time. */
+  maxReadsAhead: 2000,
+  /** Transactions of a process that reserve ranges at once. Each commit is compared with all of them; further ones run unprotected. */
+  maxRangeReservations: 256,
+  /** How long a transaction holds up others of its process. Its callback may hang, or wait for one of them. */
+  maxReservationMs: 2000,
   /** Outstanding writes of one client session. A state machine always remembers at least this many. */
   maxSessionWindow: 1024,
   /**

@@ -8,6 +8,7 @@ import { rangeBefore, toKeyRange } from '../../base/key-range.js';
 import { checkBucketOptions, checkLimit, DEFAULT_PAGE_SIZE, parseFlag } from '../bucket/arguments.js';
 import type { CallOptions } from '../bucket/inputs.js';
 import { decodePages } from '../json/invalid-values.js';
+import type { FindLinkedKey } from '../transactions/ranges.js';
 import type {
   TransactionEntry,
   TransactionKeyedEntry,
@@ -25,6 +26,7 @@ export interface RowSource {
   list(
     range: TransactionRangeOptions & { readonly keysOnly?: boolean },
     signal: AbortSignal | undefined,
+    findRowKey?: FindLinkedKey,
   ): AsyncIterable<TransactionKeyedEntry>;
 }
 
@@ -153,6 +155,7 @@ export class TableReader {
     const listed = this.#source.list(
       { ...range, keysOnly, pageSize: Math.min(limit, DEFAULT_PAGE_SIZE) },
       signal,
+      index && ((entry) => this.#layout.rowPrefix + parseIndexEntry(entry)),
     );
     const pages =
       index === undefined ? this.#listRows(listed) : this.#followAll(index, listed, limit, signal);

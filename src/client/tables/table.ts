@@ -161,15 +161,15 @@ export class BucketTable<Shape extends TableShape> extends TableRows<Shape> impl
   [JOIN_TRANSACTION](buffer: TransactionBuffer): TransactionTable<Shape> {
     const { catalogKey } = this.parts.layout;
     const source: RowSource = {
-      // A row that is read ahead would miss the loop's own writes, and cause needless conflicts.
+      // `list` fetches rows ahead. A row that was also read ahead would miss the loop's own writes, and cause needless conflicts.
       batchSize: 1,
       async read(key) {
         await buffer.lastInSequence;
         return await (key === catalogKey ? buffer.readShared(key) : buffer.read(key));
       },
-      async *list(range) {
+      async *list(range, _, findRowKey) {
         await buffer.lastInSequence;
-        yield* readTransactionRange(buffer, range);
+        yield* readTransactionRange(buffer, range, findRowKey);
       },
     };
     return new TableRows<Shape>(this.parts, source, (work, options) => {

@@ -20,6 +20,7 @@ import type { CommandArg } from '../collections/collection-key.js';
 import type { CollectionCommand } from '../collections/command.js';
 import { looksLikeSummary } from '../json/summaries.js';
 import { defer } from '../timers.js';
+import { ReadAhead } from './read-ahead.js';
 import { fetchKeyVersion, replyAsEmpty, type TransactionSource } from './source.js';
 import { isReadingStep, isWritingStep, type TransactionStep } from './step.js';
 import type { TransactionEntry } from './types.js';
@@ -51,12 +52,15 @@ export class TransactionBuffer {
   hasCompoundRead = false;
   /** Whether the commit may share a request with others, which needs a bucket whose keys live together. */
   isMergeable = false;
+  /** The ranges that the run has asked for, however far it has read them. */
+  readonly requestedRanges: KeyRange[] = [];
   readonly #ranges: TransactionStep[] = [];
   /** The calls in flight that belong to no single key. */
   readonly #calls = new Set<Promise<unknown>>();
   readonly #keys = new Map<string, BufferedKey>();
   readonly #failures: unknown[] = [];
   #lastInSequence: Promise<unknown> = Promise.resolve();
+  #readAhead: ReadAhead | undefined;
   #operations = 0;
   #isClosed = false;
 
@@ -93,6 +97,17 @@ export class TransactionBuffer {
   /** Saves the fetch of a key whose state is likely known. The commit checks its version, so a rerun must not assume it again. */
   assume(key: Bytes, entry: Entry | undefined): void {
     this.#getStep(copyToBuffer(key)).fetched ??= Promise.resolve(entry);
+  }
+
+  /** Fetches a key that the run will probably read. */
+  readAhead(key: Buffer): void {
+    if (this.#isClosed || this.#keys.has(key.toString('latin1'))) return;
+    this.#readAhead ??= new ReadAhead(this.source, this.signal);
+    this.#readAhead.start(key);
+  }
+
+  forgetReadAhead(key: Buffer): void {
+    void this.#readAhead?.take(key);
   }
 
   /** Returns the TTL that a write with `keep` would give the key. Undefined is the bucket's TTL, and `keep` the stored expiry. */
@@ -139,12 +154,14 @@ export class TransactionBuffer {
   }
 
   /** Returns the step in which the caller records how far it has read. */
-  addRange(key: Buffer): TransactionStep {
+  addRange(range: KeyRange): TransactionStep {
+    const key = range.from;
     this.checkOpen(key);
     this.#countOperation();
     this.hasCompoundRead = true;
     const step = { key, expected: undefined, write: undefined, commands: [] };
     this.#ranges.push(step);
+    this.requestedRanges.push(range);
     return step;
   }
 
@@ -338,7 +355,8 @@ export class TransactionBuffer {
   }
 
   async #fetch(step: BufferedKey): Promise<Entry | undefined> {
-    step.fetched ??= this.source.getEntry(step.key, { signal: this.signal });
+    step.fetched ??=
+      this.#readAhead?.take(step.key) ?? this.source.getEntry(step.key, { signal: this.signal });
     const entry = await step.fetched;
     this.#observe(step, entry?.version ?? 'absent');
     return entry;

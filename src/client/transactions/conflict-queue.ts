@@ -4,16 +4,33 @@
  *
  * Invariant: a reservation joins the queues of all its keys at once and waits only for earlier ones, so there is no deadlock.
  */
+import { LIMITS } from '../../base/limits.js';
 import { startRealTimer } from '../timers.js';
-
-/** A reservation ends after this time, because its callback may hang, or wait for another transaction on the same keys. */
-const MAX_HOLD_MS = 2000;
 
 export interface KeyReservation {
   /** Resolves when all earlier reservations of the keys have ended. */
   readonly granted: Promise<unknown>;
+  /** Resolves at the end of this reservation, to whether there is an outage. */
+  readonly ended: Promise<boolean>;
   /** With `isOutage`, all that wait for these keys start at once, so that they do not time out one after another. */
   release(isOutage?: boolean): void;
+}
+
+/** `earlier` are the ends of the reservations that this one waits for. */
+export function startReservation(earlier: Iterable<Promise<boolean>>, onEnd: () => void): KeyReservation {
+  const granted = Promise.all(earlier);
+  let release: KeyReservation['release'] = () => {};
+  const released = new Promise<boolean>((resolve) => {
+    release = (isOutage = false) => resolve(isOutage);
+  });
+  const ended = granted.then(async (outages) => {
+    const cancelTimer = startRealTimer(LIMITS.maxReservationMs, release);
+    const isOutage = outages.includes(true) || (await released);
+    cancelTimer();
+    onEnd();
+    return isOutage;
+  });
+  return { granted, ended, release };
 }
 
 export class ConflictQueue {
@@ -25,19 +42,11 @@ export class ConflictQueue {
   }
 
   reserve(keys: readonly string[]): KeyReservation {
-    const granted = Promise.all(keys.flatMap((key) => this.#tails.get(key) ?? []));
-    let release: KeyReservation['release'] = () => {};
-    const released = new Promise<boolean>((resolve) => {
-      release = (isOutage = false) => resolve(isOutage);
+    const earlier = new Set(keys.flatMap((key) => this.#tails.get(key) ?? []));
+    const reservation: KeyReservation = startReservation(earlier, () => {
+      for (const key of keys) if (this.#tails.get(key) === reservation.ended) this.#tails.delete(key);
     });
-    const ended: Promise<boolean> = granted.then(async (outages) => {
-      const cancelTimer = startRealTimer(MAX_HOLD_MS, release);
-      const isOutage = outages.includes(true) || (await released);
-      cancelTimer();
-      for (const key of keys) if (this.#tails.get(key) === ended) this.#tails.delete(key);
-      return isOutage;
-    });
-    for (const key of keys) this.#tails.set(key, ended);
-    return { granted, release };
+    for (const key of keys) this.#tails.set(key, reservation.ended);
+    return reservation;
   }
 }

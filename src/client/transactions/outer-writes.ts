@@ -52,6 +52,7 @@ export class TrackedRun {
   }
 
   addWrite(key: Buffer, isChanged: Promise<boolean>): void {
+    void isChanged.then(() => this.#buffer.forgetReadAhead(key));
     // A write that has ended before the read cannot conflict with it.
     this.#writes.push(isChanged.then((changed) => (changed && this.hasRead(key) ? key : undefined)));
   }
@@ -77,6 +78,10 @@ function listEnclosingRuns(): TrackedRun[] {
 /** Returns false if no write can be an outer one. It is all that other writes pay. */
 export function isAnyRunTracked(): boolean {
   return RUNNING.size > 0;
+}
+
+export function hasEnclosingRun(): boolean {
+  return isAnyRunTracked() && listEnclosingRuns().length > 0;
 }
 
 export function isReadByEnclosingRun(bucket: BucketIdentity, key: Buffer): boolean {

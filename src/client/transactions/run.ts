@@ -4,7 +4,8 @@
  *
  * Invariant: a result or an error of the callback reaches the caller only if its reads were all current at one moment.
  */
-import { QuoinError } from '../../base/errors.js';
+import { invariant, QuoinError } from '../../base/errors.js';
+import type { KeyRange } from '../../base/key-range.js';
 import { computeSlot } from '../../base/slots.js';
 import { checkBucketOptions, checkCallback } from '../bucket/arguments.js';
 import type { ChangeOptions } from '../bucket/bucket.js';
@@ -15,7 +16,8 @@ import { abortableDelay, unlessAborted } from '../signals.js';
 import { TransactionBuffer } from './buffer.js';
 import { ConflictQueue, type KeyReservation } from './conflict-queue.js';
 import { createTransactionHandle } from './handle.js';
-import { type BucketIdentity, isReadByEnclosingRun, TrackedRun } from './outer-writes.js';
+import { type BucketIdentity, hasEnclosingRun, isReadByEnclosingRun, TrackedRun } from './outer-writes.js';
+import { RangeQueue } from './range-queue.js';
 import type { TransactionSource } from './source.js';
 import { isReadingStep, isWritingStep, type TransactionStep } from './step.js';
 import type { Transaction } from './types.js';
@@ -26,8 +28,9 @@ const MAX_SELF_CONFLICTS = 3;
 const MAX_BACKOFF_MS = 100;
 const MAX_NAMED_KEYS = 3;
 const CONFLICT = Symbol('conflict');
-/** All clients and nodes of a process share the queue, since they usually reach the same cluster. */
+/** All clients and nodes of a process share the queues, since they usually reach the same cluster. */
 const QUEUE = new ConflictQueue();
+const RANGE_QUEUE = new RangeQueue();
 /** Tracking has a cost, so a process tracks only this many first runs, which shows a mistake in development, and all reruns. */
 let firstRunsToTrack = 100;
 
@@ -69,7 +72,11 @@ class TransactionRunner<Result> {
   readonly #signal: AbortSignal;
   /** The keys that the latest run has read. */
   #reads: readonly TransactionStep[] = [];
+  /** The ranges that the latest run has asked for, and the keys that it has written. A rerun likely does the same. */
+  #ranges: readonly KeyRange[] = [];
+  #writes: readonly Buffer[] = [];
   #reservation: KeyReservation | undefined;
+  #rangeReservation: KeyReservation | undefined;
   /** The latest run, if it was tracked. */
   #tracked: TrackedRun | undefined;
 
@@ -93,6 +100,8 @@ class TransactionRunner<Result> {
         throw error;
       } finally {
         this.#reservation?.release(isOutage);
+        this.#rangeReservation?.release(isOutage);
+        this.#rangeReservation = undefined;
       }
       const overwritten =
         this.#tracked && (await unlessAborted(this.#tracked.findOverwrittenKey(), this.#signal));
@@ -117,6 +126,17 @@ class TransactionRunner<Result> {
       await abortableDelay(Math.min(MAX_BACKOFF_MS, 2 ** conflicts) * Math.random(), this.#signal);
     this.#reservation = QUEUE.reserve(this.#toQueueKeys(this.#reads));
     await unlessAborted(this.#reservation.granted, this.#signal);
+    if (this.#ranges.length > 0) await this.#reserveRanges(this.#ranges);
+  }
+
+  /** Waits for the commits into `ranges`, and for the reruns into whose ranges this transaction writes. */
+  async #reserveRanges(ranges: readonly KeyRange[]): Promise<void> {
+    invariant(this.#rangeReservation === undefined, 'a run reserves ranges once');
+    // A nested transaction must not queue behind the run that waits for it.
+    if (hasEnclosingRun()) return;
+    this.#rangeReservation = RANGE_QUEUE.reserve(this.#bucket.name, ranges, this.#writes);
+    const { granted } = this.#rangeReservation;
+    await (this.#signal === NEVER ? granted : unlessAborted(granted, this.#signal));
   }
 
   async #runOnce(isTracked: boolean): Promise<Result | typeof CONFLICT> {
@@ -149,7 +169,10 @@ class TransactionRunner<Result> {
       return result;
     } finally {
       buffer.close();
-      this.#reads = buffer.steps.filter(isReadingStep);
+      const { steps, requestedRanges } = buffer;
+      this.#reads = steps.filter(isReadingStep);
+      this.#writes = steps.filter(isWritingStep).map(({ key }) => key);
+      this.#ranges = requestedRanges;
     }
   }
 
@@ -190,6 +213,7 @@ class TransactionRunner<Result> {
       if (QUEUE.isReserved(modified)) return false;
       this.#reservation = QUEUE.reserve(modified);
     }
+    if (this.#rangeReservation === undefined && this.#writes.length > 0) await this.#reserveRanges([]);
     try {
       return await this.#bucket.commit(steps, this.#options, isMergeable);
     } catch (error) {
