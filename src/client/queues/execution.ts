@@ -1,16 +1,22 @@
 /** One delivery in a worker: starts its job, runs the handler, and records the outcome. */
-import { asError, QuoinError } from '../../base/errors.js';
+import { invariant, QuoinError } from '../../base/errors.js';
 import { unlessAborted } from '../signals.js';
 import type { Transaction } from '../transactions/types.js';
+import { describeJobFailure, MAX_ERROR_LENGTH } from './failures.js';
 import { explainLostJob, type JobAttempt, type JobDelivery, type JobStore } from './job-store.js';
 import type { RunningJob } from './types.js';
+
+const INVALID_JOB_DELAY_MS = 5000;
+const INVALID_JOB_ADVICE = "; with whenInvalid: 'wait', such a job waits for a worker with a newer schema";
+
+/** It never throws. `isWaiting` says that the job has not failed, but waits for a newer worker. */
+export type ReportJobError = (error: unknown, id?: string, isWaiting?: boolean) => void;
 
 export interface JobHandling<Value> {
   readonly jobs: JobStore;
   readonly decode: (id: string, raw: string) => Promise<Value>;
   readonly handler: (job: RunningJob<Value>) => unknown;
-  /** It never throws. */
-  readonly report: (error: unknown, id?: string) => void;
+  readonly report: ReportJobError;
 }
 
 export class JobExecution<Value> {
@@ -28,11 +34,17 @@ export class JobExecution<Value> {
   /** The handler's latest call of `complete`. */
   #completion: Promise<unknown> | undefined;
   #isStopped = false;
+  /** Aborted at the timeout. It ends the callback of `complete`, but not a commit in flight, whose outcome must be known. */
+  #timeout: AbortSignal | undefined;
+  #cancelTimeout: (() => void) | undefined;
+  /** Whether the job is known to have changed since this attempt began. */
+  isOutdated = false;
 
-  constructor(handling: JobHandling<Value>, delivery: JobDelivery) {
+  /** The job starts when `mayStart` resolves to true. With false, its delivery is left to the end of its lease. */
+  constructor(handling: JobHandling<Value>, delivery: JobDelivery, mayStart?: Promise<boolean>) {
     this.#handling = handling;
     this.delivery = delivery;
-    this.ended = this.#run()
+    this.ended = this.#run(mayStart)
       .catch((error: unknown) => handling.report(error, delivery.id))
       .then(this.#onHandled);
   }
@@ -48,38 +60,81 @@ export class JobExecution<Value> {
     if (this.#completion === undefined) this.#interruption.abort(explainLostJob(this.delivery.id));
   }
 
-  /** Returns whether the job is still this attempt's own, and calls `lose` if it is not. */
-  async verify(): Promise<boolean> {
-    if (this.#attempt === undefined || (await this.#handling.jobs.isCurrent(this.#attempt))) return true;
+  /** Calls `lose` if the job is no longer this attempt's own. */
+  async verify(): Promise<void> {
+    if (this.#attempt === undefined || (await this.#handling.jobs.isCurrent(this.#attempt))) return;
+    this.isOutdated = true;
     this.lose();
-    return false;
   }
 
-  async #run(): Promise<void> {
+  async #run(mayStart: Promise<boolean> | undefined): Promise<void> {
     const { jobs, decode, report } = this.#handling;
     const { signal } = this.#interruption;
+    if (mayStart !== undefined && (!(await mayStart) || signal.aborted)) return;
     const attempt = await jobs.start(this.delivery);
     if (attempt === undefined) return;
+    invariant(attempt.attempts <= jobs.policy.attempts, 'a job starts only if it has an attempt left');
     this.#attempt = attempt;
-    let isValid = false;
+    this.#startTimeout();
+    let isDecoded = false;
     try {
-      const value = await decode(attempt.id, attempt.raw);
-      isValid = true;
+      const value = await unlessAborted(decode(attempt.id, attempt.raw), signal);
+      isDecoded = true;
       signal.throwIfAborted();
       await unlessAborted(this.#handle(attempt, value), signal);
     } catch (error) {
-      if (this.#isStopped) return await jobs.release(attempt);
+      this.#cancelTimeout?.();
+      if (this.#isStopped) return await jobs.release(attempt, 0);
+      if (!isDecoded && !signal.aborted) return await this.#rejectInvalid(attempt, error);
+      if (this.#timeout?.aborted === true && (await this.#hasCompleted())) return;
       report(error, attempt.id);
-      const { message } = asError(error);
-      await (isValid ? jobs.fail(attempt, message) : jobs.markDead(attempt, message));
+      await jobs.fail(attempt, describeJobFailure(error));
+    } finally {
+      this.#cancelTimeout?.();
     }
+  }
+
+  #startTimeout(): void {
+    const { bucket, policy } = this.#handling.jobs;
+    const { timeoutMs } = policy;
+    if (timeoutMs === undefined) return;
+    const timeout = new AbortController();
+    this.#timeout = timeout.signal;
+    this.#cancelTimeout = bucket.clock.startTimer(timeoutMs, () => {
+      timeout.abort(explainLostJob(this.delivery.id));
+      this.#interruption.abort(
+        new QuoinError('TIMEOUT', `the handler has timed out after ${timeoutMs} ms (timeoutMs)`, {
+          remedy: "Pass the job's signal to what the handler awaits, or raise timeoutMs.",
+        }),
+      );
+    });
+  }
+
+  async #hasCompleted(): Promise<boolean> {
+    return (
+      this.#completion !== undefined &&
+      (await Promise.allSettled([this.#completion]))[0].status === 'fulfilled'
+    );
+  }
+
+  #rejectInvalid(attempt: JobAttempt, error: unknown): Promise<void> {
+    const { jobs, report } = this.#handling;
+    const isWaiting = jobs.policy.whenInvalid === 'wait';
+    report(error, attempt.id, isWaiting);
+    if (isWaiting) return jobs.release(attempt, INVALID_JOB_DELAY_MS);
+    const message = describeJobFailure(error).error.slice(0, MAX_ERROR_LENGTH - INVALID_JOB_ADVICE.length);
+    return jobs.markDead(attempt, { error: message + INVALID_JOB_ADVICE });
   }
 
   async #handle(attempt: JobAttempt, value: Value): Promise<void> {
     const { jobs, handler } = this.#handling;
     const { signal } = this.#interruption;
     const complete = <Result>(work?: (tx: Transaction) => Result | Promise<Result>): Promise<Result> => {
-      const completion = jobs.complete(attempt, work ?? (() => undefined as Result));
+      const completion = jobs.complete(attempt, (tx) => {
+        this.#timeout?.throwIfAborted();
+        const result = work?.(tx) as Result | Promise<Result>;
+        return this.#timeout === undefined ? result : unlessAborted(Promise.resolve(result), this.#timeout);
+      });
       this.#completion = completion;
       completion.catch(() => undefined);
       return completion;
@@ -87,7 +142,10 @@ export class JobExecution<Value> {
     await handler({ id: attempt.id, value, attempt: attempt.attempts, signal, complete });
     // A handler that returns because of its signal has not done its work.
     signal.throwIfAborted();
-    if (this.#completion === undefined) this.#onHandled?.();
+    if (this.#completion === undefined) {
+      this.#cancelTimeout?.();
+      this.#onHandled?.();
+    }
     // A failed completion fails the attempt, even if the handler has caught its error or has not awaited it.
     await (this.#completion ?? complete());
   }

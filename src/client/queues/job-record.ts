@@ -1,4 +1,4 @@
-/** A job as it is stored. Clients of all releases share this form, so it cannot change. */
+/** A job as it is stored. Clients of all releases share this form, so it can gain only fields that they may drop. */
 
 export interface JobContent {
   readonly raw: string;
@@ -6,14 +6,19 @@ export interface JobContent {
   readonly attempts: number;
 }
 
+export interface JobFailure {
+  readonly error: string;
+  readonly details?: string;
+}
+
 export type JobRecord = JobContent &
   (
     | { readonly state: 'ready'; readonly ticket: string; readonly isStarted?: boolean }
     | { readonly state: 'delayed'; readonly dueMs: number }
-    | { readonly state: 'dead'; readonly error: string }
+    | ({ readonly state: 'dead' } & JobFailure)
   );
 
-function isJobRecord(value: unknown): value is JobRecord {
+export function isJobRecord(value: unknown): value is JobRecord {
   const { raw, attempts, state, ticket, dueMs, error } = (value ?? {}) as Record<string, unknown>;
   if (typeof raw !== 'string' || !Number.isSafeInteger(attempts)) return false;
   if (state === 'ready') return typeof ticket === 'string';

@@ -13,14 +13,22 @@
  * - a claim ends only the attempt that it has seen before, so a worker that was paused cannot end that of its successor;
  * - a start writes the job, and only the attempt with the resulting version can end it.
  */
-import { QuoinError } from '../../base/errors.js';
+import { invariant, QuoinError } from '../../base/errors.js';
 import type { ChangeOptions } from '../bucket/inputs.js';
 import { hasErrorCode } from '../bucket/key-errors.js';
 import type { TransactionBuffer } from '../transactions/buffer.js';
 import { type StructureBucket, transactOnBuffer } from '../transactions/structures.js';
 import type { Transaction } from '../transactions/types.js';
-import { type JobContent, type JobRecord, parseJobRecord, toCorruptJob } from './job-record.js';
+import {
+  isJobRecord,
+  type JobContent,
+  type JobFailure,
+  type JobRecord,
+  parseJobRecord,
+  toCorruptJob,
+} from './job-record.js';
 import { computeJobBackoffMs, type JobPolicy } from './options.js';
+import type { JobCounts } from './types.js';
 
 export interface JobDelivery {
   readonly entryId: string;
@@ -28,6 +36,8 @@ export interface JobDelivery {
   readonly ticket: string;
   /** The version that the job had before its delivery was claimed. A first delivery has none. */
   readonly claimedVersion?: number;
+  /** Whether the job may have crashed its earlier workers. */
+  readonly isSuspect?: boolean;
 }
 
 export interface JobAttempt extends JobDelivery, JobContent {
@@ -35,12 +45,18 @@ export interface JobAttempt extends JobDelivery, JobContent {
 }
 
 export const WORKER_GROUP = 'workers';
-const MAX_ERROR_LENGTH = 1000;
+/** Redis's message for a missing stream or group, which has no error code of its own. */
+const NO_GROUP = 'or consumer group';
+const LOST_LEASE: JobFailure = {
+  error: 'the lease of its last attempt has ended',
+  details:
+    'its worker has crashed, was not stopped before its store closed, or was blocked or cut off for leaseMs',
+};
 
 export function explainLostJob(id: string): QuoinError {
   return new QuoinError(
     'LOCK_LOST',
-    `this attempt no longer has job '${id}': it is complete or deleted, or its lease has ended`,
+    `this attempt no longer has job '${id}': it is complete or deleted, has timed out, or its lease has ended`,
     { remedy: 'End the handler. If its process was busy for long, raise leaseMs.' },
   );
 }
@@ -75,8 +91,28 @@ export class JobStore {
     }
   }
 
+  async count(): Promise<JobCounts> {
+    const options = { signal: this.#options.signal };
+    const stream = this.bucket.stream(this.toKey('ready'));
+    const [delayed, deliveries, pending, dead] = await Promise.all([
+      this.bucket.sortedSet(this.toKey('delayed')).size(options),
+      stream.length(options),
+      stream
+        .group(WORKER_GROUP)
+        .pendingCount(options)
+        .catch((error: unknown) => {
+          // The first worker creates the group.
+          if (error instanceof QuoinError && error.message.includes(NO_GROUP)) return 0;
+          throw error;
+        }),
+      this.bucket.sortedSet(this.toKey('dead')).size(options),
+    ]);
+    return { ready: Math.max(0, deliveries - pending), running: pending, delayed, dead };
+  }
+
   /** Makes a job ready, or delays it. */
   schedule(buffer: TransactionBuffer, id: string, { raw, attempts }: JobContent, delayMs: number): void {
+    invariant(delayMs >= 0, 'a delay is not negative');
     if (delayMs === 0) {
       const ticket = crypto.randomUUID();
       this.#save(buffer, id, { raw, attempts, state: 'ready', ticket });
@@ -127,10 +163,7 @@ export class JobStore {
     // Another worker has started the job since this one got the delivery, which must therefore stay.
     if (job.isStarted === true && delivery.claimedVersion !== expected) return undefined;
     if (job.attempts >= this.policy.attempts) {
-      await this.markDead(
-        { ...delivery, ...job, version: expected },
-        'the lease of its last attempt has ended',
-      );
+      await this.markDead({ ...delivery, ...job, version: expected }, LOST_LEASE);
       return undefined;
     }
     const started = { ...job, attempts: job.attempts + 1, isStarted: true };
@@ -164,22 +197,22 @@ export class JobStore {
   }
 
   /** Like `release` and `markDead`, this does nothing if the attempt no longer has the job. */
-  fail(attempt: JobAttempt, error: string): Promise<void> {
+  fail(attempt: JobAttempt, failure: JobFailure): Promise<void> {
     return attempt.attempts >= this.policy.attempts
-      ? this.markDead(attempt, error)
+      ? this.markDead(attempt, failure)
       : this.#reschedule(attempt, computeJobBackoffMs(this.policy, attempt.attempts));
   }
 
   /** Returns a job to the queue without counting the attempt. */
-  release(attempt: JobAttempt): Promise<void> {
-    return this.#reschedule({ ...attempt, attempts: attempt.attempts - 1 }, 0);
+  release(attempt: JobAttempt, delayMs: number): Promise<void> {
+    return this.#reschedule({ ...attempt, attempts: attempt.attempts - 1 }, delayMs);
   }
 
-  markDead(attempt: JobAttempt, error: string): Promise<void> {
+  markDead(attempt: JobAttempt, failure: JobFailure): Promise<void> {
     const { id, raw, attempts } = attempt;
     return this.#transact(async (buffer) => {
       if (!(await this.#end(buffer, attempt))) return;
-      this.#save(buffer, id, { raw, attempts, state: 'dead', error: error.slice(0, MAX_ERROR_LENGTH) });
+      this.#save(buffer, id, { raw, attempts, state: 'dead', ...failure });
       this.#listAsDead(buffer, id);
     });
   }
@@ -239,6 +272,7 @@ export class JobStore {
   }
 
   #save(buffer: TransactionBuffer, id: string, job: JobRecord): void {
+    invariant(isJobRecord(job), 'a saved job has a form that every release reads');
     buffer.set(this.toKey(`job:${id}`), Buffer.from(JSON.stringify(job)), 0);
   }
 

@@ -5,12 +5,15 @@ import { KnownOptions } from '../known-options.js';
 import type { AddJobOptions } from './producer.js';
 import type { QueueOptions, WorkOptions } from './types.js';
 
-export type JobPolicy = Required<Pick<QueueOptions, 'attempts' | 'backoffMs' | 'leaseMs'>>;
+export type JobPolicy = Required<Pick<QueueOptions, 'attempts' | 'backoffMs' | 'leaseMs' | 'whenInvalid'>> &
+  Pick<QueueOptions, 'timeoutMs'>;
 
 const QUEUE_OPTIONS = new KnownOptions<QueueOptions>('queue', {
   attempts: true,
   backoffMs: true,
   leaseMs: true,
+  timeoutMs: true,
+  whenInvalid: true,
   codec: true,
   upgrade: true,
 });
@@ -34,9 +37,20 @@ function checkWhole(name: string, value: number, min: number, max: number): numb
   throw new QuoinError('WRONG_ARGUMENTS', `${name} must be a whole number from ${min} to ${max}`);
 }
 
+/** A duration is often computed, as in `due - Date.now()` or with jitter, so it may be negative or fractional. */
+function parseDuration(name: string, valueMs: number): number {
+  if (Number.isFinite(valueMs) && valueMs <= MAX_DELAY_MS) return Math.max(0, Math.ceil(valueMs));
+  throw new QuoinError('WRONG_ARGUMENTS', `${name} must be a number of milliseconds up to ${MAX_DELAY_MS}`);
+}
+
 export function parseJobPolicy(options: QueueOptions | undefined): JobPolicy {
   QUEUE_OPTIONS.check(options);
+  const { timeoutMs, whenInvalid = 'dead' } = options ?? {};
+  if (whenInvalid !== 'dead' && whenInvalid !== 'wait')
+    throw new QuoinError('WRONG_ARGUMENTS', "whenInvalid must be 'dead' or 'wait'");
   return {
+    whenInvalid,
+    timeoutMs: timeoutMs === undefined ? undefined : checkWhole('timeoutMs', timeoutMs, 1, LONGEST_TIMER_MS),
     attempts: checkWhole('attempts', options?.attempts ?? 5, 1, Number.MAX_SAFE_INTEGER),
     backoffMs: checkWhole('backoffMs', options?.backoffMs ?? 1000, 0, MAX_DELAY_MS),
     leaseMs: checkWhole('leaseMs', options?.leaseMs ?? 30_000, 1000, HOUR_MS),
@@ -54,7 +68,7 @@ export function checkJobId(id: string): string {
 
 export function parseJobDelay(options: AddJobOptions | undefined): number {
   ADD_OPTIONS.check(options);
-  return checkWhole('delayMs', options?.delayMs ?? 0, 0, MAX_DELAY_MS);
+  return parseDuration('delayMs', options?.delayMs ?? 0);
 }
 
 export function parseConcurrency(options: WorkOptions | undefined): number {
@@ -65,5 +79,5 @@ export function parseConcurrency(options: WorkOptions | undefined): number {
 
 export function parseStopWait(options: { readonly waitMs?: number } | undefined): number {
   STOP_OPTIONS.check(options);
-  return checkWhole('waitMs', Math.min(options?.waitMs ?? 30_000, LONGEST_TIMER_MS), 0, LONGEST_TIMER_MS);
+  return parseDuration('waitMs', Math.min(options?.waitMs ?? 30_000, LONGEST_TIMER_MS));
 }

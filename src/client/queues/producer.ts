@@ -4,7 +4,7 @@ import type { ChangeOptions } from '../bucket/inputs.js';
 export interface AddJobOptions extends ChangeOptions {
   /** Nothing is added while a job with this id is waiting, running or dead. Default: a random id. */
   readonly id?: string;
-  /** The job starts no earlier than this many milliseconds from now. Default: 0. */
+  /** The job starts no earlier than this many milliseconds from now. A negative delay counts as 0. Default: 0. */
   readonly delayMs?: number;
 }
 

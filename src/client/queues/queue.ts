@@ -1,5 +1,4 @@
 /** The handle of a queue. Its methods are described in `types.ts`. */
-import { asError } from '../../base/errors.js';
 import { checkBucketOptions, checkCallback } from '../bucket/arguments.js';
 import type { CallOptions, ChangeOptions } from '../bucket/inputs.js';
 import { JsonFormat } from '../json/json-format.js';
@@ -14,26 +13,39 @@ import {
   type StructureBucket,
   transactOnBuffer,
 } from '../transactions/structures.js';
+import type { ReportJobError } from './execution.js';
+import { describeJobFailure, toReportedError } from './failures.js';
+import type { JobContent, JobFailure } from './job-record.js';
 import { JobStore } from './job-store.js';
 import { checkJobId, parseConcurrency, parseJobDelay, parseJobPolicy } from './options.js';
 import type { AddJobOptions, QueueProducer } from './producer.js';
-import type { DeadJob, JobQueue, QueueOptions, QueueWorker, RunningJob, WorkOptions } from './types.js';
+import type {
+  DeadJob,
+  JobCounts,
+  JobQueue,
+  QueuedJob,
+  QueueOptions,
+  QueueWorker,
+  RunningJob,
+  WorkOptions,
+} from './types.js';
 import { JobWorker } from './worker.js';
 
 const REPEATED_WARNING_MS = 60_000;
 
-/** Each failure of a job is a warning. The worker's own errors repeat throughout an outage, so they warn once a minute. */
-function createErrorWarning({ name, bucket }: JobStore): (error: unknown, id?: string) => void {
-  let quietUntilMs = Number.NEGATIVE_INFINITY;
-  return (error, id) => {
-    if (id === undefined) {
+/** Each failure of a job is a warning. The worker's own errors and those of waiting jobs repeat, so each kind warns once a minute. */
+function createErrorWarning({ name, bucket }: JobStore): ReportJobError {
+  const quietUntilMs = { worker: Number.NEGATIVE_INFINITY, waiting: Number.NEGATIVE_INFINITY };
+  return (thrown, id, isWaiting = false) => {
+    if (id === undefined || isWaiting) {
+      const kind = isWaiting ? 'waiting' : 'worker';
       const nowMs = bucket.clock.monotonicMs();
-      if (nowMs < quietUntilMs) return;
-      quietUntilMs = nowMs + REPEATED_WARNING_MS;
+      if (nowMs < quietUntilMs[kind]) return;
+      quietUntilMs[kind] = nowMs + REPEATED_WARNING_MS;
     }
-    emitProcessWarning(
-      `queue '${name}'${id === undefined ? '' : `, job '${id}'`}: ${asError(error).message}`,
-    );
+    const { error, details = error } = describeJobFailure(thrown);
+    const job = id === undefined ? '' : `, job '${id}'${isWaiting ? ' waits for a newer worker' : ''}`;
+    emitProcessWarning(`queue '${name}'${job}: ${id === undefined || isWaiting ? error : details}`);
   };
 }
 
@@ -104,11 +116,13 @@ export class BucketQueue<Input, Value> implements JobQueue<Input, Value> {
     const { closing } = this.#jobs.bucket.lockQueues;
     closing?.throwIfAborted();
     const warnOfError = createErrorWarning(this.#jobs);
-    const onError = options?.onError ?? warnOfError;
-    const report = (error: unknown, id?: string): void => {
+    const onError = options?.onError;
+    const report: ReportJobError = (error, id, isWaiting) => {
       if (closing?.aborted !== true)
         Promise.resolve()
-          .then(() => onError(asError(error), id))
+          .then(() =>
+            onError === undefined ? warnOfError(error, id, isWaiting) : onError(toReportedError(error), id),
+          )
           .catch(warnOfError);
     };
     const jobs = this.#withOptions({ signal: closing });
@@ -117,6 +131,19 @@ export class BucketQueue<Input, Value> implements JobQueue<Input, Value> {
       concurrency,
       closing,
     );
+  }
+
+  async get(id: string, options?: CallOptions): Promise<QueuedJob<Value> | undefined> {
+    const { job } = await this.#withOptions(options).read(checkJobId(id));
+    if (job === undefined) return undefined;
+    if (job.state === 'dead') return { ...(await this.#describeDead(id, job)), state: 'dead' };
+    const content = await this.#describe(id, job);
+    if (job.state === 'delayed') return { ...content, state: 'delayed', dueAt: new Date(job.dueMs) };
+    return { ...content, state: job.isStarted === true ? 'running' : 'ready' };
+  }
+
+  async counts(options?: CallOptions): Promise<JobCounts> {
+    return await this.#withOptions(options).count();
   }
 
   async *dead(options?: CallOptions): AsyncIterable<DeadJob<Value>> {
@@ -128,9 +155,7 @@ export class BucketQueue<Input, Value> implements JobQueue<Input, Value> {
     if (newest === undefined) return;
     for await (const { member: id } of dead.entries({ max: newest.score, signal })) {
       const { job } = await jobs.read(id);
-      if (job?.state !== 'dead') continue;
-      const { raw, attempts, error } = job;
-      yield { id, value: await this.#decode(id, raw).catch(() => undefined), raw, attempts, error };
+      if (job?.state === 'dead') yield await this.#describeDead(id, job);
     }
   }
 
@@ -145,6 +170,15 @@ export class BucketQueue<Input, Value> implements JobQueue<Input, Value> {
   #withOptions(options: ChangeOptions | undefined): JobStore {
     checkBucketOptions('a queue', options);
     return new JobStore(this.#jobs.bucket, this.name, this.#jobs.policy, options);
+  }
+
+  async #describe(id: string, { raw, attempts }: JobContent): Promise<Omit<DeadJob<Value>, 'error'>> {
+    return { id, value: await this.#decode(id, raw).catch(() => undefined), raw, attempts };
+  }
+
+  async #describeDead(id: string, job: JobContent & JobFailure): Promise<DeadJob<Value>> {
+    const { error, details } = job;
+    return { ...(await this.#describe(id, job)), error, ...(typeof details === 'string' && { details }) };
   }
 
   #decode(id: string, raw: string): Promise<Value> {

@@ -11,6 +11,13 @@ export interface QueueOptions extends Pick<JsonOptions, 'codec' | 'upgrade'> {
   readonly backoffMs?: number;
   /** A job passes to another worker when its own has been silent for this long: 1000 to 3600000 milliseconds. Default: 30000. */
   readonly leaseMs?: number;
+  /** An attempt fails, and its `signal` is aborted, when its handler has run for this many milliseconds. Default: no limit. */
+  readonly timeoutMs?: number | undefined;
+  /**
+   * What a worker does with a job that misses its schema. With `wait`, the job keeps its attempts and is offered again every 5 s,
+   * until a worker with a newer schema takes it. Default: `dead`.
+   */
+  readonly whenInvalid?: 'dead' | 'wait';
 }
 
 export interface RunningJob<Value> {
@@ -18,7 +25,7 @@ export interface RunningJob<Value> {
   readonly value: Value;
   /** Counts from 1. */
   readonly attempt: number;
-  /** Aborted when the worker has lost the job, or `stop` no longer waits for it. */
+  /** Aborted when the worker has lost the job, `timeoutMs` has passed, or `stop` no longer waits for it. */
   readonly signal: AbortSignal;
   /**
    * Runs a transaction that also removes the job, so its writes commit for one attempt only. Rejects with LOCK_LOST if this attempt
@@ -37,7 +44,10 @@ export interface WorkOptions {
 export interface QueueWorker extends AsyncDisposable {
   /** Resolves when this worker runs no job, and none is due. */
   idle(): Promise<void>;
-  /** Takes no more jobs, and waits for the running ones: 30000 ms by default. Then it aborts them and returns them to the queue. */
+  /**
+   * Takes no more jobs, and waits for the running ones: 30000 ms by default. Then it aborts them and returns them to the queue.
+   * It waits one second more for a store that does not respond.
+   */
   stop(options?: { readonly waitMs?: number }): Promise<void>;
 }
 
@@ -50,12 +60,36 @@ export interface DeadJob<Value> {
   readonly attempts: number;
   /** The message of the last failure. */
   readonly error: string;
+  /** The failure with its name, codes, causes and inner errors, if it has any. */
+  readonly details?: string;
+}
+
+export interface QueuedJob<Value> extends Omit<DeadJob<Value>, 'error'> {
+  /** The job of a worker that has died is `running` until another worker has taken it over and ended it. */
+  readonly state: 'ready' | 'running' | 'delayed' | 'dead';
+  /** When a delayed job may start. */
+  readonly dueAt?: Date;
+  /** The message of a dead job's last failure. */
+  readonly error?: string;
+}
+
+export interface JobCounts {
+  /** The jobs that wait for a worker. A deleted one counts until a worker reaches it. */
+  readonly ready: number;
+  readonly running: number;
+  /** The jobs that wait for their time, for their next attempt, or for a newer schema. */
+  readonly delayed: number;
+  readonly dead: number;
 }
 
 export interface JobQueue<Input, Value = Input> extends QueueProducer<Input> {
   readonly name: string;
   /** Starts a worker. A job is complete when `handler` returns, and has failed when it throws. It may run more than once. */
   work(handler: (job: RunningJob<Value>) => unknown, options?: WorkOptions): QueueWorker;
+  /** Returns undefined if the job is complete or deleted, or never existed. */
+  get(id: string, options?: CallOptions): Promise<QueuedJob<Value> | undefined>;
+  /** Counts the jobs in each state. This is no snapshot: a job that changes its state meanwhile may count twice or not at all. */
+  counts(options?: CallOptions): Promise<JobCounts>;
   /** Yields the jobs that have no attempts left, oldest first. */
   dead(options?: CallOptions): AsyncIterable<DeadJob<Value>>;
   /** Gives a dead job all its attempts again. Returns false if no dead job has this id. */

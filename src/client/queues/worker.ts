@@ -1,38 +1,46 @@
 /**
- * A worker of a queue. Three loops take deliveries, promote delayed jobs that are due, and renew leases. A lease is the idle time
- * of a pending entry, so it runs on the cluster's clock. Leases only avoid repeated work: versions decide which attempt counts.
+ * A worker of a queue. Its loops take deliveries, promote delayed jobs that are due, renew leases, and look for lost jobs. Leases
+ * only avoid repeated work: versions decide which attempt counts.
+ *
+ * A suspect (`deliveries.ts`) runs alone, so that a crash costs no other job its attempts. It waits one lease at most for the
+ * running jobs, and keeps new ones out for one lease more: any job may take hours, or wait for another.
  *
  * Invariants:
  * - at most `concurrency` handlers run, not counting those whose signal has been aborted;
  * - a worker holds at most twice that many jobs, since it takes the next ones while it records completions;
+ * - a worker claims no job while it has a suspect;
  * - a loop outlives any error, until the worker stops or its store closes.
  */
 import { invariant } from '../../base/errors.js';
 import { hasErrorCode } from '../bucket/key-errors.js';
 import { CollectionKey } from '../collections/collection-key.js';
-import { decodeListReply, decodeTextReply } from '../collections/command.js';
-import type { StreamEntry } from '../collections/stream-types.js';
 import { isTransientError } from '../locks/lease.js';
+import { RENEWALS_PER_LEASE, startRenewals } from '../locks/renewals.js';
 import { abortableDelay, onAbort, unlessAborted } from '../signals.js';
-import type { ApplicationClock } from '../timers.js';
-import { checkStructureBucket } from '../transactions/structures.js';
+import { type ApplicationClock, type StartTimer, startRealTimer } from '../timers.js';
+import { JobDeliveries } from './deliveries.js';
 import { JobExecution, type JobHandling } from './execution.js';
-import { type JobDelivery, type JobStore, WORKER_GROUP } from './job-store.js';
+import type { JobDelivery, JobStore } from './job-store.js';
 import { parseStopWait } from './options.js';
 import type { QueueWorker } from './types.js';
 
-/** All workers are one consumer, so that a process leaves no name behind in the group. */
-const CONSUMER = 'worker';
-const RENEWALS_PER_LEASE = 3;
-const CLAIMS_PER_LEASE = 2;
 const PROMOTED_JOBS = 100;
 /** A random pause up to this long lets one worker promote a job before the others try, and bounds the rate of wake-ups. */
 const PROMOTION_JITTER_MS = 100;
 const TRANSIENT_PAUSE_MS = 100;
 const ERROR_PAUSE_MS = 1000;
+/** After its `waitMs`, `stop` gives up on a store that has taken back no job for this long. */
+const RELEASE_WAIT_MS = 1000;
 
-function toJobDelivery({ id: entryId, fields: { id = '', ticket = '' } }: StreamEntry): JobDelivery {
-  return { entryId, id, ticket };
+/** Returns whether `ended`, which must not reject, has resolved in time. */
+function endsWithin(ended: Promise<unknown>, waitMs: number, startTimer: StartTimer): Promise<boolean> {
+  return new Promise((resolve) => {
+    const cancel = startTimer(waitMs, () => resolve(false));
+    void ended.then(() => {
+      cancel();
+      resolve(true);
+    });
+  });
 }
 
 export class JobWorker<Value> implements QueueWorker {
@@ -42,7 +50,7 @@ export class JobWorker<Value> implements QueueWorker {
   readonly #concurrency: number;
   readonly #closing: AbortSignal | undefined;
   readonly #forgetClosing: (() => void) | undefined;
-  readonly #ready: CollectionKey;
+  readonly #deliveries: JobDeliveries;
   /** The running jobs, by the ids of their entries. */
   readonly #running = new Map<string, JobExecution<Value>>();
   /** Aborted when the worker takes no more jobs. */
@@ -51,11 +59,9 @@ export class JobWorker<Value> implements QueueWorker {
   readonly #halting = new AbortController();
   #lastTake: Promise<unknown> = Promise.resolve();
   #onFreeSlot: (() => void) | undefined;
-  #hasGroup = false;
+  #suspect: { isAlone: boolean } | undefined;
   #busySlots = 0;
-  #deliveries = 0;
-  #claimAtMs = 0;
-  #renewedAtMs: number;
+  #takenCount = 0;
 
   /** `closing` is aborted when the store is closed or reset. */
   constructor(handling: JobHandling<Value>, concurrency: number, closing: AbortSignal | undefined) {
@@ -66,30 +72,34 @@ export class JobWorker<Value> implements QueueWorker {
     this.#concurrency = concurrency;
     this.#closing = closing;
     this.#forgetClosing = closing && onAbort(closing, () => this.#halt());
-    this.#ready = new CollectionKey(jobs.bucket, jobs.toKey('ready'));
-    this.#renewedAtMs = this.#clock.monotonicMs();
+    this.#deliveries = new JobDeliveries(jobs, closing);
     void this.#repeat(this.#stopping.signal, (signal) => this.#takeOrWait(signal));
     void this.#repeat(this.#stopping.signal, (signal) => this.#promoteAndWait(signal));
-    void this.#repeat(this.#halting.signal, (signal) => this.#waitAndRenew(signal));
+    void this.#repeat(this.#halting.signal, (signal) => this.#waitAndVerify(signal));
+    this.#startRenewals();
   }
 
   async idle(): Promise<void> {
     for (;;) {
-      const before = this.#deliveries;
+      const before = this.#takenCount;
       await this.#drain();
       if (this.#stopping.signal.aborted) return;
       await this.#promoteDue();
       await this.#take(true);
-      if (this.#deliveries === before) return;
+      if (this.#takenCount === before) return;
     }
   }
 
   async stop(options?: { readonly waitMs?: number }): Promise<void> {
-    const cancelDeadline = this.#clock.startTimer(parseStopWait(options), () => this.#halt());
+    const waitMs = parseStopWait(options);
     this.#stopping.abort();
-    await this.#drain();
-    cancelDeadline();
+    const drained = this.#drain();
+    await this.#waitAtMost(drained, waitMs, this.#halting.signal);
     this.#halt();
+    for (let left = Number.POSITIVE_INFINITY; this.#running.size < left; ) {
+      left = this.#running.size;
+      if (await endsWithin(drained, RELEASE_WAIT_MS, startRealTimer)) return;
+    }
   }
 
   [Symbol.asyncDispose](): Promise<void> {
@@ -97,6 +107,7 @@ export class JobWorker<Value> implements QueueWorker {
   }
 
   get #freeSlots(): number {
+    if (this.#suspect?.isAlone === true) return 0;
     return Math.min(this.#concurrency - this.#busySlots, 2 * this.#concurrency - this.#running.size);
   }
 
@@ -109,7 +120,19 @@ export class JobWorker<Value> implements QueueWorker {
 
   async #drain(): Promise<void> {
     await this.#lastTake;
+    await this.#waitForRunning();
+  }
+
+  async #waitForRunning(): Promise<void> {
     await Promise.all([...this.#running.values()].map(({ ended }) => ended));
+  }
+
+  async #waitAtMost(ended: Promise<void>, waitMs: number, signal: AbortSignal): Promise<void> {
+    await endsWithin(
+      unlessAborted(ended, signal).catch(() => undefined),
+      waitMs,
+      this.#clock.startTimer,
+    );
   }
 
   async #repeat(signal: AbortSignal, step: (signal: AbortSignal) => Promise<void>): Promise<void> {
@@ -117,13 +140,17 @@ export class JobWorker<Value> implements QueueWorker {
       try {
         await step(signal);
       } catch (error) {
-        if (signal.aborted) return;
-        // Some stores have no signal. With one, CLOSED may also come from a single node that has stopped.
-        if (this.#closing?.aborted ?? hasErrorCode(error, 'CLOSED')) return this.#halt();
-        this.#handling.report(error);
-        await abortableDelay(isTransientError(error) ? TRANSIENT_PAUSE_MS : ERROR_PAUSE_MS, signal);
+        if (!signal.aborted) await abortableDelay(this.#handleError(error), signal);
       }
     }
+  }
+
+  /** Returns the pause before the failed step is repeated. */
+  #handleError(error: unknown): number {
+    // Some stores have no signal. With one, CLOSED may also come from a single node that has stopped.
+    if (this.#closing?.aborted ?? hasErrorCode(error, 'CLOSED')) this.#halt();
+    else this.#handling.report(error);
+    return isTransientError(error) ? TRANSIENT_PAUSE_MS : ERROR_PAUSE_MS;
   }
 
   async #takeOrWait(signal: AbortSignal): Promise<void> {
@@ -133,20 +160,7 @@ export class JobWorker<Value> implements QueueWorker {
       });
       await unlessAborted(freed, signal);
     }
-    if (await this.#take(false)) return;
-    const args = [
-      'GROUP',
-      WORKER_GROUP,
-      CONSUMER,
-      'COUNT',
-      '1',
-      'BLOCK',
-      '0',
-      'STREAMS',
-      this.#ready.bytes,
-      '>',
-    ];
-    await this.#ready.waitUntilReady({ name: 'XREADGROUP', args }, this.#claimAtMs, signal);
+    if (!(await this.#take(false))) await this.#deliveries.wait(signal);
   }
 
   /** Fills the free slots, after any earlier call. Returns whether more jobs may be ready. */
@@ -154,76 +168,59 @@ export class JobWorker<Value> implements QueueWorker {
     const taking = this.#lastTake.then(async () => {
       const limit = this.#freeSlots;
       if (limit === 0 || this.#stopping.signal.aborted) return true;
-      const deliveries = await this.#fetchDeliveries(limit, mustClaim);
+      const claims = this.#suspect !== undefined ? 'never' : mustClaim ? 'now' : 'when-due';
+      const deliveries = await this.#deliveries.fetch(limit, claims);
+      invariant(
+        deliveries.length === 1 || deliveries.every(({ isSuspect }) => isSuspect !== true),
+        'a suspect is claimed by itself',
+      );
       for (const delivery of deliveries) this.#execute(delivery);
       return deliveries.length > 0;
     });
-    this.#lastTake = taking.catch(() => {
-      // The bucket may have been emptied.
-      this.#hasGroup = false;
-    });
+    this.#lastTake = taking.catch(() => undefined);
     return taking;
-  }
-
-  /** `stop` does not abort these calls, because an entry whose reply is dropped would wait for its lease to end. */
-  async #fetchDeliveries(limit: number, mustClaim: boolean): Promise<JobDelivery[]> {
-    const { bucket, policy } = this.#jobs;
-    const signal = this.#closing;
-    const group = bucket.stream(this.#ready.bytes).group(WORKER_GROUP);
-    if (!this.#hasGroup) {
-      await checkStructureBucket(bucket, 'queue', signal);
-      await group.create({ signal });
-      this.#hasGroup = true;
-    }
-    const nowMs = this.#clock.monotonicMs();
-    if (mustClaim || nowMs >= this.#claimAtMs) {
-      const args = [WORKER_GROUP, 'IDLE', String(policy.leaseMs), '-', '+', String(limit)];
-      const expired = decodeListReply(await this.#ready.read('XPENDING', args, { signal }));
-      if (expired.length === 0) this.#claimAtMs = nowMs + policy.leaseMs / CLAIMS_PER_LEASE;
-      else {
-        const claimed = await this.#claim(expired.map((row) => decodeTextReply(decodeListReply(row)[0])));
-        if (claimed.length > 0) return claimed;
-      }
-    }
-    return (await group.read(CONSUMER, { limit, signal })).map(toJobDelivery);
-  }
-
-  /** Reads the jobs first, so that a successful claim proves that the lease of the attempt with that version has ended. */
-  async #claim(entryIds: readonly string[]): Promise<JobDelivery[]> {
-    const { bucket, policy } = this.#jobs;
-    const signal = this.#closing;
-    const deliveries = await Promise.all(
-      entryIds.map(async (id) => {
-        const fields = await bucket.stream(this.#ready.bytes).get(id, { signal });
-        const delivery = toJobDelivery({ id, fields: fields ?? {} });
-        return { ...delivery, claimedVersion: (await this.#jobs.read(delivery.id)).version };
-      }),
-    );
-    const args = [WORKER_GROUP, CONSUMER, String(policy.leaseMs), ...entryIds, 'JUSTID'];
-    const claimed = new Set(
-      decodeListReply(await this.#ready.write('XCLAIM', args, { signal })).map(decodeTextReply),
-    );
-    return deliveries.filter(({ entryId }) => claimed.has(entryId));
   }
 
   #execute(delivery: JobDelivery): void {
     const { entryId } = delivery;
-    this.#deliveries++;
+    this.#takenCount++;
     // A worker that was paused can claim its own job, which only renews the lease.
     if (this.#running.has(entryId)) return;
     invariant(this.#freeSlots > 0, 'a worker takes no more jobs than it has slots');
-    const execution = new JobExecution(this.#handling, delivery);
+    invariant(
+      this.#suspect === undefined || delivery.claimedVersion === undefined,
+      'a worker claims no job while it has a suspect',
+    );
+    const execution =
+      delivery.isSuspect === true ? this.#executeAlone(delivery) : new JobExecution(this.#handling, delivery);
     this.#running.set(entryId, execution);
     this.#busySlots++;
     if (this.#halting.signal.aborted) execution.stop();
     void execution.handled.then(() => {
       this.#busySlots--;
+      invariant(this.#busySlots >= 0, 'a job frees its slot once');
       this.#onFreeSlot?.();
     });
     void execution.ended.then(() => {
       this.#running.delete(entryId);
+      if (delivery.isSuspect === true) this.#suspect = undefined;
       this.#onFreeSlot?.();
     });
+  }
+
+  #executeAlone(delivery: JobDelivery): JobExecution<Value> {
+    const { leaseMs } = this.#jobs.policy;
+    const { signal } = this.#stopping;
+    const suspect = { isAlone: true };
+    this.#suspect = suspect;
+    const mayStart = this.#waitAtMost(this.#waitForRunning(), leaseMs, signal).then(() => !signal.aborted);
+    const execution = new JobExecution(this.#handling, delivery, mayStart);
+    void mayStart.then(async () => {
+      await this.#waitAtMost(execution.ended, leaseMs, signal);
+      suspect.isAlone = false;
+      this.#onFreeSlot?.();
+    });
+    return execution;
   }
 
   /** Returns the time at which the next delayed job is due. */
@@ -253,23 +250,36 @@ export class JobWorker<Value> implements QueueWorker {
     await abortableDelay(Math.random() * PROMOTION_JITTER_MS, signal);
   }
 
-  async #waitAndRenew(signal: AbortSignal): Promise<void> {
-    const { leaseMs } = this.#jobs.policy;
-    const leftMs = this.#renewedAtMs + leaseMs / RENEWALS_PER_LEASE - this.#clock.monotonicMs();
-    await abortableDelay(Math.max(0, leftMs), signal, this.#clock.startTimer);
+  /** The renewals do not wait for these reads, which may be as slow as writes. */
+  async #waitAndVerify(signal: AbortSignal): Promise<void> {
+    await abortableDelay(this.#jobs.policy.leaseMs / RENEWALS_PER_LEASE, signal, this.#clock.startTimer);
     signal.throwIfAborted();
-    const sentAtMs = this.#clock.monotonicMs();
-    const running = [...this.#running.values()];
-    try {
-      const areOwn = await Promise.all(running.map((execution) => execution.verify()));
-      const ids = running.filter((_, at) => areOwn[at]).map(({ delivery }) => delivery.entryId);
-      if (ids.length > 0)
-        await this.#ready.write('XCLAIM', [WORKER_GROUP, CONSUMER, '0', ...ids, 'JUSTID'], { signal });
-      this.#renewedAtMs = sentAtMs;
-    } catch (error) {
-      if (this.#clock.monotonicMs() - this.#renewedAtMs >= leaseMs)
-        for (const execution of running) execution.lose();
-      throw error;
-    }
+    await Promise.all([...this.#running.values()].map((execution) => execution.verify()));
+  }
+
+  #startRenewals(): void {
+    const { leaseMs } = this.#jobs.policy;
+    const { signal } = this.#halting;
+    let renewedAtMs = this.#clock.monotonicMs();
+    startRenewals({
+      clock: this.#clock,
+      leaseMs,
+      sinceMs: renewedAtMs,
+      signal,
+      renew: () => {
+        const entryIds = [...this.#running].flatMap(([entryId, { isOutdated }]) =>
+          isOutdated ? [] : entryId,
+        );
+        return this.#deliveries.renew(entryIds, signal);
+      },
+      onRenewed: (sentAtMs) => {
+        renewedAtMs = sentAtMs;
+      },
+      onError: (error) => {
+        if (this.#clock.monotonicMs() - renewedAtMs >= leaseMs)
+          for (const execution of this.#running.values()) execution.lose();
+        return this.#handleError(error);
+      },
+    });
   }
 }

@@ -42,7 +42,11 @@ export class ClusterChecks {
         await checkServer(
           server,
           clusterId,
-          send({ ...PROBE_REQUEST, isInBackground: request.isInBackground === true }),
+          send({
+            ...PROBE_REQUEST,
+            isInBackground: request.isInBackground === true,
+            onSilence: request.onSilence,
+          }),
         );
       const response = await send(request);
       if (clusterId !== undefined) this.#respondedAtMsByUrl.set(url, performance.now());

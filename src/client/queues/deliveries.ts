@@ -1,0 +1,117 @@
+/**
+ * Takes a queue's deliveries from its consumer group, and renews their leases. A lease is the idle time of a pending entry, so it
+ * runs on the cluster's clock.
+ *
+ * A job that keeps losing its lease is a *suspect*: it may be what crashes its workers, or only a neighbour of that job.
+ *
+ * Invariant: a suspect is claimed by itself.
+ */
+import { CollectionKey } from '../collections/collection-key.js';
+import { decodeListReply, decodeTextReply } from '../collections/command.js';
+import type { StreamEntry } from '../collections/stream-types.js';
+import { ATTEMPTS_PER_LEASE } from '../locks/renewals.js';
+import { checkStructureBucket } from '../transactions/structures.js';
+import type { JobRecord } from './job-record.js';
+import { type JobDelivery, type JobStore, WORKER_GROUP } from './job-store.js';
+import type { JobPolicy } from './options.js';
+
+/** All workers are one consumer, so that a process leaves no name behind in the group. */
+const CONSUMER = 'worker';
+const CLAIMS_PER_LEASE = 2;
+/** One lost lease is usual in a deploy, and must not slow the queue. */
+const FIRST_SUSPECT_ATTEMPT = 3;
+/** With a long lease, a renewal must still reach another node before its call times out. */
+const MAX_HEDGE_AFTER_MS = 4000;
+
+function toJobDelivery({ id: entryId, fields: { id = '', ticket = '' } }: StreamEntry): JobDelivery {
+  return { entryId, id, ticket };
+}
+
+function isSuspect(job: JobRecord | undefined, { ticket }: JobDelivery, { attempts }: JobPolicy): boolean {
+  if (job?.state !== 'ready' || job.ticket !== ticket || job.isStarted !== true) return false;
+  return job.attempts < attempts && job.attempts + 1 >= Math.min(attempts, FIRST_SUSPECT_ATTEMPT);
+}
+
+export class JobDeliveries {
+  readonly #jobs: JobStore;
+  readonly #closing: AbortSignal | undefined;
+  readonly #ready: CollectionKey;
+  #hasGroup = false;
+  #claimAtMs = 0;
+
+  constructor(jobs: JobStore, closing: AbortSignal | undefined) {
+    this.#jobs = jobs;
+    this.#closing = closing;
+    this.#ready = new CollectionKey(jobs.bucket, jobs.toKey('ready'));
+  }
+
+  /**
+   * Takes deliveries whose lease has ended, or else new ones. A worker's `stop` does not abort these calls, because an entry whose
+   * reply is dropped would wait for its lease to end.
+   */
+  async fetch(limit: number, claims: 'now' | 'when-due' | 'never'): Promise<JobDelivery[]> {
+    const { bucket, policy } = this.#jobs;
+    const signal = this.#closing;
+    const group = bucket.stream(this.#ready.bytes).group(WORKER_GROUP);
+    try {
+      if (!this.#hasGroup) {
+        await checkStructureBucket(bucket, 'queue', signal);
+        await group.create({ signal });
+        this.#hasGroup = true;
+      }
+      const nowMs = bucket.clock.monotonicMs();
+      if (claims === 'now' || nowMs >= this.#claimAtMs) {
+        const expired = claims === 'never' ? [] : await this.#listExpired(limit);
+        this.#claimAtMs = expired.length > 0 ? nowMs : nowMs + policy.leaseMs / CLAIMS_PER_LEASE;
+        const claimed = await this.#claim(expired);
+        if (claimed.length > 0) return claimed;
+      }
+      return (await group.read(CONSUMER, { limit, signal })).map(toJobDelivery);
+    } catch (error) {
+      // The bucket may have been emptied.
+      this.#hasGroup = false;
+      throw error;
+    }
+  }
+
+  /** Waits for a new delivery, or until it is time to claim. */
+  async wait(signal: AbortSignal): Promise<void> {
+    const group = ['GROUP', WORKER_GROUP, CONSUMER];
+    const args = [...group, 'COUNT', '1', 'BLOCK', '0', 'STREAMS', this.#ready.bytes, '>'];
+    await this.#ready.waitUntilReady({ name: 'XREADGROUP', args }, this.#claimAtMs, signal);
+  }
+
+  async renew(entryIds: readonly string[], signal: AbortSignal): Promise<void> {
+    if (entryIds.length === 0) return;
+    const hedgeAfterMs = Math.min(this.#jobs.policy.leaseMs / ATTEMPTS_PER_LEASE, MAX_HEDGE_AFTER_MS);
+    const args = [this.#ready.bytes, WORKER_GROUP, CONSUMER, '0', ...entryIds, 'JUSTID'];
+    await this.#ready.run({ name: 'XCLAIM', isWrite: true, hedgeAfterMs }, args, { signal });
+  }
+
+  async #listExpired(limit: number): Promise<string[]> {
+    const args = [WORKER_GROUP, 'IDLE', String(this.#jobs.policy.leaseMs), '-', '+', String(limit)];
+    const rows = decodeListReply(await this.#ready.read('XPENDING', args, { signal: this.#closing }));
+    return rows.map((row) => decodeTextReply(decodeListReply(row)[0]));
+  }
+
+  /** Reads the jobs first, so that a successful claim proves that the lease of the attempt with that version has ended. */
+  async #claim([firstId, ...otherIds]: readonly string[]): Promise<JobDelivery[]> {
+    if (firstId === undefined) return [];
+    const first = await this.#read(firstId);
+    const others = first.isSuspect === true ? [] : await Promise.all(otherIds.map((id) => this.#read(id)));
+    const deliveries = [first, ...others.filter((delivery) => delivery.isSuspect !== true)];
+    const entryIds = deliveries.map(({ entryId }) => entryId);
+    const args = [WORKER_GROUP, CONSUMER, String(this.#jobs.policy.leaseMs), ...entryIds, 'JUSTID'];
+    const reply = await this.#ready.write('XCLAIM', args, { signal: this.#closing });
+    const claimed = new Set(decodeListReply(reply).map(decodeTextReply));
+    return deliveries.filter(({ entryId }) => claimed.has(entryId));
+  }
+
+  async #read(entryId: string): Promise<JobDelivery> {
+    const { bucket, policy } = this.#jobs;
+    const fields = await bucket.stream(this.#ready.bytes).get(entryId, { signal: this.#closing });
+    const delivery = toJobDelivery({ id: entryId, fields: fields ?? {} });
+    const { job, version } = await this.#jobs.read(delivery.id);
+    return { ...delivery, claimedVersion: version, isSuspect: isSuspect(job, delivery, policy) };
+  }
+}

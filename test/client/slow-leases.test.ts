@@ -1,0 +1,120 @@
+/** Leases while writes are slow, or a node hangs. */
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { parseNodeUrl } from '../../src/client/discovery/node-selector.js';
+import { acquireLock } from '../../src/client/locks/lock.js';
+import type { LockQueues } from '../../src/client/locks/lock-queue.js';
+import { JobDeliveries } from '../../src/client/queues/deliveries.js';
+import { JobStore, WORKER_GROUP } from '../../src/client/queues/job-store.js';
+import { parseJobPolicy } from '../../src/client/queues/options.js';
+import { SYSTEM_CLOCK } from '../../src/client/timers.js';
+import type { StructureBucket } from '../../src/client/transactions/structures.js';
+import { Coordinators } from '../../src/client/transport/proxy-redirects.js';
+import { openWay } from '../support/bucket-ways.js';
+import type { FakeNode } from '../support/fakes/fake-node.js';
+
+const DEADLINE = { timeout: 120_000 };
+const NAME = Buffer.from('door');
+const { signal } = new AbortController();
+
+/** Each function prepares a call, which is repeated after 200 ms without a reply. */
+const CALLS: Record<string, (bucket: StructureBucket) => Promise<() => Promise<unknown>>> = {
+  'the request for a lock':
+    async ({ lockQueues }) =>
+    () =>
+      lockQueues.joinLockQueue(NAME, { token: 0, ttlMs: 1000, waitMs: 0 }, signal),
+  'the renewal of a lock': async ({ lockQueues }) => {
+    const { token } = await lockQueues.joinLockQueue(NAME, { token: 0, ttlMs: 1000, waitMs: 0 }, signal);
+    return () => lockQueues.joinLockQueue(NAME, { token, ttlMs: 1000, waitMs: 0 }, signal);
+  },
+  'the renewal of a job': async (bucket) => {
+    const jobs = new JobStore(bucket, 'q', parseJobPolicy({ leaseMs: 1000 }));
+    await bucket.stream(jobs.toKey('ready')).group(WORKER_GROUP).create();
+    return () => new JobDeliveries(jobs, undefined).renew(['1-1'], signal);
+  },
+};
+
+describe.each(['the Redis protocol', 'a proxy'] as const)('over %s', (way) => {
+  describe.each(Object.entries(CALLS))('%s', (_, prepare) => {
+    test.each([
+      ['takes the late reply of a slow node', 0],
+      ['reaches another node if one hangs', 1],
+    ])('%s', async (_behaviour, responding) => {
+      const open = await openWay(way);
+      const { nodes } = open;
+      onTestFinished(() => {
+        for (const node of nodes) node.release();
+        return open.close();
+      });
+      vi.spyOn(nodes[0]!.store, 'nowMs').mockReturnValue(Date.now());
+      const call = await prepare(open.bucket() as StructureBucket);
+      const reached = new Set<FakeNode>();
+      for (const node of nodes) {
+        const submit = node.data.submit.bind(node.data);
+        node.data.submit = (request) => {
+          reached.add(node);
+          node.holding = !(responding === 1 && reached.size > 1);
+          submit(request);
+        };
+      }
+      const calling = call();
+      await expect.poll(() => reached.size, DEADLINE).toBeGreaterThan(1);
+      const [first] = reached;
+      if (responding === 0) {
+        const { request, reply } = first!.held.shift()!;
+        request.completion.complete(reply);
+      }
+      await calling;
+    });
+  });
+});
+
+test('a proxy is asked for another node while the request to a silent one is still open', async () => {
+  const proxy = parseNodeUrl('http://127.0.0.1:1');
+  const coordinators = new Coordinators();
+  const ports: number[] = [];
+  for (const location of ['http://127.0.0.1:2', 'http://127.0.0.1:3'])
+    await new Promise<void>((onSilence) => {
+      const request = { method: 'POST', path: '/', headers: {}, body: undefined, onSilence } as const;
+      void coordinators.send(proxy, request, async (node, sent) => {
+        ports.push(node.port);
+        if (node !== proxy) await new Promise(() => sent.onSilence?.());
+        return { status: 307, headers: { location }, body: Buffer.alloc(0) };
+      });
+    });
+  expect(ports).toEqual([1, 2, 1, 3]);
+});
+
+describe('a lock with the default lease', () => {
+  /** Resolves to its signal after a minute in virtual time. */
+  async function holdLock(computeLatencyMs: (request: number) => number): Promise<AbortSignal> {
+    vi.useFakeTimers();
+    onTestFinished(() => void vi.useRealTimers());
+    let requests = 0;
+    const queues: LockQueues = {
+      clock: SYSTEM_CLOCK,
+      closing: undefined,
+      joinLockQueue: () =>
+        new Promise((resolve) =>
+          setTimeout(resolve, computeLatencyMs(requests++), { token: 1, isHeld: true }),
+        ),
+      leaveLockQueue: async () => {},
+    };
+    const acquiring = acquireLock(queues, NAME, undefined);
+    await vi.advanceTimersByTimeAsync(60_000);
+    return (await acquiring).signal;
+  }
+
+  test.each<[string, (request: number) => number]>([
+    ['each renewal takes 4.5 s', (request) => (request === 0 ? 0 : 4500)],
+    ['a wait has used most of the lease', (request) => (request === 0 ? 7000 : 3000)],
+    ['replies overtake each other', (request) => (request % 2 === 0 ? 0 : 9000)],
+  ])('is kept if %s', async (_, computeLatencyMs) => {
+    expect((await holdLock(computeLatencyMs)).aborted).toBe(false);
+  });
+
+  test('is lost if no reply comes within the lease', async () => {
+    expect((await holdLock((request) => (request === 0 ? 0 : 4700))).reason).toMatchObject({
+      code: 'LOCK_LOST',
+    });
+  });
+});
