@@ -1,5 +1,5 @@
 /**
- * Who answers at an address. Nodes advertise the addresses of their own network, which from behind a tunnel or outside a
+ * The identity of a node. Nodes advertise the addresses of their own network, which from behind a tunnel or outside a
  * container may lead to another cluster.
  *
  * Invariant: an address that the user has not typed gets only the login and the request for its identity, until it has shown the

@@ -1,11 +1,17 @@
 /** Detects that the loopback addresses of a cluster are those of another machine or container. */
-import { QuoinError } from '../../base/errors.js';
 import { isLoopbackHost, splitAddress } from '../../base/network/address.js';
 import type { Login } from '../transport/login.js';
 import { queryNode } from '../transport/single-request.js';
 import { isSameCluster, type NodeIdentity, parseNodeIdentity } from './node-identity.js';
 
 const PROBE_TIMEOUT_MS = 2000;
+/** The server has other users, has another certificate authority, or does not speak TLS. */
+const FOREIGN_CODES = /NOT_AUTHENTICATED|SELF_SIGNED|SIGNATURE|EPROTO|WRONG_VERSION_NUMBER/;
+
+function isForeignRejection(error: unknown): boolean {
+  if (!(error instanceof Error)) return false;
+  return ('code' in error && FOREIGN_CODES.test(String(error.code))) || isForeignRejection(error.cause);
+}
 
 /**
  * Returns whether another cluster answers at the loopback address that a node advertises. None of the loopback addresses in the
@@ -21,6 +27,6 @@ export async function detectTunnel(node: NodeIdentity, login: Login, reachedAt?:
       parseNodeIdentity(await queryNode(http, '/v1/cluster', PROBE_TIMEOUT_MS, { login })),
     );
   } catch (error) {
-    return error instanceof QuoinError && error.code === 'NOT_AUTHENTICATED';
+    return isForeignRejection(error);
   }
 }
