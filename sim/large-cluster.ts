@@ -287,13 +287,16 @@ class LargeClusterRun {
     await this.#pass(MEASURED_MS).finally(restore);
     await this.#step('the cluster is still healthy', () => this.#isHealthy(servers.length));
     const links = this.#cluster.nodes.map(() => 0);
-    for (const { dialled } of fabric.connections) links[dialled.process.node]!++;
+    // A pulse thread doubles each link of its node, and sends nothing on it while the node is idle.
+    const threads = new Set([...fabric.connections].map(({ dialled }) => dialled.process.pulseThread));
+    const connections = [...fabric.connections].filter(({ dialled }) => !threads.has(dialled.process));
+    for (const { dialled } of connections) links[dialled.process.node]!++;
     const times = servers.map(({ status }) => status.clusterTimeMs());
     const nodeSeconds = (servers.length * MEASURED_MS) / 1000;
     return {
       operations: this.#workloads.reduce((sum, { operations }) => sum + operations, 0),
       mapBytes: encodeMap(this.#map).length,
-      meanLinks: fabric.connections.size / servers.length,
+      meanLinks: connections.length / servers.length,
       maxLinks: Math.max(...links),
       messagesPerSecond: messages / nodeSeconds,
       framesPerSecond: (fabric.counters.frames - framesBefore) / nodeSeconds,

@@ -25,7 +25,7 @@ describe('a simulated cluster', () => {
     expect(result.violation).toBeUndefined();
   });
 
-  it('keeps its promises while entries wait for brief notices', async () => {
+  it('keeps its promises while entries take long to apply', async () => {
     const result = await runSimulation({ seed: '1', steps: STEPS, nodes: 3, focus: { slowEntryRate: 0.2 } });
     expect(result.violation).toBeUndefined();
     expect(result.faults.slowEntries).toBeGreaterThan(0);
