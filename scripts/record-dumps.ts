@@ -4,8 +4,8 @@
  */
 import { writeFileSync } from 'node:fs';
 import { startRedisServer } from '../test/support/processes/redis-server.js';
-import { DUMPS_FOLDER, type RecordedDump, summarizeReply } from '../test/support/recorded-dumps.js';
 import { RespError } from '../test/support/resp-client.js';
+import { DUMPS_FOLDER, type RecordedDump, summarizeReply } from '../test/types/recorded-dumps.js';
 
 const INTEGERS = '0 12 13 -1 127 128 -4096 4096 32768 -8388609 2147483648 -9223372036854775808';
 const LONG = 'long'.repeat(20);

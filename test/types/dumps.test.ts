@@ -13,8 +13,8 @@ import { encodeListpack } from '../../src/types/dump/dump-writer.js';
 import { readDumpedValue } from '../../src/types/dump/value-codec.js';
 import { bytes, command, plain, START_MS, TestMachine, type Word } from '../support/nodes/test-machine.js';
 import { type RedisServer, startRedisServer } from '../support/processes/redis-server.js';
-import { DUMPS_FOLDER, type RecordedDump, summarizeReply } from '../support/recorded-dumps.js';
 import { requireTools } from '../support/tools.js';
+import { DUMPS_FOLDER, type RecordedDump, summarizeReply } from './recorded-dumps.js';
 
 requireTools('redis-server');
 

@@ -68,7 +68,10 @@ class RowChecker {
   }
 }
 
-export async function checkTable(table: TableParts, signal: AbortSignal | undefined): Promise<TableCheck> {
+export async function checkTableRows(
+  table: TableParts,
+  signal: AbortSignal | undefined,
+): Promise<TableCheck> {
   const { bucket, layout } = table;
   // Entries mean nothing to a declaration that contradicts the catalog, so that rejects.
   const catalog = layout.parseCatalog(

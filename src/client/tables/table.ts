@@ -14,7 +14,7 @@ import {
   transactOnBuffer,
 } from '../transactions/structures.js';
 import { encodeRows, setInBatches } from './batches.js';
-import { checkTable } from './check.js';
+import { checkTableRows } from './check.js';
 import { type TableDeclaration, TableLayout } from './layout.js';
 import { clearTable, dropTable, dropTableIndex, prepareTable, rewriteTable } from './maintenance.js';
 import { type RowSource, TableReader, type UncheckedRowRange } from './reader.js';
@@ -225,7 +225,7 @@ export class BucketTable<Shape extends TableShape> extends TableRows<Shape> impl
 
   async check(options?: CallOptions): Promise<TableCheck> {
     checkBucketOptions('a table', options);
-    return await checkTable(this.parts, options?.signal);
+    return await checkTableRows(this.parts, options?.signal);
   }
 
   async clear(options?: ChangeOptions): Promise<number> {
