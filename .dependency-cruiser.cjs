@@ -42,7 +42,7 @@ const PUBLIC_FILES = {
   wal: 'end-marker format merge-segments rebuild salvage salvaged-group types write-ahead-log',
   engine: `
     checksum engine-host engines record scan-part types disk/(open-stores redo-files side-store table-names)
-    key-order/sorted-key-queue legacy/truncated-keys lmdb/(data-file find-damage) memory/(memory-engine record-table) repair/(closed-store
+    key-order/sorted-key-queue legacy/truncated-keys lmdb/(data-file find-damage) memory/(memory-engine record-table) repair/(closed-store note-loss
     damage rebuild-side rebuild-stores slot-totals) sequential/(files-note find-damage)`,
   lua: 'engine meter parse pointer table values library/redis',
   keyspace: '* replication-kinds/(index kind mencius primary raft)',

@@ -11,6 +11,7 @@ import { recordChecksum } from '../../src/engine/checksum.js';
 import { RecordTable } from '../../src/engine/memory/record-table.js';
 import type { EngineRecord, KeyHashRange } from '../../src/engine/record.js';
 import { formatKey, RecordDamaged } from '../../src/engine/repair/damage.js';
+import { type NameRange, toNameRange } from '../../src/engine/repair/note-loss.js';
 import type {
   DamageVisitor,
   DiskBatch,
@@ -30,10 +31,20 @@ export class SimulatedDiskContents {
   readonly notes = new Map<string, Buffer>();
   /** Ranges of unreadable pages, by table. */
   readonly lostRanges = new Map<string, KeyHashRange[]>();
-  /** The notes and their copy are unreadable. */
-  lacksNotes = false;
+  /** The names of the notes whose two copies are unreadable. */
+  lostNotes: readonly NameRange[] = [];
   /** Records whose headers are damaged too, so that not even their versions are known. */
   readonly #damagedHeaders = new Set<string>();
+
+  get lacksNotes(): boolean {
+    return this.lostNotes.length > 0;
+  }
+
+  /** Makes the place of a note unreadable, so that it is unknown whether the note existed. */
+  loseNote(name: string): void {
+    this.notes.delete(name);
+    this.lostNotes = [...this.lostNotes, toNameRange(name)];
+  }
 
   /** Flips a bit in a stored value, which must not be empty, without informing the store. */
   damage(tableName: string, keyHash: number, key: Buffer): void {
@@ -98,7 +109,7 @@ export class SimulatedDiskContents {
     }
     for (const [name, bytes] of notes) this.notes.set(name, Buffer.from(bytes));
     for (const [name, ranges] of lostRanges) this.lostRanges.set(name, [...ranges]);
-    this.lacksNotes = other.lacksNotes;
+    this.lostNotes = other.lostNotes;
     for (const name of other.#damagedHeaders) this.#damagedHeaders.add(name);
   }
 
@@ -107,7 +118,7 @@ export class SimulatedDiskContents {
     this.tables.clear();
     this.notes.clear();
     this.lostRanges.clear();
-    this.lacksNotes = false;
+    this.lostNotes = [];
     this.#damagedHeaders.clear();
   }
 }

@@ -9,14 +9,14 @@ import {
   type SalvagedStore,
 } from '../../src/engine/repair/salvaged-store.js';
 import type { DiskWrite, EngineKind } from '../../src/engine/types.js';
-import type { Clock } from '../../src/env/env.js';
+import type { Env } from '../../src/env/env.js';
 import { SimulatedDiskContents, SimulatedDiskStore, SimulatedDiskTable } from './disk-store.js';
 import { SimulatedSideStore } from './side-store.js';
 
-function salvage(contents: SimulatedDiskContents, hasRedoFiles: boolean): SalvagedStore {
+function salvage(contents: SimulatedDiskContents, files: SalvagedStore['files']): SalvagedStore {
   return {
-    hasRedoFiles,
-    notes: () => ({ found: contents.notes, isIntact: !contents.lacksNotes }),
+    files,
+    notes: { found: contents.notes, lost: contents.lostNotes },
     tables: () => [...contents.tables.keys()],
     *records(name, damage): Generator<DiskWrite> {
       const lost = [...(contents.lostRanges.get(name) ?? [])].sort((a, b) => a.fromKeyHash - b.fromKeyHash);
@@ -55,12 +55,11 @@ function between(lost: readonly KeyHashRange[]): KeyHashRange[] {
 export async function rebuildContents(
   home: SimulatedDiskContents,
   sides: ReadonlyMap<EngineKind, SimulatedDiskContents>,
-  clock: Clock,
-  hasRedoFiles = false,
+  { clock, disk }: Pick<Env, 'clock' | 'disk'>,
 ): Promise<RebuildReport> {
   const fresh = new SimulatedDiskContents();
   const store = new SimulatedDiskStore(fresh, { clock });
-  const report = await copySalvaged(salvage(home, hasRedoFiles), store);
+  const report = await copySalvaged(salvage(home, { directory: '', disk, clock }), store);
   let { damagedParts } = report;
   for (const [kind, contents] of sides) {
     if (contents.notes.size + contents.tables.size === 0) continue;

@@ -110,8 +110,7 @@ export class NodeStorage {
   /** Rebuilds the store for a process that cannot use it as it is. */
   rebuild(clock: Clock, process: SimulatedProcess): Promise<RebuildReport> {
     this.rebuilds++;
-    const hasRedoFiles = this.#files.view(process).list('/redo').length > 0;
-    return rebuildContents(this.#contents, this.#sideContents, clock, hasRedoFiles);
+    return rebuildContents(this.#contents, this.#sideContents, { clock, disk: this.#files.view(process) });
   }
 
   /** Whether a checkpoint has reached its commit point, and the stores are still applying its redo. */

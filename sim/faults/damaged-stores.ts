@@ -9,6 +9,8 @@
  * So no record is damaged on every replica, and at the end all damage must have been found and repaired.
  */
 import { keyHashToSlot, SLOT_COUNT, slotToFirstKeyHash } from '../../src/base/slots.js';
+import { isStorageNote, noteName } from '../../src/engine/engine-host.js';
+import { DAMAGE_NOTE } from '../../src/engine/repair/damage.js';
 import { SimulationViolation } from '../checkers/violation.js';
 import type { SimulatedCluster } from '../cluster.js';
 import type { ClusterNode } from '../cluster-node.js';
@@ -101,9 +103,18 @@ export class DamagedStores {
   }
 
   #loseNotes(contents: SimulatedDiskContents): void {
-    if (contents.notes.size === 0) return;
-    contents.lacksNotes = true;
-    for (const name of [...contents.notes.keys()]) if (this.#random.chance(0.5)) contents.notes.delete(name);
+    // A log that has lost its note gets a whole state, which would hide what the other losses do.
+    const sparesLogs = this.#random.chance(0.5);
+    for (const name of [...contents.notes.keys()]) {
+      if ((sparesLogs && !isStorageNote(name)) || !this.#random.chance(0.5)) continue;
+      contents.loseNote(name);
+      // A table's list of damage would be on the same page as its statistics.
+      const table = /^engine\/(.*)\/slots/.exec(name)?.[1];
+      if (table === undefined || !isOfBucket(table)) continue;
+      contents.loseNote(noteName(table, DAMAGE_NOTE));
+      // The list was the only trace of the records that earlier damage had destroyed.
+      contents.tables.get(table)?.clear();
+    }
   }
 
   #corruptAll(node: ClusterNode): void {

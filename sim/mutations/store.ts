@@ -1,4 +1,6 @@
 /** Planted bugs of nodes whose disk stores are damaged, or lose slots: see `index.ts`. */
+
+import { DamageTracker } from '../../src/engine/repair/damage.js';
 import { UNREADABLE } from '../../src/protocol/quorum/types.js';
 import { LogGroups } from '../../src/replication/log/log-groups.js';
 import { SlotMajorityChecker } from '../../src/replication/log/transfer/slot-majority-checker.js';
@@ -43,6 +45,18 @@ const QUICK_DAMAGE: Focus = {
   damageStoresEveryMs: 25,
   lostStoreRate: 0,
   checkpointIntervalMs: 100,
+};
+
+/** One node often loses notes, and the others keep their logs, so that no snapshot replaces its records. */
+const LOST_NOTES: Focus = {
+  ...QUICK_DAMAGE,
+  lostStoreRate: 1,
+  damageStoresEveryMs: 300,
+  thinkMeanMs: 30,
+  counterClients: 8,
+  eventualClients: 0,
+  engine: 'lmdb',
+  limits: { retainedLogEntries: 10_000 },
 };
 
 /** Slots of linearizable buckets that become unreadable, or differ at the end. */
@@ -119,6 +133,16 @@ export const STORE_MUTATIONS: readonly Mutation[] = [
             return record === UNREADABLE ? undefined : record;
           },
       ),
+  },
+  {
+    name: 'lost-damage-list-is-empty',
+    sentence: 'A table whose list of damage is lost counts as intact, so a destroyed key reads as absent.',
+    checker: 'exactly once',
+    focus: LOST_NOTES,
+    steps: 30_000,
+    nodes: 3,
+    firstSeed: 1,
+    apply: () => patchMethod(DamageTracker.prototype, 'addDoubt', () => () => {}),
   },
   {
     name: 'damaged-record-becomes-older',

@@ -11,7 +11,7 @@ import { MEMORY_GUARD } from '../base/memory/guard.js';
 import { OLD_SPACE_BYTES } from '../base/memory/heap.js';
 import type { ClusterMap } from '../cluster/map.js';
 import type { NodeConfiguration } from '../config/types.js';
-import { checkEngine, openStores } from '../engine/disk/open-stores.js';
+import { checkEngine, openCheckedStores } from '../engine/disk/open-stores.js';
 import { rebuildStores } from '../engine/repair/rebuild-stores.js';
 import type { Network } from '../env/env.js';
 import type { ClientServices } from '../env/real/grpc-network.js';
@@ -192,7 +192,7 @@ export async function serveNode(
     env: opensPorts ? env : { ...env, network: createClosedNetwork(end) },
     logger,
     traffic,
-    openDiskStore: (directory) => openStores({ directory, clock: env.clock, disk: env.disk }),
+    openDiskStore: (directory) => openCheckedStores({ directory, clock: env.clock, disk: env.disk }),
     rebuildDiskStore: (directory) => rebuildStores({ directory, clock: env.clock, disk: env.disk }),
     checkEngine: (kind) => checkEngine(kind, env.disk),
     users,

@@ -384,7 +384,7 @@ export const ERRORS = {
     definite: true,
     retriable: true,
     remedy:
-      'A stored record fails its checksum. It is repaired as soon as another replica can supply it. When no replica has it any more, which the log of the node says, write the key again or delete it.',
+      'A stored record fails its checksum. It is repaired as soon as another replica can supply it. When no replica has it any more, which the log of the node says, write the key again or delete it. For keys in doubt after damaged metadata, see docs/operate/damage.md.',
   },
   SYNC_FAILED: {
     resp: 'ERR',

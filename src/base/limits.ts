@@ -144,6 +144,8 @@ export const LIMITS = {
   maxBufferedSlotBytes: 16 * MIB,
   /** Average number of keys in a section of a large slot. Replicas compare such slots section by section. */
   sectionKeys: 1024,
+  /** A slot that is in doubt remembers this many deleted keys as absent. Each one adds to a note that checkpoints rewrite. */
+  maxDeletionsInDoubt: 4096,
   /** The key order of more keys than this outgrows its cache, so they are copied and restored in sorted runs. */
   maxUnsortedKeys: 1024 * 1024,
   /** The keys and values of such a run. It is about as large as a checkpoint, which then writes each page once for many keys. */

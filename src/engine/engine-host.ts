@@ -21,17 +21,13 @@ import { KeyOrder } from './key-order/key-order.js';
 import { PageCache } from './key-order/page-cache.js';
 import { InterruptedCheckpoint } from './ledger/interrupted-checkpoint.js';
 import type { LedgeredEngine } from './ledger/ledger.js';
-import {
-  DAMAGE_NOTE,
-  LedgerEngine,
-  type LedgerEngineOptions,
-  ledgerEngineNotes,
-} from './ledger/ledger-engine.js';
+import { LedgerEngine, type LedgerEngineOptions, ledgerEngineNotes } from './ledger/ledger-engine.js';
 import { type LoadingPause, PersistentMemoryEngine } from './ledger/persistent-memory-engine.js';
 import { MemoryEngine } from './memory/memory-engine.js';
 import type { KeyHashRange } from './record.js';
 import { RangeCache } from './record-ranges/range-cache.js';
 import { RangeReader } from './record-ranges/range-reader.js';
+import { DAMAGE_NOTE } from './repair/damage.js';
 import type {
   DiskStore,
   DiskTable,
@@ -74,8 +70,6 @@ export interface HostedTable {
   /** The table on disk, if the engine serves reads from memory. */
   readonly disk: DiskTable | undefined;
 }
-/** Name of the note which says that this store was rebuilt from a damaged one, so other notes may have been lost. */
-export const LOST_NOTES_NOTE = 'stores/lost-notes';
 
 /** Prefix of the engines' own notes; the caller's notes must not begin with it. */
 const ENGINE_NOTES = 'engine/';
@@ -108,6 +102,7 @@ export class EngineHost {
   #interrupted: InterruptedCheckpoint | undefined;
   #failure: Error | undefined;
   #closed = false;
+  #ignoresDoubts = false;
 
   /** The disk store is opened when it is first needed. */
   constructor(options: { readonly openDiskStore: () => DiskStore; readonly clock: Pick<Clock, 'defer'> }) {
@@ -153,7 +148,7 @@ export class EngineHost {
   }
 
   /** Returns the tables of the last checkpoint, including those that it has yet to create. */
-  #listTables(): string[] {
+  listTables(): string[] {
     const stored = this.#store().tables();
     if (this.#interrupted === undefined) return stored;
     return [...new Set([...stored, ...this.#interrupted.generations.keys()])];
@@ -212,7 +207,7 @@ export class EngineHost {
   has(bucket: HostedBucket): boolean {
     const name = formatTableName(bucket);
     if (this.#engines.has(name) || this.#loaded.has(name)) return true;
-    return !this.#dropped.has(name) && !this.#dropping.has(name) && this.#listTables().includes(name);
+    return !this.#dropped.has(name) && !this.#dropping.has(name) && this.listTables().includes(name);
   }
 
   /** Cancels a pending drop of the table. Returns whether the table was dropped and may still be on disk. */
@@ -254,6 +249,32 @@ export class EngineHost {
   #restoreDamage(name: string, { damage }: Engine): void {
     const known = this.#store().note(noteName(name, DAMAGE_NOTE));
     if (known !== undefined) damage.restore(known);
+    damage.ignoresDoubts = this.#ignoresDoubts;
+  }
+
+  /** Runs `work` as if the keys in doubt were absent. That repeats a write which was acknowledged before the doubt arose. */
+  withoutDoubts(work: () => void): void {
+    this.#ignoreDoubts(true);
+    try {
+      work();
+    } finally {
+      this.#ignoreDoubts(false);
+    }
+  }
+
+  #ignoreDoubts(ignores: boolean): void {
+    this.#ignoresDoubts = ignores;
+    for (const { damage } of this.#engines.values()) damage.ignoresDoubts = ignores;
+  }
+
+  /** Changes notes of the last checkpoint, including those of engines. */
+  commitNotes(notes: ReadonlyMap<string, Buffer | undefined>): Promise<void> {
+    invariant(this.#engines.size === 0 && !this.#checkpointing, 'notes change only before engines read them');
+    return new Promise((resolve, reject) => {
+      this.#store().commit({ tables: new Map(), notes }, (error) =>
+        error === undefined ? resolve() : reject(error),
+      );
+    });
   }
 
   /** Opens the staging table for a slot that arrives in chunks through the log with this number. */
@@ -311,7 +332,7 @@ export class EngineHost {
   /** Drops the engines of a bucket and of its collections' elements. The next checkpoint removes their tables. */
   drop({ id }: { readonly id: number }): void {
     const orders = [id, toElementsBucketId(id)].map(formatOrderTableName);
-    for (const name of [...this.#engines.keys(), ...this.#listTables()]) {
+    for (const name of [...this.#engines.keys(), ...this.listTables()]) {
       const bucketId = parseBucketId(name);
       const belongsToBucket = bucketId !== undefined && toOwnerBucketId(bucketId) === id;
       if (!belongsToBucket && !orders.includes(name)) continue;
@@ -323,7 +344,7 @@ export class EngineHost {
 
   /** Ids of the buckets that have a table on disk. */
   storedBuckets(): number[] {
-    return this.#listTables()
+    return this.listTables()
       .flatMap((name) => parseBucketId(name) ?? [])
       .filter((id) => !isElementsBucket(id));
   }

@@ -13,6 +13,7 @@ import { DiskSpaceMonitor, limitTransactions } from '../recovery/disk-space/disk
 import { LogAbandonedError, repairLog } from '../recovery/log-repair/log-repair.js';
 import { lacksRecords } from '../recovery/log-repair/lost-records.js';
 import { repairSmallFiles } from '../recovery/log-repair/small-files.js';
+import { hasUnrecordedDoubts, listUnknownLosses, recordDoubts } from '../recovery/lost-notes.js';
 import { DirectoryMirror } from '../recovery/mirror/mirror.js';
 import { listCopyDirectories } from '../recovery/mirror/store-copy.js';
 import { LOG_PROTOCOLS } from '../replication/log/protocols.js';
@@ -218,8 +219,16 @@ async function openNode(
         {},
         'the machine has restarted, and the latest writes may not have been synced: the other nodes are asked for them',
       );
-    await engines.recover({ mayDefer: true });
+    const hasLostNotes = hasUnrecordedDoubts(host);
+    await engines.recover({ mayDefer: !hasLostNotes });
     const stored = new KnownMap(env.disk, directory).stored()?.newest;
+    if (hasLostNotes) await recordDoubts(host, stored, self.id, log);
+    const losses = stored === undefined ? [] : listUnknownLosses(host, stored, self.id);
+    if (losses.length > 0)
+      dependencies.logger.error(
+        { directory, buckets: losses.map(({ name }) => name) },
+        'the only copy of these buckets may lack keys, and reads of them fail: restore a backup, or stop the node and run `quoin recover DIR --accept-loss`',
+      );
     if (stored !== undefined)
       await loadMemoryBuckets({
         engines,

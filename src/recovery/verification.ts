@@ -6,12 +6,14 @@
 
 import { unsealJson } from '../base/encoding/sealed-json.js';
 import { asError } from '../base/errors.js';
+import { KEY_HASH_END } from '../base/slots.js';
 import { REDO_FILES_NOTE } from '../engine/disk/redo-files.js';
 import type { SideStore } from '../engine/disk/side-store.js';
 import { SIDE_ENGINES, type SideEngine } from '../engine/engines.js';
 import { dataFilePath } from '../engine/lmdb/data-file.js';
-import { findDamage, readNote } from '../engine/lmdb/find-damage.js';
+import { findDamage, readNotes } from '../engine/lmdb/find-damage.js';
 import { ClosedStore } from '../engine/repair/closed-store.js';
+import { DAMAGE_NOTE, DamageTracker } from '../engine/repair/damage.js';
 import { findSideDamage } from '../engine/repair/rebuild-side.js';
 import { FILES_NOTE } from '../engine/sequential/files-note.js';
 import { findFileDamage } from '../engine/sequential/find-damage.js';
@@ -115,7 +117,7 @@ const FILE_DIRECTORIES = { [FILES_NOTE]: 'memory', [REDO_FILES_NOTE]: 'redo' };
 function checkSequentialFiles({ disk, directory }: StoppedNode): readonly DamageFinding[] {
   const store = `${directory}/store`;
   return Object.entries(FILE_DIRECTORIES).flatMap(([name, files]) => {
-    const note = readNote(disk, store, name);
+    const note = readNotes(disk, store).note(name);
     if (note === undefined) return [];
     return findFileDamage(disk, `${store}/${files}`, note).map(({ path, concerns }) => ({
       file: path,
@@ -125,14 +127,26 @@ function checkSequentialFiles({ disk, directory }: StoppedNode): readonly Damage
   });
 }
 
+/** Reports the doubts that no replica could end. The rebuilt files themselves are intact. */
+function checkDoubts({ disk, directory }: StoppedNode): readonly DamageFinding[] {
+  const file = `${directory}/store`;
+  const { names, note } = readNotes(disk, file);
+  return names.flatMap((name) => {
+    const [, table, kind] = name.split('/');
+    const parts =
+      kind === DAMAGE_NOTE ? [...DamageTracker.decode(note(name)).listParts(0, KEY_HASH_END)] : [];
+    if (!parts.some(({ isDoubt, isLost }) => isDoubt === true && isLost)) return [];
+    return { file, offset: undefined, concerns: `table ${table}: keys are in doubt after earlier damage` };
+  });
+}
+
 function checkSideStore(
   { disk, directory }: StoppedNode,
   kind: SideEngine,
   side: SideStore | undefined,
 ): readonly DamageFinding[] {
   const store = `${directory}/store`;
-  const note = (name: string): Buffer | undefined => readNote(disk, store, name);
-  return findSideDamage({ note }, kind, side).map((concerns) => ({
+  return findSideDamage(readNotes(disk, store), kind, side).map((concerns) => ({
     file: `${store}/${kind}`,
     offset: undefined,
     concerns,
@@ -155,7 +169,7 @@ function checkCollections(
 
 async function checkStores(node: StoppedNode): Promise<readonly DamageFinding[]> {
   const store = `${node.directory}/store`;
-  const found = [checkStore(node), checkSequentialFiles(node)];
+  const found = [checkStore(node), checkDoubts(node), checkSequentialFiles(node)];
   const sides: SideStore[] = [];
   try {
     for (const kind of SIDE_ENGINES) {

@@ -12,8 +12,8 @@ import { REDO_SYNC_BYTES, RedoFiles } from '../../src/engine/disk/redo-files.js'
 import { RetryingSideStore } from '../../src/engine/disk/retrying-side-store.js';
 import { RetryingStore } from '../../src/engine/disk/retrying-store.js';
 import { noteName } from '../../src/engine/engine-host.js';
-import { DAMAGE_NOTE, RECOUNT_NOTE } from '../../src/engine/ledger/ledger-engine.js';
-import { DamageTracker } from '../../src/engine/repair/damage.js';
+import { RECOUNT_NOTE } from '../../src/engine/ledger/ledger-engine.js';
+import { DAMAGE_NOTE, DamageTracker } from '../../src/engine/repair/damage.js';
 import { PartWriter } from '../../src/engine/sequential/part.js';
 import { SequentialStore } from '../../src/engine/sequential/sequential-store.js';
 import type { DiskBatch, DiskWrite } from '../../src/engine/types.js';

@@ -164,6 +164,11 @@ test.each([
     const rebuilt = host();
     await rebuilt.recover();
     expect(rebuilt.note('group/1') !== undefined).toBe(resumes);
+    if (!resumes) {
+      const { keyHash, key } = writeOf('key', '');
+      expect(() => rebuilt.open(BUCKET).get(keyHash, key)).toThrow(RecordDamaged);
+      expect(readdirSync(join(directory, 'redo.damaged'))).toEqual(['3.000001']);
+    }
     await rebuilt.close();
     // A single node without its state tries a rebuild at every start.
     await rebuildStores({ directory, clock, disk });

@@ -7,13 +7,14 @@ import { KEY_HASH_END, SLOT_COUNT } from '../../src/base/slots.js';
 import { DiskStores } from '../../src/engine/disk/disk-stores.js';
 import { openStores } from '../../src/engine/disk/open-stores.js';
 import { RedoFiles } from '../../src/engine/disk/redo-files.js';
-import { EngineHost, LOST_NOTES_NOTE } from '../../src/engine/engine-host.js';
-import { readNote } from '../../src/engine/lmdb/find-damage.js';
+import { EngineHost } from '../../src/engine/engine-host.js';
+import { readNotes } from '../../src/engine/lmdb/find-damage.js';
 import { LmdbDiskStore } from '../../src/engine/lmdb/lmdb-disk-store.js';
 import { unlessDamaged } from '../../src/engine/repair/damage.js';
 import { createPart, FILES_NOTE } from '../../src/engine/sequential/files-note.js';
 import { findFileDamage } from '../../src/engine/sequential/find-damage.js';
 import { PartWriter } from '../../src/engine/sequential/part.js';
+import { salvageFiles } from '../../src/engine/sequential/salvage-files.js';
 import { SequentialStore } from '../../src/engine/sequential/sequential-store.js';
 import type { DiskStore, DiskWrite, Engine } from '../../src/engine/types.js';
 import { RealClock } from '../../src/env/real/clock.js';
@@ -39,7 +40,7 @@ function sizeOf(directory: string): number {
 
 /** Returns the damage that `quoin verify` would find. */
 function damageOf(directory: string): readonly unknown[] {
-  return findFileDamage(disk, `${directory}/memory`, readNote(disk, directory, FILES_NOTE)!);
+  return findFileDamage(disk, `${directory}/memory`, readNotes(disk, directory).note(FILES_NOTE)!);
 }
 
 testDiskStore('files of memory engines beside LMDB', async () => {
@@ -83,16 +84,41 @@ test('a file that is created by a later checkpoint than its part survives a powe
   expect(contents(open().openTable('t', 'memory'))).toEqual([['key', 'value']]);
 });
 
-test('a table whose list of files is lost counts as damaged, not as empty', async () => {
+test('the files of a lost home store are set aside', async () => {
   const options = { directory: '/memory', clock, disk: memoryDisk() };
   const createHome = () => new SimulatedDiskStore(new SimulatedDiskContents(), { clock });
   const store = new SequentialStore(createHome(), options);
   store.openTable('t', 'memory');
   await commit(store, { tables: new Map([['t', [writeOf('key', 'value')]]]) });
-  const salvaged = createHome();
-  await commit(salvaged, { notes: new Map([[LOST_NOTES_NOTE, Buffer.from('1')]]) });
-  const table = new SequentialStore(salvaged, options).openTable('t', 'memory');
-  expect(() => contents(table)).toThrow('table t fails its checksum');
+  await new SequentialStore(createHome(), options).recover();
+  expect(options.disk.list('/memory.damaged')).toEqual(['t.000001']);
+});
+
+test('a lost list of files is made again from the newest file of each part, up to its last whole block', async () => {
+  const options = { directory: '/memory', clock, disk: memoryDisk() };
+  const home = new SimulatedDiskStore(new SimulatedDiskContents(), { clock });
+  const store = new SequentialStore(home, options);
+  store.openTable('t', 'memory');
+  await commit(store, { tables: new Map([['t', [writeOf('flushed', 'value')]]]) });
+  // Sizes like these split the table into parts.
+  const counts = { keyCountInSlot: () => 1, addSlotBytes: (sizes: Float64Array) => void sizes.fill(1 << 20) };
+  await commit(store, {
+    tables: new Map([['t', [writeOf('a', '1'), writeOf('b', '2')]]]),
+    cleared: new Map([['t', [{ fromKeyHash: 0, toKeyHash: KEY_HASH_END }]]]),
+    counts: new Map([['t', counts]]),
+  });
+  const [replaced, torn] = options.disk
+    .list('/memory')
+    .sort()
+    .map((name) => `/memory/${name}`);
+  const file = options.disk.open(torn!, { create: false });
+  file.writeAt(512, Buffer.from('QMB1'));
+  file.close();
+  const { note, omitted } = salvageFiles(options.disk, '/memory');
+  expect([...omitted].sort()).toEqual([replaced, torn]);
+  await commit(home, { notes: new Map([[FILES_NOTE, note]]) });
+  const table = new SequentialStore(home, options).openTable('t', 'memory');
+  expect(Object.fromEntries(contents(table))).toEqual({ a: '1', b: '2' });
 });
 
 test('a copy has the files of a checkpoint that is decided and not yet complete', async () => {

@@ -25,7 +25,7 @@ function write(store: LmdbDiskStore, table: string, writes: readonly DiskWrite[]
   store.openTable(table);
   return commit(store, {
     tables: new Map([[table, writes]]),
-    notes: new Map([[table, Buffer.from(`${writes.length}`)]]),
+    notes: new Map([[`engine/${table}/recount`, Buffer.from(`${writes.length}`)]]),
   });
 }
 
@@ -129,8 +129,8 @@ test('writes, clears, drops and notes between the steps all reach the new file',
         [`u${round % 3}`, listWrites(3, VALUE, round)],
       ]),
       notes: new Map([
-        [`n${round}`, Buffer.from('x')],
-        [`n${round - 2}`, undefined],
+        [`group/${round + 2}`, Buffer.from('x')],
+        [`group/${round}`, undefined],
       ]),
     });
   };

@@ -2,23 +2,29 @@
 import { existsSync } from 'node:fs';
 import type { Command } from 'commander';
 import { QuoinError } from '../../base/errors.js';
-import { openStores } from '../../engine/disk/open-stores.js';
+import { KnownMap } from '../../cluster/known-map.js';
+import { openStores, type StoreOptions } from '../../engine/disk/open-stores.js';
+import { EngineHost } from '../../engine/engine-host.js';
 import { dataFilePath } from '../../engine/lmdb/data-file.js';
-import { findDamage } from '../../engine/lmdb/find-damage.js';
+import { findDamage, readNotes } from '../../engine/lmdb/find-damage.js';
 import { readKeptNote, rebuildStores } from '../../engine/repair/rebuild-stores.js';
+import type { DiskStore } from '../../engine/types.js';
 import type { Env } from '../../env/env.js';
 import { realEnv } from '../../env/real/index.js';
 import { checkPathAccess } from '../../env/real/permissions.js';
-import { requireReadable } from '../../node/directory/identity.js';
+import { readOwner, requireReadable } from '../../node/directory/identity.js';
+import { checkNoRecovery } from '../../node/directory/new-cluster/marker.js';
 import { ClusterRecovery } from '../../node/directory/new-cluster/recovery.js';
 import type { RecoveredBucket, RecoveryReport } from '../../node/directory/new-cluster/report.js';
 import { DAMAGED_STORE_FILE } from '../../recovery/damaged-store.js';
+import { acceptLosses, hasUnrecordedDoubts, listUnknownLosses } from '../../recovery/lost-notes.js';
 import { canPrompt, promptToConfirm } from '../confirmation.js';
 import { type CliContext, type CliIo, printJson, printLine, quoteForShell } from '../io.js';
 import { parseSkippedCommands } from '../start/skipped-commands.js';
 import { formatTable } from '../table.js';
 
 interface RecoverOptions {
+  readonly acceptLoss?: boolean;
   readonly yes?: boolean;
   readonly dryRun?: boolean;
   readonly skipCommand?: readonly string[];
@@ -29,9 +35,12 @@ const HELP = `
 Use it when a majority of the nodes is gone for good. Writes that had not reached this node are lost, and the other
 members can never join the new cluster. Copy the directory first. An interrupted recovery continues when it is run again.
 
+With --accept-loss the node stays in its cluster. Use that when damage has left keys of a bucket's only copy in doubt.
+
 Examples:
   $ quoin recover /var/lib/quoin --dry-run
   $ quoin recover /var/lib/quoin
+  $ quoin recover /var/lib/quoin --accept-loss
   $ quoin recover .quoin/n1 --yes --json`;
 
 function checkDirectory(directory: string): void {
@@ -47,6 +56,13 @@ function checkDirectory(directory: string): void {
     });
 }
 
+function openWithoutWaiting(store: StoreOptions): DiskStore {
+  const stores = openStores(store);
+  // On a full disk the command fails with that reason, and can be run again.
+  stores.stopWaiting?.();
+  return stores;
+}
+
 function inspect(env: Env, directory: string, options: RecoverOptions): ClusterRecovery {
   const { disk, clock } = env;
   const skippedCommands = parseSkippedCommands(options.skipCommand);
@@ -57,12 +73,7 @@ function inspect(env: Env, directory: string, options: RecoverOptions): ClusterR
     env,
     directory,
     readNote: (name) => readKeptNote(store, name),
-    openDiskStore: () => {
-      const stores = openStores(store);
-      // On a full disk the command fails with that reason, and can be run again.
-      stores.stopWaiting?.();
-      return stores;
-    },
+    openDiskStore: () => openWithoutWaiting(store),
     rebuildDiskStore: isDamaged ? () => rebuildStores(store) : undefined,
     skippedCommands,
   });
@@ -107,18 +118,60 @@ function describeNextStep(directory: string, { node, clusterName, wasShard }: Re
   return `Start it with: quoin start --set ${settings.map(quoteForShell).join(' ')}`;
 }
 
-async function recover(io: CliIo, env: Env, directory: string, options: RecoverOptions): Promise<void> {
+async function confirm(io: CliIo, prompt: string, options: RecoverOptions): Promise<boolean> {
   const { yes = false, dryRun = false, json = false } = options;
-  const recovery = inspect(env, directory, options);
-  const { report } = recovery;
-  if (!json) printReport(io, report);
   if (!dryRun && !yes && !canPrompt(io, json))
     throw new QuoinError(
       'USAGE',
       'nothing was changed: without a terminal, and with --json, confirm with --yes',
     );
-  const isConfirmed =
-    !dryRun && (yes || (await promptToConfirm(`Make ${report.node} the only member of a new cluster?`)));
+  return !dryRun && (yes || (await promptToConfirm(prompt)));
+}
+
+function describeLoss(buckets: readonly string[]): string {
+  if (buckets.length === 0)
+    return 'This node has no sole copy with keys in doubt. A bucket with other replicas is repaired from these.';
+  return `These buckets have keys in doubt: ${buckets.join(', ')}.
+Keys without a readable record will be absent. The others get their stored values, which may be outdated.`;
+}
+
+async function acceptLoss(io: CliIo, env: Env, directory: string, options: RecoverOptions): Promise<void> {
+  const { disk, clock } = env;
+  const store = { disk, clock, directory: `${directory}/store` };
+  checkNoRecovery(disk, directory);
+  const notes = readNotes(disk, store.directory);
+  if (existsSync(`${directory}/${DAMAGED_STORE_FILE}`) || !notes.isIntact || hasUnrecordedDoubts(notes))
+    throw new QuoinError('CHECKPOINT_DAMAGED', 'nothing was changed: the store has not been rebuilt yet', {
+      remedy: 'Start the node, which finds out what is lost. Then stop it, and run this command again.',
+    });
+  const map = new KnownMap(disk, directory).stored()?.newest;
+  const lost = map === undefined ? [] : listUnknownLosses(notes, map, readOwner(disk, directory) ?? '');
+  const buckets = lost.map(({ name }) => name);
+  if (options.json !== true) printLine(io.stdout, describeLoss(buckets));
+  const isAccepted = lost.length > 0 && (await confirm(io, 'Accept the loss?', options));
+  if (isAccepted) {
+    const engines = new EngineHost({ openDiskStore: () => openWithoutWaiting(store), clock });
+    try {
+      await engines.recover();
+      await acceptLosses(engines, lost);
+    } finally {
+      await engines.close();
+    }
+  }
+  if (options.json === true) printJson(io, { accepted: isAccepted, directory, buckets });
+  else
+    printLine(
+      io.stdout,
+      isAccepted ? 'The loss is accepted. Start the node as before.' : 'nothing was changed',
+    );
+}
+
+async function recover(io: CliIo, env: Env, directory: string, options: RecoverOptions): Promise<void> {
+  const { json = false } = options;
+  const recovery = inspect(env, directory, options);
+  const { report } = recovery;
+  if (!json) printReport(io, report);
+  const isConfirmed = await confirm(io, `Make ${report.node} the only member of a new cluster?`, options);
   const clusterId = isConfirmed ? await recovery.run() : null;
   if (json) printJson(io, { recovered: isConfirmed, directory, clusterId, ...report });
   else if (isConfirmed)
@@ -137,6 +190,7 @@ export function addRecoverCommand(program: Command, { io }: CliContext): void {
       '--skip-command <position...>',
       'do not apply a logged command that fails; the error names its position',
     )
+    .option('--accept-loss', 'make no new cluster; treat the keys that damage has left in doubt as absent')
     .option('--json', 'print a JSON object')
     .addHelpText('after', HELP)
     .action(async (directory: string, options: RecoverOptions) => {
@@ -147,7 +201,7 @@ export function addRecoverCommand(program: Command, { io }: CliContext): void {
       // The timers of the stores do not keep the process alive.
       const keepAlive = setInterval(() => {}, 60_000);
       try {
-        await recover(io, env, directory, options);
+        await (options.acceptLoss === true ? acceptLoss : recover)(io, env, directory, options);
       } finally {
         clearInterval(keepAlive);
         lock.release();

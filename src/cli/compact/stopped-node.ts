@@ -2,7 +2,7 @@
 
 import { existsSync } from 'node:fs';
 import { QuoinError } from '../../base/errors.js';
-import { openStores } from '../../engine/disk/open-stores.js';
+import { openCheckedStores } from '../../engine/disk/open-stores.js';
 import { parseBucketId } from '../../engine/disk/table-names.js';
 import { EngineHost } from '../../engine/engine-host.js';
 import { dataFilePath } from '../../engine/lmdb/data-file.js';
@@ -43,7 +43,7 @@ export async function compactDirectory(directory: string): Promise<CompactionRes
   // The timers of the stores do not keep the process alive.
   const keepAlive = setInterval(() => {}, 60_000);
   try {
-    const stores = openStores({ disk, clock: new RealClock(), directory: store });
+    const stores = openCheckedStores({ disk, clock: new RealClock(), directory: store });
     try {
       stores.stopWaiting?.();
       await limitTransactions(stores.file!, disk, directory);

@@ -22,10 +22,10 @@ import type { Clock } from '../../env/env.js';
 import { isTransientDiskError } from '../../env/system-errors.js';
 import { noteName } from '../engine-host.js';
 import { isSideEngine } from '../engines.js';
-import { DAMAGE_NOTE, RECOUNT_NOTE } from '../ledger/ledger-engine.js';
+import { RECOUNT_NOTE } from '../ledger/ledger-engine.js';
 import { readRedoTable } from '../legacy/redo-table.js';
 import type { KeyHashRange } from '../record.js';
-import type { DamageTracker, RecordDamaged } from '../repair/damage.js';
+import { DAMAGE_NOTE, type DamageTracker, type RecordDamaged } from '../repair/damage.js';
 import { commitTo } from '../repair/salvaged-store.js';
 import type {
   BatchThrottle,

@@ -2,6 +2,7 @@
 import { invariant } from '../../base/errors.js';
 import type { Clock, Disk } from '../../env/env.js';
 import { isSideEngine, SIDE_ENGINES, type SideEngine } from '../engines.js';
+import { requireIntactNotes } from '../lmdb/find-damage.js';
 import { LmdbDiskStore } from '../lmdb/lmdb-disk-store.js';
 import { loadRocksDb } from '../rocksdb/library.js';
 import { RocksDbStore } from '../rocksdb/rocksdb-store.js';
@@ -48,6 +49,12 @@ export function openStores(options: StoreOptions): DiskStore {
   const stores = new DiskStores({ clock, home, openSide, existingSides: existing, redoFiles });
   const all = new SequentialStore(stores, { ...options, directory: `${options.directory}/memory` });
   return new RetryingStore({ store: all, clock });
+}
+
+/** Like `openStores`, for a node's stores, whose notes are checked first. */
+export function openCheckedStores(options: StoreOptions): DiskStore {
+  requireIntactNotes(options.disk, options.directory);
+  return openStores(options);
 }
 
 /** Throws when this installation cannot run the engine. */

@@ -4,6 +4,8 @@
  * named by their own id (`toElementsBucketId`). Tables of the node itself have words as names.
  */
 import { getKeyMapping, type KeyMapping } from '../../base/key-mapping.js';
+import { KEY_HASH_END, slotToFirstKeyHash } from '../../base/slots.js';
+import type { KeyHashRange } from '../record.js';
 
 const BUCKET_TABLE_NAME = /^(\d+)(?:-(\d+))?$/;
 
@@ -30,4 +32,11 @@ export function getTableKeyMapping(name: string): KeyMapping | undefined {
   const [isOfBucket, id, slot] = BUCKET_TABLE_NAME.exec(name) ?? [];
   if (isOfBucket === undefined) return undefined;
   return getKeyMapping({ id: Number(id), ...(slot === undefined ? {} : { slot: Number(slot) }) });
+}
+
+/** Returns the key hashes that a table can have. */
+export function getTableRange(name: string): KeyHashRange {
+  const slot = BUCKET_TABLE_NAME.exec(name)?.[2];
+  if (slot === undefined) return { fromKeyHash: 0, toKeyHash: KEY_HASH_END };
+  return { fromKeyHash: slotToFirstKeyHash(Number(slot)), toKeyHash: slotToFirstKeyHash(Number(slot) + 1) };
 }

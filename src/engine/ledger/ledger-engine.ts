@@ -24,7 +24,7 @@ import type { KeyOrder } from '../key-order/key-order.js';
 import { mergeOrder } from '../merge-order.js';
 import type { EngineRecord } from '../record.js';
 import type { RangeReader } from '../record-ranges/range-reader.js';
-import { DamageTracker, RecordDamaged, unlessDamaged } from '../repair/damage.js';
+import { DAMAGE_NOTE, DamageTracker, RecordDamaged, unlessDamaged } from '../repair/damage.js';
 import { type CountedRecords, type CountVisitor, SlotRecount } from '../repair/slot-recount.js';
 import { SlotStatistics, STATISTICS_PAGES } from '../slot-statistics.js';
 import type {
@@ -75,7 +75,7 @@ export interface LedgerEngineOptions {
 
 export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
   readonly kind: EngineKind;
-  readonly damage = new DamageTracker();
+  readonly damage: DamageTracker = new DamageTracker((keyHash, key) => this.#findExisting(keyHash, key));
   readonly #disk: DiskTable;
   readonly #isExpendable: boolean;
   /** Key hashes are not derived from the keys. */
@@ -390,6 +390,7 @@ export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
       // Writing the same record again repairs a damaged one.
       if (order < 0 || (order === 0 && damaged === undefined)) return order === 0 ? 'equal' : 'older';
     }
+    if (damaged !== undefined) this.damage.healLostRange(keyHash, key);
     if (exists && damaged?.key !== undefined && damaged.version !== 0) this.damage.heal(keyHash, key);
     this.#ledger.active.table.put(keyHash, key, value, version, expiresAtMs, checksum);
     this.#account(exists, keyHash, key, value, recordDigest(checksum, key.length, version, expiresAtMs));
@@ -567,12 +568,14 @@ export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
   }
 
   clearSlot(slot: number): void {
+    // The order may still have the keys of destroyed records.
+    const wasInDoubt = this.damage.hasDoubt(slotToFirstKeyHash(slot), slotToFirstKeyHash(slot + 1));
     this.damage.clearRange(slotToFirstKeyHash(slot), slotToFirstKeyHash(slot + 1));
     this.#ledger.active.clearSlot(slot);
     const hadKeys = this.#statistics.keysInSlot(slot) > 0;
     this.#statistics.clearSlot(slot);
     this.#recount.clearedSlot(slot);
-    if (hadKeys) this.keyOrder?.clearedSlot(slot);
+    if (hadKeys || wasInDoubt) this.keyOrder?.clearedSlot(slot);
     this.ranges?.index.clear();
   }
 
@@ -635,8 +638,6 @@ function statisticsNote(page: number): string {
   return `slots/${page}`;
 }
 
-/** The note with an engine's damage. */
-export const DAMAGE_NOTE = 'damage';
 /** Marks statistics that do not match the records. */
 export const RECOUNT_NOTE = 'recount';
 

@@ -26,6 +26,7 @@ import { isTransientDiskError } from '../../env/system-errors.js';
 import { decodeNote, diskKey, encodeKeyHash, encodeNote, encodeRecord } from '../disk/record-codec.js';
 import { SLICE_BYTES, WriteSlices } from '../disk/write-slices.js';
 import type { KeyHashRange } from '../record.js';
+import { TABLES_NOTE } from '../repair/note-loss.js';
 import type { CompactedSizes, DiskStore, EngineKind, StoreFile } from '../types.js';
 import {
   appendRecords,
@@ -57,10 +58,8 @@ const FILE_MODE = { permissionsMode: 0o640 };
 export const NOTES = 'notes';
 /** A second copy of every note, on other pages: a group that lost its note would need a full snapshot. */
 export const NOTE_COPIES_TABLE = 'stores/notes';
-/** The note with the names of all tables, as JSON: no checksum protects the names in LMDB's own list. */
-export const TABLES_NOTE = 'stores/tables';
 /** The note that identifies a store of Quoin; other notes cannot have this name, which has a zero byte. */
-const FORMAT_KEY = Buffer.from('\0format');
+export const FORMAT_KEY = Buffer.from('\0format');
 const FORMAT = 'quoin-lmdb/1';
 /** Number of keys removed in one step when a range is cleared. */
 const CLEAR_STEP = 100;

@@ -6,6 +6,7 @@
 
 import { KEY_HASH_END } from '../../base/slots.js';
 import type { Clock, Disk } from '../../env/env.js';
+import { TABLES_NOTE } from '../repair/note-loss.js';
 import {
   copySalvaged,
   type RebuildReport,
@@ -13,7 +14,7 @@ import {
   selectUsableNotes,
 } from '../repair/salvaged-store.js';
 import { dataFilePath } from './data-file.js';
-import { LmdbDiskStore, NOTE_COPIES_TABLE, NOTES, TABLES_NOTE } from './lmdb-disk-store.js';
+import { LmdbDiskStore, NOTE_COPIES_TABLE } from './lmdb-disk-store.js';
 import { toDatabaseName } from './lmdb-table.js';
 import { SalvagedFile } from './salvage.js';
 
@@ -67,17 +68,16 @@ export function readSalvagedNotes(options: LmdbRebuildOptions): ReadonlyMap<stri
   }
 }
 
-function salvagedStore(old: SalvagedFile, { disk, directory }: LmdbRebuildOptions): SalvagedStore {
-  const originals = old.notes(NOTES);
-  const copies = old.notes(toDatabaseName(NOTE_COPIES_TABLE));
-  const notes = new Map([...copies.found, ...originals.found]);
+function salvagedStore(old: SalvagedFile, files: LmdbRebuildOptions): SalvagedStore {
+  const { found, lost } = old.mergeNotes();
+  const notes = new Map(found);
   const existing = old.tables().filter((table) => table !== NOTE_COPIES_TABLE);
   const listed = notes.get(TABLES_NOTE);
   // The new store creates its own list.
   notes.delete(TABLES_NOTE);
   return {
-    hasRedoFiles: disk.list(`${directory}/redo`).length > 0,
-    notes: () => ({ found: notes, isIntact: originals.isIntact || copies.isIntact }),
+    files,
+    notes: { found: notes, lost },
     // Stores of earlier versions have no list.
     tables: () => (listed === undefined ? existing : (JSON.parse(listed.toString()) as string[])),
     records: (table, damage) => {

@@ -16,10 +16,11 @@ import type { Disk, DiskFile } from '../../env/env.js';
 import { decodeKeyHash, decodeNote, decodeRecord, isKeyIntact } from '../disk/record-codec.js';
 import { getTableKeyMapping } from '../disk/table-names.js';
 import { RecordDamaged } from '../repair/damage.js';
-import type { TableDamage } from '../repair/salvaged-store.js';
+import { ALL_NAMES, intersectNames, isNoteName, type NameRange, toNameRange } from '../repair/note-loss.js';
+import type { SalvagedNotes, TableDamage } from '../repair/salvaged-store.js';
 import type { DiskWrite } from '../types.js';
 import { dataFilePath, listMetaPages, type MetaPage } from './data-file.js';
-import { NOTE_COPIES_TABLE, NOTES } from './lmdb-disk-store.js';
+import { FORMAT_KEY, NOTE_COPIES_TABLE, NOTES } from './lmdb-disk-store.js';
 import { parseDatabaseName, toDatabaseName } from './lmdb-table.js';
 import { databaseTrees } from './page-check.js';
 import { checkPage, PageDamageError, readPage, type Tree, TreePage } from './pages.js';
@@ -60,48 +61,74 @@ function readContent(metaPage: MetaPage): Content | undefined {
 export class SalvagedFile {
   /** Whether the content is known to come from the last transaction. Damage can force a fallback to the previous one. */
   readonly isLatest: boolean;
+  /** Whether the newest readable transaction has notes, and their first copy is incomplete. */
+  readonly hasDamagedNotes: boolean;
   readonly #file: DiskFile;
   #content: Content | undefined;
 
   constructor(disk: Disk, directory: string) {
     this.#file = disk.open(dataFilePath(directory), { create: false });
     const contents = listMetaPages(this.#file).flatMap((metaPage) => readContent(metaPage) ?? []);
+    this.#content = contents[0];
+    this.hasDamagedNotes = this.#content?.trees.has(NOTES) === true && !this.#hasAllOriginals();
     // Prefers a state with intact notes. Without them it is unknown which log entries the state reflects, so the previous state
     // plus the log is more useful.
     this.#content = contents.find((content) => this.#hasNotes(content)) ?? contents[0];
     this.isLatest = contents.length > 1 && this.#content === contents[0];
   }
 
+  #hasAllOriginals(): boolean {
+    const { found, lost } = this.notes(NOTES);
+    const copied = this.notes(toDatabaseName(NOTE_COPIES_TABLE)).found.keys();
+    return lost.length === 0 && [...copied].every((name) => found.has(name));
+  }
+
   #hasNotes(content: Content): boolean {
     this.#content = content;
-    return this.notes(NOTES).isIntact || this.notes(toDatabaseName(NOTE_COPIES_TABLE)).isIntact;
+    return this.mergeNotes().lost.length === 0;
   }
 
   tables(): string[] {
     return [...(this.#content?.databases ?? [])].flatMap((database) => parseDatabaseName(database) ?? []);
   }
 
-  /** The readable notes of a database, and whether these are all. */
-  notes(database: string): { readonly found: Map<string, Buffer>; readonly isIntact: boolean } {
+  /** Returns the notes that either copy has. */
+  mergeNotes(): SalvagedNotes {
+    const originals = this.notes(NOTES);
+    const copies = this.notes(toDatabaseName(NOTE_COPIES_TABLE));
+    return {
+      found: new Map([...copies.found, ...originals.found]),
+      lost: intersectNames(originals.lost, copies.lost),
+    };
+  }
+
+  /** Returns the notes of one copy. */
+  notes(database: string): SalvagedNotes {
     const found = new Map<string, Buffer>();
-    let isIntact = this.#content?.trees.has(database) === true;
+    const lost: NameRange[] = [];
+    let [nextName] = ALL_NAMES;
+    let isInGap = this.#content?.trees.has(database) !== true;
     for (const part of this.#walk(database)) {
-      if (part === MISCOUNTED) {
-        isIntact = false;
+      if (part === MISCOUNTED) return { found, lost: [ALL_NAMES] };
+      // The store's own note of its format, which a new store already has.
+      if (part?.key.equals(FORMAT_KEY) === true) continue;
+      const name = part?.key.toString() ?? '';
+      if (part === undefined || !isNoteName(name)) {
+        isInGap = true;
         continue;
       }
-      const name = part?.key.toString() ?? '';
-      // The store's own note of its format, which a new store already has.
-      if (name.startsWith('\0')) continue;
+      if (isInGap) lost.push(nextName <= name ? [nextName, name] : ALL_NAMES);
+      isInGap = false;
+      [, nextName] = toNameRange(name);
       try {
-        if (part === undefined) isIntact = false;
-        else found.set(name, Buffer.from(decodeNote(name, part.data())));
+        found.set(name, Buffer.from(decodeNote(name, part.data())));
       } catch (error) {
         if (!(error instanceof QuoinError)) throw error;
-        isIntact = false;
+        lost.push(toNameRange(name));
       }
     }
-    return { found, isIntact };
+    if (isInGap) lost.push([nextName, ALL_NAMES[1]]);
+    return { found, lost };
   }
 
   /** Yields the records of a table in key hash order. */

@@ -25,7 +25,7 @@ import { RecordTable } from './record-table.js';
 export class MemoryEngine implements Engine {
   readonly kind: EngineKind = 'memory';
   /** Records that are on the disk, damaged, and so not in memory. */
-  readonly damage = new DamageTracker();
+  readonly damage = new DamageTracker((keyHash, key) => this.#table.find(keyHash, key) !== 0);
   #table = new RecordTable();
   readonly #statistics = new SlotStatistics();
   /** The record that the last `get` found; valid until the next write. */
@@ -105,6 +105,7 @@ export class MemoryEngine implements Engine {
     if (this.damage.size > 0 && this.#isOlderThanDamaged(keyHash, key, version)) return 'older';
     const result = table.merge(keyHash, key, value, version, expiresAtMs);
     if (result !== 'applied') return result;
+    if (this.damage.size > 0) this.damage.healLostRange(keyHash, key);
     const digest = table.mergedDigest;
     const bytes = key.length + value.length;
     const slot = keyHashToSlot(keyHash);

@@ -5,13 +5,13 @@ import { decodeRedoNote, REDO } from '../disk/redo-codec.js';
 import { REDO_FILES_NOTE } from '../disk/redo-files.js';
 import type { SideStore } from '../disk/side-store.js';
 import { noteName } from '../engine-host.js';
-import { DAMAGE_NOTE } from '../ledger/ledger-engine.js';
 import { NOTES } from '../lmdb/lmdb-disk-store.js';
 import { toDatabaseName } from '../lmdb/lmdb-table.js';
 import { SalvagedFile } from '../lmdb/salvage.js';
 import { decodeFilesNote, FILES_NOTE } from '../sequential/files-note.js';
 import { SequentialTable } from '../sequential/sequential-table.js';
 import type { DiskTable } from '../types.js';
+import { DAMAGE_NOTE } from './damage.js';
 
 /** Size of the records that are read in one step. */
 const BATCH_BYTES = 16 << 20;

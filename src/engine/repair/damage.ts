@@ -1,5 +1,6 @@
 /**
- * Keeps track of what an engine cannot read from its disk: single records, and ranges of key hashes with unknown content.
+ * Keeps track of what an engine cannot read from its disk: single records, ranges of key hashes with unknown content, and ranges in
+ * which only the absent keys are in doubt (`doubts.ts`).
  *
  * A damaged record is not an absent one. A read of a key that may have been there fails with `RecordDamaged`, until the record
  * has been fetched from another replica, written again, or removed.
@@ -13,6 +14,7 @@ import { isUtf8 } from 'node:buffer';
 import { ByteReader, ByteWriter } from '../../base/encoding/bytes.js';
 import { QuoinError } from '../../base/errors.js';
 import type { EngineRecord, KeyHashRange } from '../record.js';
+import { Doubts } from './doubts.js';
 
 export interface DamagedPart extends KeyHashRange {
   /** Key of the damaged record; undefined: it is unknown which keys were there. */
@@ -21,12 +23,19 @@ export interface DamagedPart extends KeyHashRange {
   readonly version: number;
   /** No replica has the data any more. */
   isLost: boolean;
+  /** The records in this range are right, but others may be missing. */
+  readonly isDoubt?: true;
 }
+
+/** The note with an engine's damage. */
+export const DAMAGE_NOTE = 'damage';
 
 /** Maximum number of key bytes shown in messages. */
 const SHOWN_BYTES = 64;
 const WHOLE_KEY_BYTES = 1024;
 const FORMAT = 1;
+/** Earlier versions ignore this flag, and so take the whole range for damaged. */
+const DOUBT_FLAG = 4;
 const NO_KEY = Buffer.alloc(0);
 /** Marks a record that no replica can read any more, when it is sent to other replicas. */
 export const LOST_VERSION = 0;
@@ -82,6 +91,14 @@ export class RecordDamaged extends QuoinError {
   }
 }
 
+function doubtError({ isLost }: DamagedPart, keyHash: number, key?: Buffer): RecordDamaged {
+  const what = key === undefined ? 'which keys exist' : `whether key ${formatKey(key)} exists`;
+  return new RecordDamaged(
+    `the store's metadata was damaged, so it is unknown ${what}; see \`quoin recover --accept-loss\``,
+    { keyHash, key: Buffer.from(key ?? NO_KEY), version: 0, isLost },
+  );
+}
+
 function unreadableError({ fromKeyHash, key, version, isLost }: DamagedPart): RecordDamaged {
   const what = key === undefined ? 'records' : `the record of key ${formatKey(key)}`;
   return new RecordDamaged(`${what} cannot be read from this node's disk, and is not repaired yet`, {
@@ -119,9 +136,24 @@ export class DamageTracker {
   /** Damaged records by key hash. Two damaged records with the same key hash become a range. */
   readonly #records = new Map<number, DamagedPart>();
   #ranges: DamagedPart[] = [];
+  #doubts = new Doubts();
+  readonly #hasRecord: (keyHash: number, key: Buffer) => boolean;
   #isChanged = false;
   /** Number of damaged records and ranges. While it is 0, checks return immediately. */
   size = 0;
+  /** See `EngineHost.withoutDoubts`. */
+  ignoresDoubts = false;
+
+  /** `hasRecord` returns whether the engine has a record of a key, whatever this tracker says. */
+  constructor(hasRecord: (keyHash: number, key: Buffer) => boolean = () => false) {
+    this.#hasRecord = hasRecord;
+  }
+
+  static decode(note: Buffer | undefined): DamageTracker {
+    const damage = new DamageTracker();
+    if (note !== undefined) damage.restore(note);
+    return damage;
+  }
 
   /** Adds a damaged record. Returns false if it was already known. */
   add(keyHash: number, key: Buffer, version: number): boolean {
@@ -161,12 +193,13 @@ export class DamageTracker {
    * range with its bounds in the value.
    */
   *describe(from: number, to: number): Generator<{ readonly key: Buffer; readonly value: Buffer }> {
-    for (const { key, fromKeyHash, toKeyHash } of this.listParts(from, to)) {
+    for (const { key, fromKeyHash, toKeyHash, isDoubt } of this.listParts(from, to)) {
       if (key !== undefined) yield { key, value: NO_KEY };
       else {
         const writer = new ByteWriter(16);
         writer.varint(Math.max(from, fromKeyHash));
         writer.varint(Math.min(to, toKeyHash));
+        if (isDoubt) writer.u8(DOUBT_FLAG);
         yield { key: NO_KEY, value: writer.take() };
       }
     }
@@ -179,7 +212,9 @@ export class DamageTracker {
       return;
     }
     const reader = new ByteReader(value);
-    this.addRange(reader.varint(), reader.varint(), true);
+    const [fromKeyHash, toKeyHash] = [reader.varint(), reader.varint()];
+    if (reader.remainingBytes > 0) this.addDoubt({ fromKeyHash, toKeyHash }, true);
+    else this.addRange(fromKeyHash, toKeyHash, true);
   }
 
   /** Keeps the damaged ranges between these key hashes only where `other` is damaged too. */
@@ -202,7 +237,7 @@ export class DamageTracker {
    * there may be thousands of slots.
    */
   addRange(fromKeyHash: number, toKeyHash: number, isLost = false): void {
-    this.clearRange(fromKeyHash, toKeyHash);
+    this.#clearDamage(fromKeyHash, toKeyHash);
     // The range between the first page and the beginning may be empty.
     if (fromKeyHash >= toKeyHash) return;
     let [from, to] = [fromKeyHash, toKeyHash];
@@ -217,13 +252,48 @@ export class DamageTracker {
     this.#changed();
   }
 
+  /** Puts the absent keys of a range in doubt. Other damage in it stays. */
+  addDoubt({ fromKeyHash, toKeyHash }: KeyHashRange, isLost = false): void {
+    this.#doubts.add(fromKeyHash, toKeyHash, isLost);
+    this.#changed();
+  }
+
+  /** Notes that a range may lack records, and that those in it may be wrong. */
+  distrust(range: KeyHashRange): void {
+    this.addRange(range.fromKeyHash, range.toKeyHash);
+    this.addDoubt(range);
+  }
+
+  /** Returns whether a record that a scan has found is covered by `distrust`. */
+  distrusts(keyHash: number, key: Buffer): boolean {
+    return this.hasDoubt(keyHash) && this.#findDamage(keyHash, key) !== undefined;
+  }
+
+  hasDoubt(from: number, to = from + 1): boolean {
+    return this.size > 0 && this.#doubts.find(from, to) !== undefined;
+  }
+
+  /** Called when a key was deleted, and so is known to be absent. */
+  noteDeleted(keyHash: number): void {
+    if (!this.hasDoubt(keyHash)) return;
+    this.#doubts.exempt(keyHash);
+    this.#changed();
+  }
+
   #changed(): void {
     this.#isChanged = true;
-    this.size = this.#records.size + this.#ranges.length;
+    this.size = this.#records.size + this.#ranges.length + this.#doubts.size;
   }
 
   /** Returns the damaged part that may have held the key's record, or undefined if the key is readable or certainly absent. */
   find(keyHash: number, key: Buffer): DamagedPart | undefined {
+    const damaged = this.#findDamage(keyHash, key);
+    if (damaged !== undefined || this.ignoresDoubts) return damaged;
+    const doubt = this.#doubts.find(keyHash);
+    return doubt === undefined || this.#hasRecord(keyHash, key) ? undefined : doubt;
+  }
+
+  #findDamage(keyHash: number, key: Buffer): DamagedPart | undefined {
     const record = this.#records.get(keyHash);
     if (record?.key?.equals(key) === true) return record;
     return this.#ranges.find(({ fromKeyHash, toKeyHash }) => keyHash >= fromKeyHash && keyHash < toKeyHash);
@@ -233,6 +303,7 @@ export class DamageTracker {
   check(keyHash: number, key: Buffer): void {
     const part = this.find(keyHash, key);
     if (part === undefined) return;
+    if (part.isDoubt) throw doubtError(part, keyHash, key);
     const { version, isLost } = part;
     throw new RecordDamaged(
       isLost
@@ -246,12 +317,22 @@ export class DamageTracker {
   *listParts(from: number, to: number): Generator<DamagedPart> {
     for (const part of this.#records.values()) if (part.fromKeyHash < to && part.toKeyHash > from) yield part;
     for (const part of this.#ranges) if (part.fromKeyHash < to && part.toKeyHash > from) yield part;
+    yield* this.#doubts.list(from, to);
   }
 
   /** Throws `RecordDamaged` when a scan of these key hashes has skipped a part that may still be repaired. */
   requireIntact(from: number, to: number): void {
     if (this.size === 0) return;
-    for (const part of this.listParts(from, to)) if (!part.isLost) throw unreadableError(part);
+    for (const part of this.listParts(from, to))
+      if (!part.isLost && !(part.isDoubt && this.ignoresDoubts)) throw unreadableError(part);
+  }
+
+  /** Like `requireIntact`, for the scans and counts of clients. These also fail on a doubt, where any number of keys may be missing. */
+  requireComplete(from: number, to: number): void {
+    if (this.size === 0) return;
+    this.requireIntact(from, to);
+    const doubt = this.ignoresDoubts ? undefined : this.#doubts.find(from, to);
+    if (doubt !== undefined) throw doubtError(doubt, Math.max(from, doubt.fromKeyHash));
   }
 
   /** Called when the key was written or removed, which makes the damage irrelevant. */
@@ -273,6 +354,12 @@ export class DamageTracker {
     this.#changed();
   }
 
+  /** Called when a record was merged. In a lost range it counts as the newest, since no replica can bring another. */
+  healLostRange(keyHash: number, key: Buffer): void {
+    const part = this.#findDamage(keyHash, key);
+    if (part?.isLost === true && part.key === undefined) this.heal(keyHash, key);
+  }
+
   /** Notes that no replica has this part. */
   markLost(part: DamagedPart): void {
     part.isLost = true;
@@ -281,6 +368,12 @@ export class DamageTracker {
 
   /** Called when the content of the whole range is known again. */
   clearRange(from: number, to: number): void {
+    if (this.size === 0) return;
+    this.#doubts.clear(from, to);
+    this.#clearDamage(from, to);
+  }
+
+  #clearDamage(from: number, to: number): void {
     if (this.size === 0) return;
     for (const [keyHash, part] of this.#records)
       if (part.fromKeyHash >= from && part.toKeyHash <= to) this.#records.delete(keyHash);
@@ -296,7 +389,13 @@ export class DamageTracker {
   clear(): void {
     if (this.size === 0) return;
     this.#records.clear();
+    this.forgetRanges();
+  }
+
+  /** Forgets all damage except that of records with known keys. */
+  forgetRanges(): void {
     this.#ranges = [];
+    this.#doubts = new Doubts();
     this.#changed();
   }
 
@@ -315,11 +414,11 @@ export class DamageTracker {
     const writer = new ByteWriter(256);
     writer.u8(FORMAT);
     writer.varint(this.size);
-    for (const { fromKeyHash, toKeyHash, key, version, isLost } of this.listParts(
+    for (const { fromKeyHash, toKeyHash, key, version, isLost, isDoubt } of this.listParts(
       0,
       Number.POSITIVE_INFINITY,
     )) {
-      writer.u8((key === undefined ? 0 : 1) + (isLost ? 2 : 0));
+      writer.u8((key === undefined ? 0 : 1) + (isLost ? 2 : 0) + (isDoubt ? DOUBT_FLAG : 0));
       writer.varint(fromKeyHash);
       writer.varint(toKeyHash);
       writer.bytes(key ?? NO_KEY);
@@ -341,9 +440,11 @@ export class DamageTracker {
       const key = Buffer.from(reader.bytes());
       const version = reader.varint();
       const isLost = (flags & 2) !== 0;
-      if ((flags & 1) === 0) this.#ranges.push({ fromKeyHash, toKeyHash, key: undefined, version, isLost });
+      if ((flags & DOUBT_FLAG) !== 0) this.#doubts.add(fromKeyHash, toKeyHash, isLost);
+      else if ((flags & 1) === 0)
+        this.#ranges.push({ fromKeyHash, toKeyHash, key: undefined, version, isLost });
       else this.#records.set(fromKeyHash, { fromKeyHash, toKeyHash, key, version, isLost });
     }
-    this.size = this.#records.size + this.#ranges.length;
+    this.size = this.#records.size + this.#ranges.length + this.#doubts.size;
   }
 }

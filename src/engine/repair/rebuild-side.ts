@@ -7,13 +7,16 @@
 import { QuoinError } from '../../base/errors.js';
 import { KEY_HASH_END, keyHashToSlot, SLOT_COUNT, slotToFirstKeyHash } from '../../base/slots.js';
 import { describeStoredKey, isKeyIntact } from '../disk/record-codec.js';
-import { decodeRedoNote, REDO } from '../disk/redo-codec.js';
+import { decodeRedoNote, encodeRedoNote, REDO } from '../disk/redo-codec.js';
+import { REDO_FILES_NOTE } from '../disk/redo-files.js';
 import type { SideStore, SideWrite } from '../disk/side-store.js';
-import { getTableKeyMapping, parseBucketId } from '../disk/table-names.js';
+import { getTableKeyMapping, getTableRange, parseBucketId } from '../disk/table-names.js';
 import { noteName } from '../engine-host.js';
-import { DAMAGE_NOTE, RECOUNT_NOTE } from '../ledger/ledger-engine.js';
+import { RECOUNT_NOTE } from '../ledger/ledger-engine.js';
+import { FILES_NOTE, listNotedTables } from '../sequential/files-note.js';
 import type { DiskStore, DiskTable, EngineKind } from '../types.js';
-import { DamageTracker } from './damage.js';
+import { DAMAGE_NOTE, DamageTracker } from './damage.js';
+import { decodeNoteLoss, includesName, LOST_NOTES_NOTE } from './note-loss.js';
 import { commitTo } from './salvaged-store.js';
 
 /** Slots read in one step, as long as they are readable. */
@@ -42,8 +45,20 @@ export interface SideRebuild {
  * closed and ready to replace the old one.
  */
 export async function rebuildSide({ home, kind, old, openFresh }: SideRebuild): Promise<number> {
+  const hasLostNumber =
+    home.note(REDO) === undefined && includesName(decodeNoteLoss(home.note(LOST_NOTES_NOTE)).names, REDO);
+  // A store lags only while there is redo. If the list of that is lost too, its tables are marked as damaged already.
+  if (hasLostNumber && old !== undefined && home.note(REDO_FILES_NOTE) === undefined) {
+    const stores = [{ kind, number: old.applied, dropped: [], cleared: new Map(), tables: [] }];
+    await commitTo(home, {
+      tables: new Map(),
+      notes: new Map([[REDO, encodeRedoNote({ isApplied: true, stores })]]),
+    });
+  }
   const number = expectedNumber(home, kind);
-  const source = old !== undefined && matchesHomeCheckpoint(home, kind, old) ? old : undefined;
+  const isNumberKnown = !hasLostNumber || home.note(REDO) !== undefined;
+  const source =
+    old !== undefined && isNumberKnown && matchesHomeCheckpoint(home, kind, old) ? old : undefined;
   const tables = new Set([...notedTables(home), ...(old === undefined ? [] : readableTables(old))]);
   // The engines' statistics may have been lost with the home store's notes.
   const notes = new Map<string, Buffer>();
@@ -87,18 +102,15 @@ function matchesHomeCheckpoint(home: Notes, kind: EngineKind, { applied }: SideS
   return isPending && applied === number - 1 && home.note(noteName(REDO, DAMAGE_NOTE)) === undefined;
 }
 
-/** Tables for which engines have written notes, and which are not in the home store. */
+/** Tables for which engines have written notes, and which are neither in the home store nor in files. */
 function notedTables(home: NotedStore): string[] {
-  const own = new Set(home.tables());
+  const own = new Set([...home.tables(), ...listNotedTables(home.note(FILES_NOTE))]);
   const noted = new Set(home.noteNames().flatMap((name) => /^engine\/([^/]+)\//.exec(name)?.[1] ?? []));
   return [...noted].filter((table) => parseBucketId(table) !== undefined && !own.has(table));
 }
 
 function knownDamage(home: DiskStore, table: string): DamageTracker {
-  const damage = new DamageTracker();
-  const known = home.note(noteName(table, DAMAGE_NOTE));
-  if (known !== undefined) damage.restore(known);
-  return damage;
+  return DamageTracker.decode(home.note(noteName(table, DAMAGE_NOTE)));
 }
 
 function readableTables(side: SideStore): string[] {
@@ -211,7 +223,7 @@ function readBatch(
 }
 
 function markAllDamaged(damages: ReadonlyMap<string, DamageTracker>): SideWrite[] {
-  for (const damage of damages.values()) damage.addRange(0, KEY_HASH_END);
+  for (const [table, damage] of damages) damage.distrust(getTableRange(table));
   return [];
 }
 

@@ -3,13 +3,26 @@
  * they never count as absent, and other replicas restore them.
  */
 
+import type { Clock, Disk } from '../../env/env.js';
+import { copyFiles } from '../disk/copy-files.js';
 import { REDO } from '../disk/redo-codec.js';
 import { REDO_FILES_NOTE } from '../disk/redo-files.js';
-import { isStorageNote, LOST_NOTES_NOTE, noteName } from '../engine-host.js';
-import { DAMAGE_NOTE, RECOUNT_NOTE } from '../ledger/ledger-engine.js';
+import { getTableRange, parseBucketId } from '../disk/table-names.js';
+import { WriteSlices } from '../disk/write-slices.js';
+import { isStorageNote, noteName } from '../engine-host.js';
+import { RECOUNT_NOTE } from '../ledger/ledger-engine.js';
 import type { KeyHashRange } from '../record.js';
+import { FILES_NOTE, tableOfFile } from '../sequential/files-note.js';
+import { salvageFiles } from '../sequential/salvage-files.js';
 import type { DamageVisitor, DiskBatch, DiskStore, DiskWrite } from '../types.js';
-import { DamageTracker } from './damage.js';
+import { DAMAGE_NOTE, DamageTracker } from './damage.js';
+import {
+  decodeNoteLoss,
+  encodeNoteLoss,
+  includesName,
+  LOST_NOTES_NOTE,
+  type NameRange,
+} from './note-loss.js';
 
 export interface TableDamage {
   /** Called for a damaged record whose key is intact. */
@@ -18,12 +31,17 @@ export interface TableDamage {
   readonly onRange: (range: KeyHashRange) => void;
 }
 
+export interface SalvagedNotes {
+  readonly found: ReadonlyMap<string, Buffer>;
+  /** The names that unreadable notes may have had. */
+  readonly lost: readonly NameRange[];
+}
+
 /** A store that cannot be used as it is. */
 export interface SalvagedStore {
-  /** The notes that can be read, and whether these are all. */
-  notes(): { readonly found: ReadonlyMap<string, Buffer>; readonly isIntact: boolean };
-  /** Whether there are files with the redo of a checkpoint, valid or not. */
-  readonly hasRedoFiles: boolean;
+  readonly notes: SalvagedNotes;
+  /** The directory that has `memory/` and `redo/`. */
+  readonly files: { readonly directory: string; readonly disk: Disk; readonly clock: Clock };
   /** Names of all tables that existed. */
   tables(): readonly string[];
   /** Yields the intact records of a table, in key hash order. */
@@ -37,14 +55,49 @@ export interface RebuildReport {
   readonly hasMissingNotes: boolean;
 }
 
+function isLost({ found, lost }: SalvagedNotes, name: string): boolean {
+  return !found.has(name) && includesName(lost, name);
+}
+
+/** Returns the names of the redo files whose note may have been lost. */
+function listOrphanedRedo({ notes, files }: SalvagedStore): string[] {
+  return isLost(notes, REDO_FILES_NOTE) ? files.disk.list(`${files.directory}/redo`) : [];
+}
+
 /** Returns the notes that the new store begins with. */
 export function selectUsableNotes(old: SalvagedStore): Map<string, Buffer> {
-  const { found, isIntact } = old.notes();
-  if (isIntact) return new Map(found);
-  // The lost notes may have named these files. The tables then lack writes of the checkpoint, so no log may resume from it.
-  const mayLackWrites = old.hasRedoFiles && !found.has(REDO_FILES_NOTE);
+  const { found, lost } = old.notes;
+  if (lost.length === 0) return new Map(found);
+  // The tables may lack the writes in such files, so no log may resume from the checkpoint.
+  const mayLackWrites = listOrphanedRedo(old).length > 0;
   const usable = [...found].filter(([name]) => !mayLackWrites || isStorageNote(name));
-  return new Map(usable).set(LOST_NOTES_NOTE, Buffer.from('1'));
+  const names = [...decodeNoteLoss(found.get(LOST_NOTES_NOTE)).names, ...lost];
+  return new Map(usable).set(LOST_NOTES_NOTE, encodeNoteLoss({ names, logEnds: {} }));
+}
+
+/** Keeps the files whose notes are lost, and marks their tables as damaged. Returns the number of these tables. */
+async function keepOrphanedFiles(old: SalvagedStore, notes: Map<string, Buffer>): Promise<number> {
+  const { directory, disk, clock } = old.files;
+  const redo = listOrphanedRedo(old);
+  const tables = redo.flatMap((name) => tableOfFile(name)?.table ?? []);
+  // The originals stay until the new store is opened, because an interrupted rebuild must find them again.
+  const paths = redo.map((name) => `${directory}/redo/${name}`);
+  await copyFiles(disk, paths, `${directory}/redo.damaged`, new WriteSlices(clock));
+  if (isLost(old.notes, FILES_NOTE)) {
+    const salvaged = salvageFiles(disk, `${directory}/memory`);
+    await copyFiles(disk, salvaged.omitted, `${directory}/memory.damaged`, new WriteSlices(clock));
+    notes.set(FILES_NOTE, salvaged.note);
+    tables.push(...salvaged.tables);
+  }
+  const damaged = new Set(tables.filter((table) => parseBucketId(table) !== undefined));
+  for (const table of damaged) {
+    const damage = new DamageTracker();
+    damage.distrust(getTableRange(table));
+    notes.set(noteName(table, DAMAGE_NOTE), damage.encode());
+    // The statistics may include writes that never reached the table.
+    notes.set(noteName(table, RECOUNT_NOTE), Buffer.from('1'));
+  }
+  return damaged.size;
 }
 
 /** `store` is new and empty. */
@@ -70,8 +123,9 @@ export async function copySalvaged(old: SalvagedStore, store: DiskStore): Promis
     else notes.delete(noteName(table, DAMAGE_NOTE));
     notes.set(noteName(table, RECOUNT_NOTE), Buffer.from('1'));
   }
+  damagedParts += await keepOrphanedFiles(old, notes);
   await commitTo(store, { tables: new Map(), notes });
-  return { records, damagedParts, hasMissingNotes: !old.notes().isIntact };
+  return { records, damagedParts, hasMissingNotes: old.notes.lost.length > 0 };
 }
 
 function* counted(writes: Iterable<DiskWrite>, count: () => void): Generator<DiskWrite> {

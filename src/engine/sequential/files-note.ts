@@ -46,6 +46,10 @@ export function decodeFilesNote(
   return { next, tables: new Map(parts) };
 }
 
+export function listNotedTables(note: Buffer | undefined): string[] {
+  return note === undefined ? [] : Object.keys((JSON.parse(note.toString()) as FilesNote).tables);
+}
+
 export function createPart(
   disk: Disk,
   directory: string,

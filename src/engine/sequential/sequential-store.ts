@@ -12,13 +12,11 @@
  * - a file is removed once neither of the last two notes names it, and no copy of the store is being made.
  */
 import { asError, invariant } from '../../base/errors.js';
-import { SLOT_COUNT } from '../../base/slots.js';
 import { makeDurableDirectory, syncNames } from '../../env/background-syncs.js';
 import type { Clock, Disk } from '../../env/env.js';
 import { isTransientDiskError } from '../../env/system-errors.js';
 import { copyFiles } from '../disk/copy-files.js';
 import { throttleForRemainder, WriteSlices } from '../disk/write-slices.js';
-import { LOST_NOTES_NOTE } from '../engine-host.js';
 import type {
   BatchThrottle,
   DiskBatch,
@@ -100,35 +98,25 @@ export class SequentialStore implements DiskStore {
     await this.#home.recover?.(defer);
     this.#readNote();
     const named = new Set([...this.#tables.values()].flatMap(({ parts }) => parts.map(({ path }) => path)));
-    for (const name of this.#disk.list(this.#directory)) {
-      const path = `${this.#directory}/${name}`;
-      if (!named.has(path) && tableOfFile(name) !== undefined) this.#disk.remove(path);
-    }
+    const unnamed = this.#disk
+      .list(this.#directory)
+      .filter((name) => tableOfFile(name) !== undefined && !named.has(`${this.#directory}/${name}`));
+    // Without the note, the files are those of an interrupted first checkpoint, or all that is left of a lost home store.
+    const aside = this.#home.note(FILES_NOTE) === undefined ? `${this.#directory}.damaged` : undefined;
+    if (aside !== undefined && unnamed.length > 0) this.#disk.makeDirectory(aside);
+    for (const name of unnamed)
+      if (aside === undefined) this.#disk.remove(`${this.#directory}/${name}`);
+      else this.#disk.move(`${this.#directory}/${name}`, `${aside}/${name}`);
   }
 
   #readNote(): void {
     if (this.#isRead) return;
     this.#isRead = true;
     const note = this.#home.note(FILES_NOTE);
-    if (note === undefined) {
-      if (this.#home.note(LOST_NOTES_NOTE) !== undefined) this.#markTablesLost();
-      return;
-    }
+    if (note === undefined) return;
     const { next, tables } = decodeFilesNote(note, this.#disk, this.#directory);
     this.#next = next;
     for (const [name, parts] of tables) this.#addTable(name).parts = parts;
-  }
-
-  /** Handles a lost note: the content of all tables that have files is unknown. */
-  #markTablesLost(): void {
-    for (const name of this.#disk.list(this.#directory)) {
-      const existing = tableOfFile(name);
-      if (existing === undefined) continue;
-      this.#next = Math.max(this.#next, existing.file + 1);
-      // No file has the number 0, and a missing file counts as unreadable.
-      const lost = this.#part(existing.table, 0, { fromSlot: 0, toSlot: SLOT_COUNT }, 1);
-      this.#addTable(existing.table).parts = [lost];
-    }
   }
 
   #addTable(name: string): SequentialTable {

@@ -173,7 +173,7 @@ export class TableChange {
   }
 }
 
-const PART_SLOTS: PartSlotRange[] = Array.from({ length: PARTS }, (_, part) => ({
+export const PART_SLOTS: PartSlotRange[] = Array.from({ length: PARTS }, (_, part) => ({
   fromSlot: (part * SLOT_COUNT) / PARTS,
   toSlot: ((part + 1) * SLOT_COUNT) / PARTS,
 }));

@@ -2,6 +2,7 @@
 
 import type { NodeLevel } from '../../base/node-level.js';
 import type { KnownMap } from '../../cluster/known-map.js';
+import type { EngineHost } from '../../engine/engine-host.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import type { ClusterTime } from '../../protocol/time/cluster-time.js';
 import type { ScriptWatch } from '../script-watch.js';
@@ -23,6 +24,7 @@ export interface DivergenceListener {
 
 export interface DataReplicaHost extends ReplicaHost {
   readonly slots: SlotMigratorHost;
+  readonly engines: Pick<EngineHost, 'note' | 'withoutDoubts'>;
   readonly spools: SpoolDirectory;
   readonly time: ClusterTime;
   readonly level: NodeLevel;

@@ -19,8 +19,9 @@ import { type ClusterMap, getOrdinals } from '../../cluster/map.js';
 import type { FilledReport } from '../../cluster/map-change.js';
 import { awaitedNodes } from '../../cluster/replica-changes.js';
 import type { CommandDefinition } from '../../commands/definition.js';
-import { type EngineHost, LOST_NOTES_NOTE } from '../../engine/engine-host.js';
+import type { EngineHost } from '../../engine/engine-host.js';
 import { RecordDamaged } from '../../engine/repair/damage.js';
+import { LOST_NOTES_NOTE } from '../../engine/repair/note-loss.js';
 import type { Env } from '../../env/env.js';
 import { ErrorReply, type Reply } from '../../keyspace/reply.js';
 import { MESSAGE, type MessageKind } from '../../peers/frame.js';
@@ -58,7 +59,7 @@ import { RemoteQueries } from './remote-queries.js';
 import { ReplicaSets } from './replica-sets.js';
 import { ReplicaTransition } from './replica-transition.js';
 import type { QuorumConfiguration } from './settings.js';
-import { readHeldSlots } from './slot-reading.js';
+import { LOSS_MARK_LEVEL, readHeldSlots } from './slot-reading.js';
 import type { EventualStatistics } from './statistics.js';
 
 /** A comparison of replicas ends when the other side has been silent for this long. */
@@ -337,8 +338,9 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
     const { self, settings, isInDoubt, lacksRecords } = this.#options;
     const forgot = map.nodes.some((node) => node.id === self && node.forgot === true);
     const lacksAll = forgot && !store.filled;
-    const gaps = [...store.damaged()].filter(({ part }) => part.key === undefined && !part.isLost);
+    const gaps = store.listGaps();
     if (!lacksAll && !isInDoubt && !lacksRecords && gaps.length === 0) return undefined;
+    const lacksOld = lacksAll || lacksRecords || gaps.some(({ part }) => part.isDoubt);
     const buckets = map.buckets.flatMap(({ id, quorum, retention }) => {
       if (quorum === undefined) return [];
       const evicts =
@@ -349,14 +351,14 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
       self,
       buckets,
       settledMs: settings.timeoutMs + TIMEOUT_MARGIN_MS,
-      timeoutMs: lacksAll || lacksRecords ? undefined : LIMITS.powerLossTimeoutMs,
+      timeoutMs: lacksOld ? undefined : LIMITS.powerLossTimeoutMs,
       knowsBucket: (id) => store.buckets.has(id),
       getReplicaCount: (id) => store.buckets.get(id)?.quorum?.n,
       filled: () => {
-        for (const gap of gaps) {
+        for (const gap of store.listGaps()) {
           // If there is no other replica, the lost records are gone.
-          const { others } = this.#sets.at(keyHashToSlot(gap.part.fromKeyHash), gap.bucketId);
-          if (others.length === 0) store.markLost(gap);
+          const { members } = this.#sets.at(keyHashToSlot(gap.part.fromKeyHash), gap.bucketId);
+          if (members.length < 2) store.markLost(gap);
           else store.closeGap(gap);
         }
         if (!lacksAll) return;
@@ -668,7 +670,10 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
     const store = this.#opened?.store;
     const canServe = store?.buckets.has(bucketId) === true && !this.isFilling;
     if (!canServe || (from !== this.#options.self && this.#isBehind(from))) return undefined;
-    return readHeldSlots(store.contents, bucketId, firstSlot, endSlot);
+    const hasLoss =
+      this.#options.level.inUse >= LOSS_MARK_LEVEL &&
+      [...store.damaged()].some((one) => one.bucketId === bucketId && one.part.isLost);
+    return readHeldSlots(store.contents, bucketId, firstSlot, endSlot, hasLoss);
   }
 
   /** Returns a digest of the slot in all eventual buckets of this node. */
@@ -731,7 +736,7 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
         args,
       );
     } catch (error) {
-      if (error instanceof RecordDamaged) return BEING_FILLED;
+      if (error instanceof RecordDamaged) return error.isLost ? ErrorReply.from(error) : BEING_FILLED;
       throw error;
     }
   }

@@ -2,13 +2,13 @@
  * Reads the records of eventual buckets for a backup: encodes what one replica holds of some slots, and merges the responses of
  * several replicas.
  *
- *   response = nextSlot varint | record*
+ *   response = nextSlot varint | record* | `LOSS_MARK` or nothing
  *   record = slot varint | key bytes | value bytes | version varint | expiresAtMs varint
  *
  * Tombstones are included, since another replica may still have what was deleted.
  */
 import { ByteReader, ByteWriter } from '../../base/encoding/bytes.js';
-import { slotToFirstKeyHash } from '../../base/slots.js';
+import { SLOT_COUNT, slotToFirstKeyHash } from '../../base/slots.js';
 import type { EngineRecord } from '../../engine/record.js';
 import { SELF, toMemberBit } from '../../protocol/quorum/replica-parts.js';
 import { isDead, type ReplicaSet } from '../../protocol/quorum/types.js';
@@ -19,11 +19,17 @@ const MAX_RESPONSE_BYTES = 256 * 1024;
 /** Flushed records add nothing to a response, so the number of records is limited too. */
 const MAX_VISITED_RECORDS = 16_384;
 
+/** A last record with this slot and empty fields says that damage has destroyed records of the bucket. @level 5 */
+const LOSS_MARK = SLOT_COUNT;
+const EMPTY_FIELDS = Buffer.alloc(4);
+export const LOSS_MARK_LEVEL = 5;
+
 export function readHeldSlots(
   contents: RepairContents,
   bucketId: number,
   firstSlot: number,
   endSlot: number,
+  hasLoss = false,
 ): Buffer {
   const records = new ByteWriter(4096);
   let slot = firstSlot;
@@ -49,6 +55,10 @@ export function readHeldSlots(
         return true;
       },
     );
+  }
+  if (hasLoss) {
+    records.varint(LOSS_MARK);
+    records.raw(EMPTY_FIELDS);
   }
   const response = new ByteWriter(records.lengthBytes + 8);
   response.varint(slot);
@@ -78,6 +88,7 @@ export function haveEveryWrite(
 export interface MergedSlots {
   /** The first slot that the result does not cover. */
   readonly nextSlot: number;
+  readonly hasLoss: boolean;
   readonly records: readonly (EngineRecord & { readonly key: Buffer })[];
 }
 
@@ -90,6 +101,7 @@ export function mergeResponses(
   const readers = responses.map((response) => new ByteReader(response));
   const nextSlot = Math.min(...readers.map((reader) => reader.varint()));
   const newest = new Map<string, EngineRecord & { readonly key: Buffer }>();
+  let hasLoss = false;
   for (const reader of readers)
     while (reader.remainingBytes > 0) {
       const slot = reader.varint();
@@ -99,11 +111,11 @@ export function mergeResponses(
         version: reader.varint(),
         expiresAtMs: reader.varint(),
       };
-      if (slot >= nextSlot) break;
-      if (record.version <= flushedThrough) continue;
+      hasLoss ||= slot === LOSS_MARK;
+      if (slot >= nextSlot || record.version <= flushedThrough) continue;
       const name = record.key.toString('latin1');
       const known = newest.get(name);
       if (known === undefined || record.version > known.version) newest.set(name, record);
     }
-  return { nextSlot, records: [...newest.values()].filter((record) => !isDead(record, nowMs)) };
+  return { nextSlot, hasLoss, records: [...newest.values()].filter((record) => !isDead(record, nowMs)) };
 }

@@ -134,8 +134,8 @@ export class BackupRun {
         const unverified = this.#copies.listUnverified(linearizable);
         if (!this.#follows) this.#copies.end();
         for (const bucket of eventual) {
-          yield* this.#merged(bucket);
-          unverified.push({ name: bucket.name, reason: 'eventual' });
+          const isDamaged = yield* this.#merged(bucket);
+          unverified.push({ name: bucket.name, reason: isDamaged ? 'damaged' : 'eventual' });
         }
         if (everyMs === undefined) yield* this.#encoder.end(unverified);
         else {
@@ -254,10 +254,13 @@ export class BackupRun {
 
   // Eventual buckets
 
-  async *#merged(bucket: BucketDescription): AsyncGenerator<Buffer, void, undefined> {
+  /** Returns whether damage has destroyed records of the bucket. */
+  async *#merged(bucket: BucketDescription): AsyncGenerator<Buffer, boolean, undefined> {
+    let isDamaged = false;
     let slot = 0;
     while (slot < SLOT_COUNT) {
-      const { nextSlot, records } = await this.#readSlots(bucket, slot);
+      const { nextSlot, records, hasLoss } = await this.#readSlots(bucket, slot);
+      isDamaged ||= hasLoss;
       this.#done += nextSlot - slot;
       slot = nextSlot;
       const writer = new ByteWriter(4096);
@@ -273,6 +276,7 @@ export class BackupRun {
       }
       yield* this.#block({ moment: 0, records: count, bytes: writer.take() });
     }
+    return isDamaged;
   }
 
   async #readSlots(

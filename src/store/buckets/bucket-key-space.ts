@@ -428,6 +428,7 @@ export class BucketKeySpace implements KeySpace {
   }
 
   #noteRemoved(keyHash: number, version: number): void {
+    if (this.#parts.isTrial !== true) this.engine.damage.noteDeleted(keyHash);
     const slot = keyHashToSlot(keyHash);
     if (this.keyMapping.areTogether) this.#removed.noteKey(slot, keyHash, version);
     else this.#removed.note(slot, version);
@@ -489,7 +490,7 @@ export class BucketKeySpace implements KeySpace {
         if (!shouldContinue) reached = keyHash;
         return shouldContinue;
       });
-      this.engine.damage.requireIntact(start, reached);
+      this.engine.damage.requireComplete(start, reached);
       return shouldContinue;
     });
   }
@@ -506,7 +507,7 @@ export class BucketKeySpace implements KeySpace {
     const { slot } = this.bucket;
     const { damage, keyOrder } = this.engine;
     if (keyOrder === undefined || slot === undefined || !this.#slots.owns(slot)) return false;
-    damage.requireIntact(slotToFirstKeyHash(slot), slotToFirstKeyHash(slot + 1));
+    damage.requireComplete(slotToFirstKeyHash(slot), slotToFirstKeyHash(slot + 1));
     return keyOrder.walk(range, isReverse, (key) => visitor(key, this.#getLiveVersion(key)));
   }
 
@@ -547,7 +548,7 @@ export class BucketKeySpace implements KeySpace {
 
   keyCount(): number {
     this.#slots.forEachPart(0, KEY_HASH_END, (start, end) => {
-      this.engine.damage.requireIntact(start, end);
+      this.engine.damage.requireComplete(start, end);
       return true;
     });
     let count = 0;

@@ -92,7 +92,7 @@ export class QuorumKeySpace extends ReadOnlyKeySpace {
         if (!shouldContinue) reached = keyHash;
         return shouldContinue;
       });
-      bucket.engine.damage.requireIntact(start, reached);
+      bucket.engine.damage.requireComplete(start, reached);
       return shouldContinue;
     });
   }
@@ -103,7 +103,7 @@ export class QuorumKeySpace extends ReadOnlyKeySpace {
 
   keyCount(): number {
     this.#slots.forEachPart(0, KEY_HASH_END, (start, end) => {
-      this.#bucket?.engine.damage.requireIntact(start, end);
+      this.#bucket?.engine.damage.requireComplete(start, end);
       return true;
     });
     let count = 0;

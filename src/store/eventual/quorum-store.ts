@@ -242,6 +242,11 @@ export class QuorumStore implements VersionedRecords {
     }
   }
 
+  /** Returns the damaged ranges that other replicas may still fill. */
+  listGaps(): DamagedRecord[] {
+    return [...this.damaged()].filter(({ part }) => part.key === undefined && !part.isLost);
+  }
+
   /** See `StoredBucket.repair`. */
   repair({ bucketId, part }: DamagedRecord, record: QuorumRecord | undefined): void {
     const { key } = part;

@@ -40,7 +40,7 @@ export function readSnapshotRecords(options: SnapshotRecordsOptions): SnapshotRe
   let slot = keyHashToSlot(fromKeyHash);
   if (!isReadable(slot)) return undefined;
   for (; slot < SLOT_COUNT && isReadable(slot); slot++) {
-    if (keyspace === undefined || keyspace.keyCountInSlot(slot) === 0) continue;
+    if (keyspace === undefined || (keyspace.keyCountInSlot(slot) === 0 && !keyspace.hasDamage)) continue;
     const end = slotToFirstKeyHash(slot + 1);
     for (let keyHash = Math.max(fromKeyHash, slotToFirstKeyHash(slot)); keyHash < end; ) {
       if (leftBytes <= 0 || deadCount >= KEYS_AT_ONCE) return { records, nextKeyHash: keyHash };

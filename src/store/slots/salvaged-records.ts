@@ -99,14 +99,16 @@ export class SalvageReader {
 
   #readNext(visit: SlotRecordVisitor, isFull: () => boolean): void {
     const bucketId = this.#left[0] ?? 0;
-    const engine = this.#source.buckets.get(bucketId)?.keyspace.engine;
+    const keyspace = this.#source.buckets.get(bucketId)?.keyspace;
     const [fromKeyHash, end] = [this.#nextKeyHash, slotToFirstKeyHash(this.#slot + 1)];
     this.#nextKeyHash = end;
     // The bucket has been dropped since.
-    if (engine === undefined) return;
-    this.#nextKeyHash = scanPart(engine, fromKeyHash, end, isFull, (key, { value, version, expiresAtMs }) =>
-      visit(bucketId, key, value, version, expiresAtMs),
-    );
+    if (keyspace === undefined) return;
+    const { engine } = keyspace;
+    this.#nextKeyHash = scanPart(engine, fromKeyHash, end, isFull, (key, { value, version, expiresAtMs }) => {
+      if (!engine.damage.distrusts(keyspace.keyMapping.computeKeyHash(key), key))
+        visit(bucketId, key, value, version, expiresAtMs);
+    });
     for (const { key, value } of engine.damage.describe(fromKeyHash, this.#nextKeyHash))
       visit(bucketId, key, value, LOST_VERSION, 0);
   }
@@ -142,8 +144,17 @@ export function fillGaps(keyspace: BucketKeySpace, { fromKeyHash, toKeyHash, rec
     if (version === LOST_VERSION) damagedThere.addDescribed(keyHash, key, value);
     else if (damage.find(keyHash, key) !== undefined) found.push(record);
   }
+  // The other replica also knows which keys are absent, so its readable ranges replace the distrusted records.
+  const replaced: Buffer[] = [];
+  if (damage.hasDoubt(fromKeyHash, toKeyHash))
+    keyspace.engine.scanVersions(fromKeyHash, toKeyHash, (keyHash, key) => {
+      if (damage.distrusts(keyHash, key) && damagedThere.find(keyHash, key) === undefined)
+        replaced.push(Buffer.from(key));
+      return true;
+    });
   // Shrink the damaged ranges first, because writing a record into a range splits it.
   damage.restrictTo(damagedThere, fromKeyHash, toKeyHash);
+  for (const key of replaced) keyspace.uninstall(key);
   for (const { key, value, version, expiresAtMs } of found)
     keyspace.install(key, value, version, expiresAtMs);
   for (const named of damagedThere.listParts(fromKeyHash, toKeyHash)) {
@@ -167,7 +178,8 @@ export function markDamageLost({ damage }: Engine, slot: number): DamagedPart[] 
       continue;
     }
     const [fromKeyHash, toKeyHash] = [Math.max(start, part.fromKeyHash), Math.min(end, part.toKeyHash)];
-    damage.addRange(fromKeyHash, toKeyHash, true);
+    if (part.isDoubt) damage.addDoubt({ fromKeyHash, toKeyHash }, true);
+    else damage.addRange(fromKeyHash, toKeyHash, true);
     lost.push({ ...part, fromKeyHash, toKeyHash });
   }
   return lost;

@@ -199,7 +199,7 @@ export class NodeWorld {
         },
         removeDiskStore: () => this.contents[number]!.wipe(),
         ...(options.rebuildsStores === true
-          ? { rebuildDiskStore: () => rebuildContents(this.contents[number]!, new Map(), env.clock) }
+          ? { rebuildDiskStore: () => rebuildContents(this.contents[number]!, new Map(), env) }
           : {}),
         release: options.release,
         skippedCommands: options.skippedCommands,

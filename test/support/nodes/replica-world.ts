@@ -199,6 +199,7 @@ class Life {
         env,
         time: lonelyTime(env.clock),
         level,
+        engines,
         spools,
         busy: new BusyNotices({
           self: member.id,

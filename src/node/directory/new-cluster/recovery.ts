@@ -21,6 +21,7 @@ import { getMapReplication, keepsLogsFor } from '../../../cluster/logs.js';
 import { type ClusterMap, hasManualFailover, type NodeDescription } from '../../../cluster/map.js';
 import { MapState } from '../../../cluster/map-state.js';
 import { EngineHost } from '../../../engine/engine-host.js';
+import { decodeNoteLoss, encodeNoteLoss, LOST_NOTES_NOTE } from '../../../engine/repair/note-loss.js';
 import type { DiskStore } from '../../../engine/types.js';
 import type { Env } from '../../../env/env.js';
 import { DAMAGED_STORE_FILE } from '../../../recovery/damaged-store.js';
@@ -229,6 +230,10 @@ export class ClusterRecovery {
     const notes = new Map<string, Buffer | undefined>();
     for (const logNumber of listLogs(this.#maps.newest)) notes.set(groupNoteName(logNumber), undefined);
     for (const [name, note] of encodeRecoveredNotes(map, machines, env.clock.wallMs())) notes.set(name, note);
+    const loss = engines.note(LOST_NOTES_NOTE);
+    // The new logs count their entries from the beginning.
+    if (loss !== undefined)
+      notes.set(LOST_NOTES_NOTE, encodeNoteLoss({ ...decodeNoteLoss(loss), logEnds: {} }));
     // The nodes for which the hints were kept are gone.
     engines.openInternal('hints').clear();
     await this.#checkpoint(engines, notes);

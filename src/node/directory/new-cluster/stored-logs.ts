@@ -7,7 +7,7 @@ import {
   type NodeDescription,
   toMemberId,
 } from '../../../cluster/map.js';
-import { LOST_NOTES_NOTE } from '../../../engine/engine-host.js';
+import { LOST_NOTES_NOTE } from '../../../engine/repair/note-loss.js';
 import { isConfigurationPayload } from '../../../protocol/configuration-codec.js';
 import { withoutDoubt } from '../../../protocol/doubtful-entry.js';
 import type { LastEntry, LogEntry } from '../../../protocol/log-core.js';

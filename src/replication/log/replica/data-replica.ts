@@ -211,7 +211,9 @@ export class DataReplica extends Replica<PendingRequest> implements ReplicaView 
     }
     if (this.policy.needsSingleProposer(payload)) this.noteScript(clock.monotonicMs());
     this.entriesApplied++;
-    this.#writes.apply(entry);
+    if (this.slots.recordRepair.prepareEntry(index))
+      this.host.engines.withoutDoubts(() => this.#writes.apply(entry));
+    else this.#writes.apply(entry);
   }
 
   override synced(): void {

@@ -1,7 +1,8 @@
 /** Determines what a replica starts with: the durable state in the engines, and the log entries after it. */
 
 import { QuoinError } from '../../../base/errors.js';
-import { type EngineHost, LOST_NOTES_NOTE } from '../../../engine/engine-host.js';
+import type { EngineHost } from '../../../engine/engine-host.js';
+import { LOST_NOTES_NOTE } from '../../../engine/repair/note-loss.js';
 import { areConfigurationsEqual, EMPTY_CONFIGURATION } from '../../../protocol/configuration-codec.js';
 import type { Configuration, NodeId } from '../../../protocol/log-core.js';
 import type { WriteAheadLog } from '../../../wal/types.js';

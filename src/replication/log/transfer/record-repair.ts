@@ -6,6 +6,8 @@
  * Invariant: a record counts as lost only when every other member has reported that it cannot read the record either, and the log
  * of this node does not contain it.
  */
+
+import { decodeNoteLoss, LOST_NOTES_NOTE } from '../../../engine/repair/note-loss.js';
 import { MESSAGE, type MessageKind } from '../../../peers/frame.js';
 import { PeerRequests } from '../../../peers/peer-requests.js';
 import type { NodeId } from '../../../protocol/log-core.js';
@@ -47,6 +49,8 @@ export class RecordRepair implements DamageStatistics {
   /** At most one request is open, under the number of the log. The next member is asked when it times out. */
   readonly #requests: PeerRequests<{ readonly node: NodeId; readonly body: Buffer }>;
   #nextCheckMs = 0;
+  /** The end of a sole member's log when its store lost notes, else 0. It is determined before the first entry is applied. */
+  #lastIndexBeforeDoubts: number | undefined;
   /** Members that could not supply a record, by bucket and key, with whether it is damaged there too. */
   readonly #rejections = new Map<string, Map<NodeId, boolean>>();
   /** Number of records that came from other members or from this node's log. */
@@ -112,6 +116,24 @@ export class RecordRepair implements DamageStatistics {
     if (slots.size > 0) this.#fetcher.repair(slots, true);
     this.#requests.tick(nowMs);
     if (records.length > 0 && this.#requests.size === 0) this.#requestRecords(records);
+  }
+
+  /**
+   * Must be called before an entry is applied. Returns whether the entry must ignore doubts: it was acknowledged before they arose, and
+   * no other member has its result.
+   */
+  prepareEntry(index: number): boolean {
+    this.#lastIndexBeforeDoubts ??= this.#beginReplay();
+    return index <= this.#lastIndexBeforeDoubts;
+  }
+
+  #beginReplay(): number {
+    const { host, logNumber } = this.#replica;
+    if (this.#replica.otherMembers().length > 0) return 0;
+    // Until a range counts as lost, even a write that reads nothing fails there.
+    for (const damaged of [...this.#copies.damaged()])
+      if (!damaged.part.isLost && damaged.part.key === undefined) this.#lose(damaged);
+    return decodeNoteLoss(host.engines.note(LOST_NOTES_NOTE)).logEnds[logNumber] ?? 0;
   }
 
   #requestRecords(records: readonly DamagedRecord[]): void {
