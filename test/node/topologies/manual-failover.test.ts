@@ -172,6 +172,8 @@ test('a successor that hangs during a hand-over does not take over when it resum
 
 test('a primary that returns between the survey and the appointment loses no replicated write', async () => {
   const { world, node, read } = await startStore(trio(1));
+  // Of two equal logs the first replica's is chosen.
+  await world.pass(500);
   world.separate([0], [1, 2]);
   const held: (() => void)[] = [];
   const undo = interceptOrders((kind, deliver) => (kind === 'lead' ? held.push(deliver) : deliver()));
