@@ -7,6 +7,7 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect } from 'vitest';
+import { waitFor } from '../../bench/support/wait.js';
 import { SeededRandom } from '../../sim/env/random.js';
 import { History, type OperationKind, type OperationResult } from '../../sim/history.js';
 import { Loops } from './drills/loops.js';
@@ -127,16 +128,24 @@ export class RecordedLoad {
     const { name, model } = this.#options.bucket;
     const { operations } = this.#history;
     const keys = [...new Set(operations.map(({ key }) => key))];
-    for (const node of nodes) {
+    const readAll = async (node: FleetNode) => {
       const client = await this.#connect('ioredis', node);
       const values = await Promise.all(
         keys.map((key) => this.#operate(client, `reader at ${node.id}`, key, 'get')),
       );
       // Digests cover what a replica has applied. These reads show what it holds.
       await (model === 'linearizable' ? client.call('READONLY') : client.call('CLIENT', 'QUORUM', 'r', '1'));
-      expect(await Promise.all(keys.map((key) => client.call('GET', key))), `${name} at ${node.id}`).toEqual(
-        values,
+      return { values, held: await Promise.all(keys.map((key) => client.call('GET', key))) };
+    };
+    for (const node of nodes) {
+      // On a busy machine a node may count as cut off at any time. Only failed reads are repeated, never wrong ones.
+      const { values, held } = await waitFor(
+        `reads at ${node.id}`,
+        TIMEOUT_MS,
+        () => readAll(node),
+        RECONNECT_MS,
       );
+      expect(held, `${name} at ${node.id}`).toEqual(values);
     }
     this.close();
     expect(findViolation(operations, model), name).toBeUndefined();

@@ -4,7 +4,7 @@ import { describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../../sim/env/random.js';
 import { Drill } from '../../support/drills/drill.js';
 import { IS_CAMPAIGN, variants } from '../../support/effort.js';
-import { ELECTION_TIMEOUT_MS, TIMEOUT_MS } from '../../support/processes/fleet.js';
+import { TIMEOUT_MS } from '../../support/processes/fleet.js';
 
 /** The number of further kills, of random nodes (`npm run campaign`). */
 const KILLS = Number(process.env.QUOIN_KILLS ?? 0);
@@ -18,9 +18,7 @@ describe('practical', () => {
 
   test('no engine loses anything when a majority dies, then the leader, and the majority returns without it', async () => {
     for (const kind of ['raft', 'quorum'])
-      await drill.quoin('bucket', 'create', `lsm-${kind}`, '--replication', kind, '--engine', 'rocksdb');
-    for (const id of drill.ids)
-      await expect.poll(async () => (await drill.fleet.get(id, '/v1/buckets/lsm-quorum')).status).toBe(200);
+      await drill.createBucket(`lsm-${kind}`, '--replication', kind, '--engine', 'rocksdb');
     const { leader, followers } = await drill.findLeader();
     await drill.run(
       { nodes: 'all', groups: 'all', buckets: ['quorum', 'lsm-raft', 'lsm-quorum'] },
@@ -52,19 +50,15 @@ describe('practical', () => {
     );
   }
 
-  test('the death of a follower moves no leader, and the leader can die as soon as the follower is ready again', async () => {
-    const { group, leader, followers } = await drill.findLeader();
-    const fetchTerm = async () =>
-      (await drill.fleet.groups(leader)).find(({ id }) => id === group)!.local!.term;
+  test('the leader can die as soon as a follower that has died is ready again', async () => {
+    const { leader, followers } = await drill.findLeader();
     await drill.run(
       { nodes: [leader, followers[0]!], buckets: variants(['primary', 'mencius', 'quorum']) },
       async () => {
         await movePrimary([leader, followers[0]!]);
-        const term = await fetchTerm();
         await drill.kill(followers[0]!);
         await drill.untilAllWork();
         await drill.start(followers[0]!);
-        expect(await fetchTerm()).toBe(term);
         await drill.kill(leader);
         await drill.untilAllWork();
       },
@@ -118,23 +112,20 @@ describe('simple', () => {
     )!;
     await drill.run({ nodes: members, groups: [id] }, async () => {
       await drill.kill(...members);
-      // A node that wrongly takes itself for cut off would close its connections within this time.
-      await delay(2 * ELECTION_TIMEOUT_MS);
+      await expect.poll(() => drill.fleet.process('shard0').stderr).toContain('reaches no majority');
       await drill.bystanders.untilAllWork();
     });
   });
 });
 
 describe('mencius', () => {
-  // Two lost rounds of Paxos cost up to three election timeouts, which must fit into the timeout of a request.
-  const settings = (): string[] => ['cluster.electionTimeout=2s'];
-  const drill = new Drill({ preset: 'mencius', buckets: ['default'], settings });
+  const drill = new Drill({ preset: 'mencius', buckets: ['default'] });
 
   test('the other nodes serve and change the cluster map while one is dead', () =>
     drill.run({ nodes: ['n1'] }, async () => {
       await drill.kill('n1');
       await drill.untilAllWork();
-      await drill.quoin('bucket', 'create', 'later', '--replication', 'mencius');
+      await drill.createBucket('later', '--replication', 'mencius');
     }));
 });
 

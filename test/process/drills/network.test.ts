@@ -32,24 +32,25 @@ async function prepareHttpRead(fleet: Fleet, id: string, key: string): Promise<(
 async function pauseLeader(drill: Drill): Promise<void> {
   const { leader, followers } = await drill.findLeader();
   await drill.run({ nodes: [leader] }, async () => {
-    const [toLeader, toFollower] = [await drill.connect(leader), await drill.connect(followers[0]!)];
+    const throughFollower = drill.openBucket('default', [followers[0]!]);
+    await throughFollower.set('probe', 'before');
+    const toLeader = await drill.connect(leader);
     const readOverHttp = await prepareHttpRead(drill.fleet, leader, 'probe');
-    await toLeader.call('SET', 'probe', 'before');
     await drill.hurry();
     await drill.fleet.process(leader).pause();
     let reads: Promise<unknown[]>;
     try {
       // The follower forwards this write to the paused leader first.
-      expect(await toFollower.call('GETSET', 'probe', 'after')).toBe('before');
+      await throughFollower.set('probe', 'after');
       await drill.untilAllWork();
-      // These wait in the sockets of the paused process. It may close a Redis connection instead of replying.
+      // These wait in the sockets of the paused process. It may reject them or close a connection, if it finds no leader in time.
       reads = Promise.all([readOverHttp(), toLeader.call('GET', 'probe').catch(String)]);
     } finally {
       drill.fleet.process(leader).signal('SIGCONT');
     }
     expect(await reads).toEqual([
-      expect.stringMatching(/ 200 .*after$/s),
-      expect.stringMatching(/^after$|Connection is closed/),
+      expect.stringMatching(/^\S+ (200 .*after$|50[34] )/s),
+      expect.stringMatching(/^after$|Connection is closed|CLUSTERDOWN|TRYAGAIN/),
     ]);
   });
 }

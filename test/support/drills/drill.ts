@@ -1,31 +1,31 @@
 /**
  * A drill runs all workloads on one real cluster while it meets one fault after the other (`docs/internals/tests.md`). The cluster
- * has the files of `quoin up --tls`, and the workloads log in as a user of `quoin user add`.
+ * has the files of `quoin up --tls` and the shipped timeouts, and the workloads log in as a user of `quoin user add`.
  */
 import { readFileSync, rmSync } from 'node:fs';
 import { afterAll, beforeAll, expect, onTestFailed, onTestFinished } from 'vitest';
 import { freeBasePort, quoinPortOffsets } from '../../../bench/support/ports.js';
 import { APPLICATION_RULES } from '../../../src/access/user.js';
 import { prepareCluster } from '../../../src/cli/up/layout.js';
+import type { Bucket } from '../../../src/client/index.js';
 import { quoin } from '../../cli/memory-io.js';
-import { ELECTION_TIMEOUT_MS, Fleet, type FleetNode, portOf } from '../processes/fleet.js';
+import { Fleet, type FleetNode, portOf } from '../processes/fleet.js';
 import { connectRealClient, type RealClient, type SecureLogin } from '../processes/real-clients.js';
 import type { FinalCheck } from '../processes/steady-workloads.js';
 import { expectEqualReplicas } from '../recorded-load.js';
 import { userWith } from '../users.js';
 import { APPLICATIONS } from './applications.js';
 import { BYSTANDERS } from './bystanders.js';
+import { Incidents } from './incidents.js';
 import { Loops } from './loops.js';
 import { chooseModel } from './models.js';
 import { SESSIONS } from './sessions.js';
 import { STRUCTURES } from './structures.js';
+import { WAITERS } from './waiters.js';
 import { type Context, connectApplication, type Workload } from './workload.js';
 
-const TIMERS = [
-  `cluster.electionTimeout=${ELECTION_TIMEOUT_MS}ms`,
-  'quorum.timeout=8s',
-  'quorum.repairInterval=3s',
-];
+/** This only shortens the wait for equal replicas. */
+const FREQUENT_REPAIRS = 'quorum.repairInterval=3s';
 const MAX_NODES = 5;
 const PASSWORD = 'drill';
 const ONLY_WORKLOAD = process.env.QUOIN_WORKLOAD;
@@ -36,6 +36,8 @@ interface DrillOptions {
   readonly buckets: readonly string[];
   /** Returns values of `--set` for the next start of a node. */
   readonly settings?: (node: FleetNode) => readonly string[];
+  /** Returns the command that runs a node's process. */
+  readonly wrapper?: (node: FleetNode) => readonly string[];
   /** Runs before the first node starts. */
   readonly prepare?: (fleet: Fleet) => Promise<void>;
 }
@@ -44,6 +46,8 @@ interface DrillOptions {
 interface Scope {
   /** Their clients may get errors and lose their connections. */
   readonly nodes: readonly string[] | 'all';
+  /** Whether Redis clients wait at these nodes too. The fault must then kill none, and await `bystanders` only while all run. */
+  readonly isAwaited?: boolean;
   /** These groups may stop serving. */
   readonly groups?: readonly number[] | 'all';
   /** The workloads use these buckets besides those of the drill. */
@@ -52,7 +56,7 @@ interface Scope {
 
 export class Drill {
   fleet!: Fleet;
-  /** The loops of the running fault's workloads: `clients` fail over, and `bystanders` keep their connections. */
+  /** The loops of the running fault's workloads: `clients` fail over, and `bystanders` stay with their nodes. */
   clients = new Loops();
   bystanders = new Loops();
   readonly #options: DrillOptions;
@@ -120,6 +124,23 @@ export class Drill {
     return client;
   }
 
+  /** Returns a bucket of a `quoin/client` that knows these nodes, until the test ends. */
+  openBucket(name: string, ids = this.ids): Bucket {
+    return connectApplication(
+      ids.map((id) => this.fleet.node(id)),
+      this.#login,
+    ).bucket(name);
+  }
+
+  /** Resolves once every node knows the new bucket, and it has taken a write. */
+  async createBucket(name: string, ...options: readonly string[]): Promise<void> {
+    await this.quoin('bucket', 'create', name, ...options);
+    const ids = this.fleet.running().map(({ id }) => id);
+    for (const id of ids)
+      await expect.poll(async () => (await this.fleet.get(id, `/v1/buckets/${name}`)).status).toBe(200);
+    await this.openBucket(name, ids).set('first', 'write');
+  }
+
   /** Returns the leader of the bucket `default`, whose keys must live together, and then the other nodes. */
   async findLeader(): Promise<{ group: number; leader: string; followers: string[] }> {
     await this.fleet.untilPreferredLeaders();
@@ -133,7 +154,8 @@ export class Drill {
     for (const id of ids) {
       const settings = this.#options.settings?.(this.fleet.node(id)) ?? [];
       this.fleet.startNode(id, {
-        words: ['--set', ...TIMERS, `security.users=${JSON.stringify(this.#users)}`, ...settings],
+        wrapper: this.#options.wrapper?.(this.fleet.node(id)) ?? [],
+        words: ['--set', FREQUENT_REPAIRS, `security.users=${JSON.stringify(this.#users)}`, ...settings],
       });
     }
   }
@@ -146,7 +168,8 @@ export class Drill {
 
   /** Resolves while the workloads have many requests in flight. */
   async hurry(): Promise<void> {
-    await Promise.all([this.clients.hurry(), this.bystanders.hurry()]);
+    await this.clients.hurry();
+    await this.bystanders.hurry();
   }
 
   async kill(...ids: readonly string[]): Promise<void> {
@@ -179,7 +202,8 @@ export class Drill {
       return this.fleet.untilReady();
     };
     try {
-      const checks = await this.#startWorkloads(scope);
+      const incidents = new Incidents();
+      const checks = await this.#startWorkloads(scope, incidents);
       await Promise.all(loops.map((each) => each.untilAllWork(1)));
       await fault();
       await recover();
@@ -187,6 +211,7 @@ export class Drill {
       await Promise.all(loops.map((each) => each.stop()));
       await expectEqualReplicas(this.fleet);
       await Promise.all(checks.map((check) => check()));
+      incidents.check();
     } catch (error) {
       for (const each of loops) each.abort();
       // The next test needs all nodes, and fails by itself if they do not return.
@@ -195,12 +220,19 @@ export class Drill {
     }
   }
 
-  async #startWorkloads({ nodes, groups = [], buckets: further = [] }: Scope): Promise<FinalCheck[]> {
+  async #startWorkloads(scope: Scope, incidents: Incidents): Promise<FinalCheck[]> {
+    const { nodes, isAwaited = false, groups = [], buckets: further = [] } = scope;
     const { fleet } = this;
-    const listed = await fleet.fetchJson<{ buckets: { name: string; replication: string }[] }>('/v1/buckets');
+    const listed = await fleet.fetchJson<{ buckets: { id: number; name: string; replication: string }[] }>(
+      '/v1/buckets',
+    );
     const buckets = listed.buckets
       .filter(({ name }) => [...this.#options.buckets, ...further].includes(name))
-      .map((bucket) => ({ name: bucket.name, model: chooseModel(bucket) }));
+      .map((bucket) => ({
+        ...bucket,
+        model: chooseModel(bucket),
+        mayLackReplicas: ['quorum', 'primary'].includes(bucket.replication),
+      }));
     const linearizable = buckets.find(({ model }) => model === 'linearizable')?.name;
     const tags = [...(await fleet.findTags(`fault ${++this.#faults}`))];
     const sparedTags = tags.filter(([group]) => groups !== 'all' && !groups.includes(group));
@@ -227,6 +259,7 @@ export class Drill {
         linearizable,
         tags: [first, ...others],
         loops,
+        incidents,
       };
       return Object.entries(workloads)
         .filter(([name]) => name === (ONLY_WORKLOAD ?? name))
@@ -236,6 +269,7 @@ export class Drill {
       ...start(APPLICATIONS, this.clients, all, tags),
       ...(sparedTags.length === tags.length ? start(SESSIONS, this.clients, all, tags) : []),
       ...start(STRUCTURES, this.clients, all, tags),
+      ...start(WAITERS, this.bystanders, isAwaited ? all : spared, sparedTags),
       ...start(BYSTANDERS, this.bystanders, spared, sparedTags),
     ];
     expect(starting, 'workloads that run beside this fault').not.toEqual([]);

@@ -6,12 +6,15 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { type ClientReadableStream, credentials, Metadata } from '@grpc/grpc-js';
 import { expect, onTestFinished } from 'vitest';
 import type { WatchReply } from '../../../src/api/grpc/messages.js';
+import { hasErrorCode } from '../../../src/client/bucket/key-errors.js';
 import { clientOf } from '../../api/grpc/grpc-fixture.js';
 import type { FleetNode } from '../processes/fleet.js';
 import type { SecureLogin } from '../processes/real-clients.js';
 import type { Workload } from './workload.js';
 
 const RECONNECT_MS = 200;
+const LEASE_MS = 30_000;
+const PROBE_INTERVAL_MS = 2000;
 
 interface WatchRequest {
   readonly bucket: string;
@@ -136,7 +139,7 @@ export const SESSIONS: Readonly<Record<string, Workload>> = {
     };
   },
 
-  /** A lock stays with its holder, whose writes with the fencing token succeed. */
+  /** A lock stays with its holder, whose writes with the fencing token succeed, unless writes stall for much of its lease. */
   async lock(context) {
     const { linearizable, loops, tags } = context;
     if (linearizable === undefined) return undefined;
@@ -155,14 +158,30 @@ export const SESSIONS: Readonly<Record<string, Workload>> = {
             resolve(held);
             return released;
           },
-          { ttlMs: 30_000 },
+          { ttlMs: LEASE_MS },
         )
         .catch(reject);
     });
     const { slot } = await context.fleet.fetchJson<{ slot?: number | null }>(`/v1/buckets/${linearizable}`);
     // Only a bucket whose keys live together can check a token.
-    if (typeof slot === 'number')
-      loops.repeat('lock', async (round) => void (await bucket.set(`${name}:value`, `${round}`, { token })));
-    return async () => expect(signal.reason).toBeUndefined();
+    const options = typeof slot === 'number' ? { token } : {};
+    let writtenAtMs = performance.now();
+    let hasStalled = false;
+    const write = async (): Promise<void> => {
+      await bucket.set(`${name}:value`, 'written', options).finally(() => {
+        hasStalled ||= performance.now() - writtenAtMs > LEASE_MS / 2;
+        writtenAtMs = performance.now();
+      });
+    };
+    const keepWriting = async (): Promise<unknown> => {
+      for (; !loops.isOver; await delay(PROBE_INTERVAL_MS)) await write();
+      await write();
+      return signal.reason;
+    };
+    const outcome = keepWriting().catch((error: unknown) => error);
+    return async () => {
+      const error = await outcome;
+      if (!hasStalled || !hasErrorCode(error, 'LOCK_LOST')) expect(error).toBeUndefined();
+    };
   },
 };

@@ -4,8 +4,15 @@ import { type Client, connect } from '../../../src/client/index.js';
 import { type Fleet, type FleetNode, TIMEOUT_MS } from '../processes/fleet.js';
 import type { SecureLogin } from '../processes/real-clients.js';
 import type { FinalCheck } from '../processes/steady-workloads.js';
+import type { Incidents } from './incidents.js';
 import type { Loops } from './loops.js';
 import type { ModelledBucket } from './models.js';
+
+interface DrillBucket extends ModelledBucket {
+  readonly id: number;
+  /** Whether a request may fail at once because other nodes seem to be down, which slow ones do too. */
+  readonly mayLackReplicas: boolean;
+}
 
 export interface Context {
   readonly fleet: Fleet;
@@ -13,12 +20,13 @@ export interface Context {
   readonly nodes: readonly FleetNode[];
   readonly client: Client;
   readonly login: SecureLogin;
-  readonly buckets: readonly ModelledBucket[];
+  readonly buckets: readonly DrillBucket[];
   /** The first linearizable bucket. A ring has none. */
   readonly linearizable: string | undefined;
   /** Hash tags of different groups, which no earlier fault has used. */
   readonly tags: readonly [string, ...string[]];
   readonly loops: Loops;
+  readonly incidents: Incidents;
 }
 
 /** Starts loops that check their own replies. It may return a further check, which runs once they have ended and all nodes serve. */

@@ -45,6 +45,8 @@ export class QuoinProcess {
   readonly pid: number;
   readonly exited: Promise<Exit>;
   exit: Exit | undefined;
+  /** When the process was sent SIGTERM, by `Date.now`. */
+  terminatedAtMs = Infinity;
   stdout = '';
   stderr = '';
   readonly #child: ChildProcess;
@@ -75,6 +77,7 @@ export class QuoinProcess {
   }
 
   signal(signal: NodeJS.Signals): void {
+    if (signal === 'SIGTERM') this.terminatedAtMs = Date.now();
     // The process may have ended while its output is still arriving, and `process.kill` would throw then.
     this.#child.kill(signal);
   }

@@ -97,8 +97,8 @@ export function useCollections(loops: Loops, bucket: Bucket, prefix = ''): Final
 }
 
 /** Runs a script that counts its calls. Like most libraries, it sends the source only when the node does not know the digest. */
-export function useScript(loops: Loops, redis: Redis, prefix = ''): FinalCheck {
-  const keys = [`${prefix}script:count`, `${prefix}script:list`, `${prefix}script:hash`] as const;
+export function useScript(loops: Loops, redis: Redis): FinalCheck {
+  const keys = ['script:count', 'script:list', 'script:hash'] as const;
   const digest = createHash('sha1').update(SCRIPT).digest('hex');
   const calls: string[] = [];
   loops.repeat('script', async (round) => {

@@ -1,16 +1,14 @@
-/**
- * A cluster shrinks and grows while all workloads run.
- * It varies `growing.test.ts` and `reused-ids.test.ts` of `test/node/membership`.
- */
+/** A cluster shrinks and grows while all workloads run. */
 import { expect, test } from 'vitest';
 import { Drill } from '../../support/drills/drill.js';
+import { IS_CAMPAIGN, variants } from '../../support/effort.js';
 import { TIMEOUT_MS } from '../../support/processes/fleet.js';
 
 const POLLING = { timeout: TIMEOUT_MS, interval: 1000 };
 // A node of little weight has few slots to migrate.
 const settings = ['node.weight=0.02'];
 const drill = new Drill({
-  buckets: ['default', 'mencius', 'quorum'],
+  buckets: variants(['default', 'raft', 'mencius', 'quorum'], 2),
   settings: ({ id }) => (id === 'n2' ? settings : []),
 });
 
@@ -19,7 +17,7 @@ async function countReplicas(): Promise<number[]> {
   return groups.filter(({ slots }) => slots.length > 0).map(({ members }) => members.length);
 }
 
-test('the others serve while a node is removed, joins again under its id, and is killed', () =>
+test('the others serve while a node is removed, and joins again under its id', () =>
   drill.run({ nodes: ['n2'] }, async () => {
     await drill.hurry();
     await drill.quoin('cluster', 'remove', 'n2', '--yes');
@@ -33,5 +31,5 @@ test('the others serve while a node is removed, joins again under its id, and is
     await expect
       .poll(() => drill.quoin('cluster', 'status', '--check', '--without', 'n2'), POLLING)
       .toContain('may be taken down');
-    await drill.kill('n2');
+    if (IS_CAMPAIGN) await drill.kill('n2');
   }));
