@@ -15,10 +15,11 @@ import { installPackages, PACKAGES_FOLDER } from '../../../bench/support/redis-p
 import { APPLICATION_RULES } from '../../../src/access/user.js';
 import { prepareCluster } from '../../../src/cli/up/layout.js';
 import { localLogin } from '../../../src/cli/up/secured.js';
+import { FIRST_BUCKETS } from '../../../src/config/types.js';
 import { quoin } from '../../cli/memory-io.js';
 import { IS_CAMPAIGN } from '../../support/effort.js';
 import { cleanUp, end, ROOT, runNode } from '../../support/processes/applications.js';
-import { Fleet, type FleetNode } from '../../support/processes/fleet.js';
+import { ELECTION_TIMEOUT_MS, Fleet, type FleetNode } from '../../support/processes/fleet.js';
 import { INSTALL_TIMEOUT_MS } from '../../support/processes/installation.js';
 import { connectRealClient } from '../../support/processes/real-clients.js';
 import { installedVersions, listedPackages } from '../../support/processes/redis-packages.js';
@@ -32,8 +33,11 @@ const PACKAGES = listedPackages();
 const PASSWORD = 'packages';
 /** The page names the few methods that need these rights. */
 const EXTRA_RULES = ['+keys', '+flushdb', '+client|list'];
-/** A node that stalls for longer closes its connections, and all programs begin their handshakes at once. */
-const ELECTION_TIMEOUT = 'cluster.electionTimeout=4s';
+/**
+ * The programs expect exact results, which a node that counts as cut off does not promise. Other test files can starve its peers for
+ * that long, so only the campaign has the shipped timers.
+ */
+const TIMERS = IS_CAMPAIGN ? [] : ['--set', `cluster.electionTimeout=${ELECTION_TIMEOUT_MS}ms`];
 
 interface Answer {
   readonly round?: number;
@@ -53,12 +57,13 @@ let queuesSlot: number;
 /** Node.js keeps the connection for the next call, which spares a handshake for each bucket. */
 async function createBucket(name: string, keys: string): Promise<{ id: number; slot: number }> {
   const { username, password, tls } = fleet.login!;
+  const { replication, engine } = FIRST_BUCKETS[0]!;
   const sent = request(`https://${fleet.nodes[0]!.http}/v1/buckets`, {
     method: 'POST',
     headers: { 'content-type': 'application/json' },
     auth: `${username}:${password}`,
     ...tls,
-  }).end(JSON.stringify({ name, replication: 'raft', engine: 'memory', keys }));
+  }).end(JSON.stringify({ name, replication, engine, keys }));
   const [response] = await once(sent, 'response');
   expect(response.statusCode).toBe(201);
   return (await json(response)) as { id: number; slot: number };
@@ -71,7 +76,7 @@ beforeAll(async () => {
   const ca = layout.nodes[0]!.ca!;
   const { username, password } = localLogin(layout.dir);
   fleet = Fleet.fromLayout(layout, { username, password, tls: { ca: readFileSync(ca) } });
-  for (const { id } of fleet.nodes) fleet.startNode(id, { words: ['--set', ELECTION_TIMEOUT] });
+  for (const { id } of fleet.nodes) fleet.startNode(id, { words: TIMERS });
   await fleet.untilReady();
   programs = await startProcess(process.execPath, [join(PACKAGES_FOLDER, 'run.mjs')], {
     environment: { NODE_EXTRA_CA_CERTS: ca },
