@@ -135,7 +135,7 @@ describe('the way back after an update', () => {
 
   beforeAll(() => {
     directory = mkdtempSync(join(tmpdir(), 'quoin-way-back-'));
-    earlier = unpackRelease('0.5.0', join(directory, 'earlier'));
+    earlier = unpackRelease('0.6.0', join(directory, 'earlier'));
   });
   afterAll(() => rmSync(directory, { recursive: true, force: true }));
 

@@ -2,7 +2,7 @@
  * A real cluster is updated node by node, goes back, and is updated for good, while clients work on strings and collections, run
  * scripts, watch keys and process the jobs of BullMQ.
  *
- * `fixtures/release-0.5.0.tar.br` is the package of the earlier release (`scripts/release-fixture.mjs`). Nodes n1 and n2 are
+ * `fixtures/release-0.6.0.tar.br` is the package of the earlier release (`scripts/release-fixture.mjs`). Nodes n1 and n2 are
  * servers, and n3 is inside an application. As `docs/operate/updates.md` says, only `/readyz` decides when the next node stops.
  * Queues work at one node. The campaign adds queues behind HAProxy and Sentinel, more load, and the shipped election timers.
  */
@@ -48,7 +48,7 @@ const BUCKETS = [
   { name: 'quorum', replication: 'quorum' },
   { name: 'spread', replication: 'raft', keys: 'spread' },
 ];
-const EARLIER_LEVEL = 3;
+const EARLIER_LEVEL = 4;
 /** The files in `deploy/` have this setting. */
 const KEEP_LEVEL = ['--set', 'cluster.raiseLevelAfter=24h'];
 const EMBEDDED = 'n3';
@@ -58,7 +58,7 @@ const RECONNECT_MS = 60;
 
 interface Status {
   readonly level: number;
-  readonly nodes: readonly { readonly version: string }[];
+  readonly nodes: readonly { readonly version: string; readonly levels: { readonly highest: number } }[];
 }
 
 let fleet: Fleet;
@@ -119,7 +119,12 @@ async function status(): Promise<{ readonly level: number; readonly versions: re
     `http://${fleet.node(EMBEDDED).http}`,
   ]);
   const { level, nodes } = JSON.parse(out) as Status;
-  return { level, versions: nodes.map(({ version }) => version) };
+  return { level, versions: nodes.map(({ version, levels }) => `${version} up to ${levels.highest}`) };
+}
+
+/** Until it is released, a build has the version of the last release, and only its highest level tells it apart. */
+function listVersions(...releases: readonly Release[]): string[] {
+  return releases.map((each) => `${each.version} up to ${each === next ? HIGHEST_LEVEL : EARLIER_LEVEL}`);
 }
 
 /** Every file of a directory, with the time of its last change and a checksum. */
@@ -185,7 +190,7 @@ beforeAll(async () => {
     },
     sections: { buckets: BUCKETS },
   });
-  earlier = unpackRelease('0.5.0', join(fleet.directory, 'earlier'));
+  earlier = unpackRelease('0.6.0', join(fleet.directory, 'earlier'));
   next = readRelease(ROOT);
   application = await buildProgram(new URL('../programs/embedding-application.ts', import.meta.url));
   for (const { id } of fleet.nodes) start(id, earlier);
@@ -214,7 +219,7 @@ afterAll(async () => {
   await fleet?.stop();
 });
 
-/** Reads a range in a transaction of this release's client, which needs level 4. Resolves with the list that it writes to. */
+/** Reads a range in a transaction of this release's client. Resolves with the list that it writes to. */
 async function pushInTransaction(element: string): Promise<string[]> {
   const client = Client.connect({ nodes: fleet.nodes.map(({ resp }) => `redis://${resp}`) });
   try {
@@ -228,20 +233,30 @@ async function pushInTransaction(element: string): Promise<string[]> {
   }
 }
 
+/** The releases fill a new collection in different ways, and `checkReplicas` compares the results. Some members come twice. */
+async function fillCollections(): Promise<void> {
+  const pairs = Array.from({ length: 1200 }, (_, index) => [(index * 7) % 900, index % 1000]).flat();
+  for (const [name, count] of Object.entries({ ZADD: 1000, HSET: 900, SADD: 1000 })) {
+    expect(await redis.call(name, name, ...pairs)).toBe(count);
+    await redis.restore(`restored ${name}`, 0, await redis.dumpBuffer(name));
+  }
+}
+
 /** Nodes of two releases serve as one cluster. One node's setting keeps the level when all are updated. */
 async function updateOnTrial(): Promise<void> {
   await queuesAtNode.park('earlier');
   await install(next, 'n1', 'n3');
   expect(await status()).toEqual({
     level: EARLIER_LEVEL,
-    versions: [next.version, earlier.version, next.version],
+    versions: listVersions(next, earlier, next),
   });
+  expect(await pushInTransaction('mixed')).toEqual(['mixed']);
+  await fillCollections();
   await stop('n2');
   await bringBack('n2', next, ...KEEP_LEVEL);
   await queuesAtNode.park('next');
   await untilAllWork();
-  await expect(pushInTransaction('on trial')).rejects.toMatchObject({ code: 'LEVEL_TOO_LOW' });
-  expect(await status()).toEqual({ level: EARLIER_LEVEL, versions: fleet.nodes.map(() => next.version) });
+  expect(await status()).toEqual({ level: EARLIER_LEVEL, versions: listVersions(next, next, next) });
 }
 
 /** The earlier release opens what the next one has written, also after a crash. */
@@ -250,7 +265,7 @@ async function killOneAndGoBack(): Promise<void> {
   await untilApplicationWorks();
   await bringBack('n1', earlier);
   await install(earlier, 'n3', 'n2');
-  expect(await status()).toEqual({ level: EARLIER_LEVEL, versions: fleet.nodes.map(() => earlier.version) });
+  expect(await status()).toEqual({ level: EARLIER_LEVEL, versions: listVersions(earlier, earlier, earlier) });
 }
 
 async function updateForGood(): Promise<void> {
@@ -265,9 +280,9 @@ async function raiseLevel(): Promise<void> {
   expect(out).toBe(`the level has risen from ${EARLIER_LEVEL} to ${HIGHEST_LEVEL}\n`);
   await expect
     .poll(status, { timeout: TIMEOUT_MS, interval: 200 })
-    .toEqual({ level: HIGHEST_LEVEL, versions: fleet.nodes.map(() => next.version) });
+    .toEqual({ level: HIGHEST_LEVEL, versions: listVersions(next, next, next) });
   await untilAllWork();
-  expect(await pushInTransaction('raised')).toEqual(['raised']);
+  expect(await pushInTransaction('raised')).toEqual(['mixed', 'raised']);
   await queuesAtNode.park('raised');
 }
 
