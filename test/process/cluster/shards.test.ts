@@ -6,13 +6,16 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { stringify } from 'yaml';
 import { freeBasePort, quoinPortOffsets } from '../../../bench/support/ports.js';
 import { waitFor } from '../../../bench/support/wait.js';
-import { QuoinProcess, TIMEOUT_MS } from '../../support/processes/fleet.js';
+import { computeSlot } from '../../../src/base/slots.js';
+import { quoin } from '../../cli/memory-io.js';
+import { fetchMetric, QuoinProcess, TIMEOUT_MS } from '../../support/processes/fleet.js';
 import { requireTools } from '../../support/tools.js';
 
 requireTools('linux');
 
 const directory = mkdtempSync(join(tmpdir(), 'quoin-shards-'));
 const file = join(directory, 'shards.yaml');
+const configuration = join(directory, 'quoin.yaml');
 const processes: QuoinProcess[] = [];
 let port = 0;
 
@@ -108,7 +111,6 @@ test('a refused bucket says which file takes it, and the store has it with that 
   expect(create.stderr).toContain('has the shards of');
   for (const one of processes) one.signal('SIGTERM');
   await Promise.all(processes.splice(0).map((one) => one.exited));
-  const configuration = join(directory, 'quoin.yaml');
   const shards = [
     { name: 'shard0', address: `127.0.0.2:${port}`, replicas: [`127.0.0.22:${port}`] },
     { name: 'shard1', address: `127.0.0.3:${port}` },
@@ -122,4 +124,35 @@ test('a refused bucket says which file takes it, and the store has it with that 
   expect((await ask('127.0.0.3', '/v1/kv/orders/a', { method: 'PUT', body: 'one' })).status).toBe(204);
   expect(await (await ask('127.0.0.2', '/v1/kv/orders/a')).text()).toBe('one');
   expect(await (await ask('127.0.0.22', '/get?key=key1')).text()).toBe('of-key1');
+});
+
+test('a replaced primary that starts first leads only by force, and its successor counts what it discards', async () => {
+  const failover = (...words: readonly string[]) =>
+    quoin(['cluster', 'failover', 'shard0', '--http', `127.0.0.3:${port}`, ...words]);
+  const restart = (name: string, ...words: readonly string[]): QuoinProcess =>
+    start('--config', configuration, '--db-location', join(directory, name), '--shard', 'shard0', ...words);
+  const kill = async (one: QuoinProcess): Promise<void> => {
+    one.signal('SIGKILL');
+    await one.exited;
+  };
+  // The last test has started the nodes in the order of their keys, in which numbers come first.
+  const [primary, , replica] = processes;
+  const key = ['a', 'b', 'c', 'd'].find((name) => computeSlot(Buffer.from(name)) % 2 === 0)!;
+  await kill(primary!);
+  expect((await failover()).out).toContain('shard0-replica1 is the primary');
+  expect((await ask('127.0.0.3', `/put?key=${key}&value=lost`)).ok).toBe(true);
+  await kill(replica!);
+  restart('0');
+  await waitFor(
+    'the former primary to know of its successor',
+    TIMEOUT_MS,
+    async () => (await (await ask('127.0.0.2', '/readyz')).text()).includes('--force') || undefined,
+  );
+  expect((await failover()).err).toContain('shard0-replica1 may have the only copies');
+  expect((await failover('--to', 'shard0', '--force')).out).toContain('shard0 is the primary');
+  restart('0r', '--replica');
+  await untilReady('127.0.0.22');
+  await expect
+    .poll(() => fetchMetric(`127.0.0.22:${port}`, 'quoin_discarded_writes_total'), { timeout: TIMEOUT_MS })
+    .toBe(1);
 });
