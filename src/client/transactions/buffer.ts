@@ -20,7 +20,7 @@ import type { CommandArg } from '../collections/collection-key.js';
 import type { CollectionCommand } from '../collections/command.js';
 import { looksLikeSummary } from '../json/summaries.js';
 import { defer } from '../timers.js';
-import { ReadAhead } from './read-ahead.js';
+import { KeyReadAhead } from './read-ahead.js';
 import { fetchKeyVersion, replyAsEmpty, type TransactionSource } from './source.js';
 import { isReadingStep, isWritingStep, type TransactionStep } from './step.js';
 import type { TransactionEntry } from './types.js';
@@ -60,7 +60,7 @@ export class TransactionBuffer {
   readonly #keys = new Map<string, BufferedKey>();
   readonly #failures: unknown[] = [];
   #lastInSequence: Promise<unknown> = Promise.resolve();
-  #readAhead: ReadAhead | undefined;
+  #readAhead: KeyReadAhead | undefined;
   #operations = 0;
   #isClosed = false;
 
@@ -102,7 +102,7 @@ export class TransactionBuffer {
   /** Fetches a key that the run will probably read. */
   readAhead(key: Buffer): void {
     if (this.#isClosed || this.#keys.has(key.toString('latin1'))) return;
-    this.#readAhead ??= new ReadAhead(this.source, this.signal);
+    this.#readAhead ??= new KeyReadAhead(this.source, this.signal);
     this.#readAhead.start(key);
   }
 

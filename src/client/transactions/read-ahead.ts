@@ -10,7 +10,7 @@ import type { TransactionSource } from './source.js';
 /** The count covers all transactions, so that their guesses cannot fill a client's queue of calls. */
 let fetchesInFlight = 0;
 
-export class ReadAhead {
+export class KeyReadAhead {
   readonly #source: TransactionSource;
   readonly #signal: AbortSignal | undefined;
   readonly #fetched = new Map<string, Promise<Entry | undefined>>();
