@@ -5,16 +5,19 @@
 import { QuoinError } from '../../base/errors.js';
 import { type NodeAddress, parseNodeUrl } from '../discovery/node-selector.js';
 import { findHttpServer, querySeed } from '../discovery/seeds.js';
-import { unlessAborted } from '../signals.js';
+import { abortableDelay, unlessAborted } from '../signals.js';
 import { NoResponseError } from './http-exchange.js';
 import type { Login } from './login.js';
 import type { RespClient } from './resp-client.js';
 import { httpScheme } from './tls.js';
 
+const REFRESH_WAIT_MS = 100;
+
 export class HttpServers {
   readonly #login: Login;
   readonly #searchMs: number;
   readonly #found = new Map<NodeAddress, Promise<NodeAddress>>();
+  readonly #refreshing = new Set<NodeAddress>();
   readonly #connections = new Set<RespClient>();
   readonly #ending = new AbortController();
 
@@ -33,6 +36,22 @@ export class HttpServers {
       found.catch(() => this.forget(node));
     }
     return unlessAborted(found, signal);
+  }
+
+  /** Asks again after a silence. A search would wait long for a node that is only slow, so calls soon use the known server. */
+  refresh(node: NodeAddress): void {
+    const known = this.#found.get(node);
+    if (known === undefined || this.#refreshing.has(node)) return;
+    this.#refreshing.add(node);
+    const searching = this.#search(node);
+    const fallback = abortableDelay(REFRESH_WAIT_MS, this.#ending.signal).then(() => known);
+    const found = Promise.race([searching.catch(() => known), fallback]);
+    this.#found.set(node, found);
+    found.catch(() => this.forget(node));
+    void searching
+      .then(() => void this.#found.set(node, searching))
+      .catch(() => undefined)
+      .then(() => this.#refreshing.delete(node));
   }
 
   forget(node: NodeAddress): void {

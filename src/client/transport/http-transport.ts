@@ -85,9 +85,9 @@ export class HttpTransport {
   ): Promise<HttpResponse> {
     const server = isRedisAddress(node) ? await this.#servers.of(node, signal) : node;
     this.#agent ??= createAgent(this.login.tls);
-    const forget = (): void => this.#servers.forget(node);
+    const refresh = (): void => this.#servers.refresh(node);
     try {
-      return await this.#coordinators.send(server, addSilenceListener(request, forget), (to, routed) =>
+      return await this.#coordinators.send(server, addSilenceListener(request, refresh), (to, routed) =>
         this.checks.send(to, routed, (one) => {
           const headers = { ...one.headers, ...this.#loginHeaders };
           // A probe does not get the long timeout of a write or a poll.
@@ -97,7 +97,8 @@ export class HttpTransport {
         }),
       );
     } catch (error) {
-      forget();
+      // A hedged attempt is aborted when another has succeeded, which says nothing about its server.
+      if (request.onSilence === undefined || !signal.aborted) this.#servers.forget(node);
       throw error;
     }
   }
