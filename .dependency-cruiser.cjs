@@ -70,7 +70,7 @@ const PUBLIC_FILES = {
     active-slots arrangement bucket-policy cluster-size formation kept-moves known-map level-changes log-replicas
     logs map map-change map-codec map-state membership-plan node-settings replica-changes response-cache
     slot-changes user-changes`,
-  peers: 'frame hello membership peer-hub peer-polls peer-requests',
+  peers: 'frame hello membership peer-hub peer-polls peer-requests pulses',
   replication: `
     busy-notices checkpointer client-clock condition-waiter disk-space-status disk-watch driver group-note
     read-position readiness-reason reply-collector request runtime script-watch log/(data-replica-host group-status

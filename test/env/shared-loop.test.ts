@@ -2,7 +2,7 @@
 import { pbkdf2 } from 'node:crypto';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
-import { findThreadStatistics, openProcessorTime, SharedLoop } from '../../src/env/real/shared-loop.js';
+import { findThreadStatistics, openProcessorTime, SharedLoop } from '../../src/env/real/pulse/shared-loop.js';
 
 test("a loop's processor time leaves out the work of other threads, where the system counts it", async () => {
   const path = findThreadStatistics();

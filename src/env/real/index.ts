@@ -4,7 +4,7 @@ import type { Env } from '../env.js';
 import { RealClock } from './clock.js';
 import { RealDisk } from './disk.js';
 import { type ClientServices, GrpcNetwork } from './grpc-network.js';
-import { startPulseThread } from './pulse-thread.js';
+import { startPulseThread } from './pulse/pulse-thread.js';
 import { RealRandom } from './random.js';
 import { RealWatchdog } from './watchdog.js';
 

@@ -4,8 +4,8 @@ import { SharedReads } from '../../base/network/shared-reads.js';
 import { PulseSender } from '../pulse-sender.js';
 import { RealClock } from './clock.js';
 import { type DialSecurity, dialLink } from './grpc-dial.js';
-import type { PulseWorkerData, PulseWorkerOrder } from './pulse-thread.js';
-import { openProcessorTime, SharedLoop } from './shared-loop.js';
+import type { PulseWorkerData, PulseWorkerOrder } from './pulse/pulse-thread.js';
+import { openProcessorTime, SharedLoop } from './pulse/shared-loop.js';
 
 const { cells, statisticsPath, overdueMs } = workerData as PulseWorkerData;
 const loop = new SharedLoop(cells);

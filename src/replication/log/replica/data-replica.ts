@@ -27,7 +27,7 @@ import type { ReplicaStart } from './replica-host.js';
 import { ReplicaSlots } from './replica-slots.js';
 import type { ReplicaView } from './replica-view.js';
 import type { Replies } from './replies.js';
-import { SizeLimits } from './size-limits.js';
+import { RequestSizeLimits } from './size-limits.js';
 import { ClientTimes } from './time/client-times.js';
 import { LogTime } from './time/log-time.js';
 import { WriteHold } from './write-hold.js';
@@ -48,7 +48,7 @@ export class DataReplica extends Replica<PendingRequest> implements ReplicaView 
   readonly #replies: Replies;
   readonly #time: LogTime;
   readonly #clientTimes: ClientTimes;
-  readonly #sizeLimits = new SizeLimits(this);
+  readonly #sizeLimits = new RequestSizeLimits(this);
   readonly #slowReads = new SlowReads(this, this.#sizeLimits);
   readonly #diskWaits: DiskWaits;
   entriesApplied = 0;

@@ -45,7 +45,7 @@ function checkCost(
   return isFinal ? checkWriteBytes(heldBytes) : undefined;
 }
 
-export class SizeLimits {
+export class RequestSizeLimits {
   readonly #replica: MeasuredReplica;
 
   constructor(replica: MeasuredReplica) {

@@ -10,7 +10,7 @@ import type { ReadMachine } from '../../../../store/machine/roles.js';
 import { DROPPED_READ } from '../../../abandoned-requests.js';
 import type { PendingRequest } from '../pending.js';
 import type { ReplicaView } from '../replica-view.js';
-import type { SizeLimits } from '../size-limits.js';
+import type { RequestSizeLimits } from '../size-limits.js';
 
 const BUDGET_MS = 50;
 /** A write or an election takes several iterations. So after reads that took this long, the next ones wait for a moment. */
@@ -31,14 +31,14 @@ interface WaitingRead {
 
 export class SlowReads {
   readonly #replica: ReadingReplica;
-  readonly #sizeLimits: Pick<SizeLimits, 'checkRead'>;
+  readonly #sizeLimits: Pick<RequestSizeLimits, 'checkRead'>;
   /** The limits on requests in flight bound this queue. */
   #reads: WaitingRead[] = [];
   #maxIndex = Number.POSITIVE_INFINITY;
   #spentMs = 0;
   #breakUntilMs = Number.NEGATIVE_INFINITY;
 
-  constructor(replica: ReadingReplica, sizeLimits: Pick<SizeLimits, 'checkRead'>) {
+  constructor(replica: ReadingReplica, sizeLimits: Pick<RequestSizeLimits, 'checkRead'>) {
     this.#replica = replica;
     this.#sizeLimits = sizeLimits;
   }

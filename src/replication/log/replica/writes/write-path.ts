@@ -27,7 +27,7 @@ import { isMoved } from '../moved-slots.js';
 import type { PendingRequest, Rejection } from '../pending.js';
 import type { ReplicaView } from '../replica-view.js';
 import type { Replies } from '../replies.js';
-import type { SizeLimits } from '../size-limits.js';
+import type { RequestSizeLimits } from '../size-limits.js';
 import type { LogTime } from '../time/log-time.js';
 import type { WriteHold } from '../write-hold.js';
 import { ExpiryMaintenance } from './expiry-maintenance.js';
@@ -47,7 +47,7 @@ type WritingReplica = Pick<
 interface WriteParts {
   readonly time: LogTime;
   readonly hold: WriteHold;
-  readonly sizeLimits: Pick<SizeLimits, 'checkSize' | 'checkSizeAgain'>;
+  readonly sizeLimits: Pick<RequestSizeLimits, 'checkSize' | 'checkSizeAgain'>;
   readonly replies: Pick<Replies, 'lacksReplicas' | 'noteStall' | 'applied' | 'respond'>;
   /** Proposes a full batch at once, after the reads that were collected before it. */
   flush(): void;

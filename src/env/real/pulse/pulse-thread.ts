@@ -1,10 +1,10 @@
-/** Starts the worker thread that sends a node's pulses (`pulse-worker.ts`), and passes orders to it. */
+/** Starts the worker thread that sends a node's pulses (`../pulse-worker.ts`), and passes orders to it. */
 import type { ConnectionOptions } from 'node:tls';
 import { Worker } from 'node:worker_threads';
-import type { PeerSecurity } from '../../base/network/connection-security.js';
-import { sourceUrl } from '../../base/source-folder.js';
-import type { PulseOptions, PulseOrder, PulseThread } from '../env.js';
-import { probeDescriptors } from './open-files.js';
+import type { PeerSecurity } from '../../../base/network/connection-security.js';
+import { sourceUrl } from '../../../base/source-folder.js';
+import type { PulseOptions, PulseOrder, PulseThread } from '../../env.js';
+import { probeDescriptors } from '../open-files.js';
 import { findThreadStatistics, SharedLoop } from './shared-loop.js';
 
 /** The thread and its links must not take the last descriptors, which the log needs. */
