@@ -82,7 +82,7 @@ const PUBLIC_FILES = {
     index names topology chord/(ring-history ring-view) managed/(departure own-entry) static/(shard-map shards)`,
   config: 'buckets document index schema types units',
   recovery: `
-    collection-scrubber damage-log damage-monitor damaged-store scrubber verification disk-space/(cluster-disk-space
+    collection-scrubber damage-log damage-monitor damaged-store lost-notes scrubber verification disk-space/(cluster-disk-space
     compactor disk-space-monitor pending-deletions) log-repair/(log-repair lost-records small-files) mirror/(mirror store-copy)`,
   services: `
     backup/(format index) blocking/(wait waits) levels/(cluster-level level-gate peer-releases) pubsub/(channels

@@ -35,7 +35,7 @@ const ENDLESS = Buffer.from("redis.call(unpack(ARGV)) while true do redis.call('
 const SLOW_SHARE = 0.01;
 const ENDLESS_SHARE = 0.0005;
 
-export function toScriptArguments(source: Buffer, name: string, args: readonly Buffer[]): Buffer[] {
+function toScriptArguments(source: Buffer, name: string, args: readonly Buffer[]): Buffer[] {
   const call = {
     routingKey: args[0]!,
     hash: computeScriptHash(source),
