@@ -620,6 +620,12 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pau
     this.session.wait?.end();
   }
 
+  kill(): void {
+    // The client would repeat its unanswered writes. One that does not read its replies must not keep its connection.
+    if (this.#replies.hasWrites && this.#output.unsentBytes === 0) this.abandon();
+    else this.destroy();
+  }
+
   destroy(): void {
     this.#closing = true;
     this.session.wait?.end();

@@ -86,6 +86,13 @@ export class ReplyQueue {
     return this.#waiting === 0;
   }
 
+  /** Whether a write is in flight, or its reply has not been written. */
+  get hasWrites(): boolean {
+    for (let pending = this.#head; pending !== undefined; pending = pending.next)
+      if (pending.isWrite) return true;
+    return false;
+  }
+
   /** Whether the oldest request has a reply that may be written. */
   get ready(): boolean {
     return this.#head?.done === true && this.#head !== this.#last?.firstWithheld;

@@ -63,6 +63,8 @@ export interface ClientLink {
   shutdown(): void;
   /** Cancels the writes that have not run, answers those that have, then ends. */
   abandon(): void;
+  /** Ends the connection for CLIENT KILL. */
+  kill(): void;
   /** Ends the connection at once. */
   destroy(): void;
   /** Stops reading and answering, and leaves the connection open until the process ends. */

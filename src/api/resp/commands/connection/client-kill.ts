@@ -35,9 +35,7 @@ function filterFor(option: string, value: Buffer, server: ServerState): Filter |
 
 function end(own: ClientSession, client: ClientSession): void {
   if (client === own) client.link.closeAfterReply();
-  // The client would repeat the writes in flight. One that does not read its replies must not keep its connection.
-  else if (client.link.pendingWrites > 0 && client.link.unsentBytes === 0) client.link.abandon();
-  else client.link.destroy();
+  else client.link.kill();
 }
 
 export function killClients(own: ClientSession, args: readonly Buffer[], server: ServerState): Reply {
