@@ -86,6 +86,8 @@ export interface Request {
   readonly session: RequestId | undefined;
   /** Number of replicas that must answer or have the write, instead of the bucket's own. Only for buckets with quorum replication. */
   readonly quorum?: QuorumChoice | undefined;
+  /** Whether the request only prepares a write. It fails if a stall outlasts its timeout, so that the write does not follow late. */
+  readonly isPreparation?: boolean | undefined;
   /** Whether the completion understands `PackedReply`, at any depth. */
   readonly takesPackedReply?: boolean | undefined;
   /** For a part of a command on all groups, the slots that the group must own, as returned by `tagOfSlots`. */

@@ -190,7 +190,7 @@ export class ChunkedWrite implements Completion {
 
   #step(definition: CommandDefinition, args: readonly Buffer[]): Request {
     this.#pending++;
-    return this.#createRequest(definition, args, this);
+    return { ...this.#createRequest(definition, args, this), isPreparation: true };
   }
 
   /** Handles the response to any request but the last one. */

@@ -35,6 +35,8 @@ interface WaitingChange {
   readonly change: MapChange;
   /** True once a node may have made the change. */
   sent: boolean;
+  /** A stall counts for this limit. The caller may have gone on at another node, and a late change could undo newer ones. */
+  readonly sendUntilMs: number;
   readonly settle: (response: MapResponse | QuoinError) => void;
 }
 
@@ -168,6 +170,7 @@ export class Administration {
       const waiting: WaitingChange = {
         change,
         sent: false,
+        sendUntilMs: this.#host.env.clock.monotonicMs() + LIMITS.requestTimeoutMs,
         settle: (response) => {
           if (response instanceof QuoinError) reject(response);
           else {
@@ -219,7 +222,7 @@ export class Administration {
   #send(requestId: string, waiting: WaitingChange): boolean {
     const { change } = waiting;
     const leader = this.#host.mapLeader();
-    if (leader === undefined) return false;
+    if (leader === undefined || this.#host.env.clock.monotonicMs() >= waiting.sendUntilMs) return false;
     if (leader === this.#host.self.id) {
       waiting.sent = true;
       this.decider?.propose({

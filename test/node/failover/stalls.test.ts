@@ -1,10 +1,11 @@
 /** What a stall does to requests beyond the single commands of `outcomes.test.ts`, with the shipped timers. */
 import { expect, test, vi } from 'vitest';
 import { OLDER_RELEASE } from '../../../sim/faults/updates.js';
+import { LIMITS } from '../../../src/base/limits.js';
 import { computeSlot } from '../../../src/base/slots.js';
 import { defaultConfiguration } from '../../../src/config/types.js';
-import { ErrorReply } from '../../../src/keyspace/reply.js';
-import { CANCELLED } from '../../../src/replication/request.js';
+import { ErrorReply, OK } from '../../../src/keyspace/reply.js';
+import { CANCELLED, UNANSWERED } from '../../../src/replication/request.js';
 import { EVENTUAL_BUCKET, NodeWorld, SPREAD_BUCKET, type StartOptions } from '../../support/nodes/nodes.js';
 import { VirtualRedisClient } from './redis-client.js';
 
@@ -117,14 +118,31 @@ test('a flush that a deposed leader had proposed is denied in every group', asyn
   expect(await world.run(nodes[other]!, ['get', 'first'])).toBe('1');
 });
 
-test('a client that is killed gets the reply to its write in flight', async () => {
+test.each([[['INCR k']], [['MULTI', 'INCR k', 'EXEC', 'MULTI', 'INCR j', 'EXEC']]])(
+  'a client that is killed gets the replies to %j in flight',
+  async (commands) => {
+    const { world, nodes, leader, follower, pause, connect, finish } = await open();
+    const client = await connect(follower);
+    pause(100, leader);
+    client.sendPipeline(commands);
+    await world.pass(10);
+    await connect(follower, 'CLIENT KILL TYPE normal');
+    await finish(client);
+    expect([await world.run(nodes[0]!, ['get', 'k']), client.closes, client.errors]).toEqual(['1', 1, []]);
+  },
+);
+
+test('a client that is killed gets a reply that has arrived in the same loop iteration', async () => {
   const { world, nodes, leader, follower, pause, connect, finish } = await open();
-  const client = await connect(follower);
-  pause(100, leader);
+  const [client, operator] = [await connect(follower), await connect(follower)];
+  pause(50, leader);
   client.send('INCR k');
   await world.pass(10);
-  await connect(follower, 'CLIENT KILL TYPE normal');
+  pause(150, follower);
+  await world.pass(140);
+  operator.send('CLIENT KILL TYPE normal');
   await finish(client);
+  await finish(operator);
   expect([await world.run(nodes[0]!, ['get', 'k']), client.closes]).toEqual(['1', 1]);
 });
 
@@ -200,4 +218,63 @@ test('a write without a connection is not sent again after a hang that has outla
   await world.pass(LONG_MS + HANG_MS);
   expect(replies).toEqual([CANCELLED]);
   expect(await world.run(nodes[other]!, ['get', 'k'])).toBe('new');
+});
+
+/** Hangs a follower with two writes: the reply to the first waits in its socket, and the leader has not received the second. */
+async function hangBetweenWrites(forMs: number) {
+  const opened = await open();
+  const { world, nodes, leader, follower, pause } = opened;
+  await world.run(nodes[follower]!, ['set', 'k', 'first']);
+  pause(50, leader);
+  const earlier = world.submit(nodes[follower]!, ['set', 'j', '1']);
+  await world.pass(10);
+  const later = world.submit(nodes[follower]!, ['set', 'k', 'old']);
+  pause(forMs, follower);
+  await world.pass(forMs - 500);
+  return { ...opened, earlier, later };
+}
+
+test('the reply to an earlier request does not revive a write whose timeout has passed in a hang', async () => {
+  const { world, nodes, other, earlier, later } = await hangBetweenWrites(LONG_MS);
+  await world.run(nodes[other]!, ['set', 'k', 'new']);
+  await world.until('the write has ended', () => later.length > 0);
+  expect([earlier, later]).toEqual([[OK], [CANCELLED]]);
+  expect(await world.run(nodes[other]!, ['get', 'k'])).toBe('new');
+});
+
+test('a hang does not extend a timeout that begins again after it', async () => {
+  const { world, leader, follower, other, earlier, later } = await hangBetweenWrites(LONG_MS);
+  for (const peer of [leader, other]) world.fabric.block(follower, peer);
+  await world.pass(LIMITS.requestTimeoutMs + HANG_MS);
+  expect([earlier, later]).toEqual([[OK], [UNANSWERED]]);
+});
+
+test('a write in chunks does not continue after a hang that has outlasted its timeout', async () => {
+  const { world, nodes, leader, follower, other, pause } = await open();
+  pause(50, leader);
+  const replies = world.submit(nodes[follower]!, ['set', 'k', 'x'.repeat(LIMITS.maxWholeValueBytes + 1)]);
+  await world.pass(10);
+  pause(LONG_MS, follower);
+  await world.run(nodes[other]!, ['set', 'k', 'new']);
+  await world.pass(LONG_MS + HANG_MS);
+  expect([replies, await world.run(nodes[other]!, ['strlen', 'k'])]).toEqual([[CANCELLED], 3]);
+});
+
+test('a change of the cluster map is not sent again after a hang that has outlasted its timeout', async () => {
+  const bucket = { ...SPREAD_BUCKET, name: 'orders' };
+  const { world, nodes, follower, leader, other, pause } = await open();
+  const { admin } = nodes[other]!;
+  await world.settled(admin.buckets.create(bucket));
+  await world.pass(500);
+  world.separate([follower], [leader, other]);
+  await world.pass(HANG_MS);
+  const dropped = nodes[follower]!.admin.buckets.drop('orders').catch((error: unknown) => error);
+  await world.pass(10);
+  pause(LONG_MS, follower);
+  world.fabric.healAll();
+  await world.settled(admin.buckets.drop('orders'));
+  await world.settled(admin.buckets.create(bucket));
+  await world.pass(LONG_MS + HANG_MS);
+  expect(nodes[other]!.data.bucketByName('orders')).toBeDefined();
+  expect(await world.settled(dropped)).toBeInstanceOf(Error);
 });

@@ -274,6 +274,10 @@ export class LogRoute {
       routed.respond(toTimeoutError(routed, this.#leader !== undefined));
     }
     for (const routed of this.#window) {
+      if (!this.#deadlines.isOverdue(routed, nowMs)) break;
+      routed.noteOverdue();
+    }
+    for (const routed of this.#window) {
       if (routed.sentTo === undefined || routed.sentTo === this.#host.self) continue;
       if (!this.#deadlines.isResendDue(routed, nowMs)) break;
       if (this.#host.peers.queuedBytes(routed.sentTo) === 0) this.#unsend(routed);
@@ -308,9 +312,8 @@ export class LogRoute {
     const gate = (request.client ?? request.caller)?.gate;
     const verdict = gate?.check(request, this.#logNumber, submittedAtMs, nowMs) ?? 'send';
     if (verdict === 'send') {
-      // Nothing else tells this node that such a client has given up during a stall.
-      const isLate = request.definition.isWrite && this.#deadlines.isOverdue(routed, nowMs);
-      return !isLate || gate?.stopsLateWrites === true || routed.cancel();
+      if (this.#deadlines.isOverdue(routed, nowMs)) routed.noteOverdue();
+      return !routed.isLate || routed.cancel();
     }
     if (verdict === 'cancel') return routed.cancel();
     if (verdict === 'hold') this.#waiting = true;

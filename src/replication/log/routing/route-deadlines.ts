@@ -34,6 +34,9 @@ export class RouteDeadlines {
   #ledAtMs = Number.NEGATIVE_INFINITY;
   /** For how long the leader has been busy since the window advanced at this time. */
   #busy = { advancedAtMs: 0, forMs: 0 };
+  /** The node's total of stalled time at the last tick, and when the window last advanced. */
+  #stalledBeforeTickMs = 0;
+  #stalledBeforeAdvanceMs = 0;
 
   constructor(logNumber: number, window: RequestWindow, host: LocalGroups['host']) {
     this.#logNumber = logNumber;
@@ -43,6 +46,9 @@ export class RouteDeadlines {
 
   tick(nowMs: number, hasLeader: boolean): void {
     if (hasLeader) this.#ledAtMs = nowMs;
+    if (this.#window.advancedAtMs === this.tickedAtMs)
+      this.#stalledBeforeAdvanceMs = this.#stalledBeforeTickMs;
+    this.#stalledBeforeTickMs = this.measureStalls(nowMs);
     if (this.#window.length > 0) {
       const { busy, leaders, self } = this.#host;
       // A route's leader outlasts the contact with it, and no work explains the wait for a log without a leader.
@@ -97,8 +103,13 @@ export class RouteDeadlines {
     return nowMs - this.#host.env.clock.running.at(nowMs);
   }
 
+  /** A wait begins again when the window advances, so the stalls before that do not extend it. */
+  #measureStallsSince(stalledBeforeMs: number, nowMs: number): number {
+    return this.measureStalls(nowMs) - Math.max(stalledBeforeMs, this.#stalledBeforeAdvanceMs);
+  }
+
   hasTimedOut(routed: RoutedRequest, nowMs: number): boolean {
-    return this.isOverdue(routed, nowMs - this.measureStalls(nowMs) + routed.stalledBeforeMs);
+    return this.isOverdue(routed, nowMs - this.#measureStallsSince(routed.stalledBeforeMs, nowMs));
   }
 
   /** Returns whether a request would have timed out if this node's stalls counted, as they do for its client. */
@@ -113,7 +124,7 @@ export class RouteDeadlines {
   }
 
   isResendDue(routed: RoutedRequest, nowMs: number): boolean {
-    const stalledMs = this.measureStalls(nowMs) - routed.stalledBeforeSendMs;
+    const stalledMs = this.#measureStallsSince(routed.stalledBeforeSendMs, nowMs);
     const waitedMs = nowMs - stalledMs - Math.max(routed.sentAtMs, this.#waitingSinceMs);
     // A large request gets more time, because a second copy would need as much space again, on the link and in the log.
     return waitedMs >= RESEND_MS + Math.max(this.#window.transferMs, routed.transferMs);

@@ -86,6 +86,8 @@ export class RoutedRequest implements PendingRequest, RequestId {
   /** The request was sent before, and the reply to that attempt may still arrive. */
   isRepeat = false;
   triedLocally = false;
+  /** The write's client may have given up during a stall of this node. Replies to earlier requests do not change that. */
+  isLate = false;
   /**
    * The request's slot is moving to another group, or is missing at the leader. The request waits until the map shows that the
    * slot has arrived, or for a limited time.
@@ -130,6 +132,12 @@ export class RoutedRequest implements PendingRequest, RequestId {
     this.definition = quoinDeny;
     this.args = key === undefined ? [] : [key];
     return true;
+  }
+
+  /** Records that the timeout has passed in real time. Without a gate, nothing else tells this node that the client has given up. */
+  noteOverdue(): void {
+    const { definition, client, caller } = this.request;
+    this.isLate ||= definition.isWrite && (client ?? caller)?.gate?.stopsLateWrites !== true;
   }
 
   get deadlineMs(): number {
@@ -181,6 +189,7 @@ export class RoutedRequest implements PendingRequest, RequestId {
     this.mayHaveHappened = former.outcomeUnknown;
     this.postponedMs = former.postponedMs;
     this.stalledBeforeMs = former.stalledBeforeMs;
+    this.isLate = former.isLate;
     this.minDeadlineMs = minDeadlineMs;
     former.isHandedOver = true;
   }
@@ -196,7 +205,9 @@ export class RoutedRequest implements PendingRequest, RequestId {
     if (this.sentTo !== undefined && !isUnanswered(reply)) this.answeredAtMs = this.#route.tickedAtMs;
     this.done = true;
     this.#route.completed();
-    completeRequest(this.request, this.isDenied && isDenialReply(reply) ? CANCELLED : reply, position);
+    const isCancelled =
+      (this.isDenied && isDenialReply(reply)) || (this.isLate && this.request.isPreparation === true);
+    completeRequest(this.request, isCancelled ? CANCELLED : reply, position);
   }
 
   refuse(rejection: Rejection): void {
