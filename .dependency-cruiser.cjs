@@ -89,7 +89,7 @@ const PUBLIC_FILES = {
     key-events map-barrier subscriptions) rebalance/(periodic-balance rebalancer types) watch/(index watch)`,
   node: `
     create-node ensure-bucket lifecycle node types written-keys directory/(empty-directory identity)
-    directory/new-cluster/(marker recovery report) routing/(key-hashes touched-keys) statistics/(client-traffic
+    directory/new-cluster/(marker pending-entries recovery report) routing/(key-hashes touched-keys) statistics/(client-traffic
     durations rate-history)`,
   api: `
     quoted-bytes serve auth/(access-control configured-users local-login passwords) grpc/(admission errors schema)

@@ -108,9 +108,14 @@ export class NodeStorage {
   }
 
   /** Rebuilds the store for a process that cannot use it as it is. */
-  rebuild(clock: Clock, process: SimulatedProcess): Promise<RebuildReport> {
+  rebuild(clock: Clock, process: SimulatedProcess, level: number): Promise<RebuildReport> {
     this.rebuilds++;
-    return rebuildContents(this.#contents, this.#sideContents, { clock, disk: this.#files.view(process) });
+    return rebuildContents(
+      this.#contents,
+      this.#sideContents,
+      { clock, disk: this.#files.view(process) },
+      level,
+    );
   }
 
   /** Whether a checkpoint has reached its commit point, and the stores are still applying its redo. */

@@ -193,7 +193,8 @@ export async function serveNode(
     logger,
     traffic,
     openDiskStore: (directory) => openCheckedStores({ directory, clock: env.clock, disk: env.disk }),
-    rebuildDiskStore: (directory) => rebuildStores({ directory, clock: env.clock, disk: env.disk }),
+    rebuildDiskStore: (directory, level) =>
+      rebuildStores({ directory, clock: env.clock, disk: env.disk }, level),
     checkEngine: (kind) => checkEngine(kind, env.disk),
     users,
     onFailed: end,

@@ -153,7 +153,7 @@ export interface Disk {
    * and never throws. A disk without users lacks it.
    */
   protectFiles?(directory: string): readonly Error[];
-  /** Returns the file that a symbolic link finally leads to, or undefined if there is none. A disk without links lacks it. */
+  /** Returns the final target of a symbolic link, even a missing one, or undefined for other paths. A disk without links lacks it. */
   resolveLink?(path: string): string | undefined;
   /** Creates the empty file `draft` with the owner of `replaced`, which lies beside it, and a symbolic link to the draft. */
   createLinkedDraft?(link: string, draft: string, replaced: string): void;

@@ -24,7 +24,7 @@ import { openLog } from '../wal/write-ahead-log.js';
 import { takeCopy } from './directory/copied-directory.js';
 import { DirectoryFiles } from './directory/directory-files.js';
 import { emptyDirectory } from './directory/empty-directory.js';
-import { type Identity, openIdentity, openLevel, requireReadable } from './directory/identity.js';
+import { type Identity, openIdentity, openLevel, readLevel, requireReadable } from './directory/identity.js';
 import { checkNoRecovery } from './directory/new-cluster/marker.js';
 import { Starts } from './directory/starts.js';
 import type { NodeDependencies } from './lifecycle.js';
@@ -60,7 +60,7 @@ export async function createNode(
     dependencies.logger.warn({ directory: store }, 'the disk store is damaged and is rebuilt');
     // The marker is written first, so that after a crash the next start does not use an incomplete store.
     disk.replace(marker, Buffer.from('being rebuilt\n'));
-    const report = await rebuildDiskStore(store);
+    const report = await rebuildDiskStore(store, readLevel(disk, configuration.node.dataDir));
     disk.remove(marker);
     dependencies.logger.warn(
       { ...report },
@@ -222,7 +222,7 @@ async function openNode(
     const hasLostNotes = hasUnrecordedDoubts(host);
     await engines.recover({ mayDefer: !hasLostNotes });
     const stored = new KnownMap(env.disk, directory).stored()?.newest;
-    if (hasLostNotes) await recordDoubts(host, stored, self.id, log);
+    if (hasLostNotes) await recordDoubts(host, stored, self.id, log, level.inUse);
     const losses = stored === undefined ? [] : listUnknownLosses(host, stored, self.id);
     if (losses.length > 0)
       dependencies.logger.error(

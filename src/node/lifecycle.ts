@@ -31,7 +31,7 @@ export interface NodeDependencies {
   /** Opens the store that backs the disk engines in this directory. */
   readonly openDiskStore: (directory: string) => DiskStore;
   /** Makes a new store from the readable part of a damaged one in this directory, which is not open. Resolves with a summary. */
-  readonly rebuildDiskStore?: (directory: string) => Promise<object>;
+  readonly rebuildDiskStore?: (directory: string, level: number) => Promise<object>;
   /** Removes the content of that store, if it is not in the directory itself. */
   readonly removeDiskStore?: () => void;
   /** Throws when this installation does not support the engine. */

@@ -10,7 +10,7 @@ import { KEY_HASH_END } from '../base/slots.js';
 import type { ClusterMap } from '../cluster/map.js';
 import { formatTableName, getTableRange, parseBucketId } from '../engine/disk/table-names.js';
 import { type EngineHost, noteName } from '../engine/engine-host.js';
-import { DAMAGE_NOTE, DamageTracker } from '../engine/repair/damage.js';
+import { DAMAGE_NOTE, DamageTracker, DOUBT_LEVEL } from '../engine/repair/damage.js';
 import {
   decodeNoteLoss,
   encodeNoteLoss,
@@ -50,12 +50,13 @@ export function hasUnrecordedDoubts(notes: Notes): boolean {
   return decodeNoteLoss(notes.note(LOST_NOTES_NOTE)).names.length > 0;
 }
 
-/** Must be called before any engine is opened. */
+/** Must be called before any engine is opened. Below `DOUBT_LEVEL` the affected tables count as wholly damaged. */
 export async function recordDoubts(
   engines: EngineHost,
   map: ClusterMap | undefined,
   self: string,
   log: WriteAheadLog,
+  level: number,
 ): Promise<void> {
   const { names } = decodeNoteLoss(engines.note(LOST_NOTES_NOTE));
   const stored = engines.listTables().filter((table) => parseBucketId(table) !== undefined);
@@ -69,10 +70,13 @@ export async function recordDoubts(
     const name = noteName(table, DAMAGE_NOTE);
     if (!includesName(names, name)) continue;
     const damage = readDamage(engines, table);
-    damage.addDoubt(getTableRange(table), soleTables.has(table));
+    const range = getTableRange(table);
+    if (level >= DOUBT_LEVEL) damage.addDoubt(range, soleTables.has(table));
+    else damage.addRange(range.fromKeyHash, range.toKeyHash, soleTables.has(table));
     notes.set(name, damage.encode());
   }
-  const logEnds = Object.fromEntries(log.groups().map((number) => [number, log.group(number).lastIndex()]));
+  const logs = level >= DOUBT_LEVEL ? log.groups() : [];
+  const logEnds = Object.fromEntries(logs.map((number) => [number, log.group(number).lastIndex()]));
   await engines.commitNotes(notes.set(LOST_NOTES_NOTE, encodeNoteLoss({ names: [], logEnds })));
 }
 

@@ -1,6 +1,14 @@
 /** Damaged LMDB files are rebuilt from their readable records. Unreadable records are reported, never treated as absent. */
 
-import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  readdirSync,
+  readFileSync,
+  readlinkSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { open } from 'lmdb';
 import { afterEach, beforeEach, expect, test } from 'vitest';
@@ -160,13 +168,14 @@ test.each([
     while (bytes.includes(marker)) bytes[bytes.indexOf(marker)]! ^= 1;
     writeFileSync(file, bytes);
     expect(readKeptNote({ directory, clock, disk }, 'group/1') !== undefined).toBe(resumes);
-    expect(await rebuildStores({ directory, clock, disk })).toMatchObject({ hasMissingNotes: true });
+    expect(await rebuildStores({ directory, clock, disk }, 4)).toMatchObject({ hasMissingNotes: true });
     const rebuilt = host();
     await rebuilt.recover();
     expect(rebuilt.note('group/1') !== undefined).toBe(resumes);
     if (!resumes) {
       const { keyHash, key } = writeOf('key', '');
       expect(() => rebuilt.open(BUCKET).get(keyHash, key)).toThrow(RecordDamaged);
+      expect(DamageTracker.decode(rebuilt.note('engine/3/damage')).hasDoubt(keyHash)).toBe(false);
       expect(readdirSync(join(directory, 'redo.damaged'))).toEqual(['3.000001']);
     }
     await rebuilt.close();
@@ -175,6 +184,26 @@ test.each([
     expect(readFileSync(`${file}.damaged`).equals(bytes)).toBe(true);
   },
 );
+
+test.each([
+  ['a rebuild', 'file'],
+  ['a rebuild that was interrupted between its moves', 'file.damaged'],
+])('%s keeps a symbolic link to the data file', async (_what, name) => {
+  const engines = host();
+  await checkpoint(engines);
+  await engines.close();
+  const [link, other] = [join(directory, 'data.mdb'), join(directory, 'other')];
+  disk.makeDirectory(other);
+  renameSync(link, join(other, name));
+  symlinkSync('other/file', link);
+  writeFileSync(join(other, 'file.rebuilt'), 'left over');
+  await rebuildStores({ directory, clock, disk });
+  expect(readlinkSync(link)).toBe('other/file');
+  expect(readdirSync(other)).toEqual(['file', 'file.damaged']);
+  const rebuilt = host();
+  expect(rebuilt.note('group/1')?.toString()).toBe('note');
+  await rebuilt.close();
+});
 
 test('a key that a damaged page hides while the store is open does not count as absent', async () => {
   const engines = host();

@@ -2,11 +2,13 @@
 import { expect, test } from 'vitest';
 import { SimulatedDiskStore } from '../../sim/env/disk-store.js';
 import { getKeyMapping } from '../../src/base/key-mapping.js';
+import { THIS_RELEASE } from '../../src/base/levels.js';
 import { LIMITS } from '../../src/base/limits.js';
 import { KEY_HASH_END } from '../../src/base/slots.js';
 import { formatTableName } from '../../src/engine/disk/table-names.js';
 import { EngineHost, noteName } from '../../src/engine/engine-host.js';
 import { DAMAGE_NOTE, DamageTracker } from '../../src/engine/repair/damage.js';
+import { LOST_NOTES_NOTE } from '../../src/engine/repair/note-loss.js';
 import { acceptLosses } from '../../src/recovery/lost-notes.js';
 import { testCaughtBugs } from '../support/caught-bugs.js';
 import { EVENTUAL_BUCKET, NodeWorld, SPREAD_BUCKET, type StartOptions } from '../support/nodes/nodes.js';
@@ -23,12 +25,13 @@ class Scene {
   readonly world: NodeWorld;
   readonly #options: StartOptions;
 
-  constructor(kind: keyof typeof BUCKETS, count: number) {
+  constructor(kind: keyof typeof BUCKETS, count: number, highestLevel = THIS_RELEASE.highestLevel) {
     this.world = new NodeWorld(`lost notes ${kind}`, count);
     const quorum = kind === 'eventual' && count === 1 ? { quorum: { n: 1, r: 1, w: 1 } } : {};
     this.#options = {
       buckets: [{ ...BUCKETS[kind], ...quorum }],
       rebuildsStores: true,
+      release: { ...THIS_RELEASE, highestLevel },
       quorum: { timeoutMs: 500 },
     };
   }
@@ -115,35 +118,61 @@ test('a sole copy repeats the writes that it acknowledged before the doubt arose
   }
 });
 
-test.each(KINDS)('a replica (%s) gets the missing key from the others', async (kind) => {
-  const scene = await new Scene(kind, 3).fill();
-  const { world } = scene;
-  scene.damage(1);
-  await scene.start(1);
-  const node = world.nodes.get(1)!;
-  await world.pass(200);
-  await world.until('it is repaired', () => {
-    const { damagedParts, slotsMissing } = node.status.counters();
-    return damagedParts + slotsMissing === 0;
-  });
-  for (const other of [0, 2]) world.crash(other);
-  const read = (key: string) => world.run(node, ['get', key], { consistency: 'stale', quorum: { r: 1 } });
-  expect([await read('kept'), await read('destroyed'), await read('never')]).toEqual(['1', '1', null]);
+test.each(KINDS)('at level 4 a sole copy (%s) stores no doubt, and no key reads as absent', async (kind) => {
+  const scene = await new Scene(kind, 1, 4).fill();
+  scene.damage(0);
+  await scene.start(0);
+  const { notes, tables } = scene.world.contents[0]!;
+  for (const table of tables.keys())
+    expect(DamageTracker.decode(notes.get(noteName(table, DAMAGE_NOTE))).hasDoubt(0, KEY_HASH_END)).toBe(
+      false,
+    );
+  expect(notes.get(LOST_NOTES_NOTE)?.toString()).toBe('1');
+  expect(await scene.run('get destroyed')).toEqual(DAMAGED);
+  expect(await scene.run('set written 2')).toBe('+OK');
+  expect(await scene.run('get written')).toBe('2');
+  await scene.acceptLoss();
+  expect(await scene.run('mget kept destroyed written')).toEqual(['1', null, '2']);
+  expect(await scene.run('dbsize')).toBe(2);
 });
 
-test('replicas that are all in doubt pool their records, and agree on the doubt', async () => {
-  const scene = await new Scene('together', 3).fill();
-  const { world } = scene;
-  for (const number of [0, 1, 2]) scene.damage(number, number === 1 ? 'kept' : 'destroyed');
-  await scene.start(0, 1, 2);
-  await world.pass(10_000);
-  expect(await scene.run('incr kept')).toBe(2);
-  await world.pass(500);
-  for (const node of world.nodes.values()) {
-    const read = (key: string) => world.run(node, ['get', key], { consistency: 'stale' });
-    expect([await read('kept'), await read('destroyed'), await read('never')]).toEqual(['2', '1', DAMAGED]);
-  }
-});
+const KINDS_AT_LEVELS = KINDS.flatMap((kind) => [4, 5].map((level) => [kind, level] as const));
+
+test.each(KINDS_AT_LEVELS)(
+  'a replica (%s) at level %i gets the missing key from the others',
+  async (kind, level) => {
+    const scene = await new Scene(kind, 3, level).fill();
+    const { world } = scene;
+    scene.damage(1);
+    await scene.start(1);
+    const node = world.nodes.get(1)!;
+    await world.pass(200);
+    await world.until('it is repaired', () => {
+      const { damagedParts, slotsMissing } = node.status.counters();
+      return damagedParts + slotsMissing === 0;
+    });
+    for (const other of [0, 2]) world.crash(other);
+    const read = (key: string) => world.run(node, ['get', key], { consistency: 'stale', quorum: { r: 1 } });
+    expect([await read('kept'), await read('destroyed'), await read('never')]).toEqual(['1', '1', null]);
+  },
+);
+
+test.each([4, 5])(
+  'replicas that are all in doubt at level %i pool their records, and agree',
+  async (level) => {
+    const scene = await new Scene('together', 3, level).fill();
+    const { world } = scene;
+    for (const number of [0, 1, 2]) scene.damage(number, number === 1 ? 'kept' : 'destroyed');
+    await scene.start(0, 1, 2);
+    await world.pass(10_000);
+    expect(await scene.run('incr kept')).toBe(2);
+    await world.pass(500);
+    for (const node of world.nodes.values()) {
+      const read = (key: string) => world.run(node, ['get', key], { consistency: 'stale' });
+      expect([await read('kept'), await read('destroyed'), await read('never')]).toEqual(['2', '1', DAMAGED]);
+    }
+  },
+);
 
 test('a slot in doubt remembers a limited number of deletions', () => {
   const damage = new DamageTracker();
@@ -155,4 +184,4 @@ test('a slot in doubt remembers a limited number of deletions', () => {
   expect([4 * limit, 4 * limit + 4].map((keyHash) => restored.hasDoubt(keyHash))).toEqual([false, true]);
 });
 
-testCaughtBugs({ 'lost-damage-list-is-empty': 'a replica (together)' });
+testCaughtBugs({ 'lost-damage-list-is-empty': 'a replica (together) at level 5' });

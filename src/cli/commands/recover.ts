@@ -12,8 +12,9 @@ import type { DiskStore } from '../../engine/types.js';
 import type { Env } from '../../env/env.js';
 import { realEnv } from '../../env/real/index.js';
 import { checkPathAccess } from '../../env/real/permissions.js';
-import { readOwner, requireReadable } from '../../node/directory/identity.js';
+import { readLevel, readOwner, requireReadable } from '../../node/directory/identity.js';
 import { checkNoRecovery } from '../../node/directory/new-cluster/marker.js';
+import { hasPendingEntries } from '../../node/directory/new-cluster/pending-entries.js';
 import { ClusterRecovery } from '../../node/directory/new-cluster/recovery.js';
 import type { RecoveredBucket, RecoveryReport } from '../../node/directory/new-cluster/report.js';
 import { DAMAGED_STORE_FILE } from '../../recovery/damaged-store.js';
@@ -74,7 +75,7 @@ function inspect(env: Env, directory: string, options: RecoverOptions): ClusterR
     directory,
     readNote: (name) => readKeptNote(store, name),
     openDiskStore: () => openWithoutWaiting(store),
-    rebuildDiskStore: isDamaged ? () => rebuildStores(store) : undefined,
+    rebuildDiskStore: isDamaged ? () => rebuildStores(store, readLevel(disk, directory)) : undefined,
     skippedCommands,
   });
 }
@@ -147,6 +148,16 @@ async function acceptLoss(io: CliIo, env: Env, directory: string, options: Recov
   const map = new KnownMap(disk, directory).stored()?.newest;
   const lost = map === undefined ? [] : listUnknownLosses(notes, map, readOwner(disk, directory) ?? '');
   const buckets = lost.map(({ name }) => name);
+  // Without the doubts, a replay would apply the writes that they have rejected. Eventual buckets log no rejected write.
+  const changesReplay = options.dryRun !== true && lost.some(({ quorum }) => quorum === undefined);
+  if (changesReplay && map !== undefined && hasPendingEntries(disk, directory, map, notes.note))
+    throw new QuoinError(
+      'NOT_SUPPORTED',
+      'nothing was changed: the log has entries after the last checkpoint',
+      {
+        remedy: 'Start the node, stop it cleanly while no client writes, and run this command again.',
+      },
+    );
   if (options.json !== true) printLine(io.stdout, describeLoss(buckets));
   const isAccepted = lost.length > 0 && (await confirm(io, 'Accept the loss?', options));
   if (isAccepted) {

@@ -569,13 +569,13 @@ export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
 
   clearSlot(slot: number): void {
     // The order may still have the keys of destroyed records.
-    const wasInDoubt = this.damage.hasDoubt(slotToFirstKeyHash(slot), slotToFirstKeyHash(slot + 1));
+    const [damaged] = this.damage.listParts(slotToFirstKeyHash(slot), slotToFirstKeyHash(slot + 1));
     this.damage.clearRange(slotToFirstKeyHash(slot), slotToFirstKeyHash(slot + 1));
     this.#ledger.active.clearSlot(slot);
     const hadKeys = this.#statistics.keysInSlot(slot) > 0;
     this.#statistics.clearSlot(slot);
     this.#recount.clearedSlot(slot);
-    if (hadKeys || wasInDoubt) this.keyOrder?.clearedSlot(slot);
+    if (hadKeys || damaged !== undefined) this.keyOrder?.clearedSlot(slot);
     this.ranges?.index.clear();
   }
 

@@ -24,10 +24,13 @@ export interface LmdbRebuildOptions {
   readonly disk: Disk;
 }
 
-export async function rebuildLmdb(options: LmdbRebuildOptions): Promise<RebuildReport> {
+export async function rebuildLmdb(options: LmdbRebuildOptions, level: number): Promise<RebuildReport> {
   const { directory, disk, clock } = options;
   const fresh = `${directory}/rebuilt`;
-  const path = dataFilePath(directory);
+  // A symbolic link stays, and its target is replaced by a file on the same file system.
+  const target = disk.resolveLink?.(dataFilePath(directory));
+  const path = target ?? dataFilePath(directory);
+  const draft = target === undefined ? dataFilePath(fresh) : `${target}.rebuilt`;
   const aside = `${path}.damaged`;
   // Completes a rebuild that a crash has interrupted between the two moves at its end.
   if (!disk.exists(path) && disk.exists(aside)) disk.move(aside, path);
@@ -35,12 +38,16 @@ export async function rebuildLmdb(options: LmdbRebuildOptions): Promise<RebuildR
   if (!disk.exists(path)) return { records: 0, damagedParts: 0, hasMissingNotes: true };
   disk.removeDirectory(fresh);
   disk.makeDirectory(fresh);
+  if (target !== undefined) {
+    disk.remove(draft);
+    disk.createLinkedDraft?.(dataFilePath(fresh), draft, target);
+  }
   const old = new SalvagedFile(disk, directory);
   let report: RebuildReport;
   try {
     const store = new LmdbDiskStore({ directory: fresh, clock, disk });
     try {
-      report = await copySalvaged(salvagedStore(old, options), store);
+      report = await copySalvaged(salvagedStore(old, options), store, level);
     } finally {
       await store.close();
     }
@@ -50,7 +57,7 @@ export async function rebuildLmdb(options: LmdbRebuildOptions): Promise<RebuildR
   // The damaged file may have data that no other node has. An intact one has been copied whole, and must not replace it.
   const isIntact = old.isLatest && report.damagedParts === 0 && !report.hasMissingNotes;
   if (!isIntact || !disk.exists(aside)) disk.move(path, aside);
-  disk.move(dataFilePath(fresh), path);
+  disk.move(draft, path);
   disk.remove(`${directory}/lock.mdb`);
   disk.removeDirectory(fresh);
   return report;

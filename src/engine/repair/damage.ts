@@ -34,8 +34,10 @@ export const DAMAGE_NOTE = 'damage';
 const SHOWN_BYTES = 64;
 const WHOLE_KEY_BYTES = 1024;
 const FORMAT = 1;
-/** Earlier versions ignore this flag, and so take the whole range for damaged. */
+/** Marks a doubt, on disk and in a placeholder. @level 5 */
 const DOUBT_FLAG = 4;
+/** No doubt arises below this level, because earlier versions would take its whole range for damaged. */
+export const DOUBT_LEVEL = 5;
 const NO_KEY = Buffer.alloc(0);
 /** Marks a record that no replica can read any more, when it is sent to other replicas. */
 export const LOST_VERSION = 0;
@@ -259,9 +261,9 @@ export class DamageTracker {
   }
 
   /** Notes that a range may lack records, and that those in it may be wrong. */
-  distrust(range: KeyHashRange): void {
+  distrust(range: KeyHashRange, level: number): void {
     this.addRange(range.fromKeyHash, range.toKeyHash);
-    this.addDoubt(range);
+    if (level >= DOUBT_LEVEL) this.addDoubt(range);
   }
 
   /** Returns whether a record that a scan has found is covered by `distrust`. */

@@ -22,7 +22,7 @@ const NOTE_NAME =
 export interface NoteLoss {
   /** The lost names whose consequences the next start has yet to record (`recovery/lost-notes.ts`). */
   readonly names: readonly NameRange[];
-  /** The last index of each log at that start, by log number. */
+  /** The last index of each log at that start, by log number. @level 5 */
   readonly logEnds: Readonly<Record<number, number>>;
 }
 
@@ -47,10 +47,11 @@ export function intersectNames(some: readonly NameRange[], others: readonly Name
 }
 
 export function encodeNoteLoss(loss: NoteLoss): Buffer {
-  return Buffer.from(JSON.stringify(loss));
+  const isEmpty = loss.names.length === 0 && Object.keys(loss.logEnds).length === 0;
+  return Buffer.from(isEmpty ? '1' : JSON.stringify(loss));
 }
 
-/** Earlier versions wrote the number 1, which has neither field. */
+/** The number 1 has neither field. Earlier versions write it, and check only whether the note exists. */
 export function decodeNoteLoss(note: Buffer | undefined): NoteLoss {
   const { names = [], logEnds = {} } = JSON.parse(note?.toString() ?? '{}') as Partial<NoteLoss>;
   return { names, logEnds };

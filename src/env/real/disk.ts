@@ -21,6 +21,7 @@ import {
   read,
   readdirSync,
   readFileSync,
+  readlinkSync,
   readSync,
   realpathSync,
   renameSync,
@@ -344,7 +345,11 @@ export class RealDisk implements Disk {
 
   resolveLink(path: string): string | undefined {
     try {
-      return lstatSync(path).isSymbolicLink() ? realpathSync(path) : undefined;
+      if (!lstatSync(path).isSymbolicLink()) return undefined;
+      // A cycle of links throws here.
+      if (statSync(path, { throwIfNoEntry: false }) !== undefined) return realpathSync(path);
+      const next = resolve(realpathSync(dirname(path)), readlinkSync(path));
+      return this.resolveLink(next) ?? next;
     } catch (error) {
       if (systemCode(error) === 'ENOENT') return undefined;
       throw diskError(error, 'look at', path);

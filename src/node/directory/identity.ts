@@ -79,6 +79,11 @@ export function requireReadable(disk: Disk, directory: string, release: Release 
     );
 }
 
+/** Returns the level of a directory, or the first level if its file is unreadable. */
+export function readLevel(disk: Disk, directory: string): number {
+  return parseLevel(directory, readContents(disk, directory)).level;
+}
+
 /** Returns the level at which a node starts in its directory. Each higher level is recorded there before anything of it is stored. */
 export function openLevel(
   disk: Disk,
@@ -88,7 +93,7 @@ export function openLevel(
   logger: Logger,
   files: Pick<Disk, 'replace'> = disk,
 ): NodeLevel {
-  const nodeLevel = new NodeLevel(release, parseLevel(directory, readContents(disk, directory)).level);
+  const nodeLevel = new NodeLevel(release, readLevel(disk, directory));
   nodeLevel.addListener({
     onLevelRaise(level) {
       files.replace(`${directory}/${IDENTITY_FILE}`, encodeIdentity(identity, level, release));

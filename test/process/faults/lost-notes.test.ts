@@ -72,7 +72,20 @@ test('no key reads as absent and no file is deleted, until the operator accepts 
       });
     expect(readdirSync(join(store, 'memory'))).toEqual(files);
     expect((await quoin('verify', dataDirectory)).output).toContain('keys are in doubt');
-    const accepted = await quoin('recover', dataDirectory, '--accept-loss', '--yes', '--json');
+    const crashing = fleet.startNode('n1');
+    await fleet.untilReady();
+    const create = { method: 'PUT', body: 'v', headers: { 'If-None-Match': '*' } };
+    expect(await (await fetch(`http://${http}/v1/kv/default/unknown`, create)).text()).toContain(DAMAGED);
+    crashing.signal('SIGKILL');
+    await crashing.end();
+    const accept = () => quoin('recover', dataDirectory, '--accept-loss', '--yes', '--json');
+    let accepted = await accept();
+    // The command succeeds only if a checkpoint came before the crash. Either way the rejected write must not take effect.
+    if (accepted.code !== 0) {
+      expect(accepted.output).toContain('entries after the last checkpoint');
+      await whileRunning(() => write('second'));
+      accepted = await accept();
+    }
     expect(JSON.parse(accepted.output)).toMatchObject({
       accepted: true,
       buckets: expect.arrayContaining(BUCKETS.map(({ name }) => name)) as unknown,

@@ -199,7 +199,10 @@ export class NodeWorld {
         },
         removeDiskStore: () => this.contents[number]!.wipe(),
         ...(options.rebuildsStores === true
-          ? { rebuildDiskStore: () => rebuildContents(this.contents[number]!, new Map(), env) }
+          ? {
+              rebuildDiskStore: (_directory: string, level: number) =>
+                rebuildContents(this.contents[number]!, new Map(), env, level),
+            }
           : {}),
         release: options.release,
         skippedCommands: options.skippedCommands,

@@ -84,7 +84,7 @@ export class StoredLogs {
   /** Yields the entries that follow a note's state, whether they were committed or not. Its spool may have the first ones. */
   *readEntries(
     logNumber: number,
-    { appliedIndex, appliedTerm, spool }: GroupNote,
+    { appliedIndex, appliedTerm, spool }: Pick<GroupNote, 'appliedIndex' | 'appliedTerm' | 'spool'>,
   ): Generator<LogEntry, void> {
     let last: LastEntry = { index: appliedIndex, term: appliedTerm };
     for (const payload of spool ? this.readSpool(spool.name, spool.entriesPosition, spool.sizeBytes) : [])
