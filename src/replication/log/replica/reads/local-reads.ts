@@ -153,7 +153,8 @@ export class LocalReads {
     const isReady = this.#replica.isReady && this.#machine.buckets.has(original.bucketId);
     // A replaced state may be older than the confirmed one.
     if (isReady && isRecent && this.#replica.appliedIndex >= index) {
-      this.#serveLoaded(this.#parts.clientTimes.translate(original));
+      const request = this.#parts.clientTimes.translate(original);
+      this.#admitStale(request, () => this.#serveCurrent(request));
       return;
     }
     const { definition, args } = original;
@@ -178,9 +179,14 @@ export class LocalReads {
       return;
     }
     const request = this.#parts.clientTimes.translate(original);
+    this.#admitStale(request, () => this.#serveStale(request));
+  }
+
+  /** Stale and recent reads wait for no entry, so a stream of them must not hold entries up. */
+  #admitStale(request: PendingRequest, serve: () => void): void {
     const { slowReads } = this.#parts;
-    if (!slowReads.hasReads && !isSlowRead(request.definition)) this.#serveStale(request);
-    else slowReads.admit(request, true, () => this.#serveStale(request));
+    if (!slowReads.hasReads && !isSlowRead(request.definition)) serve();
+    else slowReads.admit(request, true, serve);
   }
 
   #serveStale(request: PendingRequest): void {

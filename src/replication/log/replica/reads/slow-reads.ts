@@ -4,7 +4,7 @@
  *
  * Invariants:
  * - a waiting read never sees the later writes of its pipeline: entries are applied only up to its `maxIndex`;
- * - stale reads are served in their order, since the state may change between them.
+ * - stale and recent reads are served in their order, since the state may change between them.
  */
 import type { ReadMachine } from '../../../../store/machine/roles.js';
 import { DROPPED_READ } from '../../../abandoned-requests.js';
