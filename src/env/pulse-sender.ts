@@ -3,7 +3,7 @@
  * is overdue and the loop's processor time advances, the loop is working, and the thread tells the peers so.
  *
  * Invariants:
- * - a loop that waits, as for a disk or a lock, causes no frame, and neither does a paused process;
+ * - a loop that only waits, as for a disk or a lock, causes no frame, and neither does a paused process;
  * - one stall counts as work for at most `MAX_WORK_MS`;
  * - on each link, `busy` comes before the pulses of a stall.
  */
@@ -19,7 +19,7 @@ import {
 const PULSE_INTERVAL_MS = 100;
 const SAMPLES_PER_OVERDUE = 4;
 /** Progress is enough, since a CPU quota may leave any share. Less than this is noise, such as the handling of a signal. */
-const MIN_PROGRESS_MS = 1;
+export const MIN_PROGRESS_MS = 1;
 /** A CPU quota stops a process for less than this. The rest of a longer time without progress is a hang. */
 const MAX_GAP_MS = 300;
 const REDIAL_INTERVAL_MS = 1000;
@@ -40,7 +40,8 @@ interface PulseLink {
 
 interface Stall {
   readonly dueMs: number;
-  processorMs: number;
+  /** The sample from which progress is measured. */
+  base: { readonly processorMs: number; readonly atMs: number };
   progressedAtMs: number;
   nextPulseMs: number;
 }
@@ -88,10 +89,13 @@ export class PulseSender {
     const waitMs = dueMs + this.#overdueMs - sampleMs - nowMs;
     if (waitMs > 0) return Math.min(waitMs, REDIAL_INTERVAL_MS);
     if (nowMs - dueMs > MAX_WORK_MS) return this.#overdueMs;
-    const processorMs = this.#loop.readProcessorMs();
-    this.#stall ??= { dueMs, processorMs, progressedAtMs: dueMs, nextPulseMs: nowMs };
-    if (processorMs - this.#stall.processorMs >= MIN_PROGRESS_MS) this.#noteProgress(this.#stall, nowMs);
-    this.#stall.processorMs = processorMs;
+    const sample = { processorMs: this.#loop.readProcessorMs(), atMs: nowMs };
+    this.#stall ??= { dueMs, base: sample, progressedAtMs: dueMs, nextPulseMs: nowMs };
+    const { base } = this.#stall;
+    const hasProgressed = sample.processorMs - base.processorMs >= MIN_PROGRESS_MS;
+    if (hasProgressed) this.#noteProgress(this.#stall, nowMs);
+    // A command over cold data computes only briefly between its reads, so progress adds up over several samples.
+    if (hasProgressed || nowMs - base.atMs >= MAX_GAP_MS) this.#stall.base = sample;
     return sampleMs;
   }
 

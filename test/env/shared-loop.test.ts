@@ -1,7 +1,7 @@
 /** What the real pulse thread reads about its event loop. */
 import { pbkdf2 } from 'node:crypto';
 import { promisify } from 'node:util';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { findThreadStatistics, openProcessorTime, SharedLoop } from '../../src/env/real/pulse/shared-loop.js';
 
 test("a loop's processor time leaves out the work of other threads, where the system counts it", async () => {
@@ -11,6 +11,18 @@ test("a loop's processor time leaves out the work of other threads, where the sy
   await promisify(pbkdf2)('password', 'salt', 300_000, 64, 'sha512');
   const [loopMs, processMs] = readers.map((read, index) => read() - before[index]!);
   expect(loopMs! < processMs! / 2).toBe(process.platform === 'linux');
+});
+
+test("the pulse thread's own sampling does not add up in the process's time", () => {
+  let user = 0;
+  const cpuUsage = vi.spyOn(process, 'cpuUsage').mockImplementation(() => ({ user, system: 0 }));
+  onTestFinished(() => cpuUsage.mockRestore());
+  const read = openProcessorTime(undefined);
+  const readings = [500, 500, 500, 2000].map((stepMicroseconds) => {
+    user += stepMicroseconds;
+    return read();
+  });
+  expect(readings).toEqual([0, 0, 0, 2]);
 });
 
 test('both sides of the shared memory see the same times', () => {

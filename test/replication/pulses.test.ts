@@ -68,6 +68,18 @@ test.each([
   expect(noteAbsence.mock.calls.map(([reason]) => reason)).toContainEqual(expect.stringMatching(/^stalled/));
 });
 
+test.each([
+  ['stays while it reads page after page from a slow disk', 0.05, true],
+  ['is replaced if its blocked loop only handles signals', 0.005, false],
+])('a leader %s', async (_name, workMs, stays) => {
+  const { leader, measureLead } = await startCluster();
+  for (let count = 0; count < 600; count++) {
+    leader.process.workFor(workMs);
+    leader.process.busyUntilMs += 5;
+  }
+  expect(await measureLead(4000)).toSatisfy((ledMs: number) => (stays ? ledMs === 4000 : ledMs < 700));
+});
+
 test('a pause in the middle of work counts as a hang', async () => {
   const { world, follower } = await startCluster();
   const noteAbsence = vi.spyOn(LateWrites.prototype, 'noteAbsence');
@@ -137,10 +149,13 @@ test('the notice of a release that predicts its work is acknowledged, and holds 
   expect(await measureLead(8000)).toSatisfy((ledMs: number) => ledMs > 3000 && ledMs < 5000);
 });
 
-test('writes go on between slow stale reads that never end', async () => {
+const RECENT = { maxStalenessMs: 60_000 };
+
+test.each(['stale', RECENT] as const)('writes go on between endless slow reads (%j)', async (consistency) => {
   const { world, leader, follower } = await startCluster();
+  await world.run(leader.node, ['GET', 'k'], { consistency });
   const keys = slowDownKeys(world, 300);
-  const read = () => world.submit(leader.node, ['KEYS', '*'], { consistency: 'stale' });
+  const read = () => world.submit(leader.node, ['KEYS', '*'], { consistency });
   world.scheduler.schedule(0, leader.process, () => Array.from({ length: 4 }, read));
   await world.pass(100);
   expect(keys).toHaveBeenCalledOnce();
@@ -152,10 +167,11 @@ test('writes go on between slow stale reads that never end', async () => {
   expect(written.map(plain)).toEqual(['+OK']);
 });
 
-test.each(['linearizable', 'stale'] as const)(
-  '%s reads that wait see no later write',
+test.each(['linearizable', 'stale', RECENT] as const)(
+  '%j reads that wait see no later write',
   async (consistency) => {
     const { world, leader } = await startCluster();
+    await world.run(leader.node, ['GET', 'k'], { consistency });
     slowDownKeys(world, 300);
     const replies: (readonly Reply[])[] = [];
     world.scheduler.schedule(0, leader.process, () => {

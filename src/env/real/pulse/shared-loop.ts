@@ -1,6 +1,7 @@
 /** The memory that an event loop shares with its pulse thread, and the loop's processor time as that thread reads it. */
 import { openSync, readlinkSync, readSync } from 'node:fs';
 import { performance as realPerformance } from 'node:perf_hooks';
+import { MIN_PROGRESS_MS } from '../../pulse-sender.js';
 
 const DUE = 0;
 const WORKED = 1;
@@ -53,9 +54,21 @@ function readProcessMs(): number {
   return (user + system) / 1000;
 }
 
+/** The process's time includes the pulse thread's own sampling, so small steps are left out: they would add up to progress. */
+function openProcessTime(): () => number {
+  let lastMs = readProcessMs();
+  let totalMs = 0;
+  return () => {
+    const stepMs = readProcessMs() - lastMs;
+    lastMs += stepMs;
+    if (stepMs >= MIN_PROGRESS_MS) totalMs += stepMs;
+    return totalMs;
+  };
+}
+
 /** Returns a reader of a thread's processor time, or of the whole process's where the kernel does not count that. */
 export function openProcessorTime(statisticsPath: string | undefined): () => number {
-  if (statisticsPath === undefined) return readProcessMs;
+  if (statisticsPath === undefined) return openProcessTime();
   try {
     // The file stays open, since descriptors may run out. Node.js closes it with the calling worker.
     const descriptor = openSync(statisticsPath, 'r');
@@ -64,8 +77,8 @@ export function openProcessorTime(statisticsPath: string | undefined): () => num
       const length = readSync(descriptor, buffer, 0, buffer.length, 0);
       return Number.parseInt(buffer.toString('latin1', 0, length), 10) / 1e6;
     };
-    return readThreadMs() > 0 ? readThreadMs : readProcessMs;
+    return readThreadMs() > 0 ? readThreadMs : openProcessTime();
   } catch {
-    return readProcessMs;
+    return openProcessTime();
   }
 }
