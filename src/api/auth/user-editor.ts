@@ -90,7 +90,10 @@ export async function editUser(
   if (!isUserName(name))
     throw new QuoinError('WRONG_ARGUMENTS', "Usernames can't contain spaces or null characters");
   for (let attempt = 1; ; attempt++) {
-    const before = allUsers(node.status.map()?.users).find((user) => user.name === name) ?? newUser(name);
+    // The map in use may be outdated while a newer one waits for the disk, and each attempt would then conflict.
+    const known = node.status.users();
+    const users = allUsers(typeof known === 'string' ? undefined : known);
+    const before = users.find((user) => user.name === name) ?? newUser(name);
     const after = await applyRules(before, args);
     try {
       return await node.admin.users.set(after);

@@ -3,6 +3,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { DiskView } from '../../../sim/env/disk.js';
 import { patchMethod } from '../../../sim/patch.js';
 import { newUser } from '../../../src/access/user.js';
+import { editUser } from '../../../src/api/auth/user-editor.js';
 import { THIS_RELEASE } from '../../../src/base/levels.js';
 import { EVENTUAL_BUCKET, NodeWorld, SPREAD_BUCKET, type StartOptions } from '../../support/nodes/nodes.js';
 
@@ -44,6 +45,14 @@ test('a node uses a bucket only once its map is stored, but forgets a removed us
   expect(JSON.stringify(last.status.users() ?? [])).not.toContain('ada');
   disk.resume();
   await world.until('the node has the bucket', () => last.data.bucketByName('eventual') !== undefined, 100);
+});
+
+test('a user can be disabled at a node that has not stored its last change', async () => {
+  const { world, first, last, disk } = await startCluster();
+  disk.stallUntil(world.scheduler.nowMs + 2000);
+  await world.settled(editUser(first, 'ada', ['on', 'nopass']));
+  const user = await world.settled(editUser(last, 'ada', ['off']));
+  expect(user).toMatchObject({ enabled: false, withoutPassword: true });
 });
 
 test('changes of a ring that wait for one sync all count, and are answered after it', async () => {
