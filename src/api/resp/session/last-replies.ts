@@ -14,6 +14,9 @@ import { type PendingReply, StoreRequest } from './pending.js';
 /** A command with one of these errors has not run, and may succeed on the client's next connection. */
 const NOT_RUN: ReadonlySet<ErrorCode> = new Set(['TIMEOUT', 'NO_LEADER', 'SHUTTING_DOWN']);
 
+/** These commands are no writes of the store themselves, but may change more than their connection. */
+const CHANGING_COMMANDS: ReadonlySet<string> = new Set(['exec', 'acl', 'config']);
+
 export interface LastReplies {
   /** The first request that is not answered, as far as is known now. */
   readonly firstWithheld: PendingReply | undefined;
@@ -23,7 +26,7 @@ export interface LastReplies {
 
 function mayTakeEffect({ isWrite, entry, reply }: PendingReply): boolean {
   if (entry === undefined || reply === QUEUED) return isWrite;
-  return isWrite || entry.isWrite || entry.publishes || entry.name === 'exec';
+  return isWrite || entry.isWrite || entry.publishes || CHANGING_COMMANDS.has(entry.name);
 }
 
 function isLeftToClient({ reply }: PendingReply): boolean {
