@@ -7,13 +7,19 @@ export interface RowOrigin {
   readonly read: unknown;
 }
 
+/** The proven origins of elements, by the array in which they are read. */
+export type ElementPairs = ReadonlyMap<unknown, RowOrigin[]>;
+
 export function findFieldOrigin({ stored = {}, read }: RowOrigin, name: string): RowOrigin | undefined {
   return hasFields(stored) && hasFields(read) && Object.hasOwn(read, name)
     ? { stored: getOwnField(stored, name), read: read[name] }
     : undefined;
 }
 
-export function listElementOrigins({ stored, read }: RowOrigin): RowOrigin[] {
+/** Without pairs for the array, this guesses by position. */
+export function listElementOrigins({ stored, read }: RowOrigin, pairs?: ElementPairs): RowOrigin[] {
+  const paired = pairs?.get(read);
+  if (paired !== undefined) return paired;
   return Array.isArray(stored) && Array.isArray(read) && stored.length === read.length
     ? read.map((item: unknown, at) => ({ stored: stored[at] as unknown, read: item }))
     : [];
@@ -23,16 +29,18 @@ export function listElementOrigins({ stored, read }: RowOrigin): RowOrigin[] {
 export function mapOrigins(
   value: unknown,
   origin: RowOrigin | undefined,
+  pairs?: ElementPairs,
   origins = new Map<unknown, RowOrigin>(),
 ): Map<unknown, RowOrigin> {
   if (origin === undefined || typeof value !== 'object' || value === null || origins.has(value))
     return origins;
   origins.set(value, origin);
   if (Array.isArray(value))
-    for (const [at, element] of listElementOrigins(origin).entries()) mapOrigins(value[at], element, origins);
+    for (const [at, element] of listElementOrigins(origin, pairs).entries())
+      mapOrigins(value[at], element, pairs, origins);
   else if (hasFields(value))
     for (const [name, field] of Object.entries(value))
-      mapOrigins(field, findFieldOrigin(origin, name), origins);
+      mapOrigins(field, findFieldOrigin(origin, name), pairs, origins);
   return origins;
 }
 

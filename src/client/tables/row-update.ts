@@ -10,8 +10,10 @@
  */
 import { invariant } from '../../base/errors.js';
 import { findDifferingPath, getOwnField, hasFields, type RetainedFields } from '../json/values.js';
+import { pairChangedArrays } from './element-pairs.js';
 import type { StoredFields } from './layout.js';
 import {
+  type ElementPairs,
   findFieldOrigin,
   listElementOrigins,
   mapOrigins,
@@ -28,6 +30,8 @@ type Parse = (input: unknown) => Promise<object | undefined>;
 interface UnchangedPart extends RowOrigin {
   readonly parent: object;
   readonly path: Path;
+  /** Whether the stored form may belong to another element of an array. */
+  readonly isGuessed: boolean;
 }
 
 /** The hidden fields of an object that the callback has changed. */
@@ -101,7 +105,10 @@ function listMisread(parts: readonly UnchangedPart[], output: object | undefined
 export class RowUpdate {
   readonly #before: RowOrigin;
   readonly #parse: Parse;
-  readonly #origins: ReadonlyMap<unknown, RowOrigin>;
+  /** For each object that the callback gets, its copy in `#before.read`. */
+  readonly #copies: ReadonlyMap<unknown, Pick<RowOrigin, 'read'>>;
+  readonly #origins = new Map<unknown, RowOrigin>();
+  #pairs: ElementPairs = new Map();
   readonly #unchanged: UnchangedPart[] = [];
   readonly #hidden: HiddenFields[] = [];
   readonly #retained: RetainedFields = new Map();
@@ -111,13 +118,17 @@ export class RowUpdate {
   constructor(row: object, before: RowOrigin, parse: Parse) {
     this.#before = before;
     this.#parse = parse;
-    this.#origins = mapOrigins(row, before);
+    this.#copies = mapOrigins(row, { stored: before.read, read: before.read });
   }
 
   /** Returns the input, and the hidden fields in it that must be stored. */
   async merge(returned: unknown): Promise<{ input: unknown; retained: RetainedFields }> {
     invariant(this.#input === undefined, 'an update is merged once');
-    this.#input = this.#copyChanged(returned, this.#before, [], []);
+    this.#pairs = await pairChangedArrays(this.#before, returned, this.#parse);
+    const origins = mapOrigins(this.#before.read, this.#before, this.#pairs);
+    for (const [part, { read }] of this.#copies)
+      if (origins.has(read)) this.#origins.set(part, origins.get(read)!);
+    this.#input = this.#copyChanged(returned, this.#before, [], [], false);
     if (this.#unchanged.length + this.#hidden.length > 0) {
       const { kept, output } = await this.#restoreStoredForms();
       for (const part of kept) mapHiddenFields(part, this.#retained);
@@ -127,24 +138,37 @@ export class RowUpdate {
   }
 
   /** Copies the changed objects and arrays, so that the caller's stay as they are, and lists the unchanged parts in them. */
-  #copyChanged(value: unknown, origin: RowOrigin, path: Path, ancestors: readonly unknown[]): unknown {
+  #copyChanged(
+    value: unknown,
+    origin: RowOrigin,
+    path: Path,
+    ancestors: readonly unknown[],
+    isOriginGuessed: boolean,
+  ): unknown {
     if (ancestors.includes(value) || !(Array.isArray(value) || hasFields(value))) return value;
     const listed = this.#unchanged.length + this.#hidden.length;
     const parent = Array.isArray(value) ? [...(value as unknown[])] : { ...value };
-    const visit = (name: string | number, part: unknown, from: RowOrigin | undefined): void => {
-      if (from === undefined) return;
+    const visit = (
+      name: string | number,
+      part: unknown,
+      from: RowOrigin | undefined,
+      isGuessed: boolean,
+    ): void => {
+      // The callback may have converted a part back to its stored form itself.
+      if (from === undefined || areEqual(from.stored, part)) return;
       if (!areEqual(from.read, part)) {
-        const copy = this.#copyChanged(part, from, [...path, name], [...ancestors, value]);
+        const copy = this.#copyChanged(part, from, [...path, name], [...ancestors, value], isGuessed);
         if (copy !== part) putField(parent, name, copy);
-      } else if (!areEqual(from.stored, part))
-        this.#unchanged.push({ ...from, parent, path: [...path, name] });
+      } else this.#unchanged.push({ ...from, parent, path: [...path, name], isGuessed });
     };
     if (Array.isArray(value)) {
-      const matches = matchElements(value, listElementOrigins(origin), this.#origins);
-      for (const [at, match] of matches.entries()) visit(at, value[at], match);
+      const matches = matchElements(value, listElementOrigins(origin, this.#pairs), this.#origins);
+      const paired = new Set<RowOrigin | undefined>(this.#pairs.get(origin.read));
+      for (const [at, match] of matches.entries())
+        visit(at, value[at], match, isOriginGuessed || !paired.has(match));
     } else {
       for (const [name, part] of Object.entries(value))
-        visit(name, part, this.#findOrigin(origin, name, part));
+        visit(name, part, this.#findOrigin(origin, name, part), isOriginGuessed);
       this.#listHiddenFields(parent, value, origin, path);
     }
     return this.#unchanged.length + this.#hidden.length > listed ? parent : value;
@@ -179,9 +203,9 @@ export class RowUpdate {
     if (kept.length > 0) output = await this.#parse(this.#input);
     output = await this.#restoreSources(output);
     while (output !== undefined) {
-      // A field's stored form is its input, even if a changed field affects it. An element's may be that of another element.
+      // A field's stored form is its input, even if a changed field affects it. A guessed one may be that of another element.
       const wrong = listMisread(kept, output, true).filter(
-        ({ stored, path }) => stored === undefined || isInArray(path),
+        ({ stored, isGuessed }) => stored === undefined || isGuessed,
       );
       if (wrong.length === 0) break;
       // In a sorted array each correction can expose another, so its elements are written back together.

@@ -90,6 +90,45 @@ describe('update', () => {
     expect(await openRaw().get(1)).toEqual({ id: 1, lines });
   });
 
+  describe.each<[string, (prices: number[]) => number[]]>([
+    ['sorts', (prices) => prices.toSorted((one, other) => one - other)],
+    ['filters', (prices) => prices.filter((cents) => cents > 0)],
+    ['rids of duplicates', (prices) => [...new Set(prices)]],
+  ])('an array that the schema %s', (_, arrange) => {
+    const Prices = z.array(price).transform(arrange);
+
+    test('converts only a new element, at any depth', async () => {
+      const table = bucket.table('t', Row.extend({ top: Prices, nested: z.array(Prices) }), { key });
+      await table.set({ id: 1, top: [5, 0, 3, 3, 2], nested: [[5, 0, 3, 3, 2]] });
+      const change = (prices: number[]) => [...prices.filter((cents) => cents !== 200), 1];
+      await table.update(1, (row) => ({ id: 1, top: change(row.top), nested: row.nested.map(change) }));
+      const expected = arrange([500, 0, 300, 300, 100]);
+      expect(await table.get(1)).toEqual({ id: 1, top: expected, nested: [expected] });
+    });
+  });
+
+  test('follows an element whose change moves it in a sorted and filtered array', async () => {
+    const lines = z
+      .array(Line)
+      .transform((all) => all.filter(({ count }) => count > 0).sort((one, other) => one.count - other.count));
+    await openRaw().set({ id: 1, lines: [{ ...b, count: 2 }, { ...added, count: 0 }, a] });
+    const updated = await bucket.table('t', Row.extend({ lines }), { key }).update(1, (row) => {
+      row.lines[0]!.count = 3;
+      return row;
+    });
+    expect(updated?.lines).toEqual([
+      { sku: 'b', price: 200, count: 2 },
+      { sku: 'a', price: 100, count: 3 },
+    ]);
+  });
+
+  test('takes an array as input that the callback has converted back', async () => {
+    const table = bucket.table('t', Row.extend({ prices: z.array(price) }), { key });
+    await table.set({ id: 1, prices: [1, 100] });
+    await table.update(1, (row) => ({ ...row, prices: row.prices.map((cents) => cents / 100) }));
+    expect((await table.get(1))?.prices).toEqual([100, 10_000]);
+  });
+
   test('keeps newer nested fields, unless their object is replaced', async () => {
     const Address = z.object({ city: z.string() });
     const home = { city: 'a', floor: 3 };
