@@ -16,8 +16,9 @@ import { bytes, TestMachine } from '../../support/nodes/test-machine.js';
 const ENV = manualEnv();
 const NOTHING = (): void => {};
 
-/** A log in which each entry is applied at once. */
+/** A log in which `run` applies each entry at once. */
 class Fixture {
+  readonly machine = new TestMachine().machine;
   readonly #entries: LogEntry[] = [];
   readonly #batches = new CommandBatches(
     {
@@ -28,7 +29,7 @@ class Fixture {
           return { accepted: true, index: entry.index, term: 1 };
         },
       },
-      ...{ machine: new TestMachine().machine, leading: true, isLogApplied: true },
+      ...{ machine: this.machine, leading: true, isLogApplied: true },
       host: {
         env: ENV,
         log: { admitLargeEntry: NOTHING },
@@ -47,6 +48,13 @@ class Fixture {
       buckets: { forget: NOTHING },
     },
   );
+
+  /** Adds a command that stays in flight. Returns the number of entries. */
+  addUnsynced(nowMs: number): number {
+    this.#batches.addControl(1, quoinEval, []);
+    this.#batches.propose(nowMs);
+    return this.#entries.length;
+  }
 
   /** Runs a script `times` times in one event loop iteration, each for `eachMs`. Returns the number of runs in each entry. */
   run(script: string, times: number, eachMs: number): number[] {
@@ -82,6 +90,14 @@ test('an entry has as many scripts as take little time together, after their las
   log.run('return 2', 2, 2 * FULL_ENTRY_MS);
   expect(log.run('return 2', 5, 2 * FULL_ENTRY_MS)).toEqual([1, 1, 1, 1, 1]);
   expect(log.run('return 1', 200, 0.1)).toEqual([200]);
+});
+
+test('only a sole member with a slow disk has more than two entries in flight', () => {
+  const [alone, withPeers] = [new Fixture(), new Fixture()];
+  alone.machine.isAlone = true;
+  const timesMs = [1000, 1001, 1002, 1200, 1201, 1400];
+  expect(timesMs.map((nowMs) => alone.addUnsynced(nowMs))).toEqual([1, 2, 2, 3, 3, 4]);
+  expect(timesMs.map((nowMs) => withPeers.addUnsynced(nowMs))).toEqual([1, 2, 2, 2, 2, 2]);
 });
 
 test('a script that was slow once comes into shared entries again when it is quick', () => {

@@ -39,6 +39,9 @@ import type { GroupDiskSpace } from './writes/group-disk-space.js';
 import type { LogBuckets } from './writes/log-buckets.js';
 import type { BatchMaintenance, RetentionMaintenance } from './writes/retention-maintenance.js';
 
+/** A batch that is in flight for this long waits for a slow disk. */
+const SLOW_BATCH_MS = 100;
+
 /** The commands for one entry. */
 interface BufferedBatch {
   /** The request of each command; undefined for the node's own commands. */
@@ -66,6 +69,7 @@ interface ProposedBatch extends BufferedBatch {
 /** The replica whose log gets the batches. */
 export interface BatchingReplica extends ScriptReplica {
   readonly core: Pick<LogCore, 'propose'>;
+  readonly machine: ScriptReplica['machine'] & { readonly isAlone: boolean };
   readonly host: ScriptReplica['host'] & {
     readonly env: Pick<Env, 'clock'>;
     readonly log: Pick<WriteAheadLog, 'admitLargeEntry'>;
@@ -102,6 +106,7 @@ export class CommandBatches {
   #admission: 'awaited' | 'come' | undefined;
   /** Proposed batches that are not applied yet, in their order. */
   #proposed: ProposedBatch[] = [];
+  #proposedAtMs = 0;
   readonly #queue: ScriptQueue;
   /** Whether an entry from a trial is being built, waits for capacity in the log, or is not applied yet. */
   #isTrialOpen = false;
@@ -269,6 +274,7 @@ export class CommandBatches {
     const outcome = this.#replica.core.propose(payload, nowMs);
     if (!outcome.accepted) return outcome.reason === 'overloaded' ? 'overloaded' : 'not-leader';
     this.#proposed.push({ index: outcome.index, term: outcome.term, ...batch });
+    this.#proposedAtMs = nowMs;
     return undefined;
   }
 
@@ -318,6 +324,9 @@ export class CommandBatches {
    * A batch costs frames, syncs and loop iterations on every member, regardless of its size. So at most two are in flight, and
    * the second is sent only when it has as many commands as the first. A few clients then do not wait, and many clients share the
    * cost.
+   *
+   * A command behind two batches waits for three syncs, which on a slow disk outlasts the lease of a lock. So a sole member, whose
+   * batches cost no frames and cannot be lost with its leadership, adds further ones to the next sync.
    */
   #isDue(nowMs: number): boolean {
     const { time, hold } = this.#parts;
@@ -329,6 +338,7 @@ export class CommandBatches {
     if (this.isFull) return true;
     const inFlight = this.#proposed.length;
     if (inFlight === 0) return true;
+    if (this.#replica.machine.isAlone && nowMs - this.#proposedAtMs >= SLOW_BATCH_MS) return true;
     return inFlight === 1 && commandCount >= this.#proposed[0]!.requests.length;
   }
 
