@@ -60,6 +60,7 @@ const SMALL_FILES: readonly {
   { name: 'newest-map.json', purpose: 'the newest map of the cluster' },
   { name: 'log.json', purpose: 'how far the log has come', isFirst: true },
   { name: 'starts.json', purpose: 'the starts of the node', isFirst: true },
+  { name: 'epochs.json', purpose: 'the latest failover of each shard' },
 ];
 
 function checkSmallFiles({ disk, directory }: StoppedNode): readonly DamageFinding[] {

@@ -109,6 +109,13 @@ test.each([false, true])(
   },
 );
 
+test('verify names a damaged file of epochs', async () => {
+  await start();
+  await stop();
+  new RealDisk().replace(toPath('epochs.json'), Buffer.from('{"epochs":['));
+  expect((await quoin(['verify', toPath()])).out).toContain('epochs.json');
+});
+
 test('all that commands create in the folder of a user belongs to that user', async () => {
   // Only root can work in the folder of another user.
   if (process.geteuid?.() === 0) chownSync(folder, 65534, 65534);
