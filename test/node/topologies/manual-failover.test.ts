@@ -68,6 +68,17 @@ describe('a replaced primary that starts before its successor', () => {
     expect(node(0).status.counters().discardedWrites).toBe(0);
   });
 
+  test('waits for it, although the epochs of the other replica were damaged', async () => {
+    const { world, node, order, restart } = await startStore(trio(0));
+    world.crash(0);
+    await order(2, 'shard0-replica1');
+    await world.pass(200);
+    for (const number of [1, 2]) world.crash(number);
+    world.machines[2]!.disk.halve('/data/epochs.json');
+    for (const number of [2, 0]) await restart(number);
+    expect(node(0).status.counters().elections).toBe(0);
+  });
+
   test('leads without a witness, and steps down when one appears', async () => {
     const { restart, primaryAt } = await replaceAndStop();
     await restart(0);
@@ -113,6 +124,28 @@ test.each([1, 2])('a primary that has just begun to hang is replaced at node %i'
   await increment(at, 1);
   await world.until('it follows', () => primaryAt(0) === 'shard0-replica1');
   expect(await read(0)).toBe('1');
+});
+
+describe('a disk that turns out to hang during a hand-over', () => {
+  async function hangDisk(number: number) {
+    const store = await startStore(PAIR);
+    await store.increment(0, 2);
+    await store.world.pass(2500);
+    store.world.machines[number]!.disk.hang();
+    return store;
+  }
+
+  test("does not prevent it, if it is the primary's", async () => {
+    const { order, read } = await hangDisk(0);
+    expect(await order(2, 'shard0-replica1')).toBe('shard0-replica1');
+    expect(await read(2)).toBe('2');
+  });
+
+  test("leaves the shard with its primary, if it is the successor's", async () => {
+    const { order, increment } = await hangDisk(1);
+    await expect(order(2, 'shard0-replica1')).rejects.toThrow('shard0 stays');
+    await increment(2, 1);
+  });
 });
 
 test('discarded writes are counted when the new primary has compacted its log', async () => {

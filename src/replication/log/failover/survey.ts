@@ -88,6 +88,12 @@ export class Survey {
     );
   }
 
+  /** A member whose disk hangs counts as silent, but still reports its role. */
+  mayBePrimary(node: NodeId): boolean {
+    const role = this.reports.get(node)?.member?.role;
+    return role === undefined || role === 'primary' || role === 'resuming';
+  }
+
   /** Returns a member that still hears from a primary which has not reported. */
   findFollower(): Candidate | undefined {
     return this.candidates.find(({ leader }) => leader !== undefined && !this.reports.has(leader));

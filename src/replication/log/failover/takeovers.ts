@@ -11,7 +11,7 @@
  * - a member leads only after every candidate of the survey is durably fenced, with the log that it had reported;
  * - a response counts only for its own poll, and an order expires (`takeover-responder.ts`). Any failed step leads to a new survey;
  * - a working primary that reports, or that a reporting member still follows, is replaced only by its own hand-over;
- * - an order never passes over a member that has responded to it, since that member may have become the primary meanwhile;
+ * - an order never passes over a member that has responded to it, as long as that member may be the primary;
  * - without an order or a hand-over, a primary is appointed only if every member that can have the log has reported.
  */
 import { decode } from '../../../base/encoding/codec.js';
@@ -96,7 +96,7 @@ export class Takeovers {
       const primary = survey.findLatest('primary');
       const follower = survey.findFollower();
       const [best] = survey.candidates;
-      const lost = survey.silent.find((node) => responded.has(node));
+      const lost = survey.silent.find((node) => responded.has(node) && survey.mayBePrimary(node));
       for (const { node } of survey.candidates) responded.add(node);
       let expected = to;
       if (primary !== undefined && (to ?? primary.node) === primary.node) {
@@ -203,11 +203,10 @@ export class Takeovers {
     const shard = known.current?.groups.find((one) => hasManualFailover(one) && one.members.includes(self));
     const replica = shard && this.#responder.findReplica(shard.id);
     if (shard === undefined || replica === undefined) return;
-    if (replica.leader !== undefined) {
-      this.#nextCheckMs = 0;
-      // The primary may have been appointed before the level rose.
-      epochs.note(epochs.describe(shard.id, replica.term));
-    } else if (nowMs >= this.#nextCheckMs) void this.#check(shard, replica);
+    // The primary may have been appointed before the level rose, or the stored epochs may have been damaged.
+    epochs.note(epochs.describe(shard.id, replica.leader === undefined ? replica.logEnd.term : replica.term));
+    if (replica.leader !== undefined) this.#nextCheckMs = 0;
+    else if (nowMs >= this.#nextCheckMs) void this.#check(shard, replica);
   }
 
   /** Looks for a primary that needs no order, while this member knows none. */
