@@ -18,7 +18,6 @@ const NOTHING = (): void => {};
 
 /** A log in which `run` applies each entry at once. */
 class Fixture {
-  readonly machine = new TestMachine().machine;
   readonly #entries: LogEntry[] = [];
   readonly #batches = new CommandBatches(
     {
@@ -29,7 +28,7 @@ class Fixture {
           return { accepted: true, index: entry.index, term: 1 };
         },
       },
-      ...{ machine: this.machine, leading: true, isLogApplied: true },
+      ...{ machine: new TestMachine().machine, leading: true, isLogApplied: true },
       host: {
         env: ENV,
         log: { admitLargeEntry: NOTHING },
@@ -92,12 +91,10 @@ test('an entry has as many scripts as take little time together, after their las
   expect(log.run('return 1', 200, 0.1)).toEqual([200]);
 });
 
-test('only a sole member with a slow disk has more than two entries in flight', () => {
-  const [alone, withPeers] = [new Fixture(), new Fixture()];
-  alone.machine.isAlone = true;
+test('more than two entries are in flight only if they are slow', () => {
+  const log = new Fixture();
   const timesMs = [1000, 1001, 1002, 1200, 1201, 1400];
-  expect(timesMs.map((nowMs) => alone.addUnsynced(nowMs))).toEqual([1, 2, 2, 3, 3, 4]);
-  expect(timesMs.map((nowMs) => withPeers.addUnsynced(nowMs))).toEqual([1, 2, 2, 2, 2, 2]);
+  expect(timesMs.map((nowMs) => log.addUnsynced(nowMs))).toEqual([1, 2, 2, 3, 3, 4]);
 });
 
 test('a script that was slow once comes into shared entries again when it is quick', () => {

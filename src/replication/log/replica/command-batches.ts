@@ -69,7 +69,6 @@ interface ProposedBatch extends BufferedBatch {
 /** The replica whose log gets the batches. */
 export interface BatchingReplica extends ScriptReplica {
   readonly core: Pick<LogCore, 'propose'>;
-  readonly machine: ScriptReplica['machine'] & { readonly isAlone: boolean };
   readonly host: ScriptReplica['host'] & {
     readonly env: Pick<Env, 'clock'>;
     readonly log: Pick<WriteAheadLog, 'admitLargeEntry'>;
@@ -325,8 +324,8 @@ export class CommandBatches {
    * the second is sent only when it has as many commands as the first. A few clients then do not wait, and many clients share the
    * cost.
    *
-   * A command behind two batches waits for three syncs, which on a slow disk outlasts the lease of a lock. So a sole member, whose
-   * batches cost no frames and cannot be lost with its leadership, adds further ones to the next sync.
+   * A command behind two batches waits for three syncs, which on a slow disk outlasts the lease of a lock. So further batches
+   * follow slow ones, and share the next sync.
    */
   #isDue(nowMs: number): boolean {
     const { time, hold } = this.#parts;
@@ -338,7 +337,7 @@ export class CommandBatches {
     if (this.isFull) return true;
     const inFlight = this.#proposed.length;
     if (inFlight === 0) return true;
-    if (this.#replica.machine.isAlone && nowMs - this.#proposedAtMs >= SLOW_BATCH_MS) return true;
+    if (nowMs - this.#proposedAtMs >= SLOW_BATCH_MS) return true;
     return inFlight === 1 && commandCount >= this.#proposed[0]!.requests.length;
   }
 
