@@ -77,6 +77,8 @@ export class KnownMap {
   #map: ClusterMap | undefined;
   /** Newer maps that are not durable yet, in order. */
   readonly #unstored: ClusterMap[] = [];
+  /** The buckets of the last of these maps, by id. */
+  #unstoredBuckets = NO_BUCKETS;
   #first: ClusterMap | undefined;
   #incarnations: ReadonlyMap<NodeId, string> = new Map();
   readonly #earlier = new EarlierMaps();
@@ -104,6 +106,19 @@ export class KnownMap {
 
   get latestEpoch(): number {
     return this.latest?.epoch ?? 0;
+  }
+
+  /** Returns whether a map that is not stored yet drops this bucket of the current map. */
+  hasUnstoredDrop(bucketId: number): boolean {
+    if (this.#unstored.length === 0 || this.#unstoredBuckets.has(bucketId)) return false;
+    return this.latest?.ambiguous?.includes(bucketId) !== true;
+  }
+
+  /** Returns the version up to which a map that is not stored yet flushes this eventual bucket, or 0 if none does. */
+  getUnstoredFlush(bucketId: number): number {
+    if (this.#unstored.length === 0) return 0;
+    const version = this.#unstoredBuckets.get(bucketId)?.quorum?.flushedThrough ?? 0;
+    return version > (this.bucketsById.get(bucketId)?.quorum?.flushedThrough ?? 0) ? version : 0;
   }
 
   /** Buckets of one replication, by id. */
@@ -173,6 +188,7 @@ export class KnownMap {
       return;
     }
     if (this.#unstored.push(map) > LIMITS.maxUnstoredMaps) this.#unstored.splice(-2, 1);
+    this.#unstoredBuckets = bucketsByNumber(map);
     const { epoch } = map;
     files.replaceInBackground(this.#newestPath, sealMap(map), () => {
       while (this.#unstored[0] !== undefined && this.#unstored[0].epoch <= epoch)

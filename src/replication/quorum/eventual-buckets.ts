@@ -15,6 +15,7 @@ import type { NodeLevel } from '../../base/node-level.js';
 import { computeSlot, keyHashToSlot, slotToFirstKeyHash } from '../../base/slots.js';
 import { TimeBudget } from '../../base/time-budget.js';
 import { hasWideOrdinals } from '../../cluster/cluster-size.js';
+import type { KnownMap } from '../../cluster/known-map.js';
 import { type ClusterMap, getOrdinals } from '../../cluster/map.js';
 import type { FilledReport } from '../../cluster/map-change.js';
 import { awaitedNodes } from '../../cluster/replica-changes.js';
@@ -93,6 +94,7 @@ export interface EventualBucketsOptions {
   readonly env: Env;
   readonly time: ClusterTime;
   readonly self: NodeId;
+  readonly known: Pick<KnownMap, 'epoch' | 'latestEpoch' | 'hasUnstoredDrop' | 'getUnstoredFlush'>;
   readonly peers: PeerHub;
   readonly driver: Driver;
   readonly log: WriteAheadLog;
@@ -185,6 +187,8 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
       scheduleFlush: () => driver.schedule(),
       serve: (region, bucketId, definition, args, from) => {
         if (this.isFilling) return BEING_FILLED;
+        // The sender's map may have the flush, which its client may have seen succeed.
+        if (this.getUnstoredFlush(bucketId) > 0 && this.#getNewerEpoch(from) > 0) return NOT_HELD_HERE;
         return this.#isBehind(from) ? NOT_HELD_HERE : this.serve(region, bucketId, definition, args);
       },
     });
@@ -695,9 +699,15 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
     });
   }
 
-  /** Returns whether this bucket is open here. */
+  /** Returns whether this bucket is open here, and not known to be dropped. */
   knows(bucketId: number): boolean {
-    return this.#opened?.store.buckets.has(bucketId) ?? false;
+    return (
+      this.#opened?.store.buckets.has(bucketId) === true && !this.#options.known.hasUnstoredDrop(bucketId)
+    );
+  }
+
+  getUnstoredFlush(bucketId: number): number {
+    return this.#options.known.getUnstoredFlush(bucketId);
   }
 
   /** Resubmits a request whose times are already translated, after it reached nodes that are no longer replicas of the key. */
@@ -707,11 +717,11 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
     else route.submitTranslated(request);
   }
 
-  /** Calls `retry` when a newer map has arrived that peers know, or `giveUp` when none arrives. Returns false when no peer knows a newer map. */
+  /** Calls `retry` when a newer map is in use, or `giveUp` after the timeout. Returns false when no newer map is expected. */
   postpone(retry: () => void, giveUp: () => void): boolean {
-    const { env, settings } = this.#options;
-    if (!this.#knowsOfNewerMap() || this.#postponed.length >= LIMITS.maxInflightRequestsPerGroup)
-      return false;
+    const { env, settings, known } = this.#options;
+    const expectsMap = known.latestEpoch > known.epoch || this.#knowsOfNewerMap();
+    if (!expectsMap || this.#postponed.length >= LIMITS.maxInflightRequestsPerGroup) return false;
     this.#postponed.push({ retry, giveUp, deadlineMs: env.clock.monotonicMs() + settings.timeoutMs });
     return true;
   }

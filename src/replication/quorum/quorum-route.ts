@@ -51,14 +51,21 @@ import type { QuorumReplica } from './quorum-replica.js';
 import type { RemoteQueries, RemoteQuery } from './remote-queries.js';
 import type { ReplicaSets, ServingReplicas } from './replica-sets.js';
 
+const FLUSH_NOT_STORED = ErrorReply.of(
+  'STARTING',
+  'this node waits for its disk to store a flush of the bucket',
+);
+
 /** What a route needs of `EventualBuckets`, which owns it. */
 interface RoutedBuckets {
   readonly isFilling: boolean;
   /** Cluster time. */
   readonly timeMs: number;
-  /** Returns whether this bucket is open here. */
+  /** Returns whether this bucket is open here, and not known to be dropped. */
   knows(bucketId: number): boolean;
-  /** Waits for a newer map. Returns false when no peer knows one. */
+  /** Returns the version of a flush that the records here do not reflect until its map is stored, or 0. */
+  getUnstoredFlush(bucketId: number): number;
+  /** Waits for a newer map. Returns false when none is expected. */
   postpone(retry: () => void, giveUp: () => void): boolean;
   /** Routes a request again that reached nodes which are no longer replicas of the key. */
   resubmit(request: Request, key: Buffer): void;
@@ -111,7 +118,13 @@ class RoutedRead implements QuorumRead {
     this.#parts = parts;
   }
 
-  found(record: QuorumRecord | undefined): void {
+  found(newest: QuorumRecord | undefined): void {
+    // A replica, here or elsewhere, returns flushed records until it has stored the map with the flush.
+    const flushedThrough = Math.max(
+      this.#request.bucket.quorum?.flushedThrough ?? 0,
+      this.#parts.buckets.getUnstoredFlush(this.bucketId),
+    );
+    const record = newest !== undefined && newest.version > flushedThrough ? newest : undefined;
     const { definition, args, completion } = this.#request;
     const reply = replyToRead(definition, args, record, this.#parts.buckets.timeMs, this.#parts.level.inUse);
     this.#parts.loads.noteRead(computeSlot(this.key), reply);
@@ -357,7 +370,17 @@ export class QuorumRoute implements Route {
 
   #queryRegion(request: Request, { region, members }: ServingReplicas): void {
     const { bucket, definition, args, completion } = request;
-    const { self } = this.#parts;
+    const { self, buckets } = this.#parts;
+    // All groups must be asked with the same map. Otherwise keys that move between groups are counted twice, or not at all.
+    const again =
+      definition.scope === 'cursor'
+        ? () => this.submitTranslated(request)
+        : () => completion.complete(SLOT_MOVED);
+    if (buckets.getUnstoredFlush(bucket.id) > 0) {
+      const giveUp = (): void => completion.complete(FLUSH_NOT_STORED);
+      if (!buckets.postpone(again, giveUp)) giveUp();
+      return;
+    }
     if (members.includes(self) && !this.#parts.buckets.isFilling) {
       // The read must see earlier writes of the same client.
       this.#parts.replica.beginSubmitted();
@@ -370,9 +393,6 @@ export class QuorumRoute implements Route {
     const candidates = members.filter(
       (member) => member !== self && this.#parts.membership.reachable(member),
     );
-    // All groups must be asked with the same map. Otherwise keys that move between groups are counted twice, or not at all.
-    const again =
-      definition.scope === 'cursor' ? () => this.#scan(request) : () => completion.complete(SLOT_MOVED);
     new RoutedQuery(request, this.#parts, region, candidates, again).sendNext();
   }
 }

@@ -47,6 +47,39 @@ test('a node uses a bucket only once its map is stored, but forgets a removed us
   await world.until('the node has the bucket', () => last.data.bucketByName('eventual') !== undefined, 100);
 });
 
+async function hangWithRecord() {
+  const cluster = await startCluster();
+  const { world, first, last, disk } = cluster;
+  await world.settled(first.admin.buckets.create(EVENTUAL_BUCKET));
+  const options = { bucket: EVENTUAL_BUCKET.name };
+  expect(await world.run(last, ['SET', 'k', 'old'], options)).toBe('+OK');
+  await world.pass(100);
+  disk.hang();
+  return { ...cluster, options };
+}
+
+test('a node that has not stored a flush returns no flushed record', async () => {
+  const { world, first, last, disk, options } = await hangWithRecord();
+  expect(await world.run(first, ['FLUSHDB'], options)).toBe('+OK');
+  expect(await world.run(last, ['GET', 'k'], options)).toBeNull();
+  expect(await world.run(first, ['SET', 'other', 'new'], options)).toBe('+OK');
+  expect(await world.run(last, ['GET', 'other'], options)).toBe('new');
+  world.crash(1, 'keep');
+  expect(await world.run(first, ['GET', 'k'], options)).toBeNull();
+  const replies = world.submit(last, ['KEYS', 'k'], options);
+  await world.pass(100);
+  disk.resume();
+  await world.until('the scan is answered', () => replies.length > 0);
+  expect(replies).toEqual([[]]);
+});
+
+test('a node that has not stored a drop rejects requests for the bucket', async () => {
+  const { world, first, last, options } = await hangWithRecord();
+  await world.settled(first.admin.buckets.drop(options.bucket));
+  for (const words of [['DBSIZE'], ['GET', 'k'], ['SET', 'k', 'new']])
+    expect(JSON.stringify(await world.run(last, words, options))).toMatch(/UNKNOWN_BUCKET|was dropped/);
+});
+
 test('a user can be disabled at a node that has not stored its last change', async () => {
   const { world, first, last, disk } = await startCluster();
   disk.stallUntil(world.scheduler.nowMs + 2000);

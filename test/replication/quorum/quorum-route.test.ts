@@ -68,6 +68,10 @@ class Fixture {
     return this.known;
   }
 
+  getUnstoredFlush(): number {
+    return 0;
+  }
+
   postpone(): boolean {
     return false;
   }
