@@ -66,6 +66,31 @@ test.each(SIDES)('goes on without the %s while that fails, and catches it up', a
   expect(disk.bytes(`/mirror/${SEGMENT}`).includes('entry 4')).toBe(true);
 });
 
+test('a mirror with slow syncs returns under write load', async () => {
+  const clock = new ManualClock();
+  const disk = new FaultyDisk();
+  const mirrored = new MirroredDisk({ disk, clock, directories: DIRECTORIES, onChange: () => {} });
+  const log = openLog(mirrored, clock, '/data/log', { syncStrategy: 'background', endPath: '/data/log.end' });
+  mirrored.lose('mirror', new Error('unplugged'));
+  for (const name of ['a', 'b', 'c', 'd']) mirrored.replace(`/data/${name}.json`, Buffer.from('{}'));
+  const replace = disk.replaceInBackground.bind(disk);
+  disk.replaceInBackground = (path, bytes, callback) => {
+    clock.setTimer(path.startsWith('/mirror') ? 2000 : 0, () => replace(path, bytes, callback));
+  };
+  const catchUp = new MirrorCatchUp(mirrored, log, async () => {});
+  for (let index = 1; index < 600 && mirrored.lost !== undefined; index++) {
+    log.append(1, [{ index, term: 1, payload: Buffer.from('entry') }]);
+    log.commit(() => {});
+    catchUp.tick(clock.monotonicMs());
+    clock.advance(100);
+    clock.run();
+    while (disk.pendingSyncs > 0) disk.completeSync();
+    for (let micro = 0; micro < 10; micro++) await Promise.resolve();
+  }
+  expect(mirrored.lost).toBeUndefined();
+  expect(areEqual(disk)).toBe(true);
+});
+
 test('a directory that hangs holds writes up for a few seconds only', () => {
   const clock = new ManualClock();
   const disk = new FaultyDisk();

@@ -8,11 +8,15 @@
 import { makeDurableDirectory, replaceDurably, syncFile, syncNames } from '../../env/background-syncs.js';
 import type { Disk, DiskFile } from '../../env/env.js';
 import type { WriteAheadLog } from '../../wal/types.js';
-import { type MirroredDisk, type MirroredFile, otherSide, type Side } from './mirrored-disk.js';
+import {
+  DISK_TIMEOUT_MS,
+  type MirroredDisk,
+  type MirroredFile,
+  otherSide,
+  type Side,
+} from './mirrored-disk.js';
 
 const RETRY_MS = 10_000;
-/** The longest time for which the returning disk may delay writes. The attempt then fails, unless the node is idle. */
-const MAX_HOLD_MS = 3000;
 const CHUNK_BYTES = 1024 * 1024;
 /**
  * Size of the tail that is copied while the log is held: the end of the newest segment, which consists of zeros and the data written over
@@ -80,23 +84,33 @@ export class MirrorCatchUp {
       await this.#pause();
     }
     await this.#onReplaced();
-    await this.#whileLogIsHeld(async () => {
+    await this.#whileLogIsHeld(async (onProgress) => {
       if (this.#disk.isBusy) return false;
       const { changes } = this.#disk;
-      await this.#copyRest(from, to, copied);
+      await this.#copyRest(from, to, copied, onProgress);
       if (this.#disk.changes !== changes || this.#stopped) return false;
       this.#attach(side);
       return true;
     });
   }
 
-  /** Repeats an attempt until it succeeds or the hold ends. */
-  async #whileLogIsHeld(attempt: () => Promise<boolean>): Promise<void> {
+  /**
+   * Holds the log, and repeats an attempt for a while until it succeeds. Each step may take as long as on an attached disk. A slower
+   * one ends the hold, and the attempt then fails unless the node is idle.
+   */
+  async #whileLogIsHeld(attempt: (onProgress: () => void) => Promise<boolean>): Promise<void> {
     const releases = [this.#log.hold()];
     const release = (): void => releases.pop()?.();
-    const timer = this.#disk.clock.setTimer(MAX_HOLD_MS, release);
+    const { clock } = this.#disk;
+    const retryUntilMs = clock.monotonicMs() + DISK_TIMEOUT_MS;
+    let timer = clock.setTimer(DISK_TIMEOUT_MS, release);
+    const onProgress = (): void => {
+      timer.cancel();
+      timer = clock.setTimer(DISK_TIMEOUT_MS, release);
+    };
     try {
-      while (releases.length > 0 && !this.#stopped && !(await attempt())) await this.#pause();
+      while (clock.monotonicMs() < retryUntilMs && !this.#stopped && !(await attempt(onProgress)))
+        await this.#pause();
     } finally {
       timer.cancel();
       release();
@@ -104,7 +118,12 @@ export class MirrorCatchUp {
   }
 
   /** The small files come last, because they say how far the log reaches. */
-  async #copyRest(from: string, to: string, copied: ReadonlyMap<string, number>): Promise<void> {
+  async #copyRest(
+    from: string,
+    to: string,
+    copied: ReadonlyMap<string, number>,
+    onProgress: () => void,
+  ): Promise<void> {
     const { disk } = this.#disk;
     const smallFiles = disk
       .list(from)
@@ -117,11 +136,13 @@ export class MirrorCatchUp {
       const start = copied.get(name) ?? 0;
       const end = readFileSize(disk, source);
       if (start < end || readFileSize(disk, target) > end) await this.#copyPart(source, target, start, end);
+      onProgress();
     }
     await syncNames(disk, `${to}/log`);
     for (const { name, bytes } of smallFiles) {
       const path = `${to}/${name}`;
       if (this.#stopped) return;
+      onProgress();
       // `log.end` must stay the same file.
       if (name.endsWith('.end')) await overwriteFile(disk, path, bytes);
       else await replaceDurably(disk, path, bytes);

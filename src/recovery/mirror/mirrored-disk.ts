@@ -20,7 +20,7 @@ export type Side = (typeof SIDES)[number];
 export const otherSide = (side: Side): Side => (side === 'primary' ? 'mirror' : 'primary');
 
 /** How long a hanging disk may delay writes. This is longer than any sync of a working disk. */
-const DISK_TIMEOUT_MS = 5000;
+export const DISK_TIMEOUT_MS = 5000;
 
 type Callback = (error: Error | undefined) => void;
 
