@@ -5,6 +5,7 @@
  * Invariants:
  * - an incomplete write is retried from its beginning, at the same offset, before its caller is informed, so that a torn batch of
  *   the log is never followed by another one;
+ * - no write begins in the background while the small reserve is lent to a file, because it would take that space;
  * - a failed sync is never retried, because it is unknown which data was lost.
  *
  * Blocking operations cannot wait. They are retried once with the space freed from a reserve file, and fail otherwise.
@@ -41,6 +42,9 @@ export class RetryingDisk implements Disk {
   readonly #lendSpace: RetryingDiskOptions['lendSpace'];
   /** The retry timers of rejected operations, with the functions that fail them. */
   readonly #waiting = new Map<Timer, () => void>();
+  /** The number of replacements in flight that use the small reserve, and the operations that wait for them. */
+  #borrowers = 0;
+  readonly #deferred: (() => void)[] = [];
   #isStopped = false;
 
   constructor({ disk, clock, onRefused, lendSpace }: RetryingDiskOptions) {
@@ -52,7 +56,7 @@ export class RetryingDisk implements Disk {
 
   /** Whether an operation is waiting for free space. */
   get isWaiting(): boolean {
-    return this.#waiting.size > 0;
+    return this.#waiting.size > 0 || this.#deferred.length > 0;
   }
 
   /** Fails all waiting operations. From now on, rejected operations fail at once. */
@@ -100,11 +104,15 @@ export class RetryingDisk implements Disk {
       const isSpaceFreed = this.#onRefused(error);
       const timer = this.#clock.setTimer(isSpaceFreed ? 0 : RETRY_MS, () => {
         this.#waiting.delete(timer);
-        work(outcome);
+        attempt();
       });
       this.#waiting.set(timer, () => callback(error));
     };
-    work(outcome);
+    const attempt = (): void => {
+      if (this.#borrowers > 0) this.#deferred.push(attempt);
+      else work(outcome);
+    };
+    attempt();
   }
 
   open(path: string, options: { create: boolean }): DiskFile {
@@ -131,8 +139,10 @@ export class RetryingDisk implements Disk {
         return;
       }
       const reserveAgain = this.#lendSpace();
+      this.#borrowers++;
       replace((secondError) => {
         reserveAgain();
+        if (--this.#borrowers === 0) for (const attempt of this.#deferred.splice(0)) attempt();
         if (isTransientDiskError(secondError)) this.retryInBackground(replace, callback);
         else callback(secondError);
       });
