@@ -1,4 +1,6 @@
 /** `get` and `scan --values --json` print collections. */
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
+import type { Socket } from 'node:net';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
 import type { ServedNode } from '../../src/api/serve.js';
 import { splitAddress } from '../../src/base/network/address.js';
@@ -46,8 +48,14 @@ describe.each([
 ])('a collection over %s', (_protocol, hasHttp) => {
   beforeAll(() => {
     const open = vi.spyOn(ClusterClient, 'open');
-    if (!hasHttp) open.mockRejectedValue(new Error('the HTTP port cannot be reached'));
-    return () => open.mockRestore();
+    const hangUp = (message: unknown): void => void (message as { socket: Socket }).socket.destroy();
+    if (!hasHttp) subscribe('http.server.request.start', hangUp);
+    return () => {
+      unsubscribe('http.server.request.start', hangUp);
+      const usedHttp = open.mock.calls.length > 0;
+      open.mockRestore();
+      expect(usedHttp).toBe(hasHttp);
+    };
   });
 
   test('is printed with one element on each line', async () => {
