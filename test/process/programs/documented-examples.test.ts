@@ -16,6 +16,7 @@ requireTools('bash', 'curl', 'redis-cli');
  * page on operating shows how nodes join and leave; and buckets with other replications reply like any other.
  */
 const WITHOUT_EXAMPLE = [
+  'Tunnels and port forwarding',
   'Begin a cluster',
   'When nodes come and go',
   'A node was away for long',
