@@ -129,6 +129,7 @@ export class BusyNotices implements MessageReceiver {
     const isWorking = period?.blockedUntilMs === Number.POSITIVE_INFINITY && this.isBusy(from, nowMs);
     const notice = kind === MESSAGE.pulse ? undefined : decode(BUSY_NOTICE, body);
     if (notice?.kind === 'acknowledged') return;
+    if (notice?.kind === 'busy') this.#noteOwnWork();
     if (notice?.kind === 'done') {
       // A notice that has lapsed says nothing about how long the work took.
       if (isWorking) this.#beginRecovery(period, nowMs, nowMs - period.sinceMs);
@@ -188,6 +189,11 @@ export class BusyNotices implements MessageReceiver {
   /** Returns whether a node, which may be this one, is working or has only just finished. */
   isBusy(node: NodeId, nowMs: number): boolean {
     if (node === this.#host.self) this.#noteOwnWork();
+    return this.#hasPeriod(node, nowMs);
+  }
+
+  /** This does not read the thread's total, which may grow while a period is being recorded. */
+  #hasPeriod(node: NodeId, nowMs: number): boolean {
     const period = this.#busy.get(node);
     if (period === undefined || period.untilMs <= nowMs) return false;
     return period.pulsedAtMs === undefined || this.#polledAtMs - period.pulsedAtMs < PULSE_TIMEOUT_MS;
@@ -202,7 +208,7 @@ export class BusyNotices implements MessageReceiver {
   }
 
   #listStarts(node: NodeId, nowMs: number): readonly number[] {
-    return this.isBusy(node, nowMs) ? this.#busy.get(node)!.startsMs : NO_STARTS;
+    return this.#hasPeriod(node, nowMs) ? this.#busy.get(node)!.startsMs : NO_STARTS;
   }
 
   /** Returns since when a peer's work explains that it sends no heartbeats, or infinity. */
@@ -213,6 +219,7 @@ export class BusyNotices implements MessageReceiver {
 
   /** Returns since when work explains that a follower does not respond, or infinity. It is also silent while its leader is busy. */
   getResponsesExcusedSinceMs(peer: NodeId, nowMs: number): number {
+    this.#noteOwnWork();
     const ownMs = this.#listStarts(this.#host.self, nowMs)[0] ?? Number.POSITIVE_INFINITY;
     if (!this.isBusy(peer, nowMs)) return ownMs;
     const { startsMs, unaskedSinceMs } = this.#busy.get(peer)!;
