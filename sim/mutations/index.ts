@@ -23,6 +23,7 @@ import { Replication } from '../../src/protocol/raft/replication.js';
 import { RaftState } from '../../src/protocol/raft/state.js';
 import { ClusterTime } from '../../src/protocol/time/cluster-time.js';
 import { MemberIds } from '../../src/replication/log/leadership/member-ids.js';
+import { MemberLag } from '../../src/replication/log/leadership/member-lag.js';
 import { DataReplica } from '../../src/replication/log/replica/data-replica.js';
 import { Replica } from '../../src/replication/log/replica/replica.js';
 import { StallWatch } from '../../src/replication/stall-watch.js';
@@ -37,7 +38,7 @@ import { SlotTable } from '../../src/store/slots/slot-table.js';
 import { EndMarker } from '../../src/wal/end-marker.js';
 import { Inode } from '../env/inode.js';
 import type { AnyReplica } from '../observe.js';
-import { patchHidden, patchMethod, undoAll } from '../patch.js';
+import { patchGetter, patchHidden, patchMethod, undoAll } from '../patch.js';
 import type { Focus } from '../swarm.js';
 import { MEMBER_MUTATIONS } from './chord-members.js';
 import { COLLECTION_MUTATIONS } from './collections.js';
@@ -698,7 +699,12 @@ export const RAFT_MUTATIONS: readonly Mutation[] = [
     checker: 'liveness',
     focus: { ...IDLE, syncStrategy: 'auto', lastingFault: 'hanging disk' },
     scenario: runFor(200),
-    apply: () => patchMethod(StallWatch.prototype, 'tick', () => () => {}),
+    // Such a leader also lags, which by itself makes it hand over.
+    apply: () =>
+      undoAll([
+        patchMethod(StallWatch.prototype, 'tick', () => () => {}),
+        patchGetter(MemberLag.prototype, 'isFarBehind', () => false),
+      ]),
   },
   {
     name: 'broken-link-has-no-detour',
