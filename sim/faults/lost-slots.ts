@@ -121,7 +121,8 @@ export class LostSlots {
     for (let i = 0; i < CHANGED_KEYS; i++) {
       const key = this.#random.pick(this.#keys());
       const slot = this.#cluster.slotOfKey(key);
-      const holders = this.#holders(slot);
+      // The source of a migration may still hold a copy, which it removes instead of comparing it.
+      const holders = this.#holders(slot).filter(({ machine }) => machine.slotTable.isOwnedHere(slot));
       const follower = holders.find(({ leading }) => !leading);
       // With fewer than three replicas there is no majority that agrees.
       if (holders.length < 3 || follower === undefined || this.#changed.has(slot)) continue;
