@@ -8,7 +8,6 @@ import { listShards } from '../../../sim/shards.js';
 import { ClientConnection } from '../../../src/api/resp/session/connection.js';
 import { defaultConfiguration } from '../../../src/config/types.js';
 import { RunningClock } from '../../../src/env/running-clock.js';
-import { DataReplica } from '../../../src/replication/log/replica/data-replica.js';
 import { RoutedRequest } from '../../../src/replication/log/routing/routed-request.js';
 import { SilentSenders } from '../../../src/replication/log/routing/silent-senders.js';
 import { effort } from '../../support/effort.js';
@@ -294,21 +293,6 @@ const PLANTED_BUGS = [
     faultName: 'is paused alone',
     check: 'late writes',
     plant: () => patchMethod(SilentSenders.prototype, 'measureContact', () => () => 60_000),
-  },
-  {
-    bug: 'a Mencius member proposes what it has collected before a hang',
-    roleName: 'a Mencius member',
-    faultName: 'is paused alone',
-    check: 'late writes',
-    plant: () =>
-      patchMethod(
-        DataReplica.prototype,
-        'refusePending',
-        (refuse) =>
-          function (this: DataReplica) {
-            if (!new Error().stack!.includes('recallProposals')) refuse.call(this);
-          },
-      ),
   },
   {
     bug: 'a pause counts for deadlines',

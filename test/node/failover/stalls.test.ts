@@ -1,10 +1,11 @@
 /** What a stall does to requests beyond the single commands of `outcomes.test.ts`, with the shipped timers. */
-import { expect, test, vi } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { OLDER_RELEASE } from '../../../sim/faults/updates.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import { computeSlot } from '../../../src/base/slots.js';
 import { defaultConfiguration } from '../../../src/config/types.js';
 import { ErrorReply, OK } from '../../../src/keyspace/reply.js';
+import { CommandBatches } from '../../../src/replication/log/replica/command-batches.js';
 import { CANCELLED, UNANSWERED } from '../../../src/replication/request.js';
 import { EVENTUAL_BUCKET, NodeWorld, SPREAD_BUCKET, type StartOptions } from '../../support/nodes/nodes.js';
 import { VirtualRedisClient } from './redis-client.js';
@@ -277,4 +278,28 @@ test('a change of the cluster map is not sent again after a hang that has outlas
   await world.pass(LONG_MS + HANG_MS);
   expect(nodes[other]!.data.bucketByName('orders')).toBeDefined();
   expect(await world.settled(dropped)).toBeInstanceOf(Error);
+});
+
+test('a Mencius member does not propose the write that it had collected when it began to hang', async () => {
+  const { world, nodes, follower, other, pause, connect } = await open({
+    buckets: [{ ...buckets[0]!, replication: 'mencius' }],
+  });
+  const client = await connect(follower);
+  await world.pass(100);
+  // A backup or the clock can hold a batch back until the member has learned what it has missed.
+  const propose = vi.spyOn(CommandBatches.prototype, 'propose').mockReturnValue();
+  onTestFinished(() => propose.mockRestore());
+  client.send('SET k old');
+  await world.pass(1);
+  pause(HANG_MS, follower);
+  propose.mockReset();
+  client.moveTo(other, false);
+  client.send('SET k new');
+  await world.pass(HANG_MS - 1);
+  expect(client.unanswered).toEqual([]);
+  propose.mockReturnValue();
+  await world.pass(300);
+  propose.mockReset();
+  await world.pass(HANG_MS);
+  expect(await world.run(nodes[other]!, ['get', 'k'])).toBe('new');
 });
