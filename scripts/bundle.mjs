@@ -119,6 +119,7 @@ const PROGRAMS = [
     splitting: false,
   },
   { entryPoints: ['src/env/real/pulse-worker.ts'] },
+  { entryPoints: ['bench/application-main.ts'] },
   {
     entryPoints: [
       toCommandLine('all'),

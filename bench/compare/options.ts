@@ -37,11 +37,11 @@ const MEASURE_SETS: Readonly<Record<string, readonly string[]>> = {
  */
 const MIN_SECONDS = 10;
 
-/** The defaults that decide how long a run takes. `manual` is meant to fit into a quarter of an hour. */
+/** The defaults that decide how long a run takes. */
 const EFFORTS = {
-  quick: { rounds: 1, shortRounds: 1, valkeyRounds: 1, seconds: 1, kills: 3, etcdKills: 1 },
-  manual: { rounds: 3, shortRounds: 14, valkeyRounds: 40, seconds: 3, kills: 10, etcdKills: 5 },
-  full: { rounds: 5, shortRounds: 80, valkeyRounds: 240, seconds: 10, kills: 30, etcdKills: 10 },
+  quick: { rounds: 1, shortRounds: 1, writeSeconds: 0, seconds: 1, kills: 3, etcdKills: 1 },
+  manual: { rounds: 3, shortRounds: 14, writeSeconds: 60, seconds: 3, kills: 10, etcdKills: 5 },
+  full: { rounds: 5, shortRounds: 80, writeSeconds: 180, seconds: 10, kills: 30, etcdKills: 10 },
 } as const;
 
 const SYNC_MODES: readonly SyncMode[] = ['always', 'interval', 'never'];
@@ -52,7 +52,8 @@ Measures Quoin on this machine, side by side with other stores. Results are kept
 docs/benchmarks.md is written: see bench/README.md.
 
   --quick             one short round, few kills and seeds: does it run, not how fast is it
-  --rounds N          rounds (default 5; of runs of 0.4 s 80, and 240 in valkey and for the writes of release)
+  --rounds N          rounds (default 5; of runs of 0.4 s 80)
+  --write-seconds N   runs of 0.4 s that write go on for this long (default 180, or with --rounds 0)
   --requests N        requests of a run (default 200000; four times as many when pipelined); more where that took less than
                       ten seconds, unless --quick or without a warm-up
   --warm-up N         requests of each kind before any are counted (default: as many as are counted; 0: none);
@@ -120,6 +121,7 @@ export function parseCompareOptions(args: readonly string[]): CompareOptions | u
       options: {
         quick: { type: 'boolean' },
         rounds: { type: 'string' },
+        'write-seconds': { type: 'string' },
         requests: { type: 'string' },
         'warm-up': { type: 'string' },
         seconds: { type: 'string' },
@@ -205,7 +207,7 @@ export function parseCompareOptions(args: readonly string[]): CompareOptions | u
     rounds: count('rounds', effort.rounds),
     shortRuns: {
       rounds: count('rounds', effort.shortRounds),
-      valkeyRounds: count('rounds', effort.valkeyRounds),
+      writeSeconds: count('write-seconds', values.rounds === undefined ? effort.writeSeconds : 0),
     },
     dataTypes: DATA_TYPES,
     requests,
@@ -230,7 +232,6 @@ export function parseCompareOptions(args: readonly string[]): CompareOptions | u
     },
     release: {
       rows: list('rows', RELEASE_ROW_NAMES),
-      rounds: quick || values.rounds !== undefined ? count('rounds', 1) : undefined,
       folder: text('release'),
       isAgainstItself: values['against-itself'] === true,
     },

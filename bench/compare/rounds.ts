@@ -16,6 +16,10 @@ export interface Load<Sample = number> {
   readonly name: string;
   /** Writes the data that the load needs, once. */
   prepare?(): Promise<void>;
+  /** Writes what one run of this length consumes. It is not measured. */
+  setUp?(seconds: number): Promise<unknown>;
+  /** Whether the load leaves no work for a checkpoint. */
+  readonly isReadOnly?: boolean;
   /** Runs for about this long, and returns what it has measured: by default the operations a second. */
   run(seconds: number): Promise<Sample>;
 }
@@ -46,10 +50,15 @@ export function sizeRunsByRate(firstCount: number, run: (count: number) => Promi
   };
 }
 
+async function runLoad<Sample>(load: Load<Sample>, seconds: number): Promise<Sample> {
+  await load.setUp?.(seconds);
+  return await load.run(seconds);
+}
+
 /** Returns the loads whose data could be written. */
-async function warmUp<Sample>(
+export async function warmUpLoads<Sample>(
   run: Run,
-  contender: Contender<Sample>,
+  contender: Pick<Contender, 'name' | 'warmUpSeconds'>,
   loads: readonly Load<Sample>[],
 ): Promise<Load<Sample>[]> {
   const prepared: Load<Sample>[] = [];
@@ -64,9 +73,9 @@ async function warmUp<Sample>(
   const stepSeconds = Math.min(WARM_UP_STEP_SECONDS, seconds / 2);
   for (const load of prepared)
     await run.attempt(`warm-up of ${load.name} on ${contender.name}`, async () => {
-      await load.run(stepSeconds);
+      await runLoad(load, stepSeconds);
       const endMs = performance.now() + (seconds - stepSeconds) * 1000;
-      do await load.run(stepSeconds);
+      do await runLoad(load, stepSeconds);
       while (performance.now() < endMs);
     });
   return prepared;
@@ -84,7 +93,7 @@ async function measureLoads<Sample>(
       await loads[0]?.run(seconds);
     });
   for (const load of loads)
-    await run.attempt(`${load.name} on ${name}`, async () => keep(load.name, await load.run(seconds)));
+    await run.attempt(`${load.name} on ${name}`, async () => keep(load.name, await runLoad(load, seconds)));
   if (countsCheckpoints) await delay(INTERVALS_UNTIL_WRITTEN * seconds * 1000);
 }
 
@@ -95,28 +104,12 @@ function formatSample(sample: unknown): string {
   );
 }
 
-/**
- * Says after how much the next contender runs. With `load`, the two figures of a ratio are measured closest together, and every second
- * round has the contenders in the opposite order, so that a steady drift of the machine favours none.
- */
-type Alternation = 'round' | 'load';
-
 type ContenderLoads<Sample> = readonly [Contender<Sample>, readonly Load<Sample>[]];
-
-function splitByLoad<Sample>(schedule: readonly ContenderLoads<Sample>[]): ContenderLoads<Sample>[] {
-  const names = new Set(schedule.flatMap(([, loads]) => loads.map(({ name }) => name)));
-  return [...names].flatMap((name) =>
-    schedule.map(
-      ([contender, loads]): ContenderLoads<Sample> => [contender, loads.filter((load) => load.name === name)],
-    ),
-  );
-}
 
 /** A contender or load that fails is reported, and the others are still measured. */
 export async function measureInRounds<Sample = number>(
   run: Run,
   contenders: readonly Contender<Sample>[],
-  alternation: Alternation = 'round',
 ): Promise<Samples<Sample>> {
   const { rounds } = run.options;
   const samples: Samples<Sample> = {};
@@ -128,11 +121,10 @@ export async function measureInRounds<Sample = number>(
         run.say(`${contender.name}: start ...`);
         const running = await contender.start();
         stops.push(() => running.stop());
-        warm.push([contender, await warmUp(run, contender, running.loads)]);
+        warm.push([contender, await warmUpLoads(run, contender, running.loads)]);
       });
-    const schedules = alternation === 'load' ? [warm, warm.toReversed()].map(splitByLoad) : [warm];
     for (let round = 1; round <= rounds; round++)
-      for (const [contender, loads] of schedules[(round - 1) % schedules.length]!)
+      for (const [contender, loads] of warm)
         await measureLoads(run, contender, loads, (load, sample) => {
           const { name } = contender;
           samples[name] = { ...samples[name], [load]: [...(samples[name]?.[load] ?? []), sample] };
@@ -162,13 +154,23 @@ function formatRate(rates: readonly number[] | undefined): string {
 }
 
 /** Returns a table with a row for each load: the medians of two contenders, and the first divided by the second. */
-export function tabulateRatios(title: string, rates: Rates, first: string, second: string): Table[] {
+export function tabulateRatios(
+  title: string,
+  rates: Rates,
+  first: string,
+  second: string,
+  cpuMicros?: Rates,
+): Table[] {
   const [left = {}, right = {}] = [rates[first], rates[second]];
   const rows = Object.keys({ ...left, ...right }).map((load) => {
     const [above, below] = [left[load], right[load]];
     const ratio =
       above === undefined || below === undefined ? '–' : (median(above) / median(below)).toFixed(2);
-    return [load, formatRate(above), formatRate(below), ratio];
+    const usage = [first, second]
+      .map((name) => formatMedian(cpuMicros?.[name]?.[load], Number, 0))
+      .join(' / ');
+    return [load, formatRate(above), formatRate(below), ratio, ...(cpuMicros === undefined ? [] : [usage])];
   });
-  return rows.length === 0 ? [] : [{ title, rows: [['', first, second, 'ratio'], ...rows] }];
+  const headings = ['', first, second, 'ratio', ...(cpuMicros === undefined ? [] : ['CPU µs'])];
+  return rows.length === 0 ? [] : [{ title, rows: [headings, ...rows] }];
 }

@@ -1,9 +1,14 @@
 /**
  * Compares systems by the totals of many short runs in changing order. The speed of a shared machine drifts within seconds, which
  * a few long runs would charge to one system. A total also includes the slow runs during a checkpoint, which a median would drop.
+ *
+ * Each system pays for its own background work. The next run begins when its servers are idle, and a load of writes is charged with
+ * that time, and with the CPU time that its servers use until their next run. Such a load lasts for whole intervals between checkpoints.
  */
+import { listChildProcesses, ProcessTree } from '../support/process-tree.js';
 import type { Run } from './part.js';
-import { type Contender, type Load, measureInRounds, type Rates, sizeRunsByRate } from './rounds.js';
+import { type Contender, type Load, type Rates, sizeRunsByRate, warmUpLoads } from './rounds.js';
+import type { CompareOptions } from './types.js';
 
 const RUN_SECONDS = 0.4;
 
@@ -13,12 +18,21 @@ export interface Tally {
   readonly weight: number;
 }
 
+export interface Usage {
+  /** The CPU time of the processes that the contender has started, without that of a load generator. */
+  readonly cpuSeconds: number;
+  /** The time that is charged for work after the runs. */
+  readonly backgroundSeconds: number;
+}
+
 export type TalliedContender<Sample = Tally> = Pick<Contender<Sample>, 'name' | 'warmUpSeconds' | 'start'>;
 
 export interface ComparedRates {
   /** How the rates were measured, in words for the title of their table. */
   readonly method: string;
   readonly rates: Rates;
+  /** The CPU time of a request. */
+  readonly cpuMicros?: Rates;
 }
 
 /** Adapts a load generator that takes a number of requests and returns their rate. */
@@ -48,32 +62,116 @@ function mapValues<From, To>(record: Record<string, From>, map: (value: From) =>
   return Object.fromEntries(Object.entries(record).map(([name, value]) => [name, map(value)]));
 }
 
+/** The runs of one load on one system. */
+class Series<Sample extends Tally> {
+  readonly samples: (Sample & Usage)[] = [];
+  readonly #load: Load<Sample>;
+  readonly #processes: ProcessTree;
+  #cpuWhenIdle: number | undefined;
+
+  constructor(load: Load<Sample>, processes: ProcessTree) {
+    this.#load = load;
+    this.#processes = processes;
+  }
+
+  async addRun(): Promise<void> {
+    const [load, processes] = [this.#load, this.#processes];
+    const cpuBetween = this.#cpuWhenIdle === undefined ? 0 : processes.readCpuSeconds() - this.#cpuWhenIdle;
+    await load.setUp?.(RUN_SECONDS);
+    const cpuBefore = processes.readCpuSeconds();
+    const sample = await load.run(RUN_SECONDS);
+    const cpuAfter = processes.readCpuSeconds();
+    const busySeconds = await processes.waitUntilIdle();
+    this.#cpuWhenIdle = processes.readCpuSeconds();
+    // What follows a read is the checkpoint of an earlier load, which has paid for one already.
+    const usage =
+      load.isReadOnly === true
+        ? { cpuSeconds: cpuAfter - cpuBefore, backgroundSeconds: 0 }
+        : {
+            cpuSeconds: this.#cpuWhenIdle - cpuBefore + cpuBetween,
+            backgroundSeconds: busySeconds + cpuBetween,
+          };
+    this.samples.push({ ...sample, ...usage });
+  }
+}
+
+interface StartedLoad<Sample> {
+  readonly contender: string;
+  readonly load: Load<Sample>;
+  readonly processes: ProcessTree;
+}
+
+type Schedule = CompareOptions['shortRuns'];
+
+/** Every second round has the opposite order, so that a steady drift of the machine favours no contender. */
+async function alternate<Sample extends Tally>(
+  run: Run,
+  loads: readonly StartedLoad<Sample>[],
+  { rounds, writeSeconds }: Schedule,
+): Promise<[contender: string, total: Sample & Usage][]> {
+  const { name, isReadOnly } = loads[0]!.load;
+  run.say(`${name} ...`);
+  for (const { processes } of loads) await processes.waitUntilIdle();
+  const endMs = performance.now() + (isReadOnly === true ? 0 : writeSeconds * 1000);
+  let order = loads.map(({ contender, load, processes }) => ({
+    contender,
+    series: new Series(load, processes),
+  }));
+  for (let round = 1; order.length > 0 && (round <= rounds || performance.now() < endMs); round++) {
+    for (const { contender, series } of order)
+      await run.attempt(`${name} on ${contender}`, () => series.addRun());
+    order = order.filter(({ series }) => series.samples.length === round).reverse();
+  }
+  return order.map(({ contender, series }) => [contender, sumSamples(series.samples)]);
+}
+
 /** Returns the sum of each field, by contender and load. A load that has failed in any round is reported, and has no total. */
 export async function measureTotals<Sample extends Tally>(
   run: Run,
   contenders: readonly TalliedContender<Sample>[],
-  rounds: number,
-): Promise<Record<string, Record<string, Sample>>> {
-  const samples = await measureInRounds(
-    { ...run, options: { ...run.options, rounds } },
-    contenders.map((contender) => ({ ...contender, seconds: RUN_SECONDS })),
-    'load',
-  );
-  return mapValues(samples, (loads) => {
-    const complete = Object.entries(loads).filter(([, { length }]) => length === rounds);
-    return mapValues(Object.fromEntries(complete), sumSamples);
-  });
+  schedule: Schedule,
+): Promise<Record<string, Record<string, Sample & Usage>>> {
+  const totals: Record<string, Record<string, Sample & Usage>> = {};
+  const stops: (() => Promise<void>)[] = [];
+  const started: StartedLoad<Sample>[] = [];
+  try {
+    for (const contender of contenders)
+      await run.attempt(contender.name, async () => {
+        run.say(`${contender.name}: start ...`);
+        const others = listChildProcesses(process.pid);
+        const running = await contender.start();
+        stops.push(() => running.stop());
+        const processes = new ProcessTree(
+          listChildProcesses(process.pid).filter((pid) => !others.includes(pid)),
+        );
+        for (const load of await warmUpLoads(run, contender, running.loads))
+          started.push({ contender: contender.name, load, processes });
+      });
+    for (const name of new Set(started.map(({ load }) => load.name))) {
+      const loads = started.filter(({ load }) => load.name === name);
+      for (const [contender, total] of await alternate(run, loads, schedule))
+        totals[contender] = { ...totals[contender], [name]: total };
+    }
+  } finally {
+    await Promise.all(stops.map((stop) => stop()));
+  }
+  return totals;
 }
+
+export const computeChargedRate = ({ amount, weight, backgroundSeconds }: Tally & Usage): number =>
+  amount / (weight + backgroundSeconds);
 
 /** Returns a single rate for each contender and load. */
 export async function compareRates(
   run: Run,
   contenders: readonly TalliedContender[],
-  rounds = run.options.shortRuns.rounds,
-): Promise<ComparedRates> {
-  const totals = await measureTotals(run, contenders, rounds);
+): Promise<Required<ComparedRates>> {
+  const totals = await measureTotals(run, contenders, run.options.shortRuns);
+  const pick = (figure: (total: Tally & Usage) => number): Rates =>
+    mapValues(totals, (loads) => mapValues(loads, (total) => [figure(total)]));
   return {
-    method: `totals of ${rounds} × ${RUN_SECONDS} s`,
-    rates: mapValues(totals, (loads) => mapValues(loads, ({ amount, weight }) => [amount / weight])),
+    method: `totals of runs of ${RUN_SECONDS} s`,
+    rates: pick(computeChargedRate),
+    cpuMicros: pick(({ cpuSeconds, amount }) => (1e6 * cpuSeconds) / amount),
   };
 }

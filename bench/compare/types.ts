@@ -44,8 +44,8 @@ export interface CompareOptions {
   /** `storage.sync` of Quoin's nodes, for the rates and the failover. */
   readonly sync: SyncMode;
   readonly rounds: number;
-  /** Rounds of the comparisons by totals. `valkey` has few loads, so it needs more rounds to span several checkpoints. */
-  readonly shortRuns: { readonly rounds: number; readonly valkeyRounds: number };
+  /** The comparisons by totals have this many rounds. Those of writes go on for `writeSeconds`, a multiple of the interval between checkpoints. */
+  readonly shortRuns: { readonly rounds: number; readonly writeSeconds: number };
   /** The types that `ranges`, `sizes` and `footprint` measure. */
   readonly dataTypes: readonly DataType[];
   /** Requests of an unpipelined run; pipelined runs take four times as many. */
@@ -70,8 +70,6 @@ export interface CompareOptions {
   readonly clientRoundMs: number;
   readonly release: {
     readonly rows: ReadonlySet<string>;
-    /** Without it, each row has its own number of rounds. */
-    readonly rounds: number | undefined;
     /** A built release. Without it, the checkout's package of the last release is unpacked. */
     readonly folder: string | undefined;
     readonly isAgainstItself: boolean;

@@ -50,10 +50,12 @@ export interface RangesFigures {
   /** How the rates were measured. */
   readonly method: string;
   readonly cached: Rates;
+  readonly cachedCpuMicros?: Rates;
   /** The node's cache, and the elements of each type that are read through it. */
   readonly cacheBytes: number;
   readonly dataBytes: number;
   readonly uncached: Rates;
+  readonly uncachedCpuMicros?: Rates;
   readonly unionMembers: number;
   readonly union: Samples<UnionSample>;
 }
@@ -72,6 +74,7 @@ export function createRead(findPort: FindPort, collections: Collections): Load<T
   const commands = listCollectionKeys(collections).map((key) => [command, key, ...args]);
   return {
     name: command,
+    isReadOnly: true,
     prepare: async () => await checkCollections(await findPort(), collections),
     run: createEqualRepliesRunner(findPort, commands),
   };
@@ -84,6 +87,7 @@ function createScriptRead(findPort: FindPort, collections: Collections): Load<Ta
   const commands = listCollectionKeys(collections).map((key) => ['EVALSHA', hash, '1', key, ...args]);
   return {
     name: `${command} in a script`,
+    isReadOnly: true,
     prepare: async () => {
       await callOnce(await findPort(), 'SCRIPT', 'LOAD', source);
     },
@@ -96,6 +100,7 @@ function createReadBetweenWrites(findPort: FindPort, collections: Collections): 
   return {
     ...read,
     name: `${read.name} between writes`,
+    isReadOnly: false,
     run: async (seconds) => await withChanges(await findPort(), collections, () => read.run(seconds)),
   };
 }
@@ -213,11 +218,15 @@ export const ranges: Part<RangesFigures> = {
     const cacheBytes = computeSmallestCacheBytes();
     const count = Math.ceil((timesCache * cacheBytes) / (ELEMENTS * ELEMENT_BYTES));
     const large = listCollections(kinds, 'large', count);
-    const { method, rates: cached } = await compareRates(run, [
+    const {
+      method,
+      rates: cached,
+      cpuMicros: cachedCpuMicros,
+    } = await compareRates(run, [
       { ...quoin, start: () => startStoredCluster(kinds) },
       { ...redis, start: () => startFilledReplicas(kinds) },
     ]);
-    const { rates: uncached } = await compareRates(run, [
+    const { rates: uncached, cpuMicros: uncachedCpuMicros } = await compareRates(run, [
       { ...quoin, start: () => startSmallNodes(large) },
       { ...redis, start: () => startFilledRedis(large) },
     ]);
@@ -230,9 +239,11 @@ export const ranges: Part<RangesFigures> = {
     return {
       method,
       cached,
+      cachedCpuMicros,
       cacheBytes,
       dataBytes: count * ELEMENTS * ELEMENT_BYTES,
       uncached,
+      uncachedCpuMicros,
       unionMembers,
       union,
     };
@@ -246,12 +257,14 @@ export const ranges: Part<RangesFigures> = {
         figures.cached,
         'quoin',
         'redis',
+        figures.cachedCpuMicros,
       ),
       ...tabulateRatios(
         `${reads}, from a single server with ${data} MB of them: ${figures.method} (Quoin caches ${cache} MB)`,
         figures.uncached,
         'quoin',
         'redis',
+        figures.uncachedCpuMicros,
       ),
       ...tabulateUnion(figures),
     ];

@@ -1,7 +1,7 @@
 /** The rows of the part `release` in which less is better: the time of a first start, the tail, and memory at rest. */
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { pathToFileURL } from 'node:url';
+import { findPackageEntry } from '../application/application-process.js';
 import { runProcess } from '../support/processes.js';
 import { readPrivateBytes } from '../support/single-node.js';
 import { StoredNode } from '../support/stored-node.js';
@@ -21,9 +21,9 @@ const OPENING_PROGRAM = `
 const firstOpen: ReleaseRow = {
   name: 'open',
   unit: 'ms',
-  rounds: 20,
+  maxRounds: 20,
   start({ script }) {
-    const entry = new URL('../index.js', pathToFileURL(script)).href;
+    const entry = findPackageEntry(script);
     const run: RowLoad = async () => {
       const directory = temporaryDirectory('quoin-bench-open-');
       const args = ['--eval', OPENING_PROGRAM, entry, join(directory.path, 'data')];
@@ -38,7 +38,7 @@ const firstOpen: ReleaseRow = {
 const steadyTail: ReleaseRow = {
   name: 'tail',
   unit: 'ms',
-  rounds: 3,
+  maxRounds: 3,
   // A pause would leave a checkpoint little to write.
   isSequential: true,
   async start(build, { tail: { keys, checkpointSeconds } }) {
@@ -56,7 +56,7 @@ const steadyTail: ReleaseRow = {
 const memoryAtRest: ReleaseRow = {
   name: 'memory',
   unit: 'MB',
-  rounds: 2,
+  maxRounds: 2,
   start({ script }, { tail: { restSeconds } }) {
     const run: RowLoad = async () => {
       const node = await StoredNode.create();

@@ -20,9 +20,6 @@ import { measureJobRate } from '../types/bullmq.js';
 import { CLIENTS, FIRST_REQUESTS, RANDOM, sendCommands } from '../types/commands.js';
 import { type ReleaseRow, type RowLoad, withUsage } from './row.js';
 
-const READ_ROUNDS = 80;
-/** These rounds take more than three of the default intervals between checkpoints. */
-const WRITE_ROUNDS = 240;
 const PIPELINE = 16;
 const FIRST_JOBS = 50;
 const TIMED_KEYS = 10_000;
@@ -84,14 +81,12 @@ const setAtAllNodes: PrepareLoad = (_port, { overwrittenKeys: range }, cluster) 
 
 function createClusterRow(
   name: string,
-  rounds: number,
   prepare: PrepareLoad,
-  { isEventual = false } = {},
+  { isEventual = false, isReadOnly = false } = {},
 ): ReleaseRow {
   return {
     name,
     unit: '1/s',
-    rounds,
     async start({ script }, options) {
       const { sync } = options;
       const cluster = await (isEventual
@@ -107,7 +102,7 @@ function createClusterRow(
           if ((await cluster.findLeaderPort()) !== port) throw new Error('the leader has changed');
           return sample;
         };
-        return { loads: [{ name, run }], stop: () => cluster.stop() };
+        return { loads: [{ name, isReadOnly, run }], stop: () => cluster.stop() };
       } catch (error) {
         await cluster.stop();
         throw error;
@@ -120,8 +115,7 @@ function createClusterRow(
 const coldSet: ReleaseRow = {
   name: 'set-cold',
   unit: '1/s',
-  rounds: COLD_ROUNDS,
-  isCold: true,
+  maxRounds: COLD_ROUNDS,
   start({ script }) {
     const run: RowLoad = async () => {
       const node = await StoredNode.create();
@@ -145,7 +139,6 @@ function createRangeRow(kind: CollectionKind, isCached: boolean): ReleaseRow {
   return {
     name,
     unit: '1/s',
-    rounds: READ_ROUNDS,
     async start({ script }, { ranges: { timesCache } }) {
       const count = isCached
         ? FEW_COLLECTIONS
@@ -170,18 +163,18 @@ const readByScript = repeatReads((key) => [['EVAL', "return redis.call('GET', KE
 const readByTransaction = repeatReads((key) => [['MULTI'], ['GET', key], ['PTTL', key], ['EXEC']]);
 
 export const RATE_ROWS: readonly ReleaseRow[] = [
-  createClusterRow('set', WRITE_ROUNDS, repeatCommand('string', SET)),
-  createClusterRow('hset', WRITE_ROUNDS, repeatCommand('hash', ['HSET', 'key', RANDOM, VALUE])),
-  createClusterRow('zadd', WRITE_ROUNDS, repeatCommand('sorted set', ['ZADD', 'key', RANDOM, RANDOM])),
-  createClusterRow('eval-read', READ_ROUNDS, readByScript),
-  createClusterRow('multi-read', READ_ROUNDS, readByTransaction),
+  createClusterRow('set', repeatCommand('string', SET)),
+  createClusterRow('hset', repeatCommand('hash', ['HSET', 'key', RANDOM, VALUE])),
+  createClusterRow('zadd', repeatCommand('sorted set', ['ZADD', 'key', RANDOM, RANDOM])),
+  createClusterRow('eval-read', readByScript, { isReadOnly: true }),
+  createClusterRow('multi-read', readByTransaction, { isReadOnly: true }),
   ...COLLECTION_KINDS.map((kind) => createRangeRow(kind, false)),
-  createClusterRow('set-pipelined', WRITE_ROUNDS, repeatCommand('string', SET, PIPELINE)),
-  createClusterRow('set-eventual', WRITE_ROUNDS, setAtAllNodes, { isEventual: true }),
+  createClusterRow('set-pipelined', repeatCommand('string', SET, PIPELINE)),
+  createClusterRow('set-eventual', setAtAllNodes, { isEventual: true }),
   coldSet,
-  createClusterRow('bullmq-1', WRITE_ROUNDS, completeJobs(1)),
-  createClusterRow('bullmq-50', WRITE_ROUNDS, completeJobs(50)),
-  createClusterRow('get', READ_ROUNDS, repeatCommand('string', GET)),
-  createClusterRow('get-pipelined', READ_ROUNDS, repeatCommand('string', GET, PIPELINE)),
+  createClusterRow('bullmq-1', completeJobs(1)),
+  createClusterRow('bullmq-50', completeJobs(50)),
+  createClusterRow('get', repeatCommand('string', GET), { isReadOnly: true }),
+  createClusterRow('get-pipelined', repeatCommand('string', GET, PIPELINE), { isReadOnly: true }),
   ...COLLECTION_KINDS.map((kind) => createRangeRow(kind, true)),
 ];

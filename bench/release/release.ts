@@ -2,22 +2,23 @@
 import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import type { Part, Run } from '../compare/part.js';
-import { measureTotals } from '../compare/totals.js';
+import { computeChargedRate, measureTotals, type Usage } from '../compare/totals.js';
 import { QUOIN } from '../support/checkout.js';
 import { findReleasePackage, readRelease, unpackRelease } from '../support/releases.js';
 import { temporaryDirectory } from '../support/temporary-directory.js';
 import type { Build } from '../tail/builds.js';
+import { APPLICATION_ROWS } from './application-rows.js';
 import { COST_ROWS } from './cost-rows.js';
 import { RATE_ROWS } from './rate-rows.js';
 import type { ReleaseRow, RowSample } from './row.js';
 
-const LAST_RELEASE = '0.5.0';
-const ROWS = [...RATE_ROWS, ...COST_ROWS];
+const LAST_RELEASE = '0.6.0';
+const ROWS = [...APPLICATION_ROWS, ...RATE_ROWS, ...COST_ROWS];
 export const RELEASE_ROW_NAMES = ROWS.map(({ name }) => name);
 
 interface RowFigures extends Pick<ReleaseRow, 'name' | 'unit'> {
   /** The sum of the samples of each build. */
-  readonly totals: readonly RowSample[];
+  readonly totals: readonly (RowSample & Usage)[];
 }
 
 export interface ReleaseFigures {
@@ -27,34 +28,43 @@ export interface ReleaseFigures {
 
 async function measureRow(run: Run, row: ReleaseRow, builds: readonly Build[]): Promise<RowFigures> {
   const { options } = run;
-  const isWarmRate = row.unit === '1/s' && row.isCold !== true;
-  const { rounds: wanted = row.rounds } = options.release;
-  const rounds = isWarmRate ? wanted : Math.min(wanted, row.rounds);
+  const { maxRounds } = row;
+  const schedule =
+    maxRounds === undefined
+      ? options.shortRuns
+      : { rounds: Math.min(options.shortRuns.rounds, maxRounds), writeSeconds: 0 };
   const contenders = builds.map((build) => ({
     name: build.name,
-    warmUpSeconds: isWarmRate ? options.seconds : 0,
+    warmUpSeconds: maxRounds === undefined ? options.seconds : 0,
     start: () => row.start(build, options),
   }));
   const quietRun = { ...run, say: () => {} };
-  const byBuild: Record<string, Record<string, RowSample>> = {};
+  const byBuild: Record<string, Record<string, RowSample & Usage>> = {};
   for (const together of row.isSequential === true ? contenders.map((one) => [one]) : [contenders])
-    Object.assign(byBuild, await measureTotals(quietRun, together, rounds));
+    Object.assign(byBuild, await measureTotals(quietRun, together, schedule));
   const totals = builds.map(({ name }) => {
     const total = byBuild[name]?.[row.name];
-    if (total === undefined) throw new Error(`${name} has not completed all ${rounds} rounds`);
-    return total;
+    if (total === undefined) throw new Error(`${name} has not completed all rounds`);
+    return maxRounds === undefined
+      ? total
+      : { ...total, cpuSeconds: total.leaderSeconds ?? 0, backgroundSeconds: 0 };
   });
   return { name: row.name, unit: row.unit, totals };
 }
 
 function formatRow({ name, unit, totals }: RowFigures): string[] {
   const isRate = unit === '1/s';
-  const [ours = 0, theirs = 0] = totals.map(({ amount, weight }) => amount / weight);
-  const formatUsage = (field: 'leaderSeconds' | 'followerSeconds'): string[] =>
+  const [ours = 0, theirs = 0] = totals.map(computeChargedRate);
+  const formatUsage = (field: 'cpuSeconds' | 'leaderSeconds' | 'followerSeconds'): string[] =>
     totals.flatMap(({ [field]: seconds, amount, weight }) =>
       seconds === undefined ? [] : ((seconds * 1e6) / (isRate ? amount : weight)).toFixed(1),
     );
+  const [ourCpu = 0, theirCpu = 0] = totals.map(
+    ({ cpuSeconds, amount, weight }) => cpuSeconds / (isRate ? amount : weight),
+  );
   const pairs = [
+    ourCpu > 0 ? formatUsage('cpuSeconds') : [],
+    ourCpu > 0 ? [(theirCpu / ourCpu).toFixed(2)] : [],
     formatUsage('leaderSeconds'),
     formatUsage('followerSeconds'),
     totals.flatMap(({ checkpoints }) => checkpoints ?? []),
@@ -103,9 +113,11 @@ export const lastRelease: Part<ReleaseFigures> = {
   },
   tables: ({ builds, rows }) => [
     {
-      title:
-        'Totals of two builds, with the processor time for a request (a gain above 1: the first is better)',
-      rows: [['', ...builds, 'gain', 'leader, µs', 'follower, µs', 'checkpoints'], ...rows.map(formatRow)],
+      title: 'Totals of two builds, with the CPU time for a request (a gain above 1: the first is better)',
+      rows: [
+        ['', ...builds, 'gain', 'CPU, µs', 'CPU gain', 'leader, µs', 'follower, µs', 'checkpoints'],
+        ...rows.map(formatRow),
+      ],
     },
   ],
 };

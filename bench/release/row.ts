@@ -18,12 +18,10 @@ export interface ReleaseRow {
   readonly name: string;
   /** More is better only for `1/s`. */
   readonly unit: '1/s' | 'ms' | 'MB';
-  /** The default of `--rounds`, and for a row that is cold or not a rate also its limit. */
-  readonly rounds: number;
+  /** A row with this limit on its rounds has no warm-up, and is not charged for background work. */
+  readonly maxRounds?: number;
   /** Whether one build runs all its rounds before the other starts. */
   readonly isSequential?: boolean;
-  /** Whether a rate is measured without a warm-up. */
-  readonly isCold?: boolean;
   start(build: Build, options: CompareOptions): ReturnType<Contender<RowSample>['start']>;
 }
 

@@ -79,6 +79,7 @@ const PAIRS = [
 function createLoads(store: Store, keys: number): Load<Tally>[] {
   return (['set', 'get'] as const).map((operation) => ({
     name: operation.toUpperCase(),
+    isReadOnly: operation === 'get',
     prepare: async () => {
       await store.send(operation, Math.ceil(keys * TRIAL_SHARE));
       if (operation === 'set') await store.send(operation, keys);
@@ -107,17 +108,22 @@ export const strings: Part<ComparedRates> = {
   name: 'strings',
   systems: PAIRS.flatMap(({ ours, theirs }) => [ours.name, theirs.name]),
   async measure(run) {
-    const { method, rates } = await comparePair(run, PAIRS[0]);
+    const { method, rates, cpuMicros } = await comparePair(run, PAIRS[0]);
     const eventual = await comparePair(run, PAIRS[1]);
-    return { method, rates: { ...rates, ...eventual.rates } };
+    return {
+      method,
+      rates: { ...rates, ...eventual.rates },
+      cpuMicros: { ...cpuMicros, ...eventual.cpuMicros },
+    };
   },
-  tables: ({ method, rates }) =>
+  tables: ({ method, rates, cpuMicros }) =>
     PAIRS.flatMap(({ guarantee, ours, theirs }) =>
       tabulateRatios(
         `${guarantee} requests a second by ${WORKLOAD.clients} clients: ${method}`,
         rates,
         ours.name,
         theirs.name,
+        cpuMicros,
       ),
     ),
 };

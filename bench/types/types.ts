@@ -101,5 +101,6 @@ export const types: Part<ComparedRates> = {
       figures.rates,
       'quoin',
       'redis-replicated',
+      figures.cpuMicros,
     ),
 };

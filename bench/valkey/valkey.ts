@@ -48,7 +48,7 @@ export const valkey: Part<ValkeyFigures> = {
       ? undefined
       : `${PROGRAM} is not on the PATH`,
   async measure(run) {
-    const { seconds, sync, shortRuns, overwrittenKeys: keys } = run.options;
+    const { seconds, sync, overwrittenKeys: keys } = run.options;
     const ours: TalliedContender = {
       name: 'quoin',
       warmUpSeconds: 4 * seconds,
@@ -71,7 +71,7 @@ export const valkey: Part<ValkeyFigures> = {
         };
       },
     };
-    return { valkey: theirs.name, ...(await compareRates(run, [ours, theirs], shortRuns.valkeyRounds)) };
+    return { valkey: theirs.name, ...(await compareRates(run, [ours, theirs])) };
   },
   tables: (figures) =>
     tabulateRatios(
@@ -79,5 +79,6 @@ export const valkey: Part<ValkeyFigures> = {
       figures.rates,
       'quoin',
       figures.valkey,
+      figures.cpuMicros,
     ),
 };

@@ -421,13 +421,10 @@ describe('rounds', () => {
         say: () => {},
         attempt: (_what, work) => work().catch(() => void events.push('failed')),
       },
-      [contender('a', [1, 1, 9, 1]), contender('b', [2, 2, 2])],
+      [contender('a', [1, 9, 1, 1]), contender('b', [2, 2, 2])],
     );
-    expect(events.join(', ')).toBe('a SET, b SET, a GET, b GET, b SET, a SET, b GET, failed, a GET');
-    expect(compared).toEqual({
-      method: 'totals of 2 × 0.4 s',
-      rates: { a: { SET: [20], GET: [100] }, b: { SET: [50] } },
-    });
+    expect(events.join(', ')).toBe('a SET, b SET, b SET, a SET, a GET, b GET, b GET, failed, a GET');
+    expect(compared.rates).toEqual({ a: { SET: [20], GET: [100] }, b: { SET: [50] } });
   });
 });
 

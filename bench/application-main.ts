@@ -1,0 +1,30 @@
+/**
+ * An application in a process of its own: `application-main.js LIBRARY LOCATION`. The library is `sqlite`, or the URL of a build's entry.
+ * Each line of its input is `setUp LOAD SECONDS`, `run LOAD SECONDS` or `close`. The first two get one line of JSON in reply.
+ */
+import { createInterface } from 'node:readline';
+import type { open } from '../src/index.js';
+import { type ApplicationLoad, prepareQuoinLoads } from './application/loads.js';
+import { openSqlite } from './application/sqlite-loads.js';
+
+interface OpenLibrary {
+  readonly loads: Readonly<Record<string, ApplicationLoad>>;
+  close(): Promise<void>;
+}
+
+async function openLibrary(library: string, location: string): Promise<OpenLibrary> {
+  if (library === 'sqlite') return openSqlite(location);
+  const store = await ((await import(library)) as { open: typeof open }).open(location);
+  return { loads: await prepareQuoinLoads(store.bucket()), close: () => store.close() };
+}
+
+const opened = await openLibrary(process.argv[2]!, process.argv[3]!);
+process.stdout.write('ready\n');
+for await (const line of createInterface({ input: process.stdin })) {
+  const [step, name = '', seconds] = line.split(' ');
+  if (step !== 'setUp' && step !== 'run') break;
+  const reply = await opened.loads[name]![step]?.(Number(seconds));
+  process.stdout.write(`${JSON.stringify(reply ?? {})}\n`);
+}
+await opened.close();
+process.stdin.destroy();

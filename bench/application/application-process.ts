@@ -1,0 +1,82 @@
+/** Starts `application-main.ts` with its store, and runs its loads. */
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import type { Load } from '../compare/rounds.js';
+import type { Tally } from '../compare/totals.js';
+import { ROOT } from '../support/checkout.js';
+import { startProcess } from '../support/processes.js';
+import { QuoinCluster } from '../support/quoin-cluster.js';
+import { temporaryDirectory } from '../support/temporary-directory.js';
+import type { ApplicationLoadName } from './loads.js';
+
+const PROGRAM = join(ROOT, 'dist', 'bench', 'application-main.js');
+const START_TIMEOUT_MS = 240_000;
+const READS: readonly ApplicationLoadName[] = ['get', 'row-1', 'row', 'page', 'unique', 'read-only'];
+
+export interface ApplicationProcess {
+  toLoad(name: ApplicationLoadName): Load<Tally>;
+  /** Closes the store, and resolves when the process has ended. */
+  stop(): Promise<void>;
+}
+
+/** Returns the URL of the package's entry, for the script of its command `quoin`. */
+export const findPackageEntry = (script: string): string =>
+  new URL('../index.js', pathToFileURL(script)).href;
+
+export async function startApplicationProcess(
+  library: string,
+  location: string,
+): Promise<ApplicationProcess> {
+  const child = await startProcess(process.execPath, [PROGRAM, library, location]);
+  await child.line((line) => line === 'ready', START_TIMEOUT_MS);
+  let onReply: ((reply: string) => void) | undefined;
+  child.onLine((line) => onReply?.(line));
+  const request = async (line: string): Promise<Tally> => {
+    const replied = new Promise<string>((resolve) => {
+      onReply = resolve;
+    });
+    child.write(`${line}\n`);
+    const reply = await Promise.race([replied, child.exited]);
+    if (typeof reply !== 'string')
+      throw new Error(`the application has ended: ${child.output().slice(-2000)}`);
+    return JSON.parse(reply) as Tally;
+  };
+  return {
+    toLoad: (name) => ({
+      name,
+      isReadOnly: READS.includes(name),
+      setUp: (seconds) => request(`setUp ${name} ${seconds}`),
+      run: (seconds) => request(`run ${name} ${seconds}`),
+    }),
+    async stop() {
+      child.write('close\n');
+      await child.exited;
+    },
+  };
+}
+
+/** Starts an application that owns its store: `release` is called when it stops, or fails to start. */
+export async function startWithStore(
+  library: string,
+  location: string,
+  release: () => Promise<void>,
+): Promise<ApplicationProcess> {
+  try {
+    const application = await startApplicationProcess(library, location);
+    return { ...application, stop: () => application.stop().finally(release) };
+  } catch (error) {
+    await release();
+    throw error;
+  }
+}
+
+export function startOnDirectory(library: string): Promise<ApplicationProcess> {
+  const directory = temporaryDirectory('quoin-bench-application-');
+  return startWithStore(library, join(directory.path, 'data'), () => directory.remove());
+}
+
+export async function startOnCluster(script: string): Promise<ApplicationProcess> {
+  const cluster = await QuoinCluster.start({ script });
+  const url = cluster.nodes.map(({ resp }) => `redis://${resp}`).join();
+  return await startWithStore(findPackageEntry(script), url, () => cluster.stop());
+}

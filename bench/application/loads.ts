@@ -1,0 +1,141 @@
+/** What an application does with tables, transactions and queues. The loads run on any build, so this file imports only types of Quoin. */
+import * as z from 'zod';
+import type { Bucket } from '../../src/client/index.js';
+import type { Load } from '../compare/rounds.js';
+import type { Tally } from '../compare/totals.js';
+
+export const CALLERS = 50;
+export const STORED_ROWS = 2000;
+export const PAGE_ROWS = 20;
+export const BULK_ROWS = 100;
+export const TEAMS = 50;
+const FIRST_JOBS = 200;
+
+const User = z.object({ id: z.int(), email: z.string(), team: z.int(), name: z.string(), visits: z.int() });
+type User = z.infer<typeof User>;
+
+export function toUser(id: number): User {
+  return { id, email: `user${id}@example.com`, team: id % TEAMS, name: 'Ada Lovelace', visits: 0 };
+}
+
+export type ApplicationLoad = Pick<Load<Tally>, 'setUp' | 'run'>;
+
+/** Each caller calls at least once. `call` gets the number of earlier calls, and the number of its caller. */
+export function repeatCall(
+  callers: number,
+  call: (count: number, caller: number) => unknown,
+): ApplicationLoad {
+  let count = 0;
+  return {
+    async run(seconds) {
+      const [before, startedMs] = [count, performance.now()];
+      const repeat = async (_: unknown, caller: number): Promise<void> => {
+        do await call(count++, caller);
+        while (performance.now() - startedMs < seconds * 1000);
+      };
+      await Promise.all(Array.from({ length: callers }, repeat));
+      return { amount: count - before, weight: (performance.now() - startedMs) / 1000 };
+    },
+  };
+}
+
+/** A read that finds nothing would be measured as a fast one. */
+export function checkFound(isFound: boolean): void {
+  if (!isFound) throw new Error('a read has not found what was stored');
+}
+
+/** Release 0.6 has no `insert`, so its applications add rows with `set`. */
+function insertRow(
+  table: { set(row: User): Promise<void>; insert?(row: User): Promise<User> },
+  row: User,
+): Promise<unknown> {
+  return table.insert?.(row) ?? table.set(row);
+}
+
+/** The jobs do nothing, and are added before the clock starts. */
+function completeJobs(bucket: Bucket, concurrency: number): ApplicationLoad {
+  const queue = bucket.queue(`jobs-${concurrency}`, z.object({ to: z.string() }));
+  let [rate, amount] = [0, 0];
+  return {
+    async setUp(seconds) {
+      for (amount = 0; amount < Math.max(FIRST_JOBS, rate * seconds); amount += CALLERS)
+        await Promise.all(Array.from({ length: CALLERS }, () => queue.add({ to: 'ada' })));
+    },
+    async run() {
+      const startedMs = performance.now();
+      let worker: { stop(): Promise<void> } | undefined;
+      await new Promise<void>((resolve, onError) => {
+        let left = amount;
+        worker = queue.work(() => --left === 0 && resolve(), { concurrency, onError });
+      }).finally(() => worker?.stop());
+      const weight = (performance.now() - startedMs) / 1000;
+      rate = amount / weight;
+      return { amount, weight };
+    },
+  };
+}
+
+/** Stores the rows and keys that the loads read, and returns the loads by name. */
+export async function prepareQuoinLoads(bucket: Bucket) {
+  const users = bucket.table('users', User, {
+    key: ['id'],
+    unique: { byEmail: ['email'] },
+    indexes: { byTeam: ['team'] },
+  });
+  const mails = bucket.queue('mails', z.string());
+  let rows = 0;
+  const insertBulk = () =>
+    bucket.transaction(async (tx) => {
+      for (let count = 0; count < BULK_ROWS; count++) await insertRow(tx.table(users), toUser(rows++));
+    });
+  const setKey = (count: number) => bucket.set(`user:${count % BULK_ROWS}`, JSON.stringify(toUser(count)));
+  const getRow = async (count: number) => checkFound((await users.get(count % STORED_ROWS)) !== undefined);
+  const readPage = async (count: number): Promise<void> => {
+    const range = { prefix: [count % TEAMS], limit: PAGE_ROWS } as const;
+    const page: User[] = [];
+    for await (const { value } of users.index('byTeam').entries(range)) page.push(value);
+    checkFound(page.length === PAGE_ROWS);
+  };
+  await users.prepare();
+  while (rows < STORED_ROWS) await insertBulk();
+  await Promise.all(Array.from({ length: BULK_ROWS }, (_, count) => setKey(count)));
+
+  return {
+    get: repeatCall(CALLERS, async (count) =>
+      checkFound((await bucket.get(`user:${count % BULK_ROWS}`)) !== undefined),
+    ),
+    set: repeatCall(CALLERS, setKey),
+    transaction: repeatCall(CALLERS, (_, caller) =>
+      bucket.transaction(async (tx) => {
+        const key = `counter:${caller}`;
+        tx.set(key, String(Number((await tx.getText(key)) ?? 0) + 1));
+      }),
+    ),
+    'row-1': repeatCall(1, getRow),
+    row: repeatCall(CALLERS, getRow),
+    'insert-1': repeatCall(1, () => insertRow(users, toUser(rows++))),
+    insert: repeatCall(CALLERS, () => insertRow(users, toUser(rows++))),
+    bulk: repeatCall(1, insertBulk),
+    'row-and-job': repeatCall(CALLERS, () =>
+      bucket.transaction(async (tx) => {
+        const user = toUser(rows++);
+        await insertRow(tx.table(users), user);
+        await tx.queue(mails).add(user.email);
+      }),
+    ),
+    page: repeatCall(1, readPage),
+    unique: repeatCall(1, async (count) =>
+      checkFound((await users.index('byEmail').get(toUser(count % STORED_ROWS).email)) !== undefined),
+    ),
+    'read-only': repeatCall(1, () =>
+      bucket.transaction(async (tx) => {
+        for (const key of ['user:1', 'user:2']) checkFound((await tx.get(key)) !== undefined);
+      }),
+    ),
+    update: repeatCall(CALLERS, () => users.update(0, (user) => ({ ...user, visits: user.visits + 1 }))),
+    'jobs-1': completeJobs(bucket, 1),
+    'jobs-50': completeJobs(bucket, CALLERS),
+  };
+}
+
+export type ApplicationLoadName = keyof Awaited<ReturnType<typeof prepareQuoinLoads>>;
