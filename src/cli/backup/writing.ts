@@ -43,7 +43,8 @@ export async function* requestBackup({
   const { tls } = login;
   const url = `${httpScheme(tls)}://${address}/v1/backup${query.size === 0 ? '' : `?${query.toString()}`}`;
   const headers = loginHeaders(login);
-  const request = tls === undefined ? get(url, { headers }) : getSecure(url, { headers, ...tls });
+  const socketPath = await login.locateSocket?.();
+  const request = tls === undefined ? get(url, { headers, socketPath }) : getSecure(url, { headers, ...tls });
   request.setTimeout(IDLE_TIMEOUT_MS, () =>
     request.destroy(new Error(`no answer within ${IDLE_TIMEOUT_MS} ms`)),
   );

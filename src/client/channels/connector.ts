@@ -61,6 +61,7 @@ export class ClusterChannelConnector implements ChannelConnector {
     const client = await RespClient.connect({
       ...address,
       tls: login.tls,
+      locateSocket: login.locateSocket,
       timeoutMs: this.#idleTimeoutMs,
       holdsProcess: false,
       toleratesLateReplies: this.#toleratesLateReplies,

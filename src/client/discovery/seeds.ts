@@ -127,8 +127,8 @@ export async function querySeed(
   holdsProcess = true,
   request?: readonly RespArgument[],
 ): Promise<SeedResponse> {
-  const { host, port, tls } = seed;
-  const client = await RespClient.connect({ host, port, tls, timeoutMs, holdsProcess });
+  const { host, port, tls, locateSocket } = seed;
+  const client = await RespClient.connect({ host, port, tls, locateSocket, timeoutMs, holdsProcess });
   open.add(client);
   try {
     const info = await authenticateConnection(client, seed)

@@ -4,12 +4,13 @@
  * have reached the node.
  */
 import type { Agent, IncomingHttpHeaders, IncomingMessage } from 'node:http';
-import { QuoinError } from '../../base/errors.js';
+import { asError, QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { NodeAddress } from '../discovery/node-selector.js';
 import { builtinModule } from '../platform.js';
-import { linkSignals } from '../signals.js';
+import { linkSignals, unlessAborted } from '../signals.js';
 import { startRealTimer } from '../timers.js';
+import type { LocateSocket } from './local-socket.js';
 import { connectionProblem, type TlsOptions, tlsRemedy } from './tls.js';
 
 export interface HttpRequest {
@@ -84,11 +85,16 @@ export function exchange(
   call: HttpRequest,
   idleTimeoutMs: number,
   signal: AbortSignal,
+  locateSocket?: LocateSocket,
 ): Promise<HttpResponse> {
   const http = builtinModule(node.url.startsWith('https:') ? 'node:https' : 'node:http');
-  return http === undefined || agent === undefined
-    ? sendWithFetch(node, call, idleTimeoutMs, signal)
-    : sendWithNodeHttp(http.request, agent, node, call, idleTimeoutMs, signal);
+  if (http === undefined || agent === undefined) return sendWithFetch(node, call, idleTimeoutMs, signal);
+  const send = (socketPath?: string): Promise<HttpResponse> =>
+    sendWithNodeHttp(http.request, { agent, socketPath }, node, call, idleTimeoutMs, signal);
+  if (locateSocket === undefined) return send();
+  return unlessAborted(locateSocket(), signal).then(send, (error: unknown) => {
+    throw new NoResponseError(asError(error).message, false, error);
+  });
 }
 
 /** For runtimes without `node:http`. */
@@ -122,7 +128,7 @@ async function sendWithFetch(
 
 function sendWithNodeHttp(
   request: typeof import('node:http').request,
-  agent: Agent,
+  route: { readonly agent: Agent; readonly socketPath: string | undefined },
   node: NodeAddress,
   call: HttpRequest,
   idleTimeoutMs: number,
@@ -136,7 +142,7 @@ function sendWithNodeHttp(
     const headers: Record<string, string> = { ...call.headers };
     if (body !== undefined) headers['content-length'] = String(body.length);
     const outgoing = request({
-      agent,
+      ...route,
       host: node.host,
       port: node.port,
       method,

@@ -93,7 +93,7 @@ export class HttpTransport {
           // A probe does not get the long timeout of a write or a poll.
           const timeoutMs =
             one.path === request.path ? idleTimeoutMs : Math.min(idleTimeoutMs, this.#searchMs);
-          return exchange(this.#agent, to, { ...one, headers }, timeoutMs, signal);
+          return exchange(this.#agent, to, { ...one, headers }, timeoutMs, signal, this.login.locateSocket);
         }),
       );
     } catch (error) {

@@ -1,5 +1,6 @@
 /** The credentials that a client uses on every node. HTTP sends them with each request, the Redis protocol once per connection. */
 import { QuoinError } from '../../base/errors.js';
+import type { LocateSocket } from './local-socket.js';
 import type { RespClient } from './resp-client.js';
 import { parseErrorReply } from './resp-errors.js';
 import { RespError } from './resp-reader.js';
@@ -12,6 +13,8 @@ export interface Login {
   readonly password: string;
   /** The TLS options with which the client verifies the nodes. Absent if connections are not encrypted. */
   readonly tls?: TlsOptions | undefined;
+  /** If it is given, all connections go to this socket, whatever their address. */
+  readonly locateSocket?: LocateSocket | undefined;
 }
 
 export const ANONYMOUS_LOGIN: Login = { username: '', password: '' };

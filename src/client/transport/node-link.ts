@@ -95,6 +95,7 @@ export class NodeLink {
     const client = await RespClient.connect({
       ...address,
       tls: login.tls,
+      locateSocket: login.locateSocket,
       timeoutMs: idleTimeoutMs,
       holdsProcess: false,
     });

@@ -10,6 +10,7 @@ import { type ErrorCode, QuoinError } from '../../base/errors.js';
 import { formatAddress } from '../../base/network/address.js';
 import { builtinModule } from '../platform.js';
 import { defer } from '../timers.js';
+import type { LocateSocket } from './local-socket.js';
 import { RespError, RespPush, RespReader, type RespValue } from './resp-reader.js';
 import { RequestWriter } from './resp-writer.js';
 import { connectionProblem, serverName, type TlsOptions, tlsRemedy } from './tls.js';
@@ -19,6 +20,8 @@ export interface RespClientOptions {
   readonly port: number;
   /** Absent: the connection is not encrypted. */
   readonly tls?: TlsOptions | undefined;
+  /** If it is given, the connection goes to this socket instead of the address. */
+  readonly locateSocket?: LocateSocket | undefined;
   /** The timeout for connecting, and for each reply. */
   readonly timeoutMs: number;
   /** Whether the connection keeps the process alive while it is idle. Default: true. */
@@ -121,8 +124,9 @@ export class RespClient {
   }
 
   /** Connects; rejects with UNREACHABLE or TIMEOUT. */
-  static connect(options: RespClientOptions): Promise<RespClient> {
-    return new Promise((resolve, reject) => {
+  static async connect(options: RespClientOptions): Promise<RespClient> {
+    const path = options.locateSocket && (await options.locateSocket());
+    return await new Promise((resolve, reject) => {
       const { host, port, tls, timeoutMs } = options;
       const net = builtinModule('node:net');
       if (net === undefined) {
@@ -136,8 +140,7 @@ export class RespClient {
       readBuffer ??= Buffer.allocUnsafeSlow(READ_BYTES);
       const buffer = readBuffer;
       const target = {
-        host,
-        port,
+        ...(path === undefined ? { host, port } : { path }),
         noDelay: true,
         onread: {
           buffer,
@@ -190,9 +193,9 @@ export class RespClient {
     return this.#failure === undefined;
   }
 
-  /** `host:port` of this end. */
+  /** `host:port` of this end. A Unix socket has none, which nodes also write as `?:0`. */
   get localAddress(): string {
-    const { localAddress = '', localPort = 0 } = this.#socket;
+    const { localAddress = '?', localPort = 0 } = this.#socket;
     return formatAddress(localAddress, localPort);
   }
 

@@ -179,7 +179,13 @@ export class RedisTransport {
     const { addresses, isBehindTunnel, login, timeoutMs } = this.#options;
     const index = addresses.findIndex((given) => given.host === host && given.port === port);
     if (index < 0 && isBehindTunnel === true && isLoopbackHost(host)) throw createOtherClusterError(url);
-    const client = await RespClient.connect({ host, port, tls: login.tls, timeoutMs });
+    const client = await RespClient.connect({
+      host,
+      port,
+      tls: login.tls,
+      locateSocket: login.locateSocket,
+      timeoutMs,
+    });
     try {
       await authenticateConnection(client, login).catch((cause: unknown) => {
         // Another cluster has other users, which must not keep the command from trying the next address.

@@ -60,7 +60,7 @@ export async function getOnce(
   const agent = createAgent(login.tls);
   const request: HttpRequest = { method, path, headers: loginHeaders(login), body: undefined };
   try {
-    return await exchange(agent, node, request, timeoutMs, signal);
+    return await exchange(agent, node, request, timeoutMs, signal, login.locateSocket);
   } finally {
     agent?.destroy();
   }
