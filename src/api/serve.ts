@@ -9,6 +9,7 @@ import { type Logger, SILENT_LOGGER } from '../base/logger.js';
 import { divideMemoryBudget } from '../base/memory/budget.js';
 import { MEMORY_GUARD } from '../base/memory/guard.js';
 import { OLD_SPACE_BYTES } from '../base/memory/heap.js';
+import { isLoopbackHost, splitAddress } from '../base/network/address.js';
 import type { ClusterMap } from '../cluster/map.js';
 import type { NodeConfiguration } from '../config/types.js';
 import { checkEngine, openCheckedStores } from '../engine/disk/open-stores.js';
@@ -97,6 +98,11 @@ function createNodeTls({ security, cluster, node }: NodeConfiguration, logger: L
     node: hasPeers ? node.id : undefined,
     logger,
   });
+}
+
+/** Moving a connection between servers relies on the HTTP server of Node.js, which Bun and Deno replace with their own. */
+function sharesRespPort({ security }: NodeConfiguration): boolean {
+  return security?.httpOnRespPort !== false && !('bun' in process.versions || 'deno' in process.versions);
 }
 
 /** Users are stored in the cluster map, so `report` is called once, when the map is first known. */
@@ -232,6 +238,7 @@ export async function serveNode(
   const stopGuarding = guardMemory(node, memoryBytes, logger);
   const servers: { close(): Promise<void> }[] = [];
   const early = waiting?.take() ?? [];
+  const earlyHttp: Socket[] = [];
   const close = async (): Promise<void> => {
     stopCollecting();
     localLogin.close();
@@ -257,6 +264,8 @@ export async function serveNode(
       return { node, addresses: listen, ended, reloadCertificates: undefined, acceptResp, stop: close };
     }
     const descriptorBound = descriptorBounds().clients;
+    // The HTTP server needs the Redis server, and so starts after it.
+    let serveHttp = (socket: Socket): void => void earlyHttp.push(socket);
     const resp = await serverModule.startRespServer({
       node,
       address: listen.resp,
@@ -270,6 +279,7 @@ export async function serveNode(
       security,
       logger,
       onShutdown: () => end(undefined),
+      serveHttp: sharesRespPort(configuration) ? (socket) => serveHttp(socket) : undefined,
     });
     servers.push(resp);
     localLogin.open(resp.address, security !== undefined, logger);
@@ -287,6 +297,9 @@ export async function serveNode(
       origins: { ...SAME_ORIGIN_ONLY, ...configuration.security },
     });
     servers.push(http);
+    const isLocal = isLoopbackHost(splitAddress(listen.resp).host);
+    serveHttp = (socket) => http.adopt(socket, { isLocal });
+    for (const socket of earlyHttp.splice(0)) serveHttp(socket);
     onceMapIsKnown(node, (known) => {
       for (const warning of warnings()) logger.warn({}, warning);
       ignoredUsers(configuration, users, known).then(
@@ -310,7 +323,7 @@ export async function serveNode(
       stop: close,
     };
   } catch (error) {
-    for (const socket of early) socket.destroy();
+    for (const socket of [...early, ...earlyHttp]) socket.destroy();
     await close();
     throw error;
   }

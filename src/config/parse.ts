@@ -223,6 +223,7 @@ function securityFrom({
   audit,
   origins,
   hosts,
+  httpOnRespPort,
 }: ConfigurationDocument['security']): Pick<NodeConfiguration, 'security'> {
   const security: SecurityConfiguration = {
     ...(tls === undefined ? {} : { tls: tlsFrom(tls) }),
@@ -230,6 +231,7 @@ function securityFrom({
     ...(audit === undefined ? {} : { audit }),
     ...(origins.length === 0 ? {} : { origins }),
     ...(hosts.length === 0 ? {} : { hosts }),
+    ...(httpOnRespPort ? {} : { httpOnRespPort }),
   };
   return Object.keys(security).length === 0 ? {} : { security };
 }

@@ -435,6 +435,7 @@ export const configurationSchema = z.strictObject({
       audit: text("'log' or a path").min(1, { error: 'must not be empty' }).optional(),
       origins: listSetting(origin).default([]),
       hosts: listSetting(host).default([]),
+      httpOnRespPort: onOrOff.default(true),
     })
     .prefault({}),
   limits: z

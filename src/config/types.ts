@@ -65,6 +65,8 @@ export interface SecurityConfiguration {
   /** Origins of web pages that may use the HTTP server, and host names by which browsers reach it. */
   readonly origins?: readonly string[];
   readonly hosts?: readonly string[];
+  /** Whether the Redis port also serves the HTTP requests of Quoin's clients. Default: true. */
+  readonly httpOnRespPort?: boolean;
 }
 
 export interface SentinelConfiguration {

@@ -1,5 +1,5 @@
 /** Checks the caller of each HTTP request, before its route runs and before its body is read. */
-import type { FastifyInstance, FastifyRequest } from 'fastify';
+import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
 import { findRight } from '../../access/commands.js';
 import { invariant } from '../../base/errors.js';
 import { formatAddress, splitAddress } from '../../base/network/address.js';
@@ -9,6 +9,7 @@ import { ANY_USER, ANYBODY, EACH_OPERATION, isAudited } from '../auth/requiremen
 import { RightsGuard } from '../auth/rights-guard.js';
 import type { ConnectionLimiter } from '../connection-limiter.js';
 import type { Gateway } from '../operations/gateway.js';
+import type { AdoptedConnections } from './adopted-connections.js';
 import { checkHostName, checkOrigin, corsHeaders, type OriginRules } from './origins.js';
 import { type HttpRoute, parseRouteQuery, type RouteContext } from './route.js';
 import { parseKeyFromTarget } from './url.js';
@@ -64,6 +65,7 @@ export function guardRequests(
   gateway: Gateway,
   origins: OriginRules,
   connectionLimiter: ConnectionLimiter | undefined,
+  adopted: AdoptedConnections,
 ): void {
   const { access } = gateway;
   server.decorateRequest('caller', undefined);
@@ -79,11 +81,17 @@ export function guardRequests(
       ({ http }) => splitAddress(http).host === host,
     );
 
-  const checkCaller = (request: FastifyRequest, route: HttpRoute, caller: Caller): void => {
+  const checkCaller = (
+    request: FastifyRequest,
+    reply: FastifyReply,
+    route: HttpRoute,
+    caller: Caller,
+  ): void => {
     const { needs } = route;
-    if (needs === ANY_USER || needs === EACH_OPERATION) return;
+    if (needs === ANYBODY || needs === ANY_USER || needs === EACH_OPERATION) return;
     if (caller.account.isRemoved || !caller.account.mayAlways(needs))
       checkRights(access, caller, { right: needs, ...findBucketAndKey(route, request) });
+    adopted.checkChange(request, reply, needs, caller);
   };
 
   server.addHook('onRequest', async (request, reply) => {
@@ -94,7 +102,7 @@ export function guardRequests(
     if (request.method === 'OPTIONS' && cors['access-control-allow-methods'] !== undefined)
       return reply.code(204).send();
     const { route } = routeOptions.config;
-    if (route === undefined || route.needs === ANYBODY) return undefined;
+    if (route === undefined || (route.needs === ANYBODY && !adopted.has(raw.socket))) return undefined;
     if (route.method !== 'GET' || route.isChange === true) checkOrigin(raw, origins);
     // The DNS rebinding check is needed only without logins: a page at a rebound name has no password to send.
     if (access.openAccount !== undefined) checkHostName(raw, origins, isNodeName);
@@ -103,16 +111,16 @@ export function guardRequests(
     const caller = found instanceof Promise ? await found : found;
     if (caller.account !== access.openAccount) connectionLimiter?.logIn(raw.socket, caller.account);
     request.caller = caller;
-    checkCaller(request, route, caller);
+    checkCaller(request, reply, route, caller);
     return undefined;
   });
 
   // The user may have lost the right while the body was read, which can take minutes.
-  server.addHook('preHandler', async (request) => {
+  server.addHook('preHandler', async (request, reply) => {
     if (request.caller === undefined || request.body === undefined) return;
     const { route } = request.routeOptions.config;
     access.follow();
-    if (route !== undefined) checkCaller(request, route, request.caller);
+    if (route !== undefined) checkCaller(request, reply, route, request.caller);
   });
 
   server.addHook('onResponse', async (request, reply) => {

@@ -63,6 +63,9 @@ function serializeRequests(handler: RequestListener): RequestListener {
   };
 }
 
+/** A listener's event for a paused connection that another port has admitted and, with TLS, decrypts. */
+export const ADOPT_EVENT = 'adopt';
+
 export interface ConnectionCounter {
   accept(connection: Socket): void;
   refuse(): void;
@@ -132,6 +135,7 @@ export function createHttpListener(
       accept(accepted);
     }
   });
+  server.on(ADOPT_EVENT, serve);
   // Node.js emits `drop` for connections above `maxConnections`.
   server.on('drop', () => traffic?.refuse());
   server.on('connect', (_request: IncomingMessage, socket: Socket) => refuseTunnel(socket));

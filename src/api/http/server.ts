@@ -18,13 +18,16 @@ import {
   listenOnOtherAddresses,
   resolveHosts,
 } from '../../base/network/listening.js';
+import { SHARED_PORT_HEADER } from '../../base/network/shared-port.js';
 import type { ServerTraffic } from '../../node/statistics/client-traffic.js';
 import type { NodeServer } from '../../node/types.js';
 import { AccessControl } from '../auth/access-control.js';
+import { getMaxHeaderBytes, MAX_HEADER_BYTES } from '../auth/header-limit.js';
+import { AdoptedConnections, type SharedPort } from './adopted-connections.js';
 import { BodyReader } from './body.js';
 import { guardRequests } from './guard.js';
 import { checkHostHeader } from './host-header.js';
-import { createHttpListener, isAwaitingContinue, type ListenerOptions } from './listener.js';
+import { ADOPT_EVENT, createHttpListener, isAwaitingContinue, type ListenerOptions } from './listener.js';
 import { LoopUtilization } from './loop-utilization.js';
 import { trackAllowedMethods } from './methods.js';
 import { createMetrics } from './metrics/index.js';
@@ -32,7 +35,7 @@ import { type OriginRules, SAME_ORIGIN_ONLY } from './origins.js';
 import { getOverview } from './overview.js';
 import { formatProbeResponse } from './probes.js';
 import { createProblem, errorToProblem, sendProblem } from './problem.js';
-import { refuseMalformed } from './raw-responses.js';
+import { refuseConnection, refuseMalformed } from './raw-responses.js';
 import { addRoute, BINARY_CONTENT, type HttpGateway, type HttpRoute } from './route.js';
 import { ROUTES } from './routes/index.js';
 import { watchKeys } from './routes/watch.js';
@@ -41,8 +44,8 @@ import { WITHOUT_SCHEMAS } from './without-schemas.js';
 
 export interface HttpServerOptions extends ListenerOptions {
   readonly node: NodeServer;
-  /** `host:port`; port 0 takes a free one. */
-  readonly address: string;
+  /** `host:port`; port 0 takes a free one. Without it, the server has only the connections that it adopts. */
+  readonly address?: string;
   readonly limits?: {
     readonly maxKeyBytes?: number;
     readonly maxValueBytes?: number;
@@ -60,15 +63,15 @@ export interface HttpServerOptions extends ListenerOptions {
 }
 
 export interface HttpServer {
-  /** The bound `host:port`. */
+  /** The bound `host:port`, which is empty without a listener. */
   readonly address: string;
+  /** Serves a connection from `RespServerOptions.serveHttp`. */
+  adopt(socket: Socket, port: SharedPort): void;
   close(): Promise<void>;
 }
 
 /** Limit for bodies that are not values, such as descriptions of buckets. */
 const MAX_ADMIN_BODY_BYTES = 64 * 1024;
-/** Large enough for the longest key, percent-encoded, and for other headers. */
-const MAX_HEADER_BYTES = 4 * LIMITS.maxKeyBytes;
 /** A whole request must arrive within this time. */
 const RECEIVE_TIMEOUT_MS = 300_000;
 const HEADERS_TIMEOUT_MS = 60_000;
@@ -91,13 +94,13 @@ function countRequest(
   (isRead ? traffic.reads : traffic.writes).add(elapsedTime);
 }
 
-function build(gateway: HttpGateway, options: HttpServerOptions): FastifyInstance {
+function build(
+  gateway: HttpGateway,
+  options: HttpServerOptions,
+  adopted: AdoptedConnections,
+): FastifyInstance {
   const { origins = SAME_ORIGIN_ONLY, connectionLimiter } = options;
   const { access } = gateway;
-  const getMaxHeaderBytes = ({ remoteAddress = '' }: Socket): number =>
-    access.openAccount !== undefined || access.hasLoggedInFrom(formatAddress(remoteAddress, 0))
-      ? MAX_HEADER_BYTES
-      : LIMITS.maxHeaderBytesBeforeLogin;
   const server = fastify({
     ...WITHOUT_SCHEMAS,
     logger: false,
@@ -124,7 +127,7 @@ function build(gateway: HttpGateway, options: HttpServerOptions): FastifyInstanc
         handler,
         {
           ...options,
-          getMaxHeaderBytes,
+          getMaxHeaderBytes: (socket) => getMaxHeaderBytes(access, socket),
           traffic: gateway.node.status.traffic.http,
           respondToProbe: (first) => formatProbeResponse(gateway.node.status, first),
         },
@@ -153,6 +156,9 @@ function build(gateway: HttpGateway, options: HttpServerOptions): FastifyInstanc
   server.setNotFoundHandler(refuseUnknown);
   server.addHook('onRequest', async (request, reply) => {
     const { raw, originalUrl } = request;
+    // A proxy may send the requests of several clients over one connection.
+    if (adopted.has(raw.socket) && raw.headers[SHARED_PORT_HEADER] === undefined)
+      throw new QuoinError('PROTOCOL_ERROR', 'on the Redis port, a request needs the header Sec-Quoin');
     checkHostHeader(raw);
     checkTarget(originalUrl);
     // A ping of the server (RFC 9110, 9.3.7).
@@ -160,7 +166,7 @@ function build(gateway: HttpGateway, options: HttpServerOptions): FastifyInstanc
     // Refused here, before the body is read.
     return request.is404 ? refuseUnknown(request, reply) : undefined;
   });
-  guardRequests(server, gateway, origins, connectionLimiter);
+  guardRequests(server, gateway, origins, connectionLimiter, adopted);
   server.addHook('onSend', async (request, reply, payload) => {
     reply.header('x-content-type-options', 'nosniff');
     if (isAwaitingContinue(request.raw)) reply.header('connection', 'close');
@@ -201,14 +207,34 @@ function boundAddress(server: Server): string {
   return formatAddress(bound.address, bound.port);
 }
 
+/** Starts to listen, and returns the listeners for the further addresses of the host. */
+async function bind(server: FastifyInstance, address: string | undefined): Promise<readonly NetServer[]> {
+  if (address === undefined) {
+    await server.ready();
+    // At this event Node.js begins to track connections, for their timeouts and to close them.
+    server.server.emit('listening');
+    return [];
+  }
+  const listenAt = parseAddress(address);
+  if (listenAt === undefined)
+    throw new QuoinError('CONFIG_INVALID', `listen.http: ${address} is not a valid address (host:port)`);
+  try {
+    const [host = listenAt.host] = await resolveHosts(listenAt.host);
+    await server.listen({ host, port: listenAt.port });
+    const { port } = parseAddress(boundAddress(server.server)) ?? listenAt;
+    // The additional listeners use the socket options of `http.Server`, which serves and closes their connections like its own.
+    return await listenOnOtherAddresses({ host: listenAt.host, port }, () =>
+      createServer({ allowHalfOpen: true, noDelay: true }, (socket) =>
+        server.server.emit('connection', socket),
+      ),
+    );
+  } catch (error) {
+    throw listenError(error, address);
+  }
+}
+
 /** Starts the HTTP server of a node. Rejects with ADDRESS_IN_USE or CONFIG_INVALID when it cannot listen. */
 export async function startHttpServer(options: HttpServerOptions): Promise<HttpServer> {
-  const listenAt = parseAddress(options.address);
-  if (listenAt === undefined)
-    throw new QuoinError(
-      'CONFIG_INVALID',
-      `listen.http: ${options.address} is not a valid address (host:port)`,
-    );
   const closing = new AbortController();
   // Every long-running request adds a listener to this signal.
   setMaxListeners(0, closing.signal);
@@ -227,30 +253,37 @@ export async function startHttpServer(options: HttpServerOptions): Promise<HttpS
   };
   // Create the overview now, so that it serves report requests from other nodes from the start.
   getOverview(gateway);
-  const server = build(gateway, options);
-  server.server.maxConnections = options.limits?.maxConnections ?? LIMITS.maxConnections;
-  let others: readonly NetServer[] = [];
-  try {
-    const [host = listenAt.host] = await resolveHosts(listenAt.host);
-    await server.listen({ host, port: listenAt.port });
-    const { port } = parseAddress(boundAddress(server.server)) ?? listenAt;
-    // The additional listeners use the socket options of `http.Server`, which serves and closes their connections like its own.
-    others = await listenOnOtherAddresses({ host: listenAt.host, port }, () =>
-      createServer({ allowHalfOpen: true, noDelay: true }, (socket) =>
-        server.server.emit('connection', socket),
-      ),
-    );
-  } catch (error) {
+  const adopted = new AdoptedConnections(options.node);
+  const server = build(gateway, options, adopted);
+  const maxConnections = options.limits?.maxConnections ?? LIMITS.maxConnections;
+  server.server.maxConnections = maxConnections;
+  const others = await bind(server, options.address).catch(async (error: unknown) => {
     await server.close();
-    throw listenError(error, options.address);
-  }
+    throw error;
+  });
+  const traffic = options.node.status.traffic.http;
+  const adopt = (socket: Socket, port: SharedPort): void => {
+    if (closing.signal.aborted || !socket.writable) socket.destroy();
+    else if (traffic.openConnections >= maxConnections) {
+      traffic.refuse();
+      refuseConnection(socket);
+    } else {
+      traffic.accept(socket);
+      adopted.add(socket, port);
+      server.server.emit(ADOPT_EVENT, socket);
+    }
+  };
   return {
-    address: boundAddress(server.server),
+    address: options.address === undefined ? '' : boundAddress(server.server),
+    // The parser must not take the handle during a read, whose rest would overtake the bytes that were put back.
+    adopt: (socket, port) => process.nextTick(adopt, socket, port),
     close: async () => {
       closing.abort();
+      // Fastify closes only a server that has listened.
+      if (options.address === undefined) server.server.close();
       const deadline = setTimeout(() => server.server.closeAllConnections(), CLOSE_GRACE_MS);
       try {
-        await Promise.all([server.close(), closeAll(others)]);
+        await Promise.all([server.close(), closeAll(others), adopted.awaitClosed()]);
       } finally {
         clearTimeout(deadline);
       }

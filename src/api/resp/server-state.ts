@@ -79,6 +79,8 @@ export class ServerState {
   keepsConnections = false;
   /** The bound `host:port`. */
   address = '';
+  /** Whether the Redis port also serves HTTP. */
+  servesHttp = false;
   /** When the node syncs its log. */
   sync: SyncMode = 'always';
   #serving = false;

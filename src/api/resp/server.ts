@@ -13,6 +13,7 @@ import { DEFAULT_SENTINEL, type SentinelConfiguration } from '../../config/types
 import type { NodeServer } from '../../node/types.js';
 import type { SyncMode } from '../../wal/types.js';
 import { AccessControl } from '../auth/access-control.js';
+import { getMaxHeaderBytes } from '../auth/header-limit.js';
 import type { ConnectionLimiter } from '../connection-limiter.js';
 import { closeLingering } from '../lingering-close.js';
 import { createCommandTable } from './commands/index.js';
@@ -24,6 +25,7 @@ import { type LocalRequest, runLocally } from './session/local-connection.js';
 import { applyChangedRights } from './session/revocation.js';
 import { IoLoop } from './wire/io-loop.js';
 import { MAX_CLIENTS, MAX_CLIENTS_OF_ADDRESS } from './wire/messages.js';
+import { splitProtocols } from './wire/protocol-splitter.js';
 
 /** How long connections may take to send their last replies when the server closes. */
 const CLOSE_GRACE_MS = 1000;
@@ -63,6 +65,8 @@ export interface RespServerOptions {
   readonly logger?: Logger;
   /** Called for SHUTDOWN; must end the process. Default: SHUTDOWN stops the node. */
   readonly onShutdown?: () => void;
+  /** Takes the connections that turn out to speak HTTP (`HttpServer.adopt`). Without it, all are Redis clients. */
+  readonly serveHttp?: ((socket: Socket) => void) | undefined;
 }
 
 export interface RunningRespServer {
@@ -84,6 +88,7 @@ export class RespServer {
   readonly #descriptorBound: number | undefined;
   readonly #sweeping: NodeJS.Timeout;
   readonly #stopFollowingUsers: () => void;
+  readonly #serveHttp: RespServerOptions['serveHttp'];
   #nextConnectionId = 1;
 
   constructor(options: Omit<RespServerOptions, 'address'>) {
@@ -109,6 +114,8 @@ export class RespServer {
     node.data.loop.addParticipant({ beginIteration: () => {}, endIteration: () => state.access.follow() });
     state.sentinel.configuration = options.sentinel ?? DEFAULT_SENTINEL;
     node.status.lifecycle.watchTicks((_lateMs, nowMs) => state.sentinel.tick(nowMs));
+    this.#serveHttp = options.serveHttp;
+    state.servesHttp = options.serveHttp !== undefined;
     this.#loop = new IoLoop(node);
     this.#descriptorBound = descriptorBound;
     this.#sweeping = setInterval(() => this.#sweep(), SWEEP_MS).unref();
@@ -150,11 +157,25 @@ export class RespServer {
       closeLingering(socket, isFull ? MAX_CLIENTS : MAX_CLIENTS_OF_ADDRESS);
       return;
     }
-    const connection = new ClientConnection(state, this.#loop, socket, this.#nextConnectionId++);
+    const releaseCount = state.traffic.accept(socket);
+    const { reads } = this.#loop;
+    const serveHttp = isOnSentinelPort ? undefined : this.#serveHttp;
+    const splitter = serveHttp && {
+      attach: (accepted: Socket, onResp: (chunk: Buffer) => void): Socket =>
+        splitProtocols(accepted, onResp, {
+          reads,
+          getMaxHeaderBytes: (reading) => getMaxHeaderBytes(state.access, reading),
+          onHttp: (reading) => {
+            connection.detach();
+            releaseCount();
+            serveHttp(reading);
+          },
+        }),
+    };
+    const connection = new ClientConnection(state, this.#loop, socket, this.#nextConnectionId++, splitter);
     if (isOnSentinelPort) connection.serveAsSentinel();
     const { session, memory } = connection;
     state.sessions.set(session.id, session);
-    state.traffic.accept(socket);
     MEMORY_GUARD.holders.add(memory);
   }
 

@@ -4,6 +4,7 @@ import { configurationSchema } from '../../config/schema.js';
 
 const SETTINGS = [
   ['QUOIN_FOUNDING', 'cluster', 'founding'],
+  ['QUOIN_HTTP_ON_RESP_PORT', 'security', 'httpOnRespPort'],
   ['QUOIN_SENTINEL', 'listen', 'sentinel'],
   ['QUOIN_SENTINEL_ANNOUNCE', 'sentinel', 'announce'],
   ['QUOIN_SENTINEL_ANNOUNCE_PORT', 'sentinel', 'announcePort'],

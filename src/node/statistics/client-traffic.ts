@@ -37,13 +37,17 @@ export class ServerTraffic {
   acceptedConnections = 0;
   refusedConnections = 0;
 
-  /** Counts a connection until it closes. */
-  accept(connection: Closing): void {
+  /** Counts a connection until it closes, or until the returned function is called. */
+  accept(connection: Closing): () => void {
     this.acceptedConnections++;
     this.openConnections++;
-    connection.once('close', () => {
-      this.openConnections--;
-    });
+    let isCounted = true;
+    const release = (): void => {
+      if (isCounted) this.openConnections--;
+      isCounted = false;
+    };
+    connection.once('close', release);
+    return release;
   }
 
   refuse(): void {

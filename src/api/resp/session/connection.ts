@@ -108,9 +108,22 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pau
   #closed = false;
   #iterationStartedAtMs = 0;
   #idleWaiters: (() => void)[] = [];
+  readonly #listeners: readonly (readonly [event: string, listener: () => void])[] = [
+    ['drain', () => this.#onDrain()],
+    ['end', () => this.#onEnd()],
+    // All replies are sent, so the connection counts as closed although the client may still hold it open.
+    ['finish', () => this.#onClose()],
+    ['close', () => this.#onClose()],
+  ];
 
   /** `accepted` is paused. The constructor starts to read from it. */
-  constructor(server: ServerState, loop: IoLoop, accepted: Socket, id: number) {
+  constructor(
+    server: ServerState,
+    loop: IoLoop,
+    accepted: Socket,
+    id: number,
+    reads: Pick<IoLoop['reads'], 'attach'> = loop.reads,
+  ) {
     this.#server = server;
     this.#loop = loop;
     this.remoteAddress = socketAddress(accepted.remoteAddress, accepted.remotePort);
@@ -127,7 +140,7 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pau
     const account = server.access.defaultAccount;
     this.session = new ClientSession(id, this, server.defaultBucket() ?? NO_BUCKET, account);
     this.gate = new ConnectionGate(this.session, server);
-    const socket = loop.reads.attach(accepted, (chunk) => loop.arrived(this, chunk));
+    const socket = reads.attach(accepted, (chunk) => loop.arrived(this, chunk));
     this.#socket = socket;
     this.#output = new ClientOutput(socket);
     this.#input = new ClientInput(this.#parser, this.#output, () => this.#readRequests());
@@ -143,13 +156,15 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pau
         socket.destroy();
       },
     });
-    socket.on('drain', () => this.#onDrain());
-    socket.on('end', () => this.#onEnd());
     // The error does not matter: the client has disconnected, and `close` follows.
     socket.on('error', () => undefined);
-    // All replies are sent, so the connection counts as closed although the client may still hold it open.
-    socket.on('finish', () => this.#onClose());
-    socket.on('close', () => this.#onClose());
+    for (const [event, listener] of this.#listeners) socket.on(event, listener);
+  }
+
+  /** Ends the session of a connection that has run no command, and leaves its socket open for another protocol. */
+  detach(): void {
+    for (const [event, listener] of this.#listeners) this.#socket.off(event, listener);
+    this.#onClose();
   }
 
   /** Confines a new connection to the commands of a Sentinel. */

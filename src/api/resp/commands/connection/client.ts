@@ -1,6 +1,7 @@
 /** CLIENT and its subcommands: the names of connections, lists of them, and their options. */
 
 import { LIMITS } from '../../../../base/limits.js';
+import { SERVES_HTTP } from '../../../../base/network/shared-port.js';
 import { NOT_AN_INTEGER, SYNTAX_ERROR } from '../../../../keyspace/arguments.js';
 import { OK, type Reply, VerbatimReply } from '../../../../keyspace/reply.js';
 import { getRunId } from '../../../status/run-id.js';
@@ -233,14 +234,15 @@ export const client = container({
       arity: 2,
       since: '0.2.0',
       summary:
-        'Return the ids of this node and of its cluster, its HTTP address, its phase and its run id, which every user may know.',
-      run: (_one, _args, { node }) =>
+        'Return the ids of this node and of its cluster, its HTTP address, its phase, its run id, and `http` if this port also serves HTTP. Every user may run it.',
+      run: (_one, _args, { node, servesHttp }) =>
         [
           node.id,
           node.status.map()?.clusterId ?? '',
           node.status.self().http,
           node.status.state().phase,
           getRunId(node),
+          servesHttp ? SERVES_HTTP : '',
         ].map(bulk),
     },
     {

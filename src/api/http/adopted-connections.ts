@@ -1,0 +1,63 @@
+/**
+ * The HTTP connections that have arrived at a Redis port (`resp/wire/protocol-splitter.ts`). A firewall may open that port to
+ * clients that it keeps from the HTTP port, so they get no more than Redis commands give them.
+ *
+ * Invariants: every request has the header `Sec-Quoin` and needs a login where Redis commands do; a change of the cluster or its
+ * buckets needs a password, unless only this machine reaches the port.
+ */
+import type { Socket } from 'node:net';
+import type { FastifyReply, FastifyRequest } from 'fastify';
+import { QuoinError } from '../../base/errors.js';
+import { NEEDS_HTTP_PORT_HEADER } from '../../base/network/shared-port.js';
+import type { Caller } from '../auth/access-control.js';
+import { LOCAL_ADMINISTRATOR } from '../auth/local-login.js';
+import type { Gateway } from '../operations/gateway.js';
+
+export interface SharedPort {
+  /** Whether only this machine reaches the listener. */
+  readonly isLocal: boolean;
+}
+
+const CLUSTER_CHANGE = /^quoin\.(cluster|bucket)\|/;
+
+export class AdoptedConnections {
+  readonly #node: Gateway['node'];
+  readonly #open = new Set<Socket>();
+  /** An entry outlives its connection, since a request may still run after its client has left. */
+  readonly #ports = new WeakMap<Socket, SharedPort>();
+
+  constructor(node: Gateway['node']) {
+    this.#node = node;
+  }
+
+  add(socket: Socket, port: SharedPort): void {
+    this.#ports.set(socket, port);
+    this.#open.add(socket);
+    socket.once('close', () => this.#open.delete(socket));
+  }
+
+  has(socket: Socket): boolean {
+    return this.#ports.has(socket);
+  }
+
+  /** Throws NOT_PERMITTED if the request would change the cluster and may not do so at its port. */
+  checkChange(request: FastifyRequest, reply: FastifyReply, right: string, { account }: Caller): void {
+    if (this.#ports.get(request.raw.socket)?.isLocal !== false || !CLUSTER_CHANGE.test(right)) return;
+    if (!account.user.withoutPassword || account.name === LOCAL_ADMINISTRATOR) return;
+    const { name = '' } = request.params as { readonly name?: string };
+    // `open` sends a PUT for each of its buckets, which changes nothing if the bucket exists.
+    if (request.method === 'PUT' && this.#node.data.bucketByName(name) !== undefined) return;
+    reply.header(NEEDS_HTTP_PORT_HEADER, '1');
+    throw new QuoinError(
+      'NOT_PERMITTED',
+      'on the Redis port, changing the cluster or its buckets needs a user with a password',
+      {
+        remedy: `Add one with quoin user add NAME --admin, or make the HTTP port reachable (${this.#node.status.self().http}).`,
+      },
+    );
+  }
+
+  async awaitClosed(): Promise<void> {
+    await Promise.all([...this.#open].map((socket) => new Promise((done) => socket.once('close', done))));
+  }
+}
