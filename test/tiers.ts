@@ -39,6 +39,7 @@ const LONG_FILES = [
   'test/api/revoked-rights.test.ts',
   'test/base/linear-work.test.ts',
   'test/bench/compare.test.ts',
+  'test/cli/structures/commands.test.ts',
   'test/cli/users.test.ts',
   'test/client/api-page.test.ts',
   'test/client/bucket-methods.test.ts',

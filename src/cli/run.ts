@@ -28,6 +28,10 @@ const SECTIONS: Readonly<Record<string, Readonly<Record<string, LoadCommand>>>> 
     scan: async () => (await import('./commands/keys/scan.js')).addScanCommand,
     watch: async () => (await import('./commands/keys/watch.js')).addWatchCommand,
   },
+  'Tables and queues:': {
+    table: async () => (await import('./commands/structures/table.js')).addTableCommand,
+    queue: async () => (await import('./commands/structures/queue.js')).addQueueCommand,
+  },
   'A node in production:': {
     init: async () => (await import('./commands/init.js')).addInitCommand,
     start: async () => (await import('./commands/start.js')).addStartCommand,
@@ -68,7 +72,7 @@ const COMMANDS = Object.entries(SECTIONS).flatMap(([heading, commands]) =>
 );
 
 /** Commands that have subcommands. */
-const GROUPS: ReadonlySet<string> = new Set(['config', 'bucket', 'user', 'cluster']);
+const GROUPS: ReadonlySet<string> = new Set(['config', 'bucket', 'user', 'cluster', 'table', 'queue']);
 
 /** Loads only the requested command. For the overview and for an unknown name, all commands are loaded. */
 async function addCommands(program: Command, context: CliContext, argv: readonly string[]): Promise<void> {

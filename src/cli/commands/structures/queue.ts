@@ -1,0 +1,117 @@
+/** `quoin queue list`, `quoin queue dead NAME` and `quoin queue retry NAME [ID…]` */
+import type { Command } from 'commander';
+import { plural } from '../../../api/status/figures.js';
+import { QuoinError } from '../../../base/errors.js';
+import {
+  type DeadJobQuery,
+  inspectQueue,
+  listQueues,
+  readDeadJobPage,
+  retryAllDeadJobs,
+  retryDeadJob,
+} from '../../../client/inspection/queues.js';
+import { type CliContext, type CliIo, printJson, printLine } from '../../io.js';
+import { formatTable } from '../../table.js';
+import {
+  addStructureSubcommand,
+  printNextPage,
+  printStructures,
+  type StructureOptions,
+  truncateCell,
+  withBucketHandle,
+  withPages,
+} from './common.js';
+
+const MAX_ERROR_LENGTH = 200;
+
+interface RetryOptions extends StructureOptions {
+  readonly all?: boolean;
+}
+
+function printDeadJobs(name: string, options: StructureOptions & DeadJobQuery, io: CliIo): Promise<void> {
+  return withBucketHandle(options, io, async (bucket) => {
+    const { items, next } = await readDeadJobPage(bucket, name, options);
+    if (items.length === 0) await inspectQueue(bucket, name);
+    if (options.json === true) {
+      printJson(io, { jobs: items, next: next ?? null });
+      return;
+    }
+    const cells = items.map(({ id, failedAt, attempts, raw, error }) => [
+      id,
+      failedAt.toJSON(),
+      attempts,
+      truncateCell(raw),
+      truncateCell(error, MAX_ERROR_LENGTH),
+    ]);
+    printLine(
+      io.stdout,
+      items.length === 0
+        ? 'No dead jobs.'
+        : formatTable(['id', 'failed', 'attempts', 'value', 'error'], cells),
+    );
+    printNextPage(io, next);
+  });
+}
+
+async function retryJobs(
+  name: string,
+  ids: readonly string[],
+  options: RetryOptions,
+  io: CliIo,
+): Promise<void> {
+  const { all = false } = options;
+  if (all ? ids.length > 0 : ids.length === 0)
+    throw new QuoinError('USAGE', 'give either the ids of dead jobs or --all');
+  await withBucketHandle(options, io, async (bucket) => {
+    let retried = 0;
+    const notDead: string[] = [];
+    if (all) for await (const count of retryAllDeadJobs(bucket, name)) retried = count;
+    for (const id of new Set(ids))
+      if (await retryDeadJob(bucket, name, id)) retried++;
+      else notDead.push(id);
+    if (retried === 0) await inspectQueue(bucket, name);
+    if (options.json === true) printJson(io, { retried, notDead });
+    else printLine(io.stdout, `Retried ${plural(retried, 'job')}.`);
+    if (notDead.length > 0)
+      throw new QuoinError('NOT_FOUND', `queue '${name}' has no dead job '${notDead.join("', '")}'`, {
+        remedy: `See \`quoin queue dead ${name}\`.`,
+      });
+  });
+}
+
+export function addQueueCommand(program: Command, { io }: CliContext): void {
+  const parent = program
+    .command('queue')
+    .description('list job queues, and print or retry their dead jobs')
+    .addHelpText('after', '\nExamples:\n  $ quoin queue list\n  $ quoin queue dead mails');
+  addStructureSubcommand(parent, 'list', 'a JSON list')
+    .description('list the queues of a bucket, with the number of jobs in each state')
+    .addHelpText('after', '\nExamples:\n  $ quoin queue list --bucket shop')
+    .action((options: StructureOptions) =>
+      printStructures(options, io, {
+        kind: 'queue',
+        header: ['queue', 'ready', 'running', 'delayed', 'dead'],
+        list: listQueues,
+        toCells: ({ name, ready, running, delayed, dead }) => [name, ready, running, delayed, dead],
+      }),
+    );
+  withPages(
+    addStructureSubcommand(parent, 'dead', '{ jobs, next }, with whole values and the details of errors'),
+    'jobs',
+  )
+    .description('print a page of dead jobs with their errors, oldest first')
+    .argument('<name>', 'the queue')
+    .option('--reverse', 'begin with the latest failure')
+    .addHelpText('after', '\nExamples:\n  $ quoin queue dead mails --reverse --limit 10')
+    .action((name: string, options: StructureOptions & DeadJobQuery) => printDeadJobs(name, options, io));
+  addStructureSubcommand(parent, 'retry', '{ retried, notDead }')
+    .description('give dead jobs all their attempts again; exits with 1 if an id is not that of a dead job')
+    .argument('<name>', 'the queue')
+    .argument('[ids...]', 'the jobs')
+    .option('--all', 'retry all jobs that are dead now')
+    .addHelpText(
+      'after',
+      '\nExamples:\n  $ quoin queue retry mails welcome-17\n  $ quoin queue retry mails --all',
+    )
+    .action((name: string, ids: string[], options: RetryOptions) => retryJobs(name, ids, options, io));
+}

@@ -1,0 +1,88 @@
+/** `quoin table list` and `quoin table rows NAME` */
+import type { Command } from 'commander';
+import { plural } from '../../../api/status/figures.js';
+import { visibleLine } from '../../../base/visible-text.js';
+import {
+  formatRowCell,
+  formatTableIndex,
+  inspectTable,
+  listTables,
+  type RowPage,
+  type RowQuery,
+  readRowPage,
+} from '../../../client/inspection/tables.js';
+import { type CliContext, type CliIo, printJson, printLine } from '../../io.js';
+import { formatTable } from '../../table.js';
+import {
+  addStructureSubcommand,
+  printNextPage,
+  printStructures,
+  type StructureOptions,
+  truncateCell,
+  withBucketHandle,
+  withPages,
+} from './common.js';
+
+function printGrid(io: CliIo, { items, columns, omittedColumnCount, invalid, next }: RowPage): void {
+  const header = columns.map((field) => visibleLine(truncateCell(field)));
+  const cells = items.map((row) => columns.map((field) => truncateCell(formatRowCell(row, field))));
+  printLine(io.stdout, items.length === 0 ? 'No rows.' : formatTable(header, cells));
+  if (omittedColumnCount > 0)
+    printLine(io.stderr, `--json shows ${plural(omittedColumnCount, 'more field')}.`);
+  for (const { readableKey } of invalid)
+    printLine(io.stderr, `${visibleLine(readableKey)} holds no JSON object.`);
+  printNextPage(io, next);
+}
+
+export function addTableCommand(program: Command, { io }: CliContext): void {
+  const parent = program
+    .command('table')
+    .description('list tables, and print their rows')
+    .addHelpText('after', '\nExamples:\n  $ quoin table list\n  $ quoin table rows tickets');
+  addStructureSubcommand(parent, 'list', 'a JSON list')
+    .description('list the tables of a bucket, with their keys and indexes')
+    .addHelpText('after', '\nExamples:\n  $ quoin table list --bucket shop')
+    .action((options: StructureOptions) =>
+      printStructures(options, io, {
+        kind: 'table',
+        header: ['table', 'key', 'version', 'indexes'],
+        list: listTables,
+        toCells: ({ name, key, version = '-', indexes }) => [
+          name,
+          key.join(', '),
+          version,
+          indexes.map(formatTableIndex).join(', ') || '-',
+        ],
+      }),
+    );
+  withPages(addStructureSubcommand(parent, 'rows', '{ rows, invalidKeys, next }, with whole values'), 'rows')
+    .description('print a page of rows as they are stored, in the order of the primary key or of an index')
+    .argument('<name>', 'the table')
+    .option('--index <name>', 'read through this index')
+    .option(
+      '--prefix <values>',
+      'only rows whose first fields equal these: text, a JSON value, or a JSON list of several',
+    )
+    .option('--from <values>', 'only rows from these values on, in the fields after the prefix')
+    .option('--to <values>', 'only rows below these values')
+    .option('--reverse', 'begin with the last row')
+    .addHelpText(
+      'after',
+      `
+Examples:
+  $ quoin table rows tickets --from 100 --limit 20
+  $ quoin table rows tickets --index byStatus --prefix open --json`,
+    )
+    .action((name: string, options: StructureOptions & RowQuery) =>
+      withBucketHandle(options, io, async (bucket) => {
+        const page = await readRowPage(bucket, await inspectTable(bucket, name), options);
+        if (options.json !== true) printGrid(io, page);
+        else
+          printJson(io, {
+            rows: page.items,
+            invalidKeys: page.invalid.map(({ key }) => key),
+            next: page.next ?? null,
+          });
+      }),
+    );
+}

@@ -1,0 +1,101 @@
+/**
+ * Reads queues and retries their dead jobs without the application's code, for the command line and the dashboard. A job's value
+ * stays the text that is stored, so any codec works.
+ */
+import { QuoinError } from '../../base/errors.js';
+import type { Bucket } from '../bucket/bucket.js';
+import type { StandardSchema } from '../json/standard-schema.js';
+import type { DeadJob, JobCounts } from '../queues/types.js';
+import { groupIntoBatches } from '../tables/reader.js';
+import { type InspectedPage, listStructures, type StructurePage } from './names.js';
+
+const COLLECTIONS = ['dead', 'delayed', 'ready', 'wake'];
+const CONCURRENT_RETRIES = 50;
+const ANY_VALUE: StandardSchema = {
+  '~standard': { version: 1, vendor: 'quoin', validate: (value) => ({ value }) },
+};
+
+export interface InspectedQueue extends JobCounts {
+  readonly name: string;
+}
+
+export interface InspectedJob extends DeadJob<unknown> {
+  readonly failedAt: Date;
+}
+
+export interface DeadJobQuery {
+  /** The page begins after this number of jobs. */
+  readonly after?: string | undefined;
+  readonly limit: number;
+  /** Whether the latest failure comes first. */
+  readonly reverse?: boolean;
+}
+
+const toDeadKey = (name: string): string => `queue:${name}:dead`;
+
+async function countJobs(bucket: Bucket, name: string): Promise<InspectedQueue> {
+  return { name, ...(await bucket.queue(name, ANY_VALUE).counts()) };
+}
+
+/** Rejects with NOT_FOUND if the queue has no keys, so that a mistyped name does not pass for a queue without dead jobs. */
+export async function inspectQueue(bucket: Bucket, name: string): Promise<InspectedQueue> {
+  const queue = await countJobs(bucket, name);
+  if (queue.ready + queue.running + queue.delayed + queue.dead > 0) return queue;
+  for (const part of COLLECTIONS) if (await bucket.has(`queue:${name}:${part}`)) return queue;
+  throw new QuoinError('NOT_FOUND', `bucket '${bucket.name}' has no queue '${name}'`, {
+    remedy: 'See `quoin queue list`.',
+  });
+}
+
+export function listQueues(bucket: Bucket, after?: string): Promise<StructurePage<InspectedQueue>> {
+  return listStructures(bucket, { kind: 'queue', markers: COLLECTIONS }, after, (name) =>
+    countJobs(bucket, name),
+  );
+}
+
+export async function readDeadJobPage(
+  bucket: Bucket,
+  name: string,
+  { after = '0', limit, reverse = false }: DeadJobQuery,
+): Promise<InspectedPage<InspectedJob>> {
+  if (!/^\d{1,15}$/.test(after)) throw new QuoinError('WRONG_ARGUMENTS', 'after must be a number of jobs');
+  const queue = bucket.queue(name, ANY_VALUE);
+  const dead = bucket.sortedSet(toDeadKey(name));
+  const end = Number(after) + limit;
+  const members = await dead.slice(Number(after), end + 1, { reverse });
+  const jobs = members.slice(0, limit).map(async ({ member: id, score }): Promise<InspectedJob[]> => {
+    const failedAt = new Date(score);
+    const job = await queue.get(id);
+    if (job?.state === 'dead') {
+      const { value, raw, attempts, error = '', details } = job;
+      return [{ id, failedAt, attempts, error, ...(details !== undefined && { details }), value, raw }];
+    }
+    // Either the job was retried a moment ago, or other code has deleted its key, and its id still counts as dead.
+    if ((await dead.score(id)) !== score) return [];
+    const error = `its key was deleted; remove the id from ${toDeadKey(name)}`;
+    return [{ id, failedAt, attempts: 0, error, value: undefined, raw: '' }];
+  });
+  return { items: (await Promise.all(jobs)).flat(), next: members.length > limit ? String(end) : undefined };
+}
+
+/** Returns false if no dead job has this id. */
+export function retryDeadJob(bucket: Bucket, name: string, id: string): Promise<boolean> {
+  return bucket.queue(name, ANY_VALUE).retry(id);
+}
+
+/** Retries the jobs that are dead now, and ends even if they die again. After each batch it yields how many it has retried so far. */
+export async function* retryAllDeadJobs(bucket: Bucket, name: string): AsyncIterable<number> {
+  const queue = bucket.queue(name, ANY_VALUE);
+  const dead = bucket.sortedSet(toDeadKey(name));
+  const [newest] = await dead.slice(0, 1, { reverse: true });
+  const limit = await dead.size();
+  if (newest === undefined || limit === 0) return;
+  let count = 0;
+  for await (const batch of groupIntoBatches(
+    dead.entries({ max: newest.score, limit }),
+    CONCURRENT_RETRIES,
+  )) {
+    count += (await Promise.all(batch.map(({ member }) => queue.retry(member)))).filter(Boolean).length;
+    yield count;
+  }
+}
