@@ -94,7 +94,7 @@ const PUBLIC_FILES = {
   api: `
     quoted-bytes serve auth/(access-control configured-users local-login passwords) grpc/(admission errors schema)
     http/(host-header index listener problem raw-responses server url without-schemas) operations/(blocking
-    changed-keys collection-call commit consistency counters element-pages gateway keys locks watch) resp/(server
+    changed-keys client-commit collection-call consistency counters element-pages gateway keys locks watch) resp/(server
     server-state) resp/session/(session subscriptions) status/(availability figures key-details member-states
     migration node-state overview phrases progress rate-series summary top-keys verdict warnings)`,
   embed: `

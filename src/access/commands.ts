@@ -118,8 +118,8 @@ const TABLE: readonly (readonly [categories: string, commands: string, traits?: 
   ['write slow scripting', 'function(flush)'],
   ['read slow', 'memory(usage)', { keyAccess: ['none'] }],
 
-  // The command that QUOIN.CALL wraps is checked instead.
-  ['slow', 'quoin.call', ALWAYS],
+  // The commands that these carry are checked instead.
+  ['slow', 'quoin.call quoin.commit', ALWAYS],
   ['slow', 'acl(cat genpass help whoami) memory(doctor help malloc-stats purge stats)'],
   ['slow', 'cluster(countkeysinslot getkeysinslot help)'],
   ['slow', 'cluster(info keyslot)', BY_DEFAULT],

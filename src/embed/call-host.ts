@@ -6,8 +6,8 @@
  */
 import { waitUntilReady } from '../api/operations/blocking.js';
 import { pollChangedKeys } from '../api/operations/changed-keys.js';
+import { parseClientCommit, toCommitOutcome } from '../api/operations/client-commit.js';
 import { parseCollectionCall, toPlainReply } from '../api/operations/collection-call.js';
-import { encodeCommit } from '../api/operations/commit.js';
 import { chooseQuorum } from '../api/operations/consistency.js';
 import { encodeExpiringIncrement, unwrapSum } from '../api/operations/counters.js';
 import {
@@ -46,7 +46,6 @@ import {
   WATCH,
   WRITE_COLLECTION,
 } from './packet.js';
-import { decodeSteps } from './transaction-steps.js';
 
 function toCallResult(reply: Reply): CallResult | ErrorReply {
   try {
@@ -94,6 +93,7 @@ function decodeCommand(
   fencingToken: number | undefined,
   bucket: BucketDescription,
   limits: EntryLimits,
+  level: number,
 ): PreparedCommand {
   switch (command) {
     case READ_COLLECTION:
@@ -106,10 +106,8 @@ function decodeCommand(
         encodeExpiringIncrement(bucket, [checkKeySize(limits, key), by], ttlMs, fencingToken),
       );
     }
-    case 'quoin.exec': {
-      const { steps, writesCollection: rollsBack } = decodeSteps(args, bucket, limits);
-      return prepareCommand('quoin.exec', encodeCommit(bucket, steps, { fencingToken, rollsBack }));
-    }
+    case 'quoin.exec':
+      return parseClientCommit(args[0]!, { bucket, limits, level, fencingToken });
     default:
       if (command !== 'quoin.list' && command !== 'quoin.range') checkKeySize(limits, args[0]!);
       if (command === 'quoin.put') checkValueSize(limits, args[1]!);
@@ -241,7 +239,7 @@ export class CallHost {
     let command: PreparedCommand;
     let quorum: EmbeddedCall['quorum'];
     try {
-      command = decodeCommand(call, fencingToken, bucket, this.#limits);
+      command = decodeCommand(call, fencingToken, bucket, this.#limits, this.#node.status.level.inUse);
       quorum = chooseQuorum(bucket, call.quorum?.r, call.quorum?.w);
     } catch (error) {
       this.#fail(call.id, error);
@@ -251,15 +249,17 @@ export class CallHost {
     const caller = isWrite || estimateElements === undefined ? undefined : { hasLeft: false };
     if (caller !== undefined) this.#readers.set(call.id, caller);
     // A transaction has the token in its arguments.
+    const isCommit = call.command === 'quoin.exec';
     const options = {
       quorum,
       caller,
-      fencingToken: command.definition === quoinExec ? undefined : fencingToken,
+      fencingToken: isCommit || command.definition === quoinExec ? undefined : fencingToken,
     };
     startCommand(this.#node, bucket, command, options, {
       complete: (reply) => {
         if (caller !== undefined) this.#readers.delete(call.id);
-        this.#complete(call.id, call.command === INCREMENT_WITH_TTL ? unwrapSum(reply) : reply);
+        if (isCommit) this.#complete(call.id, toCommitOutcome(reply));
+        else this.#complete(call.id, call.command === INCREMENT_WITH_TTL ? unwrapSum(reply) : reply);
       },
     });
   }

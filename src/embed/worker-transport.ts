@@ -1,4 +1,5 @@
 /** The transport of a bucket over an embedded node: each call is one command in a packet to the node's thread (`packet.ts`). */
+import { encodeCommitOperations } from '../base/encoding/commit-operations.js';
 import { invariant, QuoinError } from '../base/errors.js';
 import { toExpiryDate } from '../base/expiry-date.js';
 import { restOfRange, toKeyRange } from '../base/key-range.js';
@@ -19,7 +20,7 @@ import type { LockQueueRequest, LockTicket } from '../client/locks/lock-queue.js
 import type { InvalidationBatch } from '../client/near-cache/changed-keys.js';
 import { unlessAborted } from '../client/signals.js';
 import { type ApplicationClock, SYSTEM_CLOCK } from '../client/timers.js';
-import type { TransactionStep } from '../client/transactions/step.js';
+import { type TransactionStep, toCommitOperations } from '../client/transactions/step.js';
 import { encodeCondition } from '../commands/internal/condition.js';
 import { encodeDeleteArguments } from '../commands/internal/quoin-delete.js';
 import { encodePutArguments } from '../commands/internal/quoin-put.js';
@@ -85,26 +86,6 @@ const WATCH_MS = Buffer.from(String(MAX_WAIT_MS));
 
 function encodeText(value: string | number): Buffer {
   return Buffer.from(String(value));
-}
-
-function encodeWrite(write: TransactionStep['write']): Buffer[] {
-  if (write === undefined) return [NOTHING, NOTHING];
-  if (write === 'delete') return [encodeText(write), NOTHING];
-  return [encodeText(write.ttlMs === undefined ? 'put' : `put ${write.ttlMs}`), write.value];
-}
-
-/** `transaction-steps.ts` describes the format. */
-function encodeStep({ key, expected, write, commands, newTtlMs, range }: TransactionStep): Buffer[] {
-  if (range !== undefined)
-    return [NOTHING, encodeText('range'), range.from, range.to ?? NOTHING, encodeText(range.count)];
-  return [
-    key,
-    encodeText(expected ?? ''),
-    ...encodeWrite(write),
-    encodeText(commands.length),
-    ...commands.flatMap(({ name, args }) => [encodeText(name), encodeText(args.length), ...args]),
-    encodeText(newTtlMs ?? ''),
-  ];
 }
 
 function decodeEntry(reply: CallResult): Entry | undefined {
@@ -215,10 +196,9 @@ export class WorkerTransport implements BucketTransport {
     fencingToken?: number,
     signal?: AbortSignal,
   ): Promise<true> {
-    const replies = await this.#send('quoin.exec', steps.flatMap(encodeStep), signal, {
-      token: fencingToken,
-    });
-    if (replies === null) throw new QuoinError('CONDITION_FAILED', 'a key of the transaction has changed');
+    const operations = encodeCommitOperations(toCommitOperations(steps));
+    const outcome = await this.#send('quoin.exec', [operations], signal, { token: fencingToken });
+    if (outcome !== 1) throw new QuoinError('CONDITION_FAILED', 'a key of the transaction has changed');
     return true;
   }
 

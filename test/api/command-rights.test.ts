@@ -57,7 +57,7 @@ const EQUIVALENTS: readonly (readonly [ours: string, theirs: string])[] = [
 
 /** Rights that every user has, and rights to what Redis does not offer. */
 const WITHOUT_EQUIVALENT =
-  /^(client\|(errors|node|quorum)|sentinel(\|.*)?|quoin\.(backup|digest|raiseversion|supervisor|(bucket|cluster)(\|.*)?))$/;
+  /^(client\|(errors|node|quorum)|sentinel(\|.*)?|quoin\.(backup|commit|digest|raiseversion|supervisor|(bucket|cluster)(\|.*)?))$/;
 
 interface Comparison {
   readonly ours: Example;

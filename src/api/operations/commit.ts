@@ -1,6 +1,6 @@
 /**
  * Commits conditions and commands on keys of one slot as one entry of the log. No command runs if a condition fails or the fencing
- * token has lost its lock.
+ * token has lost its lock. A commit that has only conditions is a linearizable read instead.
  */
 
 import { QuoinError } from '../../base/errors.js';
@@ -8,8 +8,16 @@ import { getKeyMapping } from '../../base/key-mapping.js';
 import { LIMITS } from '../../base/limits.js';
 import { quoinAtomic } from '../../commands/internal/quoin-atomic.js';
 import { quoinCheckRange } from '../../commands/internal/quoin-check-range.js';
-import { encodeTransaction } from '../../commands/internal/transaction.js';
+import { quoinVersion } from '../../commands/internal/quoin-version.js';
+import { quoinExec } from '../../commands/internal/scripts/quoin-exec.js';
+import { quoinExecRo, READ_CONDITIONS_LEVEL } from '../../commands/internal/scripts/quoin-exec-ro.js';
+import {
+  encodeTransaction,
+  type TransactionCommand,
+  type WatchedKey,
+} from '../../commands/internal/transaction.js';
 import { EMPTY } from '../../keyspace/arguments.js';
+import { getReplication } from '../../keyspace/replication-kinds/index.js';
 import { ErrorReply, isArrayReply, NullArray, type Reply } from '../../keyspace/reply.js';
 import { checkWriteBytes } from '../../keyspace/reply-admission.js';
 import type { BucketDescription } from '../../keyspace/types.js';
@@ -18,10 +26,10 @@ import { checkFencingSupport } from './fencing.js';
 import {
   checkKeySize,
   type EntryLimits,
+  executeCommand,
   type Gateway,
   type PreparedCommand,
   type SubmitOptions,
-  submit,
   toQuoinError,
   unexpectedReply,
 } from './gateway.js';
@@ -37,6 +45,8 @@ export interface CommitStep {
 interface CommitOptions extends Pick<SubmitOptions, 'session' | 'fencingToken'> {
   /** Whether a command that fails undoes the others. This needs level 3. */
   readonly rollsBack?: boolean;
+  /** Whether even a commit that has only conditions goes through the log. */
+  readonly needsLog?: boolean;
   /** Returns the protocol's own message for a step whose key is in another slot than the first. */
   readonly describeCrossSlot?: (index: number) => string;
 }
@@ -87,17 +97,41 @@ export function encodeCommit(
       describeCrossSlot?.(stray) ?? 'the keys of a transaction must live in one slot',
     );
   const bucketId = bucket.id;
-  const watched = steps.flatMap(({ key, version }) =>
-    version === undefined ? [] : { bucketId, key, version },
-  );
-  const commands = steps.flatMap((step) =>
-    step.commands.map(({ definition, args }) => ({ bucketId, definition, args })),
-  );
+  const watched: WatchedKey[] = [];
+  const commands: TransactionCommand[] = [];
+  for (const step of steps) {
+    if (step.version !== undefined) watched.push({ bucketId, key: step.key, version: step.version });
+    for (const { definition, args } of step.commands) commands.push({ bucketId, definition, args });
+  }
   // Encoding copies the arguments, so their size is checked first.
   const tooLarge = checkWriteBytes(commands.reduce((sum, { args }) => sum + sizeOfArguments(args), 0));
   if (tooLarge !== undefined) return tooLarge;
   if (rollsBack === true) commands.unshift({ bucketId, definition: quoinAtomic, args: [routingKey] });
   return encodeTransaction(routingKey, watched, commands, fencingToken);
+}
+
+function hasOnlyConditions({ commands }: CommitStep): boolean {
+  return commands.every(({ definition }) => definition === quoinVersion || definition === quoinCheckRange);
+}
+
+/** Returns the store command for a commit at the cluster's `level`. Throws `QuoinError`. */
+export function buildCommit(
+  bucket: BucketDescription,
+  steps: readonly CommitStep[],
+  level: number,
+  options: CommitOptions,
+): PreparedCommand {
+  const args = encodeCommit(bucket, steps, options);
+  if (args instanceof ErrorReply) throw toQuoinError(args);
+  const mayRead =
+    level >= READ_CONDITIONS_LEVEL && options.needsLog !== true && getReplication(bucket).linearizable;
+  if (mayRead && steps.length > 0 && steps.every(hasOnlyConditions)) {
+    const readArgs = [...steps.map(({ key }) => key), args[1]!];
+    // A larger request is sent in chunks, which are writes.
+    if (sizeOfArguments(readArgs) <= LIMITS.maxWholeValueBytes)
+      return { definition: quoinExecRo, args: readArgs };
+  }
+  return { definition: quoinExec, args };
 }
 
 /** Resolves to the replies of each step's commands, which may be errors, or to undefined if a condition failed. */
@@ -107,9 +141,9 @@ export async function commitSteps(
   steps: readonly CommitStep[],
   options: CommitOptions = {},
 ): Promise<Reply[][] | undefined> {
-  const args = encodeCommit(bucket, steps, options);
-  if (args instanceof ErrorReply) throw toQuoinError(args);
-  const reply = await submit(gateway, 'quoin.exec', bucket, args, { session: options.session });
+  const command = buildCommit(bucket, steps, gateway.node.status.level.inUse, options);
+  const session = command.definition.isWrite ? options.session : undefined;
+  const reply = await executeCommand(gateway, bucket, command, { session });
   if (reply instanceof NullArray) return undefined;
   // A retry gets the reply of its first attempt, which over the Redis protocol was a command outside a transaction.
   const replies = options.session === undefined || isArrayReply(reply) ? reply : [reply];

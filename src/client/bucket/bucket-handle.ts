@@ -251,12 +251,8 @@ export class BucketHandle implements Bucket, TransactionalBucket, CollectionComm
     }
   }
 
-  async commit(
-    steps: readonly TransactionStep[],
-    options: ChangeOptions,
-    isMergeable?: boolean,
-  ): Promise<boolean> {
-    const outcome = this.transport.commit(steps, parseFencingToken(options), options.signal, isMergeable);
+  async commit(steps: readonly TransactionStep[], options: ChangeOptions): Promise<boolean> {
+    const outcome = this.transport.commit(steps, parseFencingToken(options), options.signal);
     if (isAnyRunTracked())
       for (const { key } of steps.filter(isWritingStep)) noteOuterWrite(this, key, outcome);
     return (await unlessConditionFails(outcome)) ?? false;

@@ -70,16 +70,8 @@ export interface BucketTransport extends LockQueues, Pick<CollectionCommandRunne
     signal?: AbortSignal,
   ): Promise<KeyCallResult<Name>>;
   runCommand(command: CollectionCommand, fencingToken?: number, signal?: AbortSignal): Promise<PlainReply>;
-  /**
-   * Applies all steps atomically. Rejects with CONDITION_FAILED if a key does not have the expected version. With `isMergeable`, the
-   * transport may send them together with other commits.
-   */
-  commit(
-    steps: readonly TransactionStep[],
-    fencingToken?: number,
-    signal?: AbortSignal,
-    isMergeable?: boolean,
-  ): Promise<true>;
+  /** Applies all steps atomically. Rejects with CONDITION_FAILED if a key does not have the expected version. */
+  commit(steps: readonly TransactionStep[], fencingToken?: number, signal?: AbortSignal): Promise<true>;
   readTraits(signal?: AbortSignal): Promise<BucketTraits>;
   /** Reads a page of keys; without a cursor, the first one. */
   listKeys(prefix: Buffer, limit: number, cursor?: string, signal?: AbortSignal): Promise<Page<Buffer>>;

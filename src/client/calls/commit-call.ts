@@ -1,68 +1,78 @@
-/** Commits a transaction as one list of operations. Resolves when all are applied, and rejects with CONDITION_FAILED when none is. */
+/**
+ * Commits a transaction as one list of operations. Resolves when all are applied, and rejects with CONDITION_FAILED when none is.
+ * It is sent as `QUOIN.COMMIT`, or over HTTP if it is large, the node lacks that command, or there is no connection.
+ */
 
+import {
+  type CommitOperation,
+  encodeCommitOperations,
+  estimateCommitBytes,
+  isCheckOperation,
+} from '../../base/encoding/commit-operations.js';
 import type { JsonObject } from '../../base/encoding/json-values.js';
 import { QuoinError } from '../../base/errors.js';
-import { computeSlot } from '../../base/slots.js';
-import type { TransactionStep } from '../transactions/step.js';
+import { LIMITS } from '../../base/limits.js';
+import { type TransactionStep, toCommitOperations } from '../transactions/step.js';
 import type { Attempt } from '../transport/attempts.js';
 import type { HttpRequest, HttpResponse } from '../transport/http-exchange.js';
-import { HttpApiCall, type Transports } from './call.js';
+import type { RespValue } from '../transport/resp-reader.js';
+import { encodeBulkString, type RequestWriter } from '../transport/resp-writer.js';
+import { REQUEST_ID_ARG_COUNT, type WriteRequestId } from '../transport/write-sessions.js';
+import { type Transports, unexpectedResponse } from './call.js';
 import { encodeJsonBytes } from './http-encoding.js';
+import { type EncodedBucketArgs, KeyCall, TOKEN_OPTION, VALUE_TOO_LONG } from './key-call.js';
 import { operationsRequest, parseResults } from './operation-call.js';
 
 /** Matches how a node of an earlier release rejects the operations and fields that it does not know. */
 const UNKNOWN_TO_NODE = /^\[\d+\]\.(op: must be one of|keepTtl: unknown key)/;
+const COMMAND = encodeBulkString('QUOIN.COMMIT');
 
-function toOperation({ key, expected, write }: TransactionStep): JsonObject {
-  const condition = expected === 'absent' ? { ifAbsent: true } : { ifVersion: expected };
-  // Deleting a key that is expected to be absent needs only the check.
-  if (write === undefined || (write === 'delete' && expected === 'absent'))
-    return { op: 'check', key: encodeJsonBytes(key), ...condition };
-  if (write === 'delete') return { op: 'delete', key: encodeJsonBytes(key), ...condition };
-  const { value, ttlMs } = write;
-  const expiry =
-    ttlMs === 'keep' ? { keepTtl: true } : { ttl: ttlMs === undefined ? undefined : `${ttlMs}ms` };
-  return { op: 'put', key: encodeJsonBytes(key), value: encodeJsonBytes(value), ...expiry, ...condition };
+function toJsonCondition(version: number | undefined): JsonObject {
+  return version === 0 ? { ifAbsent: true } : { ifVersion: version };
 }
 
-function toOperations(step: TransactionStep): JsonObject[] {
-  const { range, newTtlMs } = step;
-  if (range !== undefined)
-    return [
-      {
-        op: 'checkRange',
-        from: encodeJsonBytes(range.from),
-        to: range.to && encodeJsonBytes(range.to),
-        count: range.count,
-      },
-    ];
-  const commands: JsonObject[] = step.commands.map(({ name, args }) => ({
-    op: 'command',
-    key: encodeJsonBytes(step.key),
-    name,
-    args: args.map(encodeJsonBytes),
-  }));
-  if (newTtlMs !== undefined)
-    commands.push({ op: 'touch', key: encodeJsonBytes(step.key), ttl: `${newTtlMs}ms` });
-  return step.expected === undefined && step.write === undefined
-    ? commands
-    : [toOperation(step), ...commands];
-}
-
-export class CommitCall extends HttpApiCall<true> {
-  readonly slot: number;
-  readonly #bucket: string;
-  readonly #request: HttpRequest;
-
-  constructor(bucket: string, steps: readonly TransactionStep[], fencingToken: number | undefined) {
-    super();
-    this.slot = steps[0] === undefined ? 0 : computeSlot(steps[0].key);
-    this.#bucket = bucket;
-    this.#request = operationsRequest(bucket, steps.flatMap(toOperations), { token: fencingToken });
+function toJsonOperation(operation: CommitOperation): JsonObject {
+  const { op } = operation;
+  const key = encodeJsonBytes(operation.key);
+  switch (op) {
+    case 'check':
+    case 'delete':
+      return { op, key, ...toJsonCondition(operation.version) };
+    case 'put': {
+      const { value, ttlMs, version } = operation;
+      const expiry =
+        ttlMs === 'keep' ? { keepTtl: true } : { ttl: ttlMs === undefined ? undefined : `${ttlMs}ms` };
+      return { op, key, value: encodeJsonBytes(value), ...expiry, ...toJsonCondition(version) };
+    }
+    case 'touch':
+      return { op, key, ttl: `${operation.ttlMs}ms` };
+    case 'command':
+      return { op, key, name: operation.name, args: operation.args.map(encodeJsonBytes) };
+    case 'checkRange':
+      return { op, from: key, to: encodeJsonBytes(operation.to), count: operation.count };
   }
+}
 
-  override get bucket(): string {
-    return this.#bucket;
+export class CommitCall extends KeyCall<true> {
+  readonly #operations: readonly CommitOperation[];
+  readonly #fencingToken: number | undefined;
+  readonly #isWrite: boolean;
+  /** A large commit is encoded only for HTTP. */
+  readonly #encoded: Buffer | undefined;
+  #request: HttpRequest | undefined;
+
+  constructor(
+    bucketArgs: EncodedBucketArgs,
+    steps: readonly TransactionStep[],
+    fencingToken: number | undefined,
+  ) {
+    super(bucketArgs, steps[0]?.key ?? '');
+    const operations = toCommitOperations(steps);
+    this.#operations = operations;
+    this.#fencingToken = fencingToken;
+    this.#isWrite = !operations.every(isCheckOperation);
+    if (estimateCommitBytes(operations) <= LIMITS.maxPipelinedValueBytes)
+      this.#encoded = encodeCommitOperations(operations);
   }
 
   override get operation(): string {
@@ -70,14 +80,43 @@ export class CommitCall extends HttpApiCall<true> {
   }
 
   get isWrite(): boolean {
-    return true;
+    return this.#isWrite;
   }
 
-  get sizeBytes(): number {
-    return this.#request.body?.length ?? 0;
+  override get sizeBytes(): number {
+    return (this.#encoded ?? this.request().body)?.length ?? 0;
+  }
+
+  override get isPipelined(): boolean {
+    return this.#encoded !== undefined && super.isPipelined;
+  }
+
+  write(writer: RequestWriter, requestId: WriteRequestId | undefined): void {
+    writer.begin(
+      3 + (this.#fencingToken === undefined ? 0 : 2) + (requestId === undefined ? 0 : REQUEST_ID_ARG_COUNT),
+    );
+    writer.encoded(COMMAND);
+    writer.encoded(this.bucketArgs.bucket);
+    writer.bytes(this.#encoded!);
+    if (this.#fencingToken !== undefined) {
+      writer.encoded(TOKEN_OPTION);
+      writer.number(this.#fencingToken);
+    }
+    requestId?.write(writer);
+  }
+
+  decodeReply(value: RespValue): true | typeof VALUE_TOO_LONG {
+    if (value === 1) return true;
+    // The node leaves this commit to HTTP, as it does with a long value.
+    if (value === null) return VALUE_TOO_LONG;
+    if (value !== 0) throw unexpectedResponse('no outcome of the commit');
+    throw new QuoinError('CONDITION_FAILED', 'a key of the transaction has changed');
   }
 
   request(): HttpRequest {
+    this.#request ??= operationsRequest(this.bucket, this.#operations.map(toJsonOperation), {
+      token: this.#fencingToken,
+    });
     return this.#request;
   }
 

@@ -139,13 +139,9 @@ export class NearBucket extends BucketHandle {
     return await runTransaction(bucket, work, options);
   }
 
-  override async commit(
-    steps: readonly TransactionStep[],
-    options: ChangeOptions,
-    isMergeable?: boolean,
-  ): Promise<boolean> {
+  override async commit(steps: readonly TransactionStep[], options: ChangeOptions): Promise<boolean> {
     const written = steps.filter(isWritingStep).map(({ key }) => toCacheKey(key));
-    return await this.#cache.write(written, () => this.#source.commit(steps, options, isMergeable));
+    return await this.#cache.write(written, () => this.#source.commit(steps, options));
   }
 
   /** Collections are not cached, but a write may create a key that the cache knows as absent. */

@@ -50,8 +50,6 @@ export class TransactionBuffer {
   hasConflict = false;
   /** Whether the run has read a collection or a range, which takes several requests. */
   hasCompoundRead = false;
-  /** Whether the commit may share a request with others, which needs a bucket whose keys live together. */
-  isMergeable = false;
   /** The ranges that the run has asked for, however far it has read them. */
   readonly requestedRanges: KeyRange[] = [];
   readonly #ranges: TransactionStep[] = [];

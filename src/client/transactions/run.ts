@@ -38,7 +38,7 @@ export type TransactionWork<Result> = (tx: Transaction) => Result | Promise<Resu
 
 export interface TransactionalBucket extends BucketIdentity, TransactionSource {
   /** Applies all steps atomically. Resolves to false if a key does not have the expected version. */
-  commit(steps: readonly TransactionStep[], options: ChangeOptions, isMergeable?: boolean): Promise<boolean>;
+  commit(steps: readonly TransactionStep[], options: ChangeOptions): Promise<boolean>;
 }
 
 function explainCrossSlot(steps: readonly TransactionStep[]): QuoinError {
@@ -203,7 +203,7 @@ class TransactionRunner<Result> {
     }
   }
 
-  async #commit({ steps, hasConflict, hasCompoundRead, isMergeable }: TransactionBuffer): Promise<boolean> {
+  async #commit({ steps, hasConflict, hasCompoundRead }: TransactionBuffer): Promise<boolean> {
     if (hasConflict) return false;
     // A single read is atomic by itself and needs no commit.
     if (steps.length < (hasCompoundRead ? 1 : 2) && !steps.some(isWritingStep)) return true;
@@ -215,7 +215,7 @@ class TransactionRunner<Result> {
     }
     if (this.#rangeReservation === undefined && this.#writes.length > 0) await this.#reserveRanges([]);
     try {
-      return await this.#bucket.commit(steps, this.#options, isMergeable);
+      return await this.#bucket.commit(steps, this.#options);
     } catch (error) {
       throw hasErrorCode(error, 'CROSS_SLOT') ? explainCrossSlot(steps) : error;
     }

@@ -1,4 +1,5 @@
 /** What a transaction commits for one key, or for one range that it has read. */
+import type { CommitOperation } from '../../base/encoding/commit-operations.js';
 import type { KeyRange } from '../../base/key-range.js';
 
 export interface TransactionStep {
@@ -23,4 +24,29 @@ export function isWritingStep({ write, commands, newTtlMs }: TransactionStep): b
 
 export function isReadingStep({ expected, range }: TransactionStep): boolean {
   return expected !== undefined || range !== undefined;
+}
+
+function toKeyOperation({ key, expected, write }: TransactionStep): CommitOperation {
+  const version = expected === 'absent' ? 0 : expected;
+  if (typeof write === 'object') return { op: 'put', key, version, value: write.value, ttlMs: write.ttlMs };
+  // Deleting a key that is expected to be absent needs only the check.
+  return { op: write === undefined || version === 0 ? 'check' : 'delete', key, version };
+}
+
+export function toCommitOperations(steps: readonly TransactionStep[]): CommitOperation[] {
+  const operations: CommitOperation[] = [];
+  for (const step of steps) {
+    const { key, range, newTtlMs } = step;
+    if (range !== undefined)
+      operations.push({
+        op: 'checkRange',
+        key: range.from,
+        to: range.to ?? Buffer.alloc(0),
+        count: range.count,
+      });
+    if (step.expected !== undefined || step.write !== undefined) operations.push(toKeyOperation(step));
+    for (const { name, args } of step.commands) operations.push({ op: 'command', key, name, args });
+    if (newTtlMs !== undefined) operations.push({ op: 'touch', key, ttlMs: newTtlMs });
+  }
+  return operations;
 }

@@ -70,7 +70,6 @@ export function transactOnBuffer<Result>(
     (tx) => {
       const buffer = TRANSACTION_BUFFERS.get(tx);
       invariant(buffer !== undefined, 'each transaction has a buffer');
-      buffer.isMergeable = true;
       return work(buffer, tx);
     },
     { signal, ...(token !== undefined && { token }) },

@@ -2,7 +2,7 @@
  * Sends calls to the cluster. It tracks the nodes, chooses one for each call, and retries on others until the call has an outcome
  * or times out.
  *
- * There are two transports. Calls on keys go over the Redis protocol straight to the leader of their slot, pipelined on one
+ * There are two transports. Calls on keys and commits go over the Redis protocol straight to the leader of their slot, pipelined on one
  * connection. All other calls go over HTTP. So do calls on keys while there is no such connection, when the value is long, or
  * when a node could not serve them.
  *
@@ -122,7 +122,7 @@ class CallInFlight<Result> implements PendingRespRequest {
     const call = this.#call;
     if (call instanceof KeyCall && call.isPipelined && this.#pipelinedAttempts++ < MAX_PIPELINED_ATTEMPTS) {
       const connection = this.#caller.links?.choose(call, nowMs);
-      if (connection !== undefined) {
+      if (connection !== undefined && (connection.takesCommits || !(call instanceof CommitCall))) {
         call.write(connection.begin(this), this.#attempts.requestId);
         return;
       }
@@ -134,7 +134,9 @@ class CallInFlight<Result> implements PendingRespRequest {
     if (this.#isDone) return;
     if (value instanceof RespError) {
       const failure = parseErrorReply(value);
-      const final = this.#attempts.recordRejection(failure);
+      // All values of a commit are one argument, which may exceed a limit that none of them does.
+      const mayFitHttp = this.#call instanceof CommitCall && failure.code === 'VALUE_TOO_LARGE';
+      const final = mayFitHttp ? undefined : this.#attempts.recordRejection(failure);
       if (final !== undefined) this.#fail(final);
       else if (failure.code === 'OVERTAKEN') this.#send(performance.now());
       else this.#tryNodes();

@@ -28,7 +28,6 @@ import { JoinLockQueueCall, LeaveLockQueueCall } from '../locks/lock-call.js';
 import type { LockQueueRequest, LockTicket } from '../locks/lock-queue.js';
 import { ChangedKeysCall, type InvalidationBatch } from '../near-cache/changed-keys.js';
 import { SYSTEM_CLOCK } from '../timers.js';
-import { CommitMerger } from '../transactions/commit-merger.js';
 import type { TransactionStep } from '../transactions/step.js';
 import type { CallDispatcher } from './call-dispatcher.js';
 
@@ -55,7 +54,6 @@ export class NetworkTransport implements BucketTransport {
   readonly clock = SYSTEM_CLOCK;
   readonly #args: EncodedBucketArgs;
   readonly #caller: CallDispatcher;
-  #merger: CommitMerger | undefined;
 
   constructor(name: string, caller: CallDispatcher) {
     this.name = name;
@@ -83,17 +81,8 @@ export class NetworkTransport implements BucketTransport {
     );
   }
 
-  commit(
-    steps: readonly TransactionStep[],
-    fencingToken?: number,
-    signal?: AbortSignal,
-    isMergeable = false,
-  ): Promise<true> {
-    if (isMergeable && fencingToken === undefined) {
-      this.#merger ??= new CommitMerger((merged, ending) => this.commit(merged, undefined, ending));
-      return this.#merger.commit(steps, signal);
-    }
-    return this.#caller.run(new CommitCall(this.name, steps, fencingToken), signal);
+  commit(steps: readonly TransactionStep[], fencingToken?: number, signal?: AbortSignal): Promise<true> {
+    return this.#caller.run(new CommitCall(this.#args, steps, fencingToken), signal);
   }
 
   async readTraits(signal?: AbortSignal): Promise<BucketTraits> {

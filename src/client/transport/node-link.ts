@@ -33,6 +33,8 @@ export async function handshake(client: RespClient, clusterId: string, login: Lo
   const node = await client.command('CLIENT', 'NODE');
   if (!Array.isArray(node) || String(node[1]) !== clusterId)
     throw new UnusableNodeError('the node belongs to another cluster');
+  // The run id and QUOIN.COMMIT came with the same release. An older node would log a warning about the command.
+  client.takesCommits = node[4] !== undefined;
   await client.command('CLIENT', 'ERRORS', 'CODES');
 }
 

@@ -81,6 +81,8 @@ const READ_BYTES = 64 * 1024;
 let readBuffer: Buffer | undefined;
 
 export class RespClient {
+  /** Whether the handshake has shown that the node has `QUOIN.COMMIT`. */
+  takesCommits = false;
   /** Resolves when the connection has ended. */
   readonly ended: Promise<void>;
   #end: () => void = () => undefined;

@@ -27,6 +27,7 @@ import { pubsub } from './pubsub/pubsub.js';
 import { psubscribe, ssubscribe, subscribe } from './pubsub/subscribe.js';
 import { punsubscribe, sunsubscribe, unsubscribe } from './pubsub/unsubscribe.js';
 import { quoinCall } from './quoin/quoin-call.js';
+import { quoinCommit } from './quoin/quoin-commit.js';
 import { quoinEntry } from './quoin/quoin-entry.js';
 import { quoinHold } from './quoin/quoin-hold.js';
 import { quoinHas, quoinIncrement, quoinKeyVersion, quoinTake, quoinTouch } from './quoin/quoin-on-key.js';
@@ -88,6 +89,7 @@ export const CONNECTION_COMMANDS: readonly ConnectionCommand[] = [
   punsubscribe,
   quit,
   quoinCall,
+  quoinCommit,
   quoinEntry,
   quoinHas,
   quoinHold,

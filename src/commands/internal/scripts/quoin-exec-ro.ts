@@ -1,18 +1,42 @@
 /**
  * quoin.exec-ro key [key ...] transaction -> the replies of a transaction that only reads
  *
- * The transaction is encoded as for `quoin.exec`. It has one bucket, and no conditions or scripts. The keys are those of its commands,
- * so it is routed and tracked like any read of several keys.
+ * The transaction is encoded as for `quoin.exec`. It has one bucket, and no scripts. The keys are those of its commands and conditions,
+ * so it is routed and tracked like any read of several keys. A failed condition gets the same reply as from `quoin.exec`.
  *
  * Invariant: all commands see one state at one time. If one of them needs the log, or more memory than there is, so does the whole.
  */
-import { DroppedReply, ErrorReply } from '../../../keyspace/reply.js';
+
+import { DroppedReply, ErrorReply, NULL_ARRAY, OK, type Reply } from '../../../keyspace/reply.js';
 import { isRejectedForMemory, rejectRead } from '../../../keyspace/reply-admission.js';
 import { CommandRejection } from '../../../types/collections/command-rejection.js';
-import { defineCommand } from '../../definition.js';
+import { defineCommand, type ExecutionContext } from '../../definition.js';
 import { ONE_KEY } from '../../shapes.js';
-import { parseTransaction } from '../transaction.js';
+import { LOCK_LOST, Locks } from '../locks.js';
+import { isRangeConditionMet, quoinCheckRange } from '../quoin-check-range.js';
+import { quoinVersion } from '../quoin-version.js';
+import { type DecodedTransaction, parseTransaction } from '../transaction.js';
 import { collectReplies } from './quoin-exec.js';
+
+/**
+ * Nodes of level 4 ignore conditions, so none are sent before this level. The receiver checks them at any level, because it may
+ * learn of the new level later than the sender.
+ */
+export const READ_CONDITIONS_LEVEL = 5;
+
+function checkConditions(
+  context: ExecutionContext,
+  { fencingToken, watched, commands }: DecodedTransaction,
+): Reply | undefined {
+  const { keyspace } = context;
+  if (fencingToken !== undefined && !new Locks(context).isHeldBy(fencingToken)) return LOCK_LOST;
+  const areMet =
+    watched.every(({ key, version }) => (keyspace.find(key)?.version ?? 0) === version) &&
+    commands.every(
+      ({ commandId, args }) => commandId !== quoinCheckRange.id || isRangeConditionMet(keyspace, args),
+    );
+  return areMet ? undefined : NULL_ARRAY;
+}
 
 export const quoinExecRo = defineCommand({
   ...ONE_KEY,
@@ -26,12 +50,19 @@ export const quoinExecRo = defineCommand({
   summary: 'Executes the commands of a transaction that only reads.',
   inEventualBuckets: 'joint-read',
   readsAnyKey: () => 'a transaction can scan its bucket',
-  execute({ control, bucketId = 0 }, args) {
+  execute(context, args) {
+    const { control, bucketId = 0 } = context;
     if (control === undefined)
       return ErrorReply.of('NOT_SUPPORTED', 'transactions need the state machine of a group');
     const transaction = parseTransaction(args.at(-1)!);
     if (transaction instanceof ErrorReply) return transaction;
+    const failure = checkConditions(context, transaction);
+    if (failure !== undefined) return failure;
     const replies = collectReplies(transaction.commands, (command) => {
+      // These two stand for conditions, and `control` runs no internal command as a read.
+      if (command.commandId === quoinCheckRange.id) return OK;
+      if (command.commandId === quoinVersion.id && command.args.length === 1)
+        return quoinVersion.execute(context, command.args);
       const reply = control.read(bucketId, command.commandId, command.args);
       if (reply instanceof ErrorReply && isRejectedForMemory(reply)) throw new CommandRejection(reply);
       return reply;
