@@ -1,9 +1,10 @@
 /**
- * An application in a process of its own: `application-main.js LIBRARY LOCATION`. The library is `sqlite`, or the URL of a build's entry.
+ * An application in a process of its own: `application-main.js LIBRARY LOCATION`. The library is `sqlite`, `bullmq`, or the URL of a build's entry.
  * Each line of its input is `setUp LOAD SECONDS`, `run LOAD SECONDS` or `close`. The first two get one line of JSON in reply.
  */
 import { createInterface } from 'node:readline';
 import type { open } from '../src/index.js';
+import { openBullMq } from './application/bullmq-loads.js';
 import { type ApplicationLoad, prepareQuoinLoads } from './application/loads.js';
 import { openSqlite } from './application/sqlite-loads.js';
 
@@ -14,8 +15,9 @@ interface OpenLibrary {
 
 async function openLibrary(library: string, location: string): Promise<OpenLibrary> {
   if (library === 'sqlite') return openSqlite(location);
+  if (library === 'bullmq') return openBullMq(Number(location));
   const store = await ((await import(library)) as { open: typeof open }).open(location);
-  return { loads: await prepareQuoinLoads(store.bucket()), close: () => store.close() };
+  return { loads: await prepareQuoinLoads(store.bucket()), close: () => Promise.resolve(store.close()) };
 }
 
 const opened = await openLibrary(process.argv[2]!, process.argv[3]!);

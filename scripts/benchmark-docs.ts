@@ -59,6 +59,8 @@ function renderSources(sections: readonly Section[], directory: string): string[
       const names = own.filter((result) => result.run === run).map(({ name }) => `\`${name}\``);
       return `- ${names.join(', ')}:\n  ${run}`;
     });
+    const peers = [...new Set(own.flatMap((result) => result.peers ?? []))];
+    if (peers.length > 0) runs.push(`- beside ${peers.join(', ')}`);
     return `Measured on ${machine}:\n\n${runs.join('\n')}`;
   });
 }

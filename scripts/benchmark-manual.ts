@@ -1,7 +1,8 @@
 /** The sections of `docs/benchmarks.md`. Their text holds for any figures, so that a new run needs no editing. */
 import { briefFootprint, briefRanges, briefScaleOut, briefSizes } from '../bench/compare/brief.js';
-import { failover, limits } from '../bench/compare/parts.js';
+import { limits } from '../bench/compare/parts.js';
 import { deployed } from '../bench/deployed/deployed.js';
+import { failover } from '../bench/failover/comparison.js';
 import { strings } from '../bench/strings/strings.js';
 import { SLOW_CORE_SHARE } from '../bench/support/slow-nodes.js';
 import { types } from '../bench/types/types.js';

@@ -1,10 +1,10 @@
 /** The summary of `docs/benchmarks.md`, whose first lines the README repeats. Every figure is computed from the stored results. */
 import { briefFootprint, briefRanges, briefScaleOut, briefSizes } from '../bench/compare/brief.js';
 import type { Part } from '../bench/compare/part.js';
-import { failover } from '../bench/compare/parts.js';
 import { storedResult } from '../bench/compare/results.js';
 import { formatMedian, type Rates } from '../bench/compare/rounds.js';
 import { deployed } from '../bench/deployed/deployed.js';
+import { failover } from '../bench/failover/comparison.js';
 import { ELEMENTS } from '../bench/ranges/collections.js';
 import { computeSpeedup } from '../bench/scale-out/figures.js';
 import { strings } from '../bench/strings/strings.js';

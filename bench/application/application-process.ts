@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { Load } from '../compare/rounds.js';
-import type { Tally } from '../compare/totals.js';
+import type { TalliedContender, Tally } from '../compare/totals.js';
 import { ROOT } from '../support/checkout.js';
 import { startProcess } from '../support/processes.js';
 import { QuoinCluster } from '../support/quoin-cluster.js';
@@ -79,4 +79,24 @@ export async function startOnCluster(script: string): Promise<ApplicationProcess
   const cluster = await QuoinCluster.start({ script });
   const url = cluster.nodes.map(({ resp }) => `redis://${resp}`).join();
   return await startWithStore(findPackageEntry(script), url, () => cluster.stop());
+}
+
+/** `loads` has the loads by the names of their rows. */
+export function toContender(
+  name: string,
+  warmUpSeconds: number,
+  startApplication: () => Promise<ApplicationProcess>,
+  loads: Readonly<Record<string, ApplicationLoadName>>,
+): TalliedContender {
+  return {
+    name,
+    warmUpSeconds,
+    async start() {
+      const application = await startApplication();
+      return {
+        loads: Object.entries(loads).map(([row, load]) => ({ ...application.toLoad(load), name: row })),
+        stop: () => application.stop(),
+      };
+    },
+  };
 }

@@ -52,27 +52,40 @@ function insertRow(
   return table.insert?.(row) ?? table.set(row);
 }
 
-/** The jobs do nothing, and are added before the clock starts. */
-function completeJobs(bucket: Bucket, concurrency: number): ApplicationLoad {
-  const queue = bucket.queue(`jobs-${concurrency}`, z.object({ to: z.string() }));
+interface JobLibrary {
+  add(count: number): Promise<unknown>;
+  work(onJob: () => void, onError: (error: unknown) => void): { stop(): Promise<void> };
+}
+
+/** The jobs do nothing. The clock runs from the first job to the last, so adding them and connecting the worker do not count. */
+export function completeJobs(library: JobLibrary): ApplicationLoad {
   let [rate, amount] = [0, 0];
   return {
     async setUp(seconds) {
       for (amount = 0; amount < Math.max(FIRST_JOBS, rate * seconds); amount += CALLERS)
-        await Promise.all(Array.from({ length: CALLERS }, () => queue.add({ to: 'ada' })));
+        await library.add(CALLERS);
     },
     async run() {
-      const startedMs = performance.now();
-      let worker: { stop(): Promise<void> } | undefined;
-      await new Promise<void>((resolve, onError) => {
-        let left = amount;
-        worker = queue.work(() => --left === 0 && resolve(), { concurrency, onError });
+      let worker: ReturnType<JobLibrary['work']> | undefined;
+      const weight = await new Promise<number>((resolve, reject) => {
+        let [count, startedMs] = [0, 0];
+        worker = library.work(() => {
+          if (++count === 1) startedMs = performance.now();
+          if (count === amount) resolve((performance.now() - startedMs) / 1000);
+        }, reject);
       }).finally(() => worker?.stop());
-      const weight = (performance.now() - startedMs) / 1000;
       rate = amount / weight;
       return { amount, weight };
     },
   };
+}
+
+function completeQuoinJobs(bucket: Bucket, concurrency: number): ApplicationLoad {
+  const queue = bucket.queue(`jobs-${concurrency}`, z.object({ to: z.string() }));
+  return completeJobs({
+    add: (length) => Promise.all(Array.from({ length }, () => queue.add({ to: 'ada' }))),
+    work: (onJob, onError) => queue.work(onJob, { concurrency, onError }),
+  });
 }
 
 /** Stores the rows and keys that the loads read, and returns the loads by name. */
@@ -133,8 +146,8 @@ export async function prepareQuoinLoads(bucket: Bucket) {
       }),
     ),
     update: repeatCall(CALLERS, () => users.update(0, (user) => ({ ...user, visits: user.visits + 1 }))),
-    'jobs-1': completeJobs(bucket, 1),
-    'jobs-50': completeJobs(bucket, CALLERS),
+    'jobs-1': completeQuoinJobs(bucket, 1),
+    'jobs-50': completeQuoinJobs(bucket, CALLERS),
   };
 }
 

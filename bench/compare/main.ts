@@ -16,6 +16,7 @@ const PACKAGE_FILES: Readonly<Record<string, string>> = {
   'redis-tools': '/usr/bin/redis-benchmark',
   'redis-server': '/usr/bin/redis-server',
   'etcd-server': '/usr/bin/etcd',
+  gcc: '/usr/bin/gcc',
   'golang-go': '/usr/bin/go',
   'golang-etcd-server-dev': '/usr/share/gocode/src/go.etcd.io/etcd/clientv3',
   'nats-server': '/usr/sbin/nats-server',

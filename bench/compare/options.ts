@@ -39,9 +39,9 @@ const MIN_SECONDS = 10;
 
 /** The defaults that decide how long a run takes. */
 const EFFORTS = {
-  quick: { rounds: 1, shortRounds: 1, writeSeconds: 0, seconds: 1, kills: 3, etcdKills: 1 },
-  manual: { rounds: 3, shortRounds: 14, writeSeconds: 60, seconds: 3, kills: 10, etcdKills: 5 },
-  full: { rounds: 5, shortRounds: 80, writeSeconds: 180, seconds: 10, kills: 30, etcdKills: 10 },
+  quick: { rounds: 1, shortRounds: 1, writeSeconds: 0, seconds: 1, kills: 1 },
+  manual: { rounds: 3, shortRounds: 14, writeSeconds: 60, seconds: 3, kills: 7 },
+  full: { rounds: 5, shortRounds: 80, writeSeconds: 180, seconds: 10, kills: 30 },
 } as const;
 
 const SYNC_MODES: readonly SyncMode[] = ['always', 'interval', 'never'];
@@ -215,7 +215,6 @@ export function parseCompareOptions(args: readonly string[]): CompareOptions | u
     warmUpRequests: countWarmUp(requests),
     clientRoundMs: quick ? 300 : 3000,
     kills: effort.kills,
-    etcdKills: effort.etcdKills,
     repairKeys: quick ? 4000 : 20_000,
     repairLimitMs: quick ? 8000 : 30_000,
     slowReplicaSeconds: quick ? 4 : 10,

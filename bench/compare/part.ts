@@ -1,6 +1,7 @@
 /** The interface of one benchmark, which is measured, stored and shown independently. To add one, add a line to `parts.ts`. */
 import type { Plot } from '../support/plot.js';
 import type { SystemName } from '../systems/system.js';
+import type { ComparedProgram } from '../systems/versions.js';
 import type { Table } from './table.js';
 import type { CompareOptions } from './types.js';
 
@@ -19,6 +20,8 @@ export interface Part<Figures = unknown> {
   readonly name: string;
   /** The systems that it measures if `--systems` has them. It needs their packages. */
   readonly systems?: readonly SystemName[];
+  /** The programs whose versions are stored with its figures. */
+  readonly peers?: readonly ComparedProgram[];
   /** Further Debian packages that it needs. */
   packages?(options: CompareOptions): readonly string[];
   /** Returns why the part is left out on this machine, if it is. That is not a failure, and its stored results stay. */

@@ -1,6 +1,7 @@
 /** The parts of the benchmarks beside the rates of `throughput.ts`, in the order in which they run. */
 
-import { application } from '../client/application.js';
+import { application } from '../application/queue.js';
+import { sqlite } from '../application/sqlite.js';
 import { clientRatesTable, measureClientRates } from '../client/client-rates.js';
 import { grpcRatesTable, measureGrpcRates } from '../client/grpc-rates.js';
 import { measureNearRates, nearRatesTable } from '../client/near-rates.js';
@@ -9,9 +10,7 @@ import { coldClients } from '../cold/cold-clients.js';
 import { deployed } from '../deployed/deployed.js';
 import { enginesTable, measureEngines } from '../engines/engines.js';
 import { EVALUATION } from '../evaluation/evaluation.js';
-import { startEtcdFailover } from '../failover/etcd.js';
-import { failoverTable, measureFailover, type Outages } from '../failover/failover.js';
-import { startQuoinFailover } from '../failover/quoin.js';
+import { failover } from '../failover/comparison.js';
 import { footprint } from '../footprint/footprint.js';
 import { growth } from '../growth/growth.js';
 import { limitsTable, measureLimits } from '../limits/limits.js';
@@ -30,12 +29,14 @@ import { scaleOut } from '../scale-out/scale-out.js';
 import { measureTlsRates, tlsRatesTable } from '../security/tls-rates.js';
 import { measureUserRates, userRatesTable } from '../security/user-rates.js';
 import { soak } from '../soak/soak.js';
+import { stalls } from '../stalls/stalls.js';
 import { strings } from '../strings/strings.js';
 import { tail } from '../tail/tail.js';
 import { sizes } from '../types/sizes.js';
 import { types } from '../types/types.js';
 import { valkey } from '../valkey/valkey.js';
 import { briefFootprint, briefRanges, briefScaleOut, briefSizes } from './brief.js';
+import { methodCheck } from './method.js';
 import type { Part } from './part.js';
 import { memoryEngine, simulator } from './programs.js';
 
@@ -62,33 +63,6 @@ export const repair = part({
   tables: repairTables,
 });
 
-export const failover = part({
-  name: 'failover',
-  systems: ['quoin', 'etcd'],
-  measure: async ({ options: { sync, systems, kills, etcdKills }, attempt, say }) => {
-    const outages: Outages = {};
-    const kill = async (
-      name: keyof Outages,
-      start: () => ReturnType<typeof startEtcdFailover>,
-      count: number,
-    ): Promise<void> => {
-      if (!systems.has(name)) return;
-      await attempt(`${name} failover`, async () => {
-        const all: number[] = [];
-        outages[name] = all;
-        await measureFailover(await start(), count, (outageMs) => {
-          all.push(outageMs);
-          say(`kill ${all.length}/${count}  ${name}  ${Math.round(outageMs)} ms`);
-        });
-      });
-    };
-    await kill('quoin', () => startQuoinFailover(sync), kills);
-    await kill('etcd', startEtcdFailover, etcdKills);
-    return outages;
-  },
-  tables: failoverTable,
-});
-
 export const near = part({
   name: 'near',
   measure: ({ options: { rounds, clientRoundMs: clientDurationMs }, say }) =>
@@ -105,6 +79,7 @@ export const tls = part({
 
 export const PARTS = [
   limits,
+  methodCheck,
   strings,
   types,
   sizes,
@@ -132,6 +107,7 @@ export const PARTS = [
     tables: slowReplicaTable,
   }),
   failover,
+  stalls,
   part({
     name: 'client',
     packages: () => ['redis-server', 'redis-tools'],
@@ -141,6 +117,7 @@ export const PARTS = [
   }),
   near,
   application,
+  sqlite,
   part({
     name: 'grpc',
     measure: ({ options: { rounds, clientRoundMs: clientDurationMs }, say }) =>

@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { VERSION } from '../../src/base/version.js';
 import { ROOT } from '../support/checkout.js';
 import { machineLine } from '../support/machine.js';
+import { listPeerVersions } from '../systems/versions.js';
 import { THROUGHPUT_MEASURES } from './measures.js';
 import type { Part } from './part.js';
 import { PARTS } from './parts.js';
@@ -20,6 +21,8 @@ export interface Results {
   readonly version: string;
   readonly machine: string;
   readonly command: string;
+  /** The names and versions of the other programs. */
+  readonly peers?: readonly string[];
   /** By the name of the part, or of a measure of throughput. */
   readonly figures: Readonly<Record<string, unknown>>;
   /** What failed or was skipped, with the reasons. */
@@ -39,16 +42,28 @@ export function createResults(
   missing: readonly string[],
 ): Results {
   const command = ['npm run bench', ...(args.length > 0 ? ['--', ...args] : [])].join(' ');
-  return { version: describeVersion(), machine: machineLine(), command, figures, missing };
+  const parts: readonly Part[] = PARTS;
+  const programs = new Set(parts.flatMap(({ name, peers = [] }) => (name in figures ? peers : [])));
+  return {
+    version: describeVersion(),
+    machine: machineLine(),
+    command,
+    peers: listPeerVersions([...programs]),
+    figures,
+    missing,
+  };
 }
 
 /** Overwrites the stored results of these benchmarks. */
-export function storeResults({ version, machine, command, figures }: Results, directory: string): void {
+export function storeResults(
+  { version, machine, command, peers, figures }: Results,
+  directory: string,
+): void {
   mkdirSync(directory, { recursive: true });
   for (const [name, measured] of Object.entries(figures))
     writeFileSync(
       join(directory, `${name}.json`),
-      `${JSON.stringify({ version, machine, command, figures: measured })}\n`,
+      `${JSON.stringify({ version, machine, command, peers, figures: measured })}\n`,
     );
 }
 
@@ -56,6 +71,7 @@ export interface StoredResult {
   readonly version: string;
   readonly machine: string;
   readonly command: string;
+  readonly peers?: readonly string[];
   readonly figures: unknown;
 }
 
@@ -77,13 +93,13 @@ function buildTables(figures: Results['figures']): Table[] {
 }
 
 export function renderResults(
-  { version, machine, command, figures, missing }: Results,
+  { version, machine, command, peers = [], figures, missing }: Results,
   format: 'text' | 'markdown',
 ): string {
   const isMarkdown = format === 'markdown';
   const bullet = isMarkdown ? '- ' : '  ';
   const sections = [
-    `Version: ${version}`,
+    `Version: ${[version, ...peers].join(', ')}`,
     `Machine: ${machine}`,
     `Command: ${isMarkdown ? `\`${command}\`` : command}`,
     ...buildTables(figures).map(isMarkdown ? renderMarkdownTable : renderTextTable),

@@ -75,7 +75,6 @@ export interface CompareOptions {
     readonly isAgainstItself: boolean;
   };
   readonly kills: number;
-  readonly etcdKills: number;
   /** Number of keys of the measure `repair`, and how long it waits for equal replicas. */
   readonly repairKeys: number;
   readonly repairLimitMs: number;

@@ -3,9 +3,12 @@ import { startProcess } from '../support/processes.js';
 import { buildEtcdLoad, EtcdCluster } from '../systems/etcd-cluster.js';
 import { type FailoverTarget, PROBE_INTERVAL_MS } from './failover.js';
 
-export async function startEtcdFailover(): Promise<FailoverTarget> {
+export async function startEtcdFailover(
+  flags: readonly string[],
+  signal: 'SIGKILL' | 'SIGSTOP',
+): Promise<FailoverTarget> {
   const program = await buildEtcdLoad();
-  const cluster = await EtcdCluster.start();
+  const cluster = await EtcdCluster.start(flags);
   return {
     prepare: async (onAcknowledged) => {
       await cluster.waitUntilHealthy();
@@ -24,7 +27,7 @@ export async function startEtcdFailover(): Promise<FailoverTarget> {
         parts: 1,
         // The probe is a separate process, so both use the wall clock of the machine.
         nowMs: () => performance.timeOrigin + performance.now(),
-        kill: () => void cluster.kill(victim),
+        kill: () => cluster.signal(victim, signal),
         restore: async () => {
           await probe.stop('SIGKILL');
           await cluster.kill(victim);

@@ -1,6 +1,6 @@
 /**
  * Measures how long writes stop after the death of a leader. Writes are sent to the surviving nodes at a fixed rate, regardless
- * of earlier answers (open loop). The leader is killed with SIGKILL. The outage lasts from that moment until the acknowledgement
+ * of earlier answers (open loop). The leader gets SIGKILL or SIGSTOP. The outage lasts from that moment until the acknowledgement
  * of the first write that was sent after it. A system with several leaders has recovered when everything that the dead node led
  * accepts writes again.
  */
@@ -12,6 +12,8 @@ import { waitFor } from '../support/wait.js';
 
 /** Interval between writes to one key. */
 export const PROBE_INTERVAL_MS = 5;
+/** The default of `cluster.leaderSilence`, which other systems get as their timer in a comparison. */
+export const LEADER_SILENCE_MS = 400;
 /** How long writes must succeed before a kill. */
 const STEADY_MS = 500;
 const OUTAGE_LIMIT_MS = 60_000;
@@ -84,7 +86,7 @@ export async function measureFailover(
 }
 
 /** In milliseconds, by system: one value for each kill. */
-export type Outages = Partial<Record<'quoin' | 'etcd', number[]>>;
+export type Outages = Record<string, number[]>;
 
 export function failoverTable(outages: Outages): Table[] {
   return [

@@ -69,7 +69,10 @@ class Probe {
   }
 }
 
-export async function startQuoinFailover(sync: SyncMode): Promise<FailoverTarget> {
+export async function startQuoinFailover(
+  sync: SyncMode,
+  signal: 'SIGKILL' | 'SIGSTOP',
+): Promise<FailoverTarget> {
   const cluster = await QuoinCluster.start({
     args: ['--restart', ...SPREAD_KEYS, '--set', `storage.sync=${sync}`],
   });
@@ -93,9 +96,10 @@ export async function startQuoinFailover(sync: SyncMode): Promise<FailoverTarget
       return {
         parts: keys.length,
         nowMs: () => performance.now(),
-        kill: () => process.kill(pid, 'SIGKILL'),
+        kill: () => process.kill(pid, signal),
         restore: async () => {
           probe.stop();
+          if (signal === 'SIGSTOP') process.kill(pid, 'SIGKILL');
           // The next round must not mistake the dead process for its replacement.
           await waitFor('the killed node is back', RECOVERY_LIMIT_MS, async () => {
             const currentPid = await cluster.fetchPid(victim);

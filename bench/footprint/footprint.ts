@@ -72,6 +72,7 @@ async function measureFootprint(
 
 export const footprint: Part<FootprintFigures> = {
   name: 'footprint',
+  peers: ['Redis'],
   systems: ['quoin', 'redis-replicated'],
   async measure({ options, attempt, say }) {
     const figures: FootprintFigures = { elements: options.typeElements, quoin: {}, redis: {} };

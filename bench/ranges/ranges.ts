@@ -206,6 +206,7 @@ function tabulateUnion({ unionMembers, union }: RangesFigures): Table[] {
 
 export const ranges: Part<RangesFigures> = {
   name: 'ranges',
+  peers: ['Redis'],
   packages: () => ['redis-server'],
   async measure(run) {
     const { timesCache, unionMembers } = run.options.ranges;

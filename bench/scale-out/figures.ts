@@ -2,8 +2,10 @@
 import { type Table, thousands } from '../compare/table.js';
 import type { Command } from '../load/pipelined-load.js';
 import type { Line, Plot } from '../support/plot.js';
-import { SLOW_CORE_SHARE } from '../support/slow-nodes.js';
 import { median } from '../support/statistics.js';
+
+/** Clusters of twelve and three such nodes fit on two cores together with their clients. */
+export const SCALE_OUT_CORE_SHARE = 0.1;
 
 export interface ScaleOutSample {
   readonly ratePerSecond: number;
@@ -21,6 +23,8 @@ export interface LoadFigures {
   readonly command: Command;
   readonly nodes: number;
   readonly samples: readonly ScaleOutSample[];
+  /** The cluster of the smallest size that was loaded at the same time. */
+  readonly baseline?: LoadFigures;
 }
 
 /** The real machine was the limit when the nodes used less than this of their share while it was busier than that. */
@@ -46,7 +50,7 @@ function groupByLoad(figures: readonly LoadFigures[]): LoadFigures[][] {
 }
 
 const computeRatio = (load: LoadFigures, smallest: LoadFigures): number =>
-  findMedian(load, 'ratePerSecond') / findMedian(smallest, 'ratePerSecond');
+  findMedian(load, 'ratePerSecond') / findMedian(load.baseline ?? smallest, 'ratePerSecond');
 
 /** Returns the rate of a command's first load in the largest cluster, as a multiple of that in the smallest. */
 export function computeSpeedup(figures: readonly LoadFigures[], command: Command): number {
@@ -87,7 +91,7 @@ export function buildScaleOutPlots(figures: readonly LoadFigures[]): Record<stri
   };
   const buildPlot = (what: string, command: Command): Plot => ({
     title: `${what} a second, as a multiple of the rate of ${sizes[0]} nodes`,
-    x: `nodes, each with ${SLOW_CORE_SHARE} of a core`,
+    x: `nodes, each with ${SCALE_OUT_CORE_SHARE} of a core`,
     lines: [
       ideal,
       ...groupByLoad(figures.filter((load) => load.command === command)).map(

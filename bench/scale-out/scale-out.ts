@@ -1,6 +1,9 @@
 /**
  * Throughput by the number of nodes, each of which is a slow machine of its own (`support/slow-nodes.ts`). Clients and keys grow with
  * the cluster, so every node has the same work at every size, and the ideal rate is proportional to the number of nodes.
+ *
+ * Each size is loaded at the same time as a cluster of the smallest size, and its ratio is to that one. A request costs less CPU time on
+ * cores that never go idle, so sizes that run one after the other would give ratios above the ideal.
  */
 import { cpus } from 'node:os';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -15,9 +18,15 @@ import {
 import { fetchRoutedTargets, type Route, type RoutedTarget } from '../load/routes.js';
 import { withCluster } from '../support/local-machine.js';
 import { processorSeconds } from '../support/single-node.js';
-import { SLOW_CORE_SHARE, SLOW_NODE_ENVIRONMENT, slowDownNodes } from '../support/slow-nodes.js';
+import { SLOW_NODE_ENVIRONMENT, slowDownNodes } from '../support/slow-nodes.js';
 import { waitFor } from '../support/wait.js';
-import { buildScaleOutPlots, buildScaleOutTable, type LoadFigures, type ScaleOutSample } from './figures.js';
+import {
+  buildScaleOutPlots,
+  buildScaleOutTable,
+  type LoadFigures,
+  SCALE_OUT_CORE_SHARE,
+  type ScaleOutSample,
+} from './figures.js';
 
 interface Load {
   readonly name: string;
@@ -87,14 +96,20 @@ async function takeSample(
   return {
     ratePerSecond: grown('replies') / grown('seconds'),
     processorMicros: (grown('nodeSeconds') * 1e6) / grown('replies'),
-    nodeUtilization: grown('nodeSeconds') / grown('seconds') / pids.length / SLOW_CORE_SHARE,
+    nodeUtilization: grown('nodeSeconds') / grown('seconds') / pids.length / SCALE_OUT_CORE_SHARE,
     machineUtilization: 1 - grown('idleSeconds') / grown('seconds'),
   };
 }
 
-async function measureCluster(cluster: MachineCluster, { options, say }: Run): Promise<LoadFigures[]> {
-  const { keysPerNode, warmUpRequests, onlyLoad } = options.scaleOut;
-  const loads = LOADS.filter(({ name }) => onlyLoad === undefined || name === onlyLoad);
+type LoadRunner = <T>(load: Load, observe: (countReplies: () => number) => Promise<T>) => Promise<T>;
+
+/** Warms a cluster up at full speed, and returns the function that loads it. */
+async function prepareCluster(
+  cluster: MachineCluster,
+  loads: readonly Load[],
+  { options, say }: Run,
+): Promise<LoadRunner> {
+  const { keysPerNode, warmUpRequests } = options.scaleOut;
   const nodes = cluster.nodes.length;
   // The leaders do not change, so the requests are encoded once, and the nodes are hardly idle between two loads.
   const requests = new Map<Load, readonly NodeRequests[]>();
@@ -103,39 +118,69 @@ async function measureCluster(cluster: MachineCluster, { options, say }: Run): P
       load,
       encodePipelines(await findTargets(cluster, load.route), [load.command], keysPerNode * nodes),
     );
-  const runLoad = async <T>(load: Load, observe: (countReplies: () => number) => Promise<T>): Promise<T> => {
+  const runLoad: LoadRunner = async (load, observe) => {
     await findTargets(cluster);
     return await withPipelinedLoad(requests.get(load)!, load, observe);
   };
-
   say(`  warming up ${nodes} nodes`);
   for (let pass = 0; pass < WARM_UP_PASSES; pass++)
     for (const load of loads)
       await runLoad(load, async (countReplies) => {
         while (countReplies() < (warmUpRequests * nodes) / WARM_UP_PASSES) await delay(WARM_UP_POLL_MS);
       });
+  return runLoad;
+}
 
-  const pids = await slowDownNodes(cluster);
-  const samples = new Map(loads.map((load) => [load, [] as ScaleOutSample[]]));
-  for (let round = 1; round <= options.rounds; round++)
-    for (const [load, taken] of samples) {
-      const sample = await runLoad(load, (countReplies) => takeSample(pids, options.loadMs, countReplies));
-      taken.push(sample);
-      const figures = `${Math.round(sample.ratePerSecond)} a second, ${sample.processorMicros.toFixed(1)} µs`;
-      say(`  ${nodes} nodes, round ${round}: ${load.command} ${load.name}: ${figures}`);
+async function measurePair(large: MachineCluster, small: MachineCluster, run: Run): Promise<LoadFigures[]> {
+  const {
+    rounds,
+    loadMs,
+    scaleOut: { onlyLoad },
+  } = run.options;
+  const loads = LOADS.filter(({ name }) => onlyLoad === undefined || name === onlyLoad);
+  const [loadLarge, loadSmall] = [
+    await prepareCluster(large, loads, run),
+    await prepareCluster(small, loads, run),
+  ];
+  const [largePids, smallPids] = [await slowDownNodes(large), await slowDownNodes(small)];
+  const pairs = new Map(loads.map((load) => [load, [] as [ScaleOutSample, ScaleOutSample][]]));
+  for (let round = 1; round <= rounds; round++)
+    for (const [load, taken] of pairs) {
+      const pair = await loadLarge(load, (countLarge) =>
+        loadSmall(load, (countSmall) =>
+          Promise.all([takeSample(largePids, loadMs, countLarge), takeSample(smallPids, loadMs, countSmall)]),
+        ),
+      );
+      taken.push(pair);
+      const rates = pair.map(({ ratePerSecond }) => Math.round(ratePerSecond)).join(' beside ');
+      run.say(`  ${large.nodes.length} nodes, round ${round}: ${load.command} ${load.name}: ${rates}`);
     }
-  return [...samples].map(([{ name, command }, taken]) => ({ name, command, nodes, samples: taken }));
+  return [...pairs].flatMap(([{ name, command }, taken]) => {
+    const baseline = { name, command, nodes: small.nodes.length, samples: taken.map(([, sample]) => sample) };
+    return [
+      baseline,
+      { name, command, nodes: large.nodes.length, samples: taken.map(([sample]) => sample), baseline },
+    ];
+  });
 }
 
 export const scaleOut: Part<LoadFigures[]> = {
   name: 'scale-out',
   measure: async (run) => {
+    const [smallest = 0, ...larger] = run.options.scaleOut.nodeCounts;
+    if (larger.length === 0) throw new Error('--nodes needs at least two sizes');
+    const toSetup = (length: number) => ({
+      plan: () => Array.from({ length }, () => ({ machine: 0, settings: () => SETTINGS })),
+      environment: { ...SLOW_NODE_ENVIRONMENT, QUOIN_BENCH_CORE_SHARE: String(SCALE_OUT_CORE_SHARE) },
+      say: run.say,
+    });
     const figures: LoadFigures[] = [];
-    for (const length of run.options.scaleOut.nodeCounts)
-      await run.attempt(`scale-out with ${length} nodes`, async () => {
-        const plan = () => Array.from({ length }, () => ({ machine: 0, settings: () => SETTINGS }));
-        const setup = { plan, environment: SLOW_NODE_ENVIRONMENT, say: run.say };
-        figures.push(...(await withCluster(setup, (cluster) => measureCluster(cluster, run))));
+    for (const size of larger)
+      await run.attempt(`scale-out with ${size} nodes`, async () => {
+        const pair = await withCluster(toSetup(size), (large) =>
+          withCluster(toSetup(smallest), (small) => measurePair(large, small, run)),
+        );
+        figures.push(...pair.filter(({ nodes }) => figures.length === 0 || nodes === size));
       });
     return figures;
   },

@@ -106,6 +106,7 @@ function comparePair(run: Run, { ours, theirs, start }: (typeof PAIRS)[number]):
 
 export const strings: Part<ComparedRates> = {
   name: 'strings',
+  peers: ['etcd', 'Redis'],
   systems: PAIRS.flatMap(({ ours, theirs }) => [ours.name, theirs.name]),
   async measure(run) {
     const { method, rates, cpuMicros } = await comparePair(run, PAIRS[0]);

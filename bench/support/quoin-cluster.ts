@@ -39,6 +39,8 @@ export interface ClusterOptions {
   readonly script?: string;
   /** Use these ports instead of free ones. */
   readonly basePort?: number;
+  /** Further variables for the nodes. */
+  readonly environment?: Readonly<Record<string, string>>;
   readonly readyTimeoutMs?: number;
 }
 
@@ -75,14 +77,18 @@ export class QuoinCluster {
   static async start(options: ClusterOptions = {}): Promise<QuoinCluster> {
     const count = options.nodes ?? 3;
     const basePort = options.basePort ?? (await freeBasePort(quoinPortOffsets(count)));
-    const supervisor = await startProcess(options.program ?? process.execPath, [
-      options.script ?? QUOIN,
-      'up',
-      '--json',
-      ...['--nodes', String(count), '--base-port', String(basePort)],
-      ...(options.directory === undefined ? ['--ephemeral'] : ['--dir', options.directory]),
-      ...(options.args ?? []),
-    ]);
+    const supervisor = await startProcess(
+      options.program ?? process.execPath,
+      [
+        options.script ?? QUOIN,
+        'up',
+        '--json',
+        ...['--nodes', String(count), '--base-port', String(basePort)],
+        ...(options.directory === undefined ? ['--ephemeral'] : ['--dir', options.directory]),
+        ...(options.args ?? []),
+      ],
+      { environment: options.environment ?? {} },
+    );
     try {
       const line = await supervisor.line(
         (text) => text.startsWith('{"ready":true'),

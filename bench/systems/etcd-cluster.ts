@@ -17,18 +17,20 @@ export class EtcdCluster {
   readonly endpoints: readonly string[];
   readonly #directory: TemporaryDirectory;
   readonly #basePort: number;
+  readonly #flags: readonly string[];
   readonly #processes: (RunningProcess | undefined)[] = [];
 
-  private constructor(directory: TemporaryDirectory, basePort: number) {
+  private constructor(directory: TemporaryDirectory, basePort: number, flags: readonly string[]) {
+    this.#flags = flags;
     this.#directory = directory;
     this.#basePort = basePort;
     this.endpoints = Array.from({ length: NODES }, (_, index) => `127.0.0.1:${basePort + index}`);
   }
 
-  static async start(): Promise<EtcdCluster> {
+  static async start(flags: readonly string[] = []): Promise<EtcdCluster> {
     const offsets = Array.from({ length: NODES }, (_, index) => [index, PEER_OFFSET + index]).flat();
     const basePort = await freeBasePort(offsets);
-    const cluster = new EtcdCluster(temporaryDirectory('quoin-bench-etcd-'), basePort);
+    const cluster = new EtcdCluster(temporaryDirectory('quoin-bench-etcd-'), basePort, flags);
     try {
       for (let index = 0; index < NODES; index++) await cluster.startNode(index);
       await cluster.waitUntilHealthy();
@@ -51,6 +53,7 @@ export class EtcdCluster {
         ...['--advertise-client-urls', `http://${this.endpoints[index]}`],
         ...['--initial-cluster', members, '--initial-cluster-token', `bench-${this.#basePort}`],
         ...['--logger', 'zap', '--log-level', 'error'],
+        ...this.#flags,
       ],
       // On arm64, etcd starts only with this variable. Other platforms ignore it.
       { environment: process.arch === 'arm64' ? { ETCD_UNSUPPORTED_ARCH: 'arm64' } : {} },
@@ -80,6 +83,10 @@ export class EtcdCluster {
       }
       return undefined;
     });
+  }
+
+  signal(index: number, signal: NodeJS.Signals): void {
+    this.#processes[index]?.kill(signal);
   }
 
   async kill(index: number): Promise<void> {

@@ -24,6 +24,7 @@ interface Servers {
 async function startServers(
   program: string,
   buildArgs: (index: number, basePort: number) => readonly string[],
+  environment: Readonly<Record<string, string>> = {},
 ): Promise<Servers> {
   const offsets = [0, 1, 2].flatMap((index) => [index, CLUSTER_BUS_OFFSET + index]);
   const basePort = await freeBasePort(offsets);
@@ -46,7 +47,7 @@ async function startServers(
             ...['--appenddirname', `aof-${index}`, '--dbfilename', `dump-${index}.rdb`],
             ...buildArgs(index, basePort),
           ],
-          { directory: directory.path },
+          { directory: directory.path, environment },
         ),
       );
     }
@@ -92,13 +93,18 @@ export async function startRedisCluster(): Promise<RunningSystem & { readonly po
 /** Also returns the port of the master. `program` may be another server with the options of Redis. */
 export async function startReplicated(
   program = 'redis-server',
+  environment: Readonly<Record<string, string>> = {},
 ): Promise<RunningSystem & { readonly port: number }> {
-  const servers = await startServers(program, (index, basePort) => [
-    ...['--appendonly', 'yes', '--appendfsync', 'always'],
-    // By default the master waits five seconds for more replicas before their first sync.
-    ...['--repl-diskless-sync-delay', '0'],
-    ...(index === 0 ? [] : ['--replicaof', `127.0.0.1 ${basePort}`]),
-  ]);
+  const servers = await startServers(
+    program,
+    (index, basePort) => [
+      ...['--appendonly', 'yes', '--appendfsync', 'always'],
+      // By default the master waits five seconds for more replicas before their first sync.
+      ...['--repl-diskless-sync-delay', '0'],
+      ...(index === 0 ? [] : ['--replicaof', `127.0.0.1 ${basePort}`]),
+    ],
+    environment,
+  );
   const port = servers.ports[0]!;
   try {
     await waitFor('both Redis replicas follow', START_TIMEOUT_MS, async () => {

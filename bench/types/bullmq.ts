@@ -27,6 +27,9 @@ interface BullMqPackage {
   readonly Worker: new (name: string, work: () => Promise<void>, options: object) => JobWorker;
 }
 
+export const loadBullMq = (): BullMqPackage =>
+  createRequire(join(PACKAGES_FOLDER, 'package.json'))('bullmq') as BullMqPackage;
+
 let queueCount = 0;
 
 /** Each call uses a new queue, whose jobs are added before the clock starts. It starts when `untimedCount` further jobs are completed. */
@@ -37,7 +40,7 @@ export async function measureJobRate(
   untimedCount = 0,
 ): Promise<number> {
   await installPackages();
-  const { Queue, Worker } = createRequire(join(PACKAGES_FOLDER, 'package.json'))('bullmq') as BullMqPackage;
+  const { Queue, Worker } = loadBullMq();
   const name = `bench-${++queueCount}`;
   const connection = { host: '127.0.0.1', port };
   const queue = new Queue(name, { connection });

@@ -93,6 +93,7 @@ function listContenders(options: CompareOptions): TalliedContender[] {
 
 export const types: Part<ComparedRates> = {
   name: 'types',
+  peers: ['Redis', 'BullMQ'],
   systems: ['quoin', 'redis-replicated'],
   measure: (run) => compareRates(run, listContenders(run.options)),
   tables: (figures) =>

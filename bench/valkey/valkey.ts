@@ -2,15 +2,13 @@
  * The part `valkey`: writes that two of three servers have synced before the client continues. Valkey has two replicas,
  * `appendfsync always` and WAITAOF after each write. Quoin has three nodes and the bucket `default`. One generator loads both.
  */
-import { existsSync } from 'node:fs';
-import { delimiter, join } from 'node:path';
 import type { Part } from '../compare/part.js';
 import { type Load, tabulateRatios } from '../compare/rounds.js';
 import { type ComparedRates, compareRates, type TalliedContender, type Tally } from '../compare/totals.js';
 import { type DataType, fillTo, formatNumber, VALUE } from '../support/elements.js';
-import { runProcess } from '../support/processes.js';
 import { QuoinCluster } from '../support/quoin-cluster.js';
 import { startReplicated } from '../systems/redis.js';
+import { listPeerVersions } from '../systems/versions.js';
 import { CLIENTS, measureDurableWrites } from './durable-writes.js';
 
 const PROGRAM = 'valkey-server';
@@ -35,18 +33,15 @@ function createLoads(findPort: () => Promise<number>, needsWaitAof: boolean, key
   ];
 }
 
-async function readVersion(): Promise<string> {
-  const output = await runProcess(PROGRAM, ['--version']);
-  return /\bv=(\S+)/.exec(output)?.[1] ?? output.trim();
+export function findReasonToSkipValkey(): string | undefined {
+  return listPeerVersions(['Valkey']).length > 0 ? undefined : `${PROGRAM} is not on the PATH`;
 }
 
 export const valkey: Part<ValkeyFigures> = {
   name: 'valkey',
+  peers: ['Valkey'],
   packages: () => ['redis-tools'],
-  findReasonToSkip: () =>
-    (process.env.PATH ?? '').split(delimiter).some((folder) => existsSync(join(folder, PROGRAM)))
-      ? undefined
-      : `${PROGRAM} is not on the PATH`,
+  findReasonToSkip: findReasonToSkipValkey,
   async measure(run) {
     const { seconds, sync, overwrittenKeys: keys } = run.options;
     const ours: TalliedContender = {
@@ -61,7 +56,7 @@ export const valkey: Part<ValkeyFigures> = {
       },
     };
     const theirs: TalliedContender = {
-      name: `valkey ${await readVersion()}`,
+      name: listPeerVersions(['Valkey']).join().toLowerCase(),
       warmUpSeconds: seconds / 2,
       start: async () => {
         const servers = await startReplicated(PROGRAM);

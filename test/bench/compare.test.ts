@@ -458,11 +458,12 @@ describe('Debian packages', () => {
   const ETCD = 'etcd-server golang-etcd-server-dev golang-go';
   const ALL = `${ETCD} nats-server ${REDIS}`;
   const MEASURES_BY_PACKAGES = {
-    '': 'limits scale-out scale-out-brief disk latency shards shards-unsynced optimizations repair slow-replica near application grpc memory simulator ring-load growth scale soak cold cold-clients restart',
+    '': 'limits scale-out scale-out-brief disk latency shards shards-unsynced optimizations repair slow-replica near sqlite grpc memory simulator ring-load growth scale soak cold cold-clients restart',
     [TOOLS]:
-      'set-plain get-plain set-plain-pipelined engines users tls sizes sizes-brief valkey minimal deployed tail release',
+      'set-plain get-plain set-plain-pipelined engines users tls sizes sizes-brief valkey minimal deployed tail release method',
     [REDIS]:
-      'set-pipelined get-pipelined script-hot script-spread types footprint footprint-brief client moving',
+      'set-pipelined get-pipelined script-hot script-spread types footprint footprint-brief client moving application',
+    [`gcc ${TOOLS}`]: 'stalls',
     'redis-server': 'ranges ranges-brief',
     [`${ETCD} ${TOOLS}`]: 'failover',
     [`${ETCD} ${REDIS}`]: 'strings',
@@ -478,7 +479,7 @@ describe('Debian packages', () => {
   });
 
   test.each([
-    ['--quick', ALL],
+    ['--quick', ALL.replace(' ', ' gcc ')],
     ['--only set,failover --systems quoin', TOOLS],
     ['--only set --systems nats', 'nats-server'],
     ['--only growth --engines lmdb', ''],

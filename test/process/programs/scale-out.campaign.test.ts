@@ -6,10 +6,12 @@ import { requireTools } from '../../support/tools.js';
 
 requireTools('redis-benchmark', 'redis-cli');
 
-test('a short run measures every load on three slow nodes', async () => {
-  const options = parseCompareOptions(['--quick', '--nodes', '3'])!;
+test('a short run measures every load on three and four slow nodes', async () => {
+  const options = parseCompareOptions(['--quick'])!;
   const figures = await scaleOut.measure({ options, say: () => {}, attempt: (_what, work) => work() });
-  expect(figures.map(({ command, name }) => `${command} ${name}`)).toEqual([
+  expect(
+    figures.filter(({ baseline }) => baseline?.nodes === 3).map(({ command, name }) => `${command} ${name}`),
+  ).toEqual([
     'SET raft',
     'SET raft, through any node',
     'SET mencius',

@@ -1,0 +1,79 @@
+/** The part `sqlite`: a table with two indexes in a directory, beside `node:sqlite`. Both sync each commit. */
+import { isBuiltin } from 'node:module';
+import { join } from 'node:path';
+import type { Part } from '../compare/part.js';
+import { tabulateRatios } from '../compare/rounds.js';
+import { type ComparedRates, compareRates } from '../compare/totals.js';
+import { QUOIN } from '../support/checkout.js';
+import { sumFileBytes } from '../support/idle.js';
+import { temporaryDirectory } from '../support/temporary-directory.js';
+import {
+  findPackageEntry,
+  startApplicationProcess,
+  startOnDirectory,
+  toContender,
+} from './application-process.js';
+import { BULK_ROWS, CALLERS, PAGE_ROWS, STORED_ROWS } from './loads.js';
+
+const LIBRARIES = { quoin: findPackageEntry(QUOIN), sqlite: 'sqlite' };
+const LOADS = {
+  get: 'row-1',
+  [`get, ${CALLERS} callers`]: 'row',
+  [`page of ${PAGE_ROWS} by an index`]: 'page',
+  insert: 'insert-1',
+  [`insert, ${CALLERS} callers`]: 'insert',
+  [`${BULK_ROWS} inserts in a transaction`]: 'bulk',
+} as const;
+
+export interface SqliteFigures extends ComparedRates {
+  readonly rows: number;
+  readonly diskBytes: Readonly<Record<keyof typeof LIBRARIES, number>>;
+}
+
+/** Returns the size of a closed store with this many rows. */
+async function measureDiskBytes(library: string, rows: number): Promise<number> {
+  const directory = temporaryDirectory('quoin-bench-application-');
+  try {
+    const application = await startApplicationProcess(library, join(directory.path, 'data'));
+    try {
+      for (let stored = STORED_ROWS; stored < rows; stored += BULK_ROWS)
+        await application.toLoad('bulk').run(0);
+    } finally {
+      await application.stop();
+    }
+    return sumFileBytes(directory.path);
+  } finally {
+    await directory.remove();
+  }
+}
+
+export const sqlite: Part<SqliteFigures> = {
+  name: 'sqlite',
+  peers: ['SQLite'],
+  findReasonToSkip: () => (isBuiltin('node:sqlite') ? undefined : 'node:sqlite needs Node.js 22.13 or later'),
+  async measure(run) {
+    const { seconds, overwrittenKeys: rows } = run.options;
+    const contenders = Object.entries(LIBRARIES).map(([name, library]) =>
+      toContender(name, 3 * seconds, () => startOnDirectory(library), LOADS),
+    );
+    const compared = await compareRates(run, contenders);
+    const diskBytes = {
+      quoin: await measureDiskBytes(LIBRARIES.quoin, rows),
+      sqlite: await measureDiskBytes(LIBRARIES.sqlite, rows),
+    };
+    return { ...compared, rows, diskBytes };
+  },
+  tables: ({ method, rates, cpuMicros, rows, diskBytes }) => [
+    ...tabulateRatios(`Calls a second: ${method}`, rates, 'quoin', 'sqlite', cpuMicros),
+    {
+      title: 'MB on disk after closing',
+      rows: [
+        ['', ...Object.keys(diskBytes)],
+        [
+          `${rows.toLocaleString('en-US')} rows`,
+          ...Object.values(diskBytes).map((bytes) => (bytes / 1e6).toFixed(1)),
+        ],
+      ],
+    },
+  ],
+};

@@ -1,0 +1,50 @@
+/**
+ * The part `method` checks `totals.ts` on Quoin against itself. Two equal clusters must get equal rates, and short runs must not give
+ * a higher rate than one long run, in which a cluster has the machine to itself and no pause for its checkpoints.
+ */
+import { fillTo, formatNumber, VALUE } from '../support/elements.js';
+import { QuoinCluster } from '../support/quoin-cluster.js';
+import { CLIENTS, measureDurableWrites } from '../valkey/durable-writes.js';
+import type { Part } from './part.js';
+import { type Rates, tabulateRatios, warmUpLoads } from './rounds.js';
+import { compareRates, type TalliedContender } from './totals.js';
+
+async function startWriter(keys: number): ReturnType<TalliedContender['start']> {
+  const cluster = await QuoinCluster.start();
+  const nextWrite = () => ['SET', `key:${formatNumber(Math.floor(Math.random() * keys))}`, VALUE];
+  const load = {
+    name: 'SET',
+    prepare: async () => await fillTo(await cluster.findLeaderPort(), 'string', 'key', keys),
+    run: async (seconds: number) =>
+      await measureDurableWrites(
+        { port: await cluster.findLeaderPort(), needsWaitAof: false, nextWrite },
+        seconds,
+      ),
+  };
+  return { loads: [load], stop: () => cluster.stop() };
+}
+
+export const methodCheck: Part<Rates> = {
+  name: 'method',
+  packages: () => ['redis-tools'],
+  async measure(run) {
+    const { seconds, shortRuns, overwrittenKeys } = run.options;
+    const first = { name: 'first', warmUpSeconds: 4 * seconds, start: () => startWriter(overwrittenKeys) };
+    const { rates } = await compareRates(run, [first, { ...first, name: 'second' }]);
+    const alone = await first.start();
+    try {
+      await warmUpLoads(run, first, alone.loads);
+      const { amount, weight } = await alone.loads[0]!.run(Math.max(seconds, shortRuns.writeSeconds));
+      const [short, long] = ['short runs of another cluster', 'one long run'];
+      const measured = rates.first?.SET ?? [];
+      return {
+        'short runs': { [short]: measured, [long]: measured },
+        control: { [short]: rates.second?.SET ?? [], [long]: [amount / weight] },
+      };
+    } finally {
+      await alone.stop();
+    }
+  },
+  tables: (rates) =>
+    tabulateRatios(`Quoin beside itself: SET a second by ${CLIENTS} clients`, rates, 'short runs', 'control'),
+};
