@@ -530,7 +530,7 @@ export class QuoinError extends Error {
   declare readonly key?: string | Uint8Array;
   /** The stored text, if a JSON handle could not read it. The error is then an `InvalidValueError`. */
   declare readonly raw?: string;
-  /** The unique index, if a CONDITION_FAILED means that another row of a table has the same value. */
+  /** The unique index, or `primary key`, if a CONDITION_FAILED means that another row of a table has the same value. */
   declare readonly duplicate?: { readonly table: string; readonly index: string };
   constructor(
     code: ErrorCode,

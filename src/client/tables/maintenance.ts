@@ -85,6 +85,8 @@ export async function prepareTable(table: TableParts, signal: AbortSignal | unde
       async (held) => await migrateTable(table, await openCatalog(), held),
       { signal },
     );
+  // A catalog that was just written has a new version. With that in the cache, the first insert reads nothing.
+  await openCatalog();
   // The sample only warns, so a user who may not list keys can still prepare.
   await sampleRows(table, signal).catch(() => undefined);
 }

@@ -1,6 +1,7 @@
 /** The handles of a table, inside and outside a transaction. Their methods are described in `types.ts`. */
+
 import { checkBucketOptions, checkCallback, parseKeptTtl } from '../bucket/arguments.js';
-import type { Entry, JsonChange } from '../bucket/bucket.js';
+import type { JsonChange } from '../bucket/bucket.js';
 import type { Changes } from '../bucket/changes.js';
 import type { CallOptions, ChangeOptions } from '../bucket/inputs.js';
 import type { StandardSchema } from '../json/standard-schema.js';
@@ -14,6 +15,7 @@ import {
   transactOnBuffer,
 } from '../transactions/structures.js';
 import { encodeRows, setInBatches } from './batches.js';
+import { CatalogCache } from './catalog-cache.js';
 import { checkTableRows } from './check.js';
 import { type TableDeclaration, TableLayout } from './layout.js';
 import { clearTable, dropTable, dropTableIndex, prepareTable, rewriteTable } from './maintenance.js';
@@ -29,12 +31,8 @@ import type {
   TableShape,
   TransactionTable,
 } from './types.js';
-import { type RowTtl, type TableParts, TableWriter } from './writer.js';
-
-type RunWrite = <Result>(
-  work: (writer: TableWriter) => Promise<Result>,
-  options: ChangeOptions | undefined,
-) => Promise<Result>;
+import { UpdateQueue } from './update-queue.js';
+import { type RowTtl, type RunTableWrite, type TableParts, TableWriter } from './writer.js';
 
 const CONCURRENT_ROW_READS = 100;
 
@@ -50,19 +48,11 @@ function markHandled<Result>(encoding: Promise<Result>): Promise<Result> {
 }
 
 /** Runs each write as a transaction of its own, whose first run assumes that the catalog is as an earlier write has found it. */
-function createWriteRunner(parts: TableParts): RunWrite {
-  const { catalogKey } = parts.layout;
-  let catalog: Entry | undefined;
+function createWriteRunner(parts: TableParts): RunTableWrite {
   return (work, options) => {
-    let runs = 0;
-    const run = async (buffer: TransactionBuffer) => {
-      const isFirstRun = runs++ === 0;
-      if (isFirstRun && catalog !== undefined) buffer.assume(catalogKey, catalog);
-      else {
-        const stored = await buffer.readShared(catalogKey);
-        catalog = stored?.version === undefined ? undefined : { ...stored, version: stored.version };
-      }
-      return await work(new TableWriter(parts, buffer, isFirstRun));
+    const run = (buffer: TransactionBuffer) => {
+      parts.catalogs.assume(buffer);
+      return work(new TableWriter(parts, buffer, buffer.isFirstRun));
     };
     return transactOnBuffer(parts.bucket, run, options);
   };
@@ -71,12 +61,15 @@ function createWriteRunner(parts: TableParts): RunWrite {
 class TableRows<Shape extends TableShape> implements TransactionTable<Shape> {
   protected readonly parts: TableParts;
   readonly #reader: TableReader;
-  readonly #write: RunWrite;
+  readonly #write: RunTableWrite;
+  /** A transaction has none, because it commits its own updates. */
+  readonly #updates: UpdateQueue | undefined;
 
-  constructor(parts: TableParts, source: RowSource, write: RunWrite) {
+  constructor(parts: TableParts, source: RowSource, write: RunTableWrite, updates?: UpdateQueue) {
     this.parts = parts;
     this.#reader = new TableReader(parts.layout, parts.format, source);
     this.#write = write;
+    this.#updates = updates;
   }
 
   get(key: unknown, options?: CallOptions): Promise<Shape['row'] | undefined> {
@@ -98,6 +91,11 @@ class TableRows<Shape extends TableShape> implements TransactionTable<Shape> {
       entries: (options) => this.#reader.entries(index, options),
       count: (options) => this.#reader.count(index, options),
     };
+  }
+
+  async insert(row: Shape['input'], options?: RowWriteOptions): Promise<Shape['row']> {
+    const [ttlMs, encoding] = [parseRowTtl(options), markHandled(this.parts.format.encode(row))];
+    return await this.#write(async (writer) => await writer.insert(await encoding, ttlMs), options);
   }
 
   async set(row: Shape['input'], options?: RowWriteOptions): Promise<void> {
@@ -123,7 +121,8 @@ class TableRows<Shape extends TableShape> implements TransactionTable<Shape> {
     checkCallback('the change of a row', change);
     const ttlMs = parseRowTtl(options) ?? (options?.keepTtl === false ? undefined : 'keep');
     const id = encodeWholeTuple(this.parts.layout.key, key);
-    return await this.#write((writer) => writer.update(id, change, ttlMs), options);
+    const work = (writer: TableWriter) => writer.update(id, change, ttlMs);
+    return await (this.#updates?.run(id, work, options) ?? this.#write(work, options));
   }
 
   async delete(key: unknown, options?: ChangeOptions): Promise<boolean> {
@@ -145,14 +144,20 @@ export class BucketTable<Shape extends TableShape> extends TableRows<Shape> impl
     options: TableDeclaration,
   ) {
     const layout = new TableLayout(name, options);
-    const parts = { bucket, layout, format: new RowFormat(layout, schema, options) };
+    const parts = {
+      bucket,
+      layout,
+      format: new RowFormat(layout, schema, options),
+      catalogs: new CatalogCache(layout),
+    };
     const source: RowSource = {
       batchSize: CONCURRENT_ROW_READS,
       // A near cache could hide a row from its index, so reads pass it by.
       read: (key, signal) => bucket.transport.call('getEntry', key, {}, signal),
       list: (range, signal) => bucket.entries({ ...range, signal }),
     };
-    super(parts, source, createWriteRunner(parts));
+    const write = createWriteRunner(parts);
+    super(parts, source, write, new UpdateQueue(write));
     this.name = name;
     this.bucketName = bucket.name;
     this.#schema = schema;

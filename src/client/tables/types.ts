@@ -122,6 +122,11 @@ export interface UniqueIndex<Row, Fields> extends TableIndex<Row, Fields> {
  * Inside a transaction, `signal` and `token` belong to the transaction.
  */
 export interface TransactionTable<Shape extends TableShape> extends UniqueIndex<Shape['row'], Shape['key']> {
+  /**
+   * Adds a row, and returns it as it is read, with its defaults. Rejects with CONDITION_FAILED and `duplicate` if its primary key or
+   * a unique value exists. In a transaction the commit may be the first to notice; the callback then runs again, and this rejects.
+   */
+  insert(row: Shape['input'], options?: RowWriteOptions): Promise<Shape['row']>;
   /** Adds a row, or replaces the one with its primary key. */
   set(row: Shape['input'], options?: RowWriteOptions): Promise<void>;
   /** Validates all rows, then sets them in their order. It is atomic only inside a transaction, and commits batches otherwise. */
@@ -131,6 +136,7 @@ export interface TransactionTable<Shape extends TableShape> extends UniqueIndex<
   /**
    * Changes a row atomically and returns it, or undefined if there is none. `change` is synchronous, and may run several times.
    * A field that it changes is input for the schema. The others are not transformed again.
+   * Outside a transaction, concurrent calls on one row may share a commit, which a watch sees as one change.
    */
   update(
     key: RowKey<Shape['row'], Shape['key']>,

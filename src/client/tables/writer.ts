@@ -6,7 +6,9 @@
  * - a write makes all its checks before it buffers anything, so a callback may catch its error and go on;
  * - an entry does not expire before its row.
  */
+
 import { invariant, QuoinError } from '../../base/errors.js';
+import type { ChangeOptions } from '../bucket/inputs.js';
 import { hasErrorCode } from '../bucket/key-errors.js';
 import { InvalidValueError } from '../json/invalid-value-error.js';
 import { findDifferingPath } from '../json/values.js';
@@ -14,6 +16,7 @@ import { warn } from '../known-options.js';
 import type { TransactionBuffer } from '../transactions/buffer.js';
 import { checkStructureBucket, type StructureBucket } from '../transactions/structures.js';
 import type { TransactionEntry } from '../transactions/types.js';
+import type { CatalogCache } from './catalog-cache.js';
 import {
   areIndexesEqual,
   type ListedIndex,
@@ -32,7 +35,14 @@ export interface TableParts {
   readonly bucket: StructureBucket;
   readonly layout: TableLayout;
   readonly format: RowFormat;
+  readonly catalogs: CatalogCache;
 }
+
+/** Runs `work` in the caller's transaction, or in one of its own. */
+export type RunTableWrite = <Result>(
+  work: (writer: TableWriter) => Promise<Result>,
+  options: ChangeOptions | undefined,
+) => Promise<Result>;
 
 /** A write that reaches the buffer once its call has made all checks. Without an entry it deletes. */
 interface StagedWrite {
@@ -42,6 +52,8 @@ interface StagedWrite {
 
 /** An entry that is written after its row lives this much longer, because the client's clock may be ahead of the cluster's. */
 const CLOCK_MARGIN_MS = 3_600_000;
+/** No index has a space in its name. */
+const PRIMARY_KEY = 'primary key';
 
 /** A row that is older than an index may have values that no key can hold: too long ones, or malformed text. */
 export function isUnindexable(error: unknown): error is QuoinError {
@@ -57,27 +69,33 @@ export class TableWriter {
   readonly #bucket: StructureBucket;
   readonly #layout: TableLayout;
   readonly #format: RowFormat;
+  readonly #catalogs: CatalogCache;
   readonly #buffer: TransactionBuffer;
   readonly #assumesFree: boolean;
   #staged: Map<string, StagedWrite> | undefined;
 
   /** With `assumesFree`, only the commit checks that a new unique value is free, which saves a round trip. A rerun must read it. */
-  constructor({ bucket, layout, format }: TableParts, buffer: TransactionBuffer, assumesFree = false) {
+  constructor(
+    { bucket, layout, format, catalogs }: TableParts,
+    buffer: TransactionBuffer,
+    assumesFree = false,
+  ) {
     this.#assumesFree = assumesFree;
     this.#bucket = bucket;
     this.#layout = layout;
     this.#format = format;
+    this.#catalogs = catalogs;
     this.#buffer = buffer;
   }
 
   async readCatalog(): Promise<TableCatalog> {
-    return this.#layout.parseCatalog((await this.#buffer.readShared(this.#layout.catalogKey))?.value);
+    return this.#catalogs.parse(this.#buffer, await this.#buffer.readShared(this.#layout.catalogKey));
   }
 
   /** Creates the catalog if it is missing. */
   async openCatalog(): Promise<TableCatalog> {
     const stored = await this.#buffer.readShared(this.#layout.catalogKey);
-    const catalog = this.#layout.parseCatalog(stored?.value);
+    const catalog = this.#catalogs.parse(this.#buffer, stored);
     if (stored === undefined) {
       await checkStructureBucket(this.#bucket, 'table', this.#buffer.signal);
       this.saveCatalog(catalog);
@@ -91,8 +109,7 @@ export class TableWriter {
 
   /** Fetches the catalog in the same round trip. */
   async readRow(id: string): Promise<TransactionEntry | undefined> {
-    const { rowPrefix, catalogKey } = this.#layout;
-    const [row] = await Promise.all([this.#read(rowPrefix + id), this.#buffer.readShared(catalogKey)]);
+    const [row] = await Promise.all([this.#read(this.#layout.rowPrefix + id), this.readCatalog()]);
     return row;
   }
 
@@ -113,6 +130,36 @@ export class TableWriter {
     await this.#stage(async () => {
       for (const row of rows) await this.#put(row, await this.#readForWrite(row.id), ttlMs);
     });
+  }
+
+  /** A first run leaves the checks to the commit. If they fail, the rerun reads, because an entry may have outlived its row. */
+  async insert(row: EncodedRow, ttlMs: RowTtl): Promise<object> {
+    if (this.#buffer.isFirstRun) {
+      this.#catalogs.assume(this.#buffer);
+      if (this.#insertUnread(row, await this.openCatalog(), ttlMs)) return row.value;
+    }
+    if (await this.setIfAbsent(row, ttlMs)) return row.value;
+    const { name, rowPrefix } = this.#layout;
+    const error = new QuoinError('CONDITION_FAILED', `row ${quoteTuple(row.id)} of table '${name}' exists`, {
+      key: rowPrefix + row.id,
+      remedy: 'Choose another primary key, or replace the row with set.',
+    });
+    throw Object.assign(error, { duplicate: { table: name, index: PRIMARY_KEY } });
+  }
+
+  #insertUnread({ id, stored }: EncodedRow, catalog: TableCatalog, ttlMs: RowTtl): boolean {
+    const layout = this.#layout;
+    layout.checkPrepared(catalog);
+    this.#warnOfUnbuilt(catalog.indexes);
+    const writes = [
+      { key: Buffer.from(layout.rowPrefix + id), value: toRowBytes(stored), mustBeAbsent: true },
+    ];
+    const value = Buffer.from(JSON.stringify(id));
+    for (const index of catalog.indexes) {
+      const key = layout.toEntryKey(index, id, stored);
+      if (key !== undefined) writes.push({ key: Buffer.from(key), value, mustBeAbsent: index.isUnique });
+    }
+    return this.#buffer.setUnread(writes, ttlMs === 'keep' ? undefined : ttlMs);
   }
 
   async setIfAbsent(row: EncodedRow, ttlMs: RowTtl): Promise<boolean> {
@@ -236,8 +283,8 @@ export class TableWriter {
   }
 
   async #readForWrite(id: string): Promise<TransactionEntry | undefined> {
-    const row = await this.readRow(id);
-    if (this.#layout.version !== undefined) this.#layout.checkPrepared(await this.readCatalog());
+    const [row, catalog] = await Promise.all([this.#read(this.#layout.rowPrefix + id), this.readCatalog()]);
+    this.#layout.checkPrepared(catalog);
     return row;
   }
 
@@ -246,13 +293,17 @@ export class TableWriter {
     await Promise.all(indexes.map((index) => this.#findOwnEntry({ ...index, isReady: false }, id, row)));
   }
 
-  async #put(row: EncodedRow, old: TransactionEntry | undefined, ttlMs: RowTtl): Promise<void> {
-    const { indexes } = await this.openCatalog();
+  #warnOfUnbuilt(indexes: readonly ListedIndex[]): void {
     for (const index of this.#layout.indexes)
       if (index.isUnique && !indexes.some((listed) => listed.isReady && areIndexesEqual(listed, index)))
         warn(
           `table '${this.#layout.name}': the unique index '${index.name}' is not enforced until prepare() has built it`,
         );
+  }
+
+  async #put(row: EncodedRow, old: TransactionEntry | undefined, ttlMs: RowTtl): Promise<void> {
+    const { indexes } = await this.openCatalog();
+    this.#warnOfUnbuilt(indexes);
     const stored = old === undefined ? row.stored : await this.#format.keepUnknownFields(row, old.value);
     await this.#replace(indexes, row.id, old, stored, ttlMs);
   }

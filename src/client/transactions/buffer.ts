@@ -9,7 +9,7 @@
  */
 
 import type { PlainReply } from '../../base/encoding/plain-reply.js';
-import { QuoinError } from '../../base/errors.js';
+import { invariant, QuoinError } from '../../base/errors.js';
 import { toExpiryDate } from '../../base/expiry-date.js';
 import { isInRange, type KeyRange } from '../../base/key-range.js';
 import { LIMITS } from '../../base/limits.js';
@@ -27,12 +27,19 @@ import type { TransactionEntry } from './types.js';
 
 const INTEGER = /^(0|-?[1-9]\d{0,18})$/;
 
+interface UnreadWrite {
+  readonly key: Buffer;
+  readonly value: Buffer;
+  readonly mustBeAbsent: boolean;
+}
+
 interface BufferedKey extends TransactionStep {
   fetched?: Promise<Entry | undefined>;
   /** Resolves when all calls on the key so far have taken effect. */
   lastCall: Promise<unknown>;
 }
 
+const RESOLVED = Promise.resolve(undefined);
 const ignore = (): void => {};
 
 function explainReadAfterWrite(key: Buffer): QuoinError {
@@ -46,10 +53,12 @@ function explainReadAfterWrite(key: Buffer): QuoinError {
 export class TransactionBuffer {
   readonly source: TransactionSource;
   readonly signal: AbortSignal | undefined;
+  /** Only a first run may assume the state of a key. A rerun reads it, because the assumption may have caused the conflict. */
+  readonly isFirstRun: boolean;
   /** Whether the run has seen two versions of one key, and so cannot commit. */
   hasConflict = false;
-  /** Whether the run has read a collection or a range, which takes several requests. */
-  hasCompoundRead = false;
+  /** Whether even a single read needs the commit's check: it was assumed, or took several requests, as for a collection. */
+  needsCheck = false;
   /** The ranges that the run has asked for, however far it has read them. */
   readonly requestedRanges: KeyRange[] = [];
   readonly #ranges: TransactionStep[] = [];
@@ -62,7 +71,8 @@ export class TransactionBuffer {
   #operations = 0;
   #isClosed = false;
 
-  constructor(source: TransactionSource, signal: AbortSignal | undefined) {
+  constructor(source: TransactionSource, signal: AbortSignal | undefined, isFirstRun: boolean) {
+    this.isFirstRun = isFirstRun;
     this.source = source;
     this.signal = signal;
   }
@@ -88,13 +98,34 @@ export class TransactionBuffer {
 
   /** Reads a key that hardly ever changes. */
   readShared(key: Bytes): Promise<TransactionEntry | undefined> {
-    this.#getStep(copyToBuffer(key)).isShared = true;
+    this.#getStep(copyToBuffer(key)).skipsQueue = true;
     return this.read(key);
   }
 
   /** Saves the fetch of a key whose state is likely known. The commit checks its version, so a rerun must not assume it again. */
   assume(key: Bytes, entry: Entry | undefined): void {
-    this.#getStep(copyToBuffer(key)).fetched ??= Promise.resolve(entry);
+    const step = this.#getStep(copyToBuffer(key));
+    if (step.expected === undefined) step.fetched ??= Promise.resolve(entry);
+    this.needsCheck = true;
+  }
+
+  /**
+   * Writes distinct keys without reading them. Returns false, and writes none, if the run has used one before. Transactions seldom
+   * compete for a new key, so they do not queue up for it.
+   */
+  setUnread(writes: readonly UnreadWrite[], ttlMs: number | undefined): boolean {
+    invariant(this.isFirstRun, 'a rerun assumes nothing');
+    const names = writes.map(({ key }) => key.toString('latin1'));
+    if (names.some((name) => this.#keys.has(name))) return false;
+    for (const [at, { key, value, mustBeAbsent }] of writes.entries()) {
+      const step = this.#getStep(key, names[at]);
+      step.write = { value, ttlMs };
+      if (!mustBeAbsent) continue;
+      step.expected = 'absent';
+      step.fetched = RESOLVED;
+      step.skipsQueue = true;
+    }
+    return true;
   }
 
   /** Fetches a key that the run will probably read. */
@@ -137,7 +168,7 @@ export class TransactionBuffer {
 
   /** A later page of a loop shows the collection as the loop found it, whatever the loop has written since. */
   readCollection(command: CollectionCommand, isLaterPage: boolean): Promise<PlainReply> {
-    this.hasCompoundRead = true;
+    this.needsCheck = true;
     return this.#enqueue(command.key, async (step) => {
       if (!isLaterPage) {
         if (step.commands.length > 0 || typeof step.write === 'object') throw explainReadAfterWrite(step.key);
@@ -156,7 +187,7 @@ export class TransactionBuffer {
     const key = range.from;
     this.checkOpen(key);
     this.#countOperation();
-    this.hasCompoundRead = true;
+    this.needsCheck = true;
     const step = { key, expected: undefined, write: undefined, commands: [] };
     this.#ranges.push(step);
     this.requestedRanges.push(range);
@@ -256,7 +287,7 @@ export class TransactionBuffer {
   /** Waits for the calls in flight. Rejects if a write has failed, or the callback has left work behind that still uses `tx`. */
   async finish(): Promise<void> {
     this.close();
-    await Promise.all([...this.#keys.values()].map(({ lastCall }) => lastCall));
+    for (const { lastCall } of this.#keys.values()) if (lastCall !== RESOLVED) await lastCall;
     if (this.#calls.size > 0) await Promise.allSettled(this.#calls);
     // A function that was called without `await` continues once its read is answered. It must fail before the commit.
     await new Promise<void>(defer);
@@ -292,13 +323,12 @@ export class TransactionBuffer {
     }
   }
 
-  #getStep(key: Buffer): BufferedKey {
+  #getStep(key: Buffer, name = key.toString('latin1')): BufferedKey {
     this.checkOpen(key);
-    const name = key.toString('latin1');
     let step = this.#keys.get(name);
     if (step === undefined) {
       this.#countOperation();
-      step = { key, expected: undefined, write: undefined, commands: [], lastCall: Promise.resolve() };
+      step = { key, expected: undefined, write: undefined, commands: [], lastCall: RESOLVED };
       this.#keys.set(name, step);
     }
     return step;

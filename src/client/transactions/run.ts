@@ -93,7 +93,7 @@ class TransactionRunner<Result> {
       let isOutage = false;
       try {
         if (run > 0) await this.#waitForKeys(run);
-        const result = await this.#runOnce(run > 0 || firstRunsToTrack-- > 0);
+        const result = await this.#runOnce(run === 0);
         if (result !== CONFLICT) return result;
       } catch (error) {
         isOutage = isTransientError(error);
@@ -103,8 +103,7 @@ class TransactionRunner<Result> {
         this.#rangeReservation?.release(isOutage);
         this.#rangeReservation = undefined;
       }
-      const overwritten =
-        this.#tracked && (await unlessAborted(this.#tracked.findOverwrittenKey(), this.#signal));
+      const overwritten = this.#tracked && (await this.#unlessAborted(this.#tracked.findOverwrittenKey()));
       if (overwritten === undefined) selfConflicts = 0;
       else if (++selfConflicts === MAX_SELF_CONFLICTS) throw explainSelfConflict(overwritten);
     }
@@ -125,7 +124,7 @@ class TransactionRunner<Result> {
     if (conflicts > 1)
       await abortableDelay(Math.min(MAX_BACKOFF_MS, 2 ** conflicts) * Math.random(), this.#signal);
     this.#reservation = QUEUE.reserve(this.#toQueueKeys(this.#reads));
-    await unlessAborted(this.#reservation.granted, this.#signal);
+    await this.#unlessAborted(this.#reservation.granted);
     if (this.#ranges.length > 0) await this.#reserveRanges(this.#ranges);
   }
 
@@ -135,14 +134,18 @@ class TransactionRunner<Result> {
     // A nested transaction must not queue behind the run that waits for it.
     if (hasEnclosingRun()) return;
     this.#rangeReservation = RANGE_QUEUE.reserve(this.#bucket.name, ranges, this.#writes);
-    const { granted } = this.#rangeReservation;
-    await (this.#signal === NEVER ? granted : unlessAborted(granted, this.#signal));
+    await this.#unlessAborted(this.#rangeReservation.granted);
   }
 
-  async #runOnce(isTracked: boolean): Promise<Result | typeof CONFLICT> {
+  #unlessAborted<Outcome>(outcome: Promise<Outcome>): Promise<Outcome> {
+    return this.#signal === NEVER ? outcome : unlessAborted(outcome, this.#signal);
+  }
+
+  async #runOnce(isFirstRun: boolean): Promise<Result | typeof CONFLICT> {
     this.#signal.throwIfAborted();
     const { signal } = this.#options;
-    const buffer = new TransactionBuffer(this.#bucket, signal);
+    const buffer = new TransactionBuffer(this.#bucket, signal, isFirstRun);
+    const isTracked = !isFirstRun || firstRunsToTrack-- > 0;
     this.#tracked = isTracked ? new TrackedRun(this.#bucket, buffer) : undefined;
     let result: Result;
     try {
@@ -161,11 +164,8 @@ class TransactionRunner<Result> {
 
   async #callWork(buffer: TransactionBuffer): Promise<Result> {
     try {
-      const result = await unlessAborted(
-        Promise.resolve(this.#work(createTransactionHandle(buffer))),
-        this.#signal,
-      );
-      await unlessAborted(buffer.finish(), this.#signal);
+      const result = await this.#unlessAborted(Promise.resolve(this.#work(createTransactionHandle(buffer))));
+      await this.#unlessAborted(buffer.finish());
       return result;
     } finally {
       buffer.close();
@@ -203,15 +203,15 @@ class TransactionRunner<Result> {
     }
   }
 
-  async #commit({ steps, hasConflict, hasCompoundRead }: TransactionBuffer): Promise<boolean> {
+  async #commit({ steps, hasConflict, needsCheck }: TransactionBuffer): Promise<boolean> {
     if (hasConflict) return false;
     // A single read is atomic by itself and needs no commit.
-    if (steps.length < (hasCompoundRead ? 1 : 2) && !steps.some(isWritingStep)) return true;
+    if (steps.length < (needsCheck ? 1 : 2) && !steps.some(isWritingStep)) return true;
     if (this.#reservation === undefined) {
       // A first run must not invalidate the reads of transactions that are already queued.
       const modified = this.#toQueueKeys(this.#reads.filter(isWritingStep));
       if (QUEUE.isReserved(modified)) return false;
-      this.#reservation = QUEUE.reserve(modified);
+      if (modified.length > 0) this.#reservation = QUEUE.reserve(modified);
     }
     if (this.#rangeReservation === undefined && this.#writes.length > 0) await this.#reserveRanges([]);
     try {
@@ -224,7 +224,7 @@ class TransactionRunner<Result> {
   #toQueueKeys(steps: readonly TransactionStep[]): string[] {
     // A nested transaction must not queue behind the run that waits for it.
     return steps
-      .filter(({ key, isShared }) => isShared !== true && !isReadByEnclosingRun(this.#bucket, key))
+      .filter(({ key, skipsQueue }) => skipsQueue !== true && !isReadByEnclosingRun(this.#bucket, key))
       .map(({ key }) => `${this.#bucket.name} ${key.toString('latin1')}`);
   }
 }

@@ -11,7 +11,10 @@ import {
 
 export interface TransactionSource
   extends Pick<Bucket, 'name' | 'getEntry' | 'entries'>,
-    Pick<CollectionCommandRunner, 'clock' | 'runCommand'> {}
+    Pick<CollectionCommandRunner, 'clock' | 'runCommand'> {
+  /** All handles of one store have the same object here. */
+  readonly storeIdentity: object;
+}
 
 const COUNTING_COMMANDS = ['HLEN', 'HEXISTS', 'LLEN', 'SCARD', 'SISMEMBER', 'ZCARD', 'ZCOUNT', 'XLEN'];
 

@@ -12,8 +12,8 @@ export interface TransactionStep {
   commands: { readonly name: string; readonly args: readonly Buffer[] }[];
   /** The time to live that the key gets after its other writes; 0 removes it. */
   newTtlMs?: number | undefined;
-  /** Many transactions read the key and hardly any writes it, so they do not queue up for it after a conflict. */
-  isShared?: boolean;
+  /** Transactions hardly ever compete for the key, so they do not queue up for it after a conflict. */
+  skipsQueue?: boolean;
   /** The number of keys that a range must have. Such a step does nothing else, and its `key` only names it. */
   range?: (KeyRange & { readonly count: number }) | undefined;
 }
