@@ -55,7 +55,7 @@ const PUBLIC_FILES = {
     condition locks quoin-atomic quoin-check-range quoin-count-keys quoin-delete quoin-get quoin-list quoin-put
     quoin-range quoin-size quoin-version quoin-watch range-page range-query transaction)
     internal/buckets/(quoin-deny quoin-evict quoin-expire quoin-remove-all) internal/scripts/* keys/(copy dbsize
-    exists expire flushall flushdb memory-usage type) stream/(events xadd) string/(get getdel incrby)`,
+    exists expire flushall flushdb memory-usage type) stream/(events quoin-take-jobs xadd) string/(get getdel incrby)`,
   store: `
     buckets/bucket-key-space eventual/(bucket-bounds commands hint-store metadata-codec quorum-store
     repair-contents) expiry/(retention times-of-day) feed/(change-codec change-feed change-history history-budget

@@ -40,7 +40,7 @@ export interface RightsRequest {
   readonly bucket?: string | undefined;
   readonly shape: KeyShape;
   readonly args: readonly Buffer[];
-  /** The request reads all keys that have this prefix. */
+  /** The request reads all keys that have this prefix, or writes them if its right is to a write. */
   readonly prefix?: Buffer | undefined;
 }
 
@@ -174,8 +174,8 @@ class PermissionSet {
     return { commands: isAll ? undefined : allowed.map(({ name }) => name), keys, channels };
   }
 
-  #mayReadAllWith(prefix: Buffer): boolean {
-    return this.#keys.some(({ uses, glob }) => (uses & READS) !== 0 && glob.matchesAllWith(prefix));
+  #hasAllWith(prefix: Buffer, use: number): boolean {
+    return this.#keys.some(({ uses, glob }) => (uses & use) !== 0 && glob.matchesAllWith(prefix));
   }
 
   denial({ right, bucket, shape, args, prefix }: RightsRequest): Denial | undefined {
@@ -186,7 +186,10 @@ class PermissionSet {
     if (this.allKeys) return undefined;
     if (right.readsAllKeys && !coverAll(this.#keys, READS))
       return { reason: 'key', object: '*', isForAll: true };
-    if (prefix !== undefined && !this.#mayReadAllWith(prefix))
+    if (
+      prefix !== undefined &&
+      !this.#hasAllWith(prefix, right.categories.includes('write') ? WRITES : READS)
+    )
       return { reason: 'key', object: `${prefix.toString('utf8')}*` };
     for (let n = 0; n < keyCount(shape, args.length); n++) {
       const key = args[keyIndex(shape, n)]!;

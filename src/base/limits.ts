@@ -245,6 +245,12 @@ export const LIMITS = {
   maxRememberedBytesPerGroup: 64 * MIB,
   /** A remembered reply larger than this is kept as 'was applied' only. Nodes keep it outside of the replicated state. */
   maxRememberedReplyBytes: 64 * KIB,
+  /** The id of a job has at most this many bytes. */
+  maxJobIdBytes: 256,
+  /** One command takes at most this many jobs, so that a session can remember its reply even with the longest ids. */
+  maxTakenJobs: 128,
+  /** One command completes at most this many jobs, which is all that a worker can hold. */
+  maxCompletedJobs: 2000,
   /**
    * Total size of such replies on one node, kept until their clients acknowledge them: four elements of the maximum size. The
    * oldest is evicted first.

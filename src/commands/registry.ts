@@ -77,6 +77,7 @@ import { SET_COMMANDS } from './set/index.js';
 import { SORTED_SET_COMMANDS } from './sorted-set/index.js';
 import { quoinStreamEnds } from './stream/blocking-reads.js';
 import { STREAM_COMMANDS } from './stream/index.js';
+import { quoinTakeJobs } from './stream/quoin-take-jobs.js';
 import { quoinWokenRead } from './stream/xreadgroup.js';
 import { append } from './string/append.js';
 import { decr } from './string/decr.js';
@@ -208,6 +209,7 @@ export const ALL_COMMANDS: readonly CommandDefinition[] = [
   ...BLOCKING_POPS,
   quoinStreamEnds,
   quoinWokenRead,
+  quoinTakeJobs,
   ...GEO_COMMANDS,
 ];
 

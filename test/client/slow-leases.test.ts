@@ -1,10 +1,11 @@
 /** Leases while writes are slow, or a node hangs. */
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { WORKER_GROUP } from '../../src/base/job-record.js';
 import { parseNodeUrl } from '../../src/client/discovery/node-selector.js';
 import { acquireLock } from '../../src/client/locks/lock.js';
 import type { LockQueues } from '../../src/client/locks/lock-queue.js';
 import { JobDeliveries } from '../../src/client/queues/deliveries.js';
-import { JobStore, WORKER_GROUP } from '../../src/client/queues/job-store.js';
+import { JobStore } from '../../src/client/queues/job-store.js';
 import { parseJobPolicy } from '../../src/client/queues/options.js';
 import { SYSTEM_CLOCK } from '../../src/client/timers.js';
 import type { StructureBucket } from '../../src/client/transactions/structures.js';

@@ -31,7 +31,7 @@ const IDS = `1 get, 2 set, 3 del, 4 incr, 5 setnx, 6 setex, 7 psetex, 8 getset, 
 380 xadd, 381 xtrim, 382 xlen, 383 xrange, 384 xrevrange, 385 xdel, 386 xread, 387 xreadgroup, 388 xgroup, 389 xack,
 390 xpending, 391 xclaim, 392 xautoclaim, 393 xinfo, 394 xsetid, 420 sort, 421 sort_ro,
 430 blpop, 431 brpop, 432 blmove, 433 brpoplpush, 434 blmpop, 435 bzpopmin, 436 bzpopmax, 437 bzmpop,
-438 quoin.stream-ends, 439 quoin.woken-read,
+438 quoin.stream-ends, 439 quoin.woken-read, 440 quoin.take-jobs,
 450 geoadd, 451 geopos, 452 geohash, 453 geodist, 454 geosearch, 455 geosearchstore, 456 georadius, 457 georadius_ro,
 458 georadiusbymember, 459 georadiusbymember_ro`;
 

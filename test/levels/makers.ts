@@ -212,6 +212,7 @@ export function createMakers(test: TestMachine, listNames: () => readonly string
       const element = Buffer.concat([newCollectionId(2, 0, 0), slotPrefix(256 + pick(3))]);
       return [key(pick), one(pick, ['', element]), ...one(pick, [[], ['placed', 0]])];
     },
+    'quoin.take-jobs': (pick) => ['queue:q:ready', pick(3), 1 + pick(3)],
     'quoin.stream-ends': STREAM_MAKERS.xread!,
     'quoin.woken-read': STREAM_MAKERS.xreadgroup!,
   };

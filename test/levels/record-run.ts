@@ -100,6 +100,38 @@ function runPhase(bucketId: number, commands: readonly string[]): void {
   }
 }
 
+/** Random commands would never form a queue. Some of these jobs cannot start, and some completions have a wrong version. */
+function runQueue(): void {
+  const ready = 'queue:q:ready';
+  addClientCommand(0, 'xgroup', ['create', ready, 'workers', '0', 'MKSTREAM']);
+  for (let id = 1; id <= ENTRIES_PER_PHASE; id++) {
+    const fields = one(pick, [
+      {},
+      {},
+      {},
+      { ticket: 'u' },
+      { isStarted: true },
+      { raw: 1 },
+      { more: 1 },
+      { raw: 'x'.repeat(40_000) },
+    ]);
+    const job = JSON.stringify({ raw: '1', attempts: pick(2), state: 'ready', ticket: 't', ...fields });
+    addClientCommand(0, 'set', [`queue:q:job:${id}`, job]);
+    addClientCommand(0, 'xadd', [ready, id, 'id', id, 'ticket', 't']);
+    const earlier = pick(id);
+    const version = Number(
+      test.machine.read(command('quoin.version'), 0, [bytes(`queue:q:job:${earlier}`)], 0),
+    );
+    addClientCommand(0, 'quoin.take-jobs', [
+      ...makers['quoin.take-jobs']!(pick),
+      earlier,
+      earlier,
+      version + pick(2),
+    ]);
+    applyEntry();
+  }
+}
+
 for (const bucket of [{ ...bucketOf(0), slot: TOGETHER_SLOT }, bucketOf(1, 20_000)])
   test.builder.addControl(bucket.id, command('quoin.open-bucket'), [encodeBucket(bucket)]);
 applyEntry();
@@ -116,6 +148,7 @@ const PHASES = [
   ALL_NAMES,
 ];
 for (const bucketId of [0, 1]) for (const phase of PHASES) runPhase(bucketId, phase);
+runQueue();
 const path = fileURLToPath(new URL(`level-${HIGHEST_LEVEL}-run.br`, import.meta.url));
 writeRun(path, steps);
 process.stdout.write(`${path}\n`);

@@ -101,7 +101,7 @@ export interface RequiredRight {
   readonly right: string;
   readonly bucket?: string | undefined;
   readonly key?: Buffer | undefined;
-  /** Set when the operation reads all keys with this prefix. */
+  /** Set when the operation reads or writes all keys with this prefix. */
   readonly prefix?: Buffer | undefined;
 }
 

@@ -2,6 +2,7 @@
  * A command on a hash, list, set, sorted set or stream, in Redis syntax. The typed handles of `quoin/client` and of embedded
  * nodes send all their methods this way: as `QUOIN.CALL`, as `POST /v1/commands/{bucket}`, or in a packet to the node's thread.
  * A transaction also sends `QUOIN.VERSION key` this way, before it reads a collection.
+ * A worker sends `QUOIN.TAKE-JOBS`.
  */
 
 import type { PlainReply } from '../../base/encoding/plain-reply.js';
@@ -12,6 +13,7 @@ import { keyCount, keyIndex, resolveKeyShape } from '../../commands/command-keys
 import type { CommandDefinition } from '../../commands/definition.js';
 import { quoinVersion } from '../../commands/internal/quoin-version.js';
 import { commandByName } from '../../commands/registry.js';
+import { quoinTakeJobs, toJobPrefix } from '../../commands/stream/quoin-take-jobs.js';
 import { quoteArg } from '../../keyspace/arguments.js';
 import { getReplication } from '../../keyspace/replication-kinds/index.js';
 import {
@@ -57,7 +59,7 @@ interface CollectionTarget {
 function findDefinition(name: Buffer | undefined): CommandDefinition {
   if (name === undefined) throw new QuoinError('WRONG_ARGUMENTS', 'the command is missing');
   const definition = commandByName(name.toString('latin1', 0, LONGEST_NAME_BYTES).toLowerCase());
-  if (definition === quoinVersion) return definition;
+  if (definition === quoinTakeJobs || definition === quoinVersion) return definition;
   if (definition !== undefined && !definition.internal && CATEGORIES.has(definition.category))
     return definition;
   throw new QuoinError(
@@ -100,9 +102,16 @@ export function parseCollectionWrite(
   limits: EntryLimits,
 ): CollectionCall {
   const call = parseCollectionCall(argv, { bucket, fencingToken: undefined, limits });
-  const { name, isWrite, lastKey, getKeyShape } = call.definition;
-  if (isWrite && lastKey === 1 && getKeyShape === undefined) return call;
+  const { name, isWrite, internal, lastKey, getKeyShape } = call.definition;
+  if (isWrite && !internal && lastKey === 1 && getKeyShape === undefined) return call;
   throw new QuoinError('WRONG_ARGUMENTS', `'${name}' is not a write to a single collection`);
+}
+
+/** The request does not name the jobs that it starts, so the caller needs the rights to all jobs of the queue. */
+function checkWorkerRights(access: AccessControl, caller: Caller, bucket: string, key: Buffer): void {
+  for (const right of ['xreadgroup', 'xack', 'xdel']) checkRights(access, caller, { right, bucket, key });
+  const prefix = toJobPrefix(key);
+  for (const right of ['get', 'set', 'del']) checkRights(access, caller, { right, bucket, prefix });
 }
 
 /** Like `parseCollectionCall`, and also checks the caller's rights. */
@@ -115,6 +124,7 @@ export function authorizeCollectionCall(
   const call = parseCollectionCall(argv, target);
   if (call.definition === quoinVersion)
     checkRights(access, caller, { right: 'exists', bucket: target.bucket.name, key: call.key });
+  else if (call.definition === quoinTakeJobs) checkWorkerRights(access, caller, target.bucket.name, call.key);
   else checkCommandRights(access, caller, target.bucket.name, call);
   return call;
 }

@@ -6,17 +6,17 @@
  *
  * Invariant: a suspect is claimed by itself.
  */
+
+import { type JobRecord, WORKER_CONSUMER, WORKER_GROUP } from '../../base/job-record.js';
 import { CollectionKey } from '../collections/collection-key.js';
 import { decodeListReply, decodeTextReply } from '../collections/command.js';
 import type { StreamEntry } from '../collections/stream-types.js';
 import { ATTEMPTS_PER_LEASE } from '../locks/renewals.js';
 import { checkStructureBucket } from '../transactions/structures.js';
-import type { JobRecord } from './job-record.js';
-import { type JobDelivery, type JobStore, WORKER_GROUP } from './job-store.js';
+import type { JobAttempt, JobDelivery, JobStore } from './job-store.js';
 import type { JobPolicy } from './options.js';
+import { TakeJobsCommand } from './take-command.js';
 
-/** All workers are one consumer, so that a process leaves no name behind in the group. */
-const CONSUMER = 'worker';
 const CLAIMS_PER_LEASE = 2;
 /** One lost lease is usual in a deploy, and must not slow the queue. */
 const FIRST_SUSPECT_ATTEMPT = 3;
@@ -36,12 +36,14 @@ export class JobDeliveries {
   readonly #jobs: JobStore;
   readonly #closing: AbortSignal | undefined;
   readonly #ready: CollectionKey;
+  readonly #command: TakeJobsCommand;
   #hasGroup = false;
   #claimAtMs = 0;
 
   constructor(jobs: JobStore, closing: AbortSignal | undefined) {
     this.#jobs = jobs;
     this.#closing = closing;
+    this.#command = new TakeJobsCommand(jobs, closing);
     this.#ready = new CollectionKey(jobs.bucket, jobs.toKey('ready'));
   }
 
@@ -49,24 +51,25 @@ export class JobDeliveries {
    * Takes deliveries whose lease has ended, or else new ones. A worker's `stop` does not abort these calls, because an entry whose
    * reply is dropped would wait for its lease to end.
    */
-  async fetch(limit: number, claims: 'now' | 'when-due' | 'never'): Promise<JobDelivery[]> {
+  async fetch(limit: number, mustClaim: boolean): Promise<JobDelivery[]> {
     const { bucket, policy } = this.#jobs;
     const signal = this.#closing;
-    const group = bucket.stream(this.#ready.bytes).group(WORKER_GROUP);
+    const openGroup = () => bucket.stream(this.#ready.bytes).group(WORKER_GROUP);
     try {
       if (!this.#hasGroup) {
         await checkStructureBucket(bucket, 'queue', signal);
-        await group.create({ signal });
+        await openGroup().create({ signal });
         this.#hasGroup = true;
       }
       const nowMs = bucket.clock.monotonicMs();
-      if (claims === 'now' || nowMs >= this.#claimAtMs) {
-        const expired = claims === 'never' ? [] : await this.#listExpired(limit);
+      if (mustClaim || nowMs >= this.#claimAtMs) {
+        const expired = await this.#listExpired(limit);
         this.#claimAtMs = expired.length > 0 ? nowMs : nowMs + policy.leaseMs / CLAIMS_PER_LEASE;
         const claimed = await this.#claim(expired);
         if (claimed.length > 0) return claimed;
       }
-      return (await group.read(CONSUMER, { limit, signal })).map(toJobDelivery);
+      const taken = await this.#command.take(limit);
+      return taken ?? (await openGroup().read(WORKER_CONSUMER, { limit, signal })).map(toJobDelivery);
     } catch (error) {
       // The bucket may have been emptied.
       this.#hasGroup = false;
@@ -74,9 +77,14 @@ export class JobDeliveries {
     }
   }
 
+  /** Completes a job without further writes, together with the next take if there is one. */
+  async complete(attempt: JobAttempt): Promise<void> {
+    if (!(await this.#command.complete(attempt))) await this.#jobs.complete(attempt, () => undefined);
+  }
+
   /** Waits for a new delivery, or until it is time to claim. */
   async wait(signal: AbortSignal): Promise<void> {
-    const group = ['GROUP', WORKER_GROUP, CONSUMER];
+    const group = ['GROUP', WORKER_GROUP, WORKER_CONSUMER];
     const args = [...group, 'COUNT', '1', 'BLOCK', '0', 'STREAMS', this.#ready.bytes, '>'];
     await this.#ready.waitUntilReady({ name: 'XREADGROUP', args }, this.#claimAtMs, signal);
   }
@@ -84,7 +92,7 @@ export class JobDeliveries {
   async renew(entryIds: readonly string[], signal: AbortSignal): Promise<void> {
     if (entryIds.length === 0) return;
     const hedgeAfterMs = Math.min(this.#jobs.policy.leaseMs / ATTEMPTS_PER_LEASE, MAX_HEDGE_AFTER_MS);
-    const args = [this.#ready.bytes, WORKER_GROUP, CONSUMER, '0', ...entryIds, 'JUSTID'];
+    const args = [this.#ready.bytes, WORKER_GROUP, WORKER_CONSUMER, '0', ...entryIds, 'JUSTID'];
     await this.#ready.run({ name: 'XCLAIM', isWrite: true, hedgeAfterMs }, args, { signal });
   }
 
@@ -101,7 +109,7 @@ export class JobDeliveries {
     const others = first.isSuspect === true ? [] : await Promise.all(otherIds.map((id) => this.#read(id)));
     const deliveries = [first, ...others.filter((delivery) => delivery.isSuspect !== true)];
     const entryIds = deliveries.map(({ entryId }) => entryId);
-    const args = [WORKER_GROUP, CONSUMER, String(this.#jobs.policy.leaseMs), ...entryIds, 'JUSTID'];
+    const args = [WORKER_GROUP, WORKER_CONSUMER, String(this.#jobs.policy.leaseMs), ...entryIds, 'JUSTID'];
     const reply = await this.#ready.write('XCLAIM', args, { signal: this.#closing });
     const claimed = new Set(decodeListReply(reply).map(decodeTextReply));
     return deliveries.filter(({ entryId }) => claimed.has(entryId));

@@ -2,6 +2,7 @@
 import { invariant, QuoinError } from '../../base/errors.js';
 import { unlessAborted } from '../signals.js';
 import type { Transaction } from '../transactions/types.js';
+import type { JobDeliveries } from './deliveries.js';
 import { describeJobFailure, MAX_ERROR_LENGTH } from './failures.js';
 import { explainLostJob, type JobAttempt, type JobDelivery, type JobStore } from './job-store.js';
 import type { RunningJob } from './types.js';
@@ -29,9 +30,10 @@ export class JobExecution<Value> {
     this.#onHandled = resolve;
   });
   readonly #handling: JobHandling<Value>;
+  readonly #deliveries: JobDeliveries;
   readonly #interruption = new AbortController();
   #attempt: JobAttempt | undefined;
-  /** The handler's latest call of `complete`. */
+  /** The handler's latest call of `complete`, or the completion that follows its return. */
   #completion: Promise<unknown> | undefined;
   #isStopped = false;
   /** Aborted at the timeout. It ends the callback of `complete`, but not a commit in flight, whose outcome must be known. */
@@ -41,8 +43,14 @@ export class JobExecution<Value> {
   isOutdated = false;
 
   /** The job starts when `mayStart` resolves to true. With false, its delivery is left to the end of its lease. */
-  constructor(handling: JobHandling<Value>, delivery: JobDelivery, mayStart?: Promise<boolean>) {
+  constructor(
+    handling: JobHandling<Value>,
+    deliveries: JobDeliveries,
+    delivery: JobDelivery,
+    mayStart?: Promise<boolean>,
+  ) {
     this.#handling = handling;
+    this.#deliveries = deliveries;
     this.delivery = delivery;
     this.ended = this.#run(mayStart)
       .catch((error: unknown) => handling.report(error, delivery.id))
@@ -144,9 +152,10 @@ export class JobExecution<Value> {
     signal.throwIfAborted();
     if (this.#completion === undefined) {
       this.#cancelTimeout?.();
+      this.#completion = this.#deliveries.complete(attempt);
       this.#onHandled?.();
     }
     // A failed completion fails the attempt, even if the handler has caught its error or has not awaited it.
-    await (this.#completion ?? complete());
+    await this.#completion;
   }
 }

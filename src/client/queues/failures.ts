@@ -1,5 +1,5 @@
 /** Turns whatever a handler has thrown into bounded text. Nothing here throws, since the job would then keep its lease. */
-import type { JobFailure } from './job-record.js';
+import type { JobFailure } from '../../base/job-record.js';
 
 export const MAX_ERROR_LENGTH = 1000;
 const MAX_DETAILS_LENGTH = 4000;

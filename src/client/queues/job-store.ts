@@ -14,11 +14,6 @@
  * - a start writes the job, and only the attempt with the resulting version can end it.
  */
 import { invariant, QuoinError } from '../../base/errors.js';
-import type { ChangeOptions } from '../bucket/inputs.js';
-import { hasErrorCode } from '../bucket/key-errors.js';
-import type { TransactionBuffer } from '../transactions/buffer.js';
-import { type StructureBucket, transactOnBuffer } from '../transactions/structures.js';
-import type { Transaction } from '../transactions/types.js';
 import {
   isJobRecord,
   type JobContent,
@@ -26,7 +21,13 @@ import {
   type JobRecord,
   parseJobRecord,
   toCorruptJob,
-} from './job-record.js';
+  WORKER_GROUP,
+} from '../../base/job-record.js';
+import type { ChangeOptions } from '../bucket/inputs.js';
+import { hasErrorCode } from '../bucket/key-errors.js';
+import type { TransactionBuffer } from '../transactions/buffer.js';
+import { type StructureBucket, transactOnBuffer } from '../transactions/structures.js';
+import type { Transaction } from '../transactions/types.js';
 import { computeJobBackoffMs, type JobPolicy } from './options.js';
 import type { JobCounts } from './types.js';
 
@@ -44,7 +45,6 @@ export interface JobAttempt extends JobDelivery, JobContent {
   readonly version: number;
 }
 
-export const WORKER_GROUP = 'workers';
 /** Redis's message for a missing stream or group, which has no error code of its own. */
 const NO_GROUP = 'or consumer group';
 const LOST_LEASE: JobFailure = {
@@ -150,8 +150,12 @@ export class JobStore {
     });
   }
 
-  /** Returns undefined if the delivery is outdated, or the job has no attempt left. */
-  async start(delivery: JobDelivery): Promise<JobAttempt | undefined> {
+  /**
+   * Starts a job that was claimed, or that its take has not started. Returns undefined if the delivery is outdated, or the job has
+   * no attempt left.
+   */
+  async start(delivery: JobDelivery | JobAttempt): Promise<JobAttempt | undefined> {
+    if ('version' in delivery) return delivery;
     const { job, version: expected } = await this.read(delivery.id);
     if (job?.state !== 'ready' || job.ticket !== delivery.ticket) {
       await this.#transact(async (buffer) => {

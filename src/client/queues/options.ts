@@ -1,5 +1,7 @@
 /** Validates the arguments of queues and workers, and applies the defaults. Each check throws WRONG_ARGUMENTS. */
+
 import { QuoinError } from '../../base/errors.js';
+import { LIMITS } from '../../base/limits.js';
 import { checkCallback } from '../bucket/arguments.js';
 import { KnownOptions } from '../known-options.js';
 import type { AddJobOptions } from './producer.js';
@@ -30,7 +32,6 @@ const MAX_DELAY_MS = 1e15;
 /** Node.js fires longer timers at once. */
 const LONGEST_TIMER_MS = 2 ** 31 - 1;
 /** An id is part of a key, and a member of sorted sets. Both have a maximum length. */
-const MAX_ID_BYTES = 256;
 
 function checkWhole(name: string, value: number, min: number, max: number): number {
   if (Number.isInteger(value) && value >= min && value <= max) return value;
@@ -62,8 +63,11 @@ export function computeJobBackoffMs({ backoffMs }: JobPolicy, attempt: number): 
 }
 
 export function checkJobId(id: string): string {
-  if (typeof id === 'string' && id !== '' && Buffer.byteLength(id) <= MAX_ID_BYTES) return id;
-  throw new QuoinError('WRONG_ARGUMENTS', `the id of a job must be text of 1 to ${MAX_ID_BYTES} bytes`);
+  if (typeof id === 'string' && id !== '' && Buffer.byteLength(id) <= LIMITS.maxJobIdBytes) return id;
+  throw new QuoinError(
+    'WRONG_ARGUMENTS',
+    `the id of a job must be text of 1 to ${LIMITS.maxJobIdBytes} bytes`,
+  );
 }
 
 export function parseJobDelay(options: AddJobOptions | undefined): number {

@@ -1,4 +1,6 @@
 /** The handle of a queue. Its methods are described in `types.ts`. */
+
+import type { JobContent, JobFailure } from '../../base/job-record.js';
 import { checkBucketOptions, checkCallback } from '../bucket/arguments.js';
 import type { CallOptions, ChangeOptions } from '../bucket/inputs.js';
 import { JsonFormat } from '../json/json-format.js';
@@ -15,7 +17,6 @@ import {
 } from '../transactions/structures.js';
 import type { ReportJobError } from './execution.js';
 import { describeJobFailure, toReportedError } from './failures.js';
-import type { JobContent, JobFailure } from './job-record.js';
 import { JobStore } from './job-store.js';
 import { checkJobId, parseConcurrency, parseJobDelay, parseJobPolicy } from './options.js';
 import type { AddJobOptions, QueueProducer } from './producer.js';

@@ -3,12 +3,12 @@
  * only avoid repeated work: versions decide which attempt counts.
  *
  * A suspect (`deliveries.ts`) runs alone, so that a crash costs no other job its attempts. It waits one lease at most for the
- * running jobs, and keeps new ones out for one lease more: any job may take hours, or wait for another.
+ * running jobs, and keeps others out for one lease more: any job may take hours, or wait for another. After that it is an ordinary job.
  *
  * Invariants:
  * - at most `concurrency` handlers run, not counting those whose signal has been aborted;
  * - a worker holds at most twice that many jobs, since it takes the next ones while it records completions;
- * - a worker claims no job while it has a suspect;
+ * - a worker takes no job while a suspect waits or runs alone;
  * - a loop outlives any error, until the worker stops or its store closes.
  */
 import { invariant } from '../../base/errors.js';
@@ -53,13 +53,15 @@ export class JobWorker<Value> implements QueueWorker {
   readonly #deliveries: JobDeliveries;
   /** The running jobs, by the ids of their entries. */
   readonly #running = new Map<string, JobExecution<Value>>();
+  /** A suspect has waited for these jobs in vain. Later ones do not, or a job that awaits many would wait a lease for each. */
+  readonly #longRunning = new WeakSet<JobExecution<Value>>();
   /** Aborted when the worker takes no more jobs. */
   readonly #stopping = new AbortController();
   /** Aborted when the worker gives up its running jobs too. */
   readonly #halting = new AbortController();
   #lastTake: Promise<unknown> = Promise.resolve();
   #onFreeSlot: (() => void) | undefined;
-  #suspect: { isAlone: boolean } | undefined;
+  #hasSuspect = false;
   #busySlots = 0;
   #takenCount = 0;
 
@@ -107,7 +109,7 @@ export class JobWorker<Value> implements QueueWorker {
   }
 
   get #freeSlots(): number {
-    if (this.#suspect?.isAlone === true) return 0;
+    if (this.#hasSuspect) return 0;
     return Math.min(this.#concurrency - this.#busySlots, 2 * this.#concurrency - this.#running.size);
   }
 
@@ -120,14 +122,10 @@ export class JobWorker<Value> implements QueueWorker {
 
   async #drain(): Promise<void> {
     await this.#lastTake;
-    await this.#waitForRunning();
-  }
-
-  async #waitForRunning(): Promise<void> {
     await Promise.all([...this.#running.values()].map(({ ended }) => ended));
   }
 
-  async #waitAtMost(ended: Promise<void>, waitMs: number, signal: AbortSignal): Promise<void> {
+  async #waitAtMost(ended: Promise<unknown>, waitMs: number, signal: AbortSignal): Promise<void> {
     await endsWithin(
       unlessAborted(ended, signal).catch(() => undefined),
       waitMs,
@@ -168,8 +166,7 @@ export class JobWorker<Value> implements QueueWorker {
     const taking = this.#lastTake.then(async () => {
       const limit = this.#freeSlots;
       if (limit === 0 || this.#stopping.signal.aborted) return true;
-      const claims = this.#suspect !== undefined ? 'never' : mustClaim ? 'now' : 'when-due';
-      const deliveries = await this.#deliveries.fetch(limit, claims);
+      const deliveries = await this.#deliveries.fetch(limit, mustClaim);
       invariant(
         deliveries.length === 1 || deliveries.every(({ isSuspect }) => isSuspect !== true),
         'a suspect is claimed by itself',
@@ -187,12 +184,10 @@ export class JobWorker<Value> implements QueueWorker {
     // A worker that was paused can claim its own job, which only renews the lease.
     if (this.#running.has(entryId)) return;
     invariant(this.#freeSlots > 0, 'a worker takes no more jobs than it has slots');
-    invariant(
-      this.#suspect === undefined || delivery.claimedVersion === undefined,
-      'a worker claims no job while it has a suspect',
-    );
     const execution =
-      delivery.isSuspect === true ? this.#executeAlone(delivery) : new JobExecution(this.#handling, delivery);
+      delivery.isSuspect === true
+        ? this.#executeAlone(delivery)
+        : new JobExecution(this.#handling, this.#deliveries, delivery);
     this.#running.set(entryId, execution);
     this.#busySlots++;
     if (this.#halting.signal.aborted) execution.stop();
@@ -203,7 +198,6 @@ export class JobWorker<Value> implements QueueWorker {
     });
     void execution.ended.then(() => {
       this.#running.delete(entryId);
-      if (delivery.isSuspect === true) this.#suspect = undefined;
       this.#onFreeSlot?.();
     });
   }
@@ -211,13 +205,15 @@ export class JobWorker<Value> implements QueueWorker {
   #executeAlone(delivery: JobDelivery): JobExecution<Value> {
     const { leaseMs } = this.#jobs.policy;
     const { signal } = this.#stopping;
-    const suspect = { isAlone: true };
-    this.#suspect = suspect;
-    const mayStart = this.#waitAtMost(this.#waitForRunning(), leaseMs, signal).then(() => !signal.aborted);
-    const execution = new JobExecution(this.#handling, delivery, mayStart);
+    this.#hasSuspect = true;
+    const neighbours = [...this.#running.values()].filter((running) => !this.#longRunning.has(running));
+    const drained = Promise.all(neighbours.map(({ ended }) => ended));
+    const mayStart = this.#waitAtMost(drained, leaseMs, signal).then(() => !signal.aborted);
+    const execution = new JobExecution(this.#handling, this.#deliveries, delivery, mayStart);
     void mayStart.then(async () => {
+      for (const neighbour of neighbours) this.#longRunning.add(neighbour);
       await this.#waitAtMost(execution.ended, leaseMs, signal);
-      suspect.isAlone = false;
+      this.#hasSuspect = false;
       this.#onFreeSlot?.();
     });
     return execution;

@@ -28,20 +28,32 @@ function deliverNew(
   request: ReadRequest,
   context: ExecutionContext,
 ): Reply | undefined {
-  const { nowMs } = context;
   const ids = stream.ids(group.lastId + 1n, MAX_ID, request.count);
   if (ids.length === 0) return undefined;
   const reply = new ReplyBuilder(context).build(ids, (id) =>
     entryReply({ id, fields: stream.readFields(id)! }),
   );
-  const owner = touchConsumer(context, stream, group, request.group!.consumer).number;
+  recordDeliveries(context, stream, group, request.group!.consumer, ids, request.skipsPending);
+  return reply;
+}
+
+/** Advances the group past its next entries, which become pending for the consumer. */
+export function recordDeliveries(
+  context: ExecutionContext,
+  stream: Stream,
+  group: StreamGroup,
+  consumer: Buffer,
+  ids: readonly StreamId[],
+  skipsPending = false,
+): void {
+  const { nowMs } = context;
+  const owner = touchConsumer(context, stream, group, consumer).number;
   const progress = new GroupProgress(stream, getLevel(context));
   for (const id of ids) {
     progress.advance(group, id);
-    if (!request.skipsPending) group.putPending({ id, owner, deliveredAtMs: nowMs, deliveries: 1n });
+    if (!skipsPending) group.putPending({ id, owner, deliveredAtMs: nowMs, deliveries: 1n });
   }
   group.save();
-  return reply;
 }
 
 /** Redelivers the consumer's pending entries after an id. An entry that is no longer in the stream comes without fields. */

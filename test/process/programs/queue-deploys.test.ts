@@ -84,11 +84,11 @@ test('a job that misses the schema waits without losing an attempt, or its error
 });
 
 describe('after a lost lease', () => {
-  /** Runs a worker until it has started this many jobs. */
+  /** Runs a worker until it has started this many jobs. With a free slot, its last request could take a later job. */
   async function crashWith(jobs: number, attempts: number): Promise<void> {
     const client = openClient();
     const handler = vi.fn(hang);
-    openNumbers({ attempts }, client.bucket()).work(handler, { ...QUIET, concurrency: 10 });
+    openNumbers({ attempts }, client.bucket()).work(handler, { ...QUIET, concurrency: jobs });
     await expect.poll(() => handler.mock.calls.length, DEADLINE).toBe(jobs);
     client.close();
   }
@@ -129,6 +129,19 @@ describe('after a lost lease', () => {
     await expect.poll(() => started, DEADLINE).toEqual([1, 0]);
     await passLease();
     await expect.poll(() => started, DEADLINE).toEqual([1, 0, 2]);
+  });
+
+  test('a job that awaits other lost jobs holds them back for two leases', async () => {
+    const queue = openNumbers({ attempts: 2 });
+    for (let value = 0; value < 5; value++) await queue.add(value);
+    await crashWith(5, 2);
+    await passLease();
+    const started: number[] = [];
+    queue.work(({ value }) => started.push(value) === 1 && hang(), { concurrency: 2 });
+    await expect.poll(() => started, DEADLINE).toEqual([0]);
+    await passLease();
+    await passLease();
+    await expect.poll(() => started, DEADLINE).toEqual([0, 1, 2, 3, 4]);
   });
 });
 

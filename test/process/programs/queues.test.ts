@@ -44,9 +44,9 @@ function connectBucket(url: string): (name?: string) => Bucket {
 }
 
 /** Starts a worker whose handler never ends, and waits for its first job. */
-async function startHanging(queue: JobQueue<number>) {
-  let started: (job: RunningJob<number>) => void;
-  const starting = new Promise<RunningJob<number>>((resolve) => {
+async function startHanging<Value>(queue: JobQueue<Value>) {
+  let started: (job: RunningJob<Value>) => void;
+  const starting = new Promise<RunningJob<Value>>((resolve) => {
     started = resolve;
   });
   const worker = queue.work((job) => new Promise(() => started(job)), QUIET);
@@ -181,10 +181,11 @@ test.each([
 
 test('a worker that was paused before its start leaves the job to its successor', async () => {
   const options = { attempts: 1, leaseMs: 30 * MINUTE_MS };
-  const queue = store.bucket().queue('q', z.number(), options);
-  await queue.add(1);
+  const queue = store.bucket().queue('q', z.string(), options);
+  // A smaller job would be started by its take.
+  await queue.add('x'.repeat(100_000));
   const bucket = connectBucket(store.url)() as StructureBucket;
-  const paused = bucket.queue('q', z.number(), options).work(() => undefined);
+  const paused = bucket.queue('q', z.string(), options).work(() => undefined);
   const { transport } = bucket;
   const resume = await new Promise<() => void>((onPause) => {
     vi.spyOn(transport, 'call').mockImplementationOnce(async (...args) => {

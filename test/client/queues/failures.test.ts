@@ -1,7 +1,7 @@
 /** What a dead job keeps of its handler's error. */
 import { runInNewContext } from 'node:vm';
 import { expect, test } from 'vitest';
-import { describeJobFailure, toReportedError } from '../../src/client/queues/failures.js';
+import { describeJobFailure, toReportedError } from '../../../src/client/queues/failures.js';
 
 const refused = Object.assign(new AggregateError([new Error('IPv4'), new Error('IPv6')]), {
   code: 'ECONNREFUSED',

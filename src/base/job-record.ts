@@ -1,4 +1,11 @@
-/** A job as it is stored. Clients of all releases share this form, so it can gain only fields that they may drop. */
+/**
+ * A job as it is stored. Clients of all releases share this form, so it can gain only fields that they may drop.
+ * Replicas parse it too (`quoin.take-jobs`), so what counts as a ready job can change only with a level.
+ */
+
+export const WORKER_GROUP = 'workers';
+/** All workers are one consumer, so that a process leaves no name behind in the group. */
+export const WORKER_CONSUMER = 'worker';
 
 export interface JobContent {
   readonly raw: string;
