@@ -34,9 +34,10 @@ export class Power {
     if (this.#swarm.sync === 'always' || wanted === 'keep') return wanted;
     for (const weak of this.#weak) if (hasCaughtUp(weak)) this.#weak.delete(weak);
     const isAlone = [...this.#weak].every((weak) => weak === node);
-    // Of a shard of two nodes, no majority would keep its power.
+    // Of a shard of two nodes, no majority would keep its power. That preserves its writes, but not what was read.
     const isInPair = this.#swarm.topology === 'static' && isInShardOfTwo(node.index, this.#nodes.length);
-    if (!isAlone || isInPair || this.#nodes.length < 3) return 'keep';
+    const lacksMajority = isInPair || this.#nodes.length < 3;
+    if (!isAlone || (lacksMajority && !this.#swarm.hasManualFailover)) return 'keep';
     this.#weak.add(node);
     this.losses.push({ node: node.id, atMs: nowMs });
     return wanted;

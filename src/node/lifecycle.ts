@@ -363,6 +363,7 @@ export class NodeLifecycle implements Ticked, LifecycleControl {
     await this.#resources.files.close();
     await mirror?.stop();
     await log.close();
+    if (clean && log.failure === undefined) await this.#resources.starts.end();
     await histories.close();
     spools.close();
     await engines.close();

@@ -57,6 +57,7 @@ import type { ScriptNode } from '../store/scripts/script-node.js';
 import { RecentReplies } from '../store/sessions/recent-replies.js';
 import { SlotLoads } from '../store/slots/slot-loads.js';
 import { createTopology } from '../topology/index.js';
+import { holdsReplication } from '../topology/names.js';
 import type { Topology } from '../topology/topology.js';
 import type { WriteAheadLog } from '../wal/types.js';
 import { hasHandedOverAll } from './cleaning.js';
@@ -340,6 +341,8 @@ export class NodeParts {
     this.eventual = new EventualBuckets({
       ...replicated,
       settings: configuration.quorum,
+      // A wait for records that cannot exist would keep the node from recording that its logs have caught up.
+      isInDoubt: starts.isInDoubt && holdsReplication(cluster.topology, 'quorum'),
       lacksRecords: starts.lacksRecords,
     });
     this.runtimes = [...this.logs.runtimes, this.eventual];

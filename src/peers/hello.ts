@@ -3,6 +3,7 @@
  */
 import type { Release } from '../base/levels.js';
 import type { NodeDescription } from '../cluster/map.js';
+import type { LossyRestart } from '../protocol/log-core.js';
 
 /** One start of a node. */
 export interface StartId {
@@ -66,6 +67,8 @@ export interface ShardEpoch {
   readonly base: { readonly term: number; readonly index: number } | undefined;
   /** Whether the appointment was forced, and may have lost writes that had waited for a replica. */
   readonly isLossy: boolean;
+  /** The latest restarts of this primary that may have lost such writes, the oldest first. */
+  readonly restarts: readonly LossyRestart[];
 }
 
 /** Why a node is not admitted to the cluster. */
@@ -181,11 +184,15 @@ function isPeerHistory(value: unknown): value is PeerHistory {
 }
 
 export function isShardEpochList(value: unknown): value is readonly ShardEpoch[] {
+  const isLogEnd = (end: unknown): boolean => isRecord(end) && isCount(end.term) && isCount(end.index);
+  const isRestart = (item: unknown): boolean => isRecord(item) && isCount(item.epoch) && isLogEnd(item.base);
   const isShardEpoch = (item: unknown): boolean =>
     isRecord(item) &&
     [item.group, item.addedAt, item.epoch].every(isCount) &&
     typeof item.isLossy === 'boolean' &&
-    (item.base === undefined || (isRecord(item.base) && isCount(item.base.term) && isCount(item.base.index)));
+    (item.base === undefined || isLogEnd(item.base)) &&
+    Array.isArray(item.restarts) &&
+    item.restarts.every(isRestart);
   return Array.isArray(value) && value.every(isShardEpoch);
 }
 

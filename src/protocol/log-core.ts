@@ -251,7 +251,15 @@ export interface PrimaryLog {
   readonly appointment: ManualAppointment | undefined;
 }
 
+/** A primary has resumed after a power failure, although a silent replica may have had more entries. */
+export interface LossyRestart {
+  readonly epoch: number;
+  /** The end of the primary's log before that epoch. */
+  readonly base: LastEntry;
+}
+
 interface ManualAppointment {
+  readonly lossyRestart: LossyRestart | undefined;
   readonly status: AppointmentStatus;
   /** Moves to the epoch of the next primary, so that this member neither follows an earlier one nor resumes as one. */
   fence(epoch: number): void;

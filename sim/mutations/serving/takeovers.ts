@@ -1,5 +1,6 @@
 /** Planted bugs in the manual failover of shards (see `index.ts`). Of five nodes, three form the first shard and two the second. */
 import { Appointment } from '../../../src/protocol/primary/appointment.js';
+import { ShardDoubt } from '../../../src/protocol/primary/shard-doubt.js';
 import { Survey } from '../../../src/replication/log/failover/survey.js';
 import { TakeoverResponder } from '../../../src/replication/log/failover/takeover-responder.js';
 import type { SimulatedCluster } from '../../cluster.js';
@@ -13,6 +14,14 @@ import type { Mutation } from '../mutation.js';
 import { isolate, pickThree, reach, wait } from '../scenarios.js';
 
 const SHARDS: Focus = { ...IDLE, topology: 'static', writeOnceClients: 5, thinkMeanMs: 100, sync: 'always' };
+const UNSYNCED: Focus = {
+  ...SHARDS,
+  awaitsReplica: true,
+  hasManualFailover: true,
+  sync: 'never',
+  checkpointIntervalMs: 60_000,
+  blackoutEveryMs: 0,
+};
 const PAIR = 2;
 
 function pickPair({ nodes }: SimulatedCluster) {
@@ -78,6 +87,19 @@ const orderAtLaggingReplica: Scenario = async (cluster, until) => {
   await reach(until, 'the order has ended', startOrder(cluster, lagging, 1));
 };
 
+/** One node of the pair loses power, and starts again while the other one is down. */
+function restartWithoutTail(role: 'primary' | 'replica'): Scenario {
+  return async (cluster, until) => {
+    const pair = pickPair(cluster);
+    await wait(until, 1000);
+    for (const node of [pair.primary, pair.replica])
+      cluster.kill(node, node === pair[role] ? 'lose' : 'keep');
+    cluster.start(pair[role]);
+    await wait(until, 2000);
+    await reach(until, 'the order has ended', startOrder(cluster, pair.witness, PAIR));
+  };
+}
+
 export const TAKEOVER_MUTATIONS: readonly Mutation[] = [
   {
     name: 'replaced-primary-resumes',
@@ -104,4 +126,14 @@ export const TAKEOVER_MUTATIONS: readonly Mutation[] = [
     scenario: orderAtLaggingReplica,
     apply: () => patchMethod(Survey.prototype, 'mayLoseReplicated', () => () => false),
   },
+  ...(['primary', 'replica'] as const).map(
+    (role): Mutation => ({
+      name: `${role}-of-pair-ignores-power-loss`,
+      sentence: `The log of a ${role} that has lost power counts as intact before the other node of its shard has reported.`,
+      checker: 'acknowledged writes',
+      focus: UNSYNCED,
+      scenario: restartWithoutTail(role),
+      apply: () => patchMethod(ShardDoubt.prototype, 'isOver', () => () => true),
+    }),
+  ),
 ];

@@ -100,6 +100,13 @@ export class Starts {
     });
   }
 
+  /** Records that the log is synced and closed, so that a reboot raises no doubt. A failure only leaves that doubt. */
+  async end(): Promise<void> {
+    if (this.#stored.syncsLater !== true) return;
+    const bytes = sealJson({ format: FORMAT, ...this.#stored, syncsLater: false });
+    await new Promise((resolve) => this.#options.disk.replaceInBackground(this.#path, bytes, resolve));
+  }
+
   /**
    * Forgets the other nodes, and all doubts that only they could settle. The number jumps, so that a mirror of the old cluster counts
    * as outdated even if it had seen later starts.

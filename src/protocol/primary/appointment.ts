@@ -7,14 +7,17 @@
  *   member, and a primary that starts again takes the next one of its range;
  * - no member leads below an appointment that its node knows of (`LogCoreOptions.findLatestEpoch`). A primary that starts again
  *   also waits a moment for a successor's messages before it continues;
- * - a primary that has lost entries in a power failure does not resume while another member is known to have them;
+ * - a primary that has lost entries in a power failure does not resume while another member is known to have them. If it
+ *   resumes without having heard from all, it publishes where its log ended, so that they can count what they discard;
  * - before a primary hands over it durably records that it is no longer the primary.
  *
  * A member whose stored epoch was damaged takes the newest epoch that remains in its log, whose range identifies the primary at
  * that time.
  */
-import type { AppointmentStatus, HardState, LastEntry, NodeId } from '../log-core.js';
+import type { AppointmentStatus, HardState, LastEntry, LossyRestart, NodeId } from '../log-core.js';
+import { isLogAhead } from '../raft/doubt.js';
 import type { Roles } from '../raft/roles.js';
+import { ShardDoubt } from './shard-doubt.js';
 import type { PrimaryState } from './state.js';
 
 const EPOCHS_OF_GENERATION = 2 ** 24;
@@ -61,6 +64,8 @@ function getEpochOwner(epoch: number, voters: readonly NodeId[]): NodeId | undef
 }
 
 export class Appointment {
+  lossyRestart: LossyRestart | undefined;
+  readonly #doubt: ShardDoubt | undefined;
   readonly #state: PrimaryState;
   readonly #roles: Roles;
   /** When this member resumes leading, if it was the primary before it stopped. */
@@ -69,7 +74,8 @@ export class Appointment {
   /** The member to which this one has handed over, and the term that records it. */
   #resignation: { readonly successor: NodeId; readonly term: number } | undefined;
 
-  constructor(state: PrimaryState, roles: Roles) {
+  constructor(state: PrimaryState, roles: Roles, doubtTimeoutMs: number | undefined) {
+    if (doubtTimeoutMs !== undefined) this.#doubt = new ShardDoubt(state, doubtTimeoutMs);
     this.#state = state;
     this.#roles = roles;
     const { id, term, votedFor, options, configurations, nowMs } = state;
@@ -80,6 +86,15 @@ export class Appointment {
     if (isFirst) this.#resumesAtMs = nowMs;
     // A member without a state does not know the members either, and cannot lead.
     else if (wasPrimary && voters.includes(id)) this.#resumesAtMs = nowMs + options.electionTimeoutMs;
+  }
+
+  get isInDoubt(): boolean {
+    return this.#doubt?.isOver() === false;
+  }
+
+  get #logEnd(): LastEntry {
+    const { lastTerm, lastIndex } = this.#state.log;
+    return { term: lastTerm, index: lastIndex };
   }
 
   /** Whether members are fenced before one of them is appointed. Otherwise that member chooses its epoch by itself. */
@@ -120,10 +135,9 @@ export class Appointment {
   }
 
   /** After a power failure a replica may have more than its primary. The members then appoint the one with the longest log. */
-  heardOfLog({ term, index }: LastEntry): void {
-    const { lastTerm, lastIndex } = this.#state.log;
-    const isAhead = term > lastTerm || (term === lastTerm && index > lastIndex);
-    if (isAhead && this.usesFences) this.#resumesAtMs = Number.POSITIVE_INFINITY;
+  heardOfLog(member: NodeId, end: LastEntry): void {
+    this.#doubt?.heard(member, end);
+    if (isLogAhead(end, this.#logEnd) && this.usesFences) this.#resumesAtMs = Number.POSITIVE_INFINITY;
   }
 
   #stepDown(): void {
@@ -140,8 +154,11 @@ export class Appointment {
     if (toEpochRange(state.term) !== this.#range || this.isSuperseded()) this.#stepDown();
     if (state.leader !== undefined) this.#resumesAtMs = Number.POSITIVE_INFINITY;
     if (state.nowMs < this.#resumesAtMs) return;
-    // A replica that has not reported yet may have the only copy of a write that has waited for it.
-    if (state.doubt !== undefined && state.options.awaitsReplicas === true && this.usesFences) return;
+    if (this.#doubt?.isOver() === false && this.usesFences) {
+      // A replica that has not reported yet may have the only copy of a write that has waited for it.
+      if (state.options.awaitsReplicas === true && state.nowMs < this.#doubt.waitsUntilMs) return;
+      this.lossyRestart = { epoch: state.term + 1, base: this.#logEnd };
+    }
     this.#resumesAtMs = Number.POSITIVE_INFINITY;
     state.appoint(state.id);
   }
@@ -151,7 +168,7 @@ export class Appointment {
     const state = this.#state;
     if (state.role === 'leader') return true;
     const seat = state.configurations.latest.voters.indexOf(state.id);
-    // This member may have fewer entries than it has acknowledged (`Doubt`). That does not matter here: the log was compared with
+    // This member may have fewer entries than it has acknowledged (`ShardDoubt`). That does not matter here: the log was compared with
     // all reachable members before the appointment.
     if (seat < 0 || state.diskHangs || state.isContradicted || state.isRestoring) return false;
     if (!this.usesFences) this.#roles.becomeFollower(toNextGeneration(state.term, seat), undefined);

@@ -33,8 +33,12 @@ export class PrimaryCore extends RaftCore implements PrimaryLog {
   #restoringTerm = 0;
 
   constructor(options: LogCoreOptions) {
-    super({ ...options, mayForget: true }, PARTS);
-    if (options.hasManualFailover === true) this.appointment = new Appointment(this.state, this.roles);
+    const { hasManualFailover = false, doubtTimeoutMs } = options;
+    super(
+      { ...options, mayForget: true, doubtTimeoutMs: hasManualFailover ? undefined : doubtTimeoutMs },
+      PARTS,
+    );
+    if (hasManualFailover) this.appointment = new Appointment(this.state, this.roles, doubtTimeoutMs);
   }
 
   override step(from: NodeId, message: RaftMessage, nowMs: number): void {
@@ -53,9 +57,13 @@ export class PrimaryCore extends RaftCore implements PrimaryLog {
     super.tick(nowMs);
   }
 
+  override get isInDoubt(): boolean {
+    return this.appointment?.isInDoubt ?? super.isInDoubt;
+  }
+
   override heardOfLog(member: NodeId, log: OtherLog, nowMs: number): void {
     super.heardOfLog(member, log, nowMs);
-    this.appointment?.heardOfLog(log);
+    this.appointment?.heardOfLog(member, log);
   }
 
   /** Where operators appoint the primary, it never hands over by itself. */

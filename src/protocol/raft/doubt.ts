@@ -64,11 +64,11 @@ export class Doubt {
     const { self, voters } = this.#options;
     return voters().members.every((id) => {
       const other = this.#others.get(id);
-      return id === self || (other !== undefined && !isAhead(other, log));
+      return id === self || (other !== undefined && !isLogAhead(other, log));
     });
   }
 }
 
-function isAhead(one: LastEntry, other: LastEntry): boolean {
+export function isLogAhead(one: LastEntry, other: LastEntry): boolean {
   return one.term > other.term || (one.term === other.term && one.index > other.index);
 }

@@ -255,3 +255,98 @@ test('a primary that has lost unsynced writes waits for its replicas, and yields
   for (const number of [0, 1, 2]) await restart(number);
   expect(await read(0)).toBe('3');
 });
+
+describe('without a sync for each write', () => {
+  const UNSYNCED: StartOptions = { sync: 'never', checkpointIntervalMs: 60_000 };
+  const WAIT_MS = 5000;
+
+  async function startPair(acks: 1 | 'all' = 1) {
+    onTestFinished(changeLimits({ powerLossTimeoutMs: WAIT_MS }));
+    const store = await startStore({ ...trio(acks), ...UNSYNCED, shards: shardsOn([0, 1], [2]) });
+    await store.increment(0, 3);
+    return store;
+  }
+
+  test.each([1, 'all'] as const)(
+    'a replica that has lost power is appointed only by force (acks %s)',
+    async (acks) => {
+      const { world, node, order, restart, read } = await startPair(acks);
+      world.crash(0, 'keep');
+      for (const mode of ['lose', 'keep', 'stop'] as const) {
+        if (mode === 'stop') await world.settled(node(1).stop());
+        world.crash(1, mode === 'lose' ? mode : 'keep');
+        await restart(1);
+        await world.pass(WAIT_MS);
+        await expect(order(2)).rejects.toThrow('shard0 may have the only copies');
+      }
+      await order(2, undefined, true);
+      expect(await read(1)).toBeNull();
+      await restart(0);
+      expect(node(0).status.counters().discardedWrites).toBe(3);
+    },
+  );
+
+  test.each(['a kill', 'a stop and a reboot'])('a replica needs no force after %s', async (event) => {
+    const { world, node, order, restart, read } = await startPair();
+    world.crash(0, 'keep');
+    if (event !== 'a kill') await world.settled(node(1).stop());
+    world.crash(1, event === 'a kill' ? 'keep' : 'lose');
+    await restart(1);
+    await order(2);
+    expect(await read(1)).toBe('3');
+  });
+
+  test.each([2, 3])(
+    'one of %i members needs no force once it has caught up with an idle primary',
+    async (size) => {
+      const shards = size === 2 ? shardsOn([0, 1], [2]) : shardsOn([0, 1, 2]);
+      const { world, order, increment, restart, read } = await startStore({
+        ...trio('all'),
+        ...UNSYNCED,
+        shards,
+      });
+      await increment(0, 3);
+      await world.pass(200);
+      world.crash(2, 'keep');
+      world.crash(1, 'lose');
+      await restart(1);
+      for (const number of [0, 1]) world.crash(number, 'keep');
+      await restart(1);
+      await order(1);
+      expect(await read(1)).toBe('3');
+    },
+  );
+
+  test.each([false, true])(
+    'a primary that has lost power yields to its replica (late: %s)',
+    async (isLate) => {
+      const { world, restart, read } = await startPair();
+      world.crash(0, 'lose');
+      if (isLate) world.crash(1, 'keep');
+      await restart(0);
+      await world.pass(2000);
+      if (isLate) await restart(1);
+      expect(await read(0)).toBe('3');
+    },
+  );
+
+  test.each([false, true])(
+    'if it has started alone, the replica counts what it discards (compacted: %s)',
+    async (isCompacted) => {
+      const { world, node, restart, read } = await startPair();
+      world.crash(1, 'keep');
+      if (isCompacted) onTestFinished(changeLimits({ retainedLogEntries: 2, recentLogEntries: 2 }));
+      for (let losses = 0; losses < 2; losses++) {
+        world.crash(0, 'lose');
+        await restart(0, { checkpointIntervalMs: 500 });
+        await world.pass(WAIT_MS);
+        expect(await read(0)).toBeNull();
+        for (let writes = 0; writes < 20; writes++)
+          expect(await world.run(node(0), ['INCR', KEY], { bucket: 'alone' })).toBeTypeOf('number');
+        await world.pass(2500);
+      }
+      await restart(1);
+      expect(node(1).status.counters().discardedWrites).toBe(3);
+    },
+  );
+});

@@ -1,7 +1,7 @@
 /**
  * Counts the acknowledged writes that a member gives up, because its new primary lacks them. The count comes from the log, so it
  * includes writes from before a restart. The log does not say which replies were sent. A write that waits for replicas therefore
- * counts only after a forced failover: otherwise its loss proves that it was never acknowledged.
+ * counts unless an election or a failover without force has dropped it, which proves that it was never acknowledged.
  */
 import { DecodeError } from '../../../base/encoding/bytes.js';
 import { LIMITS } from '../../../base/limits.js';
@@ -22,9 +22,12 @@ export interface Divergence {
   readonly term: number;
   /** The first entry that an append of this primary has contradicted, or infinity. */
   readonly contradictedIndex: number;
+  readonly hasManualFailover: boolean;
   readonly appointment: ShardEpoch | undefined;
   readonly acknowledgesAlone: (bucketId: number) => boolean;
 }
+
+type PrimaryStart = Pick<ShardEpoch, 'epoch' | 'base' | 'isLossy'>;
 
 /** Returns the first index from which the log certainly differs from one that ended with `base`. */
 function findFirstAfter(log: LogReader, base: LastEntry): number {
@@ -46,20 +49,32 @@ function countWrites(payload: Buffer, isCounted: (bucketId: number) => boolean):
   return writes;
 }
 
+/** Returns the starts of the current primary that came after the last entry of this log. */
+function listMissedStarts(lastTerm: number, { term, appointment }: Divergence): PrimaryStart[] {
+  if (appointment === undefined || isLaterAppointment(term, appointment.epoch)) return [];
+  const restarts = appointment.restarts.map((restart) => ({ ...restart, isLossy: true }));
+  return [appointment, ...restarts].filter(({ epoch }) => lastTerm < epoch && epoch <= term);
+}
+
+function mayHaveLostReplicated(lastTerm: number, divergence: Divergence): boolean {
+  if (!divergence.hasManualFailover) return false;
+  // Only a power failure makes a primary contradict its own entries.
+  if (!isLaterAppointment(divergence.term, lastTerm)) return true;
+  const [start] = listMissedStarts(lastTerm, divergence);
+  // A base of a later term hides an earlier start, which may have been lossy.
+  return start !== undefined && (start.isLossy || (start.base?.term ?? 0) > lastTerm);
+}
+
 export function countDiscardedWrites(log: LogReader, divergence: Divergence): DiscardedWrites {
-  const { term, contradictedIndex, appointment, acknowledgesAlone } = divergence;
+  const { contradictedIndex, acknowledgesAlone } = divergence;
   const end = log.lastIndex() + 1;
+  const lastTerm = log.term(end - 1);
   // A primary that has compacted its log sends no append that could contradict this one.
-  const isMissed =
-    appointment !== undefined &&
-    log.term(end - 1) < appointment.epoch &&
-    term >= appointment.epoch &&
-    !isLaterAppointment(term, appointment.epoch);
-  const base = isMissed ? appointment.base : undefined;
-  const first = Math.min(contradictedIndex, base === undefined ? end : findFirstAfter(log, base));
+  const bases = listMissedStarts(lastTerm, divergence).flatMap(({ base }) => base ?? []);
+  const first = Math.min(contradictedIndex, end, ...bases.map((base) => findFirstAfter(log, base)));
   const from = Math.max(first, log.firstIndex());
   const entries = from < end ? log.entries(from, end, LIMITS.maxCountedDiscardBytes) : [];
-  const isCounted = isMissed && appointment.isLossy ? () => true : acknowledgesAlone;
+  const isCounted = mayHaveLostReplicated(lastTerm, divergence) ? () => true : acknowledgesAlone;
   const unread = end - first - entries.length;
   const writes = entries.reduce((sum, { payload }) => sum + countWrites(payload, isCounted), unread);
   return { writes, isEstimate: unread > 0 };

@@ -2,6 +2,7 @@
 import {
   type Codec,
   flag,
+  listOf,
   oneOf,
   optional,
   record,
@@ -79,6 +80,7 @@ const shardEpoch: Codec<ShardEpoch> = record({
   epoch: varint,
   base: optional(logEnd),
   isLossy: flag,
+  restarts: listOf(record({ epoch: varint, base: logEnd })),
 });
 
 /** @level 5 */

@@ -19,6 +19,7 @@ import { isShardEpochList, type ShardEpoch } from '../../../peers/hello.js';
 import { isLaterAppointment } from '../../../protocol/primary/appointment.js';
 
 const TAKEOVER_LEVEL = 5;
+const REMEMBERED_RESTARTS = 16;
 
 export interface ShardEpochsOptions {
   readonly disk: Disk;
@@ -30,10 +31,23 @@ export interface ShardEpochsOptions {
   readonly onFailure: (error: Error) => void;
 }
 
-function supersedes(next: ShardEpoch, known: ShardEpoch | undefined): boolean {
-  if (known === undefined || next.addedAt > known.addedAt) return isLaterAppointment(next.epoch, 0);
-  if (next.addedAt < known.addedAt || isLaterAppointment(known.epoch, next.epoch)) return false;
-  return isLaterAppointment(next.epoch, known.epoch) || (known.base === undefined && next.base !== undefined);
+function findLastRestart(appointment: ShardEpoch): number {
+  return appointment.restarts.at(-1)?.epoch ?? 0;
+}
+
+/** Returns what is known with both records, or undefined if `next` adds nothing. */
+function merge(next: ShardEpoch, known: ShardEpoch | undefined): ShardEpoch | undefined {
+  if (known === undefined || next.addedAt > known.addedAt)
+    return isLaterAppointment(next.epoch, 0) || next.restarts.length > 0 ? next : undefined;
+  if (next.addedAt < known.addedAt || isLaterAppointment(known.epoch, next.epoch)) return undefined;
+  if (isLaterAppointment(next.epoch, known.epoch)) return next;
+  const addsBase = known.base === undefined && next.base !== undefined;
+  const added = next.restarts.filter(({ epoch }) => epoch > findLastRestart(known));
+  if (!addsBase && added.length === 0) return undefined;
+  return {
+    ...(addsBase ? next : known),
+    restarts: [...known.restarts, ...added].slice(-REMEMBERED_RESTARTS),
+  };
 }
 
 export class ShardEpochs {
@@ -84,11 +98,19 @@ export class ShardEpochs {
 
   /** Describes an epoch of which only the number is known. */
   describe(group: number, epoch: number): ShardEpoch {
-    return { group, addedAt: this.#findAddition(group), epoch, base: undefined, isLossy: false };
+    return {
+      group,
+      addedAt: this.#findAddition(group),
+      epoch,
+      base: undefined,
+      isLossy: false,
+      restarts: [],
+    };
   }
 
-  note(next: ShardEpoch): void {
-    if (!this.isEnabled || !supersedes(next, this.#epochs.get(next.group))) return;
+  note(epoch: ShardEpoch): void {
+    const next = merge(epoch, this.#epochs.get(epoch.group));
+    if (!this.isEnabled || next === undefined) return;
     this.#epochs.set(next.group, next);
     this.#file.store(sealJson({ epochs: this.list() }), (error) => {
       if (error === undefined) this.#stored.set(next.group, next);

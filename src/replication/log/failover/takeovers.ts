@@ -149,12 +149,14 @@ export class Takeovers {
     survey: Survey,
     chosen: Candidate,
     isCancelled = (): boolean => false,
-    isLossy = false,
+    isForced = false,
   ): Promise<void> {
     const { shard, reports } = survey;
     const epoch = survey.chooseEpochFor(chosen);
     if (!(await this.fence(survey, epoch)) || isCancelled()) return;
     const described = this.#host.epochs.describe(shard.id, epoch);
+    // A doubt that remains although all have reported means that the longest log belongs to a member that cannot lead.
+    const isLossy = isForced || (chosen.isInDoubt && survey.silent.length === 0);
     const appointment = { ...described, base: chosen.end, isLossy };
     const witnesses = [...reports.keys()];
     // Fenced members have the epoch as their term. A witness whose disk is slow or full must not prevent a failover.
@@ -198,13 +200,16 @@ export class Takeovers {
   }
 
   tick(nowMs: number): void {
-    if (this.#isChecking) return;
     const { known, self, epochs } = this.#host;
     const shard = known.current?.groups.find((one) => hasManualFailover(one) && one.members.includes(self));
     const replica = shard && this.#responder.findReplica(shard.id);
     if (shard === undefined || replica === undefined) return;
     // The primary may have been appointed before the level rose, or the stored epochs may have been damaged.
     epochs.note(epochs.describe(shard.id, replica.leader === undefined ? replica.logEnd.term : replica.term));
+    const restart = replica.core.primary?.appointment?.lossyRestart;
+    if (restart !== undefined)
+      epochs.note({ ...epochs.describe(shard.id, restart.epoch), restarts: [restart] });
+    if (this.#isChecking) return;
     if (replica.leader !== undefined) this.#nextCheckMs = 0;
     else if (nowMs >= this.#nextCheckMs) void this.#check(shard, replica);
   }

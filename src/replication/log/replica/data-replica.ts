@@ -301,6 +301,7 @@ export class DataReplica extends Replica<PendingRequest> implements ReplicaView 
     const { writes, isEstimate } = countDiscardedWrites(this.groupLog, {
       term: core.status().term,
       contradictedIndex: cutIndex ?? core.primary.contradictedIndex,
+      hasManualFailover: core.primary.appointment !== undefined,
       appointment: host.epochs?.find(group),
       acknowledgesAlone: (bucketId) => buckets.get(bucketId)?.primary?.acks === 0,
     });
