@@ -104,7 +104,7 @@ const PUBLIC_FILES = {
   client: `
     client known-options open-url platform signals store timers bucket/(arguments bucket bucket-handle
     bucket-transport changes computations create-bucket) calls/(call json-call) channels/* collections/(command
-    command-call stream-types types) discovery/(node-identity node-selector node-urls seeds tunnels url-credentials)
+    command-call stream-types types) discovery/(node-identity node-selector node-urls reachability seeds tunnels url-credentials)
     inspection/* json/(invalid-value-error options standard-schema) locks/(lock-queue options schedule) near-cache/(changed-keys
     near-caches options) queues/(producer types) tables/types transactions/(run step types) transport/(attempts
     call-dispatcher http-errors http-exchange login network-transport resp-client resp-errors resp-reader

@@ -12,7 +12,7 @@ import { readFileSync } from 'node:fs';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { asList, asObject } from '../base/encoding/json-values.js';
 import { asError, QuoinError } from '../base/errors.js';
-import { splitAddress } from '../base/network/address.js';
+import { formatAddress, splitAddress } from '../base/network/address.js';
 import { readNodeUrls, type TypedNode } from '../client/discovery/node-urls.js';
 import {
   findHttpServer,
@@ -21,7 +21,7 @@ import {
   type SeedResponse,
   type TypedSeed,
 } from '../client/discovery/seeds.js';
-import { detectTunnel } from '../client/discovery/tunnels.js';
+import { detectTunnelQuickly } from '../client/discovery/tunnels.js';
 import { builtinModule } from '../client/platform.js';
 import type { TlsOptions } from '../client/transport/tls.js';
 import { formatDuration, parseDurationMs } from '../config/units.js';
@@ -190,14 +190,18 @@ type RedisLocation = Omit<CommandsOptions, 'timeoutMs'>;
 
 /** Returns the Redis addresses: that of the node that has responded, followed by those that the user typed. */
 async function locateRedisPorts(response: SeedResponse, targets: readonly Target[]): Promise<RedisLocation> {
-  const { seed, found, clusterId } = response;
+  const { seed, found, clusterId, sharedPort } = response;
   // Without an id, nothing would show where a guessed address leads.
   if (found !== undefined && clusterId === undefined)
     throw new QuoinError('STARTING', 'the cluster has not formed yet');
-  const isBehindTunnel = await detectTunnel(response, seed, found?.address);
+  const isBehindTunnel = await detectTunnelQuickly(
+    response,
+    seed,
+    found ?? { address: formatAddress(seed.host, seed.port), sharedPort },
+  );
   const first = found === undefined ? seed : { ...seed, ...guessRedisAddress(found, isBehindTunnel) };
   const others = targets.filter((target) => target.isHttp !== true && target !== seed);
-  return { seeds: [first, ...others], clusterId, isBehindTunnel };
+  return { seeds: [first, ...others], clusterId, isBehindTunnel, isForwarded: sharedPort === 'forwarded' };
 }
 
 /** Returns the address and the login for `--http`. A scheme in its value takes precedence over that of the Redis addresses. */
@@ -256,7 +260,8 @@ export async function withCluster<Result>(
   const typed = http === undefined ? targets : [parseHttpTarget(http, targets[0]!, options, io)];
   const seed = await querySeeds(typed, timeoutMs);
   const found = await findHttpServer(seed, timeoutMs).catch((error: unknown) => {
-    if (!(error instanceof QuoinError) || error.code !== 'UNREACHABLE') throw error;
+    if (!(error instanceof QuoinError) || error.code !== 'UNREACHABLE' || seed.sharedPort !== undefined)
+      throw error;
     throw new QuoinError(error.code, error.message, { cause: error, remedy: NEEDS_HTTP });
   });
   const { ClusterClient: Cluster } = await import('./clients/cluster-client.js');

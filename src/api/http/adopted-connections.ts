@@ -8,7 +8,12 @@
 import type { Socket } from 'node:net';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { QuoinError } from '../../base/errors.js';
-import { NEEDS_HTTP_PORT_HEADER } from '../../base/network/shared-port.js';
+import {
+  createReplacedClusterError,
+  EXPECTED_CLUSTER_HEADER,
+  NEEDS_HTTP_PORT_HEADER,
+  SHARED_PORT_HEADER,
+} from '../../base/network/shared-port.js';
 import type { Caller } from '../auth/access-control.js';
 import { LOCAL_ADMINISTRATOR } from '../auth/local-login.js';
 import type { Gateway } from '../operations/gateway.js';
@@ -38,6 +43,18 @@ export class AdoptedConnections {
 
   has(socket: Socket): boolean {
     return this.#ports.has(socket);
+  }
+
+  checkHeaders({ socket, headers }: FastifyRequest['raw']): void {
+    if (!this.has(socket)) return;
+    // A proxy may send the requests of several clients over one connection.
+    if (headers[SHARED_PORT_HEADER] === undefined)
+      throw new QuoinError('PROTOCOL_ERROR', 'on the Redis port, a request needs the header Sec-Quoin');
+    const expected = headers[EXPECTED_CLUSTER_HEADER];
+    const clusterId = this.#node.status.map()?.clusterId;
+    if (expected === undefined || expected === clusterId) return;
+    if (clusterId === undefined) throw new QuoinError('STARTING', 'the node does not know its cluster yet');
+    throw createReplacedClusterError(headers.host ?? 'this address');
   }
 
   /** Throws NOT_PERMITTED if the request would change the cluster and may not do so at its port. */

@@ -18,7 +18,6 @@ import {
   listenOnOtherAddresses,
   resolveHosts,
 } from '../../base/network/listening.js';
-import { SHARED_PORT_HEADER } from '../../base/network/shared-port.js';
 import type { ServerTraffic } from '../../node/statistics/client-traffic.js';
 import type { NodeServer } from '../../node/types.js';
 import { AccessControl } from '../auth/access-control.js';
@@ -156,9 +155,7 @@ function build(
   server.setNotFoundHandler(refuseUnknown);
   server.addHook('onRequest', async (request, reply) => {
     const { raw, originalUrl } = request;
-    // A proxy may send the requests of several clients over one connection.
-    if (adopted.has(raw.socket) && raw.headers[SHARED_PORT_HEADER] === undefined)
-      throw new QuoinError('PROTOCOL_ERROR', 'on the Redis port, a request needs the header Sec-Quoin');
+    adopted.checkHeaders(raw);
     checkHostHeader(raw);
     checkTarget(originalUrl);
     // A ping of the server (RFC 9110, 9.3.7).

@@ -79,3 +79,9 @@ export function isDialableHost(host: string): boolean {
 export function isLoopbackHost(host: string): boolean {
   return host === 'localhost' || host === '::1' || /^127\.\d+\.\d+\.\d+$/.test(host);
 }
+
+/** Compares two `host:port`. An IPv4 address looks different to a server that also listens for IPv6. */
+export function isSameAddress(one: string, other: string): boolean {
+  const [plain, otherPlain] = [one, other].map((address) => address.replace(/^\[?::ffff:([\d.]+)\]?/, '$1'));
+  return plain === otherPlain;
+}

@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { get, type IncomingMessage } from 'node:http';
 import { get as getSecure } from 'node:https';
 import { asError, QuoinError } from '../../base/errors.js';
+import { SHARED_PORT_HEADER } from '../../base/network/shared-port.js';
 import { parseProblemResponse } from '../../client/transport/http-errors.js';
 import { type Login, loginHeaders } from '../../client/transport/login.js';
 import { httpScheme } from '../../client/transport/tls.js';
@@ -42,7 +43,7 @@ export async function* requestBackup({
   if (everyMs !== undefined) query.set('every', `${everyMs}ms`);
   const { tls } = login;
   const url = `${httpScheme(tls)}://${address}/v1/backup${query.size === 0 ? '' : `?${query.toString()}`}`;
-  const headers = loginHeaders(login);
+  const headers = { [SHARED_PORT_HEADER]: '1', ...loginHeaders(login) };
   const socketPath = await login.locateSocket?.();
   const request = tls === undefined ? get(url, { headers, socketPath }) : getSecure(url, { headers, ...tls });
   request.setTimeout(IDLE_TIMEOUT_MS, () =>

@@ -11,8 +11,9 @@ import { BucketHandle } from '../../client/bucket/bucket-handle.js';
 import { JsonCall } from '../../client/calls/json-call.js';
 import { findResponder, isSameCluster, parseNodeIdentity } from '../../client/discovery/node-identity.js';
 import { type NodeAddress, parseNodeUrl, toRedisAddress } from '../../client/discovery/node-selector.js';
+import { isReachable } from '../../client/discovery/reachability.js';
 import type { TypedSeed } from '../../client/discovery/seeds.js';
-import { detectTunnel } from '../../client/discovery/tunnels.js';
+import { detectTunnelQuickly } from '../../client/discovery/tunnels.js';
 import { CallDispatcher } from '../../client/transport/call-dispatcher.js';
 import type { HttpRequest } from '../../client/transport/http-exchange.js';
 import type { Login } from '../../client/transport/login.js';
@@ -41,11 +42,16 @@ export class ClusterClient {
   readonly login: Login;
   /** Whether the loopback addresses in the map lead to another cluster from here. */
   readonly isBehindTunnel: boolean;
+  readonly sharedPort: FoundNode['sharedPort'];
   readonly #caller: CallDispatcher;
 
-  private constructor({ address, map, login, typed, timeoutMs }: ClusterLocation, isBehindTunnel: boolean) {
+  private constructor(
+    { address, map, login, typed, timeoutMs, sharedPort }: ClusterLocation,
+    isBehindTunnel: boolean,
+  ) {
     this.address = address;
     this.map = map;
+    this.sharedPort = sharedPort;
     this.login = login;
     this.isBehindTunnel = isBehindTunnel;
     const responder = this.#toNodeAddress(address);
@@ -57,13 +63,12 @@ export class ClusterClient {
       timeoutMs,
       connectsToLeaders: false,
     });
-    if (pinned !== undefined)
-      for (const node of this.#listFallbacks(typed)) this.#caller.http.nodes.add(node);
+    if (pinned !== undefined) this.#addFallbacks(typed);
   }
 
   static async open(location: ClusterLocation): Promise<ClusterClient> {
-    const { address, map, login } = location;
-    return new ClusterClient(location, await detectTunnel(parseNodeIdentity(map), login, address));
+    const { map, login } = location;
+    return new ClusterClient(location, await detectTunnelQuickly(parseNodeIdentity(map), login, location));
   }
 
   /** Returns the advertised addresses of the nodes that serve clients. Nodes that seem to be down come last. */
@@ -86,15 +91,25 @@ export class ClusterClient {
       return { address, map };
     };
     if (id !== this.map.self || http === this.address) return await check(http);
+    // The node's own HTTP port leads to no other node, and may allow more than its Redis port.
+    if (this.sharedPort !== undefined && (await this.canReach(http)))
+      return await check(http).catch(() => check(this.address));
     // The typed address may be that of a load balancer, which now chooses another node.
     return await check(this.address).catch(() => check(http));
   }
 
   /** Returns whether a node of this cluster answers at an address that the user has not typed. */
   async hasMemberAt(http: string, timeoutMs: number): Promise<boolean> {
-    if (!this.#mayDial(http)) return false;
+    if (!this.#mayDial(http) || (this.sharedPort === 'forwarded' && !(await this.canReach(http))))
+      return false;
     const map = await queryNode(http, '/v1/cluster', timeoutMs, { login: this.login }).catch(() => undefined);
     return map !== undefined && isSameCluster(parseNodeIdentity(this.map), parseNodeIdentity(map));
+  }
+
+  /** Returns whether an advertised address accepts connections from here. */
+  async canReach(address: string): Promise<boolean> {
+    const parsed = this.login.locateSocket === undefined ? parseAddress(address) : undefined;
+    return parsed !== undefined && this.#mayDial(address) && (await isReachable(parsed));
   }
 
   #mayDial(address: string): boolean {
@@ -105,17 +120,26 @@ export class ClusterClient {
     return parseNodeUrl(`${httpScheme(this.login.tls)}://${http}`);
   }
 
-  /** Typed addresses come first, unless the map has them too: a node that hangs would then be waited for twice. */
-  #listFallbacks(typed: readonly TypedSeed[]): NodeAddress[] {
+  /** Typed addresses come first, unless they lead to a server of the map: a node that hangs would then be waited for twice. */
+  #addFallbacks(typed: readonly TypedSeed[]): void {
     const learned = this.listAddresses('http').filter((http) => URL.canParse(`http://${http}`));
     const advertised = new Set([...learned, ...this.listAddresses('resp')]);
     const others = (typed.length === 1 ? [] : typed).flatMap((seed) => {
       const address = formatAddress(seed.host, seed.port);
-      if (advertised.has(address)) return [];
+      if (
+        address === this.address ||
+        (advertised.has(address) && (seed.isHttp === true || this.sharedPort === undefined))
+      )
+        return [];
       return seed.isHttp === true ? this.#toNodeAddress(address) : toRedisAddress(seed);
     });
     const { http: own } = findResponder(this.map);
-    return [...others, ...learned.filter((http) => http !== own).map((http) => this.#toNodeAddress(http))];
+    const { nodes } = this.#caller.http;
+    for (const node of others) nodes.add(node);
+    for (const http of learned) {
+      if (this.sharedPort === 'forwarded') nodes.addOnceReachable(this.#toNodeAddress(http));
+      else if (http !== own) nodes.add(this.#toNodeAddress(http));
+    }
   }
 
   /** Throws WRONG_ARGUMENTS for an invalid name. */

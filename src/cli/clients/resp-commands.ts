@@ -15,6 +15,8 @@ export interface CommandsOptions {
   readonly timeoutMs: number;
   /** If true, learned loopback addresses are not dialled. */
   readonly isBehindTunnel?: boolean;
+  /** Whether a tunnel or a load balancer is in between, so that learned addresses may be unreachable. */
+  readonly isForwarded?: boolean;
 }
 
 function asArray(value: RespValue | undefined): readonly RespValue[] {
@@ -56,7 +58,13 @@ export class Commands {
       return [];
     });
     for (const range of asArray(slots))
-      for (const node of asArray(range).slice(2)) this.#caller.redis.nodes.add(parseNodeAddress(node));
+      for (const node of asArray(range).slice(2)) this.addLearned(parseNodeAddress(node));
+  }
+
+  addLearned(node: NodeAddress): void {
+    const { nodes } = this.#caller.redis;
+    if (this.#options.isForwarded === true) nodes.addOnceReachable(node);
+    else nodes.add(node);
   }
 
   /** The nodes that `CLUSTER SLOTS` names as masters. */

@@ -2,6 +2,7 @@
 import type { Command } from 'commander';
 import { QuoinError } from '../../base/errors.js';
 import { splitAddress } from '../../base/network/address.js';
+import { toRedisAddress } from '../../client/discovery/node-selector.js';
 import { guessRedisAddress, type SeedResponse } from '../../client/discovery/seeds.js';
 import { formatKeyCount, formatUtcTime } from '../backup/progress.js';
 import { restoreFile } from '../backup/restoring.js';
@@ -25,12 +26,18 @@ function commandsFor(client: ClusterClient, response: SeedResponse, timeoutMs: n
   const { login, isBehindTunnel } = client;
   const isTyped = response.found === undefined;
   const first = isTyped ? response.seed : { ...login, ...guessRedisAddress(client, isBehindTunnel) };
-  const others = client
-    .listAddresses('resp')
-    .map((address) => ({ ...login, ...splitAddress(address) }))
-    .filter(({ host, port }) => host !== first.host || port !== first.port);
   if (typeof client.map.id !== 'string') throw new QuoinError('STARTING', 'the cluster has not formed yet');
-  return new Commands({ seeds: [first, ...others], clusterId: client.map.id, isBehindTunnel, timeoutMs });
+  const isForwarded = response.sharedPort === 'forwarded';
+  const commands = new Commands({
+    seeds: [first],
+    clusterId: client.map.id,
+    isBehindTunnel,
+    isForwarded,
+    timeoutMs,
+  });
+  for (const address of client.listAddresses('resp'))
+    commands.addLearned(toRedisAddress(splitAddress(address)));
+  return commands;
 }
 
 export function addRestoreCommand(program: Command, { io }: CliContext): void {

@@ -5,6 +5,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { QuoinError } from '../../base/errors.js';
 import { formatAddress } from '../../base/network/address.js';
+import { isReachable } from '../../client/discovery/reachability.js';
 import { checkClusterId, type Seed } from '../../client/discovery/seeds.js';
 import { RespClient } from '../../client/transport/resp-client.js';
 import { parseErrorReply } from '../../client/transport/resp-errors.js';
@@ -22,6 +23,8 @@ export interface RetryPolicy {
 
 export interface ServerAddresses {
   readonly seeds: readonly Seed[];
+  /** These seeds may be unreachable from here, so they get only a moment to accept a connection. */
+  readonly unproven?: readonly Seed[];
   readonly isQuoin: boolean;
   /** If it is defined, a server gets commands only after it has shown this id. */
   readonly clusterId?: string | undefined;
@@ -187,8 +190,9 @@ export class Connection {
   }
 
   async #connect(): Promise<RespClient> {
+    const { seeds, clusterId, unproven = [] } = this.#server;
+    while (unproven.includes(this.#seed) && !(await isReachable(this.#seed))) this.#failures++;
     const seed = this.#seed;
-    const { seeds, clusterId } = this.#server;
     const client = await RespClient.connect({ ...seed, timeoutMs: this.#policy.timeoutMs });
     this.#client = client;
     this.connectCount++;

@@ -261,7 +261,7 @@ export async function findQuoin(
   io: CliIo,
   connections: Connections,
 ): Promise<QuoinCluster> {
-  const { seeds, clusterId, isBehindTunnel, bucket: typedBucket } = await findSeeds(options, io);
+  const { seeds, clusterId, isBehindTunnel, isForwarded, bucket: typedBucket } = await findSeeds(options, io);
   const connection = connections.open({ seeds, isQuoin: true, clusterId });
   const [info, nodes] = await connection.retry(ANY_DATABASE, [
     ['INFO', 'keyspace'],
@@ -274,5 +274,6 @@ export async function findQuoin(
     .filter(({ host }) => clusterId !== undefined && !(isBehindTunnel === true && isLoopbackHost(host)));
   const byAddress = new Map([...seeds, ...others].map((seed) => [formatAddress(seed.host, seed.port), seed]));
   const buckets = parseBuckets(String(info));
-  return { seeds: [...byAddress.values()], isQuoin: true, clusterId, buckets, typedBucket };
+  const unproven = isForwarded === true ? [...byAddress.values()].slice(seeds.length) : [];
+  return { seeds: [...byAddress.values()], unproven, isQuoin: true, clusterId, buckets, typedBucket };
 }

@@ -10,6 +10,18 @@ import type { ClusterClient } from '../clients/cluster-client.js';
 const NODE_TIMEOUT_MS = 2000;
 const BUSY_NODE_TIMEOUT_MS = 6000;
 
+async function hasOnlyTypedAddress(cluster: ClusterClient): Promise<boolean> {
+  if (cluster.isBehindTunnel) return true;
+  const others = asList(cluster.map.nodes)
+    .map(asObject)
+    .filter(({ self }) => self !== true);
+  if (cluster.sharedPort === 'forwarded') return others.length > 0;
+  const probes = others
+    .filter(({ connected }) => connected === true)
+    .map(({ http }) => cluster.canReach(String(http)));
+  return probes.length > 0 && !(await Promise.all(probes)).includes(true);
+}
+
 /** Requests each node's view of the cluster. If one of them has a newer map, all nodes of that map are queried instead. */
 export async function fetchClusterStatus(
   cluster: ClusterClient,
@@ -17,7 +29,7 @@ export async function fetchClusterStatus(
   first = cluster.map,
 ): Promise<ClusterStatus> {
   // The other nodes cannot be reached from here, so the node at the end of the tunnel asks them.
-  if (cluster.isBehindTunnel)
+  if (await hasOnlyTypedAddress(cluster))
     return (await cluster.request('GET', '/v1/cluster/status')) as JsonObject & ClusterStatus;
   const nodes = asList(first.nodes).map(asObject);
   const views = await Promise.all(

@@ -6,6 +6,7 @@ const PROBE_TIMEOUT_MS = 2000;
 
 export async function isLocalCluster(cluster: ClusterClient, { nodes }: LocalLayout): Promise<boolean> {
   if (nodes.some(({ http }) => http === cluster.address)) return true;
+  if (cluster.sharedPort === 'direct' && nodes.some(({ resp }) => resp === cluster.address)) return true;
   const members = await Promise.all(nodes.map(({ http }) => cluster.hasMemberAt(http, PROBE_TIMEOUT_MS)));
   return members.includes(true);
 }

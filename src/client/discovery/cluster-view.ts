@@ -13,8 +13,6 @@ export interface NodeView {
 
 export interface ClusterView {
   readonly clusterId: string;
-  /** The cluster's time when the response was made, or undefined if the node does not report it. */
-  readonly timeMs: number | undefined;
   /** Nodes that serve clients and are not leaving the cluster. */
   readonly nodes: readonly NodeView[];
   /** For each slot, the index of its leader in `nodes`, or -1 if no leader is known. */
@@ -41,14 +39,10 @@ function parseNodeView(json: Json, responder: NodeAddress, isBehindTunnel: boole
     !(isBehindTunnel && isLoopbackHost(host));
   const addresses = reported === undefined || reported.port === 0 ? [] : [reported].filter(isUsable);
   // The address that a node reports may be unreachable from here (a tunnel, a container), but the host that just responded is
-  // reachable.
-  if (self === true && reported !== undefined) {
-    const { host, port } = isRedisAddress(responder)
-      ? responder
-      : { host: responder.host, port: reported.port };
-    const isListed = addresses.some((listed) => listed.host === host && listed.port === port);
-    if (!isListed && (isRedisAddress(responder) || isUsable(responder))) addresses.push({ host, port });
-  }
+  // reachable. A typed Redis address has its own link instead, since a load balancer may lead it to any node.
+  const isOtherHost = self === true && !isRedisAddress(responder) && responder.host !== addresses[0]?.host;
+  if (isOtherHost && reported !== undefined && isUsable(responder))
+    addresses.push({ host: responder.host, port: reported.port });
   // Assume that all nodes use TLS if the responding node does.
   const url = `${/^(https|rediss):/.test(responder.url) ? 'https' : 'http'}://${String(http)}`;
   const server = URL.canParse(url) ? parseNodeUrl(url) : undefined;
@@ -75,6 +69,5 @@ export function parseClusterView(
   const bucketSlots = new Map<string, number>();
   for (const { name, slot } of objects(json.buckets))
     if (typeof name === 'string' && typeof slot === 'number') bucketSlots.set(name, slot);
-  const timeMs = typeof json.timeMs === 'number' ? json.timeMs : undefined;
-  return { clusterId: json.id, timeMs, nodes, leaders, bucketSlots, hasAllLeaders };
+  return { clusterId: json.id, nodes, leaders, bucketSlots, hasAllLeaders };
 }

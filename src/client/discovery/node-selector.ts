@@ -6,6 +6,7 @@
 
 import { QuoinError } from '../../base/errors.js';
 import { formatAddress, type HostAndPort } from '../../base/network/address.js';
+import { isReachable } from './reachability.js';
 import { ENCODED_LOGIN, isLoginCut, withoutLogin } from './url-credentials.js';
 
 /** A failed node is avoided for this multiple of the time that it has cost, so that a paused one delays few calls. */
@@ -52,6 +53,7 @@ export class NodeSelector {
   readonly #nodes: NodeAddress[];
   readonly #avoidUntilMs: number[];
   readonly #roundRobin: boolean;
+  readonly #unproven: NodeAddress[] = [];
   #nextIndex = 0;
 
   /** If `roundRobin` is false, nodes are used in the order of `nodes`, each until it fails, instead of round-robin. */
@@ -72,8 +74,19 @@ export class NodeSelector {
     this.#avoidUntilMs.push(0);
   }
 
+  /** Adds a fallback that may be unreachable from here. It is probed in the background whenever a call needs a retry. */
+  addOnceReachable(node: NodeAddress): void {
+    if (this.#unproven.every(({ url }) => url !== node.url)) this.#unproven.push(node);
+  }
+
+  async #probe(node: NodeAddress): Promise<void> {
+    if (await isReachable(node)) this.add(node);
+    else this.addOnceReachable(node);
+  }
+
   /** Returns a node that is not among `tried`, or undefined when all are. `preferred` comes first, unless it is avoided. */
   next(tried: ReadonlySet<NodeAddress>, nowMs: number, preferred?: NodeAddress): NodeAddress | undefined {
+    if (tried.size > 0) for (const node of this.#unproven.splice(0)) void this.#probe(node);
     if (preferred && !tried.has(preferred) && this.#avoidUntilMs[this.#nodes.indexOf(preferred)]! <= nowMs)
       return preferred;
     let fallback: number | undefined;

@@ -11,9 +11,11 @@ import {
   formatAddress,
   type HostAndPort,
   isLoopbackHost,
+  isSameAddress,
   parseAddress,
   splitAddress,
 } from '../../base/network/address.js';
+import { SERVES_HTTP } from '../../base/network/shared-port.js';
 import { authenticateConnection, type Login } from '../transport/login.js';
 import { type RespArgument, RespClient } from '../transport/resp-client.js';
 import { parseErrorReply } from '../transport/resp-errors.js';
@@ -26,6 +28,7 @@ import {
   type NodeIdentity,
   parseNodeIdentity,
 } from './node-identity.js';
+import { isReachable } from './reachability.js';
 
 export interface Seed extends HostAndPort, Login {}
 
@@ -39,6 +42,8 @@ export interface TypedSeed extends Seed {
 interface SeedNodeInfo extends NodeIdentity {
   /** False while the node is starting, which may take long. */
   readonly serves: boolean;
+  /** This is set if the Redis port also serves HTTP. */
+  readonly sharedPort?: FoundNode['sharedPort'];
 }
 
 export interface SeedResponse extends SeedNodeInfo {
@@ -55,6 +60,8 @@ const NEXT_SEED_DELAY_MS = 250;
 const REPLY_MS = 1000;
 /** The distance from a node's Redis port to its HTTP port, as `quoin up` assigns them. */
 const HTTP_PORT_OFFSET = 1000;
+/** From this level on, no node of a cluster is too old to serve HTTP on its Redis port. */
+const SHARED_PORT_LEVEL = 5;
 const UNKNOWN_SUBCOMMAND = /^ERR unknown subcommand/i;
 
 function parseInfoField(information: string, name: string): string | undefined {
@@ -67,13 +74,17 @@ export async function fetchNodeInfo(client: RespClient): Promise<SeedNodeInfo> {
     if (error instanceof RespError && UNKNOWN_SUBCOMMAND.test(error.message)) return null;
     throw error;
   });
-  const [nodeId, id = '', address, phase, runId] = Array.isArray(response) ? response.map(String) : [];
+  const [nodeId, id = '', address, phase, runId, protocols, seenAddress = ''] = Array.isArray(response)
+    ? response.map(String)
+    : [];
+  const route = isSameAddress(client.localAddress, seenAddress) ? 'direct' : 'forwarded';
   if (phase !== undefined)
     return {
       http: address || undefined,
       clusterId: id || undefined,
       nodeId,
       runId,
+      sharedPort: protocols === SERVES_HTTP ? route : undefined,
       serves: phase === 'serving',
     };
   const text = String(await client.command('INFO', 'server', 'cluster'));
@@ -173,13 +184,49 @@ function listHttpAddresses({ http, seed }: SeedResponse): string[] {
   return [...new Set([formatAddress(host, port), formatAddress(seed.host, port), derived])];
 }
 
-/** Returns the HTTP server of the node that has responded. */
+export function describeMissingHttpPort({ seed, http }: SeedResponse): string {
+  const port = http === undefined ? 'its HTTP port' : `its HTTP port (${http})`;
+  return `${formatAddress(seed.host, seed.port)} answers, but ${port} is needed too`;
+}
+
+/** Returns an HTTP server for the node that has responded: the typed address itself if it serves HTTP. */
 export async function findHttpServer(
   response: SeedResponse,
   searchMs: number,
   signal?: AbortSignal,
 ): Promise<FoundNode> {
-  const { seed, found, clusterId, runId } = response;
+  const { seed, found, sharedPort } = response;
+  if (found !== undefined) return found;
+  if (sharedPort === undefined)
+    return await findHttpPort(response, searchMs, signal).catch((cause: unknown) => {
+      if (!(cause instanceof QuoinError) || cause.code !== 'UNREACHABLE') throw cause;
+      throw new QuoinError(cause.code, `${describeMissingHttpPort(response)}: ${cause.message}`, {
+        cause,
+        remedy: `Forward the HTTP port to port ${seed.port + HTTP_PORT_OFFSET}. Nodes newer than 0.6 need only their Redis port, unless security.httpOnRespPort is false.`,
+      });
+    });
+  const search = { addresses: [formatAddress(seed.host, seed.port)], login: seed, searchMs };
+  const findShared = async (): Promise<FoundNode> => ({ ...(await findNode(search, signal)), sharedPort });
+  if (sharedPort === 'direct') return await findShared();
+  const shared = await findShared().catch(() => undefined);
+  if (shared !== undefined && Number(shared.map.level ?? SHARED_PORT_LEVEL) >= SHARED_PORT_LEVEL)
+    return shared;
+  // During an update, a load balancer may give any connection to a node that serves no HTTP there.
+  const probes = listHttpAddresses(response)
+    .flatMap((address) => parseAddress(address) ?? [])
+    .map(isReachable);
+  const hasHttpPort = (await Promise.all(probes)).includes(true);
+  const own = hasHttpPort ? await findHttpPort(response, searchMs, signal).catch(() => undefined) : undefined;
+  return own ?? shared ?? (await findShared());
+}
+
+/** Searches for the separate HTTP port of the node that has responded. */
+export async function findHttpPort(
+  response: SeedResponse,
+  searchMs: number,
+  signal?: AbortSignal,
+): Promise<FoundNode> {
+  const { seed, clusterId, runId } = response;
   const accepts = ({ address, map }: FoundNode): boolean => {
     const candidate = parseNodeIdentity(map);
     if (clusterId !== undefined) return isSameCluster(response, candidate);
@@ -190,7 +237,6 @@ export async function findHttpServer(
       splitAddress(String(findResponder(map).resp)).port === seed.port
     );
   };
-  if (found !== undefined) return found;
   const search = { addresses: listHttpAddresses(response), accepts, login: seed, searchMs };
   return await findNode(search, signal).catch((error: unknown) => {
     // The node itself has just accepted this login.

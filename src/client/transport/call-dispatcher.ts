@@ -375,7 +375,9 @@ export class CallDispatcher implements Transports {
   }
 
   timeout(): QuoinError {
-    return new QuoinError('TIMEOUT', `no answer within ${this.#options.timeoutMs} ms`);
+    const { missingPort } = this.http;
+    const reason = missingPort === undefined ? '' : `; ${missingPort}`;
+    return new QuoinError('TIMEOUT', `no answer within ${this.#options.timeoutMs} ms${reason}`);
   }
 
   /** Releases the in-flight slot of a settled call and starts queued calls. */

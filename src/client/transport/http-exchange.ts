@@ -6,6 +6,7 @@
 import type { Agent, IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import { asError, QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
+import { SHARED_PORT_HEADER } from '../../base/network/shared-port.js';
 import type { NodeAddress } from '../discovery/node-selector.js';
 import { builtinModule } from '../platform.js';
 import { linkSignals, unlessAborted } from '../signals.js';
@@ -136,10 +137,17 @@ function sendWithNodeHttp(
 ): Promise<HttpResponse> {
   return new Promise((resolve, reject) => {
     let mayHaveArrived = false;
-    const fail = (error: Error): void =>
-      reject(new NoResponseError(connectionProblem(error), mayHaveArrived, error));
+    const fail = (error: Error & { readonly rawPacket?: Buffer }): void => {
+      // A Redis port that is full, or serves no HTTP, rejects the request in its own protocol.
+      const rejection = /^-[A-Z]+ (.*)/.exec(error.rawPacket?.toString('latin1', 0, 200) ?? '')?.[1];
+      reject(
+        rejection === undefined
+          ? new NoResponseError(connectionProblem(error), mayHaveArrived, error)
+          : new NoResponseError(`a Redis port replies: ${rejection}`, false, error),
+      );
+    };
     const { method, path, body } = call;
-    const headers: Record<string, string> = { ...call.headers };
+    const headers: Record<string, string> = { [SHARED_PORT_HEADER]: '1', ...call.headers };
     if (body !== undefined) headers['content-length'] = String(body.length);
     const outgoing = request({
       ...route,

@@ -1,10 +1,14 @@
 /**
  * Finds the HTTP servers of nodes that the client knows by their Redis ports. A node is asked for its HTTP address once for all
  * waiting calls, and again after that server has failed to respond.
+ *
+ * Invariant: a forwarded Redis port stays with the first cluster that it has led to. A tunnel may drop, and a local node take its port.
  */
 import { QuoinError } from '../../base/errors.js';
+import { formatAddress } from '../../base/network/address.js';
+import { createReplacedClusterError } from '../../base/network/shared-port.js';
 import { type NodeAddress, parseNodeUrl } from '../discovery/node-selector.js';
-import { findHttpServer, querySeed } from '../discovery/seeds.js';
+import { describeMissingHttpPort, findHttpPort, findHttpServer, querySeed } from '../discovery/seeds.js';
 import { abortableDelay, unlessAborted } from '../signals.js';
 import { NoResponseError } from './http-exchange.js';
 import type { Login } from './login.js';
@@ -14,6 +18,9 @@ import { httpScheme } from './tls.js';
 const REFRESH_WAIT_MS = 100;
 
 export class HttpServers {
+  /** Says which port a search is waiting for, in case a call times out first. */
+  missingPort: string | undefined;
+  readonly #clusterIdByAddress = new Map<string, string>();
   readonly #login: Login;
   readonly #searchMs: number;
   readonly #found = new Map<NodeAddress, Promise<NodeAddress>>();
@@ -54,6 +61,28 @@ export class HttpServers {
       .then(() => this.#refreshing.delete(node));
   }
 
+  /** Returns the id of the cluster that must serve the requests to this server, if it is a forwarded Redis port. */
+  findExpectedCluster({ host, port }: NodeAddress): string | undefined {
+    return this.#clusterIdByAddress.get(formatAddress(host, port));
+  }
+
+  /** Returns the separate HTTP port of the node behind a Redis port, or undefined if it cannot be reached. */
+  async findSeparatePort({ host, port }: NodeAddress, signal: AbortSignal): Promise<NodeAddress | undefined> {
+    const login = this.#login;
+    try {
+      const asking = querySeed({ ...login, host, port }, this.#searchMs, this.#connections, false);
+      // The call must have time left to report why it has failed.
+      const { address } = await findHttpPort(
+        await unlessAborted(asking, signal),
+        Math.ceil(this.#searchMs / 2),
+        signal,
+      );
+      return parseNodeUrl(`${httpScheme(login.tls)}://${address}`);
+    } catch {
+      return undefined;
+    }
+  }
+
   forget(node: NodeAddress): void {
     this.#found.delete(node);
   }
@@ -68,7 +97,18 @@ export class HttpServers {
     const searchMs = this.#searchMs;
     try {
       const response = await querySeed({ ...login, host, port }, searchMs, this.#connections, false);
+      const { clusterId, sharedPort } = response;
+      const typed = formatAddress(host, port);
+      const expectedId = this.#clusterIdByAddress.get(typed) ?? clusterId;
+      if (clusterId !== expectedId)
+        throw clusterId === undefined
+          ? new QuoinError('UNREACHABLE', `${typed} does not show the id of the cluster`)
+          : createReplacedClusterError(typed);
+      if (sharedPort === 'forwarded' && clusterId !== undefined)
+        this.#clusterIdByAddress.set(typed, clusterId);
+      if (sharedPort === undefined) this.missingPort = describeMissingHttpPort(response);
       const { address } = await findHttpServer(response, searchMs, this.#ending.signal);
+      this.missingPort = undefined;
       return parseNodeUrl(`${httpScheme(login.tls)}://${address}`);
     } catch (error) {
       if (error instanceof QuoinError && error.retriable)

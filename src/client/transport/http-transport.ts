@@ -3,6 +3,7 @@
  * HTTP server is looked up first. If it is a proxy, its redirects are followed.
  */
 
+import { EXPECTED_CLUSTER_HEADER, NEEDS_HTTP_PORT_HEADER } from '../../base/network/shared-port.js';
 import { isRedisAddress, type NodeAddress, NodeSelector } from '../discovery/node-selector.js';
 import { ClusterChecks, type PinnedCluster } from './cluster-checks.js';
 import {
@@ -33,6 +34,7 @@ export interface HttpTransportOptions {
 export class HttpTransport {
   readonly nodes: NodeSelector;
   readonly checks: ClusterChecks;
+  readonly #pinnedId: string | undefined;
   readonly #searchMs: number;
   readonly login: Login;
   readonly #loginHeaders: Readonly<Record<string, string>>;
@@ -45,6 +47,7 @@ export class HttpTransport {
   constructor({ nodes, login, maxInflight, searchMs, pinned }: HttpTransportOptions) {
     this.nodes = new NodeSelector(nodes, pinned === undefined);
     this.checks = new ClusterChecks(pinned);
+    this.#pinnedId = pinned?.clusterId;
     this.#searchMs = searchMs;
     this.login = login;
     this.#loginHeaders = loginHeaders(login);
@@ -72,6 +75,10 @@ export class HttpTransport {
     }
   }
 
+  get missingPort(): string | undefined {
+    return this.#servers.missingPort;
+  }
+
   close(): void {
     this.#servers.close();
     this.#agent?.destroy();
@@ -86,16 +93,23 @@ export class HttpTransport {
     const server = isRedisAddress(node) ? await this.#servers.of(node, signal) : node;
     this.#agent ??= createAgent(this.login.tls);
     const refresh = (): void => this.#servers.refresh(node);
-    try {
-      return await this.#coordinators.send(server, addSilenceListener(request, refresh), (to, routed) =>
+    const sendTo = (first: NodeAddress): Promise<HttpResponse> =>
+      this.#coordinators.send(first, addSilenceListener(request, refresh), (to, routed) =>
         this.checks.send(to, routed, (one) => {
           const headers = { ...one.headers, ...this.#loginHeaders };
+          const clusterId = this.#pinnedId ?? this.#servers.findExpectedCluster(to);
+          if (clusterId !== undefined) headers[EXPECTED_CLUSTER_HEADER] = clusterId;
           // A probe does not get the long timeout of a write or a poll.
           const timeoutMs =
             one.path === request.path ? idleTimeoutMs : Math.min(idleTimeoutMs, this.#searchMs);
           return exchange(this.#agent, to, { ...one, headers }, timeoutMs, signal, this.login.locateSocket);
         }),
       );
+    try {
+      const response = await sendTo(server);
+      if (response.headers[NEEDS_HTTP_PORT_HEADER] === undefined) return response;
+      const separate = await this.#servers.findSeparatePort(server, signal);
+      return separate === undefined ? response : await sendTo(separate);
     } catch (error) {
       // A hedged attempt is aborted when another has succeeded, which says nothing about its server.
       if (request.onSilence === undefined || !signal.aborted) this.#servers.forget(node);

@@ -3,7 +3,7 @@
  *
  * The cluster view is refreshed on the first call, when a link breaks, and periodically while there are calls, because nodes come
  * and go and slots migrate. A stale view costs an extra hop but never a wrong result, since every node forwards calls for slots
- * that it does not lead.
+ * that it does not lead. While no advertised address has a connection, calls go to the Redis addresses that the user has typed.
  */
 import type { ClusterView, NodeView } from '../discovery/cluster-view.js';
 import type { KnownNodes } from '../discovery/known-nodes.js';
@@ -43,6 +43,8 @@ interface LinkedNode {
 export class LeaderLinks {
   readonly #options: LeaderLinksOptions;
   #nodes: readonly LinkedNode[] = [];
+  /** These links connect only once a call needs them. */
+  #typedLinks: readonly NodeLink[] = [];
   #leaders: Int16Array | undefined;
   #bucketSlots: ReadonlyMap<string, number> = new Map();
   #nextRefreshMs = 0;
@@ -77,6 +79,10 @@ export class LeaderLinks {
       const connection = this.#nodes[this.#roundRobinIndex]!.link.connection(isWrite, nowMs);
       if (connection !== undefined) return connection;
     }
+    for (const link of this.#typedLinks) {
+      const connection = link.connection(isWrite, nowMs);
+      if (connection !== undefined) return connection;
+    }
     return undefined;
   }
 
@@ -89,7 +95,9 @@ export class LeaderLinks {
   close(): void {
     this.#isClosed = true;
     for (const { link } of this.#nodes) link.close();
+    for (const link of this.#typedLinks) link.close();
     this.#nodes = [];
+    this.#typedLinks = [];
   }
 
   async #refresh(): Promise<void> {
@@ -117,6 +125,17 @@ export class LeaderLinks {
     this.#leaders = view.leaders;
     this.#bucketSlots = view.bucketSlots;
     for (const { link } of known.values()) link.end();
+    if (this.#typedLinks.length === 0 || this.#nodes.some(({ link }) => link.isConnected))
+      this.#resetTypedLinks(view);
+  }
+
+  #resetTypedLinks({ nodes: members, clusterId }: ClusterView): void {
+    const { nodes, login, idleTimeoutMs } = this.#options;
+    const advertised = new Set(members.map((member) => nodes.findAddress(member)));
+    for (const link of this.#typedLinks) link.end();
+    this.#typedLinks = nodes.typedRedisAddresses
+      .filter((address) => !advertised.has(address))
+      .map((address) => new NodeLink({ addresses: [address], clusterId, login, idleTimeoutMs }));
   }
 
   #linkTo({ resp }: NodeView, clusterId: string): NodeLink {

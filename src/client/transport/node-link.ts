@@ -6,6 +6,7 @@
  * here, an address that a node reports may lead to another cluster).
  */
 import type { HostAndPort } from '../../base/network/address.js';
+import { unlessAborted } from '../signals.js';
 import { authenticateConnection, type Login } from './login.js';
 import { RespClient } from './resp-client.js';
 import { RespError } from './resp-reader.js';
@@ -43,7 +44,7 @@ export class NodeLink {
   #reads: RespClient | undefined;
   #writes: RespClient | undefined;
   #isConnecting = false;
-  #isClosed = false;
+  readonly #closing = new AbortController();
   #nextTryMs = 0;
   #pauseMs = INITIAL_BACKOFF_MS;
 
@@ -59,15 +60,19 @@ export class NodeLink {
     return undefined;
   }
 
+  get isConnected(): boolean {
+    return this.#reads?.usable === true && this.#writes?.usable === true;
+  }
+
   close(): void {
-    this.#isClosed = true;
+    this.#closing.abort();
     this.#reads?.close();
     this.#writes?.close();
   }
 
   /** Closes the connections once all pending requests are answered. */
   end(): void {
-    this.#isClosed = true;
+    this.#closing.abort();
     this.#reads?.end();
     this.#writes?.end();
   }
@@ -89,7 +94,7 @@ export class NodeLink {
     }
     this.#nextTryMs = performance.now() + pauseMs;
     this.#isConnecting = false;
-    if (this.#isClosed) this.close();
+    if (this.#closing.signal.aborted) this.end();
   }
 
   async #open(address: HostAndPort): Promise<RespClient> {
@@ -100,9 +105,10 @@ export class NodeLink {
       locateSocket: login.locateSocket,
       timeoutMs: idleTimeoutMs,
       holdsProcess: false,
+      signal: this.#closing.signal,
     });
     try {
-      await handshake(client, clusterId, login);
+      await unlessAborted(handshake(client, clusterId, login), this.#closing.signal);
       return client;
     } catch (error) {
       client.close();

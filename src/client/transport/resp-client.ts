@@ -9,6 +9,7 @@ import type { Socket } from 'node:net';
 import { type ErrorCode, QuoinError } from '../../base/errors.js';
 import { formatAddress } from '../../base/network/address.js';
 import { builtinModule } from '../platform.js';
+import { onAbort } from '../signals.js';
 import { defer } from '../timers.js';
 import type { LocateSocket } from './local-socket.js';
 import { RespError, RespPush, RespReader, type RespValue } from './resp-reader.js';
@@ -28,6 +29,8 @@ export interface RespClientOptions {
   readonly holdsProcess?: boolean;
   /** If true, a late reply does not close the connection. Default: false. */
   readonly toleratesLateReplies?: boolean;
+  /** Ends the attempt to connect, which keeps the process alive even without `holdsProcess`. */
+  readonly signal?: AbortSignal;
   /** Receives pub/sub messages on a RESP3 connection. */
   readonly listener?: MessageListener;
 }
@@ -128,8 +131,9 @@ export class RespClient {
   /** Connects; rejects with UNREACHABLE or TIMEOUT. */
   static async connect(options: RespClientOptions): Promise<RespClient> {
     const path = options.locateSocket && (await options.locateSocket());
+    options.signal?.throwIfAborted();
     return await new Promise((resolve, reject) => {
-      const { host, port, tls, timeoutMs } = options;
+      const { host, port, tls, timeoutMs, signal } = options;
       const net = builtinModule('node:net');
       if (net === undefined) {
         reject(new QuoinError('UNREACHABLE', 'this runtime has no TCP connections'));
@@ -172,9 +176,13 @@ export class RespClient {
           }),
         );
       };
+      const forgetSignal =
+        signal && onAbort(signal, () => socket.destroy(new Error('the attempt has ended')));
+      socket.once('close', () => forgetSignal?.());
       socket.once('error', refused);
       socket.once(secure === undefined ? 'connect' : 'secureConnect', () => {
         clearTimeout(deadline);
+        forgetSignal?.();
         socket.off('error', refused);
         client = new RespClient(socket, options);
         resolve(client);

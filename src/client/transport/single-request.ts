@@ -36,7 +36,7 @@ interface QueryOptions {
   /** Default: GET. */
   readonly method?: HttpRequest['method'];
   /** Aborts the request. */
-  readonly signal?: AbortSignal;
+  readonly signal?: AbortSignal | undefined;
 }
 
 interface NodeResponse {
@@ -120,6 +120,8 @@ export interface FoundNode {
   readonly address: string;
   /** Its response to `GET /v1/cluster`. */
   readonly map: JsonObject;
+  /** This is set if the address is a Redis port, and says whether a tunnel or a load balancer is in between. */
+  readonly sharedPort?: 'direct' | 'forwarded' | undefined;
 }
 
 /** Asks all addresses at once. Rejects with the error of the first address when none leads to the cluster. */

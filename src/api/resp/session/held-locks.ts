@@ -10,6 +10,7 @@
  * one, there is an intermediary, and the locks are released only when their leases expire.
  */
 import { LIMITS } from '../../../base/limits.js';
+import { isSameAddress } from '../../../base/network/address.js';
 import type { BucketDescription } from '../../../keyspace/types.js';
 import type { NodeServer } from '../../../node/types.js';
 import { LockQueue } from '../../operations/locks.js';
@@ -18,12 +19,6 @@ interface HeldLock {
   readonly bucket: BucketDescription;
   readonly name: Buffer;
   readonly fencingToken: number;
-}
-
-/** An IPv4 address looks different to a server that also listens for IPv6. */
-function isSameAddress(one: string, other: string): boolean {
-  const [plain, otherPlain] = [one, other].map((address) => address.replace(/^\[?::ffff:([\d.]+)\]?/, '$1'));
-  return plain === otherPlain;
 }
 
 export class HeldLocks {

@@ -234,8 +234,8 @@ export const client = container({
       arity: 2,
       since: '0.2.0',
       summary:
-        'Return the ids of this node and of its cluster, its HTTP address, its phase, its run id, and `http` if this port also serves HTTP. Every user may run it.',
-      run: (_one, _args, { node, servesHttp }) =>
+        'Return the ids of this node and of its cluster, its HTTP address, its phase, its run id, `http` if this port also serves HTTP, and the address of the client. Every user may run it.',
+      run: (one, _args, { node, servesHttp }) =>
         [
           node.id,
           node.status.map()?.clusterId ?? '',
@@ -243,6 +243,7 @@ export const client = container({
           node.status.state().phase,
           getRunId(node),
           servesHttp ? SERVES_HTTP : '',
+          one.link.remoteAddress,
         ].map(bulk),
     },
     {
