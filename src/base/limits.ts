@@ -414,6 +414,8 @@ export const LIMITS = {
   maxGrpcReceivedBytes: 512 * MIB,
   /** Keys in one page of an HTTP list. */
   maxListedKeys: 10_000,
+  /** A node follows an index to this many rows in one read, so that it does not hold up the event loop for long. */
+  maxIndexPageRows: 1000,
   /** Further invalid values that the error of a typed loop carries. A loop may meet millions, and each error holds its value. */
   maxOtherInvalidValues: 100,
   /** A page of an HTTP list ends once its keys have grown past this. */

@@ -150,6 +150,9 @@ export interface Waiting {
   readonly woken?: CommandDefinition;
 }
 
+/** A command sees this much of its bucket while its keys are preloaded. It may find expired records. */
+export type PreloadView = Pick<KeySpace, 'find' | 'walkOrder'>;
+
 export interface CommandDefinition {
   /** Lower case. */
   readonly name: string;
@@ -223,6 +226,8 @@ export interface CommandDefinition {
    * result of `estimateElements`. A reply from a `ReplyBuilder` does not count, since it can be dropped.
    */
   readonly estimateBytes?: (sizes: ValueSizes, args: readonly Buffer[], elementCount: number) => number;
+  /** Yields the keys that the command will read without naming them. A cold store loads each list before it takes the next. */
+  readonly listPreloadStages?: (view: PreloadView, args: readonly Buffer[]) => Iterator<readonly Buffer[]>;
   /** Whether the command changes the state and must pass through the log. Derived: it has the flag `write`. */
   readonly isWrite: boolean;
   /** Derived for the categories of collections, where it is `collection`. */
@@ -312,6 +317,7 @@ const ALL_FIELDS: object = {
   announcedBytes: undefined,
   estimateElements: undefined,
   estimateBytes: undefined,
+  listPreloadStages: undefined,
   isWrite: undefined,
   inEventualBuckets: undefined,
   split: undefined,

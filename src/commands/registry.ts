@@ -38,6 +38,7 @@ import { quoinLock } from './internal/quoin-lock.js';
 import { quoinPlace } from './internal/quoin-place.js';
 import { quoinPut } from './internal/quoin-put.js';
 import { quoinRange } from './internal/quoin-range.js';
+import { quoinReadIndex } from './internal/quoin-read-index.js';
 import { quoinSize } from './internal/quoin-size.js';
 import { quoinSlotCount } from './internal/quoin-slot-count.js';
 import { quoinSlotKeys } from './internal/quoin-slot-keys.js';
@@ -199,6 +200,7 @@ export const ALL_COMMANDS: readonly CommandDefinition[] = [
   quoinDigest,
   quoinCheckRange,
   quoinExecRo,
+  quoinReadIndex,
   ...HASH_COMMANDS,
   ...SET_COMMANDS,
   ...LIST_COMMANDS,

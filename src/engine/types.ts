@@ -90,6 +90,8 @@ export interface Engine {
   readonly previousExpiresAtMs: number;
   /** The stored version of a key, without reading its value; 0 when the key is absent or damaged. */
   getVersion(keyHash: number, key: Buffer): number;
+  /** Looks up a record without its value. Engines whose `scanVersions` is as cheap for a single key lack this method. */
+  getHeader?(keyHash: number, key: Buffer): Omit<EngineRecord, 'value'> | undefined;
   /** The length of a key's value, or 0 when the key is absent. Only in engines where that is cheaper than `get`. */
   measureValue?(keyHash: number, key: Buffer): number;
   /** Removes a record. Returns whether it existed. */

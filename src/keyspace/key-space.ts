@@ -50,6 +50,8 @@ export interface KeySpace extends Undoable {
     isReverse: boolean,
     visitor: (key: Buffer, version: number) => boolean,
   ): boolean;
+  /** Works like `scanInOrder`, for a caller that looks up the records itself. */
+  walkOrder?(range: KeyRange, isReverse: boolean, visitor: (key: Buffer) => boolean): boolean;
   /**
    * Walks the order of the keys without looking at their records, so it may visit keys that do not exist. Returns false, and the
    * caller must discard what was visited, unless the order is built and the command is a read outside log entries and scripts.

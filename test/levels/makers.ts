@@ -190,6 +190,7 @@ export function createMakers(test: TestMachine, listNames: () => readonly string
     'quoin.slot-keys': (pick) => [TOGETHER_SLOT, pick(20)],
     'quoin.count-keys': () => [],
     'quoin.digest': () => [],
+    'quoin.read-index': () => ['table:t:index:i:sa#'],
     'quoin.check-range': (pick) => [key(pick), key(pick), '0'],
     'quoin.raiseversion': (pick) => [findVersion(key(pick)) + pick(100_000)],
     'quoin.remove-all': oneKey,

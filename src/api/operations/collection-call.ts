@@ -2,7 +2,7 @@
  * A command on a hash, list, set, sorted set or stream, in Redis syntax. The typed handles of `quoin/client` and of embedded
  * nodes send all their methods this way: as `QUOIN.CALL`, as `POST /v1/commands/{bucket}`, or in a packet to the node's thread.
  * A transaction also sends `QUOIN.VERSION key` this way, before it reads a collection.
- * A worker sends `QUOIN.TAKE-JOBS`.
+ * A worker sends `QUOIN.TAKE-JOBS`, and a table `QUOIN.READ-INDEX`.
  */
 
 import type { PlainReply } from '../../base/encoding/plain-reply.js';
@@ -11,6 +11,7 @@ import { LIMITS } from '../../base/limits.js';
 import { checkArity } from '../../commands/arity.js';
 import { keyCount, keyIndex, resolveKeyShape } from '../../commands/command-keys.js';
 import type { CommandDefinition } from '../../commands/definition.js';
+import { parseIndexQuery, quoinReadIndex } from '../../commands/internal/quoin-read-index.js';
 import { quoinVersion } from '../../commands/internal/quoin-version.js';
 import { commandByName } from '../../commands/registry.js';
 import { quoinTakeJobs, toJobPrefix } from '../../commands/stream/quoin-take-jobs.js';
@@ -59,7 +60,8 @@ interface CollectionTarget {
 function findDefinition(name: Buffer | undefined): CommandDefinition {
   if (name === undefined) throw new QuoinError('WRONG_ARGUMENTS', 'the command is missing');
   const definition = commandByName(name.toString('latin1', 0, LONGEST_NAME_BYTES).toLowerCase());
-  if (definition === quoinTakeJobs || definition === quoinVersion) return definition;
+  if (definition === quoinTakeJobs || definition === quoinVersion || definition === quoinReadIndex)
+    return definition;
   if (definition !== undefined && !definition.internal && CATEGORIES.has(definition.category))
     return definition;
   throw new QuoinError(
@@ -114,6 +116,21 @@ function checkWorkerRights(access: AccessControl, caller: Caller, bucket: string
   for (const right of ['get', 'set', 'del']) checkRights(access, caller, { right, bucket, prefix });
 }
 
+/** The request does not name the rows that it reads, so the caller needs the right to all rows of the table. */
+function checkIndexRights(
+  access: AccessControl,
+  caller: Caller,
+  bucket: string,
+  args: readonly Buffer[],
+): void {
+  const query = parseIndexQuery(args);
+  if (query instanceof ErrorReply) throw toQuoinError(query);
+  const { key, catalogKey, rowPrefix, range } = query;
+  if (range !== undefined) checkRights(access, caller, { right: 'scan', bucket });
+  checkRights(access, caller, { right: 'get', bucket, key, prefix: range === undefined ? undefined : key });
+  checkRights(access, caller, { right: 'get', bucket, key: catalogKey, prefix: Buffer.from(rowPrefix) });
+}
+
 /** Like `parseCollectionCall`, and also checks the caller's rights. */
 export function authorizeCollectionCall(
   access: AccessControl,
@@ -125,6 +142,8 @@ export function authorizeCollectionCall(
   if (call.definition === quoinVersion)
     checkRights(access, caller, { right: 'exists', bucket: target.bucket.name, key: call.key });
   else if (call.definition === quoinTakeJobs) checkWorkerRights(access, caller, target.bucket.name, call.key);
+  else if (call.definition === quoinReadIndex)
+    checkIndexRights(access, caller, target.bucket.name, call.args);
   else checkCommandRights(access, caller, target.bucket.name, call);
   return call;
 }

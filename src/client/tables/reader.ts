@@ -3,32 +3,25 @@
  *
  * Invariant: an entry of an index counts only if its row has the entry's values. An entry can outlive a row that has expired.
  */
+import type { IndexPage } from '../../base/encoding/index-page.js';
 import { QuoinError } from '../../base/errors.js';
 import { rangeBefore, toKeyRange } from '../../base/key-range.js';
-import { checkBucketOptions, checkLimit, DEFAULT_PAGE_SIZE, parseFlag } from '../bucket/arguments.js';
+import { checkBucketOptions, checkLimit, parseFlag } from '../bucket/arguments.js';
 import type { CallOptions } from '../bucket/inputs.js';
 import { decodePages } from '../json/invalid-values.js';
-import type { FindLinkedKey } from '../transactions/ranges.js';
-import type {
-  TransactionEntry,
-  TransactionKeyedEntry,
-  TransactionRangeOptions,
-} from '../transactions/types.js';
-import { type IndexDefinition, parseIndexEntry, parseStoredFields, type TableLayout } from './layout.js';
+import type { TransactionKeyedEntry } from '../transactions/types.js';
+import { INDEX_BATCH_ROWS, type TableScan } from './index-pages.js';
+import {
+  type IndexDefinition,
+  parseIndexEntry,
+  parseStoredFields,
+  type StoredFields,
+  type TableLayout,
+} from './layout.js';
 import type { RowFormat } from './row-format.js';
+import type { RowSource } from './row-sources.js';
 import { decodeTuple, encodeLeadingTuple, encodeWholeTuple } from './tuples.js';
 import type { RowEntry, RowRangeOptions } from './types.js';
-
-export interface RowSource {
-  /** How many rows of an index are read concurrently. */
-  readonly batchSize: number;
-  read(key: string, signal: AbortSignal | undefined): Promise<TransactionEntry | undefined>;
-  list(
-    range: TransactionRangeOptions & { readonly keysOnly?: boolean },
-    signal: AbortSignal | undefined,
-    findRowKey?: FindLinkedKey,
-  ): AsyncIterable<TransactionKeyedEntry>;
-}
 
 export type UncheckedRowRange = Omit<RowRangeOptions<never>, 'prefix' | 'from' | 'to'> &
   Partial<Record<'prefix' | 'from' | 'to', unknown>>;
@@ -38,6 +31,7 @@ interface FoundRow {
   readonly key: string;
   readonly id: string;
   readonly bytes: Buffer;
+  readonly stored?: StoredFields;
 }
 
 const POSITION = /^([0-9a-f]{2})+$/;
@@ -52,11 +46,8 @@ export async function* groupIntoBatches<Item>(
 }
 
 /** A position only narrows the range, so a forged one cannot reach rows outside it. */
-function parseRange(
-  base: string,
-  fields: readonly string[],
-  options: UncheckedRowRange,
-): TransactionRangeOptions {
+function parseScan(base: string, fields: readonly string[], options: UncheckedRowRange): TableScan {
+  const limit = checkLimit(options.limit);
   const prefix = encodeLeadingTuple('prefix', fields, options.prefix);
   const rest = fields.slice(decodeTuple(prefix).length);
   const from = encodeLeadingTuple('from', rest, options.from);
@@ -71,7 +62,7 @@ function parseRange(
     after === undefined
       ? range
       : rangeBefore(range, Buffer.concat([Buffer.from(base), Buffer.from(after, 'hex')]), !reverse);
-  return { from: left.from, to: left.to ?? '', reverse };
+  return { prefix: base + prefix, range: left, isReverse: reverse, limit, signal: options.signal };
 }
 
 export class TableReader {
@@ -104,11 +95,33 @@ export class TableReader {
       throw new QuoinError('WRONG_ARGUMENTS', `index '${index.name}' is not unique; read it with entries`);
     const signal = options?.signal;
     const key = this.#layout.toIndexPrefix(index.name) + encodeWholeTuple(index.fields, values);
-    if (this.#layout.version !== undefined && !this.#isPrepared) await this.#requireReady(index, signal);
+    const page = await this.#source.followEntry(key, signal);
+    const [followed] = page?.entries ?? [];
+    let found: FoundRow | undefined;
+    if (page === undefined || followed?.row === 'omitted')
+      found = await this.#findByReads(index, key, signal);
+    else {
+      found = followed && this.#matchRow(index, key, followed.entry.value, followed.row?.value);
+      // A miss counts only if the index is complete.
+      if (found === undefined || this.#mayBeUnprepared) this.#checkReady(index, page.catalog?.value);
+    }
+    return found && (await this.#format.read(found.id, found.bytes, found.stored));
+  }
+
+  get #mayBeUnprepared(): boolean {
+    return this.#layout.version !== undefined && !this.#isPrepared;
+  }
+
+  async #findByReads(
+    index: IndexDefinition,
+    key: string,
+    signal: AbortSignal | undefined,
+  ): Promise<FoundRow | undefined> {
     let entry = await this.#source.read(key, signal);
+    if (this.#mayBeUnprepared) await this.#requireReady(index, signal);
     for (;;) {
       const found = entry && (await this.#follow(index, key, entry.value, signal));
-      if (found !== undefined) return await this.#format.read(found.id, found.bytes);
+      if (found !== undefined) return found;
       // A miss counts only if the index is complete, and the value has not just passed to another row.
       await this.#requireReady(index, signal);
       const missed = entry;
@@ -125,8 +138,8 @@ export class TableReader {
     const { pages, base, limit } = this.#findRows(index, options, false);
     yield* decodePages(
       pages,
-      async ({ key, id, bytes }) => ({
-        value: await this.#format.read(id, bytes),
+      async ({ key, id, bytes, stored }) => ({
+        value: await this.#format.read(id, bytes, stored),
         position: Buffer.from(key.slice(base.length)).toString('hex'),
       }),
       this.#format.options.onInvalid,
@@ -148,18 +161,13 @@ export class TableReader {
 
   #findRows(index: IndexDefinition | undefined, options: UncheckedRowRange, keysOnly: boolean) {
     checkBucketOptions('table.entries', options);
-    const { signal } = options;
-    const limit = checkLimit(options.limit);
     const base = index === undefined ? this.#layout.rowPrefix : this.#layout.toIndexPrefix(index.name);
-    const range = parseRange(base, index?.fields ?? this.#layout.key, options);
-    const listed = this.#source.list(
-      { ...range, keysOnly, pageSize: Math.min(limit, DEFAULT_PAGE_SIZE) },
-      signal,
-      index && ((entry) => this.#layout.rowPrefix + parseIndexEntry(entry)),
-    );
+    const scan = parseScan(base, index?.fields ?? this.#layout.key, options);
     const pages =
-      index === undefined ? this.#listRows(listed) : this.#followAll(index, listed, limit, signal);
-    return { pages, base, limit };
+      index === undefined
+        ? this.#listRows(this.#source.listRows(scan, keysOnly))
+        : this.#followRange(index, scan);
+    return { pages, base, limit: scan.limit };
   }
 
   async *#listRows(rows: AsyncIterable<TransactionKeyedEntry>): AsyncIterable<FoundRow[]> {
@@ -167,18 +175,58 @@ export class TableReader {
       yield [{ key, id: key.slice(this.#layout.rowPrefix.length), bytes: value }];
   }
 
-  async *#followAll(
+  async *#followRange(index: IndexDefinition, scan: TableScan): AsyncIterable<FoundRow[]> {
+    for await (const part of this.#source.followRange(scan))
+      if ('entries' in part) yield* this.#matchPage(index, part, scan.signal);
+      else if (this.#source.isTransaction) yield* this.#followEach(index, part, scan);
+      else yield* this.#followInBatches(index, part, scan);
+  }
+
+  async *#matchPage(
     index: IndexDefinition,
-    entries: AsyncIterable<TransactionKeyedEntry>,
-    limit: number,
+    { catalog, entries }: IndexPage,
     signal: AbortSignal | undefined,
   ): AsyncIterable<FoundRow[]> {
+    this.#checkReady(index, catalog?.value);
+    for (let at = 0; at < entries.length; at += INDEX_BATCH_ROWS) {
+      const matching = entries
+        .slice(at, at + INDEX_BATCH_ROWS)
+        .map(async ({ key, entry, row }) =>
+          row === 'omitted'
+            ? await this.#follow(index, key.toString('utf8'), entry.value, signal)
+            : this.#matchRow(index, key.toString('utf8'), entry.value, row?.value),
+        );
+      yield (await Promise.all(matching)).filter((row) => row !== undefined);
+    }
+  }
+
+  /** A transaction reads a row only when its loop gets there, or it would miss the loop's own writes and conflict needlessly. */
+  async *#followEach(
+    index: IndexDefinition,
+    entries: AsyncIterable<TransactionKeyedEntry>,
+    { signal }: TableScan,
+  ): AsyncIterable<FoundRow[]> {
+    let count = 0;
+    for await (const { key, value } of entries) {
+      // The catalog arrives with the first page, and the commit checks that it has not changed.
+      if (count++ === 0) await this.#requireReady(index, signal);
+      const row = await this.#follow(index, key, value, signal);
+      if (row !== undefined) yield [row];
+    }
+    if (count === 0) await this.#requireReady(index, signal);
+  }
+
+  async *#followInBatches(
+    index: IndexDefinition,
+    entries: AsyncIterable<TransactionKeyedEntry>,
+    { limit, signal }: TableScan,
+  ): AsyncIterable<FoundRow[]> {
     await this.#requireReady(index, signal);
-    for await (const batch of groupIntoBatches(entries, Math.min(limit, this.#source.batchSize))) {
+    for await (const batch of groupIntoBatches(entries, Math.min(limit, INDEX_BATCH_ROWS))) {
       const rows = await Promise.all(batch.map(({ key, value }) => this.#follow(index, key, value, signal)));
       yield rows.filter((row) => row !== undefined);
     }
-    // An index that was dropped meanwhile has ended early.
+    // Check again: a concurrent dropIndex would truncate the scan.
     await this.#requireReady(index, signal);
   }
 
@@ -188,16 +236,30 @@ export class TableReader {
     entry: Buffer,
     signal: AbortSignal | undefined,
   ): Promise<FoundRow | undefined> {
+    const row = await this.#source.read(this.#layout.rowPrefix + parseIndexEntry(entry), signal);
+    return this.#matchRow(index, key, entry, row?.value);
+  }
+
+  /** Returns the row if it has the entry's values. */
+  #matchRow(
+    index: IndexDefinition,
+    key: string,
+    entry: Buffer,
+    bytes: Buffer | undefined,
+  ): FoundRow | undefined {
+    if (bytes === undefined) return undefined;
     const id = parseIndexEntry(entry);
-    const bytes = (await this.#source.read(this.#layout.rowPrefix + id, signal))?.value;
-    return bytes && this.#layout.toEntryKey(index, id, parseStoredFields(bytes)) === key
-      ? { key, id, bytes }
-      : undefined;
+    const stored = parseStoredFields(bytes);
+    return this.#layout.toEntryKey(index, id, stored) === key ? { key, id, bytes, stored } : undefined;
   }
 
   async #requireReady(index: IndexDefinition, signal: AbortSignal | undefined): Promise<void> {
+    this.#checkReady(index, (await this.#source.read(this.#layout.catalogKey, signal))?.value);
+  }
+
+  #checkReady(index: IndexDefinition, storedCatalog: Buffer | undefined): void {
     const layout = this.#layout;
-    const catalog = layout.parseCatalog((await this.#source.read(layout.catalogKey, signal))?.value);
+    const catalog = layout.parseCatalog(storedCatalog);
     layout.checkPrepared(catalog);
     this.#isPrepared = true;
     if (layout.findListed(catalog, index)?.isReady !== true)

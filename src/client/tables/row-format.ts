@@ -67,10 +67,10 @@ export class RowFormat {
   }
 
   /** Like `decode`, but warns of a stale row. */
-  async read(id: string, bytes: Buffer): Promise<object> {
+  async read(id: string, bytes: Buffer, stored = parseStoredFields(bytes)): Promise<object> {
     const value = await this.decode(id, bytes);
     const { name, key } = this.#layout;
-    for (const field of this.listStaleFields(parseStoredFields(bytes), value))
+    for (const field of this.listStaleFields(stored, value))
       warn(
         `table '${name}': a row stores the field ${field} otherwise than the schema reads it, so ${
           key.includes(field)

@@ -6,7 +6,6 @@ import type { Changes } from '../bucket/changes.js';
 import type { CallOptions, ChangeOptions } from '../bucket/inputs.js';
 import type { StandardSchema } from '../json/standard-schema.js';
 import type { TransactionBuffer } from '../transactions/buffer.js';
-import { readTransactionRange } from '../transactions/ranges.js';
 import {
   checkStructureName,
   JOIN_TRANSACTION,
@@ -19,8 +18,9 @@ import { CatalogCache } from './catalog-cache.js';
 import { checkTableRows } from './check.js';
 import { type TableDeclaration, TableLayout } from './layout.js';
 import { clearTable, dropTable, dropTableIndex, prepareTable, rewriteTable } from './maintenance.js';
-import { type RowSource, TableReader, type UncheckedRowRange } from './reader.js';
+import { TableReader, type UncheckedRowRange } from './reader.js';
 import { RowFormat } from './row-format.js';
+import { BucketRowSource, type RowSource } from './row-sources.js';
 import { decodeRowKey, encodeLeadingTuple, encodeWholeTuple } from './tuples.js';
 import type {
   RowChange,
@@ -33,8 +33,6 @@ import type {
 } from './types.js';
 import { UpdateQueue } from './update-queue.js';
 import { type RowTtl, type RunTableWrite, type TableParts, TableWriter } from './writer.js';
-
-const CONCURRENT_ROW_READS = 100;
 
 function parseRowTtl(options: RowWriteOptions | undefined): RowTtl {
   checkBucketOptions('table.set', options);
@@ -136,6 +134,7 @@ export class BucketTable<Shape extends TableShape> extends TableRows<Shape> impl
   readonly name: string;
   readonly bucketName: string;
   readonly #schema: StandardSchema<unknown, object>;
+  readonly #source: BucketRowSource;
 
   constructor(
     bucket: StructureBucket,
@@ -150,33 +149,17 @@ export class BucketTable<Shape extends TableShape> extends TableRows<Shape> impl
       format: new RowFormat(layout, schema, options),
       catalogs: new CatalogCache(layout),
     };
-    const source: RowSource = {
-      batchSize: CONCURRENT_ROW_READS,
-      // A near cache could hide a row from its index, so reads pass it by.
-      read: (key, signal) => bucket.transport.call('getEntry', key, {}, signal),
-      list: (range, signal) => bucket.entries({ ...range, signal }),
-    };
+    const source = new BucketRowSource(bucket);
     const write = createWriteRunner(parts);
     super(parts, source, write, new UpdateQueue(write));
     this.name = name;
     this.bucketName = bucket.name;
     this.#schema = schema;
+    this.#source = source;
   }
 
   [JOIN_TRANSACTION](buffer: TransactionBuffer): TransactionTable<Shape> {
-    const { catalogKey } = this.parts.layout;
-    const source: RowSource = {
-      // `list` fetches rows ahead. A row that was also read ahead would miss the loop's own writes, and cause needless conflicts.
-      batchSize: 1,
-      async read(key) {
-        await buffer.lastInSequence;
-        return await (key === catalogKey ? buffer.readShared(key) : buffer.read(key));
-      },
-      async *list(range, _, findRowKey) {
-        await buffer.lastInSequence;
-        yield* readTransactionRange(buffer, range, findRowKey);
-      },
-    };
+    const source = this.#source.join(buffer, this.parts.layout);
     return new TableRows<Shape>(this.parts, source, (work, options) => {
       rejectOwnToken(options);
       return buffer.runInSequence(() => work(new TableWriter(this.parts, buffer)));

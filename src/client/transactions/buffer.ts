@@ -128,11 +128,11 @@ export class TransactionBuffer {
     return true;
   }
 
-  /** Fetches a key that the run will probably read. */
-  readAhead(key: Buffer): void {
+  /** Fetches a key that the run will probably read. `fetchEntry` replaces the plain read of the key. */
+  readAhead(key: Buffer, fetchEntry?: () => Promise<Entry | undefined>): void {
     if (this.#isClosed || this.#keys.has(key.toString('latin1'))) return;
     this.#readAhead ??= new KeyReadAhead(this.source, this.signal);
-    this.#readAhead.start(key);
+    this.#readAhead.start(key, fetchEntry);
   }
 
   forgetReadAhead(key: Buffer): void {

@@ -10,37 +10,6 @@ import type { KeyedEntry } from '../bucket/bucket.js';
 import type { TransactionBuffer } from './buffer.js';
 import type { TransactionKeyedEntry, TransactionRangeOptions } from './types.js';
 
-/** A loop may end after a few entries, so it reads further ahead as it goes on. */
-const FIRST_READ_AHEAD = 10;
-const MAX_READ_AHEAD = 100;
-
-/** Returns the key that the caller will read for an entry's value. */
-export type FindLinkedKey = (value: Buffer) => string;
-
-async function* readLinkedKeysAhead(
-  buffer: TransactionBuffer,
-  stored: AsyncIterable<KeyedEntry>,
-  pageSize: number,
-  findLinkedKey: FindLinkedKey,
-): AsyncIterable<KeyedEntry> {
-  const batch: KeyedEntry[] = [];
-  let batchSize = FIRST_READ_AHEAD;
-  let count = 0;
-  for await (const entry of stored) {
-    try {
-      buffer.readAhead(Buffer.from(findLinkedKey(entry.value)));
-    } catch {
-      // The caller meets a malformed entry itself, if it reads that far.
-    }
-    batch.push(entry);
-    // A batch ends with its page, since the loop may not need the next one.
-    if (++count % pageSize !== 0 && batch.length < batchSize) continue;
-    yield* batch.splice(0);
-    batchSize = Math.min(2 * batchSize, MAX_READ_AHEAD);
-  }
-  yield* batch;
-}
-
 /** Yields the keys of both ordered sources once, each with its stored entry if it has one. */
 async function* mergeKeys(
   stored: AsyncIterable<KeyedEntry>,
@@ -59,29 +28,29 @@ async function* mergeKeys(
   for (const key of written.slice(next)) yield [key];
 }
 
-/** `limit` only sizes the pages. The caller ends the loop, because it may skip entries. */
+/**
+ * `limit` only sizes the pages. The caller ends the loop, because it may skip entries. A caller that has its own way to list the
+ * stored keys of the range passes `listing`.
+ */
 export async function* readTransactionRange(
   buffer: TransactionBuffer,
   options: TransactionRangeOptions,
-  findLinkedKey?: FindLinkedKey,
+  listing?: AsyncIterable<KeyedEntry>,
 ): AsyncIterable<TransactionKeyedEntry> {
   const { from, to, prefix, isReverse, limit, pageSize } = toEntriesRequest(options);
   const whole = toKeyRange({ from, to, prefix });
   const check = buffer.addRange(whole);
   const written = await buffer.listWrittenKeys(whole);
-  const entriesPerPage = Math.min(limit, pageSize);
-  const listing = buffer.source.entries({
-    from,
-    to,
-    prefix,
-    reverse: isReverse,
-    pageSize: entriesPerPage,
-    signal: buffer.signal,
-  });
   const stored =
-    findLinkedKey === undefined
-      ? listing
-      : readLinkedKeysAhead(buffer, listing, entriesPerPage, findLinkedKey);
+    listing ??
+    buffer.source.entries({
+      from,
+      to,
+      prefix,
+      reverse: isReverse,
+      pageSize: Math.min(limit, pageSize),
+      signal: buffer.signal,
+    });
   let count = 0;
   for await (const [keyBytes, listed] of mergeKeys(buffer.trackLoop(stored), written, isReverse)) {
     const reading = buffer.readListed(keyBytes, listed);

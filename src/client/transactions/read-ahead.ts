@@ -20,10 +20,10 @@ export class KeyReadAhead {
     this.#signal = signal;
   }
 
-  start(key: Buffer): void {
+  start(key: Buffer, fetchEntry?: () => Promise<Entry | undefined>): void {
     const name = key.toString('latin1');
     if (fetchesInFlight >= LIMITS.maxReadsAhead || this.#fetched.has(name)) return;
-    const fetching = this.#source.getEntry(key, { signal: this.#signal });
+    const fetching = fetchEntry?.() ?? this.#source.getEntry(key, { signal: this.#signal });
     this.#fetched.set(name, fetching);
     fetchesInFlight++;
     void fetching.catch(() => this.#fetched.delete(name)).then(() => fetchesInFlight--);

@@ -401,6 +401,11 @@ export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
     return this.#findExisting(keyHash, key) ? this.#existingVersion : 0;
   }
 
+  getHeader(keyHash: number, key: Buffer): Omit<EngineRecord, 'value'> | undefined {
+    if (!this.#findExisting(keyHash, key)) return undefined;
+    return { version: this.#existingVersion, expiresAtMs: this.#existingExpiresAtMs };
+  }
+
   measureValue(keyHash: number, key: Buffer): number {
     return this.#findExisting(keyHash, key) ? this.#existingBytes - key.length : 0;
   }

@@ -478,21 +478,28 @@ export class BucketKeySpace implements KeySpace {
     this.#slots.forEachPart(fromKeyHash, toKeyHash, (start, end) => {
       let reached = end;
       this.engine.scanVersions(start, end, (keyHash, key, version, expiresAtMs) => {
-        this.undo?.spend(BYTES_OF_RECORD);
-        this.readMeter.noteRecord(key.length);
-        if (this.isExpired({ expiresAtMs })) {
-          if (expiresAtMs > this.#logTimeMs) this.clockBehind = true;
-          shouldContinue = onDead?.(keyHash) ?? true;
-        } else if (this.#use.hidesIdle && this.enforcer?.isIdle(keyHash, key) === true) {
-          this.idleKeysFound.push({ key, version });
-          shouldContinue = onDead?.(keyHash) ?? true;
-        } else shouldContinue = visitor(keyHash, key, version, expiresAtMs);
+        shouldContinue = this.#visitHeader(keyHash, key, version, expiresAtMs)
+          ? visitor(keyHash, key, version, expiresAtMs)
+          : (onDead?.(keyHash) ?? true);
         if (!shouldContinue) reached = keyHash;
         return shouldContinue;
       });
       this.engine.damage.requireComplete(start, reached);
       return shouldContinue;
     });
+  }
+
+  /** Accounts for a record that a scan has reached, and returns whether it is live. It removes nothing, and is no use of the key. */
+  #visitHeader(keyHash: number, key: Buffer, version: number, expiresAtMs: number): boolean {
+    this.undo?.spend(BYTES_OF_RECORD);
+    this.readMeter.noteRecord(key.length);
+    if (this.isExpired({ expiresAtMs })) {
+      if (expiresAtMs > this.#logTimeMs) this.clockBehind = true;
+      return false;
+    }
+    if (!this.#use.hidesIdle || this.enforcer?.isIdle(keyHash, key) !== true) return true;
+    this.idleKeysFound.push({ key, version });
+    return false;
   }
 
   buildOrder(): void {
@@ -504,11 +511,15 @@ export class BucketKeySpace implements KeySpace {
     isReverse: boolean,
     visitor: (key: Buffer, version: number) => boolean,
   ): boolean {
+    return this.walkOrder(range, isReverse, (key) => visitor(key, this.#getLiveVersion(key)));
+  }
+
+  walkOrder(range: KeyRange, isReverse: boolean, visitor: (key: Buffer) => boolean): boolean {
     const { slot } = this.bucket;
     const { damage, keyOrder } = this.engine;
     if (keyOrder === undefined || slot === undefined || !this.#slots.owns(slot)) return false;
     damage.requireComplete(slotToFirstKeyHash(slot), slotToFirstKeyHash(slot + 1));
-    return keyOrder.walk(range, isReverse, (key) => visitor(key, this.#getLiveVersion(key)));
+    return keyOrder.walk(range, isReverse, visitor);
   }
 
   walkBuiltOrder(range: KeyRange, visitor: (key: Buffer) => boolean): boolean {
@@ -523,6 +534,10 @@ export class BucketKeySpace implements KeySpace {
   /** Returns the key's version without reading its value, or 0 if the key does not exist. */
   #getLiveVersion(key: Buffer): number {
     const keyHash = this.keyMapping.computeKeyHash(key);
+    const header = this.engine.getHeader?.(keyHash, key);
+    if (header !== undefined)
+      return this.#visitHeader(keyHash, key, header.version, header.expiresAtMs) ? header.version : 0;
+    // If the look-up has missed a key of the order, the scan reports the damage.
     let found = 0;
     this.scan(keyHash, keyHash + 1, (_keyHash, other, version) => {
       if (other.equals(key)) found = version;

@@ -4,13 +4,14 @@ import { setImmediate } from 'node:timers/promises';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { z } from 'zod';
 import { toKeyRange } from '../../../src/base/key-range.js';
+import { HIGHEST_LEVEL } from '../../../src/base/levels.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import type { Bucket } from '../../../src/client/index.js';
 import { RangeQueue } from '../../../src/client/transactions/range-queue.js';
 import { beforeEachWithBucket, collect } from './setup.js';
 
 let bucket: Bucket;
-beforeEachWithBucket('an embedded node', (opened) => {
+const store = beforeEachWithBucket('an embedded node', (opened) => {
   bucket = opened;
 });
 
@@ -85,11 +86,15 @@ test('a nested transaction does not wait for the rerun around it', async () => {
 });
 
 test.each([
-  [5, 1],
-  [1, 2],
+  [4, 5, 1],
+  [4, 1, 2],
+  [HIGHEST_LEVEL, 5, 1],
+  [HIGHEST_LEVEL, 1, 2],
 ])(
-  'a loop fetches ahead, shows its own writes, and after a change of row %i has %i runs',
-  async (changed, expected) => {
+  'at level %i a loop fetches ahead, shows its own writes, and after a change of row %i has %i runs',
+  async (level, changed, expected) => {
+    store.machine.level = level;
+    onTestFinished(() => void Object.assign(store.machine, { level: HIGHEST_LEVEL }));
     const seats = await createSeats(30);
     const interfere = AsyncResource.bind(() => seats.update(changed, (seat) => ({ ...seat, price: 9 })));
     const getEntry = vi.spyOn(bucket, 'getEntry');
@@ -99,13 +104,13 @@ test.each([
       for await (const { value } of tx.table(seats).index('byShow').entries()) {
         if (seen.push(value.price) === 3) break;
         if (value.id > 0) continue;
-        fetched ||= getEntry.mock.calls.filter(([key]) => String(key).includes(':row:')).length;
+        if (runs === 0) fetched = getEntry.mock.calls.filter(([key]) => String(key).includes(':row:')).length;
         await tx.table(seats).set({ id: 2, show: 'a', price: 7 });
         if (++runs === 1) await interfere();
       }
       return seen;
     });
-    expect([fetched, runs, prices]).toEqual([10, expected, [1, changed === 1 ? 9 : 1, 7]]);
+    expect([fetched, runs, prices]).toEqual([level === 4 ? 10 : 0, expected, [1, changed === 1 ? 9 : 1, 7]]);
   },
 );
 

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { changeLimits } from '../../../sim/limits.js';
 import { getKeyMapping } from '../../../src/base/key-mapping.js';
+import { quoinReadIndex } from '../../../src/commands/internal/quoin-read-index.js';
 import { set } from '../../../src/commands/string/set.js';
 import { formatTableName } from '../../../src/engine/disk/table-names.js';
 import { EngineHost } from '../../../src/engine/engine-host.js';
@@ -105,6 +106,29 @@ describe.runIf(process.platform === 'linux')('preloading', () => {
     expect(process.resourceUsage().majorPageFault - faults).toBeLessThan(4);
     expect(records).not.toContain(undefined);
     expect(await Promise.all(STORED.map(load))).not.toContain(true);
+  });
+
+  test('loads the entries of an index, and then their rows', async () => {
+    const locate = (key: string) =>
+      [getKeyMapping(BUCKET).computeKeyHash(Buffer.from(key)), Buffer.from(key)] as const;
+    for (const id of 'abc') {
+      host.open(BUCKET).put(...locate(`table:t:index:i:${id}`), Buffer.from(`"${id}"`), 2, 0);
+      host.open(BUCKET).put(...locate(`table:t:row:${id}`), Buffer.from('{}'), 2, 0);
+    }
+    host.open(BUCKET).keyOrder?.finishBuild?.();
+    await new Promise((resolve) => host.checkpoint(new Map(), resolve));
+    await host.close();
+    host = openHost();
+    makeCold();
+    const { mock } = vi.spyOn(host.open(BUCKET), 'preload');
+    const listRows = () => mock.calls.flatMap(([, key]) => /row:./.exec(String(key)) ?? []);
+    const args = ['table:t:index:i:', '', '', 'down', '2'].map((arg) => Buffer.from(arg));
+    await new Promise<void>((resolve) => {
+      const command = { bucketId: BUCKET.id, definition: quoinReadIndex, args };
+      expect([createCommandPreloader().preloadCommands([command], resolve), listRows()]).toEqual([true, []]);
+    });
+    expect(listRows()).toEqual(['row:c', 'row:b']);
+    expect(host.open(BUCKET).preload!(...locate('table:t:row:b'), () => {})).toBe(false);
   });
 
   test('ignores rare slow lookups, and ends when reads are fast again or only repeat', async () => {

@@ -1,0 +1,82 @@
+/**
+ * Has a node follow an index to its rows (`quoin.read-index`). Where the node does not, the caller reads key by key: below level 5,
+ * and for a user whose rights cover only some of the rows.
+ */
+import { decodeIndexPage, type IndexPage } from '../../base/encoding/index-page.js';
+import { type KeyRange, restOfRange } from '../../base/key-range.js';
+import { LIMITS } from '../../base/limits.js';
+import { hasErrorCode } from '../bucket/key-errors.js';
+import {
+  type CollectionCommandRunner,
+  decodeBytesReply,
+  decodeIntegerReply,
+  decodeListReply,
+} from '../collections/command.js';
+
+/** A loop over an index reads this many rows ahead, unless its limit says how many it needs. */
+export const INDEX_BATCH_ROWS = 100;
+const LEVEL_RETRY_MS = 5000;
+/** The node logs each denial, so a user with narrow rights tries seldom. */
+const DENIAL_RETRY_MS = 600_000;
+
+export type IndexPageRunner = Pick<CollectionCommandRunner, 'clock' | 'runCommand'>;
+
+export interface TableScan {
+  /** All keys of the range begin with this. */
+  readonly prefix: string;
+  readonly range: KeyRange;
+  readonly isReverse: boolean;
+  /** The limit only sizes the pages. The caller ends the loop, because it may skip entries. */
+  readonly limit: number;
+  readonly signal: AbortSignal | undefined;
+}
+
+export class IndexPageFetcher {
+  #retryAtMs = Number.NEGATIVE_INFINITY;
+
+  /** Resolves to undefined if the caller has to read key by key. */
+  fetchEntry(
+    runner: IndexPageRunner,
+    key: string,
+    signal: AbortSignal | undefined,
+  ): Promise<IndexPage | undefined> {
+    return this.#fetch(runner, [Buffer.from(key)], signal);
+  }
+
+  /** Yields the pages of a range. The last item may instead be the rest of the scan, which the caller has to read key by key. */
+  async *fetchRange(runner: IndexPageRunner, scan: TableScan): AsyncIterable<IndexPage | TableScan> {
+    const { prefix, isReverse, limit, signal } = scan;
+    let size = Number.isFinite(limit) ? Math.min(limit, LIMITS.maxIndexPageRows) : INDEX_BATCH_ROWS;
+    for (let { range } = scan; ; size = Math.max(size, INDEX_BATCH_ROWS)) {
+      const args = [prefix, range.from, range.to ?? '', isReverse ? 'down' : 'up', String(size)];
+      const page = await this.#fetch(
+        runner,
+        args.map((arg) => Buffer.from(arg)),
+        signal,
+      );
+      yield page ?? { ...scan, range };
+      if (page?.next === undefined) return;
+      range = restOfRange(range, page.next, isReverse);
+    }
+  }
+
+  async #fetch(
+    runner: IndexPageRunner,
+    args: readonly Buffer[],
+    signal: AbortSignal | undefined,
+  ): Promise<IndexPage | undefined> {
+    if (runner.clock.monotonicMs() < this.#retryAtMs) return undefined;
+    try {
+      const command = { name: 'QUOIN.READ-INDEX', key: args[0]!, args, isWrite: false };
+      const [page, aheadMs] = decodeListReply(await runner.runCommand(command, { signal }));
+      return page === undefined
+        ? undefined
+        : decodeIndexPage(decodeBytesReply(page), decodeIntegerReply(aheadMs));
+    } catch (error) {
+      const isDenied = hasErrorCode(error, 'NOT_PERMITTED');
+      if (!isDenied && !hasErrorCode(error, 'UNKNOWN_COMMAND', 'LEVEL_TOO_LOW', 'NOT_SUPPORTED')) throw error;
+      this.#retryAtMs = runner.clock.monotonicMs() + (isDenied ? DENIAL_RETRY_MS : LEVEL_RETRY_MS);
+      return undefined;
+    }
+  }
+}
