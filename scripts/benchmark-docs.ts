@@ -40,7 +40,7 @@ const EXPERIMENTS_INTRODUCTION = [
 const MEASUREMENTS_INTRODUCTION = [
   '# Further measurements',
   '',
-  'These tables add to the [benchmarks](../benchmarks.md), and are not measured for each release.',
+  'These tables add to the [benchmarks](../benchmarks.md). [Other parts](../../bench/README.md#parts) are there to run on your own machine.',
 ];
 
 /** Returns the version, command and machine of each run that the results of the sections come from, with the names of its parts. */

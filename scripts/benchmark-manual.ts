@@ -62,6 +62,7 @@ export const MANUAL_SECTIONS: readonly Section[] = [
     heading: 'More machines',
     method: [
       `Each node [imitates a machine](../bench/README.md#slow-nodes) with ${SLOW_CORE_SHARE} of a core. The bucket spreads its keys, and clients route by key.`,
+      'Give a large cluster such clients: a node that forwards sends ever smaller batches to each leader.',
       'The sizes run one after the other on a shared machine. Do not expect a ratio above 4 from real ones.',
     ],
   }),

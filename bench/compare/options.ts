@@ -58,9 +58,9 @@ docs/benchmarks.md is written: see bench/README.md.
                       ten seconds, unless --quick or without a warm-up
   --warm-up N         requests of each kind before any are counted (default: as many as are counted; 0: none);
                       in scale-out for each node (default 60000)
-  --seconds N         duration of each load of sizes and minimal, and of the trial in soak (default 10);
+  --seconds N         duration of each load of sizes and minimal (default 10);
                       warm-ups and some other loads last a share or a multiple of it
-  --duration TIME     duration of the steady load of soak, such as 90s or 2h (default 30m)
+  --duration TIME     duration of the steady load of soak, such as 90s or 2h (default 1h)
   --checkpoint-interval N
                       seconds between Quoin's checkpoints in sizes (default: as long as a load),
                       and in tail (default: six times as long)
@@ -221,7 +221,7 @@ export function parseCompareOptions(args: readonly string[]): CompareOptions | u
     movingKeys: quick ? 20_000 : 1_000_000,
     engineKeys: quick ? 5000 : 100_000,
     typeElements: quick ? 10_000 : 1_000_000,
-    soakMs: parseSoakMs(text('duration') ?? (quick ? '6s' : '30m')),
+    soakMs: parseSoakMs(text('duration') ?? (quick ? '6s' : '1h')),
     ranges: quick ? { timesCache: 0.1, unionMembers: 10_000 } : { timesCache: 10, unionMembers: 1_000_000 },
     tail: {
       keys: quick ? 10_000 : 300_000,

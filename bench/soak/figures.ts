@@ -2,6 +2,7 @@
 import type { Table } from '../compare/table.js';
 import type { Line, Plot } from '../support/plot.js';
 import { median } from '../support/statistics.js';
+import type { OrderAudit } from './workload.js';
 
 export interface SoakSample {
   /** The end of the sample's interval, counted from the start of the load. */
@@ -9,7 +10,7 @@ export interface SoakSample {
   readonly operationsPerSecond: number;
   readonly p99Ms: number;
   readonly errors: number;
-  readonly keys: number;
+  readonly jobs: number;
   readonly events: number;
   /** The highest private memory and disk use of each node during the interval. */
   readonly memoryMb: readonly number[];
@@ -17,8 +18,9 @@ export interface SoakSample {
 }
 
 export interface SoakFigures {
-  /** The operations a second that a cluster completed at full load. */
-  readonly highestRate: number;
+  readonly faults: number;
+  /** A run that was interrupted has no audit. */
+  readonly orders?: OrderAudit;
   readonly samples: readonly SoakSample[];
 }
 
@@ -27,12 +29,13 @@ const QUANTITIES: Readonly<Record<string, (sample: SoakSample) => number>> = {
   'disk of the largest node, MB': ({ diskMb }) => Math.max(...diskMb),
   'p99 of an operation, ms': ({ p99Ms }) => p99Ms,
   'operations a second': ({ operationsPerSecond }) => operationsPerSecond,
-  keys: ({ keys }) => keys,
+  'jobs in the queue': ({ jobs }) => jobs,
+  'changes that the watcher received': ({ events }) => events,
 };
 
 const toMinutes = (seconds: number): number => Math.round(seconds / 0.6) / 100;
 
-export function tabulateSoak({ highestRate, samples }: SoakFigures): Table[] {
+export function tabulateSoak({ faults, orders, samples }: SoakFigures): Table[] {
   const thirds = [0, 1, 2].map((third) =>
     samples.filter((_, index) => Math.floor((3 * index) / samples.length) === third),
   );
@@ -42,13 +45,21 @@ export function tabulateSoak({ highestRate, samples }: SoakFigures): Table[] {
   ];
   return [
     {
-      title: `${toMinutes(samples.at(-1)?.seconds ?? 0)} min at half of ${highestRate.toLocaleString('en-US')} operations a second: medians of the samples`,
+      title: `${toMinutes(samples.at(-1)?.seconds ?? 0)} min with ${faults} faults: medians of the samples`,
       rows: [
         ['', 'first third', 'second third', 'last third'],
         ...Object.entries(QUANTITIES).map(([name, read]) => buildRow(name, (some) => median(some.map(read)))),
         buildRow('errors, in all', (some) => some.reduce((sum, { errors }) => sum + errors, 0)),
       ],
     },
+    ...(orders === undefined
+      ? []
+      : [
+          {
+            title: 'Orders beside their shipments',
+            rows: [Object.keys(orders), Object.values(orders).map(String)],
+          },
+        ]),
   ];
 }
 

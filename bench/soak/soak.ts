@@ -1,63 +1,46 @@
 /**
- * The part `soak`: whether memory, disk and latency stay flat under a steady load, on the defaults of `quoin up`.
- *
- * The highest rate is measured on a cluster of its own, because files and heaps that had grown under it would hide later growth.
+ * The part `soak`: whether memory, disk and latency stay flat under a steady load with faults, on the defaults of `quoin up --tls`, and
+ * whether each acknowledged order is shipped once. Only one node is ever killed, because a restart would hide a leak in the others.
  */
-
-import { writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { asError } from '../../src/base/errors.js';
-import type { Part } from '../compare/part.js';
+import { localLogin } from '../../src/cli/up/secured.js';
+import type { Part, Run } from '../compare/part.js';
 import { LoadStatistics } from '../load/statistics.js';
 import { sumFileBytes } from '../support/idle.js';
 import { plot } from '../support/plot.js';
-import { type ClusterNode, QuoinCluster } from '../support/quoin-cluster.js';
+import { QuoinCluster } from '../support/quoin-cluster.js';
 import { readPrivateBytes } from '../support/single-node.js';
+import { temporaryDirectory } from '../support/temporary-directory.js';
+import { waitFor } from '../support/wait.js';
 import { plotSoak, type SoakFigures, type SoakSample, tabulateSoak } from './figures.js';
-import { SoakWorkload } from './workload.js';
+import { type SoakWorkload, startSoakWorkload } from './workload.js';
 
-const MAX_SAMPLES = 30;
-const FULL_LOAD_OPERATIONS = 256;
+export const SOAK_FAULT_SECONDS = 3;
+const OPERATIONS_PER_SECOND = 400;
+const MAX_SAMPLES = 60;
+const MIN_SAMPLE_MS = 10_000;
+/** Most samples have no fault, so that their median shows whether latency drifts. */
+const SAMPLES_PER_FAULT = 3;
 /** Further operations count as errors, so that a stalled cluster does not fill the memory of this process. */
 const MAX_OPERATIONS_IN_FLIGHT = 20_000;
 const SEND_EVERY_MS = 5;
+const DRAIN_TIMEOUT_MS = 120_000;
 
-async function withWorkload<Result>(
-  use: (workload: SoakWorkload, nodes: readonly ClusterNode[]) => Promise<Result>,
-): Promise<Result> {
-  const cluster = await QuoinCluster.start();
-  try {
-    const workload = await SoakWorkload.start(cluster.nodes);
-    return await use(workload, cluster.nodes).finally(() => workload.stop());
-  } catch (error) {
-    process.stderr.write(cluster.output());
-    throw error;
-  } finally {
-    await cluster.stop();
-  }
-}
-
-/** Keeps a number of operations in flight, and returns how many completed a second. */
-async function measureRate(workload: SoakWorkload, inFlight: number, seconds: number): Promise<number> {
-  const startedMs = performance.now();
-  let completed = 0;
-  const runClient = async (): Promise<void> => {
-    for (; performance.now() < startedMs + 1000 * seconds; completed++) await workload.runOperation();
-  };
-  await Promise.all(Array.from({ length: inFlight }, runClient));
-  return Math.round((1000 * completed) / (performance.now() - startedMs));
-}
-
-/** Starts operations on a schedule. A latency counts from the scheduled start, so that a stall shows in all that it delays. */
+/**
+ * Starts operations on a schedule, and returns the function that ends them. A latency counts from the scheduled start, so that a stall
+ * shows in all that it delays.
+ */
 function startSteadyLoad(
   workload: SoakWorkload,
   rate: number,
   onEnd: (latencyMs: number, error?: unknown) => void,
-): NodeJS.Timeout {
+): () => Promise<unknown> {
   let nextMs = performance.now();
   let inFlight = 0;
-  return setInterval(() => {
+  const timer = setInterval(() => {
     for (const nowMs = performance.now(); nextMs <= nowMs; nextMs += 1000 / rate) {
       const dueMs = nextMs;
       const end = (error?: unknown): void => {
@@ -68,77 +51,115 @@ function startSteadyLoad(
       else workload.runOperation().then(end, end);
     }
   }, SEND_EVERY_MS);
+  return () => {
+    clearInterval(timer);
+    return waitFor('the last operations', DRAIN_TIMEOUT_MS, () => inFlight === 0 || undefined);
+  };
 }
 
 /** Returns each node's peaks until this time. Both figures rise and fall with checkpoints, so single readings would mislead. */
 async function measurePeaks(
-  nodes: readonly ClusterNode[],
+  cluster: QuoinCluster,
   untilMs: number,
 ): Promise<Pick<SoakSample, 'memoryMb' | 'diskMb'>> {
+  const { nodes } = cluster;
   const [memoryMb, diskMb] = [nodes.map(() => 0), nodes.map(() => 0)];
   do {
     await delay(Math.max(1, Math.min(1000, untilMs - performance.now() + 1)));
-    for (const [index, { pid, dir }] of nodes.entries()) {
-      memoryMb[index] = Math.max(memoryMb[index]!, Math.round(readPrivateBytes(pid) / 1e6));
+    for (const [index, { id, dir }] of nodes.entries()) {
+      memoryMb[index] = Math.max(memoryMb[index]!, Math.round(readPrivateBytes(cluster.findPid(id)) / 1e6));
       diskMb[index] = Math.max(diskMb[index]!, Math.ceil(sumFileBytes(dir) / 1e6));
     }
   } while (performance.now() < untilMs);
   return { memoryMb, diskMb };
 }
 
+/** The faults form a cycle: each node is paused, the last one is killed, and all are paused together. */
+async function injectFault(cluster: QuoinCluster, number: number): Promise<void> {
+  const { nodes } = cluster;
+  const step = number % (nodes.length + 2);
+  if (step === nodes.length) {
+    await cluster.kill(nodes.at(-1)!);
+    await delay(SOAK_FAULT_SECONDS * 1000);
+    await cluster.revive(nodes.at(-1)!);
+    return;
+  }
+  const pids = (step < nodes.length ? [nodes[step]!] : nodes).map(({ id }) => cluster.findPid(id));
+  for (const pid of pids) process.kill(pid, 'SIGSTOP');
+  await delay(SOAK_FAULT_SECONDS * 1000);
+  for (const pid of pids) process.kill(pid, 'SIGCONT');
+}
+
+function storeProgress({ options: { results }, say, keep }: Run, figures: SoakFigures): void {
+  say(JSON.stringify(figures.samples.at(-1)));
+  keep?.({ soak: figures });
+  if (results === undefined) return;
+  for (const [name, drawn] of Object.entries(plotSoak(figures)))
+    writeFileSync(join(results, `${name}.svg`), plot(drawn));
+}
+
+async function measureSoak(run: Run, cluster: QuoinCluster, directory: string): Promise<SoakFigures> {
+  const { soakMs } = run.options;
+  let statistics = new LoadStatistics();
+  let lastError: unknown;
+  const record = (latencyMs: number, error?: unknown): void => {
+    statistics.record('update', latencyMs, error !== undefined);
+    lastError = error ?? lastError;
+  };
+  const nodes = cluster.nodes.map(({ resp }) => `rediss://${resp}`);
+  const tls = { ca: readFileSync(join(directory, 'ca.crt')) };
+  const workload = await startSoakWorkload({ nodes, tls, ...localLogin(directory) }, (error) =>
+    record(0, error),
+  );
+  const endLoad = startSteadyLoad(workload, OPERATIONS_PER_SECOND, record);
+  const startedMs = performance.now();
+  const count = Math.min(MAX_SAMPLES, Math.ceil(soakMs / MIN_SAMPLE_MS));
+  const figures = { faults: 0, samples: [] as SoakSample[] };
+  try {
+    for (let number = 1; number <= count; number++) {
+      const [elapsedMs, eventsBefore] = [(number * soakMs) / count, workload.countEvents()];
+      if (number % SAMPLES_PER_FAULT === 0) await injectFault(cluster, figures.faults++);
+      const peaks = await measurePeaks(cluster, startedMs + elapsedMs);
+      const { requests, errors, latencyMs } = statistics.total();
+      statistics = new LoadStatistics();
+      if (errors > 0) run.say(`last error: ${asError(lastError).message}`);
+      figures.samples.push({
+        seconds: Math.round(elapsedMs / 1000),
+        operationsPerSecond: Math.round((1000 * (requests - errors) * count) / soakMs),
+        p99Ms: Math.round(10 * latencyMs.p99) / 10,
+        errors,
+        jobs: await workload.countJobs(),
+        events: workload.countEvents() - eventsBefore,
+        ...peaks,
+      });
+      storeProgress(run, figures);
+    }
+    await endLoad();
+    await waitFor(
+      'the last jobs',
+      DRAIN_TIMEOUT_MS,
+      async () => (await workload.countJobs()) === 0 || undefined,
+    );
+    return { ...figures, orders: await workload.audit() };
+  } finally {
+    await endLoad().finally(() => workload.stop());
+  }
+}
+
 export const soak: Part<SoakFigures> = {
   name: 'soak',
-  async measure({ options: { soakMs, seconds, results }, say, keep }) {
-    const highestRate = await withWorkload(async (workload) => {
-      // After this warm-up the code is compiled, and sessions expire as fast as they are written.
-      await measureRate(workload, FULL_LOAD_OPERATIONS, 2 * seconds);
-      return await measureRate(workload, FULL_LOAD_OPERATIONS, seconds);
-    });
-    say(`highest rate: ${highestRate} operations a second`);
-    const samples: SoakSample[] = [];
-    const figures = { highestRate, samples };
-    const store = (sample: SoakSample): void => {
-      samples.push(sample);
-      say(JSON.stringify(sample));
-      keep?.({ soak: figures });
-      if (results === undefined) return;
-      for (const [name, drawn] of Object.entries(plotSoak(figures)))
-        writeFileSync(join(results, `${name}.svg`), plot(drawn));
-    };
-    await withWorkload(async (workload, nodes) => {
-      await measureRate(workload, FULL_LOAD_OPERATIONS / 8, seconds);
-      let statistics = new LoadStatistics();
-      let lastError: unknown;
-      const load = startSteadyLoad(workload, highestRate / 2, (latencyMs, error) => {
-        statistics.record('update', latencyMs, error !== undefined);
-        lastError = error ?? lastError;
-      });
-      const startedMs = performance.now();
-      const count = Math.min(MAX_SAMPLES, Math.floor(soakMs / 1000));
-      try {
-        for (let number = 1; number <= count; number++) {
-          const elapsedMs = (number * soakMs) / count;
-          const peaks = await measurePeaks(nodes, startedMs + elapsedMs);
-          const { requests, errors, latencyMs } = statistics.total();
-          statistics = new LoadStatistics();
-          if (errors > 0) say(`last error: ${asError(lastError).message}`);
-          const { events, failures } = workload.takeWatchCounts();
-          store({
-            seconds: Math.round(elapsedMs / 1000),
-            operationsPerSecond: Math.round((1000 * (requests - errors) * count) / soakMs),
-            p99Ms: Math.round(10 * latencyMs.p99) / 10,
-            errors: errors + failures,
-            keys: await workload.countKeys(),
-            events,
-            ...peaks,
-          });
-          workload.replaceWatcher();
-        }
-      } finally {
-        clearInterval(load);
-      }
-    });
-    return figures;
+  async measure(run) {
+    const directory = temporaryDirectory('quoin-bench-soak-');
+    const cluster = await QuoinCluster.start({ directory: directory.path, args: ['--tls'] });
+    try {
+      return await measureSoak(run, cluster, directory.path);
+    } catch (error) {
+      process.stderr.write(cluster.output());
+      throw error;
+    } finally {
+      await cluster.stop();
+      await directory.remove();
+    }
   },
   tables: tabulateSoak,
   plots: plotSoak,

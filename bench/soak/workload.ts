@@ -1,106 +1,104 @@
-/** The load of the part `soak`. Keys, jobs and connections come and go all the time, while the live data keeps its size. */
-import { connect } from '../../src/client/index.js';
-import { RespClient } from '../../src/client/transport/resp-client.js';
-import { type ClusterNode, parsePort } from '../support/quoin-cluster.js';
+/** The load of the part `soak`. Rows, jobs, keys and connections come and go all the time, while the live data keeps its size. */
+import * as z from 'zod';
+import { type ConnectOptions, connect } from '../../src/client/index.js';
 
 export const SESSION_TTL_SECONDS = 10;
 export const STREAM_ENTRIES = 10_000;
-/** One of this many operations opens a connection of its own. */
-export const OPERATIONS_PER_CONNECTION = 100;
-const CONNECTIONS_PER_NODE = 8;
-const QUEUES = 4;
-const QUEUED_JOBS = 1000;
-const TIMEOUT_MS = 60_000;
+export const SOAK_CUSTOMERS = 10_000;
+/** One of this many operations uses a new client. */
+export const OPERATIONS_PER_CONNECTION = 1000;
+const REGIONS = 100;
+const PAGE_ROWS = 20;
+const CONCURRENT_JOBS = 50;
 const VALUE = 'v'.repeat(200);
 
-const dial = ({ resp }: ClusterNode): Promise<RespClient> =>
-  RespClient.connect({ host: '127.0.0.1', port: parsePort(resp), timeoutMs: TIMEOUT_MS });
+const Customer = z.object({ id: z.int(), region: z.int(), shipped: z.int() });
+const Order = z.object({ id: z.int(), customer: z.int(), note: z.string() });
 
-export class SoakWorkload {
-  readonly #nodes: readonly ClusterNode[];
-  readonly #connections: readonly RespClient[];
-  readonly #watchers: { close(): void }[] = [];
-  #operations = 0;
-  #watchCounts = { events: 0, failures: 0 };
+export interface OrderAudit {
+  readonly acknowledged: number;
+  /** The sums, over all customers, of the shipments that are missing and of those that are too many. */
+  readonly lost: number;
+  readonly repeated: number;
+}
 
-  private constructor(nodes: readonly ClusterNode[], connections: readonly RespClient[]) {
-    this.#nodes = nodes;
-    this.#connections = connections;
-    for (const node of nodes) this.#watch(node);
-  }
+/** `onError` receives the failures of the worker and of the watcher. */
+export async function startSoakWorkload(options: ConnectOptions, onError: (error: unknown) => void) {
+  const client = connect(options);
+  const bucket = client.bucket();
+  const customers = bucket.table('customers', Customer, { key: ['id'], indexes: { byRegion: ['region'] } });
+  const orders = bucket.table('orders', Order, { key: ['id'], indexes: { byCustomer: ['customer'] } });
+  const shipments = bucket.queue('shipments', Order);
+  const placed = Array.from({ length: SOAK_CUSTOMERS }, () => ({ sent: 0, acknowledged: 0 }));
+  await customers.setMany(placed.map((_, id) => ({ id, region: id % REGIONS, shipped: 0 })));
 
-  static async start(nodes: readonly ClusterNode[]): Promise<SoakWorkload> {
-    const connections = await Promise.all(
-      nodes.flatMap((node) => Array.from({ length: CONNECTIONS_PER_NODE }, () => dial(node))),
-    );
-    const filling: Promise<unknown>[] = [];
-    const send = (...args: string[]): unknown => filling.push(connections[0]!.command(...args));
-    for (let number = 0; number < QUEUES * QUEUED_JOBS; number++) {
-      send('HSET', `job:first:${number}`, 'state', 'waiting', 'data', VALUE);
-      send('RPUSH', `queue:${number % QUEUES}`, `job:first:${number}`);
-    }
-    for (let number = 0; number < STREAM_ENTRIES; number++) send('XADD', 'events', '*', 'data', VALUE);
-    await Promise.all(filling);
-    return new SoakWorkload(nodes, connections);
-  }
+  const worker = shipments.work(
+    (job) =>
+      job.complete(async (tx) => {
+        await tx.table(orders).delete(job.value.id);
+        await tx.table(customers).update(job.value.customer, (row) => ({ ...row, shipped: row.shipped + 1 }));
+      }),
+    { concurrency: CONCURRENT_JOBS, onError },
+  );
+  let events = 0;
+  const watch = async (): Promise<void> => {
+    for await (const _change of bucket.watch({ prefix: 'session:1:' })) events++;
+  };
+  watch().catch(onError);
 
-  #watch({ resp }: ClusterNode): void {
-    const client = connect({ nodes: [`redis://${resp}`] });
-    this.#watchers.push(client);
-    const follow = async (): Promise<void> => {
-      for await (const { type } of client.bucket().watch({ prefix: 'session:1:' }))
-        if (type === 'reset') this.#watchCounts.failures++;
-        else this.#watchCounts.events++;
-    };
-    follow().catch(() => {
-      if (this.#watchers.includes(client)) this.#watchCounts.failures++;
+  const placeOrder = async (id: number): Promise<void> => {
+    const order = { id, customer: id % SOAK_CUSTOMERS, note: VALUE };
+    placed[order.customer]!.sent++;
+    await bucket.transaction(async (tx) => {
+      await tx.table(orders).insert(order);
+      await tx.queue(shipments).add(order);
     });
-  }
+    placed[order.customer]!.acknowledged++;
+  };
+  const readPage = async (number: number): Promise<void> => {
+    let rows = 0;
+    for await (const _row of customers
+      .index('byRegion')
+      .entries({ prefix: [number % REGIONS], limit: PAGE_ROWS }))
+      rows++;
+    if (rows !== PAGE_ROWS) throw new Error(`a page has ${rows} rows`);
+  };
+  const useSession = async (number: number): Promise<void> => {
+    const key = `session:${number % 10}:${number}`;
+    await bucket.set(key, VALUE, { ttlMs: SESSION_TTL_SECONDS * 1000 });
+    if ((await bucket.getText(key)) !== VALUE) throw new Error(`${key} is missing`);
+  };
+  const addEvent = (writer = client) =>
+    writer.bucket().stream('events').add({ data: VALUE }, { maxLength: STREAM_ENTRIES });
+  const kinds = [placeOrder, readPage, useSession, () => addEvent()];
+  let operations = 0;
 
-  /** Returns what the watchers have received since the last call. A reset counts as a failure. */
-  takeWatchCounts(): { readonly events: number; readonly failures: number } {
-    const counts = this.#watchCounts;
-    this.#watchCounts = { events: 0, failures: 0 };
-    return counts;
-  }
-
-  /** Replaces the newest watcher. The others stay for the whole run. */
-  replaceWatcher(): void {
-    this.#watchers.pop()?.close();
-    this.#watch(this.#nodes.at(-1)!);
-  }
-
-  async runOperation(): Promise<void> {
-    const number = this.#operations++;
-    const connection = this.#connections[Math.floor(number / 3) % this.#connections.length]!;
-    if (number % OPERATIONS_PER_CONNECTION === 0) {
-      const own = await dial(this.#nodes[number % this.#nodes.length]!);
-      await runJob(own, number, true).finally(() => own.close());
-    } else if (number % 3 === 0) await runJob(connection, number, false);
-    else if (number % 3 === 1) {
-      const key = `session:${number % 10}:${number}`;
-      await connection.command('SET', key, VALUE, 'EX', String(SESSION_TTL_SECONDS));
-      await connection.command('GET', key);
-    } else
-      await connection.command('XADD', 'events', 'MAXLEN', '~', String(STREAM_ENTRIES), '*', 'data', VALUE);
-  }
-
-  async countKeys(): Promise<number> {
-    return Number(await this.#connections[0]!.command('DBSIZE'));
-  }
-
-  stop(): void {
-    for (const client of [...this.#watchers.splice(0), ...this.#connections]) client.close();
-  }
+  return {
+    async runOperation(): Promise<void> {
+      const number = ++operations;
+      if (number % OPERATIONS_PER_CONNECTION === 0) {
+        const own = connect(options);
+        await addEvent(own).finally(() => own.close());
+      } else await kinds[number % kinds.length]!(Math.floor(number / kinds.length));
+    },
+    countEvents: (): number => events,
+    async countJobs(): Promise<number> {
+      const { ready, running, delayed, dead } = await shipments.counts();
+      return ready + running + delayed + dead;
+    },
+    /** An order whose call has failed may have been shipped or not. */
+    async audit(): Promise<OrderAudit> {
+      const audit = { acknowledged: 0, lost: 0, repeated: 0 };
+      for (const [id, { sent, acknowledged }] of placed.entries()) {
+        const shipped = (await customers.get(id))?.shipped ?? 0;
+        audit.acknowledged += acknowledged;
+        audit.lost += Math.max(0, acknowledged - shipped);
+        audit.repeated += Math.max(0, shipped - sent);
+      }
+      return audit;
+    },
+    stop: (): Promise<void> => worker.stop().finally(() => client.close()),
+  };
 }
 
-/** Adds a job to a queue, and completes the oldest one. */
-async function runJob(connection: RespClient, number: number, isBlocking: boolean): Promise<void> {
-  const [queue, job] = [`queue:${number % QUEUES}`, `job:${number}`];
-  const [, , popped] = await Promise.all([
-    connection.command('HSET', job, 'state', 'waiting', 'data', VALUE),
-    connection.command('RPUSH', queue, job),
-    isBlocking ? connection.command('BLPOP', queue, '1') : connection.command('LPOP', queue),
-  ]);
-  await connection.command('DEL', String(Array.isArray(popped) ? popped[1] : popped));
-}
+export type SoakWorkload = Awaited<ReturnType<typeof startSoakWorkload>>;

@@ -117,6 +117,11 @@ export class QuoinCluster {
     return this.nodes.map((node) => parsePort(node.resp));
   }
 
+  /** Returns the process of a node, which is another one after `revive`. */
+  findPid(id: string): number {
+    return (this.#revived.get(id) ?? this.node(id)).pid;
+  }
+
   /** Sends a signal to the original process of a node (SIGKILL, SIGSTOP, SIGCONT, ...). */
   signal(id: string, signal: NodeJS.Signals): void {
     process.kill(this.node(id).pid, signal);

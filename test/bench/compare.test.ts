@@ -271,18 +271,18 @@ describe('results', () => {
   });
 
   test('of a long run are shown by thirds, with three plots', () => {
-    const sample = { operationsPerSecond: 500, p99Ms: 9, errors: 0, keys: 1, events: 1, diskMb: [5, 6] };
+    const sample = { operationsPerSecond: 500, p99Ms: 9, errors: 0, jobs: 1, events: 1, diskMb: [5, 6] };
     const samples = [1, 2, 3].map((minutes) => ({
       ...sample,
       seconds: 60 * minutes,
       memoryMb: [150, 100 * minutes],
     }));
     const directory = createTestDirectory();
-    storeResults({ ...results, figures: { soak: { highestRate: 1000, samples } } }, directory);
+    storeResults({ ...results, figures: { soak: { faults: 1, samples } } }, directory);
     const page = renderBenchmarks(directory)['docs/internals/measurements.md'];
     expect(page).toContain('| memory of the largest node, MB | 150 | 200 | 300 |');
     expect(page.match(/images\/bench-soak/g)).toHaveLength(3);
-    expect(parseCompareOptions([])?.soakMs).toBe(1_800_000);
+    expect(parseCompareOptions([])?.soakMs).toBe(3_600_000);
     expect(() => parseCompareOptions(['--duration', '30'])).toThrow('with a unit');
   });
 
@@ -333,12 +333,10 @@ describe('results', () => {
 
   test('replace the conclusion that was written for other figures', () => {
     const directory = createTestDirectory();
-    const footprint = { elements: 1, quoin: { set: { privateBytes: 70, residentBytes: 200 } }, redis: {} };
-    storeResults({ ...results, figures: { footprint } }, directory);
-    expect(renderBenchmarks(directory)['docs/internals/measurements.md']).toContain(
-      '| 70 | 200 | – |\n\nMeasured on',
-    );
-    expect(listOutdatedConclusions(directory)).toEqual([expect.stringContaining('Memory')]);
+    const stored = storedResult('latency')!.figures as readonly unknown[];
+    storeResults({ ...results, figures: { latency: stored.slice(1) } }, directory);
+    expect(renderBenchmarks(directory)['docs/start/experiments.md']).toContain('.svg)\n\nMeasured on');
+    expect(listOutdatedConclusions(directory)).toEqual([expect.stringContaining('Latency')]);
   });
 
   test('are stored part by part, and a later run replaces its own parts alone', () => {
