@@ -1,5 +1,7 @@
 /** The sections of `docs/internals/measurements.md`, in the order of the page. */
 
+import { application } from '../bench/application/queue.js';
+import { sqlite } from '../bench/application/sqlite.js';
 import { near, tls } from '../bench/compare/parts.js';
 import { SOAK_FAULT_SECONDS, soak } from '../bench/soak/soak.js';
 import {
@@ -11,6 +13,21 @@ import {
 import { describePart, type Section } from './benchmark-section.js';
 
 export const MEASUREMENT_SECTIONS: readonly Section[] = [
+  describePart(sqlite, {
+    heading: 'A directory beside SQLite',
+    method: [
+      'One process uses a table of five short fields, with a unique index and an ordered one. Reads find their rows in memory.',
+      'Quoin has `open(directory)`, and validates each row with Zod. `node:sqlite` has prepared statements, WAL and `synchronous=FULL`.',
+      'Its calls block the event loop, so its 50 callers run one after the other. The CPU time is that of the whole process, for one call.',
+    ],
+  }),
+  describePart(application, {
+    heading: 'The queue beside BullMQ',
+    method: [
+      'One worker completes jobs that wait in a queue and do nothing. Quoin has three nodes.',
+      'Redis has `appendfsync always` and two replicas, for which it does not wait. The CPU time is that of worker and servers, for one job.',
+    ],
+  }),
   describePart(near, {
     heading: 'Near caches',
     method: [

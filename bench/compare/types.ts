@@ -44,7 +44,7 @@ export interface CompareOptions {
   /** `storage.sync` of Quoin's nodes, for the rates and the failover. */
   readonly sync: SyncMode;
   readonly rounds: number;
-  /** The comparisons by totals have this many rounds. Those of writes go on for `writeSeconds`, a multiple of the interval between checkpoints. */
+  /** The comparisons by totals have this many rounds. Writes go on for `writeSeconds`: whole checkpoint intervals. */
   readonly shortRuns: { readonly rounds: number; readonly writeSeconds: number };
   /** The types that `ranges`, `sizes` and `footprint` measure. */
   readonly dataTypes: readonly DataType[];
