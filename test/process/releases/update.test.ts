@@ -1,6 +1,6 @@
 /**
  * A real cluster is updated node by node, goes back, and is updated for good, while clients work on strings and collections, run
- * scripts, watch keys and process the jobs of BullMQ.
+ * scripts, watch keys and process the jobs of BullMQ. A client of this release works on a table and a queue.
  *
  * `fixtures/release-0.6.0.tar.br` is the package of the earlier release (`scripts/release-fixture.mjs`). Nodes n1 and n2 are
  * servers, and n3 is inside an application. As `docs/operate/updates.md` says, only `/readyz` decides when the next node stops.
@@ -11,7 +11,7 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { crc32 } from 'node:zlib';
 import { Redis } from 'ioredis';
-import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { ROOT } from '../../../bench/support/checkout.js';
 import { freeBasePort } from '../../../bench/support/ports.js';
 import { type RunningProcess, startProcess } from '../../../bench/support/processes.js';
@@ -20,6 +20,7 @@ import { waitFor } from '../../../bench/support/wait.js';
 import { HIGHEST_LEVEL } from '../../../src/base/levels.js';
 import * as Client from '../../../src/client/index.js';
 import { quoin } from '../../cli/memory-io.js';
+import { STRUCTURES } from '../../support/drills/structures.js';
 import { IS_CAMPAIGN } from '../../support/effort.js';
 import {
   ELECTION_TIMEOUT_MS,
@@ -181,6 +182,17 @@ async function startWorkloads(): Promise<void> {
   checks = [...watches, useCollections(loops, clients.bucket('spread')), useScript(loops, redis)];
 }
 
+/** This client begins with the fallbacks for the earlier release, and leaves them when the level rises. */
+async function startStructures(): Promise<void> {
+  const { nodes } = fleet;
+  const client = Client.connect({ nodes: nodes.map(({ http }) => `http://${http}`), timeoutMs: TIMEOUT_MS });
+  onTestFinished(() => client.close());
+  for (const workload of Object.values(STRUCTURES)) {
+    const check = await workload({ fleet, nodes, client, linearizable: 'default', loops: clients.loops });
+    checks = [...checks, check ?? expect.fail('the bucket keeps its keys together')];
+  }
+}
+
 beforeAll(async () => {
   fleet = await Fleet.prepare({
     hasElections: true,
@@ -330,6 +342,7 @@ async function checkReplicas(): Promise<void> {
 }
 
 test('a cluster is updated, goes back, is updated for good and raised: no call fails, no answer is wrong, and no write is lost', async () => {
+  await startStructures();
   await updateOnTrial();
   await killOneAndGoBack();
   await updateForGood();

@@ -8,6 +8,10 @@ import type { Bucket } from '../../../src/client/index.js';
 import { TIMEOUT_MS } from '../processes/fleet.js';
 import type { Context, Workload } from './workload.js';
 
+/** The update from the last release runs these workloads too, without a login or TLS. */
+type StructureContext = Pick<Context, 'fleet' | 'nodes' | 'client' | 'linearizable' | 'loops'> &
+  Partial<Pick<Context, 'login'>>;
+
 const User = z.object({ id: z.int(), email: z.string(), round: z.int() });
 const WRITERS = [0, 1];
 const EMAILS = 3;
@@ -27,7 +31,7 @@ const WORKER_PROGRAM = `import { once } from 'node:events';
 let tables = 0;
 let queues = 0;
 
-async function findBucket({ fleet, client, linearizable }: Context): Promise<Bucket | undefined> {
+async function findBucket({ fleet, client, linearizable }: StructureContext): Promise<Bucket | undefined> {
   if (linearizable === undefined) return undefined;
   const { keys } = await fleet.fetchJson<{ keys: string }>(`/v1/buckets/${linearizable}`);
   return keys === 'together' ? client.bucket(linearizable) : undefined;
@@ -39,11 +43,11 @@ async function listValues<Value>(entries: AsyncIterable<{ value: Value }>): Prom
   return values;
 }
 
-async function startWorkerProcess({ nodes, login, linearizable: bucket }: Context, name: string) {
+async function startWorkerProcess({ nodes, login, linearizable: bucket }: StructureContext, name: string) {
   const options = {
     ...login,
-    nodes: nodes.map(({ http }) => `https://${http}`),
-    tls: { ca: String(login.tls?.ca) },
+    nodes: nodes.map(({ http }) => `${login ? 'https' : 'http'}://${http}`),
+    tls: login && { ca: String(login.tls.ca) },
     timeoutMs: TIMEOUT_MS,
   };
   const settings = JSON.stringify({ options, bucket, name, policy: JOB_POLICY });
@@ -57,7 +61,7 @@ async function startWorkerProcess({ nodes, login, linearizable: bucket }: Contex
   return worker;
 }
 
-export const STRUCTURES: Readonly<Record<string, Workload>> = {
+export const STRUCTURES: Readonly<Record<string, (context: StructureContext) => ReturnType<Workload>>> = {
   /** In each round the rows compete for one unique value. The table must be what the replies have said. */
   async table(context) {
     const bucket = await findBucket(context);
@@ -102,7 +106,10 @@ export const STRUCTURES: Readonly<Record<string, Workload>> = {
     };
   },
 
-  /** Each job appends itself to a list. The first job's worker is paused or killed, and some other jobs are delayed or fail once. */
+  /**
+   * Most jobs append themselves to a list; the others only return, so a take completes them. The first job's worker is paused or
+   * killed, and some other jobs are delayed or fail once.
+   */
   async jobs(context) {
     const bucket = await findBucket(context);
     if (bucket === undefined) return undefined;
@@ -110,13 +117,15 @@ export const STRUCTURES: Readonly<Record<string, Workload>> = {
     const isPaused = queues % 2 === 1;
     const queue = bucket.queue(name, z.string(), JOB_POLICY);
     const added = ['first'];
+    const returned = new Set<string>();
     await queue.add('first');
     const failing = await startWorkerProcess(context, name);
     failing.kill(isPaused ? 'SIGSTOP' : 'SIGKILL');
     const worker = queue.work(
       async ({ value, attempt, complete }) => {
         if (Number(value) % 4 === 0 && attempt === 1) throw new Error('the first attempt fails');
-        await complete((tx) => tx.list(name).push(value));
+        if (Number(value) % 4 === 1) returned.add(value);
+        else await complete((tx) => tx.list(name).push(value));
       },
       { concurrency: 2, onError: () => undefined },
     );
@@ -138,7 +147,7 @@ export const STRUCTURES: Readonly<Record<string, Workload>> = {
         failing.write('complete');
         expect(await failing.line((line) => line.startsWith('ended'), TIMEOUT_MS)).toBe('ended LOCK_LOST');
       }
-      expect((await bucket.list(name).slice()).sort()).toEqual(added.sort());
+      expect([...(await bucket.list(name).slice()), ...returned].sort()).toEqual(added.sort());
     };
   },
 };
