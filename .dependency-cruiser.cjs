@@ -183,7 +183,7 @@ module.exports = {
       name: 'client-serves-the-edge',
       severity: 'error',
       comment: 'A node does not speak to itself as a client does.',
-      from: { path: '^src/', pathNot: '^src/(client|cli|embed|testing)/|^src/index.ts$' },
+      from: { path: '^src/', pathNot: '^src/(client|cli|dashboard|embed|testing)/|^src/index.ts$' },
       to: { path: '^src/client/' },
     },
     {
@@ -191,7 +191,7 @@ module.exports = {
       severity: 'error',
       comment: 'The page shares with the node only what describes the cluster.',
       from: { path: '^src/dashboard/' },
-      to: { path: '^src/', pathNot: '^src/(base|dashboard|api/status)/' },
+      to: { path: '^src/', pathNot: '^src/(base|client|dashboard|api/status)/' },
     },
     {
       name: 'proxy-stands-alone',

@@ -18,6 +18,7 @@ export async function buildDashboard(root) {
   const { outputFiles, metafile } = await build({
     absWorkingDir: root,
     entryPoints: ['src/dashboard/main.tsx'],
+    inject: ['src/dashboard/structures/node-globals.ts'],
     outdir: 'dist/dashboard',
     bundle: true,
     minify: true,

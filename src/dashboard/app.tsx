@@ -4,6 +4,8 @@ import { logOutAndClear, overview, statusFailure } from './cluster.js';
 import { isLoginNeeded, userName } from './http.js';
 import { Notice } from './parts/notice.js';
 import { linkTo, route, VIEWS, type ViewName } from './route.js';
+import { QueuesView } from './structures/queues.js';
+import { TablesView } from './structures/tables.js';
 import { BucketsView } from './views/buckets.js';
 import { ConsoleView } from './views/console.js';
 import { KeysView } from './views/keys.js';
@@ -17,6 +19,8 @@ const TITLES: Readonly<Record<ViewName, string>> = {
   nodes: 'Nodes',
   buckets: 'Buckets',
   keys: 'Keys',
+  tables: 'Tables',
+  queues: 'Queues',
   console: 'Console',
   slowlog: 'Slow log',
 };
@@ -26,9 +30,13 @@ const CONTENTS: Readonly<Record<ViewName, () => ComponentChildren>> = {
   nodes: NodesView,
   buckets: BucketsView,
   keys: KeysView,
+  tables: TablesView,
+  queues: QueuesView,
   console: ConsoleView,
   slowlog: SlowLogView,
 };
+
+const BUCKET_VIEWS: ReadonlySet<ViewName> = new Set(['keys', 'tables', 'queues', 'console']);
 
 function Health() {
   const healthy = overview.value?.verdict.healthy;
@@ -88,7 +96,7 @@ function Navigation() {
         {VIEWS.map((view) => (
           <a
             key={view}
-            href={linkTo(view, view === 'keys' || view === 'console' ? route.value.bucket : undefined)}
+            href={linkTo(view, BUCKET_VIEWS.has(view) ? route.value.bucket : undefined)}
             aria-current={route.value.view === view ? 'page' : undefined}
           >
             {TITLES[view]}

@@ -1,5 +1,6 @@
 /** Keys and values are bytes. Text is shown and edited as text, and all else as hexadecimal digits. */
 import type { JsonBytes } from '../api/status/key-details.js';
+import { toReadableKey } from '../client/inspection/structure-keys.js';
 
 export function jsonToBytes(json: JsonBytes): Uint8Array<ArrayBuffer> {
   if (typeof json === 'string') return new TextEncoder().encode(json);
@@ -100,6 +101,12 @@ export function shorten(text: string, maxLength = 300): string {
 export function visibleValue(json: JsonBytes): string {
   if (typeof json !== 'string') return visibleKey(json);
   return json.replace(/(?![\n\t\u200d])[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu, visibleKey);
+}
+
+/** Like `visibleKey`, but decodes the values in the key of a table. `parseKey` cannot reverse this. */
+export function formatKeyLabel(json: JsonBytes): string {
+  const readable = typeof json === 'string' ? toReadableKey(json) : json;
+  return readable === json ? visibleKey(json) : visibleValue(readable);
 }
 
 /** Percent-encodes a key for use in a URL. */

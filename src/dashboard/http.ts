@@ -1,5 +1,6 @@
 /** Sends requests to the node that served the page, as the user who has logged in. */
 import { signal } from '@preact/signals';
+import { ERRORS, QuoinError } from '../base/errors.js';
 
 interface Login {
   readonly user: string;
@@ -7,12 +8,12 @@ interface Login {
 }
 
 /** The credentials are kept only in the page's memory, so they are gone when the page is closed or reloaded. */
-const login = signal<Login | undefined>(undefined);
+export const pageLogin = signal<Login | undefined>(undefined);
 
 /** Whether the node requires a login. */
 export const isLoginNeeded = signal(false);
 
-export const userName = (): string | undefined => login.value?.user;
+export const userName = (): string | undefined => pageLogin.value?.user;
 
 /** A request that was rejected or failed. `status` is 0 if there was no response. */
 export class RequestFailure extends Error {
@@ -28,6 +29,14 @@ export class RequestFailure extends Error {
 
 export const getErrorMessage = (error: unknown): string =>
   error instanceof Error ? error.message : String(error);
+
+export function toRequestFailure(error: unknown): RequestFailure {
+  if (error instanceof RequestFailure) return error;
+  return new RequestFailure(
+    error instanceof QuoinError ? ERRORS[error.code].http : 0,
+    getErrorMessage(error),
+  );
+}
 
 function formatAuthorization({ user, password }: Login): string {
   const bytes = new TextEncoder().encode(`${user}:${password}`);
@@ -58,12 +67,12 @@ async function send(path: string, init: RequestInit, credentials: Login | undefi
 
 /** Sends a request, and rejects with a `RequestFailure` unless it succeeds. */
 export async function fetchFromNode(path: string, init: RequestInit = {}): Promise<Response> {
-  const credentials = login.value;
+  const credentials = pageLogin.value;
   try {
     return await send(path, init, credentials);
   } catch (error) {
     // A 401 for an earlier login says nothing about the current one.
-    if (error instanceof RequestFailure && error.status === 401 && credentials === login.value)
+    if (error instanceof RequestFailure && error.status === 401 && credentials === pageLogin.value)
       isLoginNeeded.value = true;
     throw error;
   }
@@ -94,11 +103,11 @@ export const sleepMs = (durationMs: number): Promise<void> =>
 export async function logInUser(user: string, password: string): Promise<void> {
   const wanted: Login = { user, password };
   await send('/v1/buckets', {}, wanted);
-  login.value = wanted;
+  pageLogin.value = wanted;
   isLoginNeeded.value = false;
 }
 
 export function logOut(): void {
-  login.value = undefined;
+  pageLogin.value = undefined;
   isLoginNeeded.value = true;
 }

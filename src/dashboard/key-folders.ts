@@ -1,4 +1,5 @@
 /** Folds keys at the first `:` after a prefix. Keys are Latin-1 strings here (`toLatin1`), so they sort as their bytes do. */
+import { parseStructureKey } from '../client/inspection/structure-keys.js';
 
 export interface KeyRow {
   /** The whole key, or the prefix that the keys of a folder share. */
@@ -9,9 +10,12 @@ export interface KeyRow {
   readonly isPartial?: boolean;
 }
 
+/** A colon in the values of a table's key, as in a date, begins no folder. */
+const omitTuple = (key: string): string => key.slice(0, parseStructureKey(key)?.tuple?.offset);
+
 /** Returns the folder directly below the prefix that holds the key, or undefined for a key at this level. */
 export function findFolder(key: string, prefix: string): string | undefined {
-  const colon = key.indexOf(':', prefix.length);
+  const colon = omitTuple(key).indexOf(':', prefix.length);
   return colon < 0 ? undefined : key.slice(0, colon + 1);
 }
 
@@ -46,7 +50,8 @@ export function foldKeys(
     const known = folder === undefined ? undefined : folders.get(folder);
     if (folder === undefined) leaves.push(key);
     else if (known === undefined) folders.set(folder, { common: key, count: 1 });
-    else folders.set(folder, { common: findCommonFolder(known.common, key), count: known.count + 1 });
+    else
+      folders.set(folder, { common: findCommonFolder(known.common, omitTuple(key)), count: known.count + 1 });
   }
   const rows: KeyRow[] = [];
   for (const [folder, { common, count }] of folders) {

@@ -5,6 +5,7 @@ import { App } from './app.js';
 import { overview, pollCluster } from './cluster.js';
 import './style.css';
 import './data.css';
+import './structures/structures.css';
 
 render(<App />, document.body);
 void pollCluster();

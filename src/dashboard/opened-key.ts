@@ -2,6 +2,7 @@
 import { signal } from '@preact/signals';
 import type { JsonBytes } from '../api/status/key-details.js';
 import type { BucketOverview } from '../api/status/overview.js';
+import { parseStructureKey, type StructureKey } from '../client/inspection/structure-keys.js';
 import { Action } from './action.js';
 import { visibleKey } from './bytes.js';
 import { type CollectionKind, isCollectionKind, RemoteCollection } from './collection.js';
@@ -12,6 +13,7 @@ import {
   expireKey,
   type FetchedValue,
   fetchKeyMetadata,
+  isOrdered,
   type KeyMetadataView,
   readKey,
   writeKey,
@@ -52,6 +54,9 @@ export class OpenedKey {
   readonly bucket: BucketOverview;
   readonly name: JsonBytes;
   readonly title: string;
+  /** The table or queue that owns the key. Such a key changes only after the user has confirmed the warning. */
+  readonly structure: StructureKey | undefined;
+  readonly isChangeConfirmed = signal(false);
   readonly metadata = signal<KeyMetadataView | undefined>(undefined);
   readonly content = signal<Content>({ is: 'loading' });
   /** The TTL as the user has typed it. While it is empty, the key's TTL stays unchanged. */
@@ -66,6 +71,7 @@ export class OpenedKey {
     this.bucket = bucket;
     this.name = name;
     this.title = visibleKey(name);
+    this.structure = typeof name === 'string' && isOrdered(bucket) ? parseStructureKey(name) : undefined;
   }
 
   get exists(): boolean {
@@ -116,6 +122,8 @@ export class OpenedKey {
   /** Runs a write, and then shows the key as it is now. */
   change(message: string, write: () => Promise<void>, isWhole = false): Promise<void> {
     return this.action.attempt(async () => {
+      if (this.structure !== undefined && !this.isChangeConfirmed.value)
+        throw new Error('Nothing was changed. Read the warning, and choose “Change it anyway” first.');
       await write();
       await this.read({ isWhole });
       this.onChange();

@@ -1,7 +1,16 @@
 /** The current view is stored in the URL fragment, so that links, reloads and the back button work: `#/keys/default?prefix=user:`. */
 import { signal } from '@preact/signals';
 
-export const VIEWS = ['overview', 'nodes', 'buckets', 'keys', 'console', 'slowlog'] as const;
+export const VIEWS = [
+  'overview',
+  'nodes',
+  'buckets',
+  'keys',
+  'tables',
+  'queues',
+  'console',
+  'slowlog',
+] as const;
 
 export type ViewName = (typeof VIEWS)[number];
 
@@ -14,8 +23,11 @@ export interface KeySelection {
 
 export interface PageRoute extends KeySelection {
   readonly view: ViewName;
-  /** The bucket of the keys, or of the console. */
+  /** The bucket of the keys, tables or queues, or of the console. */
   readonly bucket: string | undefined;
+  /** The table or queue that is open, and the index by which rows are shown. */
+  readonly name: string | undefined;
+  readonly index: string | undefined;
 }
 
 function parseRoute(fragment: string): PageRoute {
@@ -32,6 +44,8 @@ function parseRoute(fragment: string): PageRoute {
   return {
     view,
     bucket: decoded,
+    name: parameters.get('name') ?? undefined,
+    index: parameters.get('index') ?? undefined,
     prefix: parameters.get('prefix') ?? '',
     key: parameters.get('key') ?? undefined,
   };
@@ -43,18 +57,19 @@ addEventListener('hashchange', () => {
   route.value = parseRoute(location.hash);
 });
 
-export function linkTo(view: ViewName, bucket?: string): string {
-  return `#/${view}${bucket === undefined ? '' : `/${encodeURIComponent(bucket)}`}`;
+export function linkTo(view: ViewName, bucket?: string, parameters: Record<string, string> = {}): string {
+  const query = new URLSearchParams(parameters).toString();
+  return `#/${view}${bucket === undefined ? '' : `/${encodeURIComponent(bucket)}`}${query === '' ? '' : `?${query}`}`;
 }
 
 /** Changes the prefix or the open key. With `replace`, as for each typed letter, the browser's history gets no new entry. */
 export function updateSelection(change: Partial<KeySelection>, history: 'push' | 'replace' = 'push'): void {
   const next = { ...route.value, ...change };
   const { bucket = 'default', prefix, key } = next;
-  const query = new URLSearchParams({
+  const link = linkTo('keys', bucket, {
     ...(prefix !== '' && { prefix }),
     ...(key !== undefined && { key }),
-  }).toString();
+  });
   route.value = next;
-  window.history[`${history}State`](null, '', linkTo('keys', bucket) + (query === '' ? '' : `?${query}`));
+  window.history[`${history}State`](null, '', link);
 }

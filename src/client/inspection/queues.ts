@@ -4,6 +4,7 @@
  */
 import { QuoinError } from '../../base/errors.js';
 import type { Bucket } from '../bucket/bucket.js';
+import { hasErrorCode } from '../bucket/key-errors.js';
 import type { StandardSchema } from '../json/standard-schema.js';
 import type { DeadJob, JobCounts } from '../queues/types.js';
 import { groupIntoBatches } from '../tables/reader.js';
@@ -51,6 +52,32 @@ export function listQueues(bucket: Bucket, after?: string): Promise<StructurePag
   return listStructures(bucket, { kind: 'queue', markers: COLLECTIONS }, after, (name) =>
     countJobs(bucket, name),
   );
+}
+
+/** Finds the queues of a bucket that have dead jobs. It repeats no denied read, so that polling does not fill `ACL LOG`. */
+export class DeadJobCounter {
+  /** The empty name stands for the search for names. */
+  readonly #deniedNames = new Set<string>();
+
+  async count(bucket: Bucket): Promise<InspectedPage<Pick<InspectedQueue, 'name' | 'dead'>>> {
+    const page = await this.#readUnlessDenied('', () =>
+      listStructures(bucket, { kind: 'queue', markers: ['dead'] }, undefined, async (name) => ({
+        name,
+        dead: (await this.#readUnlessDenied(name, () => bucket.sortedSet(toDeadKey(name)).size())) ?? 0,
+      })),
+    );
+    return { items: page?.items.filter(({ dead }) => dead > 0) ?? [], next: page?.next };
+  }
+
+  async #readUnlessDenied<Result>(name: string, read: () => Promise<Result>): Promise<Result | undefined> {
+    try {
+      return this.#deniedNames.has(name) ? undefined : await read();
+    } catch (error) {
+      if (!hasErrorCode(error, 'NOT_PERMITTED')) throw error;
+      this.#deniedNames.add(name);
+      return undefined;
+    }
+  }
 }
 
 export async function readDeadJobPage(

@@ -107,7 +107,7 @@ async function sendWithFetch(
 ): Promise<HttpResponse> {
   const url = node.url + path;
   // A URL parser treats a key `.` or `..` as a relative path segment, even when it is percent-encoded.
-  if (new URL(url).pathname !== path.split('?', 1)[0])
+  if (new URL(path, node.url).pathname !== path.split('?', 1)[0])
     throw new NoResponseError(`this runtime cannot send the path ${path}`, false, undefined);
   const ending = new AbortController();
   const cancelTimer = onSilence && startRealTimer(idleTimeoutMs, onSilence);
@@ -116,7 +116,12 @@ async function sendWithFetch(
     onSilence ? undefined : AbortSignal.timeout(Math.ceil(idleTimeoutMs)),
   ]);
   try {
-    const response = await fetch(url, { method, headers, signal: ending.signal, ...(body && { body }) });
+    const response = await fetch(url, {
+      method,
+      headers,
+      signal: ending.signal,
+      ...(body && { body: body as Buffer<ArrayBuffer> }),
+    });
     const received = Buffer.from(await response.arrayBuffer());
     return { status: response.status, headers: Object.fromEntries(response.headers), body: received };
   } catch (error) {

@@ -2,7 +2,7 @@
 import type { ComponentChildren } from 'preact';
 
 interface NoticeProps {
-  readonly kind: 'bad' | 'calm';
+  readonly kind: 'bad' | 'warning' | 'calm';
   readonly title: string;
   readonly children?: ComponentChildren;
 }

@@ -3,12 +3,13 @@ import { useSignal } from '@preact/signals';
 import { useCallback, useEffect, useMemo } from 'preact/hooks';
 import type { JsonBytes } from '../../api/status/key-details.js';
 import type { BucketOverview } from '../../api/status/overview.js';
-import { shorten, toJsonBytes } from '../bytes.js';
+import { formatKeyLabel, shorten, toJsonBytes } from '../bytes.js';
 import { areBytesEqual, COLLECTIONS } from '../collection.js';
 import { OpenedKey, type StringContent } from '../opened-key.js';
 import { Alert, DeleteButton, FollowSwitch, TextField } from '../parts/controls.js';
 import { formatKeySize, formatTtl, TypeBadge, ValueField, ValueText } from '../parts/value.js';
 import { updateSelection } from '../route.js';
+import { OwnedKeyNotice } from '../structures/notices.js';
 import { CollectionView } from './collection.js';
 
 /** Larger values are not editable, because a text field would block the page for seconds. */
@@ -192,7 +193,7 @@ export function KeyEditor({ bucket, name, onChange }: EditorProps) {
   return (
     <section class="card editor stack" aria-label={`Key ${shorten(opened.title)}`}>
       <div class="head">
-        <h2>{opened.title === '' ? 'The empty key' : shorten(opened.title, 2000)}</h2>
+        <h2>{opened.title === '' ? 'The empty key' : shorten(formatKeyLabel(name), 2000)}</h2>
         <button type="button" class="quiet" onClick={() => updateSelection({ key: undefined })}>
           Close
         </button>
@@ -207,6 +208,7 @@ export function KeyEditor({ bucket, name, onChange }: EditorProps) {
           onChange={refresh}
         />
       </div>
+      <OwnedKeyNotice opened={opened} />
       <p role="status" class={isFailure ? 'failure' : 'good'}>
         {text}
       </p>

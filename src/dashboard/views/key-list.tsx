@@ -1,5 +1,6 @@
 /** The folders and keys with a prefix, with the type, size and TTL of each key. */
-import { fromLatin1, parseKey, shorten, toLatin1, visibleKey } from '../bytes.js';
+import { parseStructureKey } from '../../client/inspection/structure-keys.js';
+import { fromLatin1, parseKey, shorten, toLatin1, visibleKey, visibleValue } from '../bytes.js';
 import type { KeyRow } from '../key-folders.js';
 import type { KeySearch } from '../key-search.js';
 import type { KeyMetadataView } from '../keys.js';
@@ -16,6 +17,13 @@ const toVisible = (name: string): string => visibleKey(fromLatin1(name));
 function formatName(name: string): string {
   if (name.length <= MAX_SHOWN_BYTES) return toVisible(name);
   return `${toVisible(name.slice(0, MAX_SHOWN_BYTES).replace(/[\xc0-\xff][\x80-\xbf]*$/, ''))}…`;
+}
+
+function formatLabel(name: string, hiddenBytes: number): string {
+  const key = name.startsWith('table:') ? fromLatin1(name) : '';
+  const tuple = typeof key === 'string' ? parseStructureKey(key)?.tuple : undefined;
+  if (tuple === undefined) return formatName(name.slice(hiddenBytes) || name);
+  return name.slice(hiddenBytes, tuple.offset) + visibleValue(shorten(tuple.text, MAX_SHOWN_BYTES));
 }
 
 export function Breadcrumbs({ prefix }: { readonly prefix: string }) {
@@ -48,7 +56,7 @@ interface RowProps {
 }
 
 function Row({ row: { name, count, isPartial }, hiddenBytes, metadata, isOpened }: RowProps) {
-  const label = formatName(name.slice(hiddenBytes) || name);
+  const label = formatLabel(name, hiddenBytes);
   if (count !== undefined)
     return (
       <tr class="folder">

@@ -3,7 +3,7 @@ import { useSignal } from '@preact/signals';
 import { useCallback, useEffect, useMemo, useRef } from 'preact/hooks';
 import type { JsonBytes } from '../../api/status/key-details.js';
 import type { BucketOverview } from '../../api/status/overview.js';
-import { parseKey, shorten, visibleKey } from '../bytes.js';
+import { formatKeyLabel, parseKey, shorten, visibleKey } from '../bytes.js';
 import { KeySearch } from '../key-search.js';
 import { BucketSelect } from '../parts/bucket-select.js';
 import { Checkbox, FollowSwitch } from '../parts/controls.js';
@@ -28,7 +28,7 @@ function Changes({ search }: { readonly search: KeySearch }) {
               <td class="muted">{new Date(atMs).toLocaleTimeString()}</td>
               <td>
                 <button type="button" onClick={() => updateSelection({ key: visibleKey(key) })}>
-                  {shorten(visibleKey(key))}
+                  {shorten(formatKeyLabel(key))}
                 </button>
               </td>
               <td>

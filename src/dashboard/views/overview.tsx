@@ -7,10 +7,12 @@ import type { Overview } from '../../api/status/overview.js';
 import { describeMoving } from '../../api/status/progress.js';
 import { countStepsBeforeStart } from '../../api/status/rate-series.js';
 import { overview, rates, ratesError } from '../cluster.js';
+import { isOrdered } from '../keys.js';
 import { Chart } from '../parts/chart.js';
 import { Notice, WithCommands } from '../parts/notice.js';
 import { ProgressBar } from '../parts/progress.js';
 import { chooseHue, Ring } from '../parts/ring.js';
+import { DeadJobsNotice } from '../structures/notices.js';
 
 function Problems({ verdict, remarks: warnings }: Overview) {
   return (
@@ -248,6 +250,9 @@ export function OverviewView() {
   return (
     <>
       <Problems {...value} />
+      {value.buckets.filter(isOrdered).map(({ name }) => (
+        <DeadJobsNotice key={name} bucket={name} />
+      ))}
       <Stats {...value} />
       <Charts />
       <div class="columns">

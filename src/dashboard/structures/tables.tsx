@@ -1,0 +1,188 @@
+/** The tables of a bucket, and the rows of one as a grid. Rows are read-only, because the page lacks the application's schema. */
+import { useSignal } from '@preact/signals';
+import {
+  formatRowCell,
+  formatTableIndex,
+  type InspectedTable,
+  inspectTable,
+  listTables,
+  type RowPage,
+  type RowQuery,
+  readRowPage,
+} from '../../client/inspection/tables.js';
+import { shorten, visibleKey, visibleValue } from '../bytes.js';
+import { Checkbox, TextField } from '../parts/controls.js';
+import { useLoaded } from '../polling.js';
+import { linkTo, route } from '../route.js';
+import { openPageBucket } from './page-client.js';
+import {
+  CellText,
+  DetailText,
+  ExpandableRow,
+  formatAmount,
+  GRID_ROWS,
+  LoadState,
+  PageButtons,
+  type StructureProps,
+  StructureView,
+} from './parts.js';
+
+const BOUND_HINT = 'Text, a JSON value such as 2 or "2", or a JSON list for several fields';
+
+interface TableProps {
+  readonly bucket: string;
+  readonly table: InspectedTable;
+}
+
+function Grid({ items, columns }: RowPage) {
+  const [first = '', ...others] = columns;
+  if (items.length === 0) return <p class="empty">No rows here.</p>;
+  return (
+    <div class="cells">
+      <table class="rows">
+        <thead>
+          <tr>
+            {columns.map((field) => (
+              <th key={field} scope="col">
+                {visibleValue(shorten(field, 60))}
+              </th>
+            ))}
+          </tr>
+        </thead>
+        <tbody>
+          {items.map((row, index) => (
+            <ExpandableRow
+              key={index}
+              label={formatRowCell(row, first)}
+              columnCount={columns.length}
+              renderDetails={() => <DetailText text={JSON.stringify(row)} />}
+            >
+              {others.map((field) => (
+                <td key={field}>
+                  <CellText text={formatRowCell(row, field)} />
+                </td>
+              ))}
+            </ExpandableRow>
+          ))}
+        </tbody>
+      </table>
+    </div>
+  );
+}
+
+/** An instance serves one query, so the parent must create a new one when the query changes. */
+function Rows({ bucket, table, query }: TableProps & { readonly query: RowQuery }) {
+  const positions = useSignal<readonly string[]>([]);
+  const after = positions.value.at(-1);
+  const page = useLoaded(() => readRowPage(openPageBucket(bucket), table, { ...query, after }), [after]);
+  const { omittedColumnCount = 0, invalid = [] } = page.value ?? {};
+  return (
+    <>
+      <LoadState {...page} />
+      {page.value !== undefined && <Grid key={after} {...page.value} />}
+      {omittedColumnCount > 0 && (
+        <p class="muted facts">
+          The grid omits {formatAmount(omittedColumnCount, 'field')}. Choose a row to see all of it.
+        </p>
+      )}
+      {invalid.map(({ key, readableKey }) => (
+        <p key={key} class="failure facts">
+          <a href={linkTo('keys', bucket, { key: visibleKey(key) })}>{visibleValue(shorten(readableKey))}</a>{' '}
+          holds no JSON object.
+        </p>
+      ))}
+      <PageButtons positions={positions} page={page} />
+    </>
+  );
+}
+
+function IndexSelect({ bucket, table: { name, key, indexes } }: TableProps) {
+  return (
+    <label class="field">
+      Order by{' '}
+      <select
+        value={route.value.index ?? ''}
+        onChange={({ currentTarget: { value: index } }) => {
+          location.hash = linkTo('tables', bucket, { name, ...(index !== '' && { index }) });
+        }}
+      >
+        <option value="">primary key ({visibleValue(key.join(', '))})</option>
+        {indexes.map((index) => (
+          <option key={index.name} value={index.name}>
+            {visibleValue(formatTableIndex(index))}
+          </option>
+        ))}
+      </select>
+    </label>
+  );
+}
+
+function RowSearch({ index, ...props }: TableProps & { readonly index: string | undefined }) {
+  const prefix = useSignal('');
+  const from = useSignal('');
+  const isReverse = useSignal(false);
+  const submitted = useSignal({ prefix: '', from: '', count: 0 });
+  const { key, indexes } = props.table;
+  const fields = visibleValue((indexes.find(({ name }) => name === index)?.fields ?? key).join(', '));
+  const query = { ...submitted.value, index, reverse: isReverse.value, limit: GRID_ROWS };
+  return (
+    <>
+      <form
+        class="actions options filters"
+        onSubmit={(event) => {
+          event.preventDefault();
+          submitted.value = { prefix: prefix.value, from: from.value, count: submitted.value.count + 1 };
+        }}
+      >
+        <IndexSelect {...props} />
+        <TextField label="Equal to" text={prefix} placeholder={fields} title={BOUND_HINT} />
+        <TextField
+          label="At least"
+          text={from}
+          placeholder={prefix.value === '' ? fields : 'the next field'}
+          title={BOUND_HINT}
+        />
+        <button type="submit">Show</button>
+        <Checkbox label="Last first" isChecked={isReverse} />
+      </form>
+      <Rows key={JSON.stringify(query)} {...props} query={query} />
+    </>
+  );
+}
+
+function TableDetails({ bucket, name }: StructureProps) {
+  const { index } = route.value;
+  const table = useLoaded(() => inspectTable(openPageBucket(bucket), name), []);
+  if (table.value === undefined) return <LoadState {...table} />;
+  return <RowSearch key={index} bucket={bucket} table={table.value} index={index} />;
+}
+
+function TableCells({ item: { key, indexes, version } }: { readonly item: InspectedTable }) {
+  return (
+    <>
+      <td>{visibleValue(key.join(', '))}</td>
+      <td>
+        {indexes.length === 0 && '–'}
+        {indexes.map((index) => (
+          <p key={index.name} class={index.isReady ? '' : 'waiting'}>
+            {visibleValue(formatTableIndex(index))}
+          </p>
+        ))}
+      </td>
+      <td>{version ?? '–'}</td>
+    </>
+  );
+}
+
+export function TablesView() {
+  return (
+    <StructureView
+      kind="table"
+      title="Tables"
+      columns={['Primary key', 'Indexes', 'Version']}
+      list={listTables}
+      Cells={TableCells}
+      Details={TableDetails}
+    />
+  );
+}

@@ -1,0 +1,183 @@
+/** The dashboard's tables and queues in a real browser, on data that the client of the last release has written. */
+import type { Browser, Locator, Page } from 'playwright-core';
+import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
+import { type Client, connect } from '../../../src/client/index.js';
+import { quoin } from '../../cli/memory-io.js';
+import {
+  addDeadJobs,
+  fillHelpDesk,
+  HOSTILE_TEXT,
+  openMails,
+  openTickets,
+} from '../../cli/structures/help-desk.js';
+import { launchBrowser } from '../../support/processes/browser.js';
+import { Fleet, TIMEOUT_MS } from '../../support/processes/fleet.js';
+import { beforeAllWithReleasedClient } from '../../support/released-client.js';
+import { requireTools } from '../../support/tools.js';
+
+requireTools('chromium');
+
+const PASSWORD = 'pass wörd: 1';
+const SHOWN_TEXT = '<img src=x onerror=alert(1)>\\x1b[2J\\xc2\\x9b\\xe2\\x80\\xae';
+
+const connectReleased = beforeAllWithReleasedClient();
+let fleet: Fleet;
+let browser: Browser;
+let page: Page;
+let client: Client;
+/** Errors of the page, and breaches of its policy. */
+const issues: string[] = [];
+const dataRequests: string[] = [];
+
+const press = (name: string, within: Page | Locator = page) =>
+  within.getByRole('button', { name, exact: true }).click();
+const follow = (name: string) => page.getByRole('link', { name, exact: true }).first().click();
+const see = (text: string | RegExp) => page.getByText(text).first().waitFor();
+const findRow = (name: string | RegExp) => page.getByRole('row', { name }).first();
+const visit = (fragment: string) => page.goto(`http://${fleet.node('n1').http}/#/${fragment}`);
+
+async function expectIds(first: number, length: number, step = 1): Promise<void> {
+  await expect
+    .poll(() => page.locator('.cells [aria-expanded]').allTextContents(), { timeout: TIMEOUT_MS })
+    .toEqual(Array.from({ length }, (_, index) => String(first + index * step)));
+}
+
+beforeAll(async () => {
+  [fleet, browser] = await Promise.all([Fleet.start({ nodes: 1 }), launchBrowser()]);
+  const nodes = [`redis://${fleet.node('n1').resp}`];
+  client = connect({ nodes });
+  const released = connectReleased({ nodes });
+  await fillHelpDesk(released.bucket());
+  released.close();
+  page = await browser.newPage();
+  page.setDefaultTimeout(TIMEOUT_MS);
+  // A page from plain HTTP lacks this function, except on loopback.
+  await page.addInitScript('delete Crypto.prototype.randomUUID');
+  page.on('request', (request) => {
+    if (!request.url().includes('/v1/cluster')) dataRequests.push(request.url());
+  });
+  page.on('pageerror', (error) => issues.push(error.message));
+  page.on('console', (message) => {
+    if (message.type() === 'error' && !message.text().startsWith('Failed to load resource'))
+      issues.push(message.text());
+  });
+}, 600_000);
+
+afterEach(async () => {
+  expect(await page.locator('img').count()).toBe(0);
+  expect(issues).toEqual([]);
+});
+
+afterAll(async () => {
+  client?.close();
+  await browser?.close();
+  await fleet?.stop();
+});
+
+test('rows are shown in pages, by key or by index, and as text', async () => {
+  await visit('tables');
+  await see('byEmail (email) unique');
+  dataRequests.length = 0;
+  await follow('tickets');
+  await expectIds(1, 50);
+  expect(dataRequests).toEqual([expect.stringContaining('catalog'), expect.stringContaining('limit=51')]);
+  await press('Next');
+  await press('Next');
+  await expectIds(101, 20);
+  await press('Previous');
+  await expectIds(51, 50);
+  await page.getByLabel('Order by').selectOption('byStatus');
+  await page.getByPlaceholder('status').first().fill('closed');
+  await press('Show');
+  await page.getByLabel('Last first').check();
+  await expectIds(120, 40, -3);
+  await press('117');
+  await see('"email": "user117@example.com"');
+  await visit('tables/default?name=tickets.v-2');
+  await findRow(`owner part ${SHOWN_TEXT}`).waitFor();
+  await findRow(`ä: # 1 ${SHOWN_TEXT}`).waitFor();
+});
+
+test('their keys are readable, and change only after a warning is confirmed', async () => {
+  const tickets = openTickets(client.bucket());
+  await visit('keys/default?prefix=table:tickets.v-2:row:');
+  await see('["ä: #","1"]');
+  await visit('keys/default?prefix=table:tickets:row:');
+  await press('[2]');
+  await see('This key belongs to table tickets');
+  const row = await tickets.get(2);
+  await page.getByLabel('Value', { exact: true }).fill(JSON.stringify({ ...row, subject: 'edited' }));
+  await press('Save');
+  await see('Nothing was changed.');
+  expect(await tickets.get(2)).toEqual(row);
+  await page.getByLabel('Change it anyway').check();
+  await press('Save');
+  await see('Saved.');
+  expect((await tickets.get(2))?.subject).toBe('edited');
+
+  await visit('keys/default?key=queue:mails:dead');
+  await see('This key belongs to queue mails');
+  await press('Delete key');
+  await press('Delete permanently');
+  await see('Nothing was changed.');
+  expect(await client.bucket().has('queue:mails:dead')).toBe(true);
+});
+
+test('the overview leads to dead jobs, which are retried', async () => {
+  const bucket = await client.createBucket({ name: 'shop', keys: 'together' });
+  await addDeadJobs(
+    bucket,
+    'orders',
+    Array.from({ length: 55 }, (_, index) => String(index)),
+  );
+  await visit('overview');
+  await see('55 dead jobs in bucket shop');
+  await follow('orders (55)');
+  await press('Next');
+  await expect.poll(() => page.locator('.retry').count(), { timeout: TIMEOUT_MS }).toBe(5);
+  await press('Retry all');
+  await press('Run 55 jobs again');
+  await see('Retried 55 jobs.');
+  expect(await openMails(bucket, 'orders').counts()).toMatchObject({ ready: 55, dead: 0 });
+
+  await follow('Overview');
+  await follow('mails (3)');
+  await press(SHOWN_TEXT);
+  await see(`to ${SHOWN_TEXT}@example.com`);
+  await press('Retry', findRow(`no mailbox for ${SHOWN_TEXT}`));
+  await findRow(SHOWN_TEXT).waitFor({ state: 'detached' });
+  expect((await openMails(client.bucket()).get(HOSTILE_TEXT))?.state).toBe('ready');
+  await follow('Queues');
+  await findRow('mails 2 0 0 2').waitFor();
+});
+
+test('users see and retry only what they may', async () => {
+  for (const line of [
+    'add reader +@read ~queue:mails:* bucket:default --password-file -',
+    'add admin --admin --password-file -',
+    'remove default',
+  ])
+    expect(
+      (await quoin(['user', ...line.split(' ')], { QUOIN_URL: client.url }, Buffer.from(PASSWORD))).code,
+    ).toBe(0);
+  const logIn = async (user: string): Promise<void> => {
+    await page.getByLabel('User').fill(user);
+    await page.getByLabel('Password').fill(PASSWORD);
+    await press('Log in');
+  };
+  await logIn('admin');
+  await visit('tables/default?name=tickets');
+  await expectIds(1, 50);
+  await press('Log out admin');
+  await logIn('reader');
+  await see(/permission/i);
+  await expectIds(1, 0);
+  await follow('Queues');
+  await see('Not shown: 1 queue that your user may not read.');
+  await follow('Overview');
+  await follow('mails (2)');
+  await press('Retry', findRow(/^ada/));
+  await see(/permission/i);
+  await visit('queues/shop');
+  await page.getByRole('alert').getByText('shop').waitFor();
+});
