@@ -16,7 +16,7 @@
  * are being filled. Of the n - w + 1 compared replicas at least one acknowledged it, so the write came from there. Writes that
  * this node has acknowledged since it came back are on its disk anyway. One case remains: a write that this node acknowledged
  * before it lost its disk, and that another one acknowledged after it had been compared. Such a write is never acknowledged to a
- * client, because it has timed out before: only comparisons count that begin `settledMs` after the start.
+ * client, because acknowledgements expire (`quorum/writes.ts`): only comparisons count that begin `settledMs` after the start.
  *
  * w is the bucket's. Single writes with a smaller w of 2 or more are also covered when all others could be reached (2). For w = 1
  * nothing is promised once a disk is lost; the rule treats it as 2, so that writes of w >= 2 in such a bucket are safe.
@@ -50,7 +50,7 @@ export interface FillingOptions {
   readonly self: NodeId;
   /** The eventual buckets that existed when the node came back. */
   readonly buckets: readonly BucketToFill[];
-  /** After this time a write that was in flight when the disk was lost has been acknowledged or has failed. */
+  /** After this time no coordinator counts an acknowledgement from before the disk was lost. */
   readonly settledMs: number;
   /** The timeout after which the reachable replicas are enough. Undefined means no timeout. */
   readonly timeoutMs?: number | undefined;

@@ -132,6 +132,10 @@ export interface PendingWrite {
   readonly deadlineMs: number;
   /** The deadline in cluster time, for which a stall counts. A version that is assigned later could undo the client's next write. */
   readonly restampUntilMs: number;
+  /** Until this cluster time, no replica that has acknowledged the write's batch can have lost it and been filled again. */
+  freshUntilMs: number;
+  /** The write has had its quorum too late, and was sent again with the same version. */
+  isConfirming: boolean;
   /** A replica had a live record before. */
   existed: boolean;
   /** Replicas that acknowledged the batch but refused this write. */

@@ -12,6 +12,8 @@
  *   node's clock, that replica counts as one that has not accepted the write, and the others may be enough;
  * - a write with a client-supplied version keeps it. Only its client can decide whether it may replace newer records, because only
  *   the client knows whether an earlier attempt may have succeeded, and been replaced since;
+ * - the w acknowledgements arrive within one timeout of real time after the batch was made, which `anti-entropy/filling.ts` relies on.
+ *   A stall does not count for a write's deadline, so the replicas confirm a write whose quorum comes later;
  * - a durable write counts this node's copy only once the journal is synced;
  * - `unreachable`, `overloaded`, `refused` and `clock` mean that no replica has the write. As soon as one may have it, a write
  *   that fails is a `timeout`;
@@ -104,6 +106,8 @@ export class QuorumWrites {
       version,
       deadlineMs: context.nowMs + context.timing.timeoutMs,
       restampUntilMs: context.timeMs + context.timing.timeoutMs,
+      freshUntilMs: 0,
+      isConfirming: false,
       existed,
       misses: 0,
       missed: 0,
@@ -178,6 +182,7 @@ export class QuorumWrites {
     batch.pending.push(pending);
     if (pending !== undefined) {
       batch.unended++;
+      pending.freshUntilMs = context.timeMs + context.timing.timeoutMs;
       if (pending.deadlineMs < batch.nextCheckMs) batch.nextCheckMs = pending.deadlineMs;
     }
     if (encoder.count >= LIMITS.maxCommandsPerEntry || encoder.sizeBytes >= LIMITS.maxEntryBytes) {
@@ -249,6 +254,8 @@ export class QuorumWrites {
       if (note.what === 'newer') this.#context.clock.observe(note.version, this.#context.timeMs);
       const pending = batch.pending[note.position];
       if (pending === undefined) continue;
+      // A quorum has accepted this version, so a newer record may be a later write.
+      if (pending.isConfirming && (note.what === 'newer' || note.what === 'lived')) continue;
       switch (note.what) {
         case 'lived':
           // After a new version was assigned, the live record may have been this write's own earlier one, unless that was a deletion.
@@ -324,7 +331,7 @@ export class QuorumWrites {
       if (batch.quorumMargin(one, false) >= 0) {
         pending[position] = undefined;
         batch.unended--;
-        one.write.written({ ok: true, version: one.version, existed: one.existed });
+        this.#succeed(batch, one);
       } else if (
         batch.quorumMargin(one, true) < 0 &&
         (awaited === 0 || one.mayBeApplied || batch.lostPeers > 0)
@@ -336,6 +343,22 @@ export class QuorumWrites {
       }
       if (batch.unended === 0) return;
     }
+  }
+
+  /** Acknowledges a write that has its quorum, or has it confirmed first. */
+  #succeed({ known }: WriteBatch, pending: PendingWrite): void {
+    const { write, version, existed } = pending;
+    if (write.w === 1 || this.#context.timeMs <= pending.freshUntilMs) {
+      write.written({ ok: true, version, existed });
+      return;
+    }
+    pending.isConfirming = true;
+    pending.mayBeApplied = true;
+    pending.misses = 0;
+    pending.missed = 0;
+    pending.newerVersion = 0;
+    if (this.#context.stopped) this.#fail(pending, 'timeout');
+    else this.#append(write, version, known, pending);
   }
 
   /** Fails a write that can no longer reach its quorum. */

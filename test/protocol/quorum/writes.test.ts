@@ -12,6 +12,39 @@ function failed(reason: string): WriteOutcome[] {
   return [{ ok: false, reason }] as WriteOutcome[];
 }
 
+describe('a write whose coordinator stalls for long enough to wipe and fill a replica', () => {
+  function stall(): { readonly bench: BenchCore; readonly outcomes: WriteOutcome[] } {
+    const bench = new BenchCore();
+    const outcomes = bench.write('k', 'v', { replicas: THREE, w: 3 });
+    bench.take();
+    const sent = bench.mutateTo('n2');
+    bench.acknowledge('n2', sent);
+    bench.wallMs += TIMING.timeoutMs + 1;
+    bench.acknowledge('n3', bench.mutateTo('n3'));
+    expect(outcomes).toEqual([]);
+    bench.take();
+    expect(mutationsOf(bench.mutateTo('n2').batch)).toEqual(mutationsOf(sent.batch));
+    return { bench, outcomes };
+  }
+
+  it('succeeds once w replicas confirm that they have it, or something newer', () => {
+    const { bench, outcomes } = stall();
+    const version = bench.store.readVersion(1, Buffer.from('k'));
+    bench.acknowledge('n3', bench.mutateTo('n3'), { position: 0, what: 'newer', version: version + 1 });
+    expect(outcomes).toEqual([]);
+    bench.acknowledge('n2', bench.mutateTo('n2'));
+    expect(outcomes).toEqual([{ ok: true, version, existed: false }]);
+    expect(bench.core.statistics().unackedBytes).toBe(0);
+  });
+
+  it('times out if fewer do', () => {
+    const { bench, outcomes } = stall();
+    bench.acknowledge('n3', bench.mutateTo('n3'));
+    bench.tickAfter(TIMING.timeoutMs);
+    expect(outcomes).toEqual(failed('timeout'));
+  });
+});
+
 describe('a write where this node is a replica', () => {
   it('is in the local store at once and travels, as the same bytes, to the journal and all other members', () => {
     const bench = new BenchCore();
