@@ -28,6 +28,7 @@ import type { KeyHashRange } from './record.js';
 import { RangeCache } from './record-ranges/range-cache.js';
 import { RangeReader } from './record-ranges/range-reader.js';
 import { DAMAGE_NOTE } from './repair/damage.js';
+import { DoubtReplay } from './repair/doubt-replay.js';
 import type {
   DiskStore,
   DiskTable,
@@ -102,7 +103,7 @@ export class EngineHost {
   #interrupted: InterruptedCheckpoint | undefined;
   #failure: Error | undefined;
   #closed = false;
-  #ignoresDoubts = false;
+  #replay: DoubtReplay | undefined;
 
   /** The disk store is opened when it is first needed. */
   constructor(options: { readonly openDiskStore: () => DiskStore; readonly clock: Pick<Clock, 'defer'> }) {
@@ -249,22 +250,22 @@ export class EngineHost {
   #restoreDamage(name: string, { damage }: Engine): void {
     const known = this.#store().note(noteName(name, DAMAGE_NOTE));
     if (known !== undefined) damage.restore(known);
-    damage.ignoresDoubts = this.#ignoresDoubts;
+    damage.replay = this.#replay;
   }
 
-  /** Runs `work` as if the keys in doubt were absent. That repeats a write which was acknowledged before the doubt arose. */
-  withoutDoubts(work: () => void): void {
-    this.#ignoreDoubts(true);
+  /** Runs `work`, which repeats writes that were acknowledged before the doubts arose. See `DoubtReplay`. */
+  withoutDoubts(getVersion: () => number, work: () => void): void {
+    this.#setReplay(new DoubtReplay(getVersion));
     try {
       work();
     } finally {
-      this.#ignoreDoubts(false);
+      this.#setReplay(undefined);
     }
   }
 
-  #ignoreDoubts(ignores: boolean): void {
-    this.#ignoresDoubts = ignores;
-    for (const { damage } of this.#engines.values()) damage.ignoresDoubts = ignores;
+  #setReplay(replay: DoubtReplay | undefined): void {
+    this.#replay = replay;
+    for (const { damage } of this.#engines.values()) damage.replay = replay;
   }
 
   /** Changes notes of the last checkpoint, including those of engines. */

@@ -227,7 +227,7 @@ async function openNode(
     if (losses.length > 0)
       dependencies.logger.error(
         { directory, buckets: losses.map(({ name }) => name) },
-        'the only copy of these buckets may lack keys, and reads of them fail: restore a backup, or stop the node and run `quoin recover DIR --accept-loss`',
+        'every copy of these buckets may lack keys, and reads of them fail: restore a backup, or stop the node and run `quoin recover DIR --accept-loss`',
       );
     if (stored !== undefined)
       await loadMemoryBuckets({

@@ -1,16 +1,16 @@
 /**
  * Handles a store that has lost both copies of some notes. A table whose list of damage may be among them cannot tell a destroyed key
- * from an absent one, so it is put in doubt (`engine/repair/doubts.ts`). The usual repairs end the doubt. For a sole copy only the
+ * from an absent one, so it is put in doubt (`engine/repair/damage.ts`). The usual repairs end the doubt. For a sole copy only the
  * operator can, by accepting the loss.
  *
  * Invariant: the doubts are durable before the node serves, and stay until a repair or the operator ends them.
  */
 import { toElementsBucketId } from '../base/key-mapping.js';
-import { KEY_HASH_END } from '../base/slots.js';
 import type { ClusterMap } from '../cluster/map.js';
 import { formatTableName, getTableRange, parseBucketId } from '../engine/disk/table-names.js';
 import { type EngineHost, noteName } from '../engine/engine-host.js';
-import { DAMAGE_NOTE, DamageTracker, DOUBT_LEVEL } from '../engine/repair/damage.js';
+import type { KeyHashRange } from '../engine/record.js';
+import { DAMAGE_NOTE, type DamagedPart, DamageTracker, DOUBT_LEVEL } from '../engine/repair/damage.js';
 import {
   decodeNoteLoss,
   encodeNoteLoss,
@@ -45,12 +45,17 @@ function readDamage(notes: Notes, table: string): DamageTracker {
   return DamageTracker.decode(notes.note(noteName(table, DAMAGE_NOTE)));
 }
 
+function isWhollyDamaged(damage: DamageTracker, { fromKeyHash, toKeyHash }: KeyHashRange): boolean {
+  const [first] = damage.listParts(fromKeyHash, toKeyHash);
+  return first?.isLost === false && first.fromKeyHash <= fromKeyHash && first.toKeyHash >= toKeyHash;
+}
+
 /** Returns whether a rebuild has lost notes, and `recordDoubts` has not run since. */
 export function hasUnrecordedDoubts(notes: Notes): boolean {
   return decodeNoteLoss(notes.note(LOST_NOTES_NOTE)).names.length > 0;
 }
 
-/** Must be called before any engine is opened. Below `DOUBT_LEVEL` the affected tables count as wholly damaged. */
+/** Must be called before any engine is opened. Below `DOUBT_LEVEL` the affected tables of replicated logs count as wholly damaged. */
 export async function recordDoubts(
   engines: EngineHost,
   map: ClusterMap | undefined,
@@ -65,26 +70,38 @@ export async function recordDoubts(
     const list = TABLE_LISTS[engine];
     return list === undefined || includesName(names, list);
   });
+  const eventualTables = new Set(
+    map?.buckets.filter(({ quorum }) => quorum !== undefined).flatMap(listBucketTables),
+  );
   const notes = new Map<string, Buffer>();
   for (const table of new Set([...stored, ...unlisted.flatMap(listBucketTables)])) {
     const name = noteName(table, DAMAGE_NOTE);
-    if (!includesName(names, name)) continue;
     const damage = readDamage(engines, table);
     const range = getTableRange(table);
-    if (level >= DOUBT_LEVEL) damage.addDoubt(range, soleTables.has(table));
-    else damage.addRange(range.fromKeyHash, range.toKeyHash, soleTables.has(table));
+    const mayDoubt = level >= DOUBT_LEVEL || soleTables.has(table) || eventualTables.has(table);
+    // Below that level a rebuild adds no doubt to a table that it distrusts, because it does not know the replicas.
+    if (!includesName(names, name) && !(mayDoubt && isWhollyDamaged(damage, range))) continue;
+    if (mayDoubt) damage.addDoubt(range, soleTables.has(table));
+    else damage.addRange(range.fromKeyHash, range.toKeyHash);
     notes.set(name, damage.encode());
   }
-  const logs = level >= DOUBT_LEVEL ? log.groups() : [];
+  const logs = level >= DOUBT_LEVEL || soleTables.size > 0 ? log.groups() : [];
   const logEnds = Object.fromEntries(logs.map((number) => [number, log.group(number).lastIndex()]));
   await engines.commitNotes(notes.set(LOST_NOTES_NOTE, encodeNoteLoss({ names: [], logEnds })));
 }
 
-/** Returns the buckets that no other node has a copy of, and that have lost records whose keys are unknown. */
+/** Returns the sole copies that have lost records whose keys are unknown, and the eventual buckets that no replica could repair. */
 export function listUnknownLosses(notes: Notes, map: ClusterMap, self: string): BucketDescription[] {
-  const hasRange = (table: string): boolean =>
-    [...readDamage(notes, table).listParts(0, KEY_HASH_END)].some(({ key }) => key === undefined);
-  return listSoleCopies(map, self).filter((bucket) => listBucketTables(bucket).some(hasRange));
+  const soleCopies = new Set(listSoleCopies(map, self));
+  const listRanges = (bucket: BucketDescription): DamagedPart[] =>
+    listBucketTables(bucket)
+      .flatMap((table) => [...readDamage(notes, table).listForRepair()])
+      .filter(({ key }) => key === undefined);
+  return map.buckets.filter((bucket) => {
+    if (soleCopies.has(bucket)) return listRanges(bucket).length > 0;
+    const ranges = bucket.quorum === undefined ? [] : listRanges(bucket);
+    return ranges.length > 0 && ranges.every(({ isLost }) => isLost);
+  });
 }
 
 /** Makes the readable records the whole content of these buckets. Damaged records with known keys stay, since they can be deleted. */

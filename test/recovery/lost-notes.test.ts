@@ -1,15 +1,16 @@
 /** Whole nodes in virtual time whose stores have lost both copies of their lists of damage, and with them all trace of one key. */
 import { expect, test } from 'vitest';
 import { SimulatedDiskStore } from '../../sim/env/disk-store.js';
-import { getKeyMapping } from '../../src/base/key-mapping.js';
+import { getKeyMapping, toElementsBucketId } from '../../src/base/key-mapping.js';
 import { THIS_RELEASE } from '../../src/base/levels.js';
 import { LIMITS } from '../../src/base/limits.js';
 import { KEY_HASH_END } from '../../src/base/slots.js';
-import { formatTableName } from '../../src/engine/disk/table-names.js';
+import { recordChecksum } from '../../src/engine/checksum.js';
+import { formatTableName, getTableRange } from '../../src/engine/disk/table-names.js';
 import { EngineHost, noteName } from '../../src/engine/engine-host.js';
 import { DAMAGE_NOTE, DamageTracker } from '../../src/engine/repair/damage.js';
-import { LOST_NOTES_NOTE } from '../../src/engine/repair/note-loss.js';
-import { acceptLosses } from '../../src/recovery/lost-notes.js';
+import { FILES_NOTE } from '../../src/engine/sequential/files-note.js';
+import { acceptLosses, listUnknownLosses } from '../../src/recovery/lost-notes.js';
 import { testCaughtBugs } from '../support/caught-bugs.js';
 import { EVENTUAL_BUCKET, NodeWorld, SPREAD_BUCKET, type StartOptions } from '../support/nodes/nodes.js';
 
@@ -64,24 +65,28 @@ class Scene {
     await world.until('all are ready', () => [...world.nodes.values()].every(({ status }) => status.ready()));
   }
 
-  async acceptLoss(): Promise<void> {
+  async acceptLoss(number = 0): Promise<void> {
     const { world } = this;
-    const bucket = world.nodes.get(0)!.data.bucketByName('default')!;
-    world.crash(0);
-    const { clock } = world.machines[0]!.start().env;
-    const openDiskStore = () => new SimulatedDiskStore(world.contents[0]!, { clock });
-    await world.settled(acceptLosses(new EngineHost({ openDiskStore, clock }), [bucket]));
-    world.crash(0);
-    await this.start(0);
+    const node = world.nodes.get(number)!;
+    const [map, { id }] = [node.status.map()!, node.status.self()];
+    await world.settled(node.stop());
+    world.crash(number);
+    const { clock } = world.machines[number]!.start().env;
+    const openDiskStore = () => new SimulatedDiskStore(world.contents[number]!, { clock });
+    const engines = new EngineHost({ openDiskStore, clock });
+    await world.settled(acceptLosses(engines, listUnknownLosses(engines, map, id)));
+    world.crash(number);
+    await this.start(number);
   }
 }
 
 const KINDS = ['together', 'memory', 'primary', 'eventual'] as const;
+const KINDS_AT_LEVELS = KINDS.flatMap((kind) => [4, 5].map((level) => [kind, level] as const));
 
-test.each(KINDS)(
-  'a sole copy (%s) serves what it has, and doubts the rest until the loss is accepted',
-  async (kind) => {
-    const scene = await new Scene(kind, 1).fill();
+test.each(KINDS_AT_LEVELS)(
+  'a sole copy (%s) at level %i serves what it has, and doubts the rest until the loss is accepted',
+  async (kind, level) => {
+    const scene = await new Scene(kind, 1, level).fill();
     scene.damage(0);
     await scene.start(0);
     const reads = ['get destroyed', 'exists destroyed', 'dbsize', 'keys *', 'scan 0'];
@@ -105,8 +110,8 @@ test.each(KINDS)(
   },
 );
 
-test('a sole copy repeats the writes that it acknowledged before the doubt arose', async () => {
-  const scene = await new Scene('together', 1).fill();
+test.each([4, 5])('a sole copy at level %i repeats the writes from before the doubt arose', async (level) => {
+  const scene = await new Scene('together', 1, level).fill();
   expect(await scene.run('incr counter')).toBe(1);
   expect(await scene.run('renamenx kept renamed')).toBe(1);
   scene.damage(0);
@@ -118,25 +123,66 @@ test('a sole copy repeats the writes that it acknowledged before the doubt arose
   }
 });
 
-test.each(KINDS)('at level 4 a sole copy (%s) stores no doubt, and no key reads as absent', async (kind) => {
-  const scene = await new Scene(kind, 1, 4).fill();
-  scene.damage(0);
+test.each([4, 5])('a sole copy at level %i repeats each write once on salvaged files', async (level) => {
+  const scene = await new Scene('memory', 1, level).fill();
+  const { world } = scene;
+  await scene.run('rpush list a b');
+  await world.pass(3000);
+  const writes = [
+    'incr kept',
+    'incr kept',
+    'incr new',
+    'rpush list c',
+    'lpop list',
+    'del destroyed',
+    'set blind 1',
+  ];
+  for (const command of [...writes, 'incr ahead', 'incr ahead']) await scene.run(command);
+  const version = Number(await scene.run('quoin.version ahead'));
+  await scene.run('incr ahead');
+  const bucket = world.nodes.get(0)!.data.bucketByName('default')!;
+  world.crash(0);
+  const contents = world.contents[0]!;
+  // An interrupted checkpoint has left this record in the files.
+  const [key, value] = [Buffer.from('ahead'), Buffer.from('2')];
+  const keyHash = getKeyMapping(bucket).computeKeyHash(key);
+  contents.tables
+    .get(formatTableName(bucket))!
+    .put(keyHash, key, value, version, 0, recordChecksum(key, value));
+  for (const table of [bucket, { id: toElementsBucketId(bucket.id) }].map(formatTableName)) {
+    const damage = new DamageTracker();
+    damage.distrust(getTableRange(table), level);
+    contents.notes.set(noteName(table, DAMAGE_NOTE), damage.encode());
+  }
+  contents.loseNote(FILES_NOTE);
   await scene.start(0);
-  const { notes, tables } = scene.world.contents[0]!;
-  for (const table of tables.keys())
-    expect(DamageTracker.decode(notes.get(noteName(table, DAMAGE_NOTE))).hasDoubt(0, KEY_HASH_END)).toBe(
-      false,
-    );
-  expect(notes.get(LOST_NOTES_NOTE)?.toString()).toBe('1');
-  expect(await scene.run('get destroyed')).toEqual(DAMAGED);
-  expect(await scene.run('set written 2')).toBe('+OK');
-  expect(await scene.run('get written')).toBe('2');
+  for (const command of ['get kept', 'get new', 'lrange list 0 -1', 'dbsize', 'scan 0'])
+    expect(await scene.run(command), command).toEqual(DAMAGED);
+  expect(await scene.run('get blind')).toBe('1');
+  await world.pass(3000);
   await scene.acceptLoss();
-  expect(await scene.run('mget kept destroyed written')).toEqual(['1', null, '2']);
-  expect(await scene.run('dbsize')).toBe(2);
+  const values = { kept: '3', new: '1', ahead: '3', destroyed: null };
+  for (const [name, expected] of Object.entries(values))
+    expect(await scene.run(`get ${name}`), name).toBe(expected);
+  expect(await scene.run('lrange list 0 -1')).toEqual(['b', 'c']);
 });
 
-const KINDS_AT_LEVELS = KINDS.flatMap((kind) => [4, 5].map((level) => [kind, level] as const));
+test.each([4, 5])(
+  'eventual replicas that are all in doubt at level %i stay so until each accepts',
+  async (level) => {
+    const scene = await new Scene('eventual', 3, level).fill();
+    for (const number of [0, 1, 2]) scene.damage(number);
+    await scene.start(0, 1, 2);
+    await scene.world.pass(5000);
+    for (const number of [0, 1, 2]) {
+      expect(await scene.run('get kept', number)).toBe('1');
+      for (const command of ['get destroyed', 'dbsize'])
+        expect(await scene.run(command, number)).toEqual(DAMAGED);
+    }
+    for (const number of [0, 1, 2]) await scene.acceptLoss(number);
+    expect([await scene.run('get destroyed'), await scene.run('dbsize')]).toEqual([null, 1]);
+  },
+);
 
 test.each(KINDS_AT_LEVELS)(
   'a replica (%s) at level %i gets the missing key from the others',

@@ -25,7 +25,10 @@ import { RecordTable } from './record-table.js';
 export class MemoryEngine implements Engine {
   readonly kind: EngineKind = 'memory';
   /** Records that are on the disk, damaged, and so not in memory. */
-  readonly damage = new DamageTracker((keyHash, key) => this.#table.find(keyHash, key) !== 0);
+  readonly damage = new DamageTracker(
+    (keyHash, key) => this.#table.find(keyHash, key) !== 0,
+    (keyHash, key) => this.stored(keyHash, key)?.version ?? 0,
+  );
   #table = new RecordTable();
   readonly #statistics = new SlotStatistics();
   /** The record that the last `get` found; valid until the next write. */

@@ -1,6 +1,6 @@
 /**
  * Keeps track of what an engine cannot read from its disk: single records, ranges of key hashes with unknown content, and ranges in
- * which only the absent keys are in doubt (`doubts.ts`).
+ * which the records are right, but a key without one is *in doubt*, because the list of damage was lost.
  *
  * A damaged record is not an absent one. A read of a key that may have been there fails with `RecordDamaged`, until the record
  * has been fetched from another replica, written again, or removed.
@@ -13,19 +13,13 @@
 import { isUtf8 } from 'node:buffer';
 import { ByteReader, ByteWriter } from '../../base/encoding/bytes.js';
 import { QuoinError } from '../../base/errors.js';
+import { LIMITS } from '../../base/limits.js';
+import { KEY_HASH_END, keyHashToSlot, slotToFirstKeyHash } from '../../base/slots.js';
 import type { EngineRecord, KeyHashRange } from '../record.js';
-import { Doubts } from './doubts.js';
+import { type DamagedPart, DamagedRanges } from './damaged-ranges.js';
+import type { DoubtReplay } from './doubt-replay.js';
 
-export interface DamagedPart extends KeyHashRange {
-  /** Key of the damaged record; undefined: it is unknown which keys were there. */
-  readonly key: Buffer | undefined;
-  /** Version of the damaged record; 0: unknown. */
-  readonly version: number;
-  /** No replica has the data any more. */
-  isLost: boolean;
-  /** The records in this range are right, but others may be missing. */
-  readonly isDoubt?: true;
-}
+export type { DamagedPart };
 
 /** The note with an engine's damage. */
 export const DAMAGE_NOTE = 'damage';
@@ -36,7 +30,7 @@ const WHOLE_KEY_BYTES = 1024;
 const FORMAT = 1;
 /** Marks a doubt, on disk and in a placeholder. @level 5 */
 const DOUBT_FLAG = 4;
-/** No doubt arises below this level, because earlier versions would take its whole range for damaged. */
+/** The replicas of a log must decide alike, and earlier versions know no doubts. So they have none below this level. */
 export const DOUBT_LEVEL = 5;
 const NO_KEY = Buffer.alloc(0);
 /** Marks a record that no replica can read any more, when it is sent to other replicas. */
@@ -137,18 +131,26 @@ export function getIntactRecord(
 export class DamageTracker {
   /** Damaged records by key hash. Two damaged records with the same key hash become a range. */
   readonly #records = new Map<number, DamagedPart>();
-  #ranges: DamagedPart[] = [];
-  #doubts = new Doubts();
+  #ranges = new DamagedRanges();
+  #doubts = new DamagedRanges();
   readonly #hasRecord: (keyHash: number, key: Buffer) => boolean;
+  readonly #getSalvagedVersion: ((keyHash: number, key: Buffer) => number) | undefined;
   #isChanged = false;
   /** Number of damaged records and ranges. While it is 0, checks return immediately. */
   size = 0;
   /** See `EngineHost.withoutDoubts`. */
-  ignoresDoubts = false;
+  replay: DoubtReplay | undefined;
 
-  /** `hasRecord` returns whether the engine has a record of a key, whatever this tracker says. */
-  constructor(hasRecord: (keyHash: number, key: Buffer) => boolean = () => false) {
+  /**
+   * Both functions look at the engine's records, whatever this tracker says. Only an engine that keeps the records of salvaged files
+   * has the second one, which returns 0 for a key without a record.
+   */
+  constructor(
+    hasRecord: (keyHash: number, key: Buffer) => boolean = () => false,
+    getSalvagedVersion?: (keyHash: number, key: Buffer) => number,
+  ) {
     this.#hasRecord = hasRecord;
+    this.#getSalvagedVersion = getSalvagedVersion;
   }
 
   static decode(note: Buffer | undefined): DamageTracker {
@@ -169,16 +171,7 @@ export class DamageTracker {
         version,
         isLost: false,
       });
-    else {
-      this.#records.delete(keyHash);
-      this.#ranges.push({
-        fromKeyHash: keyHash,
-        toKeyHash: keyHash + 1,
-        key: undefined,
-        version: 0,
-        isLost: false,
-      });
-    }
+    else this.addRange(keyHash, keyHash + 1);
     this.#changed();
     return true;
   }
@@ -234,29 +227,16 @@ export class DamageTracker {
     }
   }
 
-  /**
-   * Adds a range with unknown content. `isLost` means that no replica knows its content. Adjacent ranges are merged, because
-   * there may be thousands of slots.
-   */
+  /** Adds a range with unknown content. `isLost` means that no replica knows its content. */
   addRange(fromKeyHash: number, toKeyHash: number, isLost = false): void {
-    this.#clearDamage(fromKeyHash, toKeyHash);
-    // The range between the first page and the beginning may be empty.
-    if (fromKeyHash >= toKeyHash) return;
-    let [from, to] = [fromKeyHash, toKeyHash];
-    this.#ranges = this.#ranges.filter((range) => {
-      if (range.isLost !== isLost || (range.toKeyHash !== fromKeyHash && range.fromKeyHash !== toKeyHash))
-        return true;
-      from = Math.min(from, range.fromKeyHash);
-      to = Math.max(to, range.toKeyHash);
-      return false;
-    });
-    this.#ranges.push({ fromKeyHash: from, toKeyHash: to, key: undefined, version: 0, isLost });
+    this.clearDamage(fromKeyHash, toKeyHash);
+    this.#ranges.add({ fromKeyHash, toKeyHash, key: undefined, version: 0, isLost });
     this.#changed();
   }
 
   /** Puts the absent keys of a range in doubt. Other damage in it stays. */
   addDoubt({ fromKeyHash, toKeyHash }: KeyHashRange, isLost = false): void {
-    this.#doubts.add(fromKeyHash, toKeyHash, isLost);
+    this.#doubts.add({ fromKeyHash, toKeyHash, key: undefined, version: 0, isLost, isDoubt: true });
     this.#changed();
   }
 
@@ -277,28 +257,37 @@ export class DamageTracker {
 
   /** Called when a key was deleted, and so is known to be absent. */
   noteDeleted(keyHash: number): void {
-    if (!this.hasDoubt(keyHash)) return;
-    this.#doubts.exempt(keyHash);
-    this.#changed();
+    if (!this.hasDoubt(keyHash) || this.replay?.hasReadSalvaged === true) return;
+    // The limit applies to each slot, because all replicas of a slot must decide alike.
+    const slot = keyHashToSlot(keyHash);
+    const deletions = this.#doubts.countEnds(slotToFirstKeyHash(slot), slotToFirstKeyHash(slot + 1));
+    if (deletions < LIMITS.maxDeletionsInDoubt) this.clearDoubts(keyHash, keyHash + 1);
   }
 
   #changed(): void {
     this.#isChanged = true;
-    this.size = this.#records.size + this.#ranges.length + this.#doubts.size;
+    this.size = this.#records.size + this.#ranges.size + this.#doubts.size;
   }
 
   /** Returns the damaged part that may have held the key's record, or undefined if the key is readable or certainly absent. */
   find(keyHash: number, key: Buffer): DamagedPart | undefined {
     const damaged = this.#findDamage(keyHash, key);
-    if (damaged !== undefined || this.ignoresDoubts) return damaged;
+    if (damaged !== undefined) return this.#isReadByReplay(damaged, keyHash, key) ? undefined : damaged;
+    if (this.replay !== undefined) return undefined;
     const doubt = this.#doubts.find(keyHash);
     return doubt === undefined || this.#hasRecord(keyHash, key) ? undefined : doubt;
+  }
+
+  #isReadByReplay(part: DamagedPart, keyHash: number, key: Buffer): boolean {
+    if (this.replay === undefined || part.key !== undefined || !this.hasDoubt(keyHash)) return false;
+    const version = this.#getSalvagedVersion?.(keyHash, key);
+    return version !== undefined && this.replay.admitRead(keyHash, version);
   }
 
   #findDamage(keyHash: number, key: Buffer): DamagedPart | undefined {
     const record = this.#records.get(keyHash);
     if (record?.key?.equals(key) === true) return record;
-    return this.#ranges.find(({ fromKeyHash, toKeyHash }) => keyHash >= fromKeyHash && keyHash < toKeyHash);
+    return this.#ranges.find(keyHash);
   }
 
   /** Throws `RecordDamaged` when the key's record may be damaged. */
@@ -317,23 +306,40 @@ export class DamageTracker {
 
   /** Yields all parts that overlap a range of key hashes. */
   *listParts(from: number, to: number): Generator<DamagedPart> {
-    for (const part of this.#records.values()) if (part.fromKeyHash < to && part.toKeyHash > from) yield part;
-    for (const part of this.#ranges) if (part.fromKeyHash < to && part.toKeyHash > from) yield part;
+    yield* this.#listRecords(from, to);
+    yield* this.#ranges.list(from, to);
     yield* this.#doubts.list(from, to);
+  }
+
+  *#listRecords(from: number, to: number): Generator<DamagedPart> {
+    for (const part of this.#records.values()) if (part.fromKeyHash < to && part.toKeyHash > from) yield part;
+  }
+
+  *#listWithoutLostRanges(from: number, to: number): Generator<DamagedPart> {
+    yield* this.#listRecords(from, to);
+    yield* this.#ranges.listRepairable(from, to);
+    yield* this.#doubts.listRepairable(from, to);
+  }
+
+  /** Yields all parts, but only a sample of the lost ranges, whose number grows with each write. */
+  *listForRepair(isHeld: (slot: number) => boolean = () => true): Generator<DamagedPart> {
+    yield* this.#listWithoutLostRanges(0, KEY_HASH_END);
+    yield* this.#ranges.sampleLost(isHeld);
+    yield* this.#doubts.sampleLost(isHeld);
   }
 
   /** Throws `RecordDamaged` when a scan of these key hashes has skipped a part that may still be repaired. */
   requireIntact(from: number, to: number): void {
     if (this.size === 0) return;
-    for (const part of this.listParts(from, to))
-      if (!part.isLost && !(part.isDoubt && this.ignoresDoubts)) throw unreadableError(part);
+    for (const part of this.#listWithoutLostRanges(from, to))
+      if (!part.isLost && !(part.isDoubt && this.replay !== undefined)) throw unreadableError(part);
   }
 
   /** Like `requireIntact`, for the scans and counts of clients. These also fail on a doubt, where any number of keys may be missing. */
   requireComplete(from: number, to: number): void {
     if (this.size === 0) return;
     this.requireIntact(from, to);
-    const doubt = this.ignoresDoubts ? undefined : this.#doubts.find(from, to);
+    const doubt = this.replay === undefined ? this.#doubts.find(from, to) : undefined;
     if (doubt !== undefined) throw doubtError(doubt, Math.max(from, doubt.fromKeyHash));
   }
 
@@ -343,17 +349,10 @@ export class DamageTracker {
       this.#records.delete(keyHash);
       this.#changed();
     }
-    const at = this.#ranges.findIndex(
-      ({ fromKeyHash, toKeyHash }) => keyHash >= fromKeyHash && keyHash < toKeyHash,
-    );
-    if (at < 0) return;
-    const part = this.#ranges[at]!;
-    const rest = [
-      { ...part, toKeyHash: keyHash },
-      { ...part, fromKeyHash: keyHash + 1 },
-    ].filter(({ fromKeyHash, toKeyHash }) => fromKeyHash < toKeyHash);
-    this.#ranges.splice(at, 1, ...rest);
-    this.#changed();
+    if (this.replay?.hasReadSalvaged === true) {
+      this.replay.noteWritten(keyHash);
+      if (this.hasDoubt(keyHash)) this.addRange(keyHash, keyHash + 1, true);
+    } else if (this.#ranges.clear(keyHash, keyHash + 1)) this.#changed();
   }
 
   /** Called when a record was merged. In a lost range it counts as the newest, since no replica can bring another. */
@@ -364,27 +363,28 @@ export class DamageTracker {
 
   /** Notes that no replica has this part. */
   markLost(part: DamagedPart): void {
-    part.isLost = true;
+    if (part.key === undefined) (part.isDoubt ? this.#doubts : this.#ranges).markLost(part);
+    else part.isLost = true;
     this.#changed();
   }
 
   /** Called when the content of the whole range is known again. */
   clearRange(from: number, to: number): void {
     if (this.size === 0) return;
-    this.#doubts.clear(from, to);
-    this.#clearDamage(from, to);
+    this.clearDoubts(from, to);
+    this.clearDamage(from, to);
   }
 
-  #clearDamage(from: number, to: number): void {
+  clearDoubts(from: number, to: number): void {
+    if (this.#doubts.clear(from, to)) this.#changed();
+  }
+
+  /** Clears everything but the doubts. */
+  clearDamage(from: number, to: number): void {
     if (this.size === 0) return;
     for (const [keyHash, part] of this.#records)
       if (part.fromKeyHash >= from && part.toKeyHash <= to) this.#records.delete(keyHash);
-    this.#ranges = this.#ranges.flatMap((part) => {
-      if (part.fromKeyHash >= to || part.toKeyHash <= from) return [part];
-      const left = part.fromKeyHash < from ? [{ ...part, toKeyHash: from }] : [];
-      const right = part.toKeyHash > to ? [{ ...part, fromKeyHash: to }] : [];
-      return [...left, ...right];
-    });
+    this.#ranges.clear(from, to);
     this.#changed();
   }
 
@@ -396,8 +396,8 @@ export class DamageTracker {
 
   /** Forgets all damage except that of records with known keys. */
   forgetRanges(): void {
-    this.#ranges = [];
-    this.#doubts = new Doubts();
+    this.#ranges = new DamagedRanges();
+    this.#doubts = new DamagedRanges();
     this.#changed();
   }
 
@@ -415,7 +415,8 @@ export class DamageTracker {
     if (this.size === 0) return NO_KEY;
     const writer = new ByteWriter(256);
     writer.u8(FORMAT);
-    writer.varint(this.size);
+    // The doubts come last and are not counted, so earlier versions skip them.
+    writer.varint(this.size - this.#doubts.size);
     for (const { fromKeyHash, toKeyHash, key, version, isLost, isDoubt } of this.listParts(
       0,
       Number.POSITIVE_INFINITY,
@@ -434,19 +435,20 @@ export class DamageTracker {
     if (bytes.length === 0) return;
     const reader = new ByteReader(bytes);
     reader.u8();
-    // Earlier versions counted empty ranges without writing them.
-    for (let left = reader.varint(); left > 0 && reader.remainingBytes > 0; left--) {
+    // The count omits doubts, and earlier versions counted empty ranges without writing them.
+    reader.varint();
+    while (reader.remainingBytes > 0) {
       const flags = reader.u8();
       const fromKeyHash = reader.varint();
       const toKeyHash = reader.varint();
       const key = Buffer.from(reader.bytes());
       const version = reader.varint();
       const isLost = (flags & 2) !== 0;
-      if ((flags & DOUBT_FLAG) !== 0) this.#doubts.add(fromKeyHash, toKeyHash, isLost);
-      else if ((flags & 1) === 0)
-        this.#ranges.push({ fromKeyHash, toKeyHash, key: undefined, version, isLost });
+      const range = { fromKeyHash, toKeyHash, key: undefined, version, isLost };
+      if ((flags & DOUBT_FLAG) !== 0) this.#doubts.add({ ...range, isDoubt: true });
+      else if ((flags & 1) === 0) this.#ranges.add(range);
       else this.#records.set(fromKeyHash, { fromKeyHash, toKeyHash, key, version, isLost });
     }
-    this.size = this.#records.size + this.#ranges.length + this.#doubts.size;
+    this.size = this.#records.size + this.#ranges.size + this.#doubts.size;
   }
 }

@@ -22,7 +22,7 @@ const NOTE_NAME =
 export interface NoteLoss {
   /** The lost names whose consequences the next start has yet to record (`recovery/lost-notes.ts`). */
   readonly names: readonly NameRange[];
-  /** The last index of each log at that start, by log number. @level 5 */
+  /** The last index of each log at that start, by log number. Earlier versions do not read it. */
   readonly logEnds: Readonly<Record<number, number>>;
 }
 

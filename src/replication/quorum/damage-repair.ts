@@ -18,6 +18,7 @@ import type {
 import type { QuorumStore } from '../../store/eventual/quorum-store.js';
 import type { DamagedRecord } from '../../store/machine/damaged-records.js';
 import type { DamageStatistics } from '../damage-statistics.js';
+import { DoubtCheck } from './doubt-check.js';
 
 /** Number of records that are requested at the same time. */
 const MAX_CONCURRENT_REPAIRS = 64;
@@ -31,15 +32,18 @@ export interface DamageRepairOptions {
   readonly settledMs: number;
   readonly findReplicas: (bucketId: number, key: Buffer) => ReplicaSet;
   readonly read: (read: QuorumRead) => void;
+  readonly isFilling: () => boolean;
   readonly onLost: (bucketId: number, key: string) => void;
 }
+
+type ReplicaResponse = QuorumRecord | 'damaged' | undefined;
 
 interface Repair {
   readonly damaged: DamagedRecord;
   readonly foundAtMs: number;
   nextMs: number;
   /** Responses by replica; `undefined` means that the replica does not have the record. */
-  readonly responses: Map<NodeId, QuorumRecord | 'damaged' | undefined>;
+  readonly responses: Map<NodeId, ReplicaResponse>;
 }
 
 export class DamageRepair implements DamageStatistics {
@@ -47,15 +51,22 @@ export class DamageRepair implements DamageStatistics {
   readonly #repairs = new Map<DamagedRecord['part'], Repair>();
   /** A one-member replica set for each node, used to read from that replica alone. */
   readonly #alone = new Map<NodeId, ReplicaSet>();
+  readonly #doubts: DoubtCheck;
   repairedRecords = 0;
   damagedParts = 0;
   lostParts = 0;
 
   constructor(options: DamageRepairOptions) {
     this.#options = options;
+    this.#doubts = new DoubtCheck({
+      ...options,
+      probe: (bucketId, node, key, done) =>
+        this.#readFrom(bucketId, node, key, (response) => done(response === 'damaged')),
+    });
   }
 
   tick(nowMs: number): void {
+    if (!this.#options.isFilling()) this.#doubts.tick(nowMs);
     this.damagedParts = 0;
     this.lostParts = 0;
     const seen = new Set<DamagedRecord['part']>();
@@ -91,7 +102,9 @@ export class DamageRepair implements DamageStatistics {
     const need = replicas.members.length - Math.max(policy.w, 2) + 1;
     if (missing.length === 0 || (responses.size >= need && nowMs - foundAtMs >= settledMs + GIVEN_UP_MS))
       this.#end(repair, policy.w);
-    else for (const node of missing) this.#readFrom(repair, node, key);
+    else
+      for (const node of missing)
+        this.#readFrom(bucketId, node, key, (response) => responses.set(node, response));
   }
 
   #end({ damaged, responses }: Repair, w: number): void {
@@ -115,7 +128,7 @@ export class DamageRepair implements DamageStatistics {
     onLost(damaged.bucketId, formatWholeKey(damaged.part.key!));
   }
 
-  #readFrom(repair: Repair, node: NodeId, key: Buffer): void {
+  #readFrom(bucketId: number, node: NodeId, key: Buffer, done: (response: ReplicaResponse) => void): void {
     let replicas = this.#alone.get(node);
     if (replicas === undefined) {
       replicas = { members: [node], includesSelf: false, others: [node] };
@@ -123,14 +136,14 @@ export class DamageRepair implements DamageStatistics {
     }
     this.#options.read({
       kind: 'read',
-      bucketId: repair.damaged.bucketId,
+      bucketId,
       key,
       replicas,
       r: 1,
       repair: false,
-      found: (record) => repair.responses.set(node, record),
+      found: done,
       failed: (reason: QuorumFailure) => {
-        if (reason === 'damaged') repair.responses.set(node, 'damaged');
+        if (reason === 'damaged') done('damaged');
       },
     });
   }

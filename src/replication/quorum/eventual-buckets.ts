@@ -319,6 +319,7 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
       settledMs: settings.timeoutMs + TIMEOUT_MARGIN_MS,
       findReplicas: (bucketId, key) => this.#sets.at(computeSlot(key), bucketId),
       read: (read) => replica.submit(read),
+      isFilling: () => this.isFilling,
       onLost: this.#options.onRecordLost,
     });
     this.#opened = {
@@ -360,10 +361,10 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
       getReplicaCount: (id) => store.buckets.get(id)?.quorum?.n,
       filled: () => {
         for (const gap of store.listGaps()) {
-          // If there is no other replica, the lost records are gone.
+          // If there is no other replica, the lost records are gone. Otherwise `DoubtCheck` ends the doubts.
           const { members } = this.#sets.at(keyHashToSlot(gap.part.fromKeyHash), gap.bucketId);
           if (members.length < 2) store.markLost(gap);
-          else store.closeGap(gap);
+          else if (!gap.part.isDoubt) store.closeGap(gap);
         }
         if (!lacksAll) return;
         store.filled = true;
@@ -674,9 +675,10 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
     const store = this.#opened?.store;
     const canServe = store?.buckets.has(bucketId) === true && !this.isFilling;
     if (!canServe || (from !== this.#options.self && this.#isBehind(from))) return undefined;
-    const hasLoss =
-      this.#options.level.inUse >= LOSS_MARK_LEVEL &&
-      [...store.damaged()].some((one) => one.bucketId === bucketId && one.part.isLost);
+    const damaged = [...store.damaged()].filter((one) => one.bucketId === bucketId);
+    if (damaged.some(({ part }) => part.isDoubt && !part.isLost)) return undefined;
+    const knowsMark = from === this.#options.self || this.#options.level.inUse >= LOSS_MARK_LEVEL;
+    const hasLoss = knowsMark && damaged.some(({ part }) => part.isLost);
     return readHeldSlots(store.contents, bucketId, firstSlot, endSlot, hasLoss);
   }
 

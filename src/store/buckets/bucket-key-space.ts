@@ -99,10 +99,10 @@ const NO_USE: UseOptions = { counts: false, hidesIdle: false };
 /** The bytes that each record is charged against a script's budget, in addition to its value. */
 const BYTES_OF_RECORD = 128;
 
-/** Returns the result of `read`, or undefined if the record is lost on all replicas. */
-function unlessLost(read: () => EngineRecord | undefined): EngineRecord | undefined {
+/** Returns the record, or undefined if it is absent or lost on all replicas. */
+function getUnlessLost(engine: Engine, keyHash: number, key: Buffer): EngineRecord | undefined {
   try {
-    return read();
+    return engine.get(keyHash, key);
   } catch (error) {
     if (error instanceof RecordDamaged && error.isLost) return undefined;
     throw error;
@@ -301,7 +301,7 @@ export class BucketKeySpace implements KeySpace {
   #removeElements(keyHash: number, key: Buffer): void {
     const slot = keyHashToSlot(keyHash);
     if (this.#elements === undefined || this.#elements.engine.keyCountInSlot(slot) === 0) return;
-    const record = unlessLost(() => this.engine.get(keyHash, key));
+    const record = this.#getReplaced(keyHash, key);
     if (record !== undefined) this.#elements.removeElements(slot, record.value);
   }
 
@@ -374,8 +374,15 @@ export class BucketKeySpace implements KeySpace {
   #noteReplaced(keyHash: number, key: Buffer, writtenBytes: number): void {
     if (this.undo === undefined) return;
     this.undo.spend(writtenBytes + BYTES_OF_RECORD);
-    const replaced = unlessLost(() => this.engine.get(keyHash, key));
-    this.undo.add(this, key, replaced);
+    this.undo.add(this, key, this.#getReplaced(keyHash, key));
+  }
+
+  #getReplaced(keyHash: number, key: Buffer): EngineRecord | undefined {
+    const { engine } = this;
+    const { replay } = engine.damage;
+    return replay === undefined
+      ? getUnlessLost(engine, keyHash, key)
+      : replay.peek(() => getUnlessLost(engine, keyHash, key));
   }
 
   /** Removes a record that `install` has written. Returns whether it existed. */

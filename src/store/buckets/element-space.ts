@@ -84,7 +84,8 @@ export class ElementSpace extends BucketKeySpace implements ElementKeySpace {
     const { damage } = this.engine;
     if (damage.size === 0) return false;
     const parts = damage.listParts(slotToFirstKeyHash(slot), slotToFirstKeyHash(slot + 1));
-    return [...parts].some(({ isLost }) => isLost);
+    for (const { isLost } of parts) if (isLost) return true;
+    return false;
   }
 
   newId(slot: number): CollectionId {

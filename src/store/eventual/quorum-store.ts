@@ -234,11 +234,11 @@ export class QuorumStore implements VersionedRecords {
     }
   }
 
-  /** The unreadable parts of the open buckets. */
+  /** Yields the unreadable parts of the open buckets, with only a sample of the lost ranges. */
   *damaged(): Generator<DamagedRecord> {
     for (const [bucketId, { engine }] of this.#stored) {
       if (engine.damage.size === 0) continue;
-      for (const part of engine.damage.listParts(0, KEY_HASH_END)) yield { bucketId, part };
+      for (const part of engine.damage.listForRepair()) yield { bucketId, part };
     }
   }
 
@@ -255,7 +255,9 @@ export class QuorumStore implements VersionedRecords {
 
   /** Clears the damage of a range once all records that other replicas have in it have arrived. */
   closeGap({ bucketId, part }: DamagedRecord): void {
-    this.#stored.get(bucketId)?.engine.damage.clearRange(part.fromKeyHash, part.toKeyHash);
+    const damage = this.#stored.get(bucketId)?.engine.damage;
+    if (part.isDoubt) damage?.clearDoubts(part.fromKeyHash, part.toKeyHash);
+    else damage?.clearDamage(part.fromKeyHash, part.toKeyHash);
   }
 
   /** Marks a damaged part as lost, because no replica has it. */

@@ -72,12 +72,12 @@ export class DamagedRecords {
     this.lostKeys = new LostKeys(host.buckets);
   }
 
-  /** The damaged parts in the group's slots. */
+  /** Yields the damaged parts in the group's slots, with only a sample of the lost ranges. */
   *damaged(): Generator<DamagedRecord> {
     for (const [bucketId, { keyspace }] of this.#host.buckets.entries()) {
       const { damage } = keyspace.engine;
       if (damage.size === 0) continue;
-      for (const part of damage.listParts(0, Number.POSITIVE_INFINITY))
+      for (const part of damage.listForRepair((slot) => this.#host.table.isHeld(slot)))
         if (this.listSlots(part).length > 0) yield { bucketId, part };
     }
   }

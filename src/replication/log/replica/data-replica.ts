@@ -212,7 +212,10 @@ export class DataReplica extends Replica<PendingRequest> implements ReplicaView 
     if (this.policy.needsSingleProposer(payload)) this.noteScript(clock.monotonicMs());
     this.entriesApplied++;
     if (this.slots.recordRepair.prepareEntry(index))
-      this.host.engines.withoutDoubts(() => this.#writes.apply(entry));
+      this.host.engines.withoutDoubts(
+        () => this.machine.lastChange.version,
+        () => this.#writes.apply(entry),
+      );
     else this.#writes.apply(entry);
   }
 
