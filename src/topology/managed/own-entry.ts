@@ -58,6 +58,8 @@ export class OwnEntry {
       'this node has other addresses than in the cluster map, which is updated as soon as a majority of the nodes decides; clients and proxies that are configured with the old ones need the new ones',
     );
     if (known.grpc === self.grpc) return;
+    // A single node without ports cannot dial, and no peer could mistake it for another process.
+    if (map.nodes.length === 1 && self.grpc.endsWith(':0')) return;
     const response = await new Promise<FrameHeader | undefined>((resolve) => {
       this.#host.peers.probe(known.grpc, resolve);
     });
