@@ -6,7 +6,7 @@ import { type ResourceLimits, Worker } from 'node:worker_threads';
 import { QuoinError } from '../base/errors.js';
 import { computeHeapSizes } from '../base/memory/budget.js';
 import { sourceUrl } from '../base/source-folder.js';
-import { guardNextWorker } from '../env/real/exit-guard.js';
+import { guardNextWorker, parkWorkerAtExit } from '../env/real/exit-guard.js';
 import { computeEmbeddedBudget } from '../env/real/memory.js';
 import type { NodeSettings } from './node-settings.js';
 import type { WorkerStart } from './protocol.js';
@@ -87,5 +87,6 @@ export function startNodeWorker(start: WorkerStart, nodeCount = 1): Worker {
   const worker = early ?? startIdleWorker(memoryBytes, isDefaultBudget);
   const configuration = { ...start.configuration, limits: { ...limits, memoryBytes } };
   worker.postMessage({ ...start, configuration } satisfies WorkerStart);
+  if (start.opensPorts !== false || start.isShared === true) parkWorkerAtExit(worker);
   return worker;
 }

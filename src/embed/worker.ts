@@ -1,6 +1,7 @@
 /** The thread of an embedded node, so that a busy loop in the application delays no heartbeat. */
 import { parentPort } from 'node:worker_threads';
 import { invariant } from '../base/errors.js';
+import { parkThread } from '../env/real/exit-guard.js';
 import { NodeRunner } from './node-runner.js';
 import type { ToWorker, WorkerStart } from './protocol.js';
 
@@ -14,8 +15,9 @@ function stopListening(): void {
   port.off('message', receive);
 }
 
-function receive(message: WorkerStart | ToWorker | null): void {
+function receive(message: WorkerStart | ToWorker | Int32Array | null): void {
   if (message === null) stopListening();
+  else if (message instanceof Int32Array) parkThread(message);
   else if ('kind' in message) runner?.receive(message);
   else {
     runner = new NodeRunner(message, (reply, transfer = []) => port.postMessage(reply, transfer));

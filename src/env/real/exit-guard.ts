@@ -3,21 +3,26 @@
  * thread when it exits, so `process.exit()` and an uncaught exception would otherwise hang forever.
  *
  * An exiting thread waits until its workers have finished such work. Its own work cannot finish, so it aborts the process.
+ *
+ * Node.js also aborts if it terminates a thread inside its HTTP parser. So a worker that serves HTTP is parked before the exit.
  */
 import { writeSync } from 'node:fs';
 import { inspect } from 'node:util';
-import { getEnvironmentData, isMainThread, setEnvironmentData } from 'node:worker_threads';
+import { getEnvironmentData, isMainThread, setEnvironmentData, type Worker } from 'node:worker_threads';
 
 const STATE_NAME = 'quoin/exit-guard';
 /** The positions in the state that a thread shares with its workers. */
 const HOLDS = 0;
 const IS_EXITING = 1;
 const MAX_WAIT_MS = 30_000;
+/** A worker that takes longer to park is busy outside the parser. */
+const PARK_WAIT_MS = 1000;
 
 const createState = (): Int32Array => new Int32Array(new SharedArrayBuffer(8));
 const inherited: unknown = isMainThread ? undefined : getEnvironmentData(STATE_NAME);
 const own = inherited instanceof Int32Array ? inherited : createState();
 const ofWorkers = createState();
+const workersToPark = new Set<Worker>();
 let isWatching = false;
 let uncaught: unknown;
 
@@ -36,8 +41,17 @@ function waitForWorkers(): boolean {
   }
 }
 
+function parkWorkers(): void {
+  for (const worker of workersToPark) {
+    const parked = createState();
+    worker.postMessage(parked);
+    Atomics.wait(parked, 0, 0, PARK_WAIT_MS);
+  }
+}
+
 function handleExit(): void {
   const mayExit = waitForWorkers() && !isLoopHeld();
+  parkWorkers();
   if (mayExit || !isMainThread) return;
   try {
     // Node.js prints an uncaught exception only after this event.
@@ -62,6 +76,21 @@ function watchExit(): void {
 export function guardNextWorker(): void {
   watchExit();
   setEnvironmentData(STATE_NAME, ofWorkers);
+}
+
+/** When this thread exits, the worker gets an `Int32Array`, which it must pass to `parkThread`. */
+export function parkWorkerAtExit(worker: Worker): void {
+  // These runtimes have other parsers.
+  if ('bun' in process.versions || 'deno' in process.versions) return;
+  workersToPark.add(worker);
+  worker.once('exit', () => workersToPark.delete(worker));
+}
+
+/** Blocks until the thread is terminated. */
+export function parkThread(parked: Int32Array): void {
+  Atomics.store(parked, 0, 1);
+  Atomics.notify(parked, 0);
+  Atomics.wait(parked, 0, 1, MAX_WAIT_MS);
 }
 
 /** See `Clock.holdLoop`. */
