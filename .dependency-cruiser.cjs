@@ -33,7 +33,7 @@ const PUBLIC_FILES = {
   env: `
     background-syncs state-file
     env running-clock system-errors real/(clock directory-lock disk disk-errors exit-guard grpc-network index memory open-files
-    permissions quiet-collection random sync-directory watchdog)`,
+    permissions quiet-collection random sync-directory watchdog) real/sharing/local-socket`,
   protocol: `
     * anti-entropy/(anti-entropy filling refill repair-groups types) chord/(core types) hints/* mencius/(codec core
     durable-state types) primary/(appointment core state) quorum/(codec core replica-parts types) raft/(codec core
@@ -92,22 +92,22 @@ const PUBLIC_FILES = {
     directory/new-cluster/(marker pending-entries recovery report) routing/(key-hashes touched-keys) statistics/(client-traffic
     durations rate-history)`,
   api: `
-    quoted-bytes serve auth/(access-control configured-users local-login passwords) grpc/(admission errors schema)
+    dashboard-page quoted-bytes serve auth/(access-control configured-users local-login passwords) grpc/(admission errors schema)
     http/(host-header index listener problem raw-responses server url without-schemas) operations/(blocking
     changed-keys client-commit collection-call consistency counters element-pages gateway keys locks watch) resp/(server
     server-state) resp/session/(session subscriptions) status/(availability figures key-details member-states
     migration node-state overview phrases progress rate-series summary top-keys verdict warnings)`,
   embed: `
     call-host cluster directory-store embedded-node open packet protocol rejoin replace-file start start-worker
-    temporary-directory worker-logger worker-transport`,
+    directory-path shared-nodes temporary-directory worker-logger worker-transport sharing/(attachment backup-request)`,
   proxy: '*',
   client: `
     client known-options open-url platform signals store timers bucket/(arguments bucket bucket-handle
-    bucket-transport changes computations create-bucket) calls/(call json-call) channels/* collections/(command
+    bucket-transport changes computations create-bucket key-errors) calls/(call json-call) channels/* collections/(command
     command-call stream-types types) discovery/(node-identity node-selector node-urls reachability seeds tunnels url-credentials)
     inspection/* json/(invalid-value-error options standard-schema) locks/(lock-queue options schedule) near-cache/(changed-keys
     near-caches options) queues/(producer types) tables/types transactions/(run step types) transport/(attempts
-    call-dispatcher http-errors http-exchange login network-transport resp-client resp-errors resp-reader
+    call-dispatcher http-errors http-exchange local-socket login network-transport resp-client resp-errors resp-reader
     resp-transport single-request tls)`,
 };
 

@@ -62,6 +62,11 @@ function keepCommands(names) {
   return {
     name: 'keep-commands',
     setup({ onResolve }) {
+      // Only a command on a directory needs this program.
+      onResolve({ filter: /^\.\/attach-tool\.js$/ }, () => ({
+        path: './directory/attach-tool.js',
+        external: true,
+      }));
       onResolve({ filter: /^\.\/commands\// }, ({ path, kind }) =>
         kind === 'dynamic-import' && !names.includes(basename(path, '.js'))
           ? { path: `omitted:${path}`, external: true }
@@ -118,6 +123,7 @@ const PROGRAMS = [
     plugins: [omitUnusedPackages, keepCommands(KEY_COMMANDS)],
     splitting: false,
   },
+  { entryPoints: ['src/cli/directory/attach-tool.ts'], splitting: false },
   { entryPoints: ['src/env/real/pulse-worker.ts'] },
   { entryPoints: ['bench/application-main.ts'] },
   {

@@ -20,6 +20,7 @@ import { realEnv } from '../env/real/index.js';
 import { computeOwnBudget, createMemoryProbe } from '../env/real/memory.js';
 import { countFreeClientDescriptors, descriptorBounds } from '../env/real/open-files.js';
 import { collectWhenQuiet } from '../env/real/quiet-collection.js';
+import { listenOnLocalSocket, removeLocalSocket } from '../env/real/sharing/local-socket.js';
 import type { NodeDependencies } from '../node/lifecycle.js';
 import type { Node } from '../node/node.js';
 import { ClientTraffic } from '../node/statistics/client-traffic.js';
@@ -35,6 +36,7 @@ import { SAME_ORIGIN_ONLY } from './http/origins.js';
 import { checkListenAddresses } from './listen-addresses.js';
 import { createPortlessResp } from './portless-resp.js';
 import type { WaitingClients } from './resp/waiting-clients.js';
+import { createSharedServers } from './shared-directory.js';
 import { checkSlackServer, startSlackServer } from './slack/index.js';
 
 /** `host:port` of each of a node's servers. */
@@ -69,6 +71,8 @@ export interface ServedNode {
   readonly reloadCertificates: (() => void) | undefined;
   /** Serves a Redis-protocol connection from this process. Only a node without ports has it. */
   readonly acceptResp?: (socket: Socket) => void;
+  /** Begins to serve the processes that attach to a shared directory. */
+  readonly admitAttached?: (() => void) | undefined;
   /** Returns a warning if other machines can reach the node without a password. */
   readonly findPasswordWarning?: () => string | undefined;
   stop(): Promise<void>;
@@ -133,6 +137,8 @@ export interface ServeOptions
   readonly waitsForFreeSpace?: boolean;
   /** If false, the node listens nowhere, and serves only its own process. Default: true. */
   readonly opensPorts?: boolean;
+  /** If true, a node without ports listens on the socket of its directory, whose lock the caller holds. */
+  readonly isShared?: boolean;
 }
 
 export async function serveNode(
@@ -142,6 +148,7 @@ export async function serveNode(
     acceptsCopy = false,
     waitsForFreeSpace = false,
     opensPorts = true,
+    isShared = false,
     skippedCommands,
     createdBuckets,
   }: ServeOptions = {},
@@ -207,6 +214,7 @@ export async function serveNode(
     acceptsCopy,
     skippedCommands,
     createdBuckets,
+    heldLock: isShared ? { release: () => {} } : undefined,
     beforeWriting: async () => {
       if (opensPorts) await checkListenAddresses(configuration);
       if (configuration.slack !== undefined) await checkSlackServer(configuration.slack);
@@ -256,12 +264,30 @@ export async function serveNode(
   };
   try {
     const { listen } = configuration;
+    const { dataDir } = configuration.node;
+    removeLocalSocket(dataDir);
     if (serverModule === undefined) {
-      const local = createPortlessResp({ node, limits, access, logger });
+      const options = { node, limits, access, logger, onShutdown: () => end(undefined) };
+      const shared = isShared
+        ? createSharedServers({ ...options, sync: configuration.storage.sync })
+        : undefined;
+      const local = shared ?? createPortlessResp(options);
       servers.push(local);
+      if (isShared) {
+        access.trustAllClients();
+        servers.unshift(await listenOnLocalSocket(dataDir, local.accept));
+      }
       localLogin.open(listen.resp, false, logger);
       const acceptResp = local.accept;
-      return { node, addresses: listen, ended, reloadCertificates: undefined, acceptResp, stop: close };
+      return {
+        node,
+        addresses: listen,
+        ended,
+        reloadCertificates: undefined,
+        acceptResp,
+        admitAttached: shared?.admit,
+        stop: close,
+      };
     }
     const descriptorBound = descriptorBounds().clients;
     // The HTTP server needs the Redis server, and so starts after it.

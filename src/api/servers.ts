@@ -1,4 +1,4 @@
-/** The servers that only a node with ports loads. */
+/** The servers that only a node with ports or attached processes loads. */
 export { startHttpServer } from './http/index.js';
-export { startRespServer } from './resp/server.js';
+export { RespServer, startRespServer } from './resp/server.js';
 export { WaitingClients } from './resp/waiting-clients.js';

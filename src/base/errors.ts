@@ -419,7 +419,8 @@ export const ERRORS = {
     http: 500,
     definite: true,
     retriable: false,
-    remedy: 'Another process uses this data directory; stop it or choose another directory.',
+    remedy:
+      'Another process uses this data directory; stop it or choose another directory. Programs can share a store if each calls open(directory, { shared: true }).',
   },
   DIRECTORY_DAMAGED: {
     resp: 'ERR',

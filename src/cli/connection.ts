@@ -23,6 +23,7 @@ import {
 } from '../client/discovery/seeds.js';
 import { detectTunnelQuickly } from '../client/discovery/tunnels.js';
 import { builtinModule } from '../client/platform.js';
+import { type LocateSocket, SOCKET_ADDRESS } from '../client/transport/local-socket.js';
 import type { TlsOptions } from '../client/transport/tls.js';
 import { formatDuration, parseDurationMs } from '../config/units.js';
 import type { ClusterClient } from './clients/cluster-client.js';
@@ -51,6 +52,8 @@ export interface ConnectionOptions {
   readonly cert?: string;
   readonly key?: string;
   readonly timeout: number;
+  /** It is set if `--url` names a directory (`directory/option.ts`). */
+  readonly locateSocket?: LocateSocket;
 }
 
 /** Options of commands that do not concern a particular bucket. */
@@ -87,7 +90,7 @@ export function withConnection(command: Command): Command {
     .addOption(
       new Option(
         '--url <urls>',
-        `nodes to connect to, redis://host:port or http://host:port, separated by commas (or QUOIN_URL; default ${DEFAULT_URL} and the next two ports)`,
+        `nodes to connect to, redis://host:port or http://host:port, separated by commas, or a directory such as ./data (or QUOIN_URL; default ${DEFAULT_URL} and the next two ports)`,
       ).argParser((text: string, before?: string) => (before === undefined ? text : `${before},${text}`)),
     )
     .option(
@@ -169,6 +172,13 @@ function parseNodeUrlsOption(text: string, isSecure: boolean): readonly TypedNod
 }
 
 function parseTargets(options: NodeOptions, io: CliIo): readonly Target[] {
+  const { locateSocket, user = '' } = options;
+  if (locateSocket !== undefined) {
+    // Access to the directory is the login, so a password in the environment counts only for a named user.
+    const password = user === '' ? '' : (io.environment.QUOIN_PASSWORD ?? '');
+    if (user !== '' && password === '') throw new QuoinError('USAGE', '--user needs QUOIN_PASSWORD');
+    return [{ ...splitAddress(SOCKET_ADDRESS), username: user, password, bucket: undefined, locateSocket }];
+  }
   const files = readTlsFiles(options, io);
   const nodes = parseNodeUrlsOption(
     options.url ?? io.environment.QUOIN_URL ?? DEFAULT_ADDRESSES,

@@ -14,6 +14,7 @@ import { sendContinue } from '../api/http/listener.js';
 import { QuoinError } from '../base/errors.js';
 import { splitAddress } from '../base/network/address.js';
 import { createAgent } from '../client/transport/http-exchange.js';
+import type { LocateSocket } from '../client/transport/local-socket.js';
 import type { TlsOptions } from '../client/transport/tls.js';
 import type { ForwardedResponse, Forwarder } from '../proxy/server.js';
 
@@ -34,22 +35,25 @@ function stripHopByHopHeaders(headers: IncomingHttpHeaders): IncomingHttpHeaders
 export class RequestForwarder implements Forwarder {
   readonly #agent: Agent | undefined;
   readonly #isSecure: boolean;
+  readonly #locateSocket: LocateSocket | undefined;
 
   /** `tls` says how the certificates of the nodes are checked. Absent: the nodes use plain HTTP. */
-  constructor(tls?: TlsOptions) {
+  constructor(tls?: TlsOptions, locateSocket?: LocateSocket) {
+    this.#locateSocket = locateSocket;
     this.#agent = createAgent(tls);
     this.#isSecure = tls !== undefined;
   }
 
-  forward(address: string, path: string, request: IncomingMessage): Promise<ForwardedResponse> {
+  async forward(address: string, path: string, request: IncomingMessage): Promise<ForwardedResponse> {
     const { method = 'GET', headers } = request;
     const send = this.#isSecure ? httpsRequest : httpRequest;
     const { host, port } = splitAddress(address);
     // Without this name, the node's certificate would be compared with the Host header, which names the proxy. An IP address is
     // not allowed as a server name (RFC 6066, 3).
     const servername = isIP(host) === 0 ? host : '';
-    const target = { host, port, servername, agent: this.#agent, timeout: IDLE_TIMEOUT_MS };
-    return new Promise((resolve, reject) => {
+    const socketPath = this.#locateSocket && (await this.#locateSocket());
+    const target = { host, port, socketPath, servername, agent: this.#agent, timeout: IDLE_TIMEOUT_MS };
+    return await new Promise((resolve, reject) => {
       const outgoing = send({ ...target, method, path, headers: stripHopByHopHeaders(headers) });
       let isConnected = false;
       outgoing.on('socket', (socket) => {

@@ -4,6 +4,7 @@
  */
 import { Command, CommanderError } from 'commander';
 import { QuoinError } from '../base/errors.js';
+import { attachCommand } from './directory/option.js';
 import { formatFailure, toExitCode } from './failure.js';
 import { type CliContext, type CliIo, printLine } from './io.js';
 import { packageVersion } from './version.js';
@@ -41,6 +42,7 @@ const SECTIONS: Readonly<Record<string, Readonly<Record<string, LoadCommand>>>> 
   'Administration:': {
     cluster: async () => (await import('./commands/cluster/index.js')).addClusterCommand,
     top: async () => (await import('./commands/top.js')).addTopCommand,
+    dashboard: async () => (await import('./commands/dashboard.js')).addDashboardCommand,
     bucket: async () => (await import('./commands/bucket.js')).addBucketCommand,
     user: async () => (await import('./commands/user.js')).addUserCommand,
     compact: async () => (await import('./commands/compact.js')).addCompactCommand,
@@ -172,7 +174,13 @@ export async function run(args: readonly string[], io: CliIo): Promise<number> {
   const context: CliContext = { io, exitCode: 0, wholeProgram: () => createProgram(context, []) };
   try {
     const program = await createProgram(context, argv);
-    await program.parseAsync([...upToUnknownCommand(program, argv)], { from: 'user' });
+    let attachment: Awaited<ReturnType<typeof attachCommand>>;
+    program.hook('preAction', async (_, command) => {
+      attachment = await attachCommand(command, io);
+    });
+    await program
+      .parseAsync([...upToUnknownCommand(program, argv)], { from: 'user' })
+      .finally(() => attachment?.close());
     return context.exitCode;
   } catch (error) {
     if (error instanceof CommanderError) return handleCommanderError(error, argv, io);

@@ -27,6 +27,7 @@ import type { HandleOptions } from './near-cache/options.js';
 import { builtinModule } from './platform.js';
 import type { Store } from './store.js';
 import { CallDispatcher, MAX_INFLIGHT } from './transport/call-dispatcher.js';
+import { type LocateSocket, SOCKET_ADDRESS } from './transport/local-socket.js';
 import { ANONYMOUS_LOGIN, type Login } from './transport/login.js';
 import { NetworkTransport } from './transport/network-transport.js';
 import type { TlsOptions } from './transport/tls.js';
@@ -148,12 +149,24 @@ function resolveDefaultBucket(nodes: readonly TypedNode[]): string {
  * timeout). Throws WRONG_ARGUMENTS for invalid options.
  */
 export function connect(options: ConnectOptions): Client {
+  return createClient(options);
+}
+
+export function connectThroughSocket(locateSocket: LocateSocket, timeoutMs: number): Client {
+  return createClient({ nodes: [SOCKET_ADDRESS], timeoutMs }, locateSocket);
+}
+
+export function resolveTimeout(timeoutMs: number | undefined): number {
+  return wholeNumber('timeoutMs', timeoutMs, MAX_TIMEOUT_MS) ?? DEFAULT_TIMEOUT_MS;
+}
+
+function createClient(options: ConnectOptions, locateSocket?: LocateSocket): Client {
   OPTIONS.check(options);
   TLS_OPTIONS.check(options.tls);
   const nodes = parseNodes(options);
   const defaultBucket = resolveDefaultBucket(nodes);
-  const login = { ...resolveLogin(nodes, options), tls: resolveTls(nodes, options) };
-  const timeoutMs = wholeNumber('timeoutMs', options.timeoutMs, MAX_TIMEOUT_MS) ?? DEFAULT_TIMEOUT_MS;
+  const login = { ...resolveLogin(nodes, options), tls: resolveTls(nodes, options), locateSocket };
+  const timeoutMs = resolveTimeout(options.timeoutMs);
   const attemptTimeoutMs = wholeNumber('attemptTimeoutMs', options.attemptTimeoutMs, MAX_TIMEOUT_MS);
   const caller = new CallDispatcher({
     nodes,

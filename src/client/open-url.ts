@@ -3,7 +3,7 @@
 import { QuoinError } from '../base/errors.js';
 import type { BucketOptions } from './bucket/create-bucket.js';
 import { hasErrorCode } from './bucket/key-errors.js';
-import { type ConnectOptions, connect } from './client.js';
+import { type Client, type ConnectOptions, connect } from './client.js';
 import { NEVER } from './collections/waiting.js';
 import { warn } from './known-options.js';
 import { abortableDelay } from './signals.js';
@@ -73,11 +73,14 @@ export async function openUrl(
       'WRONG_ARGUMENTS',
       "quoin/client opens a URL such as redis://host:7001; for a directory, import open from 'quoin'",
     );
-  const client = connect({ ...options, nodes: [location] });
-  const store: Store = {
+  return await prepareStore(toStore(connect({ ...options, nodes: [location] })), buckets);
+}
+
+/** Gives a client the defaults of `open`. */
+export function toStore(client: Client): Store {
+  return {
     ...client,
     createBucket: (policy, creating) => createBucketTogether(client, policy, creating),
     close: async () => client.close(),
   };
-  return await prepareStore(store, buckets);
 }

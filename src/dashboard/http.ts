@@ -56,11 +56,14 @@ async function parseFailure(response: Response): Promise<RequestFailure> {
 async function send(path: string, init: RequestInit, credentials: Login | undefined): Promise<Response> {
   const headers = new Headers(init.headers);
   if (credentials !== undefined) headers.set('authorization', formatAuthorization(credentials));
-  const response = await fetch(path, { cache: 'no-store', ...init, headers }).catch((error: unknown) => {
-    if (init.signal?.aborted === true && !(error instanceof DOMException && error.name === 'TimeoutError'))
-      throw error;
-    throw new RequestFailure(0, 'the node does not answer');
-  });
+  // The path is relative, because `quoin dashboard` serves the page below its token.
+  const response = await fetch(`.${path}`, { cache: 'no-store', ...init, headers }).catch(
+    (error: unknown) => {
+      if (init.signal?.aborted === true && !(error instanceof DOMException && error.name === 'TimeoutError'))
+        throw error;
+      throw new RequestFailure(0, 'the node does not answer');
+    },
+  );
   if (!response.ok) throw await parseFailure(response);
   return response;
 }

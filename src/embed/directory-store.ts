@@ -33,6 +33,27 @@ function parseBackupPath(file: string | URL): string {
   throw new QuoinError('WRONG_ARGUMENTS', 'backup needs the path of a file');
 }
 
+export class RunningBackups {
+  readonly start: OpenedStore['backup'];
+  readonly #running = new Set<Promise<void>>();
+
+  constructor(closing: AbortSignal, write: (path: string, signal: AbortSignal) => Promise<void>) {
+    this.start = async (file, options) => {
+      const path = parseBackupPath(file);
+      const ending = new AbortController();
+      const unlink = linkSignals(ending, [closing, options?.signal]);
+      const writing = write(path, ending.signal).finally(unlink);
+      this.#running.add(writing);
+      await writing.finally(() => this.#running.delete(writing));
+    };
+  }
+
+  /** A backup must get its cancellation before the node stops, so that it removes the incomplete file. */
+  whenSettled(release: () => Promise<void>): Promise<void> {
+    return this.#running.size === 0 ? release() : Promise.allSettled(this.#running).then(release);
+  }
+}
+
 export function createDirectoryStore(
   reference: NodeReference,
   security: NodeConfiguration['security'],
@@ -46,7 +67,7 @@ export function createDirectoryStore(
   );
   const computations = new Computations();
   const nearCaches = new NearCaches();
-  const backups = new Set<Promise<void>>();
+  const backups = new RunningBackups(signal, (path, ending) => node.writeBackup(path, ending));
   let closed: Promise<void> | undefined;
 
   const send: CallSender = (name, command, args, quorum, callSignal) => {
@@ -63,9 +84,7 @@ export function createDirectoryStore(
     closing.abort(new QuoinError('CLOSED', 'the store was closed'));
     channels.close();
     nearCaches.clear();
-    // The node must get the cancellation of a backup before it stops, so that it removes the incomplete file.
-    closed ??=
-      backups.size === 0 ? reference.release() : Promise.allSettled(backups).then(() => reference.release());
+    closed ??= backups.whenSettled(() => reference.release());
     return closed;
   };
   return {
@@ -75,14 +94,7 @@ export function createDirectoryStore(
       signal.throwIfAborted();
       return bucket((await createBucketTogether(node, policy, options)).name);
     },
-    backup: async (file, options) => {
-      const path = parseBackupPath(file);
-      const ending = new AbortController();
-      const unlink = linkSignals(ending, [signal, options?.signal]);
-      const writing = node.writeBackup(path, ending.signal).finally(unlink);
-      backups.add(writing);
-      await writing.finally(() => backups.delete(writing));
-    },
+    backup: backups.start,
     publish: (channel, message, options) => channels.publish(channel, message, options),
     subscribe: (channel, options) => channels.subscribe(channel, options),
     close,

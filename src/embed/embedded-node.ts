@@ -73,6 +73,7 @@ export interface EmbeddedNodeOptions {
   readonly logger?: Logger | undefined;
   readonly wantedBuckets?: WorkerStart['wantedBuckets'];
   readonly opensPorts?: boolean;
+  readonly isShared?: boolean;
   /** The data directory of an ephemeral node, which is removed when the node ends. */
   readonly temporary?: TemporaryDirectory;
   readonly startThread?: (start: WorkerStart) => NodeThread;
@@ -145,6 +146,7 @@ export class EmbeddedNode implements Store {
       logLevel,
       wantedBuckets,
       opensPorts,
+      isShared: options.isShared,
     });
     this.#thread = thread;
     thread.on('message', (message) => this.#receive(message));

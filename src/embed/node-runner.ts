@@ -57,6 +57,8 @@ export class NodeRunner {
   readonly #configuration: NodeConfiguration;
   readonly #isEphemeral: boolean;
   readonly #opensPorts: boolean;
+  readonly #isShared: boolean;
+  #admitAttached: ServedNode['admitAttached'];
   #acceptResp: ServedNode['acceptResp'];
   readonly #stopRequested: Promise<undefined>;
   readonly #requests = new Map<number, AbortController>();
@@ -83,9 +85,13 @@ export class NodeRunner {
     isLasting: false,
   };
 
-  constructor({ configuration, logLevel, wantedBuckets = [], opensPorts = true }: WorkerStart, post: Post) {
+  constructor(
+    { configuration, logLevel, wantedBuckets = [], opensPorts = true, isShared = false }: WorkerStart,
+    post: Post,
+  ) {
     this.#post = post;
     this.#opensPorts = opensPorts;
+    this.#isShared = isShared;
     this.#logger = workerLogger(logLevel, (level, fields, message) =>
       post({ kind: 'log', level, fields, message }),
     );
@@ -146,7 +152,9 @@ export class NodeRunner {
     const served = await serveNode(configuration, this.#logger, {
       createdBuckets,
       opensPorts: this.#opensPorts,
+      isShared: this.#isShared,
     });
+    this.#admitAttached = served.admitAttached;
     this.#acceptResp = served.acceptResp;
     this.#findExposure = served.findPasswordWarning;
     const { node, addresses } = served;
@@ -175,7 +183,11 @@ export class NodeRunner {
     try {
       if (request.kind === 'leave') await this.#leave(node, ending.signal);
       else if (request.kind === 'backup')
-        for (const warning of await writeBackupFile(node, request.file, ending.signal))
+        for (const warning of await writeBackupFile(
+          () => node.admin.backups.make({ buckets: undefined, everyMs: undefined }),
+          request.file,
+          ending.signal,
+        ))
           this.#post({ kind: 'warning', message: `${request.file}: ${warning}` });
       else {
         // Nothing else on this thread needs the schemas, which take long to load.
@@ -228,6 +240,7 @@ export class NodeRunner {
     const exposure = this.#findExposure?.();
     if (exposure !== undefined) this.#post({ kind: 'warning', message: exposure });
     this.#post({ kind: 'ready' });
+    this.#admitAttached?.();
   }
 
   #report(reason: string | undefined): void {

@@ -3,7 +3,6 @@
 import { realpath } from 'node:fs/promises';
 import { QuoinError } from '../base/errors.js';
 import { CONNECT_OPTION_NAMES } from '../client/client.js';
-import { warn } from '../client/known-options.js';
 import {
   isClusterAddress,
   type OpenUrlOptions,
@@ -18,8 +17,7 @@ import { diskError } from '../env/real/disk-errors.js';
 import { readLayout } from './cluster-layout.js';
 import { parseDirectoryPath } from './directory-path.js';
 import { createDirectoryStore, type OpenedStore } from './directory-store.js';
-import { EmbeddedNode, type EmbeddedNodeOptions } from './embedded-node.js';
-import { hasSharedNodes, referenceNode } from './shared-nodes.js';
+import { hasSharedNodes, referenceNode, startReadyNode } from './shared-nodes.js';
 import { ANY_PORT, type StartNodeOptions, toNodeConfiguration, withPorts } from './start.js';
 import { withEarlyWorker } from './start-worker.js';
 
@@ -27,9 +25,16 @@ import { withEarlyWorker } from './start-worker.js';
  * A directory takes the options of `startNode`, and a URL those of `connect`. Each ignores the other's, so that an environment
  * variable can choose between the two.
  */
-export interface OpenOptions extends StartNodeOptions, OpenUrlOptions {}
+export interface OpenOptions extends StartNodeOptions, OpenUrlOptions {
+  /**
+   * Lets processes and threads of one user open a directory at the same time, if each of them sets it. One runs the node, and
+   * another takes over when that one ends. `timeoutMs` limits the wait for it. Default: false.
+   */
+  readonly shared?: boolean | undefined;
+}
 
-const NODE_OPTION_NAMES: Readonly<Record<Exclude<keyof StartNodeOptions, 'buckets'>, true>> = {
+const NODE_OPTION_NAMES: Readonly<Record<Exclude<keyof StartNodeOptions, 'buckets'> | 'shared', true>> = {
+  shared: true,
   node: true,
   listen: true,
   advertise: true,
@@ -85,41 +90,45 @@ async function resolveDirectory(path: string): Promise<string> {
   }
 }
 
-async function startReadyNode(
-  configuration: NodeConfiguration,
-  options: EmbeddedNodeOptions,
-): Promise<EmbeddedNode> {
-  const node = new EmbeddedNode(
-    options.opensPorts === true ? await withPorts(configuration) : configuration,
-    options,
-  );
-  try {
-    await node.ready();
-  } catch (error) {
-    await node.stop();
-    throw error;
-  }
-  void node.ended.then((error) => {
-    if (error !== undefined) warn(`the node in ${node.dataDir} has ended: ${error.message}`);
-  });
-  return node;
+function checkSharing(shared: unknown, opensPorts: boolean): void {
+  if (typeof shared !== 'boolean')
+    throw new QuoinError('CONFIG_INVALID', 'open: shared: must be true or false');
+  if (shared && opensPorts)
+    throw new QuoinError(
+      'CONFIG_INVALID',
+      'open: shared: cannot be combined with listen, cluster.join or slack',
+      {
+        remedy: 'Leave out shared, and give the other processes store.url.',
+      },
+    );
+  if (shared && process.platform === 'win32')
+    throw new QuoinError('NOT_SUPPORTED', 'open: shared: Windows is not supported');
 }
 
-async function openDirectory(path: string, options: StartNodeOptions): Promise<OpenedStore> {
+async function openDirectory(
+  path: string,
+  { shared = false, timeoutMs, ...options }: OpenOptions,
+): Promise<OpenedStore> {
   const checked = await configure(path, options);
+  const { buckets, logger, ...rest } = options;
+  const opensPorts = rest.listen !== undefined || rest.slack !== undefined || checked.cluster.join.length > 0;
+  checkSharing(shared, opensPorts);
   const dataDir = await resolveDirectory(path);
   const configuration = { ...checked, node: { ...checked.node, dataDir } };
-  const { buckets, logger, ...settings } = options;
-  const opensPorts =
-    settings.listen !== undefined || settings.slack !== undefined || checked.cluster.join.length > 0;
-  const reference = await referenceNode(dataDir, JSON.stringify(settings), () =>
-    startReadyNode(configuration, { logger, opensPorts }),
-  );
+  const settings = JSON.stringify(shared ? { ...rest, shared } : rest);
+  const start = async () =>
+    await startReadyNode(opensPorts ? await withPorts(configuration) : configuration, {
+      logger,
+      opensPorts,
+      isShared: shared,
+    });
+  const sharing = shared ? await import('./sharing/shared-store.js') : undefined;
+  const store =
+    sharing === undefined
+      ? createDirectoryStore(await referenceNode(dataDir, settings, start), checked.security)
+      : await sharing.openSharedStore(configuration, { settings, start, timeoutMs });
   // The buckets of a static store follow from its configuration alone.
-  return await prepareStore(
-    createDirectoryStore(reference, checked.security),
-    checked.cluster.topology === 'static' ? [] : buckets,
-  );
+  return await prepareStore(store, checked.cluster.topology === 'static' ? [] : buckets);
 }
 
 async function rejectBackup(): Promise<never> {
@@ -136,9 +145,9 @@ export async function open(urlOrDirectory: string | URL, options: OpenOptions = 
   const location = parseStoreLocation(urlOrDirectory);
   if (isClusterAddress(location))
     return { ...(await openUrl(location, omitOptions(options, NODE_OPTION_NAMES))), backup: rejectBackup };
-  const { nodes: _, ...clientOptions } = CONNECT_OPTION_NAMES;
+  const { nodes: _, timeoutMs: __, ...clientOptions } = CONNECT_OPTION_NAMES;
   const path = parseDirectoryPath(location);
   const start = (): Promise<OpenedStore> => openDirectory(path, omitOptions(options, clientOptions));
-  // After a hot reload the directory has its node already.
-  return await (hasSharedNodes() ? start() : withEarlyWorker(options, start));
+  // After a hot reload the directory has its node already, and so may a shared one.
+  return await (hasSharedNodes() || options.shared === true ? start() : withEarlyWorker(options, start));
 }

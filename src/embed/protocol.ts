@@ -18,6 +18,8 @@ export interface WorkerStart {
   readonly wantedBuckets?: readonly string[] | undefined;
   /** If false, the node listens nowhere. Default: true. */
   readonly opensPorts?: boolean;
+  /** If true, the application's thread holds the directory's lock, and the node serves other processes. */
+  readonly isShared?: boolean | undefined;
 }
 
 /** A request about the cluster. The reply to `leave` comes when the removal is decided. */

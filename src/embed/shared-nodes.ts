@@ -5,7 +5,8 @@
  * Invariant: a node starts only after the previous one in its directory has ended.
  */
 import { warn } from '../client/known-options.js';
-import type { EmbeddedNode } from './embedded-node.js';
+import type { NodeConfiguration } from '../config/types.js';
+import { EmbeddedNode, type EmbeddedNodeOptions } from './embedded-node.js';
 
 const TABLE = Symbol.for('quoin.shared-nodes');
 
@@ -30,6 +31,10 @@ function getTable(): Map<string, SharedNode> {
 
 export function hasSharedNodes(): boolean {
   return getTable().size > 0;
+}
+
+export function hasSharedNode(directory: string): boolean {
+  return getTable().has(directory);
 }
 
 /** Returns the running node of a directory, which must be given by its real path, or starts one. */
@@ -58,4 +63,21 @@ export async function referenceNode(
     if (--shared.references === 0) await node.stop();
   };
   return { node, release };
+}
+
+export async function startReadyNode(
+  configuration: NodeConfiguration,
+  options: EmbeddedNodeOptions,
+): Promise<EmbeddedNode> {
+  const node = new EmbeddedNode(configuration, options);
+  try {
+    await node.ready();
+  } catch (error) {
+    await node.stop();
+    throw error;
+  }
+  void node.ended.then((error) => {
+    if (error !== undefined) warn(`the node in ${node.dataDir} has ended: ${error.message}`);
+  });
+  return node;
 }

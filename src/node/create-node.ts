@@ -87,7 +87,7 @@ async function openNode(
   for (const one of [directory, ...(mirrorDir === undefined ? [] : [mirrorDir])])
     requireReadable(dependencies.env.disk, one, ownRelease);
   dependencies.env.disk.makeDirectory(directory);
-  const lock = dependencies.env.disk.lock(directory);
+  const lock = dependencies.heldLock ?? dependencies.env.disk.lock(directory);
   if (lock.weakness !== undefined)
     dependencies.logger.warn(
       { directory, reason: lock.weakness },

@@ -14,7 +14,7 @@ import type { StoredMaps } from '../cluster/known-map.js';
 import type { ClusterMap } from '../cluster/map.js';
 import { missingBuckets, type NodeConfiguration } from '../config/types.js';
 import type { DiskStore, EngineKind } from '../engine/types.js';
-import type { Env } from '../env/env.js';
+import type { DirectoryLock, Env } from '../env/env.js';
 import type { NodeId } from '../protocol/log-core.js';
 import type { LogProtocol } from '../replication/log/log-protocol.js';
 import { describeReadinessReasons, type ReadinessReason } from '../replication/readiness-reason.js';
@@ -46,6 +46,8 @@ export interface NodeDependencies {
   readonly users?: readonly UserDescription[];
   /** Whether the data directory may be a copy of another node's, which is then taken over (`copied-directory.ts`). */
   readonly acceptsCopy?: boolean;
+  /** The lock of the data directory, if the caller has taken it already. */
+  readonly heldLock?: DirectoryLock | undefined;
   /** The log positions of commands that are skipped instead of applied (`store/machine/skipped-commands.ts`). */
   readonly skippedCommands?: ReadonlySet<string> | undefined;
   /** The buckets of the configuration that the caller creates when they are missing. */

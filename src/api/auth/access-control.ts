@@ -110,6 +110,7 @@ export class AccessControl {
   #known: readonly UserDescription[] | undefined;
   readonly #accounts = new Map<string, Account>();
   #default: Account;
+  #trustsAllClients = false;
   readonly #listeners = new Set<ChangeListener>();
   readonly #throttle = new LoginThrottle();
   readonly denials = new DenialLog();
@@ -139,10 +140,15 @@ export class AccessControl {
     return this.#known !== undefined;
   }
 
+  /** Makes every client the local administrator. This is for a node that only those who own its directory can reach. */
+  trustAllClients(): void {
+    this.#trustsAllClients = true;
+  }
+
   /** The user of a client that has not logged in. */
   get defaultAccount(): Account {
     this.follow();
-    return this.#default;
+    return this.#trustsAllClients ? this.#localAdministrator : this.#default;
   }
 
   /** The default account if it needs no login, or undefined if clients must log in first. */

@@ -10,12 +10,12 @@ import { open, readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { QuoinError } from '../../base/errors.js';
 import { OWNER_ONLY_MODE, toFileError } from '../../embed/replace-file.js';
+import { type BackupQuery, requestBackup } from '../../embed/sharing/backup-request.js';
 import { makeOwnedDirectory } from '../../env/real/permissions.js';
 import { syncDirectory } from '../../env/real/sync-directory.js';
 import { type BackupMoment, readBackup } from '../../services/backup/format.js';
 import type { CliIo } from '../io.js';
 import { BackupCounter, type BackupSummary, readFileBytes } from './reading.js';
-import { type BackupQuery, requestBackup } from './writing.js';
 
 const SUFFIX = '.follow.quoin';
 /** Time between two moments, unless `quoin archive --every` sets another. */

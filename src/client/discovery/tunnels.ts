@@ -25,6 +25,8 @@ export async function detectTunnel(
   reachedAt?: string,
   signal?: AbortSignal,
 ): Promise<boolean> {
+  // The node of a shared directory listens at none of its addresses.
+  if (login.locateSocket !== undefined) return true;
   const { http } = node;
   if (http === undefined || http === reachedAt || !isLoopbackHost(splitAddress(http).host)) return false;
   try {

@@ -7,7 +7,7 @@
  *
  * The file is written under another name and then linked into place, so that it appears whole or not at all, and only one of two
  * processes succeeds. Its lines: process id; boot id and start time of the process; a unique name; `kernel` when its holder had
- * the kernel's lock too.
+ * the kernel's lock too; `shared` when its holder serves other processes.
  *
  * A file with the mark `kernel` is stale for a process that has got the kernel's lock. Any other file is stale when its process
  * has ended, or when the process with that id is another one (ids are reused, in containers even at once): boot id and start time
@@ -30,6 +30,8 @@ const LOCK_FILE = 'LOCK';
 const ATTEMPTS = 16;
 /** The fourth line of a file whose holder had the kernel's lock. */
 const KERNEL_MARK = 'kernel';
+/** The fifth line of a file whose holder serves other processes. */
+const SHARED_MARK = 'shared';
 
 /** Positions of fields in `/proc/PID/stat`, counted after the command name: state (field 3) and start time (field 22). */
 const STATE = 0;
@@ -111,10 +113,11 @@ function removeStale(path: string, text: string, aside: string): void {
 }
 
 /** Puts the file that names this process into place. Throws DIRECTORY_IN_USE when a live process is named there. */
-function takeLockFile(directory: string, hasKernelLock: boolean): DirectoryLock {
+function takeLockFile(directory: string, hasKernelLock: boolean, mark?: typeof SHARED_MARK): DirectoryLock {
   const path = `${directory}/${LOCK_FILE}`;
   const own = `${path}.${randomBytes(8).toString('hex')}`;
-  let text = `${process.pid}\n${readProcessStart(process.pid)}\n${own}\n${hasKernelLock ? `${KERNEL_MARK}\n` : ''}`;
+  const lines = [process.pid, readProcessStart(process.pid), own, hasKernelLock ? KERNEL_MARK : '', mark];
+  let text = `${lines.join('\n').trimEnd()}\n`;
   try {
     try {
       writeOwnedFile(own, text, { flag: 'wx' });
@@ -154,14 +157,29 @@ function takeLockFile(directory: string, hasKernelLock: boolean): DirectoryLock 
  * another PID namespace mean nothing here.
  */
 export function findLockHolder(directory: string): number | undefined {
-  return liveHolder(readIfExists(`${directory}/${LOCK_FILE}`) ?? '');
+  return inspectLock(directory).holder;
+}
+
+export interface LockState {
+  /** It differs for each holder. */
+  readonly text: string;
+  readonly holder: number | undefined;
+  /** Whether a live holder keeps the directory to itself. */
+  readonly isUnshared: boolean;
+}
+
+export function inspectLock(directory: string): LockState {
+  const text = readIfExists(`${directory}/${LOCK_FILE}`) ?? '';
+  const holder = liveHolder(text);
+  return { text, holder, isUnshared: holder !== undefined && text.split('\n')[4] !== SHARED_MARK };
 }
 
 /** `holder` is undefined if the process that holds the lock cannot be identified. */
 function createInUseError(directory: string, holder: number | undefined): QuoinError {
   if (holder === process.pid)
     return new QuoinError('DIRECTORY_IN_USE', `${directory} is already open in this process (id ${holder})`, {
-      remedy: 'Use the node or cluster that is running there, stop it first, or choose another directory.',
+      remedy:
+        'Use the node or cluster that is running there, stop it first, or choose another directory. Threads can share a store if each calls open(directory, { shared: true }).',
     });
   const name =
     holder === undefined
@@ -171,13 +189,13 @@ function createInUseError(directory: string, holder: number | undefined): QuoinE
 }
 
 /** Locks `directory`: no other process, and no other thread of this one, gets it before `release`. */
-export function lockDirectory(directory: string): DirectoryLock {
+export function lockDirectory(directory: string, mark?: typeof SHARED_MARK): DirectoryLock {
   const kernelLock = lockByKernel(directory);
   if (kernelLock.state === 'taken') throw createInUseError(directory, findLockHolder(directory));
   if (kernelLock.state === 'unavailable')
-    return { ...takeLockFile(directory, false), weakness: kernelLock.reason };
+    return { ...takeLockFile(directory, false, mark), weakness: kernelLock.reason };
   try {
-    const file = takeLockFile(directory, true);
+    const file = takeLockFile(directory, true, mark);
     return {
       release: () => {
         file.release();

@@ -36,7 +36,7 @@ const STICKY = 0o1000;
 /** The file system has no owners, or this is the root of a container that has no power over other users. */
 const CANNOT_CHANGE_OWNERS: readonly string[] = ['EPERM', 'EACCES', 'EINVAL', 'ENOTSUP', 'ENOSYS'];
 
-/** Gives a file or directory that root has just created to its owner. `replaced` is the file beside it that it will replace. */
+/** Gives a file, socket or directory that root has just created to its owner. `replaced` is the file beside it that it will replace. */
 export function inheritOwner(path: string, replaced?: string): void {
   if (process.geteuid?.() !== ROOT) return;
   let descriptor: number | undefined;
@@ -50,7 +50,7 @@ export function inheritOwner(path: string, replaced?: string): void {
     const parent = fstatSync(descriptor);
     const created = find(path);
     if (created?.uid !== ROOT || (parent.mode & STICKY) !== 0) return;
-    if (!created.isDirectory() && !(created.isFile() && created.nlink === 1)) return;
+    if (!created.isDirectory() && !((created.isFile() || created.isSocket()) && created.nlink === 1)) return;
     const former = find(replaced);
     const { uid, gid } = former ?? find('node.json') ?? parent;
     // A node may read a file of root through its group.

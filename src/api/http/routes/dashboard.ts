@@ -1,13 +1,10 @@
 /** The dashboard: a page that needs nothing but this node, and the figures that it shows. `quoin top` shows the same ones. */
 
-import { createHash } from 'node:crypto';
-import { readFile } from 'node:fs/promises';
 import { setTimeout as delay } from 'node:timers/promises';
-import { QuoinError } from '../../../base/errors.js';
-import { sourceUrl } from '../../../base/source-folder.js';
 import { keepsLogsFor } from '../../../cluster/logs.js';
 import { getReplication } from '../../../keyspace/replication-kinds/index.js';
 import { ANY_USER, ANYBODY, EACH_OPERATION } from '../../auth/requirements.js';
+import { type DashboardPage, readDashboardPage } from '../../dashboard-page.js';
 import { submit } from '../../operations/gateway.js';
 import type { BucketUsage } from '../../status/key-details.js';
 import { getCaller, isAllowed } from '../guard.js';
@@ -23,50 +20,8 @@ import {
   withDescription,
 } from '../schemas.js';
 
-/** Made by the build (`scripts/dashboard.mjs`): one file with its script and its style. */
-const PAGE = 'dashboard/page.html';
-
-interface Page {
-  readonly html: Buffer;
-  readonly entityTag: string;
-  readonly policy: string;
-}
-
-const sha256 = (text: string | Buffer): string => createHash('sha256').update(text).digest('base64');
-
-/**
- * Builds the Content-Security-Policy: the page may use only its own script and style, and connect only to the node that served
- * it. Anything injected into it, for example through user data, has no effect.
- */
-function policyFor(html: string): string {
-  const hashes = (tag: string): string =>
-    [...html.matchAll(new RegExp(`<${tag}[^>]*>([^]*?)</${tag}>`, 'g'))]
-      .map(([, text = '']) => `'sha256-${sha256(text)}'`)
-      .join(' ');
-  return [
-    "default-src 'none'",
-    `script-src ${hashes('script')}`,
-    `style-src ${hashes('style')}`,
-    "connect-src 'self'",
-    'img-src data:',
-    "base-uri 'none'",
-    "form-action 'none'",
-    "frame-ancestors 'none'",
-  ].join('; ');
-}
-
-async function readPage(): Promise<Page> {
-  const html = await readFile(sourceUrl(PAGE)).catch((cause: unknown) => {
-    throw new QuoinError('NOT_FOUND', 'the dashboard has not been built', {
-      cause,
-      remedy: 'Run `npm run build`.',
-    });
-  });
-  return { html, entityTag: `"${sha256(html).slice(0, 22)}"`, policy: policyFor(html.toString()) };
-}
-
 /** Read at the first request, since it never changes. */
-let page: Promise<Page> | undefined;
+let page: Promise<DashboardPage> | undefined;
 
 export const getDashboard: HttpRoute = {
   method: 'GET',
@@ -76,17 +31,12 @@ export const getDashboard: HttpRoute = {
   summary: 'Get the dashboard page',
   responses: { 200: { description: 'The page.', content: { type: 'text/html', schema: STRING_SCHEMA } } },
   async handle({ request, reply }) {
-    page ??= readPage();
-    const { html, entityTag, policy } = await page.catch((error: unknown) => {
+    page ??= readDashboardPage();
+    const { html, entityTag, headers } = await page.catch((error: unknown) => {
       page = undefined;
       throw error;
     });
-    reply
-      .header('etag', entityTag)
-      .header('cache-control', 'no-cache')
-      .header('content-security-policy', policy)
-      .header('referrer-policy', 'no-referrer')
-      .header('cross-origin-opener-policy', 'same-origin');
+    reply.headers(headers);
     if (request.headers['if-none-match'] === entityTag) return reply.code(304).send();
     return reply.type('text/html; charset=utf-8').send(html);
   },

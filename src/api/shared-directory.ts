@@ -1,0 +1,68 @@
+/** The Redis and HTTP servers behind the socket of a shared directory. They are loaded at the first connection. */
+import type { Socket } from 'node:net';
+import { asError } from '../base/errors.js';
+import { LIMITS } from '../base/limits.js';
+import type { HttpServerOptions } from './http/server.js';
+import type { RespServerOptions } from './resp/server.js';
+
+type ServerOptions = Omit<RespServerOptions & HttpServerOptions, 'address'>;
+
+interface LocalServers {
+  readonly accept: (socket: Socket) => void;
+  readonly close: () => Promise<void>;
+}
+
+async function loadServers(options: ServerOptions): Promise<LocalServers> {
+  const { RespServer, startHttpServer } = await import('./servers.js');
+  const resp = new RespServer({ ...options, serveHttp: (socket) => http.adopt(socket, { isLocal: true }) });
+  const http = await startHttpServer({
+    ...options,
+    resp: { run: (request) => resp.run(request), slowLog: resp.state.slowLog },
+  });
+  return {
+    accept: (socket) => resp.accept(socket),
+    close: async () => {
+      await Promise.all([resp.closeConnections(), http.close()]);
+    },
+  };
+}
+
+/** Connections wait until `admit` is called, so that an attached process never meets a node that is still starting. */
+export function createSharedServers(options: ServerOptions): LocalServers & { readonly admit: () => void } {
+  const waiting = new Set<Socket>();
+  let loading: Promise<void> | undefined;
+  let servers: LocalServers | undefined;
+  let isAdmitting = false;
+  const serveWaiting = (): void => {
+    if (!isAdmitting || servers === undefined) return;
+    for (const socket of waiting) if (!socket.destroyed) servers.accept(socket);
+    waiting.clear();
+  };
+  const load = async (): Promise<void> => {
+    servers = await loadServers(options).catch((error: unknown): LocalServers => {
+      // An update of the package may have removed the code since the start.
+      const reason = asError(error).message;
+      options.logger?.error({ reason }, 'other processes and channels cannot be served until a restart');
+      return { accept: (socket) => void socket.destroy(), close: async () => {} };
+    });
+    serveWaiting();
+  };
+  return {
+    accept: (socket) => {
+      socket.on('error', () => undefined);
+      if (waiting.size < (options.limits?.maxConnections ?? LIMITS.maxConnections)) waiting.add(socket);
+      else socket.destroy();
+      loading ??= load();
+      serveWaiting();
+    },
+    admit: () => {
+      isAdmitting = true;
+      serveWaiting();
+    },
+    close: async () => {
+      for (const socket of waiting) socket.destroy();
+      await loading;
+      await servers?.close();
+    },
+  };
+}

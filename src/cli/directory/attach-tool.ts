@@ -1,0 +1,72 @@
+/**
+ * Attaches a command to a data directory. On an idle directory the command runs the node itself, and shares it meanwhile.
+ *
+ * Invariant: that node neither creates a store nor raises its level by itself, and keeps the arrangement in the stored map.
+ */
+import { existsSync, realpathSync } from 'node:fs';
+import { join } from 'node:path';
+import { QuoinError } from '../../base/errors.js';
+import { getArrangement } from '../../cluster/arrangement.js';
+import { FIRST_MAP_FILE, KnownMap } from '../../cluster/known-map.js';
+import { defaultConfiguration, type NodeConfiguration } from '../../config/types.js';
+import { parseDirectoryPath } from '../../embed/directory-path.js';
+import { startReadyNode } from '../../embed/shared-nodes.js';
+import { Attachment } from '../../embed/sharing/attachment.js';
+import { RealDisk } from '../../env/real/disk.js';
+import { checkPathAccess } from '../../env/real/permissions.js';
+import { requireReadable } from '../../node/directory/identity.js';
+
+const NO_PORT = '127.0.0.1:0';
+
+function createNoStoreError(path: string): QuoinError {
+  return new QuoinError('FOREIGN_DIRECTORY', `${path} holds no store`, {
+    remedy: 'Name the directory that has node.json. A program creates a store with open(directory).',
+  });
+}
+
+function readConfiguration(dataDir: string): NodeConfiguration {
+  const disk = new RealDisk();
+  requireReadable(disk, dataDir);
+  const map = new KnownMap(disk, dataDir).stored()?.newest;
+  const [self, ...others] = map?.nodes ?? [];
+  if (map === undefined || self === undefined) throw createNoStoreError(dataDir);
+  // Only a sharded store lacks Raft, and only a ring has a history.
+  const isManaged = map.withoutRaft !== true && map.history === undefined;
+  if (others.length > 0 || !isManaged)
+    throw new QuoinError('NOT_SUPPORTED', `${dataDir} belongs to a member of a cluster`, {
+      remedy: 'Start the cluster, and give the address of a node with --url.',
+    });
+  const { id, roles, zone, weight, virtualNodes, positions } = self;
+  const { replicas, placement } = getArrangement(map);
+  return defaultConfiguration({
+    node: {
+      id,
+      dataDir,
+      roles,
+      zone,
+      weight,
+      ...(virtualNodes === undefined ? {} : { virtualNodes }),
+      ...(positions === undefined ? {} : { positions }),
+    },
+    listen: { resp: NO_PORT, http: NO_PORT, grpc: NO_PORT },
+    cluster: {
+      ...defaultConfiguration().cluster,
+      name: map.clusterName,
+      replicas,
+      placement,
+      raiseLevelAfterMs: Number.POSITIVE_INFINITY,
+    },
+  });
+}
+
+export async function attachTool(location: string, timeoutMs: number): Promise<Attachment> {
+  if (process.platform === 'win32')
+    throw new QuoinError('NOT_SUPPORTED', '--url cannot name a directory on Windows');
+  const path = /^file:/i.test(location) ? parseDirectoryPath(location) : location;
+  checkPathAccess(join(path, 'node.json'));
+  if (!['node.json', FIRST_MAP_FILE].every((file) => existsSync(join(path, file))))
+    throw createNoStoreError(path);
+  const directory = realpathSync(path);
+  const start = () => startReadyNode(readConfiguration(directory), { opensPorts: false, isShared: true });
+  return await Attachment.open({ directory, settings: '', timeoutMs, isTool: true, start });
+}

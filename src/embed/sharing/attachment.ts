@@ -1,0 +1,229 @@
+/**
+ * Keeps a shared directory served. The *owner* is the process that holds the directory's lock and runs its node. An *attached*
+ * process keeps an idle connection to that node's socket, and competes for the lock when the connection ends.
+ *
+ * Invariants:
+ * - the lock is taken before a node's thread starts, so that only one of many processes pays for a thread;
+ * - the lock is released only after that thread has ended.
+ */
+import { connect, type Socket } from 'node:net';
+import { asError, QuoinError } from '../../base/errors.js';
+import { hasErrorCode } from '../../client/bucket/key-errors.js';
+import { warn } from '../../client/known-options.js';
+import { abortableDelay, onAbort, unlessAborted } from '../../client/signals.js';
+import type { LocateSocket } from '../../client/transport/local-socket.js';
+import type { DirectoryLock } from '../../env/env.js';
+import { inspectLock, type LockState, lockDirectory } from '../../env/real/directory-lock.js';
+import { diskError, systemCode } from '../../env/real/disk-errors.js';
+import { openSocketPath, type SocketPath } from '../../env/real/sharing/local-socket.js';
+import type { EmbeddedNode } from '../embedded-node.js';
+import { hasSharedNode, type NodeReference, referenceNode } from '../shared-nodes.js';
+
+const POLL_MS = 20;
+/**
+ * Trying the lock runs a command, so it is rare while the lock file names a live process. It is still needed, because the owner
+ * may have been a thread of that process.
+ */
+const LOCK_RETRY_MS = 400;
+/** A tool, or a process whose node has failed to start, leaves the lock to the others for this long. */
+const YIELD_MS = 1000;
+
+export interface AttachmentOptions {
+  /** The real path of the directory. */
+  readonly directory: string;
+  /** The options of the node, as text. */
+  readonly settings: string;
+  /** How long one owner may hold the lock without serving. */
+  readonly timeoutMs: number;
+  /** A tool lacks the application's options, so it takes over last. It does not wait for an owner that does not share. */
+  readonly isTool: boolean;
+  /** Resolves to a ready node, or rejects after its thread has ended. The lock is held during the call. */
+  start(): Promise<EmbeddedNode>;
+}
+
+/** Resolves to a connection on which the node has responded, or to the reason why there is none. */
+function ping(path: string, timeoutMs: number, signal: AbortSignal): Promise<Socket | Error> {
+  return new Promise((resolve) => {
+    const socket = connect({ path, timeout: timeoutMs });
+    const forget = onAbort(signal, () => socket.destroy());
+    socket.on('error', resolve).on('timeout', () => socket.destroy());
+    socket.on('close', () => {
+      forget();
+      resolve(new Error('it does not respond'));
+    });
+    socket.once('data', (reply) => {
+      const text = String(reply).trim();
+      resolve(text === '+PONG' ? socket.setTimeout(0) : new Error(text));
+      if (text !== '+PONG') socket.destroy();
+    });
+    socket.write('*1\r\n$4\r\nPING\r\n');
+  });
+}
+
+export class Attachment {
+  readonly #options: AttachmentOptions;
+  readonly #socketPath: SocketPath;
+  readonly #closing = new AbortController();
+  /** An attached process stays alive like an owner, also between two owners. */
+  readonly #keepAlive: NodeJS.Timeout;
+  #reference: NodeReference | undefined;
+  /** Resolves once the socket is served. It is undefined after a failure, so that the next call tries again. */
+  #served: Promise<void> | undefined = Promise.resolve();
+  #lastFailure: string | undefined;
+  #closed: Promise<void> | undefined;
+
+  private constructor(options: AttachmentOptions) {
+    this.#options = options;
+    this.#socketPath = openSocketPath(options.directory);
+    this.#keepAlive = setInterval(() => {}, 60_000);
+  }
+
+  /** Attaches to the owner or becomes it. Rejects with DIRECTORY_IN_USE, or with the reason why the node cannot start. */
+  static async open(options: AttachmentOptions): Promise<Attachment> {
+    const attachment = new Attachment(options);
+    try {
+      await attachment.#findOwner(0);
+      return attachment;
+    } catch (error) {
+      await attachment.close();
+      throw error;
+    }
+  }
+
+  /** Returns the node if it runs in this process. */
+  get node(): EmbeddedNode | undefined {
+    return this.#reference?.node;
+  }
+
+  readonly locateSocket: LocateSocket = async () => {
+    const { signal } = this.#closing;
+    signal.throwIfAborted();
+    await unlessAborted(this.#served ?? this.#replaceOwner(), signal);
+    return this.#socketPath.path;
+  };
+
+  close(): Promise<void> {
+    this.#closed ??= this.#release();
+    return this.#closed;
+  }
+
+  async #release(): Promise<void> {
+    this.#closing.abort(new QuoinError('UNREACHABLE', 'the store was closed'));
+    await this.#served?.catch(() => undefined);
+    await this.#reference?.release();
+    this.#socketPath.release();
+    clearInterval(this.#keepAlive);
+  }
+
+  #replaceOwner(): Promise<void> {
+    const { directory, isTool } = this.#options;
+    const served = this.#findOwner(isTool || this.#lastFailure !== undefined ? YIELD_MS : 0).then(
+      () => {
+        this.#lastFailure = undefined;
+        void this.node?.ended.then(() => this.#forgetNode());
+      },
+      (cause: unknown) => {
+        const { code, remedy } =
+          cause instanceof QuoinError ? cause : { code: 'INTERNAL', remedy: undefined };
+        const message = `this process cannot take ${directory} over: ${code}: ${asError(cause).message}`;
+        if (message !== this.#lastFailure) warn(message);
+        this.#lastFailure = message;
+        this.#served = undefined;
+        // Calls keep trying until their timeout, because another process may be able to take over.
+        throw new QuoinError('UNREACHABLE', message, { cause, remedy });
+      },
+    );
+    served.catch(() => undefined);
+    this.#served = served;
+    return served;
+  }
+
+  /** A node that has failed may fail again at once, so only a call starts the next one. */
+  #forgetNode(): void {
+    this.#reference = undefined;
+    this.#served = undefined;
+  }
+
+  /** Resolves when this process is attached, is the owner, or has closed the store. */
+  async #findOwner(yieldMs: number): Promise<void> {
+    const { directory, timeoutMs, isTool } = this.#options;
+    const { signal } = this.#closing;
+    const startedAtMs = performance.now();
+    let lock = inspectLock(directory);
+    let changedAtMs = startedAtMs;
+    let triedAtMs = Number.NEGATIVE_INFINITY;
+    while (!signal.aborted) {
+      if (hasSharedNode(directory) && (await this.#tryOwning())) return;
+      const failure = await this.#tryAttaching();
+      if (failure === undefined || signal.aborted) return;
+      const before = lock;
+      lock = inspectLock(directory);
+      const nowMs = performance.now();
+      // Many short-lived processes may own the directory in turn, and each gets the whole timeout.
+      if (lock.text !== before.text) changedAtMs = nowMs;
+      // The socket of a root process denies access for a moment, until it has inherited its owner.
+      const isDenied = systemCode(failure) === 'EACCES' && nowMs - changedAtMs >= YIELD_MS;
+      const isLate = isDenied || nowMs - changedAtMs >= timeoutMs || (isTool && lock.isUnshared);
+      const isDue = lock.holder === undefined || nowMs - triedAtMs >= LOCK_RETRY_MS;
+      if (isLate || (isDue && nowMs - startedAtMs >= yieldMs)) {
+        triedAtMs = nowMs;
+        if (await this.#tryOwning()) return;
+      }
+      if (isDenied) throw diskError(failure, 'attach to', directory);
+      if (isLate) throw createNotServedError(directory, lock, failure);
+      await abortableDelay(POLL_MS * (1 + Math.random()), signal);
+    }
+  }
+
+  /** Resolves to the reason if it fails. */
+  async #tryAttaching(): Promise<Error | undefined> {
+    const { signal } = this.#closing;
+    if (signal.aborted) return signal.reason as Error;
+    const socket = await ping(this.#socketPath.path, this.#options.timeoutMs, signal);
+    if (socket instanceof Error) return socket;
+    socket.once('close', () => {
+      if (!signal.aborted) void this.#replaceOwner();
+    });
+    return undefined;
+  }
+
+  async #tryOwning(): Promise<boolean> {
+    const { directory, settings } = this.#options;
+    let lock: DirectoryLock | undefined;
+    try {
+      if (!hasSharedNode(directory)) lock = lockDirectory(directory, 'shared');
+      this.#reference = await referenceNode(directory, settings, () =>
+        this.#startNode(lock ?? lockDirectory(directory, 'shared')),
+      );
+      return true;
+    } catch (error) {
+      // With the lock held, this error is about the mirror.
+      if (lock === undefined && hasErrorCode(error, 'DIRECTORY_IN_USE')) return false;
+      throw error;
+    }
+  }
+
+  async #startNode(lock: DirectoryLock): Promise<EmbeddedNode> {
+    try {
+      const node = await this.#options.start();
+      void node.ended.then(() => lock.release());
+      return node;
+    } catch (error) {
+      lock.release();
+      throw error;
+    }
+  }
+}
+
+function createNotServedError(
+  directory: string,
+  { holder, isUnshared }: LockState,
+  cause: Error,
+): QuoinError {
+  const message = `${directory} is in use by ${holder === undefined ? 'another process' : `the process with id ${holder}`}`;
+  if (isUnshared) return new QuoinError('DIRECTORY_IN_USE', `${message}, which does not share it`);
+  return new QuoinError('DIRECTORY_IN_USE', `${message}: ${cause.message}`, {
+    cause,
+    remedy: 'Resume that process if it is suspended, or raise the timeout if it is still starting.',
+  });
+}

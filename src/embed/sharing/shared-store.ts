@@ -1,0 +1,50 @@
+/**
+ * The store of `open(directory, { shared: true })`. A process that finds the directory idle calls its node directly. Any other is
+ * a client of the socket, and stays one when it takes over: its sessions are in the log, so its open writes apply once.
+ */
+import { QuoinError } from '../../base/errors.js';
+import { connectThroughSocket, resolveTimeout } from '../../client/client.js';
+import { warn } from '../../client/known-options.js';
+import { toStore } from '../../client/open-url.js';
+import { SOCKET_ADDRESS } from '../../client/transport/local-socket.js';
+import { ANONYMOUS_LOGIN } from '../../client/transport/login.js';
+import type { NodeConfiguration } from '../../config/types.js';
+import { writeBackupFile } from '../backup-file.js';
+import { createDirectoryStore, type OpenedStore, RunningBackups } from '../directory-store.js';
+import { Attachment, type AttachmentOptions } from './attachment.js';
+import { requestBackup } from './backup-request.js';
+
+function createAttachedStore(attachment: Attachment, timeoutMs: number): OpenedStore {
+  const { locateSocket } = attachment;
+  const store = toStore(connectThroughSocket(locateSocket, timeoutMs));
+  const closing = new AbortController();
+  const backups = new RunningBackups(closing.signal, async (path, signal) => {
+    signal.throwIfAborted();
+    const query = { address: SOCKET_ADDRESS, login: { ...ANONYMOUS_LOGIN, locateSocket }, buckets: [] };
+    const warnings = await writeBackupFile(() => requestBackup(query), path, signal).catch(
+      (error: unknown) => {
+        signal.throwIfAborted();
+        throw error;
+      },
+    );
+    for (const warning of warnings) warn(`${path}: ${warning}`);
+  });
+  const close = async (): Promise<void> => {
+    closing.abort(new QuoinError('CLOSED', 'the store was closed'));
+    await store.close();
+    await backups.whenSettled(() => attachment.close());
+  };
+  return { ...store, url: undefined, backup: backups.start, close, [Symbol.asyncDispose]: close };
+}
+
+export async function openSharedStore(
+  { node: { dataDir: directory }, security }: NodeConfiguration,
+  options: Pick<AttachmentOptions, 'settings' | 'start'> & { readonly timeoutMs: number | undefined },
+): Promise<OpenedStore> {
+  const timeoutMs = resolveTimeout(options.timeoutMs);
+  const attachment = await Attachment.open({ ...options, directory, timeoutMs, isTool: false });
+  const { node } = attachment;
+  return node === undefined
+    ? createAttachedStore(attachment, timeoutMs)
+    : createDirectoryStore({ node, release: () => attachment.close() }, security);
+}

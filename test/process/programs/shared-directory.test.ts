@@ -1,0 +1,154 @@
+/** `open` with `shared`, from the build. `drills/shared-directory.test.ts` has the writes during takeovers. */
+import { chmodSync, existsSync, mkdirSync, readdirSync, statSync, writeFileSync } from 'node:fs';
+import { connect } from 'node:net';
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { afterEach, expect, test } from 'vitest';
+import { waitFor } from '../../../bench/support/wait.js';
+import { sealJson } from '../../../src/base/encoding/sealed-json.js';
+import { findLockHolder } from '../../../src/env/real/directory-lock.js';
+import {
+  cleanUp,
+  end,
+  newDirectory,
+  quoin,
+  ROOT,
+  run,
+  runNode,
+  TIMEOUT_MS,
+} from '../../support/processes/applications.js';
+
+afterEach(cleanUp);
+
+const SHARED = { shared: true, timeoutMs: TIMEOUT_MS };
+
+/** Runs a program that closes its store at SIGTERM. Resolves once `body` has printed `ready`. */
+async function startProgram(directory: string, options: object, body = "console.log('ready');") {
+  const program = await run(`import { open } from 'quoin';
+    const store = await open(${JSON.stringify(directory)}, ${JSON.stringify(options)});
+    process.once('SIGTERM', () => store.close());
+    ${body}`);
+  await waitFor('the store to open', TIMEOUT_MS, () => program.output() || undefined);
+  expect(program.output()).toBe('ready\n');
+  return program;
+}
+
+test('an attached process has the whole store without a login, at a long path, and takes over when the owner closes', async () => {
+  const parent = newDirectory();
+  const directory = join(parent, 'é'.repeat(80));
+  const users = [{ name: 'admin', password: 'secret', rules: '+@all ~*' }];
+  const owner = await startProgram(
+    directory,
+    { ...SHARED, security: { users } },
+    `const questions = store.subscribe('ping');
+    await questions.ready();
+    console.log('ready');
+    await store.publish('pong', (await questions.next()).value.message);`,
+  );
+  const store = await quoin.open(directory, { ...SHARED, buckets: [{ name: 'bank' }] });
+  const bank = store.bucket('bank');
+  expect([store.url, readdirSync(parent).length]).toEqual([undefined, 1]);
+  const changes = bank.watch();
+  await changes.begun;
+  await bank.transaction((tx) => [tx.set('a', '1'), tx.set('b', '2')]);
+  expect((await changes.next()).value).toMatchObject({ key: 'a' });
+  const replies = store.subscribe('pong');
+  await replies.ready();
+  await store.publish('ping', 'hello');
+  expect((await replies.next()).value).toMatchObject({ message: Buffer.from('hello') });
+  await store.backup(join(parent, 'backup'));
+  expect(statSync(join(parent, 'backup')).size).toBeGreaterThan(0);
+
+  // The lease is longer than this test may take.
+  const holder = await startProgram(
+    directory,
+    SHARED,
+    `await store.bucket().lock('door', async () => {
+      await store.publish('other', 'waits for a second connection');
+      await store.bucket().set('held', '1');
+      console.log('ready');
+      await new Promise(() => {});
+    }, { ttlMs: 3_600_000 });`,
+  );
+  await holder.stop('SIGKILL');
+  expect(await store.bucket().lock('door', () => 'mine')).toBe('mine');
+
+  chmodSync(join(directory, 'local'), 0o777);
+  process.kill(owner.pid, 'SIGTERM');
+  expect(await end(owner)).toBe(0);
+  await waitFor('the takeover', TIMEOUT_MS, () => findLockHolder(directory) === process.pid || undefined);
+  expect(await bank.increment('a')).toBe(2);
+  expect(statSync(join(directory, 'local')).mode & 0o777).toBe(0o700);
+  await store.close();
+  await expect(bank.get('a')).rejects.toMatchObject({ code: 'CLOSED' });
+  expect(readdirSync(directory).filter((name) => /^(local$|LOCK)/.test(name))).toEqual([]);
+});
+
+test('workers of node:cluster and threads that start at once on a new directory all get in', async () => {
+  const script = join(newDirectory(), 'build.mjs');
+  writeFileSync(
+    script,
+    `import cluster from 'node:cluster';
+    import { isMainThread, Worker } from 'node:worker_threads';
+    import { open } from '${pathToFileURL(join(ROOT, 'dist/src/index.js')).href}';
+    if (cluster.isPrimary && isMainThread)
+      for (const _ of [1, 2]) [cluster.fork(), new Worker(new URL(import.meta.url))];
+    else {
+      const store = await open(new URL('data', import.meta.url), { ...${JSON.stringify(SHARED)}, buckets: [{ name: 'pages' }] });
+      process.stdout.write(await store.bucket('pages').increment('built') + '\\n', () => process.exit());
+    }`,
+  );
+  const program = await runNode([script]);
+  expect([await end(program), program.output().trim().split('\n').sort()]).toEqual([0, ['1', '2', '3', '4']]);
+});
+
+test('an owner that exits while it parses HTTP requests does not abort', async () => {
+  const directory = newDirectory();
+  const owner = await startProgram(
+    directory,
+    SHARED,
+    "process.on('SIGINT', () => process.exit()); console.log('ready');",
+  );
+  const socket = connect(join(directory, 'local/socket')).on('error', () => undefined);
+  // Each chunk of the body is one call from the parser into JavaScript.
+  const request = `PUT /v1/kv/default/a HTTP/1.1\r\nsec-quoin: 1\r\nhost: a\r\ntransfer-encoding: chunked\r\n\r\n`;
+  const chunks = '1\r\na\r\n'.repeat(100_000);
+  socket.write(request + chunks, () => {
+    socket.write(chunks.repeat(3));
+    process.kill(owner.pid, 'SIGINT');
+  });
+  expect([await end(owner), owner.output()]).toEqual([0, 'ready\n']);
+  socket.destroy();
+});
+
+test('both sides must opt in, and the error names the option', async () => {
+  const directory = newDirectory();
+  const inUse = { code: 'DIRECTORY_IN_USE', remedy: expect.stringContaining('{ shared: true }') };
+  const sharing = await startProgram(directory, SHARED);
+  await expect(quoin.open(directory)).rejects.toMatchObject(inUse);
+  process.kill(sharing.pid, 'SIGSTOP');
+  await expect(quoin.open(directory, { shared: true, timeoutMs: 100 })).rejects.toThrow('does not respond');
+  await sharing.stop('SIGKILL');
+  await startProgram(directory, {});
+  expect(existsSync(join(directory, 'local'))).toBe(false);
+  await expect(quoin.open(directory, { shared: true, timeoutMs: 100 })).rejects.toMatchObject(inUse);
+});
+
+test('a process that is too old to take over says so', async () => {
+  const directory = newDirectory();
+  const owner = await startProgram(directory, SHARED);
+  const older = await startProgram(directory, SHARED);
+  writeFileSync(join(directory, 'node.json'), sealJson({ format: 2, level: 99, version: '9.0.0' }));
+  await owner.stop('SIGKILL');
+  await waitFor('the warning', TIMEOUT_MS, () => /LOG_TOO_NEW/.exec(older.output()) ?? undefined);
+  expect(findLockHolder(directory)).toBeUndefined();
+});
+
+test('wrong options and foreign directories are refused, and nothing is left behind', async () => {
+  const parent = newDirectory();
+  for (const options of [{ shared: true, listen: {} }, { shared: 'yes' as unknown as boolean }])
+    await expect(quoin.open(join(parent, 'data'), options)).rejects.toMatchObject({ code: 'CONFIG_INVALID' });
+  mkdirSync(join(parent, 'photos'));
+  await expect(quoin.open(parent, SHARED)).rejects.toMatchObject({ code: 'FOREIGN_DIRECTORY' });
+  expect(readdirSync(parent)).toEqual(['photos']);
+});
