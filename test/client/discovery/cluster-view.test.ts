@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { parseClusterView } from '../../src/client/discovery/cluster-view.js';
-import { parseNodeUrl } from '../../src/client/discovery/node-selector.js';
+import { parseClusterView } from '../../../src/client/discovery/cluster-view.js';
+import { parseNodeUrl } from '../../../src/client/discovery/node-selector.js';
 
 test('the slots of buckets whose keys live together are known by their names', () => {
   const buckets = [

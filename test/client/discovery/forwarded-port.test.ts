@@ -1,0 +1,152 @@
+/** A client whose only address is a forwarded Redis port. `test/process/cluster/one-port.test.ts` has real nodes. */
+import { once } from 'node:events';
+import { type AddressInfo, createServer, connect as dial, type Socket } from 'node:net';
+import { pipeline } from 'node:stream';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { startHttpServer } from '../../../src/api/http/index.js';
+import { startRespServer } from '../../../src/api/resp/server.js';
+import { splitAddress } from '../../../src/base/network/address.js';
+import { withCluster } from '../../../src/cli/connection.js';
+import { connect } from '../../../src/client/index.js';
+import { MemoryIo } from '../../cli/memory-io.js';
+import { createFakeCluster, FakeNode, setAddresses } from '../../support/fakes/fake-node.js';
+import { useLoopTime } from '../../support/fakes/loop-time.js';
+
+const POLL = { timeout: 20_000 };
+
+async function serve(node: FakeNode, isShared = true) {
+  const address = '127.0.0.1:0';
+  const http = await startHttpServer({ node, address });
+  const serveHttp = (socket: Socket): void => http.adopt(socket, { isLocal: false });
+  const resp = await startRespServer({ node, address, serveHttp: isShared ? serveHttp : undefined });
+  onTestFinished(async () => void (await Promise.all([resp.close(), http.close()])));
+  return { resp: resp.address, http: http.address };
+}
+
+/** Forwards each connection to the next of its targets. Without a target it accepts connections and stays silent. */
+async function forward(...targets: string[]) {
+  const sockets: Socket[] = [];
+  const server = createServer((socket) => {
+    const target = targets[sockets.length % targets.length];
+    sockets.push(socket.on('error', () => undefined).resume());
+    if (target !== undefined) pipeline(socket, dial(splitAddress(target)), socket, () => undefined);
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const drop = (): void => {
+    for (const socket of sockets) socket.destroy();
+  };
+  const close = (): void => {
+    server.close();
+    drop();
+  };
+  onTestFinished(close);
+  return { address: `127.0.0.1:${(server.address() as AddressInfo).port}`, targets, sockets, drop, close };
+}
+
+function open(address: string, timeoutMs = 30_000) {
+  const client = connect({ nodes: [`redis://${address}`], timeoutMs, attemptTimeoutMs: timeoutMs });
+  onTestFinished(() => client.close());
+  return client;
+}
+
+async function startHidden(isShared = true) {
+  const node = new FakeNode();
+  const servers = await serve(node, isShared);
+  const silent = await forward();
+  setAddresses([node], [silent.address], [silent.address]);
+  return { node, servers, silent, tunnel: await forward(servers.resp) };
+}
+
+test('silent advertised addresses hold up no call, no reconnect and no close', async () => {
+  const { node, tunnel, silent } = await startHidden();
+  const client = open(tunnel.address);
+  await client.bucket().set('k', 'v');
+  await client.subscribe('news').ready();
+  tunnel.drop();
+  await expect.poll(() => client.publish('news', 'hello'), POLL).toBe(1);
+  const isPipelined = async (): Promise<boolean> => {
+    await client.bucket().get('k');
+    return node.status.traffic.resp.reads.count > 0;
+  };
+  await expect.poll(isPipelined, POLL).toBe(true);
+  client.close();
+  await expect.poll(() => silent.sockets.every(({ closed }) => closed), POLL).toBe(true);
+});
+
+test.each([true, false])(
+  'a node that takes the port gets no call (it serves HTTP there: %s)',
+  async (isShared) => {
+    useLoopTime();
+    const { tunnel } = await startHidden();
+    const local = new FakeNode();
+    local.clusterId = 'local';
+    local.recording = true;
+    const { resp, http } = await serve(local, isShared);
+    setAddresses([local], [resp], [http]);
+    const client = open(tunnel.address, 1000);
+    await client.bucket().set('k', 'v');
+    tunnel.targets[0] = resp;
+    tunnel.drop();
+    await expect.poll(() => tunnel.sockets.every(({ closed }) => closed), POLL).toBe(true);
+    await expect(client.bucket().delete('k')).rejects.toThrow('now belongs to another cluster');
+    await expect(client.publish('news', 'hello')).rejects.toThrow('another cluster');
+    expect(local.requests).toEqual([]);
+  },
+);
+
+test('a node that is reached directly may be created again, with a warning', async () => {
+  useLoopTime();
+  const warning = vi.spyOn(process, 'emitWarning').mockImplementation(() => undefined);
+  onTestFinished(() => warning.mockRestore());
+  const node = new FakeNode();
+  const { resp, http } = await serve(node);
+  setAddresses([node], [resp], [http]);
+  const client = open(resp, 1000);
+  await client.bucket().set('k', 'v');
+  node.clusterId = 'new';
+  await client.bucket().set('large', Buffer.alloc(100_000));
+  await expect(client.publish('news', 'hello')).rejects.toThrow('another cluster');
+  expect(String(warning.mock.calls)).toContain('now belongs to another cluster');
+});
+
+test('without a password, a bucket is created at the HTTP port or not at all', async () => {
+  const { node, servers, silent, tunnel } = await startHidden();
+  silent.close();
+  const client = open(tunnel.address);
+  await expect(client.createBucket({ name: 'b' })).rejects.toThrow('needs a user with a password');
+  setAddresses([node], [servers.resp], [servers.http]);
+  await client.createBucket({ name: 'b' });
+  expect(node.data.bucketByName('b')).toBeDefined();
+});
+
+test.each(['silent', 'closed'])('the error names an HTTP port that is needed and %s', async (state) => {
+  useLoopTime();
+  const { silent, tunnel } = await startHidden(false);
+  if (state === 'closed') silent.close();
+  await expect(open(tunnel.address, 500).bucket().set('k', 'v')).rejects.toThrow(
+    `its HTTP port (${silent.address})`,
+  );
+});
+
+test('during an update, the HTTP ports serve the clients of a load balancer', async () => {
+  const nodes = createFakeCluster(2);
+  nodes[0]!.store.level = 4;
+  const [updated, old] = [await serve(nodes[0]!), await serve(nodes[1]!, false)];
+  setAddresses(nodes, [updated.resp, old.resp], [updated.http, old.http]);
+  for (const second of [updated, old]) {
+    const { address: url } = await forward(updated.resp, second.resp);
+    expect(await withCluster({ url, timeout: 15_000 }, new MemoryIo(), async ({ address }) => address)).toBe(
+      updated.http,
+    );
+  }
+});
+
+test('a command leaves a load balancer that has stopped', async () => {
+  const { node, servers, tunnel } = await startHidden();
+  setAddresses([node], [servers.resp], [servers.http]);
+  await withCluster({ url: tunnel.address, timeout: 15_000 }, new MemoryIo(), async (cluster) => {
+    await cluster.bucket('default').set('k', 'v');
+    tunnel.close();
+    expect(await cluster.bucket('default').getText('k')).toBe('v');
+  });
+});
