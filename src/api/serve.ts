@@ -324,7 +324,7 @@ export async function serveNode(
     });
     servers.push(http);
     const isLocal = isLoopbackHost(splitAddress(listen.resp).host);
-    serveHttp = (socket) => http.adopt(socket, { isLocal });
+    serveHttp = (socket) => http.admit(socket, { isLocal });
     for (const socket of earlyHttp.splice(0)) serveHttp(socket);
     onceMapIsKnown(node, (known) => {
       for (const warning of warnings()) logger.warn({}, warning);

@@ -14,7 +14,7 @@ interface LocalServers {
 
 async function loadServers(options: ServerOptions): Promise<LocalServers> {
   const { RespServer, startHttpServer } = await import('./servers.js');
-  const resp = new RespServer({ ...options, serveHttp: (socket) => http.adopt(socket, { isLocal: true }) });
+  const resp = new RespServer({ ...options, serveHttp: (socket) => http.admit(socket, { isLocal: true }) });
   const http = await startHttpServer({
     ...options,
     resp: { run: (request) => resp.run(request), slowLog: resp.state.slowLog },

@@ -12,7 +12,7 @@ import { pipeline } from 'node:stream/promises';
 import { readDashboardPage } from '../api/dashboard-page.js';
 import { asError, ERRORS, QuoinError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
-import { SHARED_PORT_HEADER } from '../base/network/shared-port.js';
+import { EXPECTED_CLUSTER_HEADER, SHARED_PORT_HEADER } from '../base/network/shared-port.js';
 import { unexpectedError } from '../base/unexpected-error.js';
 import { type Login, loginHeaders } from '../client/transport/login.js';
 import { RequestForwarder } from './request-forwarder.js';
@@ -54,6 +54,7 @@ export async function startDashboardRelay(
   address: string,
   login: Login,
   port: number,
+  clusterId?: string,
 ): Promise<DashboardRelay> {
   // A node does not serve the page on its Redis port.
   const page = await readDashboardPage();
@@ -68,6 +69,7 @@ export async function startDashboardRelay(
     }
     const kept = Object.entries(request.headers).filter(([name]) => !BROWSER_HEADER.test(name));
     request.headers = { ...loginHeaders(login), ...Object.fromEntries(kept), [SHARED_PORT_HEADER]: '1' };
+    if (clusterId !== undefined) request.headers[EXPECTED_CLUSTER_HEADER] = clusterId;
     const { status, headers, body } = await forwarder.forward(address, path, request);
     response.writeHead(status, headers).flushHeaders();
     await pipeline(body, response);

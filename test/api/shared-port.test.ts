@@ -16,7 +16,7 @@ async function start({ isLocal = true, maxConnections = 100, isShared = true } =
     node,
     limits,
     address: '127.0.0.1:0',
-    serveHttp: isShared ? (socket) => http.adopt(socket, { isLocal }) : undefined,
+    serveHttp: isShared ? (socket) => http.admit(socket, { isLocal }) : undefined,
   });
   onTestFinished(async () => void (await Promise.all([resp.close(), http.close()])));
   const dial = async () => {

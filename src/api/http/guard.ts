@@ -7,9 +7,9 @@ import { ONE_KEY } from '../../commands/shapes.js';
 import { type Caller, checkRights, type RequiredRight } from '../auth/access-control.js';
 import { ANY_USER, ANYBODY, EACH_OPERATION, isAudited } from '../auth/requirements.js';
 import { RightsGuard } from '../auth/rights-guard.js';
+import type { SharedPortConnections } from '../auth/shared-port-connections.js';
 import type { ConnectionLimiter } from '../connection-limiter.js';
 import type { Gateway } from '../operations/gateway.js';
-import type { AdoptedConnections } from './adopted-connections.js';
 import { checkHostName, checkOrigin, corsHeaders, type OriginRules } from './origins.js';
 import { type HttpRoute, parseRouteQuery, type RouteContext } from './route.js';
 import { parseKeyFromTarget } from './url.js';
@@ -65,7 +65,7 @@ export function guardRequests(
   gateway: Gateway,
   origins: OriginRules,
   connectionLimiter: ConnectionLimiter | undefined,
-  adopted: AdoptedConnections,
+  shared: SharedPortConnections,
 ): void {
   const { access } = gateway;
   server.decorateRequest('caller', undefined);
@@ -91,7 +91,7 @@ export function guardRequests(
     if (needs === ANYBODY || needs === ANY_USER || needs === EACH_OPERATION) return;
     if (caller.account.isRemoved || !caller.account.mayAlways(needs))
       checkRights(access, caller, { right: needs, ...findBucketAndKey(route, request) });
-    adopted.checkChange(request, reply, needs, caller);
+    shared.checkChange(request, reply, needs, caller);
   };
 
   server.addHook('onRequest', async (request, reply) => {
@@ -102,7 +102,7 @@ export function guardRequests(
     if (request.method === 'OPTIONS' && cors['access-control-allow-methods'] !== undefined)
       return reply.code(204).send();
     const { route } = routeOptions.config;
-    if (route === undefined || (route.needs === ANYBODY && !adopted.has(raw.socket))) return undefined;
+    if (route === undefined || (route.needs === ANYBODY && !shared.has(raw.socket))) return undefined;
     if (route.method !== 'GET' || route.isChange === true) checkOrigin(raw, origins);
     // The DNS rebinding check is needed only without logins: a page at a rebound name has no password to send.
     if (access.openAccount !== undefined) checkHostName(raw, origins, isNodeName);

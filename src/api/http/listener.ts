@@ -64,7 +64,7 @@ function serializeRequests(handler: RequestListener): RequestListener {
 }
 
 /** A listener's event for a paused connection that another port has admitted and, with TLS, decrypts. */
-export const ADOPT_EVENT = 'adopt';
+export const ADMIT_EVENT = 'admit';
 
 export interface ConnectionCounter {
   accept(connection: Socket): void;
@@ -135,7 +135,7 @@ export function createHttpListener(
       accept(accepted);
     }
   });
-  server.on(ADOPT_EVENT, serve);
+  server.on(ADMIT_EVENT, serve);
   // Node.js emits `drop` for connections above `maxConnections`.
   server.on('drop', () => traffic?.refuse());
   server.on('connect', (_request: IncomingMessage, socket: Socket) => refuseTunnel(socket));

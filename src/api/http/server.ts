@@ -22,11 +22,11 @@ import type { ServerTraffic } from '../../node/statistics/client-traffic.js';
 import type { NodeServer } from '../../node/types.js';
 import { AccessControl } from '../auth/access-control.js';
 import { getMaxHeaderBytes, MAX_HEADER_BYTES } from '../auth/header-limit.js';
-import { AdoptedConnections, type SharedPort } from './adopted-connections.js';
+import { type SharedPort, SharedPortConnections } from '../auth/shared-port-connections.js';
 import { BodyReader } from './body.js';
 import { guardRequests } from './guard.js';
 import { checkHostHeader } from './host-header.js';
-import { ADOPT_EVENT, createHttpListener, isAwaitingContinue, type ListenerOptions } from './listener.js';
+import { ADMIT_EVENT, createHttpListener, isAwaitingContinue, type ListenerOptions } from './listener.js';
 import { LoopUtilization } from './loop-utilization.js';
 import { trackAllowedMethods } from './methods.js';
 import { createMetrics } from './metrics/index.js';
@@ -43,7 +43,7 @@ import { WITHOUT_SCHEMAS } from './without-schemas.js';
 
 export interface HttpServerOptions extends ListenerOptions {
   readonly node: NodeServer;
-  /** `host:port`; port 0 takes a free one. Without it, the server has only the connections that it adopts. */
+  /** `host:port`; port 0 takes a free one. Without it, the server has only the connections that `admit` gets. */
   readonly address?: string;
   readonly limits?: {
     readonly maxKeyBytes?: number;
@@ -65,7 +65,7 @@ export interface HttpServer {
   /** The bound `host:port`, which is empty without a listener. */
   readonly address: string;
   /** Serves a connection from `RespServerOptions.serveHttp`. */
-  adopt(socket: Socket, port: SharedPort): void;
+  admit(socket: Socket, port: SharedPort): void;
   close(): Promise<void>;
 }
 
@@ -96,7 +96,7 @@ function countRequest(
 function build(
   gateway: HttpGateway,
   options: HttpServerOptions,
-  adopted: AdoptedConnections,
+  shared: SharedPortConnections,
 ): FastifyInstance {
   const { origins = SAME_ORIGIN_ONLY, connectionLimiter } = options;
   const { access } = gateway;
@@ -155,7 +155,7 @@ function build(
   server.setNotFoundHandler(refuseUnknown);
   server.addHook('onRequest', async (request, reply) => {
     const { raw, originalUrl } = request;
-    adopted.checkHeaders(raw);
+    shared.checkHeaders(raw);
     checkHostHeader(raw);
     checkTarget(originalUrl);
     // A ping of the server (RFC 9110, 9.3.7).
@@ -163,7 +163,7 @@ function build(
     // Refused here, before the body is read.
     return request.is404 ? refuseUnknown(request, reply) : undefined;
   });
-  guardRequests(server, gateway, origins, connectionLimiter, adopted);
+  guardRequests(server, gateway, origins, connectionLimiter, shared);
   server.addHook('onSend', async (request, reply, payload) => {
     reply.header('x-content-type-options', 'nosniff');
     if (isAwaitingContinue(request.raw)) reply.header('connection', 'close');
@@ -250,8 +250,8 @@ export async function startHttpServer(options: HttpServerOptions): Promise<HttpS
   };
   // Create the overview now, so that it serves report requests from other nodes from the start.
   getOverview(gateway);
-  const adopted = new AdoptedConnections(options.node);
-  const server = build(gateway, options, adopted);
+  const shared = new SharedPortConnections(options.node);
+  const server = build(gateway, options, shared);
   const maxConnections = options.limits?.maxConnections ?? LIMITS.maxConnections;
   server.server.maxConnections = maxConnections;
   const others = await bind(server, options.address).catch(async (error: unknown) => {
@@ -259,28 +259,28 @@ export async function startHttpServer(options: HttpServerOptions): Promise<HttpS
     throw error;
   });
   const traffic = options.node.status.traffic.http;
-  const adopt = (socket: Socket, port: SharedPort): void => {
+  const admit = (socket: Socket, port: SharedPort): void => {
     if (closing.signal.aborted || !socket.writable) socket.destroy();
     else if (traffic.openConnections >= maxConnections) {
       traffic.refuse();
       refuseConnection(socket);
     } else {
       traffic.accept(socket);
-      adopted.add(socket, port);
-      server.server.emit(ADOPT_EVENT, socket);
+      shared.add(socket, port);
+      server.server.emit(ADMIT_EVENT, socket);
     }
   };
   return {
     address: options.address === undefined ? '' : boundAddress(server.server),
     // The parser must not take the handle during a read, whose rest would overtake the bytes that were put back.
-    adopt: (socket, port) => process.nextTick(adopt, socket, port),
+    admit: (socket, port) => process.nextTick(admit, socket, port),
     close: async () => {
       closing.abort();
       // Fastify closes only a server that has listened.
       if (options.address === undefined) server.server.close();
       const deadline = setTimeout(() => server.server.closeAllConnections(), CLOSE_GRACE_MS);
       try {
-        await Promise.all([server.close(), closeAll(others), adopted.awaitClosed()]);
+        await Promise.all([server.close(), closeAll(others), shared.awaitClosed()]);
       } finally {
         clearTimeout(deadline);
       }

@@ -65,7 +65,7 @@ export interface RespServerOptions {
   readonly logger?: Logger;
   /** Called for SHUTDOWN; must end the process. Default: SHUTDOWN stops the node. */
   readonly onShutdown?: () => void;
-  /** Takes the connections that turn out to speak HTTP (`HttpServer.adopt`). Without it, all are Redis clients. */
+  /** Takes the connections that turn out to speak HTTP (`HttpServer.admit`). Without it, all are Redis clients. */
   readonly serveHttp?: ((socket: Socket) => void) | undefined;
 }
 

@@ -18,8 +18,8 @@ Examples:
   $ quoin dashboard --url redis://127.0.0.1:7001 --port 8080`,
     )
     .action((options: NodeOptions & { readonly port?: number }) =>
-      withCluster(options, io, async ({ address, login }) => {
-        const relay = await startDashboardRelay(address, login, options.port ?? 0);
+      withCluster(options, io, async ({ address, login }, { clusterId }) => {
+        const relay = await startDashboardRelay(address, login, options.port ?? 0, clusterId);
         await new Promise<void>((resolve) => {
           const forget = io.onStop(() => {
             forget();

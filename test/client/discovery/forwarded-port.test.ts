@@ -17,7 +17,7 @@ const POLL = { timeout: 20_000 };
 async function serve(node: FakeNode, isShared = true) {
   const address = '127.0.0.1:0';
   const http = await startHttpServer({ node, address });
-  const serveHttp = (socket: Socket): void => http.adopt(socket, { isLocal: false });
+  const serveHttp = (socket: Socket): void => http.admit(socket, { isLocal: false });
   const resp = await startRespServer({ node, address, serveHttp: isShared ? serveHttp : undefined });
   onTestFinished(async () => void (await Promise.all([resp.close(), http.close()])));
   return { resp: resp.address, http: http.address };

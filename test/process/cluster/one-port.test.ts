@@ -1,6 +1,6 @@
 /** A cluster with TLS and users is reached through one forwarded Redis port, and none of its advertised addresses works. */
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { QUOIN, ROOT } from '../../../bench/support/checkout.js';
 import type { RunningProcess } from '../../../bench/support/processes.js';
 import { unpackRelease } from '../../../bench/support/releases.js';
@@ -149,27 +149,33 @@ test('behind HAProxy, the client and the command line outlast a killed node', { 
   expect(await run(BALANCER, 'cluster status')).toMatch(/n2 .*down/);
 });
 
-test('with a node of 0.6, the error names the missing port', { timeout }, async () => {
-  const old = unpackRelease('0.6.0', toPath('release'));
-  const configuration = site.writeFile('old.yaml', [
-    `node: { id: old, dataDir: '${toPath('old')}' }`,
-    'listen: { resp: 127.0.0.1:7101, http: 127.0.0.1:8101, grpc: 127.0.0.1:9101 }',
-  ]);
-  await site.start(SERVERS[0], process.execPath, old.program, 'start', '--config', configuration);
-  await waitFor(
-    'the old node',
-    DEADLINE_MS,
-    () => site.run(SERVERS[0], 'curl', '-f', 'http://127.0.0.1:8101/readyz'),
-    POLL_MS,
-  );
-  const listing = site.run(
-    APPLICATION_HOST,
-    process.execPath,
-    QUOIN,
-    'bucket',
-    'list',
-    '--url',
-    `127.0.0.1:${OLD_NODE}`,
-  );
-  await expect(listing).rejects.toThrow('its HTTP port (127.0.0.1:8101) is needed too');
-});
+test.each(['of 0.6', 'that serves no HTTP there'])(
+  'with a node %s, the error names the missing port',
+  { timeout },
+  async (kind) => {
+    const script = kind === 'of 0.6' ? unpackRelease('0.6.0', toPath('release')).program : QUOIN;
+    const configuration = site.writeFile('old.yaml', [
+      `node: { id: old, dataDir: '${toPath('old')}' }`,
+      'listen: { resp: 127.0.0.1:7101, http: 127.0.0.1:8101, grpc: 127.0.0.1:9101 }',
+    ]);
+    const command = [process.execPath, script, 'start', '--config', configuration];
+    const node = await site.start(SERVERS[0], 'env', 'QUOIN_HTTP_ON_RESP_PORT=false', ...command);
+    onTestFinished(() => node.stop());
+    await waitFor(
+      'the old node',
+      DEADLINE_MS,
+      () => site.run(SERVERS[0], 'curl', '-f', 'http://127.0.0.1:8101/readyz'),
+      POLL_MS,
+    );
+    const listing = site.run(
+      APPLICATION_HOST,
+      process.execPath,
+      QUOIN,
+      'bucket',
+      'list',
+      '--url',
+      `127.0.0.1:${OLD_NODE}`,
+    );
+    await expect(listing).rejects.toThrow('its HTTP port (127.0.0.1:8101) is needed too');
+  },
+);

@@ -20,14 +20,15 @@ async function rejection(url: string, ...words: readonly string[]): Promise<stri
 
 const urlsOf = (fleet: Fleet): string[] => fleet.nodes.map(({ resp }) => `redis://${resp}`);
 
-test('get, put, del and scan need the Redis port alone, and survive a dead node', async () => {
+test('commands need the Redis port alone, and survive a dead node', async () => {
   const cluster = { electionTimeout: `${ELECTION_TIMEOUT_MS}ms` };
   await withFleet({ cluster, keys: 'spread', httpHost: '127.0.0.2' }, async (fleet) => {
     const urls = urlsOf(fleet);
     // One key from each node's slots.
     const keys = ['a', 'b', 'c'];
     expect(await quoin(urls, 'put', 'a', 'before', '--ttl', '1h')).toBe('OK\n');
-    expect(await rejection(urls[0]!, 'bucket', 'list')).toMatch(/^quoin: UNREACHABLE: http:/);
+    expect(await quoin(urls.slice(0, 1), 'bucket', 'list')).toContain('default');
+    expect(await quoin(urls.slice(0, 1), 'cluster', 'status')).toContain('n3');
     await fleet.kill('n1');
     for (const key of keys) expect(await quoin(urls, 'put', key, 'after')).toBe('OK\n');
     expect(await quoin(urls.slice(2), 'get', 'a')).toBe('after\n');

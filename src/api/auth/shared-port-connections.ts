@@ -14,9 +14,9 @@ import {
   NEEDS_HTTP_PORT_HEADER,
   SHARED_PORT_HEADER,
 } from '../../base/network/shared-port.js';
-import type { Caller } from '../auth/access-control.js';
-import { LOCAL_ADMINISTRATOR } from '../auth/local-login.js';
 import type { Gateway } from '../operations/gateway.js';
+import type { Caller } from './access-control.js';
+import { LOCAL_ADMINISTRATOR } from './local-login.js';
 
 export interface SharedPort {
   /** Whether only this machine reaches the listener. */
@@ -25,7 +25,7 @@ export interface SharedPort {
 
 const CLUSTER_CHANGE = /^quoin\.(cluster|bucket)\|/;
 
-export class AdoptedConnections {
+export class SharedPortConnections {
   readonly #node: Gateway['node'];
   readonly #open = new Set<Socket>();
   /** An entry outlives its connection, since a request may still run after its client has left. */
