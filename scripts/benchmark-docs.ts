@@ -2,7 +2,6 @@
  * Writes the pages of benchmarks, their plots and the README's figures from the stored results: `npm run docs:benchmarks`. What was
  * not measured is left out. A test keeps pages and results equal.
  */
-import { createHash } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -28,13 +27,8 @@ const HOW_TO_READ = [
 const EXPERIMENTS_INTRODUCTION = [
   '# The experiments of the papers',
   '',
-  '| design | experiments |',
-  '| --- | --- |',
-  '| [Building a Practical Key-Value Store](designs.md#building-a-practical-key-value-store) | [optimizations](#optimizations), [safeguards](#the-cost-of-safeguards), [repair](#repair) |',
-  '| [A Simple Distributed Key-Value Store in Go](designs.md#a-simple-distributed-key-value-store-in-go) | [shards](#shards), [without syncs](#shards-without-syncs) |',
-  '| [TaiKV](designs.md#taikv-a-distributed-kv-store) | [the shares of a ring](../internals/ring.md#how-even-the-shares-are) |',
-  '| [SPS](designs.md#sps-an-efficient-persistent-key-value-store) | [syncing](#syncing-to-disk), [latency](#latency), [messages](../internals/mencius.md#messages) |',
-  '',
+  'Each section compares a paper with Quoin. Their machines differ, so compare ratios and trends.',
+  'Servers and clients share one machine. `±` gives the 95 % confidence interval of a mean; overlapping intervals are *within noise*.',
 ];
 
 const MEASUREMENTS_INTRODUCTION = [
@@ -45,14 +39,12 @@ const MEASUREMENTS_INTRODUCTION = [
 
 /** Returns the version, command and machine of each run that the results of the sections come from, with the names of its parts. */
 function renderSources(sections: readonly Section[], directory: string): string[] {
-  const stored = sections
-    .flatMap(({ results }) => results)
-    .flatMap((name) => {
-      const result = storedResult(name, directory);
-      return result === undefined
-        ? []
-        : { ...result, name, run: `Quoin ${result.version}, by \`${result.command}\`` };
-    });
+  const stored = [...new Set(sections.flatMap(({ results }) => results))].flatMap((name) => {
+    const result = storedResult(name, directory);
+    return result === undefined
+      ? []
+      : { ...result, name, run: `Quoin ${result.version}, by \`${result.command}\`` };
+  });
   return [...new Set(stored.map(({ machine }) => machine))].map((machine) => {
     const own = stored.filter((result) => result.machine === machine);
     const runs = [...new Set(own.map(({ run }) => run))].map((run) => {
@@ -74,36 +66,19 @@ function readFigures({ results }: Section, directory: string): Record<string, un
   return figures;
 }
 
-function computeChecksum(figures: object): string {
-  return createHash('sha256').update(JSON.stringify(figures)).digest('hex').slice(0, 8);
-}
-
-function isOutdated({ writtenFor }: Section, figures: object): boolean {
-  return writtenFor !== undefined && writtenFor !== computeChecksum(figures);
-}
-
-/** Returns what to do for each conclusion that was written for other figures than the stored ones. */
-export function listOutdatedConclusions(directory = RESULTS_DIRECTORY): string[] {
-  return [...EXPERIMENT_SECTIONS, ...MEASUREMENT_SECTIONS].flatMap((section) => {
-    const figures = readFigures(section, directory);
-    if (Object.keys(figures).length === 0 || !isOutdated(section, figures)) return [];
-    return `${section.heading}: revise its conclusion in scripts/benchmark-*.ts, and set writtenFor to '${computeChecksum(figures)}'`;
-  });
-}
-
 /** Returns the paragraphs of a section, or none if nothing of it was measured. */
 function renderSection(section: Section, directory: string): string[] {
   const { heading, method, present, conclusion = [] } = section;
   const figures = readFigures(section, directory);
   if (Object.keys(figures).length === 0) return [];
-  const { tables, plots = {} } = present(figures);
+  const { tables, plots = {}, conclusion: computed = [] } = present(figures);
   if (tables.length === 0) return [];
   return [
     `## ${heading}`,
     method.join('\n'),
     ...tables.map(renderMarkdownTable),
     ...Object.entries(plots).map(([name, { title }]) => `![${title}](../images/${name}.svg)`),
-    isOutdated(section, figures) ? '' : conclusion.join('\n'),
+    [...computed, ...conclusion].join('\n'),
   ].filter((paragraph) => paragraph !== '');
 }
 
@@ -145,7 +120,11 @@ export function renderBenchmarks(directory = RESULTS_DIRECTORY) {
   return {
     'README.md': readme.replace(README_FIGURES, () => `\n${renderReadmeFigures(directory)}\n\n`),
     'docs/benchmarks.md': renderManual(directory),
-    'docs/start/experiments.md': renderDetails(EXPERIMENTS_INTRODUCTION, EXPERIMENT_SECTIONS, directory),
+    'docs/start/experiments.md': joinParagraphs([
+      EXPERIMENTS_INTRODUCTION.join('\n'),
+      ...EXPERIMENT_SECTIONS.flatMap((section) => renderSection(section, directory)),
+      ...renderSources(EXPERIMENT_SECTIONS, directory),
+    ]),
     'docs/internals/measurements.md': renderDetails(
       MEASUREMENTS_INTRODUCTION,
       MEASUREMENT_SECTIONS,
@@ -156,12 +135,16 @@ export function renderBenchmarks(directory = RESULTS_DIRECTORY) {
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
   const parts: readonly Part[] = PARTS;
-  for (const part of parts) {
+  const ofParts = parts.map((part) => {
     const figures = storedResult(part.name)?.figures;
-    const plots = figures === undefined ? {} : (part.plots?.(figures) ?? {});
-    for (const [name, drawn] of Object.entries(plots))
+    return figures === undefined ? {} : part.plots?.(figures);
+  });
+  const ofSections = EXPERIMENT_SECTIONS.map((section) => {
+    const figures = readFigures(section, RESULTS_DIRECTORY);
+    return Object.keys(figures).length === 0 ? {} : section.present(figures).plots;
+  });
+  for (const plots of [...ofParts, ...ofSections])
+    for (const [name, drawn] of Object.entries(plots ?? {}))
       writeFileSync(join(ROOT, 'docs', 'images', `${name}.svg`), plot(drawn));
-  }
   for (const [path, page] of Object.entries(renderBenchmarks())) writeFileSync(join(ROOT, path), page);
-  for (const advice of listOutdatedConclusions()) console.warn(advice);
 }

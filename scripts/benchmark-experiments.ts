@@ -1,114 +1,122 @@
 /** The sections of `docs/start/experiments.md`: the experiments of the papers, in the order of their designs. */
-import { repair } from '../bench/compare/parts.js';
-import { disk, latency, shards, unsyncedShards } from '../bench/evaluation/evaluation.js';
-import {
-  type ComparisonFigures,
-  DIFFERENCE_RULE,
-  type Subject,
-  tabulateComparisons,
-} from '../bench/optimizations/figures.js';
+import type { Part } from '../bench/compare/part.js';
+import { repair, ringLoad } from '../bench/compare/parts.js';
+import { disk, latency, shards } from '../bench/evaluation/evaluation.js';
+import { groupScaling } from '../bench/evaluation/groups.js';
+import { testCases } from '../bench/evaluation/test-cases.js';
+import { DIFFERENCE_RULE, tabulateComparisons } from '../bench/optimizations/figures.js';
 import { optimizations, ROUND_TRIP_MS } from '../bench/optimizations/optimizations.js';
+import { summarizeRepair } from '../bench/repair/repair-tables.js';
 import { SLOW_CORE_SHARE } from '../bench/support/slow-nodes.js';
-import { describePart, type Section, type SectionText } from './benchmark-section.js';
+import {
+  compareRings,
+  compareShards,
+  concludeDisk,
+  concludeGroups,
+  concludeLatency,
+  concludeOptimizations,
+  concludeTestCases,
+} from './benchmark-papers.js';
+import type { Presentation, Section, SectionText } from './benchmark-section.js';
 
-/** Returns the section with the optimizations, or the one with the safeguards. One part measures both. */
-function describeComparisons(subject: Subject, text: SectionText): Section {
+interface ExperimentText<Row> extends SectionText {
+  /** Returns the computed conclusion, and any tables or plots that replace those of the part. */
+  readonly present: (figures: readonly Row[]) => Partial<Presentation>;
+}
+
+function describeExperiment<Row>(part: Part<readonly Row[]>, text: ExperimentText<Row>): Section {
   return {
     ...text,
-    results: [optimizations.name],
-    present: (stored) => ({
-      tables: tabulateComparisons(stored[optimizations.name] as ComparisonFigures[], subject),
-    }),
+    results: [part.name],
+    present: (stored) => {
+      const figures = stored[part.name] as Row[];
+      if (figures.length === 0) return { tables: [] };
+      return { tables: part.tables(figures), plots: part.plots?.(figures), ...text.present(figures) };
+    },
   };
 }
 
-const INTERVALS = 'The figures are means with their 95 % confidence intervals.';
+const SPS = '[SPS](designs.md#sps-an-efficient-persistent-key-value-store)';
 
 export const EXPERIMENT_SECTIONS: readonly Section[] = [
-  describeComparisons('optimization', {
+  describeExperiment(optimizations, {
     heading: 'Optimizations',
     method: [
-      'Each optimization is measured off and on, on three nodes, under a load that is limited by what it changes.',
-      `*Slow nodes* are held to ${SLOW_CORE_SHARE} of a core each, like machines of their own. *Distant nodes* have a round trip of ${ROUND_TRIP_MS} ms between them.`,
-      'The clusters of a row run side by side. Slow nodes are loaded at the same time, and the others alternately.',
+      '[Building a Practical Key-Value Store](designs.md#building-a-practical-key-value-store) is a proposal, and gives no figures.',
+      'Its section 5 plans to measure each optimization off and on, under a load that suits it.',
+      '',
+      `*Slow nodes* get ${SLOW_CORE_SHARE} of a CPU core each. *Distant nodes* have a round trip of ${ROUND_TRIP_MS} ms.`,
       ...DIFFERENCE_RULE,
     ],
-    conclusion: [
-      'Where processors are the limit, batching and reads from replicas each add about four fifths to the rate, and three groups two fifths.',
-      'A log replica needs less processor time than a data node, but does not make its group faster.',
-      'Between distant nodes, a lease saves a read all its waiting for the network. Pipelining triples the rate of large writes, and barely helps small ones.',
-      'With gossip, a write that cannot reach its replicas is rejected at once, instead of after the timeout of two seconds.',
-      'Each gain holds for a load with that limit. Where nodes share their cores and have no latency between them, it can vanish.',
-      'A log replica and lease reads must be chosen; clients choose reads from replicas with `READONLY`.',
-    ],
-    writtenFor: '36b7236c',
+    present: (figures) => ({
+      tables: tabulateComparisons(figures, 'optimization'),
+      conclusion: concludeOptimizations(figures),
+    }),
+    conclusion: ['Under other loads a gain can vanish.'],
   }),
-  describeComparisons('safeguard', {
+  describeExperiment(optimizations, {
     heading: 'The cost of safeguards',
-    method: [
-      'Safeguards are measured like [optimizations](#optimizations), each under a load that shows its cost.',
-    ],
-    conclusion: [
-      'Syncing the log adds about 0.3 ms to a write, and costs a busy node a quarter of its rate. A mirror costs about as much again.',
-      'The costs of checksums and of idle repair are within noise, and these rounds vary too much to show that of scrubbing.',
-      'Syncing, checksums and repair are on by default, and a mirror is not.',
-      'By default a node scrubs its data once a day, so it pays for scrubbing only while that round lasts.',
-    ],
-    writtenFor: '36b7236c',
+    method: ['The same proposal distrusts disks. By default Quoin has no mirror, and scrubs once a day.'],
+    present: (figures) => ({ tables: tabulateComparisons(figures, 'safeguard') }),
   }),
-  describePart(repair, {
+  describeExperiment(repair, {
     heading: 'Repair',
     method: [
-      'One of three nodes with an eventual bucket is killed, every key is written again, and the node returns with its old data.',
-      'This is measured without repair, with each kind of repair alone, and with all three.',
+      'One of three replicas of an eventual bucket is killed, every key is overwritten, and the replica returns.',
     ],
-    conclusion: [
-      'Read repair corrects only the keys that are read. Hinted handoff and anti-entropy also reach the keys that are never read.',
-    ],
+    present: (figures) => ({ tables: [summarizeRepair(figures)] }),
+    conclusion: ['Read repair corrects only the keys that are read.'],
   }),
-  describePart(shards, {
+  describeExperiment(shards, {
     heading: 'Shards',
     method: [
-      'Four nodes form a [sharded store](../operate/shards.md) without replicas. Each node is asked for any key, and forwards what it does not hold.',
-      INTERVALS,
+      '[A Simple Distributed Key-Value Store in Go](designs.md#a-simple-distributed-key-value-store-in-go) ("Benchmarks") loads four shards over HTTP.',
+      'Its BoltDB stands beside `lmdb`, and its BadgerDB, whose fsync setting it does not state, beside `rocksdb`.',
+      "Quoin's clients use the Redis protocol, at any of four nodes. The rows alternate in one run.",
     ],
-    conclusion: [
-      '256 clients get over ten times the writes and about six times the reads of one, so keep many requests in flight.',
-      'The difference between the engines is within noise in every row.',
-    ],
-    writtenFor: '83388670',
+    present: compareShards,
   }),
-  describePart(unsyncedShards, {
-    heading: 'Shards without syncs',
-    method: ['The same store has `storage.sync: never`, so a write waits for no disk.', INTERVALS],
-    conclusion: [
-      'The difference between the engines is within noise here too. [Larger stores](../reference/engines.md#measurements) tell them apart.',
-      'The machine differs from that of the table above, so the two do not show what a sync costs.',
+  describeExperiment(ringLoad, {
+    heading: 'Virtual nodes',
+    method: [
+      '[TaiKV](designs.md#taikv-a-distributed-kv-store) ("Evaluation") finds that virtual nodes even out the shares of three machines.',
+      "Its deviations are computed from its table of shares. Quoin's are [medians of many rings](../internals/ring.md#how-even-the-shares-are).",
     ],
-    writtenFor: '31d11d5d',
+    present: compareRings,
   }),
-  describePart(disk, {
+  describeExperiment(groupScaling, {
+    heading: 'Replica groups',
+    method: [
+      `${SPS} (figure 5) gets faster with more groups, up to the four that it tries. Its text gives no rates.`,
+      'Here each group has three [slow nodes](../../bench/README.md#slow-nodes), and a single group is loaded simultaneously as the baseline.',
+    ],
+    present: (figures) => ({ conclusion: concludeGroups(figures) }),
+  }),
+  describeExperiment(disk, {
     heading: 'Syncing to disk',
     method: [
-      'One group of three nodes syncs nothing, its checkpoints alone, or also its log before each reply, which is the default.',
-      INTERVALS,
+      `${SPS} (figure 6) loses little throughput to checkpoints, and much to persisting its log.`,
+      'Its text gives no rates. It turns disk writes off, whereas Quoin only skips fsync.',
     ],
+    present: (points) => ({ conclusion: concludeDisk(points) }),
     conclusion: [
-      'With Raft, syncing the log costs about a quarter of the rate, although the intervals only just separate.',
-      'All other differences in rate are within noise, including the one by which Mencius seems to gain from syncing.',
-      'This disk syncs in 0.2 ms; expect a higher cost on a slower one.',
-      'Only a synced log keeps every acknowledged write when all machines lose power.',
+      'Quoin batches writes into one fsync, which SPS could not. Expect a higher cost on a slower disk.',
     ],
-    writtenFor: 'c3589359',
   }),
-  describePart(latency, {
+  describeExperiment(latency, {
     heading: 'Latency',
-    method: ['Each client sends its next write when it has the reply to the last one.', INTERVALS],
+    method: [`In ${SPS} (figure 8), latency rises with the clients of a group. Its text gives no times.`],
+    present: (points) => ({ conclusion: concludeLatency(points) }),
     conclusion: [
-      'A single client waits about 1.5 ms for a write with Raft. More clients queue for the same two cores, so each waits longer.',
-      'Their writes share messages and syncs, which is why 256 clients wait only about 15 times as long as one.',
-      'Mencius is slower with 4 and 16 clients. In the other rows the difference is within noise.',
+      "SPS's Mencius needs about two thirds of Paxos's calls (section 6.1); [Quoin's count](../internals/mencius.md#messages) is similar.",
     ],
-    writtenFor: '99909461',
+  }),
+  describeExperiment(testCases, {
+    heading: 'Test cases',
+    method: [
+      '[In-Memory Distributed Key Value Store](designs.md#in-memory-distributed-key-value-store) gives no measurements.',
+      'Its result (section 2c) is that seven test cases pass.',
+    ],
+    present: (results) => ({ conclusion: concludeTestCases(results) }),
   }),
 ];

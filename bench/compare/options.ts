@@ -22,6 +22,7 @@ export const MEASURE_NAMES: readonly string[] = [...THROUGHPUT_MEASURES, ...PART
 /** Aliases that select several benchmarks. */
 const MEASURE_SETS: Readonly<Record<string, readonly string[]>> = {
   evaluation: EVALUATION.map(({ name }) => name),
+  experiments: ['disk', 'latency', 'shards', 'groups', 'test-cases', 'optimizations', 'repair', 'ring-load'],
   scripts: SCRIPT_MEASURES.map(({ name }) => name),
   security: ['users', 'tls'],
   // The manual shows these in `docs/benchmarks.md`.
@@ -67,6 +68,7 @@ docs/benchmarks.md is written: see bench/README.md.
   --only LIST         of: ${MEASURE_NAMES.join(',')};
                       evaluation: ${MEASURE_SETS.evaluation!.join(',')}
                       scripts: ${MEASURE_SETS.scripts!.join(',')}
+                      experiments: all that docs/start/experiments.md shows; on its own it has shorter loads
                       manual: all that docs/benchmarks.md shows; on its own it has fewer rounds and seconds
   --systems LIST      of: ${SYSTEM_NAMES.join(',')}
   --rows LIST         rows of release, of: ${RELEASE_ROW_NAMES.join(',')}
@@ -196,7 +198,7 @@ export function parseCompareOptions(args: readonly string[]): CompareOptions | u
   return {
     only: measures(values.only),
     machines,
-    loadMs: quick ? 1000 : 3000,
+    loadMs: quick ? 1000 : values.only === 'experiments' ? 2000 : 3000,
     seconds,
     checkpointSeconds: count('checkpoint-interval', seconds),
     overwrittenKeys: quick ? 10_000 : 100_000,

@@ -10,6 +10,8 @@ import { coldClients } from '../cold/cold-clients.js';
 import { deployed } from '../deployed/deployed.js';
 import { enginesTable, measureEngines } from '../engines/engines.js';
 import { EVALUATION } from '../evaluation/evaluation.js';
+import { groupScaling } from '../evaluation/groups.js';
+import { testCases } from '../evaluation/test-cases.js';
 import { failover } from '../failover/comparison.js';
 import { footprint } from '../footprint/footprint.js';
 import { growth } from '../growth/growth.js';
@@ -63,6 +65,13 @@ export const repair = part({
   tables: repairTables,
 });
 
+export const ringLoad = part({
+  name: 'ring-load',
+  measure: () => Promise.resolve(measureRingLoad()),
+  tables: ringLoadTable,
+  plots: ringPlots,
+});
+
 export const near = part({
   name: 'near',
   measure: ({ options: { rounds, clientRoundMs: clientDurationMs }, say }) =>
@@ -99,6 +108,8 @@ export const PARTS = [
   briefFootprint,
   briefScaleOut,
   ...EVALUATION,
+  groupScaling,
+  testCases,
   optimizations,
   repair,
   part({
@@ -126,12 +137,7 @@ export const PARTS = [
   }),
   memoryEngine,
   simulator,
-  part({
-    name: 'ring-load',
-    measure: () => Promise.resolve(measureRingLoad()),
-    tables: ringLoadTable,
-    plots: ringPlots,
-  }),
+  ringLoad,
   part({
     name: 'moving',
     systems: ['quoin', 'redis-cluster'],

@@ -13,13 +13,17 @@ import {
 } from '../load/machine-cluster.js';
 import { formatUrls } from '../load/machines.js';
 import { withCluster } from '../support/local-machine.js';
-import { type LineLoads, linesPlot, linesTable, measureLines, type Point } from './lines.js';
+import { type LineLoads, linesPlot, linesTable, measurePoints, type Point } from './lines.js';
+import { attemptTwice } from './repeat.js';
 
 const MEMBERS = 3;
 const MAP_NODES = 3;
 const SHARDS = 4;
 const MANY_CLIENTS = 256;
-const CLIENTS = [1, 4, 16, 64, 256] as const;
+const LATENCY_CLIENTS = [1, 4, 16, 64];
+const SHARD_CLIENTS = [1, 4, 64];
+/** The paper of the sharded store makes this many writes. The warm-up writes all keys, so reads find them. */
+const SHARD_KEYS = 1000;
 const SHARD_ENGINES = ['lmdb', 'rocksdb'] as const;
 
 const BUCKETS: Settings[string] = [
@@ -28,9 +32,9 @@ const BUCKETS: Settings[string] = [
 ];
 
 const DISK_WRITES: Readonly<Record<string, Settings[string]>> = {
-  '1 group, nothing synced': { sync: 'never', checkpointInterval: '24h' },
-  '1 group, checkpoints synced': { sync: 'never', checkpointInterval: '10s' },
-  '1 group, log synced': { checkpointInterval: '10s' },
+  'nothing synced': { sync: 'never', checkpointInterval: '24h' },
+  'checkpoints synced': { sync: 'never', checkpointInterval: '10s' },
+  'log synced': { checkpointInterval: '10s' },
 };
 
 /**
@@ -73,7 +77,7 @@ function createLoad(
   clients: number,
   options: MachinesLoad['options'],
 ): LineLoads[string] {
-  return { clients, options: { url: formatUrls(cluster.nodes), 'read-ratio': 0, ...options } };
+  return { cluster, clients, options: { url: formatUrls(cluster.nodes), 'read-ratio': 0, ...options } };
 }
 
 /** Returns write loads for both buckets. Writes to `mencius` go to every member of a group. */
@@ -82,48 +86,52 @@ const createWriteLoads = (cluster: MachineCluster, clients: number): LineLoads =
   mencius: createLoad(cluster, clients, { bucket: 'mencius', route: 'members' }),
 });
 
-const createReadWriteLoads = (cluster: MachineCluster, clients: number): LineLoads =>
+const createShardLoads = (synced: MachineCluster, unsynced: MachineCluster, clients: number): LineLoads =>
   Object.fromEntries(
     SHARD_ENGINES.flatMap((bucket) => [
-      [`${bucket} writes`, createLoad(cluster, clients, { bucket })],
-      [`${bucket} reads`, createLoad(cluster, clients, { bucket, 'read-ratio': 1 })],
+      [`${bucket} writes`, createLoad(synced, clients, { bucket, keys: SHARD_KEYS })],
+      [`${bucket} writes, no fsync`, createLoad(unsynced, clients, { bucket, keys: SHARD_KEYS })],
+      [`${bucket} reads`, createLoad(synced, clients, { bucket, keys: SHARD_KEYS, 'read-ratio': 1 })],
     ]),
   );
 
-const formatClientCount = (clients: number): string => (clients === 1 ? '1 client' : `${clients} clients`);
-
-/** Measures points on one cluster. */
-function measureOn(
-  { options: { machines, rounds, loadMs: durationMs }, say }: Run,
-  plan: (machines: number) => readonly PlannedNode[],
-  loads: (cluster: MachineCluster) => Readonly<Record<string, LineLoads>>,
+function measureByClients(
+  run: Run,
+  counts: readonly number[],
+  createLoads: (clients: number) => LineLoads,
 ): Promise<Point[]> {
-  return withCluster({ machines, plan, say }, async (cluster) => {
-    const points: Point[] = [];
-    for (const [x, lines] of Object.entries(loads(cluster))) {
-      say(`  ${x}`);
-      points.push({ x, lines: await measureLines(cluster, lines, { rounds, durationMs }) });
-    }
-    return points;
-  });
+  return measurePoints(
+    run,
+    Object.fromEntries(
+      counts.map((count) => [count === 1 ? '1 client' : `${count} clients`, createLoads(count)]),
+    ),
+  );
+}
+
+function withGroup<T>(
+  { options: { machines }, say }: Run,
+  storage: Settings[string],
+  work: (cluster: MachineCluster) => Promise<T>,
+): Promise<T> {
+  return withCluster({ machines, plan: (count) => planGroup(count, storage), say }, work);
 }
 
 export const disk: Part<Point[]> = {
   name: 'disk',
   measure: async (run) => {
     const points: Point[] = [];
+    // The clusters run one after the other, because the checkpoints of one would slow down the loads of another.
     for (const [title, storage] of Object.entries(DISK_WRITES))
-      points.push(
-        ...(await measureOn(
-          run,
-          (machines) => planGroup(machines, storage),
-          (cluster) => ({ [title]: createWriteLoads(cluster, MANY_CLIENTS) }),
-        )),
-      );
+      await attemptTwice(run, title, async () => {
+        const measured = await withGroup(run, storage, (cluster) =>
+          measurePoints(run, { [title]: createWriteLoads(cluster, MANY_CLIENTS) }),
+        );
+        points.push(...measured);
+      });
     return points;
   },
   tables: (points) => [
-    linesTable(`Writes by ${MANY_CLIENTS} clients, by what is synced`, points, ['rate', 'processor']),
+    linesTable(`Writes by ${MANY_CLIENTS} clients to one group of three`, points, ['rate', 'processor']),
   ],
   plots: (points) => ({
     'bench-disk': linesPlot('Writes a second by what is synced', 'what is synced to disk', points, 'rate'),
@@ -133,13 +141,8 @@ export const disk: Part<Point[]> = {
 export const latency: Part<Point[]> = {
   name: 'latency',
   measure: (run) =>
-    measureOn(
-      run,
-      (machines) => planGroup(machines, {}),
-      (cluster) =>
-        Object.fromEntries(
-          CLIENTS.map((clients) => [formatClientCount(clients), createWriteLoads(cluster, clients)]),
-        ),
+    withGroup(run, {}, (cluster) =>
+      measureByClients(run, LATENCY_CLIENTS, (clients) => createWriteLoads(cluster, clients)),
     ),
   tables: (points) => [
     linesTable('Mean latency of a write to one group of three, by the number of clients', points, [
@@ -151,33 +154,24 @@ export const latency: Part<Point[]> = {
   }),
 };
 
-const measureShards = (run: Run, storage: Record<string, string>): Promise<Point[]> =>
-  measureOn(
-    run,
-    (machines) => planShards(machines, storage),
-    (cluster) =>
-      Object.fromEntries(
-        CLIENTS.map((clients) => [formatClientCount(clients), createReadWriteLoads(cluster, clients)]),
-      ),
-  );
-
 export const shards: Part<Point[]> = {
   name: 'shards',
-  measure: (run) => measureShards(run, {}),
+  measure: (run) => {
+    const { machines } = run.options;
+    const toSetup = (sync: string, portOffset: number) => ({
+      machines: machines && { ...machines, basePort: machines.basePort + portOffset },
+      plan: (count: number) => planShards(count, { sync }),
+      say: run.say,
+    });
+    return withCluster(toSetup('always', 0), (synced) =>
+      withCluster(toSetup('never', SHARDS), (unsynced) =>
+        measureByClients(run, SHARD_CLIENTS, (clients) => createShardLoads(synced, unsynced, clients)),
+      ),
+    );
+  },
   tables: (points) => [
     linesTable(`Requests to a store of ${SHARDS} shards, by the number of clients`, points, ['rate']),
   ],
-  plots: (points) => ({
-    'bench-shards': linesPlot('Requests a second of a store of four shards', 'clients', points, 'rate'),
-  }),
 };
 
-export const unsyncedShards: Part<Point[]> = {
-  name: 'shards-unsynced',
-  measure: (run) => measureShards(run, { sync: 'never' }),
-  tables: (points) => [
-    linesTable(`Requests to ${SHARDS} shards that do not sync their logs`, points, ['rate']),
-  ],
-};
-
-export const EVALUATION = [disk, latency, shards, unsyncedShards] as const;
+export const EVALUATION = [disk, latency, shards] as const;

@@ -2,6 +2,7 @@
  * The common shape of the evaluation's figures: at each point (a sync setting, a number of clients, ...) several lines (a
  * replication, a kind of request) are measured in turns, several times each.
  */
+import type { Run } from '../compare/part.js';
 import type { Table } from '../compare/table.js';
 import type { LoadResult } from '../load/generator.js';
 import type { MachineCluster, MachinesLoad } from '../load/machine-cluster.js';
@@ -20,13 +21,12 @@ export interface Point {
   readonly lines: Readonly<Record<string, readonly LineSample[]>>;
 }
 
-/** The loads, keyed by the name of their line. */
-export type LineLoads = Readonly<Record<string, Pick<MachinesLoad, 'clients' | 'options'>>>;
-
-export interface Repetition {
-  readonly rounds: number;
-  readonly durationMs: number;
+interface LineLoad extends Pick<MachinesLoad, 'clients' | 'options'> {
+  readonly cluster: Pick<MachineCluster, 'nodes' | 'load'>;
 }
+
+/** The loads, keyed by the name of their line. */
+export type LineLoads = Readonly<Record<string, LineLoad>>;
 
 function toSample({ ratePerSecond, latencyMs, processorMicros = Number.NaN }: LoadResult): LineSample {
   return { ratePerSecond, meanMs: latencyMs.mean, processorMicros };
@@ -36,44 +36,44 @@ function toSample({ ratePerSecond, latencyMs, processorMicros = Number.NaN }: Lo
 const NODES_WARMED_AT_ONCE = 3;
 /** Nodes count as warm when a request still costs this share of what it cost a step before. */
 const STEADY_SHARE = 0.9;
+const MAX_WARM_UP_STEPS = 3;
 
-async function sampleLine(cluster: MachineCluster, line: string, load: MachinesLoad): Promise<LineSample> {
-  const figures = await cluster.load(load);
-  if (figures.errors > 0) throw new Error(`${line}: ${figures.errors} requests were refused`);
-  return toSample(figures);
-}
-
-/**
- * Each node compiles its code under load, which takes minutes where a dozen nodes share two processors. So the loads run until requests
- * become no cheaper, for as many steps as there are rounds at most.
- */
-async function warmUp(cluster: MachineCluster, loads: LineLoads, repetition: Repetition): Promise<void> {
-  const durationMs = repetition.durationMs * Math.ceil(cluster.nodes.length / NODES_WARMED_AT_ONCE);
+/** Each node compiles its code under load, so the loads run until requests become no cheaper. */
+async function warmUp({ options: { rounds, loadMs } }: Run, loads: LineLoads): Promise<void> {
   let microsBefore = Number.POSITIVE_INFINITY;
-  for (let step = 0; step < repetition.rounds; step++) {
+  for (let step = 0; step < Math.min(rounds, MAX_WARM_UP_STEPS); step++) {
     let micros = 0;
-    for (const [line, load] of Object.entries(loads))
-      micros += (await sampleLine(cluster, line, { ...load, durationMs })).processorMicros;
+    for (const { cluster, ...load } of Object.values(loads)) {
+      const durationMs = loadMs * Math.ceil(cluster.nodes.length / NODES_WARMED_AT_ONCE);
+      micros += toSample(await cluster.load({ ...load, durationMs })).processorMicros;
+    }
     if (micros >= microsBefore * STEADY_SHARE) return;
     microsBefore = micros;
   }
 }
 
-/** Measures all lines of one point on a running cluster, after a warm-up. */
-export async function measureLines(
-  cluster: MachineCluster,
-  loads: LineLoads,
-  repetition: Repetition,
-): Promise<Point['lines']> {
-  const { rounds, durationMs } = repetition;
-  const lines: Record<string, LineSample[]> = {};
-  await warmUp(cluster, loads, repetition);
-  for (let round = 0; round < rounds; round++)
-    for (const [line, load] of Object.entries(loads)) {
-      lines[line] ??= [];
-      lines[line].push(await sampleLine(cluster, line, { ...load, durationMs }));
-    }
-  return lines;
+/**
+ * Warms up with the last point, which must be the busiest. Each round then samples every line of every point, so a drift of the
+ * machine affects them all. A sample with failed requests, as after a leader change, is reported and left out.
+ */
+export async function measurePoints(run: Run, loads: Readonly<Record<string, LineLoads>>): Promise<Point[]> {
+  const { rounds, loadMs: durationMs } = run.options;
+  const points = Object.entries(loads).map(([x, lines]) => ({
+    x,
+    lines: Object.fromEntries(Object.keys(lines).map((line): [string, LineSample[]] => [line, []])),
+  }));
+  await warmUp(run, Object.values(loads).at(-1)!);
+  for (let round = 1; round <= rounds; round++) {
+    run.say(`  round ${round}/${rounds}`);
+    for (const { x, lines } of points)
+      for (const [line, { cluster, ...load }] of Object.entries(loads[x]!))
+        await run.attempt(`${line}, ${x}, round ${round}`, async () => {
+          const result = await cluster.load({ ...load, durationMs });
+          if (result.errors > 0) throw new Error(`${result.errors} requests failed`);
+          lines[line]!.push(toSample(result));
+        });
+  }
+  return points;
 }
 
 const QUANTITIES = {
@@ -83,8 +83,12 @@ const QUANTITIES = {
 } as const;
 export type Quantity = keyof typeof QUANTITIES;
 
-function formatEstimate({ mean, margin }: Estimate, quantity: Quantity): string {
-  const { digits } = QUANTITIES[quantity];
+/** The mean is NaN if the line has no sample at that point. */
+export const estimateLine = (point: Point | undefined, line: string, quantity: Quantity): Estimate =>
+  estimate((point?.lines[line] ?? []).map(QUANTITIES[quantity].of));
+
+export function formatEstimate({ mean, margin }: Estimate, digits: number): string {
+  if (Number.isNaN(mean)) return '–';
   const show = (value: number): string =>
     value.toLocaleString('en', { minimumFractionDigits: digits, maximumFractionDigits: digits });
   return Number.isFinite(margin) ? `${show(mean)} ± ${show(margin)}` : show(mean);
@@ -101,7 +105,7 @@ export function linesTable(title: string, points: readonly Point[], quantities: 
       ...points.map((point) => [
         point.x,
         ...columns.map(({ line, quantity }) =>
-          formatEstimate(estimate((point.lines[line] ?? []).map(QUANTITIES[quantity].of)), quantity),
+          formatEstimate(estimateLine(point, line, quantity), QUANTITIES[quantity].digits),
         ),
       ]),
     ],
@@ -115,9 +119,9 @@ export function linesPlot(title: string, x: string, points: readonly Point[], qu
     ticks: points.map((point) => point.x),
     lines: Object.keys(points[0]?.lines ?? {}).map((name) => ({
       name,
-      points: points.map((point, position) => {
-        const { mean, margin } = estimate((point.lines[name] ?? []).map(QUANTITIES[quantity].of));
-        return [position, mean, Number.isFinite(margin) ? margin : 0];
+      points: points.flatMap((point, position) => {
+        const { mean, margin } = estimateLine(point, name, quantity);
+        return Number.isNaN(mean) ? [] : [[position, mean, Number.isFinite(margin) ? margin : 0] as const];
       }),
     })),
   };

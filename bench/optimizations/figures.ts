@@ -37,7 +37,7 @@ export const DIFFERENCE_RULE = [
 
 type Verdict = 'better' | 'worse' | 'within noise' | 'unclear' | 'too few rounds';
 
-function judge({ quantity, off, on }: ComparisonFigures): Verdict {
+export function judgeComparison({ quantity, off, on }: ComparisonFigures): Verdict {
   if (Math.min(off.length, on.length) < MIN_ROUNDS) return 'too few rounds';
   const [lower, higher] = median(on) > median(off) ? [off, on] : [on, off];
   const percentApart = (median(higher) / median(lower) - 1) * 100;
@@ -79,7 +79,7 @@ export function tabulateComparisons(figures: readonly ComparisonFigures[], subje
     .filter((comparison) => comparison.subject === subject)
     .map((comparison) => {
       const { name, load, quantity, off, on } = comparison;
-      const verdict = judge(comparison);
+      const verdict = judgeComparison(comparison);
       const result =
         verdict === 'better' || verdict === 'worse' ? `${verdict}: ${formatChange(comparison)}` : verdict;
       const { unit } = QUANTITIES[quantity];

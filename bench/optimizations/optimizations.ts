@@ -4,6 +4,7 @@
  * run on links with latency.
  */
 import type { Part } from '../compare/part.js';
+import { attemptTwice } from '../evaluation/repeat.js';
 import { NO_SLOTS, type Settings } from '../load/machine-cluster.js';
 import { type AlternatingLoad, HANG_MS, sampleAlternately } from './alternating-loads.js';
 import { MIRROR_VARIABLE, type Setup } from './clusters.js';
@@ -235,7 +236,7 @@ export const optimizations: Part<ComparisonFigures[]> = {
   measure: async (run) => {
     const figures: ComparisonFigures[] = [];
     for (const experiment of EXPERIMENTS)
-      await run.attempt(experiment.name, async () => {
+      await attemptTwice(run, experiment.name, async () => {
         figures.push(...(await measureExperiment(run, experiment)));
       });
     return figures;

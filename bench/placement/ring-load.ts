@@ -74,7 +74,7 @@ function computeShares(
   return nodes.map(({ id }) => counts.get(id)! / KEYS);
 }
 
-function computeDeviation(shares: readonly number[], fair: readonly number[]): number {
+export function computeDeviation(shares: readonly number[], fair: readonly number[]): number {
   const squares = shares.reduce((sum, share, index) => sum + (share - fair[index]!) ** 2, 0);
   return Math.sqrt(squares / shares.length);
 }

@@ -11,6 +11,25 @@ function movedCell({ counters, differingBytes, bytesPerRecord }: RepairFigures):
   return `${megabytes(bytes)} (${(bytes / differingBytes).toFixed(2)})`;
 }
 
+const formatConvergence = ({ convergedMs, limitMs }: RepairFigures): string =>
+  convergedMs === null ? `never within ${limitMs / 1000} s` : String(Math.round(convergedMs));
+
+/** Returns the main columns of `repairTables`, for at least one kind of repair. */
+export function summarizeRepair(repair: readonly RepairFigures[]): Table {
+  return {
+    title: `A replica has missed ${megabytes(repair[0]!.differingBytes)}`,
+    rows: [
+      ['repaired by', 'stale after reads at r = 3', 'ms until replicas are equal', 'traffic'],
+      ...repair.map((figures) => [
+        figures.mode,
+        share(figures.staleAfterThree),
+        formatConvergence(figures),
+        megabytes(figures.counters.peerBytes),
+      ]),
+    ],
+  };
+}
+
 /** The effect of each kind of repair after a node has returned. */
 export function repairTables(repair: readonly RepairFigures[]): Table[] {
   const [first] = repair;
@@ -42,9 +61,7 @@ export function repairTables(repair: readonly RepairFigures[]): Table[] {
         ],
         ...repair.map((figures) => [
           figures.mode,
-          figures.convergedMs === null
-            ? `never within ${figures.limitMs / 1000} s`
-            : String(Math.round(figures.convergedMs)),
+          formatConvergence(figures),
           movedCell(figures),
           String(figures.counters.hintsReplayed),
           String(figures.counters.readRepairs),

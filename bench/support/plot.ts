@@ -30,6 +30,9 @@ function roundedUp(value: number): number {
   return Math.ceil(value / unit) * unit;
 }
 
+const escapeText = (text: string): string =>
+  text.replaceAll('&', '&amp;').replaceAll('<', '&lt;').replaceAll('>', '&gt;');
+
 export function plot({ title, x, ticks, lines }: Plot): string {
   const points = lines.flatMap((line) => line.points);
   const xs = [...new Set(points.map(([at]) => at))].sort((left, right) => left - right);
@@ -42,9 +45,9 @@ export function plot({ title, x, ticks, lines }: Plot): string {
       (WIDTH - LEFT - RIGHT);
   const scaleY = (value: number): number => HEIGHT - BOTTOM - (value / top) * (HEIGHT - TOP - BOTTOM);
   const text = (left: number, down: number, content: string | number, more = ''): string =>
-    `<text x="${left.toFixed(1)}" y="${down.toFixed(1)}" ${more}>${content}</text>`;
+    `<text x="${left.toFixed(1)}" y="${down.toFixed(1)}" ${more}>${escapeText(String(content))}</text>`;
   const grid = Array.from({ length: STEPS_Y + 1 }, (_, step) => {
-    const value = (top * step) / STEPS_Y;
+    const value = Number(((top * step) / STEPS_Y).toPrecision(3));
     const down = scaleY(value).toFixed(1);
     return `<path d="M${LEFT} ${down}H${WIDTH - RIGHT}" stroke="#8888" />${text(LEFT - 8, scaleY(value) + 4, value, 'text-anchor="end"')}`;
   });
@@ -77,7 +80,7 @@ export function plot({ title, x, ticks, lines }: Plot): string {
     return `<path d="M${path}" fill="none" stroke="${colour}" stroke-width="2" ${dashes} />${dots.join('')}${label}`;
   });
   return `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${WIDTH} ${HEIGHT}" font-family="sans-serif" font-size="12" fill="#888">
-<title>${title}</title>
+<title>${escapeText(title)}</title>
 ${text(LEFT, 20, title, 'font-size="14"')}
 ${text((LEFT + WIDTH - RIGHT) / 2, HEIGHT - 10, x, 'text-anchor="middle"')}
 ${[...grid, ...marks, ...curves].join('\n')}

@@ -15,7 +15,7 @@ import { plot } from '../../bench/support/plot.js';
 import { parseRedisBenchmark, redisBenchmarkArgs } from '../../bench/support/redis-benchmark.js';
 import { estimate, median, percentile } from '../../bench/support/statistics.js';
 import { checkWaitAofReply } from '../../bench/valkey/durable-writes.js';
-import { listOutdatedConclusions, renderBenchmarks } from '../../scripts/benchmark-docs.js';
+import { renderBenchmarks } from '../../scripts/benchmark-docs.js';
 import { MANUAL_SECTIONS } from '../../scripts/benchmark-manual.js';
 import { createTestDirectory } from '../support/test-directory.js';
 
@@ -156,7 +156,6 @@ describe('options of the comparison', () => {
       'disk',
       'latency',
       'shards',
-      'shards-unsynced',
     ]);
   });
 
@@ -261,7 +260,6 @@ describe('results', () => {
   test('are those of the manual and the README', () => {
     for (const [path, page] of Object.entries(renderBenchmarks()))
       expect(readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8')).toBe(page);
-    expect(listOutdatedConclusions()).toEqual([]);
   });
 
   test('fill docs/benchmarks.md without a gap, in at most 1,500 words', () => {
@@ -329,14 +327,6 @@ describe('results', () => {
     expect(page).toContain('256 clients: totals**');
     expect(page).toContain('| XADD | 600 | 800 | 0.75 |');
     expect(page).toContain('Measured on a machine:\n\n- `strings`:\n  Quoin 1.2.3, by `npm run bench`');
-  });
-
-  test('replace the conclusion that was written for other figures', () => {
-    const directory = createTestDirectory();
-    const stored = storedResult('latency')!.figures as readonly unknown[];
-    storeResults({ ...results, figures: { latency: stored.slice(1) } }, directory);
-    expect(renderBenchmarks(directory)['docs/start/experiments.md']).toContain('.svg)\n\nMeasured on');
-    expect(listOutdatedConclusions(directory)).toEqual([expect.stringContaining('Latency')]);
   });
 
   test('are stored part by part, and a later run replaces its own parts alone', () => {
@@ -456,7 +446,7 @@ describe('Debian packages', () => {
   const ETCD = 'etcd-server golang-etcd-server-dev golang-go';
   const ALL = `${ETCD} nats-server ${REDIS}`;
   const MEASURES_BY_PACKAGES = {
-    '': 'limits scale-out scale-out-brief disk latency shards shards-unsynced optimizations repair slow-replica near sqlite grpc memory simulator ring-load growth scale soak cold cold-clients restart',
+    '': 'limits scale-out scale-out-brief disk latency shards groups test-cases optimizations repair slow-replica near sqlite grpc memory simulator ring-load growth scale soak cold cold-clients restart',
     [TOOLS]:
       'set-plain get-plain set-plain-pipelined engines users tls sizes sizes-brief valkey minimal deployed tail release method',
     [REDIS]:
