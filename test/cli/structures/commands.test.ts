@@ -2,6 +2,7 @@
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { z } from 'zod';
 import { type Client, connect } from '../../../src/client/index.js';
+import { CallDispatcher } from '../../../src/client/transport/call-dispatcher.js';
 import { NetworkTransport } from '../../../src/client/transport/network-transport.js';
 import { type SingleNode, startSingleNode } from '../../support/processes/single-node.js';
 import { beforeAllWithReleasedClient } from '../../support/released-client.js';
@@ -161,11 +162,7 @@ test('the number of reads does not grow with rows and jobs', async () => {
   await bucket.setMany(range(1500).map((id) => [`queue:jobs:job:${id}`, job]));
   await bucket.sortedSet('queue:jobs:dead').addMany(range(1500).map((id) => [String(id), id]));
   const ranges = vi.spyOn(NetworkTransport.prototype, 'listEntries');
-  const spies = [
-    ranges,
-    vi.spyOn(NetworkTransport.prototype, 'call'),
-    vi.spyOn(NetworkTransport.prototype, 'runCommand'),
-  ];
+  const calls = vi.spyOn(CallDispatcher.prototype, 'run');
   onTestFinished(() => void vi.restoreAllMocks());
   for (const [line, maxReads, maxListedKeys] of [
     ['table list', 3, 400],
@@ -176,7 +173,7 @@ test('the number of reads does not grow with rows and jobs', async () => {
   ] as const) {
     vi.clearAllMocks();
     await readJson(`${line} --bucket large`);
-    const reads = spies.reduce((sum, { mock }) => sum + mock.calls.length, 0);
+    const reads = calls.mock.calls.filter(([sent]) => sent.bucket !== undefined).length;
     expect(reads, line).toBeGreaterThan(0);
     expect(reads, line).toBeLessThanOrEqual(maxReads);
     expect(

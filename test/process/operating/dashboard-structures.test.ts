@@ -1,6 +1,7 @@
 /** The dashboard's tables and queues in a real browser, on data that the client of the last release has written. */
 import type { Browser, Locator, Page } from 'playwright-core';
-import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { waitFor } from '../../../bench/support/wait.js';
 import { type Client, connect } from '../../../src/client/index.js';
 import { quoin } from '../../cli/memory-io.js';
 import {
@@ -11,7 +12,7 @@ import {
   openTickets,
 } from '../../cli/structures/help-desk.js';
 import { launchBrowser } from '../../support/processes/browser.js';
-import { Fleet, TIMEOUT_MS } from '../../support/processes/fleet.js';
+import { Fleet, QuoinProcess, TIMEOUT_MS } from '../../support/processes/fleet.js';
 import { beforeAllWithReleasedClient } from '../../support/released-client.js';
 import { requireTools } from '../../support/tools.js';
 
@@ -130,7 +131,13 @@ test('the overview leads to dead jobs, which are retried', async () => {
     'orders',
     Array.from({ length: 55 }, (_, index) => String(index)),
   );
-  await visit('overview');
+  // `quoin dashboard` serves the page below a path.
+  const relay = new QuoinProcess(['dashboard', '--url', `redis://${fleet.node('n1').resp}`]);
+  onTestFinished(async () => {
+    relay.signal('SIGTERM');
+    await relay.end();
+  });
+  await page.goto(await waitFor('its address', TIMEOUT_MS, () => /(http\S+)\n/.exec(relay.stdout)?.[1]));
   await see('55 dead jobs in bucket shop');
   await follow('orders (55)');
   await press('Next');
@@ -140,7 +147,7 @@ test('the overview leads to dead jobs, which are retried', async () => {
   await see('Retried 55 jobs.');
   expect(await openMails(bucket, 'orders').counts()).toMatchObject({ ready: 55, dead: 0 });
 
-  await follow('Overview');
+  await visit('overview');
   await follow('mails (3)');
   await press(SHOWN_TEXT);
   await see(`to ${SHOWN_TEXT}@example.com`);
