@@ -329,28 +329,23 @@ describe('a write whose answer is lost', () => {
   test.each([
     [200, 'added'],
     [403, 'OUTCOME_UNKNOWN'],
-  ])(
-    'at a load balancer keeps its sequence in a shared commit, whose retry gets %i',
-    async (status, outcome) => {
-      const sequences: unknown[] = [];
-      const balancer = await fakeHttp(({ method, headers }, response) => {
-        if (method === 'GET') response.end('{"keys":"together","ttlMs":0,"linearizable":true}');
-        else if (sequences.push(headers['quoin-sequence']) === 2) response.writeHead(502).end('<html>');
-        else if (sequences.length === 3 && status === 403) problem(response, status, 'NOT_PERMITTED');
-        else response.end('{"results":[{}]}');
-      });
-      const queue = client([balancer], { attemptTimeoutMs: 120_000 }).bucket().queue('q', z.int());
-      await queue.add(0);
-      const adding = [1, 2].map((value) =>
-        queue.add(value).then(
-          () => 'added',
-          ({ code }: QuoinError) => code,
-        ),
-      );
-      expect(await Promise.all(adding)).toEqual([outcome, outcome]);
-      expect(sequences).toEqual(['1', '2', '2']);
-    },
-  );
+  ])('at a load balancer keeps its sequence in a commit, whose retry gets %i', async (status, outcome) => {
+    const sequences: unknown[] = [];
+    const balancer = await fakeHttp(({ method, headers }, response) => {
+      if (method === 'GET') response.end('{"keys":"together","ttlMs":0,"linearizable":true}');
+      else if (sequences.push(headers['quoin-sequence']) === 2) response.writeHead(502).end('<html>');
+      else if (sequences.length === 3 && status === 403) problem(response, status, 'NOT_PERMITTED');
+      else response.end('{"results":[{}]}');
+    });
+    const queue = client([balancer], { attemptTimeoutMs: 120_000 }).bucket().queue('q', z.int());
+    await queue.add(0);
+    const adding = queue.add(1).then(
+      () => 'added',
+      ({ code }: QuoinError) => code,
+    );
+    expect(await adding).toBe(outcome);
+    expect(sequences).toEqual(['1', '2', '2']);
+  });
 
   test.each(['set', 'delete'] as const)(
     'by a %s in an eventual bucket is not sent again if no node reports the time',

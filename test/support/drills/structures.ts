@@ -12,9 +12,10 @@ import type { Context, Workload } from './workload.js';
 type StructureContext = Pick<Context, 'fleet' | 'nodes' | 'client' | 'linearizable' | 'loops'> &
   Partial<Pick<Context, 'login'>>;
 
-const User = z.object({ id: z.int(), email: z.string(), round: z.int() });
+const User = z.object({ id: z.int(), email: z.string(), round: z.int(), visits: z.int().default(0) });
 const WRITERS = [0, 1];
 const EMAILS = 3;
+const VISITS = [1, 2, 3, 4];
 const JOB_POLICY = { attempts: 1000, backoffMs: 100, leaseMs: 3000 };
 
 /** This worker takes one job, and tries to complete it when it gets input. */
@@ -62,7 +63,7 @@ async function startWorkerProcess({ nodes, login, linearizable: bucket }: Struct
 }
 
 export const STRUCTURES: Readonly<Record<string, (context: StructureContext) => ReturnType<Workload>>> = {
-  /** In each round the rows compete for one unique value. The table must be what the replies have said. */
+  /** In each round the rows compete for one unique value, and updates for its row. The table must be what the replies have said. */
   async table(context) {
     const bucket = await findBucket(context);
     if (bucket === undefined) return undefined;
@@ -77,10 +78,10 @@ export const STRUCTURES: Readonly<Record<string, (context: StructureContext) => 
       const email = `email${round % EMAILS}`;
       const id = round % WRITERS.length;
       if (round % 5 === 0) expect(await users.delete(id)).toBe(acknowledged.delete(id));
-      const write = async (row: z.output<typeof User>): Promise<void> => {
+      const write = async (row: z.input<typeof User>): Promise<void> => {
         try {
-          await users.set(row);
-          acknowledged.set(row.id, row);
+          await (acknowledged.has(row.id) ? users.set(row) : users.insert(row));
+          acknowledged.set(row.id, User.parse(row));
         } catch (error) {
           if (!hasErrorCode(error, 'CONDITION_FAILED')) throw error;
         }
@@ -88,6 +89,15 @@ export const STRUCTURES: Readonly<Record<string, (context: StructureContext) => 
       await Promise.all(WRITERS.map((offset) => write({ id: (id + offset) % WRITERS.length, email, round })));
       const owners = [...acknowledged.values()].filter((row) => row.email === email);
       expect(owners).toEqual([await users.index('byEmail').get(email)]);
+      const owner = owners[0]!;
+      const visit = async () =>
+        (await users.update(owner.id, (row) => ({ ...row, visits: row.visits + 1 })))!.visits - owner.visits;
+      expect((await Promise.all(VISITS.map(visit))).sort((one, other) => one - other)).toEqual(VISITS);
+      owner.visits += VISITS.length;
+      const rows = await (round % 2 === 0
+        ? listValues(users.index('byRound').entries())
+        : bucket.transaction((tx) => listValues(tx.table(users).index('byRound').entries())));
+      expect(new Set(rows)).toEqual(new Set(acknowledged.values()));
     });
     return async () => {
       const views = await bucket.transaction((tx) => {
