@@ -55,7 +55,9 @@ function decodePart(text: string): Scalar {
 }
 
 export function encodeTuple(parts: readonly unknown[]): string {
-  return Array.from(parts, encodePart).join('');
+  let text = '';
+  for (const part of parts) text += encodePart(part);
+  return text;
 }
 
 export function decodeTuple(text: string): Scalar[] {

@@ -16,9 +16,29 @@ export interface KeyReservation {
   release(isOutage?: boolean): void;
 }
 
+const GRANTED = Promise.resolve();
+
+/** Nearly every commit takes this path, which needs only one promise. */
+function startUncontended(onEnd: () => void): KeyReservation {
+  let end: ((isOutage: boolean) => void) | undefined;
+  const ended = new Promise<boolean>((resolve) => {
+    end = resolve;
+  });
+  const release = (isOutage = false): void => {
+    if (end === undefined) return;
+    end(isOutage);
+    end = undefined;
+    cancelTimer();
+    onEnd();
+  };
+  const cancelTimer = startRealTimer(LIMITS.maxReservationMs, release);
+  return { granted: GRANTED, ended, release };
+}
+
 /** `earlier` are the ends of the reservations that this one waits for. */
-export function startReservation(earlier: Iterable<Promise<boolean>>, onEnd: () => void): KeyReservation {
-  const granted = Promise.all(earlier);
+export function startReservation(earlier: readonly Promise<boolean>[], onEnd: () => void): KeyReservation {
+  if (earlier.length === 0) return startUncontended(onEnd);
+  const granted = Promise.all(new Set(earlier));
   let release: KeyReservation['release'] = () => {};
   const released = new Promise<boolean>((resolve) => {
     release = (isOutage = false) => resolve(isOutage);
@@ -42,7 +62,7 @@ export class ConflictQueue {
   }
 
   reserve(keys: readonly string[]): KeyReservation {
-    const earlier = new Set(keys.flatMap((key) => this.#tails.get(key) ?? []));
+    const earlier = keys.map((key) => this.#tails.get(key)).filter((tail) => tail !== undefined);
     const reservation: KeyReservation = startReservation(earlier, () => {
       for (const key of keys) if (this.#tails.get(key) === reservation.ended) this.#tails.delete(key);
     });

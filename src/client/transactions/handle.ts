@@ -26,7 +26,7 @@ import {
   openBufferedCollection,
 } from './collections.js';
 import { readTransactionRange } from './ranges.js';
-import { joinStructure, TRANSACTION_BUFFERS } from './structures.js';
+import { joinStructure, TRANSACTION_BUFFER } from './structures.js';
 import type {
   JsonTransaction,
   Transaction,
@@ -114,7 +114,6 @@ function createHandle<Input, Output>(
 }
 
 export function createTransactionHandle(buffer: TransactionBuffer): Transaction {
-  const tx = createHandle(buffer, BYTES);
-  TRANSACTION_BUFFERS.set(tx, buffer);
-  return tx;
+  // The property is not enumerable, so that logging `tx` does not print the client with its login.
+  return Object.defineProperty(createHandle(buffer, BYTES), TRANSACTION_BUFFER, { value: buffer });
 }

@@ -14,8 +14,10 @@ export interface StructureBucket extends Bucket, CollectionCommandRunner {
 
 /** The method with which a structure returns its handle for one run of a transaction. */
 export const JOIN_TRANSACTION = Symbol('join a transaction');
-/** The buffer behind each `tx`. */
-export const TRANSACTION_BUFFERS = new WeakMap<Transaction, TransactionBuffer>();
+/** The property of a `tx` that holds its buffer. A `WeakMap` would keep each run alive until a full garbage collection. */
+export const TRANSACTION_BUFFER = Symbol('buffer');
+
+type BufferedTransaction = Transaction & { [TRANSACTION_BUFFER]?: TransactionBuffer };
 
 interface Structure<Handle> {
   readonly bucketName: string;
@@ -67,8 +69,8 @@ export function transactOnBuffer<Result>(
   { signal, token }: ChangeOptions = {},
 ): Promise<Result> {
   return bucket.transaction(
-    (tx) => {
-      const buffer = TRANSACTION_BUFFERS.get(tx);
+    (tx: BufferedTransaction) => {
+      const buffer = tx[TRANSACTION_BUFFER];
       invariant(buffer !== undefined, 'each transaction has a buffer');
       return work(buffer, tx);
     },

@@ -9,8 +9,10 @@
  * follows the format byte with the fencing token (varint) that must hold its lock (`locks.ts`), and then continues as format 2.
  * All keys, including watched ones, are in one slot.
  */
+
 import { ByteReader, ByteWriter, DecodeError } from '../../base/encoding/bytes.js';
 import type { KeyMapping } from '../../base/key-mapping.js';
+import { LIMITS } from '../../base/limits.js';
 import { ErrorReply } from '../../keyspace/reply.js';
 import type { CommandDefinition } from '../definition.js';
 
@@ -118,10 +120,16 @@ function readCount(reader: ByteReader): number {
   return count;
 }
 
+/** A request passes several checks in a row that each need its commands. Arguments never change, and only a small one is kept. */
+let lastParsed: { readonly bytes: Buffer; readonly transaction: DecodedTransaction } | undefined;
+
 /** `decodeTransaction` for the argument of a command: invalid bytes result in an error reply. */
 export function parseTransaction(bytes: Buffer): DecodedTransaction | ErrorReply {
+  if (lastParsed?.bytes === bytes) return lastParsed.transaction;
   try {
-    return decodeTransaction(bytes);
+    const transaction = decodeTransaction(bytes);
+    if (bytes.buffer.byteLength <= LIMITS.maxSmallRequestBytes) lastParsed = { bytes, transaction };
+    return transaction;
   } catch (error) {
     if (error instanceof DecodeError) return ErrorReply.of('WRONG_ARGUMENTS', 'malformed transaction');
     throw error;
