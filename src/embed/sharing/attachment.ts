@@ -206,7 +206,7 @@ export class Attachment {
   async #startNode(lock: DirectoryLock): Promise<EmbeddedNode> {
     try {
       const node = await this.#options.start();
-      void node.ended.then(() => lock.release());
+      node.ended.then(() => lock.release()).catch((error: unknown) => warn(asError(error).message));
       return node;
     } catch (error) {
       lock.release();

@@ -44,7 +44,8 @@ export async function openSharedStore(
   const timeoutMs = resolveTimeout(options.timeoutMs);
   const attachment = await Attachment.open({ ...options, directory, timeoutMs, isTool: false });
   const { node } = attachment;
-  return node === undefined
-    ? createAttachedStore(attachment, timeoutMs)
-    : createDirectoryStore({ node, release: () => attachment.close() }, security);
+  if (node === undefined) return createAttachedStore(attachment, timeoutMs);
+  // This store ends with its node, and must not keep the process alive after a failure.
+  void node.ended.then(() => attachment.close());
+  return createDirectoryStore({ node, release: () => attachment.close() }, security);
 }

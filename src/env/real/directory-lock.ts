@@ -198,8 +198,11 @@ export function lockDirectory(directory: string, mark?: typeof SHARED_MARK): Dir
     const file = takeLockFile(directory, true, mark);
     return {
       release: () => {
-        file.release();
-        kernelLock.release();
+        try {
+          file.release();
+        } finally {
+          kernelLock.release();
+        }
       },
     };
   } catch (error) {
