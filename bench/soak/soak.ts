@@ -108,9 +108,8 @@ async function measureSoak(run: Run, cluster: QuoinCluster, directory: string): 
   };
   const nodes = cluster.nodes.map(({ resp }) => `rediss://${resp}`);
   const tls = { ca: readFileSync(join(directory, 'ca.crt')) };
-  const workload = await startSoakWorkload({ nodes, tls, ...localLogin(directory) }, (error) =>
-    record(0, error),
-  );
+  const { username = '', password = '' } = localLogin(directory);
+  const workload = await startSoakWorkload({ nodes, tls, username, password }, (error) => record(0, error));
   const endLoad = startSteadyLoad(workload, OPERATIONS_PER_SECOND, record);
   const startedMs = performance.now();
   const count = Math.min(MAX_SAMPLES, Math.ceil(soakMs / MIN_SAMPLE_MS));
