@@ -53,7 +53,7 @@ export class JobWorker<Value> implements QueueWorker {
   readonly #deliveries: JobDeliveries;
   /** The running jobs, by the ids of their entries. */
   readonly #running = new Map<string, JobExecution<Value>>();
-  /** A suspect has waited for these jobs in vain. Later ones do not, or a job that awaits many would wait a lease for each. */
+  /** These jobs have outlasted the wait of a suspect. Later ones skip them, or a job that awaits many would wait a lease for each. */
   readonly #longRunning = new WeakSet<JobExecution<Value>>();
   /** Aborted when the worker takes no more jobs. */
   readonly #stopping = new AbortController();
