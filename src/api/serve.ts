@@ -192,7 +192,10 @@ export async function serveNode(
             connectionLimiter,
           });
       } catch (error) {
-        logger.error({ reason: asError(error).message }, 'gRPC clients cannot be served');
+        logger.error(
+          { reason: asError(error).message },
+          'gRPC clients cannot be served: fix the reported cause, then restart the node',
+        );
         throw error;
       }
     },
@@ -333,7 +336,10 @@ export async function serveNode(
           if (ignored.length > 0) logger.warn({ users: ignored }, USERS_IGNORED);
         },
         (error: unknown) =>
-          logger.warn({ reason: asError(error).message }, 'security.users could not be checked'),
+          logger.warn(
+            { reason: asError(error).message },
+            'security.users could not be checked; the stored users still apply: see `quoin user list`',
+          ),
       );
     });
     const { slack } = configuration;

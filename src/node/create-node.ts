@@ -51,20 +51,26 @@ export async function createNode(
       } catch (cause) {
         // If the marker cannot be written, the next start may still detect the damage itself.
         const reason = asError(cause).message;
-        dependencies.logger.warn({ reason }, 'it cannot be noted that the disk store is damaged');
+        dependencies.logger.warn(
+          { reason },
+          'the disk store could not be marked as damaged, so the next start may not rebuild it: check the disk',
+        );
       }
       dependencies.onFailed?.(error);
     },
   };
   const rebuild = async (store: string): Promise<void> => {
-    dependencies.logger.warn({ directory: store }, 'the disk store is damaged and is rebuilt');
+    dependencies.logger.warn(
+      { directory: store },
+      'the disk store is damaged and is rebuilt from its readable records: check the disk for faults',
+    );
     // The marker is written first, so that after a crash the next start does not use an incomplete store.
     disk.replace(marker, Buffer.from('being rebuilt\n'));
     const report = await rebuildDiskStore(store, readLevel(disk, configuration.node.dataDir));
     disk.remove(marker);
     dependencies.logger.warn(
       { ...report },
-      'the disk store has been rebuilt; what it lacks comes from other nodes',
+      'the disk store has been rebuilt; missing records are fetched from other replicas, if there are any',
     );
   };
   try {
@@ -116,7 +122,7 @@ async function openNode(
       dependencies.removeDiskStore?.();
       dependencies.logger.warn(
         { directory, copied },
-        'this was a copy of another node and is a directory of its own now; its keys come from that node as they are there',
+        'this copy of another node now has its own identity, and fetches the current keys from that node; no action is needed',
       );
     }
     if (mirrorDir !== undefined)
@@ -217,7 +223,7 @@ async function openNode(
     if (starts.isInDoubt)
       dependencies.logger.warn(
         {},
-        'the machine has restarted, and the latest writes may not have been synced: the other nodes are asked for them',
+        'the machine has restarted, and the latest writes may not have been synced: fetching them from the other nodes; start any that are down',
       );
     const hasLostNotes = hasUnrecordedDoubts(host);
     await engines.recover({ mayDefer: !hasLostNotes });
@@ -277,7 +283,7 @@ async function openNode(
     if (!(error instanceof LogAbandonedError)) throw error;
     dependencies.logger.warn(
       { directory },
-      'the log cannot be repaired while members of its groups are away: the node starts without data, and the others give it everything back',
+      'the log cannot be repaired while members of its groups are down: the node starts without data, and needs a full resync; start those members',
     );
     return await openNode(configuration, dependencies, undefined);
   }
@@ -287,7 +293,10 @@ async function openNode(
 function protectStores({ env, logger }: NodeDependencies, directories: readonly string[]): void {
   for (const directory of directories)
     for (const { message } of env.disk.protectFiles?.(directory) ?? [])
-      logger.warn({ reason: message }, 'other users of this machine may be able to read the stored values');
+      logger.warn(
+        { reason: message },
+        'other users of this machine may be able to read the stored values: restrict the data directory and any mirror with chmod 700',
+      );
 }
 
 function describe(configuration: NodeConfiguration, identity: Identity, release: Release): NodeDescription {

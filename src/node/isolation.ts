@@ -132,7 +132,10 @@ export class IsolationMonitor {
     if (lostBefore > 0 && !this.hasLostLogs)
       logger.info({}, 'the node reaches a majority of all groups again');
     else if (lostBefore === 0 && this.hasLostLogs)
-      logger.warn({ logs: [...this.#lostLogs] }, 'the node reaches no majority of a group');
+      logger.warn(
+        { logs: [...this.#lostLogs] },
+        'the node reaches no majority of a group, and cannot serve its keys: start the nodes that are down, or check the network',
+      );
   }
 
   #listOwners(map: ClusterMap): readonly GroupDescription[] {

@@ -337,7 +337,7 @@ export class NodeLifecycle implements Ticked, LifecycleControl {
     if (missing.length > 0)
       this.#logger.warn(
         { buckets: missing },
-        'the cluster does not have all buckets of the configuration, from which they are made only when a cluster forms: use `quoin bucket create`, or take them out of the configuration',
+        'the cluster does not have all buckets of the configuration, which creates them only in a new cluster: use `quoin bucket create`, or remove them from the configuration',
       );
   }
 
@@ -360,7 +360,10 @@ export class NodeLifecycle implements Ticked, LifecycleControl {
     checkpointer.stop();
     await peers.close();
     if (clean && !(await checkpointer.finish(LIMITS.stopCheckpointMs)))
-      this.#logger.warn({}, 'the last checkpoint is not complete, so the next start takes longer');
+      this.#logger.warn(
+        {},
+        'the last checkpoint is not complete, so the next start takes longer; no data is lost',
+      );
     await this.parts.epochs.close();
     await this.#resources.files.close();
     await mirror?.stop();
@@ -381,7 +384,7 @@ export class NodeLifecycle implements Ticked, LifecycleControl {
     if (this.#opened) {
       this.#logger.error(
         { error: error.message, code: error instanceof QuoinError ? error.code : 'INTERNAL' },
-        'the node has failed and acknowledges nothing any more',
+        'the node has failed and stopped serving: look up the code in docs/reference/errors.md, then restart it',
       );
     }
     this.parts.driver.stop();

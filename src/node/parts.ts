@@ -366,7 +366,10 @@ export class NodeParts {
       intervalMs: storage.scrubIntervalMs,
       collections: new CollectionScrubber(this),
       onDamaged: (table, slot, error, isLost) => {
-        logger.error({ table, slot, error: error.message }, 'a slot is damaged on the disk');
+        logger.error(
+          { table, slot, error: error.message },
+          'a slot is damaged on the disk, and reads of it may fail until it is repaired: check the disk for faults',
+        );
         const bucketId = parseBucketId(table);
         if (isLost && bucketId !== undefined) this.logs.repairSlot(bucketId, slot);
       },

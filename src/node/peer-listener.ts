@@ -137,7 +137,7 @@ export class PeerListener implements PeerHandlers {
       if (hello.node.id === self.id && hello.node.incarnation === self.incarnation) {
         logger.warn(
           { address: hello.node.grpc },
-          'a second process has the id and the data of this node; it is refused',
+          'a second process has the id and the data of this node; it is refused: stop the duplicate',
         );
       }
     }
@@ -202,7 +202,10 @@ export class PeerListener implements PeerHandlers {
   onPeerDead(peer: NodeId, isReplaced: boolean): void {
     this.#lifecycle.noteActivity();
     this.#guard(() => {
-      this.#options.logger.warn({ peer }, 'peer is gone');
+      this.#options.logger.warn(
+        { peer },
+        'peer is gone: its process has ended; start it again, unless it has restarted or was removed',
+      );
       this.#parts.membership.peerDead(peer, isReplaced);
       for (const runtime of this.#parts.runtimes) runtime.peerDead(peer);
     });
@@ -221,14 +224,20 @@ export class PeerListener implements PeerHandlers {
   }
 
   onPeerUnreached(peer: NodeId, problem: string): void {
-    this.#options.logger.warn({ peer, problem }, 'peer is not reached');
+    this.#options.logger.warn(
+      { peer, problem },
+      'peer is not reached: check that it runs, and that its gRPC port is reachable from here',
+    );
   }
 
   onDetour(peer: NodeId, relay: NodeId | undefined): void {
     const { logger } = this.#options;
     if (relay === undefined) logger.info({ peer }, 'peer is no longer reached through another node');
     else
-      logger.warn({ peer, relay }, 'the link to this peer does not work: it is reached through another node');
+      logger.warn(
+        { peer, relay },
+        'the link to this peer does not work: it is reached through another node, which adds latency; check the network',
+      );
   }
 
   onPeerMoved(peer: NodeId, address: string, mapAddress: string): void {
@@ -241,7 +250,7 @@ export class PeerListener implements PeerHandlers {
   onRivalRefused(peer: NodeId, address: string | undefined): void {
     this.#options.logger.warn(
       { peer, address },
-      'a second process with the id and the data of this peer was refused: the first one lives',
+      'a second process with the id and the data of this peer was refused, because the first still runs: stop the duplicate',
     );
   }
 
@@ -252,7 +261,7 @@ export class PeerListener implements PeerHandlers {
     this.#impostors.add(impostor);
     this.#options.logger.error(
       { peer: node, host },
-      'a process that claims to be this node was refused: its certificate does not name it',
+      'a process that claims to be this peer was refused: its certificate does not name it; check security.tls.cert on that host',
     );
   }
 
@@ -267,7 +276,7 @@ export class PeerListener implements PeerHandlers {
   onPulseFailure({ message }: Error): void {
     this.#options.logger.warn(
       { error: message },
-      'the pulse thread does not run: a long command or script on this node can cause an election',
+      'the pulse thread does not run: a long command or script on this node can cause an election; fix the reported cause, then restart the node',
     );
   }
 

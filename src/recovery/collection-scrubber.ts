@@ -69,16 +69,23 @@ export class CollectionScrubber {
     if (level.inUse < getLevel(RECOUNT)) {
       logger.warn(
         fields,
-        'a collection disagrees with its elements; it is corrected once the cluster uses level 2',
+        'the metadata of a collection disagrees with its elements; it is corrected once the cluster uses level 2',
       );
       return;
     }
     this.#inFlight++;
     const finish = (reply: Reply): void => {
       this.#inFlight--;
-      if (reply === 1) logger.warn(fields, 'a collection disagreed with its elements, and was corrected');
+      if (reply === 1)
+        logger.warn(
+          fields,
+          'the metadata of a collection disagreed with its elements, and was corrected; no action is needed',
+        );
       else if (reply !== 0)
-        logger.warn(fields, 'a collection disagrees with its elements; the next round tries again');
+        logger.warn(
+          fields,
+          'the metadata of a collection disagrees with its elements; the next scrub retries the repair',
+        );
     };
     // A restore by an earlier version writes the metadata of a collection before its elements.
     this.#submit(bucket, EXISTS, Buffer.from(RESTORE_MARK_KEY), (isRestoring) => {

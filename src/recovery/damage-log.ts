@@ -35,21 +35,21 @@ export class DamageLog implements DivergenceListener {
     this.discardedWrites += writes;
     this.#logger.error(
       { group, writes, isEstimate },
-      'acknowledged writes are discarded, because the new primary lacks them',
+      'acknowledged writes are discarded, because the new primary lacks them: the application must repeat them',
     );
   }
 
   wrongSlots(group: number, slots: readonly number[]): void {
     this.#logger.error(
       { group, count: slots.length, slots: slots.slice(0, SHOWN_SLOTS) },
-      'slots differ from what most replicas hold, and are copied from these',
+      'slots differ from the majority of replicas, and are repaired from it: check the disk and memory of this machine',
     );
   }
 
   undecidedSlots(group: number, slots: readonly number[]): void {
     this.#logger.error(
       { group, count: slots.length, slots: slots.slice(0, SHOWN_SLOTS) },
-      'replicas hold different keys in these slots, and no majority agrees: nothing is changed',
+      'replicas hold different keys in these slots, and no majority agrees: write or delete the keys that the leader logs',
     );
   }
 

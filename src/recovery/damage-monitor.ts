@@ -81,7 +81,7 @@ export class DamageMonitor {
     this.#nextCheckMs = nowMs + REPORT_MS;
     this.#options.logger.warn(
       { directory: this.#options.directory, records: Math.max(0, records), slots: Math.max(0, slots) },
-      'damaged data on this disk has been repaired: the disk may be failing',
+      'damaged data on this disk has been repaired: the disk may be failing, so check or replace it',
     );
   }
 }

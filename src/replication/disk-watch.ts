@@ -33,7 +33,11 @@ export class DiskWatch {
       this.#checkpointer.stalledMs > CHECKPOINT_HANG_ELECTION_TIMEOUTS * this.#electionTimeoutMs;
     if (hangs === this.hangs) return;
     this.hangs = hangs;
-    if (hangs) this.#logger.warn({}, 'the disk hangs: other nodes lead until it writes again');
+    if (hangs)
+      this.#logger.warn(
+        {},
+        'the disk hangs: other nodes lead until it writes again; check its fsync latency',
+      );
     else this.#logger.info({}, 'the disk writes again');
   }
 }

@@ -102,7 +102,7 @@ export function decodeGroupNote(group: number, bytes: Buffer): GroupNote {
     if (!(error instanceof DecodeError)) throw error;
     throw new QuoinError(
       'CHECKPOINT_DAMAGED',
-      `the note of group ${group} cannot be read: ${error.message}`,
+      `the checkpoint metadata of group ${group} cannot be read: ${error.message}`,
       { cause: error },
     );
   }

@@ -146,7 +146,7 @@ export class ScriptWatch {
   block(hash: string, bucketId: number): void {
     this.#logger.error(
       { script: hash },
-      'a script did not stop at its time limit; it is rejected for a minute',
+      'a script did not stop at its time limit; it is rejected for a minute: do less work in each call',
     );
     this.#blocked.add(hash, bucketId);
   }
@@ -166,16 +166,21 @@ export class ScriptWatch {
   ): void {
     const fields = { script: hash, bucket, durationMs: Math.round(elapsedMs) };
     if (!hasExpired || hasTooManyRecords) {
-      if (elapsedMs >= LOGGED_FROM_MS) this.#logger.warn(fields, 'a slow script has blocked this node');
+      if (elapsedMs >= LOGGED_FROM_MS)
+        this.#logger.warn(fields, 'a slow script has blocked this node: do less work in each call');
       return;
     }
     if (this.#timedOut.has(hash, bucketId)) {
       this.#restricted.add(hash, bucketId);
       this.#logger.warn(
         fields,
-        'a script was ended at its time limit again; its slow runs are rejected for a minute',
+        'a script was ended at its time limit again; its slow runs are rejected for a minute: do less work in each call',
       );
-    } else this.#logger.warn(fields, 'a script was ended at its time limit');
+    } else
+      this.#logger.warn(
+        fields,
+        'a script was ended at its time limit, without effect: do less work in each call, or raise limits.scriptTimeout',
+      );
     this.#timedOut.add(hash, bucketId);
   }
 }

@@ -71,7 +71,10 @@ export class CertificateMaintenance {
     try {
       await renew();
     } catch (error) {
-      logger.warn({ reason: asError(error).message }, 'the certificate could not be renewed yet');
+      logger.warn(
+        { reason: asError(error).message },
+        'the certificate could not be renewed yet, and will expire unless a retry succeeds: check that the node with the CA runs',
+      );
     }
     if (Date.now() - this.#loggedAtMs < DAY_MS) return;
     this.#loggedAtMs = Date.now();

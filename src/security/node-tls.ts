@@ -197,7 +197,7 @@ export class NodeTls implements ConnectionSecurity, PeerSecurity {
     } catch (error) {
       logger.error(
         { reason: asError(error).message },
-        'the new certificate cannot be used, and the previous one stays',
+        'the new certificate cannot be used, and the previous one stays: correct the files of security.tls',
       );
       return false;
     }
@@ -256,7 +256,10 @@ export class NodeTls implements ConnectionSecurity, PeerSecurity {
       this.#plainUntilMs.set(address, performance.now() + PLAIN_MS);
     // The dialling side already reports that the address does not answer or that the connection has closed.
     else if (!isSystemError(error))
-      this.#throttledLogger.warn({ address, reason: error.message }, 'no encrypted connection to this node');
+      this.#throttledLogger.warn(
+        { address, reason: error.message },
+        'the TLS connection to a peer has failed: check security.tls on both nodes',
+      );
   }
 
   isNode(socket: Socket): boolean {
@@ -315,6 +318,9 @@ export class NodeTls implements ConnectionSecurity, PeerSecurity {
   }
 
   #refused({ remoteAddress: from }: Socket, reason: string): void {
-    this.#throttledLogger.warn({ from, reason }, 'a connection was refused');
+    this.#throttledLogger.warn(
+      { from, reason },
+      'a connection was refused: check the TLS settings of that client or peer',
+    );
   }
 }

@@ -83,7 +83,7 @@ function readManifest(disk: Disk, path: string): StoredManifest {
   if (typeof format === 'number' && format > FORMAT)
     throw new QuoinError('LOG_TOO_NEW', `${path} has format ${format}; this version knows ${FORMAT}`);
   if (typeof newestSegment !== 'number' || !Number.isInteger(newestSegment) || newestSegment < 1)
-    throw new QuoinError('LOG_DAMAGED', `${path} does not say how far the log has come`, {
+    throw new QuoinError('LOG_DAMAGED', `${path} is not a valid manifest of the log`, {
       remedy: FILE_REMEDY,
     });
   return { newestSegment, isSealed: unsealed?.isSealed === true };

@@ -14,7 +14,7 @@ describe('a cluster', () => {
     expect(first.status.state()).toEqual({
       phase: 'starting',
       reason:
-        'waiting for node-2:9001 (nothing listens there); a majority is here, and begins without the others soon',
+        'waiting for node-2:9001 (nothing listens there); a majority is up, and forms the cluster without the others soon',
     });
     expect(first.status.map()).toBeUndefined();
     // The cluster may have users that this node has lost with its data directory.

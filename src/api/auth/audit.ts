@@ -51,7 +51,10 @@ export class AuditLog {
       const text = visibleJson({ time: new Date().toISOString(), ...record });
       writeOwnedFile(this.#file, `${text}\n`, { flag: 'a', mode: 0o600 });
     } catch (error) {
-      this.#logger.error({ ...record, reason: asError(error).message }, 'the audit log cannot be written');
+      this.#logger.error(
+        { ...record, reason: asError(error).message },
+        'the audit log cannot be written, so only this line records the change: check the file of security.audit',
+      );
     }
   }
 }

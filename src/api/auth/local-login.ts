@@ -51,7 +51,10 @@ export class LocalLogin {
     try {
       writeSecret(this.#file, `${JSON.stringify(access)}\n`);
     } catch (error) {
-      logger.warn({ reason: asError(error).message }, 'quoin user --data-dir will not reach this node');
+      logger.warn(
+        { reason: asError(error).message },
+        'quoin user --data-dir will not reach this node: the local login could not be saved; check the data directory, then restart',
+      );
     }
   }
 

@@ -53,7 +53,7 @@ export class SlackCommands {
     const { verb, bucket } = command;
     const who = { user: caller.user, team: caller.team, channel: caller.channel, verb, bucket };
     if (!isPermitted(this.#settings.permissions, caller, verb, bucket)) {
-      this.#logger.warn(who, 'a slash command was refused');
+      this.#logger.warn(who, 'a slash command was refused: slack.permissions does not allow it');
       throw new QuoinError('NOT_PERMITTED', `sorry, you may not ${verb} in bucket '${bucket}' from here`);
     }
     checkRights(this.#gateway.access, this.#callerFor(caller), {

@@ -124,7 +124,10 @@ class CommandHandler {
       await respond({ ...message });
     } catch (error) {
       const reason = error instanceof Error ? error.message : String(error);
-      this.#logger.warn({ reason }, 'a delayed response could not be posted to Slack');
+      this.#logger.warn(
+        { reason },
+        'a delayed response could not be posted to Slack; the command may have run without its user seeing the result',
+      );
     }
   }
 

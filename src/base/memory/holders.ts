@@ -101,7 +101,7 @@ export class MemoryHolders {
     this.evictionCount++;
     this.logger.warn(
       { server, ...holder.describe(), heldBytes, reason },
-      'a client is disconnected to free memory',
+      'a client is disconnected to free memory: check that client, or raise limits.memory',
     );
   }
 

@@ -278,7 +278,10 @@ export function addStartCommand(program: Command, context: CliContext): void {
         let failure = await Promise.race([service.ended, stopRequested]);
         await service.stop();
         for (let repairs = 0; isRepairable(failure) && repairs < MAX_REPAIRS; repairs++) {
-          logger.warn({ reason: failure?.message }, 'the node starts again to repair its files');
+          logger.warn(
+            { reason: failure?.message },
+            'the node starts again to repair its files: check the disk for faults',
+          );
           const startedAtMs = performance.now();
           service = await serve();
           if (service === undefined) return;

@@ -40,7 +40,10 @@ export async function runWithRejoin(options: RejoinOptions): Promise<void> {
     try {
       if (!isMember && isReady()) recordMembership();
     } catch (error) {
-      logger.warn({ path, reason: asError(error).message }, 'the instance could not be recorded');
+      logger.warn(
+        { path, reason: asError(error).message },
+        'the instance could not be recorded, so this node may rejoin after its removal: make the path writable',
+      );
     }
   }, READY_POLL_MS).unref();
   try {

@@ -42,7 +42,10 @@ export async function superviseProcesses({
 }: ProcessesOptions): Promise<number> {
   const cores = availableParallelism();
   if (nodes.length > cores)
-    logger.warn({ processes: nodes.length, cores }, 'there are more processes than processor cores');
+    logger.warn(
+      { processes: nodes.length, cores },
+      'there are more processes than processor cores, so nodes compete for CPU: add cores, or run fewer nodes',
+    );
   const memory = { configuredBytes: memoryBytes, nodeCount: nodes.length };
   let running = nodes.length;
   let finish = (): void => undefined;
@@ -63,12 +66,19 @@ export async function superviseProcesses({
     const signal = exit?.signal ?? null;
     if (exit?.code === 0) logger.info(fields, 'a node has stopped, and is not started again');
     else if (signal === null && !node.hasServed) {
-      logger.error(fields, 'a node could not start, so all nodes stop');
+      logger.error(fields, 'a node could not start, so all nodes stop: fix the error that it has logged');
       finish();
     } else if (node.crashes.noteExit(signal)) {
-      logger.warn({ ...fields, backoffMs }, 'a node has died, and is started again');
+      logger.warn(
+        { ...fields, backoffMs },
+        'a node has died, and is started again; if this repeats, check its log and the free memory',
+      );
       return true;
-    } else logger.error(fields, 'a node keeps crashing, and is not started again');
+    } else
+      logger.error(
+        fields,
+        'a node keeps crashing, and is not started again: fix the cause in its log, then restart the service',
+      );
     if (--running === 0) finish();
     return false;
   };

@@ -57,10 +57,7 @@ export function readMetaPage(file: DiskFile): MetaPage | undefined {
   if (sizeBytes < 2 * pageBytes) throw truncatedError(path, sizeBytes);
   const second = file.readAt(pageBytes, META_BYTES);
   if (second.readUInt32LE(MAGIC_AT) !== MAGIC)
-    throw new QuoinError(
-      'CHECKPOINT_DAMAGED',
-      `${path} is damaged: its second page is not what it should be`,
-    );
+    throw new QuoinError('CHECKPOINT_DAMAGED', `${path} is damaged: its second meta page is invalid`);
   const newest =
     second.readBigUInt64LE(TRANSACTION_AT) > first.readBigUInt64LE(TRANSACTION_AT) ? second : first;
   const pages = Number(newest.readBigUInt64LE(LAST_PAGE_AT)) + 1;

@@ -145,7 +145,7 @@ function takeLockFile(directory: string, hasKernelLock: boolean, mark?: typeof S
     }
     throw new QuoinError(
       'DIRECTORY_IN_USE',
-      `${directory} is being taken by other processes again and again`,
+      `cannot lock ${directory}: other processes keep taking the lock`,
     );
   } finally {
     rmSync(own, { force: true });

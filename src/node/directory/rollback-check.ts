@@ -96,10 +96,10 @@ export class RollbackCheck {
   /** Describes what the node is waiting for during the startup check. */
   get reason(): string {
     const missing = this.#missing().join(', ');
-    if (missing === '') return 'the other nodes have said what this node has promised';
+    if (missing === '') return 'the other nodes have replied to the rollback check of this data directory';
     return this.#options.starts.isCopy
       ? `this data directory is a copy; waiting for ${missing} to confirm that it is the newest one of this node`
-      : `asking ${missing} what this node has promised`;
+      : `checking with ${missing} that this data directory has all acknowledged writes`;
   }
 
   /** Queries the other nodes of the map, at the map's addresses and at those of `join`, and calls `proceed` when the check has passed. */

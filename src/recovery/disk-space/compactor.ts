@@ -57,7 +57,10 @@ export class Compactor {
         const { code, message, remedy } =
           error instanceof QuoinError ? error : new QuoinError('INTERNAL', asError(error).message);
         this.#status = { state: 'failed', code, detail: message, remedy };
-        logger.warn({ code, error: message }, 'the store has not been compacted');
+        logger.warn(
+          { code, error: message },
+          'the store has not been compacted: fix the reported cause, then run `quoin compact` again',
+        );
       },
     );
   }

@@ -258,7 +258,7 @@ export class DiskSpaceMonitor {
       const reason = this.#rejection === undefined ? {} : { error: this.#rejection.message };
       this.#logger.error(
         { ...facts, ...reason },
-        'the disk is full: this node takes no writes but deletions until there is free space',
+        'the disk is full: this node rejects writes except deletions; enlarge the disk, or delete keys',
       );
     } else if (state === 'low')
       this.#logger.warn(facts, 'little space is left on the disk: free some, or writes will be refused');

@@ -163,7 +163,7 @@ class LogRepair implements LogSource {
       if (!this.#salvage.hasEndMarker) writeEndMarker(env.disk, `${directory}/log.end`, end, false);
       logger.warn(
         { file: first.path, offset: first.offset, held: first.held, places: regions.length },
-        'the log was damaged, and has been repaired',
+        'the log was damaged, and has been repaired: check the disk for faults',
       );
       for (const { path, offset, lengthBytes, held } of regions)
         logger.debug({ file: path, offset, lengthBytes, held }, 'damaged region of the log');
@@ -414,7 +414,7 @@ class LogRepair implements LogSource {
       this.#reportAtMs = nowMs + REPORT_MS;
       logger.warn(
         { group, waitsFor, ...missing },
-        'the log is damaged: the other nodes are asked for what it lacks',
+        'the log is damaged: fetching the missing entries from the other nodes; start any that are down',
       );
     }
     await new Promise<void>((resolve) => env.clock.setTimer(RETRY_MS, resolve));
@@ -476,7 +476,7 @@ class LogRepair implements LogSource {
   #warnOfWeakness(group: number): void {
     this.#options.logger.warn(
       { group },
-      'most members of the group have lost the end of their logs: the longest one counts, and what was damaged on all of them is gone',
+      'most members of the group have lost the end of their logs: using the longest surviving log; acknowledged writes may be lost, so check recent ones',
     );
   }
 

@@ -59,12 +59,12 @@ export class LostEntries {
     for (const { logNumber, first, last } of this.#ranges)
       logger.error(
         { group: toGroupId(logNumber), log: logNumber, first, last },
-        'entries of the log are lost with the writes in them: they were damaged, and no other node has them',
+        'entries of the log are lost with the writes in them: they were damaged, and no other node has them; repeat the writes, or restore a backup',
       );
     for (const { logNumber, ...part } of this.#parts)
       logger.error(
         { group: toGroupId(logNumber), log: logNumber, ...part },
-        'a part of the log is lost, and no other node has it: writes behind the last entry may have been in it',
+        'a part of the log is lost, and no other node has it: acknowledged writes may be lost, so check recent ones',
       );
   }
 }

@@ -59,7 +59,10 @@ export function repairSmallFiles(options: SmallFilesOptions): void {
   const rebuild = (name: string, contents: object | undefined): void => {
     if (read(name) !== 'damaged' || contents === undefined) return;
     disk.replace(`${directory}/${name}`, sealJson(contents));
-    logger.warn({ file: `${directory}/${name}` }, 'the file was damaged, and has been rebuilt');
+    logger.warn(
+      { file: `${directory}/${name}` },
+      'the file was damaged, and has been rebuilt: check the disk for faults',
+    );
   };
   const newest = asWhole(read('newest-map.json')) ?? asWhole(read('cluster.json'));
   rebuild('node.json', identityFrom(options, newest));
@@ -140,5 +143,5 @@ function rebuildEnd(
   // The missing end must be the only loss. Salvage reports that one for every log without this file.
   if (salvage.losses.length !== 1 || salt === undefined) return;
   writeEndMarker(disk, endPath, { segment: last, salt, sequence: salvage.reached.sequence }, syncsLater);
-  logger.warn({ file: endPath }, 'the file was damaged, and has been rebuilt');
+  logger.warn({ file: endPath }, 'the file was damaged, and has been rebuilt: check the disk for faults');
 }

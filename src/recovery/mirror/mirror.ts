@@ -47,7 +47,7 @@ export class DirectoryMirror {
         else
           logger.error(
             { directory, error: error.message },
-            'the log is written to one directory only: the other one fails or hangs',
+            'the log is written to one directory only: the other one fails or hangs; mirroring resumes once you repair its disk',
           );
       },
     });
@@ -78,7 +78,11 @@ export class DirectoryMirror {
       copyTo,
       onOutcome: (error) => {
         if (error === undefined) logger.debug({ mirrorDir }, 'the mirror has a new copy of the store');
-        else logger.warn({ mirrorDir, error: error.message }, 'the mirror has no copy of the store');
+        else
+          logger.warn(
+            { mirrorDir, error: error.message },
+            'the mirror has no copy of the store, so it may be unable to restore this node: check the disk of storage.mirrorDir',
+          );
       },
     });
   }

@@ -72,7 +72,7 @@ export function reconcile({ disk, logger, directories }: ReconcileOptions): numb
     restoreStore(disk, directories);
     logger.warn(
       { directory: primary, mirror },
-      'the data directory was empty, and has been restored from its mirror',
+      'the data directory was empty, and has been restored from its mirror; if that is unexpected, check that its disk is mounted',
     );
     return 0;
   }
@@ -108,7 +108,10 @@ export function reconcile({ disk, logger, directories }: ReconcileOptions): numb
       'the log was damaged, and has been repaired from its mirror: one of the disks may be failing',
     );
   else if (files.length > 0)
-    logger.warn({ files }, 'the data directory and its mirror differed, and have repaired each other');
+    logger.warn(
+      { files },
+      'the data directory and its mirror differed, and have repaired each other; if this repeats, check both disks',
+    );
   return damagedLocations;
 }
 

@@ -96,7 +96,7 @@ export class StoredHistories {
         if (!(error instanceof QuoinError)) throw error;
         this.#options.logger.warn(
           { directory: path, reason: error.message },
-          'a history of changes cannot be read, and begins again',
+          'a history of changes cannot be read, and begins again: watchers that resume from it are reset; no keys are lost',
         );
       }
     return undefined;

@@ -123,6 +123,9 @@ export class Admissions {
   #refuse({ id, incarnation, grpc: address }: NodeDescription, reason: string): void {
     if (this.#rejections.size >= MAX_REJECTIONS) this.#rejections.clear();
     this.#rejections.set(id, { incarnation, address, reason });
-    this.#host.logger.warn({ peer: id, reason }, 'a node was not let into the cluster');
+    this.#host.logger.warn(
+      { peer: id, reason },
+      'a node was not let into the cluster: fix the reported cause, then start it again',
+    );
   }
 }

@@ -47,7 +47,10 @@ export class CallBacks {
     const reason = `${found} at ${grpc}, where '${id}' says that other nodes reach it: \`advertise\` in its configuration names the host`;
     if (this.#rejections.get(id)?.reason !== reason) {
       if (this.#rejections.size >= MAX_REJECTIONS) this.#rejections.clear();
-      this.#logger.warn({ peer: id, address: grpc, reason }, 'a node was not let into the cluster yet');
+      this.#logger.warn(
+        { peer: id, address: grpc, reason },
+        'a node was not let into the cluster yet: make its advertised gRPC address reachable from here',
+      );
     }
     this.#rejections.set(id, { incarnation, address: grpc, reason, isTemporary: true });
     throw new QuoinError(isTaken ? 'NODE_EXISTS' : 'TIMEOUT', reason);

@@ -144,7 +144,7 @@ export class Formation {
       return `${doubted.join(', ')} may have begun the cluster already: start it, or start all others with empty data directories if it never ran`;
     return this.#heard.size < majority
       ? `the cluster begins with ${majority} of its ${this.#join.length} first nodes`
-      : 'a majority is here, and begins without the others soon';
+      : 'a majority is up, and forms the cluster without the others soon';
   }
 
   /** Returns why the node that responds at an address cannot admit this one, or undefined if it may. */
@@ -299,7 +299,7 @@ export class Formation {
       this.#fail(
         new QuoinError(
           'WRONG_CLUSTER',
-          `the cluster has formed without node '${self.id}'; to join it, this node leaves its own address, ${self.grpc}, out of cluster.join`,
+          `the cluster has formed without node '${self.id}'; to join it, remove this node's own address, ${self.grpc}, from cluster.join`,
         ),
       );
     } else if (known.incarnation !== self.incarnation) {

@@ -55,7 +55,7 @@ export class OwnEntry {
     if (known === undefined || isReachedAt(known, self)) return;
     this.#host.logger.warn(
       { before: pickAddresses(known), now: pickAddresses(self) },
-      'this node has other addresses than in the cluster map, which is updated as soon as a majority of the nodes decides; clients and proxies that are configured with the old ones need the new ones',
+      'the addresses of this node have changed; the cluster map follows once a majority agrees: update clients and proxies that use the old ones',
     );
     if (known.grpc === self.grpc) return;
     // A single node without ports cannot dial, and no peer could mistake it for another process.
@@ -99,7 +99,7 @@ export class OwnEntry {
         if (error instanceof QuoinError && error.definite && !error.retriable) {
           this.#refusedEpoch = map.epoch;
           this.#warn(
-            `the cluster does not take over the changed configuration of this node: ${error.message}`,
+            `the cluster has rejected the changed configuration of this node, and keeps the previous one: ${error.message}`,
           );
         }
         // No node can decide now, or the response was lost. The next tick checks the map again.

@@ -44,7 +44,7 @@ export class Renewals {
     this.#inFlight.add(node.incarnation);
     logger.warn(
       { peer: node.id, incarnation: node.incarnation },
-      'a node has come back without its data; letting it in again',
+      'a node has come back without its data; letting it in again for a full resync: keep the other nodes running until it is ready',
     );
     this.#renew(node, recorded.incarnation)
       .catch((error: unknown) => {

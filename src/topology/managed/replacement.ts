@@ -46,7 +46,12 @@ export class Replacement {
     this.#isReplacing = true;
     this.#administration
       .replaceNode(id, spare.id)
-      .then(() => logger.warn({ peer: id, by: spare.id }, 'a spare replaces a node that is gone'))
+      .then(() =>
+        logger.warn(
+          { peer: id, by: spare.id },
+          'a spare replaces a node that is gone: add a new spare for the next failure',
+        ),
+      )
       // The next leader of group 0 checks again.
       .catch((error: unknown) => logger.debug({ peer: id, error: String(error) }, 'not replaced'))
       .finally(() => {

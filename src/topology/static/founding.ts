@@ -53,7 +53,7 @@ export class Founding {
     else if (known === undefined)
       this.#readinessReason = `the store has ${map.groups.length} shards, and this one is not among them: \`quoin cluster reshard\` adds the shards of ${file.name}`;
     // The response to a later hello has the map that includes this node again.
-    else this.#readinessReason = 'waiting to be let in again: this node has come without its data';
+    else this.#readinessReason = 'waiting to be let in again: this node has lost its data directory';
   }
 
   beginIfComplete(): void {

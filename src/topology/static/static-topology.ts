@@ -249,7 +249,10 @@ export class StaticTopology implements Topology {
     if (recorded.incarnation !== '') {
       // A second process may have been started by mistake.
       if (peers.silentMs(node.id) < GONE_MS) return;
-      logger.warn({ peer: node.id }, 'a node has come back without its data; letting it in again');
+      logger.warn(
+        { peer: node.id },
+        'a node has come back without its data; letting it in again for a full resync: keep the other nodes running until it is ready',
+      );
     }
     this.#applyChange((map) => withNode(map, node));
   }

@@ -184,7 +184,9 @@ test('a secure node grows into processes, which are restarted and not left out',
 
   const blocked = start('--processes', '2', '--set', `node.dataDir=${join(directory, 'x')}`, ...listenAt(0));
   expect(await blocked.end()).toEqual({ code: 1, signal: null });
-  expect(blocked.stderr).toContain('a node could not start, so all nodes stop process=n1 ');
+  expect(blocked.stderr).toContain(
+    'a node could not start, so all nodes stop: fix the error that it has logged process=n1 ',
+  );
   plain.signal('SIGTERM');
   await plain.end();
 

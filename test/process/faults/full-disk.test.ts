@@ -177,7 +177,7 @@ describe('with a limit on the size of files', () => {
     await fleet.kill('n1');
     await leaveRedo(store, 40);
     const next = fleet.startNode('n1', { wrapper: ['prlimit', '--fsize=4000000:unlimited'] });
-    await waitFor('the full disk', TIMEOUT_MS, () => next.stderr.includes('takes no writes') || undefined);
+    await waitFor('the full disk', TIMEOUT_MS, () => next.stderr.includes('rejects writes') || undefined);
     const client = await waitFor('the port', TIMEOUT_MS, () =>
       RespClient.connect({ host: '127.0.0.1', port: portOf(fleet.node('n1').resp), timeoutMs: TIMEOUT_MS }),
     );

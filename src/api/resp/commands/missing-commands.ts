@@ -45,7 +45,7 @@ export class MissingCommands {
       this.#names.add(name);
       this.#logger.warn(
         { command: name.toUpperCase() },
-        'a client has sent a command that Quoin does not have, and got an error',
+        'a client has sent a command that Quoin does not have, and got an error: see docs/reference/commands.md',
       );
     }
     const error = EXPLANATIONS.get(name) ?? unknownCommand(nameBytes, args);

@@ -75,7 +75,10 @@ export class ShardEpochs {
     } catch (error) {
       if (!(error instanceof QuoinError) || error.code !== 'DIRECTORY_DAMAGED') throw error;
     }
-    logger.warn({ path }, 'the stored epochs are damaged, and are learned again from the other nodes');
+    logger.warn(
+      { path },
+      'the stored epochs are damaged, and are learned again from the other nodes: check the disk for faults',
+    );
     return [];
   }
 

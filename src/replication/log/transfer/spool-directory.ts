@@ -88,7 +88,10 @@ export class SpoolDirectory {
       name,
       isNew,
       onFailure: (error) =>
-        logger.warn({ error: error.message }, 'a spool has failed, and its data is fetched again'),
+        logger.warn(
+          { error: error.message },
+          'the temporary file of a transfer has failed, and its data is fetched again; if this repeats, check the disk',
+        ),
       onClose: () => this.#open.delete(spool),
     });
     this.#open.add(spool);
