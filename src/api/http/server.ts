@@ -78,6 +78,8 @@ const HEADERS_TIMEOUT_MS = 60_000;
 const IDLE_TIMEOUT_MS = 72_000;
 /** How long requests in flight may take when the server closes. */
 const CLOSE_GRACE_MS = 2000;
+/** The next owner of a shared directory waits for the close, and attached processes send their requests again. */
+const PORTLESS_CLOSE_GRACE_MS = 200;
 
 function countRequest(
   traffic: ServerTraffic,
@@ -166,7 +168,9 @@ function build(
   guardRequests(server, gateway, origins, connectionLimiter, shared);
   server.addHook('onSend', async (request, reply, payload) => {
     reply.header('x-content-type-options', 'nosniff');
-    if (isAwaitingContinue(request.raw)) reply.header('connection', 'close');
+    // An attached process would send its next poll at once, and so delay the takeover.
+    const isHandingOver = options.address === undefined && gateway.closing.aborted;
+    if (isHandingOver || isAwaitingContinue(request.raw)) reply.header('connection', 'close');
     return payload;
   });
   server.addHook('onResponse', async (request, reply) => {
@@ -278,7 +282,8 @@ export async function startHttpServer(options: HttpServerOptions): Promise<HttpS
       closing.abort();
       // Fastify closes only a server that has listened.
       if (options.address === undefined) server.server.close();
-      const deadline = setTimeout(() => server.server.closeAllConnections(), CLOSE_GRACE_MS);
+      const graceMs = options.address === undefined ? PORTLESS_CLOSE_GRACE_MS : CLOSE_GRACE_MS;
+      const deadline = setTimeout(() => server.server.closeAllConnections(), graceMs);
       try {
         await Promise.all([server.close(), closeAll(others), shared.awaitClosed()]);
       } finally {

@@ -57,11 +57,17 @@ function NodeRow({ node, state }: Row) {
         {isRunning && startedAtMs !== undefined ? formatAge(Date.now() - startedAtMs) : '–'}
       </td>
       <td data-name="Addresses" class="muted">
-        {resp}
-        <br />
-        <a href={`${location.protocol}//${http}/`} rel="noreferrer">
-          {http}
-        </a>
+        {http.endsWith(':0') ? (
+          'no ports'
+        ) : (
+          <>
+            {resp}
+            <br />
+            <a href={`${location.protocol}//${http}/`} rel="noreferrer">
+              {http}
+            </a>
+          </>
+        )}
       </td>
     </tr>
   );
