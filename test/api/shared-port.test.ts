@@ -96,7 +96,7 @@ describe('a Redis port that also serves HTTP', () => {
   });
 
   it('needs the header in each request', async () => {
-    const { send } = await await (await start()).dial();
+    const { send } = await (await start()).dial();
     await send(format('GET /healthz'), 'HTTP/1.1 200');
     await send(format('GET /healthz', '', ''), 'HTTP/1.1 400');
   });

@@ -120,26 +120,31 @@ export class ClusterClient {
     return parseNodeUrl(`${httpScheme(this.login.tls)}://${http}`);
   }
 
-  /** Typed addresses come first, unless they lead to a server of the map: a node that hangs would then be waited for twice. */
+  /** Typed addresses come first, unless the map has them too: a node that hangs would then be waited for twice. */
   #addFallbacks(typed: readonly TypedSeed[]): void {
     const learned = this.listAddresses('http').filter((http) => URL.canParse(`http://${http}`));
     const advertised = new Set([...learned, ...this.listAddresses('resp')]);
     const others = (typed.length === 1 ? [] : typed).flatMap((seed) => {
       const address = formatAddress(seed.host, seed.port);
-      if (
-        address === this.address ||
-        (advertised.has(address) && (seed.isHttp === true || this.sharedPort === undefined))
-      )
-        return [];
+      if (address === this.address || advertised.has(address)) return [];
       return seed.isHttp === true ? this.#toNodeAddress(address) : toRedisAddress(seed);
     });
     const { http: own } = findResponder(this.map);
     const { nodes } = this.#caller.http;
     for (const node of others) nodes.add(node);
     for (const http of learned) {
-      if (this.sharedPort === 'forwarded') nodes.addOnceReachable(this.#toNodeAddress(http));
-      else if (http !== own) nodes.add(this.#toNodeAddress(http));
+      const node = this.#findTypedPort(http, typed) ?? this.#toNodeAddress(http);
+      if (this.sharedPort === 'forwarded') nodes.addOnceReachable(node);
+      else if (http !== own) nodes.add(node);
     }
+  }
+
+  /** Returns the Redis port of the node with this HTTP address if the user has typed it, since it may be the only reachable one. */
+  #findTypedPort(http: string, typed: readonly TypedSeed[]): NodeAddress | undefined {
+    if (this.sharedPort === undefined) return undefined;
+    const { resp } = asObject(asList(this.map.nodes).find((node) => asObject(node).http === http));
+    const seed = typed.find(({ host, port }) => formatAddress(host, port) === resp);
+    return seed && toRedisAddress(seed);
   }
 
   /** Throws WRONG_ARGUMENTS for an invalid name. */

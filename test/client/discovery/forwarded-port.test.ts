@@ -106,7 +106,7 @@ test('a node that is reached directly may be created again, with a warning', asy
   node.clusterId = 'new';
   await client.bucket().set('large', Buffer.alloc(100_000));
   await expect(client.publish('news', 'hello')).rejects.toThrow('another cluster');
-  expect(String(warning.mock.calls)).toContain('now belongs to another cluster');
+  expect(JSON.stringify(warning.mock.calls)).toContain('now belongs to another cluster');
 });
 
 test('without a password, a bucket is created at the HTTP port or not at all', async () => {
@@ -148,5 +148,16 @@ test('a command leaves a load balancer that has stopped', async () => {
     await cluster.bucket('default').set('k', 'v');
     tunnel.close();
     expect(await cluster.bucket('default').getText('k')).toBe('v');
+  });
+});
+
+test('a command goes on through a second Redis port that the cluster advertises too', async () => {
+  const nodes = createFakeCluster(2);
+  const tunnels = await Promise.all(nodes.map(async (node) => forward((await serve(node)).resp)));
+  const addresses = tunnels.map(({ address }) => address);
+  setAddresses(nodes, addresses, [(await forward()).address, (await forward()).address]);
+  await withCluster({ url: addresses.join(), timeout: 15_000 }, new MemoryIo(), async (cluster) => {
+    tunnels.find(({ address }) => address === cluster.address)!.close();
+    expect(await cluster.bucket('default').get('k')).toBeUndefined();
   });
 });
