@@ -80,7 +80,7 @@ const PUBLIC_FILES = {
     quorum/(eventual-buckets journal settings slot-reading statistics)`,
   topology: `
     index names topology chord/(ring-history ring-view) managed/(departure own-entry) static/(shard-map shards)`,
-  config: 'buckets document index schema types units',
+  config: 'buckets document index parse schema types units',
   recovery: `
     collection-scrubber damage-log damage-monitor damaged-store lost-notes scrubber verification disk-space/(cluster-disk-space
     compactor disk-space-monitor pending-deletions) log-repair/(log-repair lost-records small-files) mirror/(mirror store-copy)`,

@@ -76,6 +76,21 @@ function keepCommands(names) {
   };
 }
 
+/** These are loaded only beside a node. */
+const NODE_ADDITIONS =
+  /[\\/](api[\\/](servers|grpc[\\/]index|resp[\\/]server)|grpc-clients|joining|bench[\\/](checkpoint-signal|lifecycle-probe|without))\.ts$/;
+
+/** Each of them uses other modules of the node, which would cut it into dozens of chunks. If they import all of it, it stays whole. */
+const keepNodeWhole = {
+  name: 'keep-node-whole',
+  setup({ onLoad }) {
+    onLoad({ filter: NODE_ADDITIONS }, ({ path }) => ({
+      contents: `${readFileSync(path, 'utf8')}import ${JSON.stringify(join(ROOT, 'src/api/serve.ts'))};`,
+      loader: 'ts',
+    }));
+  },
+};
+
 /** What all that Node.js runs has in common. */
 const SHARED = {
   absWorkingDir: ROOT,
@@ -116,7 +131,7 @@ const PROGRAMS = [
       'bench/lifecycle-probe.ts',
       'bench/without.ts',
     ],
-    plugins: [omitUnusedPackages, preferRequire, keepCommands(['start'])],
+    plugins: [omitUnusedPackages, preferRequire, keepNodeWhole, keepCommands(['start'])],
   },
   {
     entryPoints: [toCommandLine('keys')],

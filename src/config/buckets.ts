@@ -37,7 +37,7 @@ export function parseWantedBucket(value: unknown): BucketSpecification {
 }
 
 function checkBucket(value: unknown): BucketDocument {
-  const parsed = bucketSchema.safeParse(value);
+  const parsed = bucketSchema.safeParse(value, { jitless: true });
   if (!parsed.success) throw wrong(toIssues(parsed.error, bucketSchema, value));
   const unsupported = unsupportedInBucket(parsed.data);
   if (unsupported.length > 0)

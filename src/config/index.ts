@@ -1,7 +1,8 @@
 /** Configuration of a node. `types.ts` describes the result, `schema.ts` the accepted input. */
 
 export { parseBucket, parseBucketChanges, parseWantedBucket } from './buckets.js';
-export { checkConfiguration, parseConfiguration, parseEngine } from './parse.js';
+export { parseEngine } from './parse.js';
+export { checkConfiguration, parseConfiguration } from './read.js';
 export { toConfigurationDocument } from './render.js';
 export type { NodeSelection } from './shards/own-node.js';
 export { formatShardFile, isShardFile, readShardFile, truncateShardFile } from './shards/shard-file.js';

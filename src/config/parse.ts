@@ -1,9 +1,10 @@
 /**
- * Turns text into a `NodeConfiguration`, in stages: YAML, variables, the schema's rules, features that this version lacks, and the rules
+ * Turns a value into a `NodeConfiguration`, in stages: the schema's rules, features that this version lacks, and the rules
  * between keys. Every error names the location (file and line, or `--set`), the key, the rule and, where one is known, the
  * likely fix. All errors of a stage are reported together.
  */
 
+import type { parseUser } from '../access/rules.js';
 import { invariant, QuoinError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import { formatAddress, isDialableHost, isLoopbackHost, parseAddress } from '../base/network/address.js';
@@ -11,11 +12,10 @@ import { DEFAULT_ENGINE, ENGINE_CHOICE, type EngineKind, isEngine } from '../eng
 import type { TlsConfiguration } from '../security/node-tls.js';
 import { holdsReplication, isTopology } from '../topology/names.js';
 import { checkBucketRules, initialBuckets } from './buckets.js';
-import { ConfigurationSource } from './document.js';
+import type { ConfigurationSource } from './document.js';
 import { type ConfigIssue, joinIssues, keyAndMessage, toIssues } from './issues.js';
 import { type ConfigurationDocument, configurationSchema } from './schema.js';
 import { applyShards, type NodeSelection } from './shards/own-node.js';
-import { isShardFile, readShardFile } from './shards/shard-file.js';
 import {
   DEFAULT_ELECTION_TIMEOUT_MS,
   DEFAULT_LEADER_SILENCE_MS,
@@ -25,63 +25,41 @@ import {
 } from './types.js';
 import { formatDuration } from './units.js';
 import { unsupportedInConfiguration } from './unsupported.js';
-import { expandVariables } from './variables.js';
 
 /** A follower must miss at least this many heartbeats before it replaces the leader. */
 const MIN_HEARTBEATS = 3;
 
-/**
- * Parses a node's configuration. For the file of a static store, `choice` names the node that it is parsed for. `overrides` are
- * `key=value` texts, of which later ones win. Throws CONFIG_INVALID.
- */
-export function parseConfiguration(
-  text: string,
-  fileName: string,
-  overrides: readonly string[] = [],
-  choice?: NodeSelection,
-): NodeConfiguration {
-  const hasShardsAlone = isShardFile(text);
-  const source = hasShardsAlone
-    ? ConfigurationSource.fromValue(
-        { cluster: { topology: 'static', shards: readShardFile(text, fileName) } },
-        fileName,
-      )
-    : ConfigurationSource.fromText(text, fileName);
-  for (const assignment of overrides) source.override(assignment);
-  const { value, issues } = expandVariables(source.value);
-  if (issues.length > 0) throw invalid(source, issues);
-  const configuration = buildConfiguration(source, value, choice);
-  return hasShardsAlone
-    ? { ...configuration, cluster: { ...configuration.cluster, hasShardsAlone } }
-    : configuration;
-}
-
-/**
- * Checks a configuration that is given as a value, with the keys and rules of the file. Errors name `origin` instead of the
- * file. Variables are not expanded. Throws CONFIG_INVALID.
- */
-export function checkConfiguration(value: unknown, origin: string): NodeConfiguration {
-  return buildConfiguration({ fileName: origin, locate: () => origin }, value);
-}
-
 /** A value needs no more than this, so applications do not load the YAML parser. */
 type IssueLocator = Pick<ConfigurationSource, 'fileName' | 'locate'>;
 
-function buildConfiguration(source: IssueLocator, value: unknown, choice?: NodeSelection): NodeConfiguration {
+/** The parser of rules loads all commands, so a caller may omit it for a value without users. */
+type UserParser = typeof parseUser | undefined;
+
+/** Errors name `origin` instead of a file. Throws CONFIG_INVALID. */
+export function buildFromValue(value: unknown, origin: string, parseRules: UserParser): NodeConfiguration {
+  return buildConfiguration({ fileName: origin, locate: () => origin }, value, parseRules);
+}
+
+export function buildConfiguration(
+  source: IssueLocator,
+  value: unknown,
+  parseRules: UserParser,
+  choice?: NodeSelection,
+): NodeConfiguration {
   // Compiling the schema would take longer than checking one value.
   const parsed = configurationSchema.safeParse(value, { jitless: true });
-  if (!parsed.success) throw invalid(source, toIssues(parsed.error, configurationSchema, value));
+  if (!parsed.success) throw toConfigError(source, toIssues(parsed.error, configurationSchema, value));
   const unsupported = unsupportedInConfiguration(parsed.data);
-  if (unsupported.length > 0) throw invalid(source, unsupported);
+  if (unsupported.length > 0) throw toConfigError(source, unsupported);
   const { document, issues } = applyShards(parsed.data, value, choice, source.fileName);
-  if (issues.length > 0) throw invalid(source, issues);
+  if (issues.length > 0) throw toConfigError(source, issues);
   const configuration = fromDocument(document, source.fileName, choice?.engine);
-  const relations = checkRelations(document, configuration);
-  if (relations.length > 0) throw invalid(source, relations);
+  const relations = [...checkUserRules(document, parseRules), ...checkRelations(document, configuration)];
+  if (relations.length > 0) throw toConfigError(source, relations);
   return configuration;
 }
 
-function invalid(source: IssueLocator, issues: readonly ConfigIssue[]): QuoinError {
+export function toConfigError(source: IssueLocator, issues: readonly ConfigIssue[]): QuoinError {
   const texts = issues.map((issue) => `${source.locate(issue.path)}: ${keyAndMessage(issue)}`);
   return new QuoinError('CONFIG_INVALID', joinIssues(texts));
 }
@@ -278,6 +256,16 @@ function checkRingSettings({ cluster, node, buckets }: ConfigurationDocument): C
       });
   });
   return issues;
+}
+
+function checkUserRules({ security }: ConfigurationDocument, parseRules: UserParser): ConfigIssue[] {
+  return security.users.flatMap(({ rules }, index) => {
+    invariant(parseRules !== undefined, 'a configuration with users comes with the parser of their rules');
+    const user = parseRules('', rules);
+    return typeof user === 'string'
+      ? { path: ['security', 'users', index, 'rules'], message: `does not hold: ${user}` }
+      : [];
+  });
 }
 
 function checkDatabases({ cluster, buckets }: NodeConfiguration): ConfigIssue[] {

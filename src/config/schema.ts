@@ -6,7 +6,6 @@
  */
 
 import * as z from 'zod';
-import { parseUser } from '../access/rules.js';
 import { DEFAULT_RULES, DEFAULT_USER, isUserName, PASSWORD_HASH } from '../access/user.js';
 import { KEY_MAPPINGS } from '../base/key-mapping.js';
 import { LIMITS } from '../base/limits.js';
@@ -275,12 +274,7 @@ const userSchema = z
     passwordHash: text('what `quoin user hash` prints')
       .refine((value) => PASSWORD_HASH.test(value), { error: 'must be what `quoin user hash` prints' })
       .optional(),
-    rules: text('rules of ACL SETUSER')
-      .default(DEFAULT_RULES.join(' '))
-      .superRefine((value, context) => {
-        const user = parseUser('', value);
-        if (typeof user === 'string') context.addIssue({ code: 'custom', message: `does not hold: ${user}` });
-      }),
+    rules: text('rules of ACL SETUSER').default(DEFAULT_RULES.join(' ')),
   })
   .superRefine(({ name: user, password, passwordHash }, context) => {
     if (password !== undefined && passwordHash !== undefined)

@@ -202,7 +202,10 @@ export class EmbeddedNode implements Store {
   }
 
   async createBucket(policy: BucketOptions, { signal }: CallOptions = {}): Promise<Bucket> {
-    await this.#request({ kind: 'create-bucket', policy: toPolicyJson(policy) }, signal);
+    const plain = toPolicyJson(policy);
+    // The schemas take long to load, and this thread usually has them already.
+    const { parseWantedBucket } = await import('./configuration-check.js');
+    await this.#request({ kind: 'create-bucket', bucket: parseWantedBucket(plain) }, signal);
     return this.bucket(policy.name);
   }
 

@@ -189,11 +189,7 @@ export class NodeRunner {
           ending.signal,
         ))
           this.#post({ kind: 'warning', message: `${request.file}: ${warning}` });
-      else {
-        // Nothing else on this thread needs the schemas, which take long to load.
-        const { parseWantedBucket } = await import('../config/buckets.js');
-        await ensureBucket(node, parseWantedBucket(request.policy));
-      }
+      else await ensureBucket(node, request.bucket);
       this.#post({ kind: 'reply', id });
     } catch (error) {
       this.#post({ kind: 'reply', id, error: toFailure(error) });

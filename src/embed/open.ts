@@ -11,7 +11,7 @@ import {
   prepareStore,
 } from '../client/open-url.js';
 import { withKeysTogether } from '../client/store.js';
-import type { NodeConfiguration } from '../config/types.js';
+import { defaultConfiguration, type NodeConfiguration } from '../config/types.js';
 import { RealDisk } from '../env/real/disk.js';
 import { diskError } from '../env/real/disk-errors.js';
 import { readLayout } from './cluster-layout.js';
@@ -63,6 +63,11 @@ function configure(dataDir: string, options: StartNodeOptions): Promise<NodeConf
       "open: listen: must be an object, such as { resp: '127.0.0.1:6379' }",
     );
   const { resp = ANY_PORT, http = ANY_PORT, grpc = ANY_PORT } = listen ?? {};
+  // Without settings there is nothing to check, and loading the schemas would take a tenth of the start.
+  if (Object.entries(options).every(([name, value]) => name === 'logger' || value === undefined)) {
+    const defaults = defaultConfiguration({ listen: { resp, http, grpc } });
+    return Promise.resolve({ ...defaults, node: { ...defaults.node, dataDir } });
+  }
   const canKeepTogether = (cluster?.topology ?? 'managed') === 'managed' && Array.isArray(buckets);
   return toNodeConfiguration(
     {

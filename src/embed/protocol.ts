@@ -6,6 +6,7 @@
 import type { MessagePort } from 'node:worker_threads';
 import type { NodeAddresses } from '../api/serve.js';
 import type { LogFields } from '../base/logger.js';
+import type { BucketSpecification } from '../cluster/map.js';
 import type { LogLevel, NodeConfiguration } from '../config/types.js';
 import type { Packet, WorkerFailure } from './packet.js';
 
@@ -24,7 +25,7 @@ export interface WorkerStart {
 
 /** A request about the cluster. The reply to `leave` comes when the removal is decided. */
 export type EmbeddedNodeRequest =
-  | { readonly kind: 'create-bucket'; readonly policy: unknown }
+  | { readonly kind: 'create-bucket'; readonly bucket: BucketSpecification }
   | { readonly kind: 'backup'; readonly file: string }
   | { readonly kind: 'leave' };
 

@@ -32,8 +32,9 @@ export async function toNodeConfiguration(
   }
   if (options.log?.format !== undefined)
     warn(`${origin}: log.format has no effect; the logger formats the lines`);
-  const { checkConfiguration } = await import('./configuration-check.js');
-  return checkConfiguration(plain, origin);
+  const { buildFromValue } = await import('./configuration-check.js');
+  const rules = options.security?.users === undefined ? undefined : await import('../access/rules.js');
+  return buildFromValue(plain, origin, rules?.parseUser);
 }
 
 /** Replaces ports 0 by free ones before the start, because the other nodes and cluster clients need the numbers. */

@@ -574,13 +574,15 @@ export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
 
   clearSlot(slot: number): void {
     // The order may still have the keys of destroyed records.
-    const [damaged] = this.damage.listParts(slotToFirstKeyHash(slot), slotToFirstKeyHash(slot + 1));
+    const isDamaged =
+      this.damage.size > 0 &&
+      this.damage.listParts(slotToFirstKeyHash(slot), slotToFirstKeyHash(slot + 1)).next().done !== true;
     this.damage.clearRange(slotToFirstKeyHash(slot), slotToFirstKeyHash(slot + 1));
     this.#ledger.active.clearSlot(slot);
     const hadKeys = this.#statistics.keysInSlot(slot) > 0;
     this.#statistics.clearSlot(slot);
     this.#recount.clearedSlot(slot);
-    if (hadKeys || damaged !== undefined) this.keyOrder?.clearedSlot(slot);
+    if (hadKeys || isDamaged) this.keyOrder?.clearedSlot(slot);
     this.ranges?.index.clear();
   }
 
