@@ -188,16 +188,17 @@ export class TableReader {
     signal: AbortSignal | undefined,
   ): AsyncIterable<FoundRow[]> {
     this.#checkReady(index, catalog?.value);
-    for (let at = 0; at < entries.length; at += INDEX_BATCH_ROWS) {
-      const matching = entries
-        .slice(at, at + INDEX_BATCH_ROWS)
-        .map(async ({ key, entry, row }) =>
-          row === 'omitted'
-            ? await this.#follow(index, key.toString('utf8'), entry.value, signal)
-            : this.#matchRow(index, key.toString('utf8'), entry.value, row?.value),
-        );
-      yield (await Promise.all(matching)).filter((row) => row !== undefined);
+    const rows: FoundRow[] = [];
+    for (const { key, entry, row } of entries) {
+      // An omitted row is long, so the loop holds only one at a time.
+      if (row === 'omitted') yield rows.splice(0);
+      const found =
+        row === 'omitted'
+          ? await this.#follow(index, key.toString('utf8'), entry.value, signal)
+          : this.#matchRow(index, key.toString('utf8'), entry.value, row?.value);
+      if (found !== undefined) rows.push(found);
     }
+    yield rows;
   }
 
   /** A transaction reads a row only when its loop gets there, or it would miss the loop's own writes and conflict needlessly. */
