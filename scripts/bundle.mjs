@@ -78,7 +78,7 @@ function keepCommands(names) {
 
 /** These are loaded only beside a node. */
 const NODE_ADDITIONS =
-  /[\\/](api[\\/](servers|grpc[\\/]index|resp[\\/]server)|grpc-clients|joining|bench[\\/](checkpoint-signal|lifecycle-probe|without))\.ts$/;
+  /[\\/](api[\\/](servers|grpc[\\/]index|resp[\\/]server)|grpc-clients|bench[\\/](checkpoint-signal|lifecycle-probe|without))\.ts$/;
 
 /** Each of them uses other modules of the node, which would cut it into dozens of chunks. If they import all of it, it stays whole. */
 const keepNodeWhole = {

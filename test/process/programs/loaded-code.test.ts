@@ -1,5 +1,5 @@
 /** What a start loads from the build. One careless import can add a tenth to its time. */
-import { cpSync, readFileSync, symlinkSync } from 'node:fs';
+import { cpSync, readdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { cleanUp, end, newDirectory, ROOT, run } from '../../support/processes/applications.js';
@@ -29,7 +29,7 @@ test.each([
     .flatMap(listSources)
     .flatMap((path) => /node_modules\/([^/]+)/.exec(path)?.[1] ?? []);
   expect([...new Set(packages)]).toEqual(expected);
-  expect(files.length).toBeLessThan(50);
+  expect(files.length).toBeLessThan(25);
   expect(files.flatMap((file) => readFileSync(file, 'utf8').match(/\P{ASCII}.*/gu) ?? [])).toEqual([]);
 });
 
@@ -42,7 +42,7 @@ test('a first open with wrong options ends the thread that it has started early'
   expect([await end(program), program.output()]).toEqual([0, '0,CONFIG_INVALID\n']);
 });
 
-test('a store keeps serving keys when an update has removed the code that its first channel needs', async () => {
+function copyPackage(): string {
   const installed = newDirectory();
   for (const path of ['package.json', 'dist/src'])
     cpSync(join(ROOT, path), join(installed, path), {
@@ -50,6 +50,31 @@ test('a store keeps serving keys when an update has removed the code that its fi
       filter: (file) => !/\.(map|c?ts)$/.test(file),
     });
   symlinkSync(join(ROOT, 'node_modules'), join(installed, 'node_modules'));
+  return installed;
+}
+
+test('open loads the schemas only for settings, and the commands only for users', async () => {
+  const installed = copyPackage();
+  const chunks = join(installed, 'dist/src/chunks');
+  for (const [unused, options] of [
+    ['src/access/rules.ts', "{ buckets: [{ name: 'shop' }], storage: { sync: 'always' } }"],
+    ['src/config/parse.ts', '{ logger: undefined }'],
+  ] as const) {
+    const ofNode = listLoadedFiles('embed/worker.js');
+    const removed = readdirSync(chunks).filter((name) => {
+      const file = join(ROOT, 'dist/src/chunks', name);
+      return !ofNode.includes(file) && listSources(file).some((path) => path.endsWith(unused));
+    });
+    expect(removed).not.toEqual([]);
+    for (const name of removed) rmSync(join(chunks, name));
+    const program = await run(`import { open } from ${JSON.stringify(join(installed, 'dist/src/index.js'))};
+      await (await open(${JSON.stringify(newDirectory())}, ${options})).close();`);
+    expect([await end(program), program.output()]).toEqual([0, '']);
+  }
+});
+
+test('a store keeps serving keys when an update has removed the code that its first channel needs', async () => {
+  const installed = copyPackage();
   const program = await run(`import { rmSync } from 'node:fs';
     import { open } from ${JSON.stringify(join(installed, 'dist/src/index.js'))};
     const store = await open(${JSON.stringify(newDirectory())});
