@@ -143,7 +143,7 @@ export const ROWS: readonly Row[] = [
     title: 'Nodes',
     panels: [
       {
-        title: 'Processor cores',
+        title: 'CPU cores',
         unit: 'short',
         description: 'A node can use little more than one core',
         queries: [{ query: rate('process_cpu_seconds_total', 'node'), legend: '{{node}}' }],
