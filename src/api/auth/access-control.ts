@@ -140,7 +140,7 @@ export class AccessControl {
     return this.#known !== undefined;
   }
 
-  /** Makes every client the local administrator. This is for a node that only those who own its directory can reach. */
+  /** Makes every client the local administrator. This is for a node that only the user of its directory can reach. */
   trustAllClients(): void {
     this.#trustsAllClients = true;
   }

@@ -109,16 +109,18 @@ test('an owner that exits while it parses HTTP requests does not abort', async (
     SHARED,
     "process.on('SIGINT', () => process.exit()); console.log('ready');",
   );
-  const socket = connect(join(directory, 'local/socket')).on('error', () => undefined);
-  // Each chunk of the body is one call from the parser into JavaScript.
-  const request = `PUT /v1/kv/default/a HTTP/1.1\r\nsec-quoin: 1\r\nhost: a\r\ntransfer-encoding: chunked\r\n\r\n`;
-  const chunks = '1\r\na\r\n'.repeat(100_000);
-  socket.write(request + chunks, () => {
-    socket.write(chunks.repeat(3));
-    process.kill(owner.pid, 'SIGINT');
-  });
+  const request = 'GET /healthz HTTP/1.1\r\nsec-quoin: 1\r\nhost: a\r\n\r\n';
+  let responses = 0;
+  // With many connections, some are still to be read in the loop iteration that the exit interrupts.
+  for (let index = 0; index < 100; index++) {
+    const socket = connect(join(directory, 'local/socket')).on('error', () => undefined);
+    socket.write(request);
+    socket.on('data', () => {
+      socket.write(request);
+      if (++responses === 450) process.kill(owner.pid, 'SIGINT');
+    });
+  }
   expect([await end(owner), owner.output()]).toEqual([0, 'ready\n']);
-  socket.destroy();
 });
 
 test('both sides must opt in, and the error names the option', async () => {
@@ -146,7 +148,7 @@ test('a process that is too old to take over says so', async () => {
 
 test('wrong options and foreign directories are refused, and nothing is left behind', async () => {
   const parent = newDirectory();
-  for (const options of [{ shared: true, listen: {} }, { shared: 'yes' as unknown as boolean }])
+  for (const options of [{ shared: true, listen: {} }, { shared: 'yes' }] as object[])
     await expect(quoin.open(join(parent, 'data'), options)).rejects.toMatchObject({ code: 'CONFIG_INVALID' });
   mkdirSync(join(parent, 'photos'));
   await expect(quoin.open(parent, SHARED)).rejects.toMatchObject({ code: 'FOREIGN_DIRECTORY' });
