@@ -25,7 +25,7 @@ const RECOVERY_ELECTION_TIMEOUTS = 8;
 const RECOVERY_LINKS_MS = 5000;
 /** Frames and syncs in sequence that an election, a catch-up and a probe take. This matters only where they are slow. */
 const RECOVERY_STEPS = 50;
-/** How long two nodes wait for the clock of a third (`docs/develop/clocks.md`). */
+/** How long two nodes wait for the clock of a third (`docs/reference/replication.md`). */
 const THIRD_CLOCK_MS = 10_000;
 /** These rejections come from a quorum that works, and other checkers judge them. */
 const SERVED_CODES: readonly unknown[] = ['CLOCK_DRIFT', 'OUT_OF_MEMORY'];
@@ -161,7 +161,7 @@ export class Availability {
     );
   }
 
-  /** A node that has lost power serves no eventual reads until it has heard from all others (`docs/develop/consistency.md`). */
+  /** A node that has lost power serves no eventual reads until it has heard from all others (`docs/reference/replication.md`). */
   #awaitsPeer({ id, server }: ClusterNode): boolean {
     if (server?.status.eventual.statistics()?.filling !== true) return false;
     return this.#cluster.nodes.some((peer) => peer.state === 'down' || !this.#areConnected(id, peer.id));

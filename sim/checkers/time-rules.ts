@@ -1,4 +1,4 @@
-/** How exact times to live and versions must be, given the faults that have occurred (`docs/develop/clocks.md`). */
+/** How exact times to live and versions must be, given the faults that have occurred (`docs/reference/replication.md`). */
 import type { SimulatedCluster } from '../cluster.js';
 import { observeTime } from '../observe.js';
 import { type Swarm, timeToleranceMs } from '../swarm.js';

@@ -1,5 +1,5 @@
 /**
- * Checks that a watcher is reset only for a reason that `docs/develop/watches.md` names. Only what has happened since the watcher was
+ * Checks that a watcher is reset only for a reason that `docs/reference/library.md` names. Only what has happened since the watcher was
  * last up to date counts, and it must have cost every member of one group the changes.
  */
 import type { WatchPosition } from '../../src/services/watch/position.js';
