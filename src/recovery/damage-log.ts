@@ -39,6 +39,13 @@ export class DamageLog implements DivergenceListener {
     );
   }
 
+  slotsWithheld(group: number): void {
+    this.#logger.warn(
+      { group },
+      'keys are in doubt, so new replicas and slot migrations wait: accept the loss before you add nodes, or run `quoin cluster raise-level`',
+    );
+  }
+
   wrongSlots(group: number, slots: readonly number[]): void {
     this.#logger.error(
       { group, count: slots.length, slots: slots.slice(0, SHOWN_SLOTS) },

@@ -1,9 +1,10 @@
 /** Whole nodes in virtual time whose stores have lost both copies of their lists of damage, and with them all trace of one key. */
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { SimulatedDiskStore } from '../../sim/env/disk-store.js';
 import { getKeyMapping, toElementsBucketId } from '../../src/base/key-mapping.js';
 import { THIS_RELEASE } from '../../src/base/levels.js';
 import { LIMITS } from '../../src/base/limits.js';
+import { splitAddress } from '../../src/base/network/address.js';
 import { KEY_HASH_END } from '../../src/base/slots.js';
 import { recordChecksum } from '../../src/engine/checksum.js';
 import { formatTableName, getTableRange } from '../../src/engine/disk/table-names.js';
@@ -24,12 +25,12 @@ const BUCKETS = {
 
 class Scene {
   readonly world: NodeWorld;
-  readonly #options: StartOptions;
+  options: StartOptions;
 
   constructor(kind: keyof typeof BUCKETS, count: number, highestLevel = THIS_RELEASE.highestLevel) {
     this.world = new NodeWorld(`lost notes ${kind}`, count);
     const quorum = kind === 'eventual' && count === 1 ? { quorum: { n: 1, r: 1, w: 1 } } : {};
-    this.#options = {
+    this.options = {
       buckets: [{ ...BUCKETS[kind], ...quorum }],
       rebuildsStores: true,
       release: { ...THIS_RELEASE, highestLevel },
@@ -37,15 +38,20 @@ class Scene {
     };
   }
 
+  configure(changes: StartOptions): this {
+    this.options = { ...this.options, ...changes };
+    return this;
+  }
+
   run(command: string, number = 0): Promise<unknown> {
     return this.world.run(this.world.nodes.get(number)!, command.split(' '));
   }
 
   async fill(): Promise<this> {
-    await this.world.startAll(this.#options);
+    await this.world.startAll(this.options);
     for (const key of ['kept', 'destroyed']) expect(await this.run(`set ${key} 1`)).toBe('+OK');
     // The journal would bring a destroyed record back until it is written back.
-    await this.world.pass(3000 + (this.#options.buckets?.[0]?.quorum ? LIMITS.journalWriteBackMs : 0));
+    await this.world.pass(3000 + (this.options.buckets?.[0]?.quorum ? LIMITS.journalWriteBackMs : 0));
     return this;
   }
 
@@ -61,7 +67,7 @@ class Scene {
 
   async start(...numbers: readonly number[]): Promise<void> {
     const { world } = this;
-    for (const number of numbers) await world.settled(world.start(number, this.#options));
+    for (const number of numbers) await world.settled(world.start(number, this.options));
     await world.until('all are ready', () => [...world.nodes.values()].every(({ status }) => status.ready()));
   }
 
@@ -219,6 +225,71 @@ test.each([4, 5])(
     }
   },
 );
+
+/** Puts the only node of a cluster at level 4 in doubt. Returns a function that counts the placeholders which any node has received. */
+async function doubtFirstNode(scene: Scene): Promise<() => number> {
+  await scene.start(0);
+  for (const key of ['kept', 'destroyed']) await scene.run(`set ${key} 1`);
+  await scene.world.pass(3000);
+  scene.damage(0);
+  await scene.configure({ release: THIS_RELEASE, raiseLevelAfterMs: Number.POSITIVE_INFINITY }).start(0);
+  const imports = vi.spyOn(DamageTracker.prototype, 'addDescribed');
+  onTestFinished(() => imports.mockRestore());
+  return () => imports.mock.calls.length;
+}
+
+test('a sole copy in doubt keeps serving while its new replica waits for level 5', async () => {
+  const scene = new Scene('primary', 2, 4);
+  const { world } = scene;
+  const [first, second] = world.machines.map(({ address }) => `${splitAddress(address).host}:8001`);
+  const shard = { name: 'shard0', address: first!, replicas: [] };
+  const buckets = [{ ...SPREAD_BUCKET, replication: 'primary', primary: { acks: 1 } }] as const;
+  const countImports = await doubtFirstNode(scene.configure({ shards: [shard], buckets }));
+  scene.configure({ shards: [{ ...shard, replicas: [second!] }] });
+  for (let starts = 0; starts < 2; starts++) {
+    for (const number of [...world.nodes.keys()]) world.crash(number);
+    for (const number of [0, 1]) await world.settled(world.start(number, scene.options));
+    await world.pass(3000);
+  }
+  expect(countImports()).toBe(0);
+  expect([await scene.run('incr kept'), await scene.run('incr destroyed')]).toEqual([2, DAMAGED]);
+
+  await world.settled(world.nodes.get(0)!.admin.level.raise());
+  await world.pass(5000);
+  world.crash(0);
+  const read = (key: string) => world.run(world.nodes.get(1)!, ['get', key], { consistency: 'stale' });
+  expect([await read('kept'), await read('destroyed')]).toEqual(['2', DAMAGED]);
+});
+
+test('slots in doubt are neither sent nor frozen below level 5', async () => {
+  const scene = new Scene('memory', 2, 4);
+  const { world } = scene;
+  const countImports = await doubtFirstNode(
+    scene.configure({ join: [world.machines[0]!.address], replicas: 1 }),
+  );
+  await world.settled(world.start(1, scene.options));
+  await world.pass(4000);
+  expect(countImports()).toBe(0);
+  expect(world.nodes.get(0)!.status.map()!.moves?.length).toBeGreaterThan(0);
+  for (let key = 0; key < 100; key++) expect(await scene.run(`set ${key} 1`)).toBe('+OK');
+});
+
+test('a copy in doubt to which an earlier version has added replicas takes their state', async () => {
+  const scene = await new Scene('together', 3, 4).fill();
+  const { world } = scene;
+  const table = formatTableName(world.nodes.get(1)!.data.bucketByName('default')!);
+  world.crash(1);
+  const damage = new DamageTracker();
+  damage.addDoubt(getTableRange(table), true);
+  world.contents[1]!.notes.set(noteName(table, DAMAGE_NOTE), damage.encode());
+  await world.pass(2000);
+  expect(await scene.run('incr new')).toBe(1);
+  await scene.start(1);
+  await world.pass(2000);
+  for (const other of [0, 2]) world.crash(other);
+  const read = (key: string) => world.run(world.nodes.get(1)!, ['get', key], { consistency: 'stale' });
+  expect([await read('kept'), await read('new'), await read('never')]).toEqual(['1', '1', null]);
+});
 
 test('a slot in doubt remembers a limited number of deletions', () => {
   const damage = new DamageTracker();

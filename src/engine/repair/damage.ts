@@ -30,7 +30,7 @@ const WHOLE_KEY_BYTES = 1024;
 const FORMAT = 1;
 /** Marks a doubt, on disk and in a placeholder. @level 5 */
 const DOUBT_FLAG = 4;
-/** The replicas of a log must decide alike, and earlier versions know no doubts. So they have none below this level. */
+/** The replicas of a log must decide alike, and earlier versions know no doubts. So below this level only a sole one has any. */
 export const DOUBT_LEVEL = 5;
 const NO_KEY = Buffer.alloc(0);
 /** Marks a record that no replica can read any more, when it is sent to other replicas. */

@@ -18,6 +18,8 @@ export interface DivergenceListener {
   undecidedSlots(group: number, slots: readonly number[]): void;
   /** Reports a key that differs in such a slot. Version 0 means that the key does not exist. */
   differingKey(bucketId: number, key: Buffer, version: number, other: NodeId, otherVersion: number): void;
+  /** This member has doubts that it cannot pass on at the cluster's level. */
+  slotsWithheld(group: number): void;
   /** This member gives up acknowledged writes, because its new primary lacks them. */
   writesDiscarded(group: number, writes: number, isEstimate: boolean): void;
 }

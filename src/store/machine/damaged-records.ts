@@ -12,7 +12,7 @@
  */
 import { decode, encode } from '../../base/encoding/codec.js';
 import { LIMITS } from '../../base/limits.js';
-import { keyHashToSlot } from '../../base/slots.js';
+import { keyHashToSlot, slotToFirstKeyHash } from '../../base/slots.js';
 import type { EngineRecord } from '../../engine/record.js';
 import { type DamagedPart, LOST_VERSION, RecordDamaged } from '../../engine/repair/damage.js';
 import type { OpenBuckets } from '../buckets/open-buckets.js';
@@ -93,6 +93,18 @@ export class DamagedRecords {
   /** Marks the record as lost: no replica has it. */
   markLost({ bucketId, part }: DamagedRecord): void {
     this.#host.buckets.get(bucketId)?.keyspace.engine.damage.markLost(part);
+  }
+
+  /** Marks the slots in doubt as damaged instead, so that they are copied from another replica. */
+  replaceDoubts(): void {
+    const slots = this.#host.table.heldSlots();
+    for (const [, { damage }] of this.#host.buckets.enginesByBucket())
+      for (const slot of slots) {
+        const [from, to] = [slotToFirstKeyHash(slot), slotToFirstKeyHash(slot + 1)];
+        if (!damage.hasDoubt(from, to)) continue;
+        damage.clearDoubts(from, to);
+        damage.addRange(from, to);
+      }
   }
 
   /** Has the keys of a lost record named in the node's log. */

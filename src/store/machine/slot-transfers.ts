@@ -5,8 +5,8 @@
  */
 import { ByteReader, ByteWriter } from '../../base/encoding/bytes.js';
 import type { NodeLevel } from '../../base/node-level.js';
-import { keyHashToSlot } from '../../base/slots.js';
-import { startOfLostRange } from '../../engine/repair/damage.js';
+import { KEY_HASH_END, keyHashToSlot, slotToFirstKeyHash } from '../../base/slots.js';
+import { DOUBT_LEVEL, startOfLostRange } from '../../engine/repair/damage.js';
 import type { BucketDescription } from '../../keyspace/types.js';
 import type { OpenBuckets } from '../buckets/open-buckets.js';
 import type { SessionTable } from '../sessions/sessions.js';
@@ -47,6 +47,26 @@ export class SlotTransfers {
       this.#parts.nodeLevel.reach({ name: 'a snapshot', level }),
     );
     return slots.filter(({ slot, arrival }) => this.#table.mayClaim(slot, arrival));
+  }
+
+  /**
+   * Returns whether the slot must stay on this node, because it has doubts below their level. No placeholder of an earlier version makes
+   * its receiver accept and reject the same writes as this replica.
+   */
+  isWithheld(slot: number): boolean {
+    return this.#hasLocalDoubt(slotToFirstKeyHash(slot), slotToFirstKeyHash(slot + 1));
+  }
+
+  get hasWithheldSlots(): boolean {
+    return (
+      this.#hasLocalDoubt(0, KEY_HASH_END) && this.#table.heldSlots().some((slot) => this.isWithheld(slot))
+    );
+  }
+
+  #hasLocalDoubt(from: number, to: number): boolean {
+    if (this.#parts.nodeLevel.inUse >= DOUBT_LEVEL) return false;
+    for (const [, { damage }] of this.#buckets.enginesByBucket()) if (damage.hasDoubt(from, to)) return true;
+    return false;
   }
 
   /** Begins to read a slot for another replica. `heldSections` are that replica's fingerprints of the slot's sections. */

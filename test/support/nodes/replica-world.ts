@@ -380,6 +380,7 @@ export class ReplicaWorld {
   /** What comparisons of slots have found. */
   readonly findings: string[] = [];
   readonly divergence: DivergenceListener = {
+    slotsWithheld: () => {},
     writesDiscarded: () => {},
     wrongSlots: (_group, slots) => this.findings.push(`wrong: ${slots.join()}`),
     undecidedSlots: (_group, slots) => this.findings.push(`undecided: ${slots.join()}`),

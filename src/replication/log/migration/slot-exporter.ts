@@ -92,8 +92,12 @@ export class SlotExporter {
     }
     const map = host.slots.map();
     if (map === undefined || (host.slots.order.isFirst(map) && map.movesPausedSince !== undefined)) return;
+    // An empty slot is frozen before it is fetched, so requests for a withheld one would wait until the level rises.
     const slots = wanted.filter(
-      ({ slot, move }) => slotTable.slots.owns(slot) && slotTable.getLatestMigration(slot) < move,
+      ({ slot, move }) =>
+        slotTable.slots.owns(slot) &&
+        !machine.transfers.isWithheld(slot) &&
+        slotTable.getLatestMigration(slot) < move,
     );
     if (slots.length > 0 && this.#replica.proposeSlots(encodeFreeze(slots)))
       this.#freezeRequest = { node: from, group, slots };

@@ -336,8 +336,8 @@ export class DataReplica extends Replica<PendingRequest> implements ReplicaView 
     this.machine.reset();
   }
 
-  /** The state is withheld while slots are arriving, because snapshots do not contain an import in progress. */
+  /** A snapshot can contain neither an import in progress nor a withheld slot. */
   override get isStateWithheld(): boolean {
-    return this.machine.slotArrivals.current !== undefined;
+    return this.machine.slotArrivals.current !== undefined || this.machine.transfers.hasWithheldSlots;
   }
 }

@@ -22,6 +22,7 @@ import type { SlotReplica } from './slot-replica.js';
 
 type RepairReplica = Pick<
   SlotReplica,
+  | 'group'
   | 'logNumber'
   | 'host'
   | 'machine'
@@ -31,6 +32,7 @@ type RepairReplica = Pick<
   | 'hasUniqueEntries'
   | 'readPayload'
   | 'otherMembers'
+  | 'votersWithData'
 >;
 
 /** How often the store is checked for damage. */
@@ -49,6 +51,7 @@ export class RecordRepair implements DamageStatistics {
   /** At most one request is open, under the number of the log. The next member is asked when it times out. */
   readonly #requests: PeerRequests<{ readonly node: NodeId; readonly body: Buffer }>;
   #nextCheckMs = 0;
+  #areDoubtsChecked = false;
   /** The end of a sole member's log when its store lost notes, else 0. It is determined before the first entry is applied. */
   #lastIndexBeforeDoubts: number | undefined;
   /** Members that could not supply a record, by bucket and key, with whether it is damaged there too. */
@@ -87,6 +90,7 @@ export class RecordRepair implements DamageStatistics {
     const copies = this.#copies;
     if (!this.#replica.isReady || nowMs < this.#nextCheckMs) return;
     this.#nextCheckMs = nowMs + CHECK_INTERVAL_MS;
+    this.#checkDoubts();
     for (const { bucketId, name } of copies.lostKeys.advance())
       this.#replica.host.onRecordLost(bucketId, name);
     const records: DamagedRecord[] = [];
@@ -123,8 +127,21 @@ export class RecordRepair implements DamageStatistics {
    * no other member has its result.
    */
   prepareEntry(index: number): boolean {
+    this.#checkDoubts();
     this.#lastIndexBeforeDoubts ??= this.#beginReplay();
     return index <= this.#lastIndexBeforeDoubts;
+  }
+
+  /**
+   * A replica that withholds slots gets no further voter. If it starts with one, an earlier version has run here meanwhile and ignored the
+   * doubts. The other voters have none, so their state counts.
+   */
+  #checkDoubts(): void {
+    if (this.#areDoubtsChecked) return;
+    this.#areDoubtsChecked = true;
+    if (!this.#replica.machine.transfers.hasWithheldSlots) return;
+    if (this.#replica.votersWithData.length > 1) this.#copies.replaceDoubts();
+    else this.#replica.host.divergence.slotsWithheld(this.#replica.group);
   }
 
   #beginReplay(): number {
