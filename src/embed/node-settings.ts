@@ -80,6 +80,7 @@ export interface NodeSettings {
     readonly audit?: string | undefined;
     readonly origins?: readonly string[] | undefined;
     readonly hosts?: readonly string[] | undefined;
+    readonly httpOnRespPort?: boolean | undefined;
   };
   readonly limits?: {
     readonly memory?: string | number | undefined;
