@@ -23,11 +23,19 @@ afterEach(cleanUp);
 const SHARED = { shared: true, timeoutMs: TIMEOUT_MS };
 
 /** Runs a program that closes its store at SIGTERM. Resolves once `body` has printed `ready`. */
-async function startProgram(directory: string, options: object, body = "console.log('ready');") {
-  const program = await run(`import { open } from 'quoin';
+async function startProgram(
+  directory: string,
+  options: object,
+  body = "console.log('ready');",
+  environment = {},
+) {
+  const program = await run(
+    `import { open } from 'quoin';
     const store = await open(${JSON.stringify(directory)}, ${JSON.stringify(options)});
     process.once('SIGTERM', () => store.close());
-    ${body}`);
+    ${body}`,
+    environment,
+  );
   await waitFor('the store to open', TIMEOUT_MS, () => program.output() || undefined);
   expect(program.output()).toBe('ready\n');
   return program;
@@ -103,21 +111,29 @@ test('workers of node:cluster and threads that start at once on a new directory 
 });
 
 test('an owner that exits while it parses HTTP requests does not abort', async () => {
+  // Node.js aborts if it terminates a thread in a timer's microtask, and that thread then reads a request.
+  const preload = join(newDirectory(), 'busy.cjs');
+  writeFileSync(
+    preload,
+    `if (!require('node:worker_threads').isMainThread)
+    setInterval(async () => { for (const start = await Date.now(); Date.now() < start + 50; ); }, 1).unref();`,
+  );
   const directory = newDirectory();
   const owner = await startProgram(
     directory,
     SHARED,
-    "process.on('SIGINT', () => process.exit()); console.log('ready');",
+    "process.on('SIGINT', () => setTimeout(process.exit, 20)); console.log('ready');",
+    { NODE_OPTIONS: `--require ${JSON.stringify(preload)}` },
   );
   const request = 'GET /healthz HTTP/1.1\r\nsec-quoin: 1\r\nhost: a\r\n\r\n';
   let responses = 0;
-  // With many connections, some are still to be read in the loop iteration that the exit interrupts.
-  for (let index = 0; index < 100; index++) {
+  // With several connections, some are still to be read in the loop iteration that the exit interrupts.
+  for (let index = 0; index < 4; index++) {
     const socket = connect(join(directory, 'local/socket')).on('error', () => undefined);
     socket.write(request);
     socket.on('data', () => {
       socket.write(request);
-      if (++responses === 450) process.kill(owner.pid, 'SIGINT');
+      if (++responses === 16) process.kill(owner.pid, 'SIGINT');
     });
   }
   expect([await end(owner), owner.output()]).toEqual([0, 'ready\n']);
