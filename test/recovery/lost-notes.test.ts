@@ -1,6 +1,7 @@
 /** Whole nodes in virtual time whose stores have lost both copies of their lists of damage, and with them all trace of one key. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { SimulatedDiskStore } from '../../sim/env/disk-store.js';
+import { changeLimits } from '../../sim/limits.js';
 import { getKeyMapping, toElementsBucketId } from '../../src/base/key-mapping.js';
 import { THIS_RELEASE } from '../../src/base/levels.js';
 import { LIMITS } from '../../src/base/limits.js';
@@ -225,6 +226,23 @@ test.each([4, 5])(
     }
   },
 );
+
+test('a snapshot carries the deletion of a key in doubt, which changes no record', async () => {
+  onTestFinished(changeLimits({ retainedLogEntries: 0 }));
+  const scene = await new Scene('together', 3).fill();
+  const { world } = scene;
+  for (const number of [0, 1, 2]) scene.damage(number);
+  await scene.start(0, 1, 2);
+  await world.pass(10_000);
+  world.crash(2);
+  await world.pass(2000);
+  await scene.run('del destroyed');
+  await world.pass(5000);
+  await scene.start(2);
+  expect(await scene.run('incr destroyed')).toBe(1);
+  await world.pass(500);
+  expect(await world.run(world.nodes.get(2)!, ['get', 'destroyed'], { consistency: 'stale' })).toBe('1');
+});
 
 /** Puts the only node of a cluster at level 4 in doubt. Returns a function that counts the placeholders which any node has received. */
 async function doubtFirstNode(scene: Scene): Promise<() => number> {

@@ -54,17 +54,23 @@ export class SlotTransfers {
    * its receiver accept and reject the same writes as this replica.
    */
   isWithheld(slot: number): boolean {
-    return this.#hasLocalDoubt(slotToFirstKeyHash(slot), slotToFirstKeyHash(slot + 1));
+    return this.#parts.nodeLevel.inUse < DOUBT_LEVEL && this.isInDoubt(slot);
+  }
+
+  /** Fingerprints cover only records, so they cannot show that two copies of such a slot are equal. */
+  isInDoubt(slot: number): boolean {
+    return this.#hasDoubt(slotToFirstKeyHash(slot), slotToFirstKeyHash(slot + 1));
   }
 
   get hasWithheldSlots(): boolean {
     return (
-      this.#hasLocalDoubt(0, KEY_HASH_END) && this.#table.heldSlots().some((slot) => this.isWithheld(slot))
+      this.#parts.nodeLevel.inUse < DOUBT_LEVEL &&
+      this.#hasDoubt(0, KEY_HASH_END) &&
+      this.#table.heldSlots().some((slot) => this.isWithheld(slot))
     );
   }
 
-  #hasLocalDoubt(from: number, to: number): boolean {
-    if (this.#parts.nodeLevel.inUse >= DOUBT_LEVEL) return false;
+  #hasDoubt(from: number, to: number): boolean {
     for (const [, { damage }] of this.#buckets.enginesByBucket()) if (damage.hasDoubt(from, to)) return true;
     return false;
   }

@@ -260,8 +260,10 @@ export class SlotSender {
       // A target group gets the history with the entry that imports the slot.
       history: movement === undefined ? encodeHistory(slot) : NO_HISTORY,
     });
+    const isComparable = !machine.transfers.isInDoubt(slot);
     if (
       this.#open === undefined &&
+      isComparable &&
       fingerprint !== 0 &&
       machine.contents.getFingerprint(slot) === fingerprint
     ) {
@@ -269,7 +271,10 @@ export class SlotSender {
       writeState(writer, stateNow());
       return true;
     }
-    this.#open ??= { stream: machine.transfers.streamSlot(slot, sections), state: undefined };
+    this.#open ??= {
+      stream: machine.transfers.streamSlot(slot, isComparable ? sections : []),
+      state: undefined,
+    };
     const { stream } = this.#open;
     invariant(stream.slot === slot, 'one slot is sent to its end before the next begins');
     const contentAt = writer.lengthBytes;
