@@ -226,9 +226,9 @@ export class ChunkedWrite implements Completion {
     this.#request.completion.complete(reply);
   }
 
-  /** Fails the write because the node is stopping. If the last request is in flight, its route completes it. */
-  stop(): void {
-    if (!this.#isLastInFlight) this.#end(STOPPING);
+  /** Fails the write. If the last request is in flight, its route completes it. */
+  stop(error: ErrorReply): void {
+    if (!this.#isLastInFlight) this.#end(error);
   }
 
   /** Returns the request that removes unused chunks once the write is over. If that request fails, they expire. */

@@ -6,14 +6,15 @@
  * Invariants:
  * - a large request or a chunk is sent only while less than `LIMITS.maxLargeBytesInFlight` of them are in flight in its group;
  * - the requests of one client are sent in order. Those behind a chunked write wait until it has completed;
- * - for requests without a client identity, the same holds for the writes with the same first key.
+ * - for requests without a client identity, the same holds for the writes with the same first key;
+ * - a write is cancelled if this node's stalls have outlasted its timeout, unless its client's gate decides that.
  */
 import { LIMITS } from '../../base/limits.js';
 import { findFirstKey } from '../../commands/command-keys.js';
 import type { Clock, Random } from '../../env/env.js';
 import { getReplication } from '../../keyspace/replication-kinds/index.js';
 import { ErrorReply, type Reply } from '../../keyspace/reply.js';
-import { type Request, sizeOfArguments } from '../../replication/request.js';
+import { CANCELLED, type Request, sizeOfArguments } from '../../replication/request.js';
 import { ChunkedWrite, needsChunking, STOPPING, TOO_SLOW } from './chunked-write.js';
 
 const TOO_MANY = ErrorReply.of('OVERLOADED', 'too many large requests are waiting');
@@ -25,7 +26,7 @@ export interface Sender {
 }
 
 export interface LargeRequestParts {
-  readonly clock: Pick<Clock, 'defer' | 'monotonicMs'>;
+  readonly clock: Pick<Clock, 'defer' | 'monotonicMs' | 'running'>;
   readonly env: { readonly random: Pick<Random, 'hex'> };
 }
 
@@ -35,6 +36,8 @@ interface HeldRequest {
   readonly sizeBytes: number;
   readonly isLarge: boolean;
   readonly sinceMs: number;
+  /** The node's total of stalled time when the request arrived. */
+  readonly stalledBeforeMs: number;
   write: ChunkedWrite | undefined;
   next: HeldRequest | undefined;
 }
@@ -98,6 +101,7 @@ export class LargeRequests {
       sizeBytes,
       isLarge,
       sinceMs,
+      stalledBeforeMs: this.#measureStalls(),
       write: undefined,
       next: undefined,
     };
@@ -141,6 +145,14 @@ export class LargeRequests {
   /** Sends the first request of a queue, or its next chunk. Returns false when it has to wait. */
   #advance(queue: WaitQueue, held: HeldRequest): boolean {
     const { request, slot, write } = held;
+    if (this.#isLate(held)) {
+      if (write === undefined) {
+        this.#release(queue, held);
+        request.completion.complete(CANCELLED);
+        return true;
+      }
+      write.stop(CANCELLED);
+    }
     if (!held.isLarge || write?.isOver === true) {
       this.#release(queue, held);
       const next = write === undefined ? request : write.cleanUp();
@@ -164,6 +176,18 @@ export class LargeRequests {
     const next = held.write.next();
     if (next !== undefined) this.#sendWithin(window, next, slot);
     return next !== undefined || held.write.isOver;
+  }
+
+  #measureStalls(): number {
+    const { clock } = this.#parts;
+    const nowMs = clock.monotonicMs();
+    return nowMs - clock.running.at(nowMs);
+  }
+
+  /** A route's timeout begins only when it gets the request, by when the client may have made newer writes at another node. */
+  #isLate({ request: { definition, client, caller }, stalledBeforeMs }: HeldRequest): boolean {
+    if (!definition.isWrite || (client ?? caller)?.gate?.stopsLateWrites === true) return false;
+    return this.#measureStalls() - stalledBeforeMs >= LIMITS.requestTimeoutMs;
   }
 
   #release(queue: WaitQueue, held: HeldRequest): void {
@@ -197,7 +221,7 @@ export class LargeRequests {
     for (const queue of queues) {
       for (let held = queue.first; held !== undefined; held = held.next) {
         if (held.write === undefined) held.request.completion.complete(STOPPING);
-        else held.write.stop();
+        else held.write.stop(STOPPING);
       }
       queue.first = undefined;
     }

@@ -261,6 +261,28 @@ test('a write in chunks does not continue after a hang that has outlasted its ti
   expect([replies, await world.run(nodes[other]!, ['strlen', 'k'])]).toEqual([[CANCELLED], 3]);
 });
 
+test.each([LIMITS.maxSmallRequestBytes + 1, LIMITS.maxWholeValueBytes + 1])(
+  'a write of %i bytes that has waited behind others during such a hang is not sent',
+  async (length) => {
+    const { world, nodes, leader, follower, other, pause } = await open();
+    const filler = 'x'.repeat(LIMITS.maxWholeValueBytes / 2);
+    pause(50, leader);
+    for (let sent = 0; sent < LIMITS.maxLargeBytesInFlight; sent += filler.length)
+      world.submit(nodes[follower]!, ['set', `filler ${sent}`, filler]);
+    const replies = ['x'.repeat(length), 'small'].map((value) =>
+      world.submit(nodes[follower]!, ['set', 'k', value]),
+    );
+    await world.pass(10);
+    pause(LONG_MS, follower);
+    await world.run(nodes[other]!, ['set', 'k', 'new']);
+    await world.pass(LONG_MS + HANG_MS);
+    expect([replies.flat(), await world.run(nodes[other]!, ['strlen', 'k'])]).toEqual([
+      [CANCELLED, CANCELLED],
+      3,
+    ]);
+  },
+);
+
 test('a change of the cluster map is not sent again after a hang that has outlasted its timeout', async () => {
   const bucket = { ...SPREAD_BUCKET, name: 'orders' };
   const { world, nodes, follower, leader, other, pause } = await open();
