@@ -24,6 +24,7 @@ const MEASURE_SETS: Readonly<Record<string, readonly string[]>> = {
   evaluation: EVALUATION.map(({ name }) => name),
   experiments: ['disk', 'latency', 'shards', 'groups', 'test-cases', 'optimizations', 'repair', 'ring-load'],
   scripts: SCRIPT_MEASURES.map(({ name }) => name),
+  'shards-unsynced': ['shards'],
   security: ['users', 'tls'],
   // The manual shows these in `docs/benchmarks.md`.
   manual: [
