@@ -29,7 +29,7 @@ import { Reports } from '../../../src/node/statistics/reports.js';
 import type { AdminApi, DataApi, NodeServer, NodeState, StatusApi } from '../../../src/node/types.js';
 import type { GroupStatus } from '../../../src/replication/log/group-status.js';
 import type { ReadinessReason } from '../../../src/replication/readiness-reason.js';
-import type { Request } from '../../../src/replication/request.js';
+import { completeRequest, type Request } from '../../../src/replication/request.js';
 import { Channels } from '../../../src/services/pubsub/channels.js';
 import { planRebalancing } from '../../../src/services/rebalance/plan.js';
 import { ProgressMeter } from '../../../src/services/rebalance/progress-meter.js';
@@ -123,7 +123,7 @@ function createData(node: FakeNode): DataApi {
           ? store.execute(request, node.slotOwners)
           : ErrorReply.of(PHASE_ERRORS[phase], reason);
       if (node.holding) node.held.push({ request, reply });
-      else request.completion.complete(reply);
+      else completeRequest(request, reply);
     },
     wait(request, route = node.data): undefined {
       route.submit(request);
@@ -382,7 +382,7 @@ export class FakeNode implements NodeServer {
   release(order?: (held: FakeNode['held']) => FakeNode['held']): void {
     const held = this.held.splice(0);
     for (const { request, reply } of order === undefined ? held : order(held))
-      request.completion.complete(reply);
+      completeRequest(request, reply);
   }
 
   async stop(): Promise<void> {
