@@ -251,6 +251,8 @@ export const LIMITS = {
   maxTakenJobs: 128,
   /** One command completes at most this many jobs, which is all that a worker can hold. */
   maxCompletedJobs: 2000,
+  /** One command stops completing jobs, and stops starting them, once it has read this much for either. It belongs to the level. */
+  maxReadJobBytes: 4 * MIB,
   /**
    * Total size of such replies on one node, kept until their clients acknowledge them: four elements of the maximum size. The
    * oldest is evicted first.

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { LIMITS } from '../../src/base/limits.js';
+import { needsSpace } from '../../src/commands/definition.js';
 import { estimateReplyBytes } from '../../src/keyspace/reply-size.js';
 import { bytes, command, TestMachine, type Word } from '../support/nodes/test-machine.js';
 
@@ -66,6 +67,28 @@ test.each([LIMITS.maxJobIdBytes, 2000])(
     expect(take(1000)[1]).toHaveLength(1);
   },
 );
+
+test('a command reads few large jobs, and leaves the rest to the worker', () => {
+  const { machine, add, take } = openQueue();
+  for (const id of 'abcdef') add(id, encodeJob({ raw: 'x'.repeat(LIMITS.maxReadJobBytes / 4) }));
+  add('small');
+  const [, deliveries] = take(10);
+  expect.soft(deliveries.map(({ length }) => length)).toEqual([3, 3, 3, 3, 3, 3, 3]);
+  const completions = deliveries.flatMap(([entryId, id]) => [
+    entryId!,
+    id!,
+    (machine.run('quoin.get', `queue:q:job:${String(id)}`) as [Buffer, number])[1],
+  ]);
+  expect([String(take(0, ...completions)[0]), machine.run('xlen', READY)]).toEqual(['1111000', 3]);
+});
+
+test.each([
+  [0, false],
+  [1, true],
+])('whether a take of %i jobs needs free space is %s', (count, expected) => {
+  const args = [READY, count, 2, '1-1', 'a', 1].map(bytes);
+  expect(needsSpace(command('quoin.take-jobs'), args, 5)).toBe(expected);
+});
 
 test('invalid requests are rejected', () => {
   const { machine, take } = openQueue();

@@ -31,7 +31,6 @@ const HOUR_MS = 3_600_000;
 const MAX_DELAY_MS = 1e15;
 /** Node.js fires longer timers at once. */
 const LONGEST_TIMER_MS = 2 ** 31 - 1;
-/** An id is part of a key, and a member of sorted sets. Both have a maximum length. */
 
 function checkWhole(name: string, value: number, min: number, max: number): number {
   if (Number.isInteger(value) && value >= min && value <= max) return value;

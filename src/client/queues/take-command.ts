@@ -96,11 +96,13 @@ export class TakeJobsCommand {
         this.#retryAtMs = bucket.clock.monotonicMs() + LEVEL_RETRY_MS;
       // The user's patterns may cover only the ids in use. Each further try would be logged as a denial.
       else if (hasErrorCode(error, 'NOT_PERMITTED')) this.#retryAtMs = Number.POSITIVE_INFINITY;
-      else if (!(error instanceof QuoinError && error.definite) || isTransientError(error)) {
+      else if (!(error instanceof QuoinError && error.definite)) {
         for (const { reject } of completions) reject(error);
         throw error;
       }
+      // A completion may succeed by itself: it needs no free space, and no other job's record.
       for (const { resolve } of completions) resolve(false);
+      if (isTransientError(error)) throw error;
       return undefined;
     }
   }

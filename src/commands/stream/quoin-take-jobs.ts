@@ -8,6 +8,7 @@
  * Invariants:
  * - it touches only its stream, and keys that begin with `queue:NAME:job:`;
  * - a session can remember its reply, so a retry gets the jobs that it has started;
+ * - it leaves jobs to the worker once it has read `maxReadJobBytes`, so large jobs cannot stall a replica or fill its memory;
  * - after an error it has changed nothing.
  */
 import { parseJobRecord, WORKER_CONSUMER, WORKER_GROUP } from '../../base/job-record.js';
@@ -16,6 +17,7 @@ import { EMPTY, parseCount, SYNTAX_ERROR } from '../../keyspace/arguments.js';
 import { ErrorReply, type Reply } from '../../keyspace/reply.js';
 import { estimateReplyBytes, REPLY_MEMBER_BYTES } from '../../keyspace/reply-size.js';
 import { allOrNothing, FREE } from '../../keyspace/undo-list.js';
+import { decodeChunksMetadata } from '../../types/collections/stored-value.js';
 import { Stream } from '../../types/stream/stream.js';
 import type { StreamGroup } from '../../types/stream/stream-group.js';
 import { formatStreamId, MAX_ID, parseId, type StreamId } from '../../types/stream/stream-id.js';
@@ -81,9 +83,14 @@ function completeJobs(
 ): Buffer {
   const lengthBefore = stream.length;
   keyspace.commandId = del.id;
+  let readBytes = 0;
   const outcomes = completions.map(({ entryId, id, version }) => {
+    if (readBytes >= LIMITS.maxReadJobBytes) return 0;
     const key = Buffer.concat([jobPrefix, id]);
-    if (keyspace.find(key)?.version !== version) return 0;
+    const record = keyspace.find(key);
+    if (record === undefined) return 0;
+    readBytes += (decodeChunksMetadata(record.value) ?? record.value).length;
+    if (record.version !== version) return 0;
     keyspace.remove(key);
     group.acknowledge(entryId);
     stream.remove(entryId);
@@ -111,17 +118,20 @@ function readDelivery(stream: Stream, entryId: StreamId): Buffer[] {
   ];
 }
 
+/** A nested command turns another type or a lost record into an error reply, so that such a job holds back no other. */
+function measureJob({ control, bucketId = 0 }: ExecutionContext, key: Buffer): number {
+  const sizeBytes = control?.execute(bucketId, strlen.id, [key]);
+  return typeof sizeBytes === 'number' ? sizeBytes : 0;
+}
+
 /** Returns the job as it is stored after its start, or undefined if it is left to the worker. */
 function startJob(
-  { keyspace, control, bucketId = 0 }: ExecutionContext,
-  { jobPrefix, maxAttempts }: TakeRequest,
-  [, id = EMPTY, ticket = EMPTY]: readonly Buffer[],
+  { keyspace }: ExecutionContext,
+  { maxAttempts }: TakeRequest,
+  key: Buffer,
+  ticket: Buffer,
   maxBytes: number,
 ): Buffer | undefined {
-  const key = Buffer.concat([jobPrefix, id]);
-  // A nested command turns another type or a lost record into an error reply, so that such a job holds back no other.
-  const sizeBytes = control?.execute(bucketId, strlen.id, [key]);
-  if (typeof sizeBytes !== 'number' || sizeBytes === 0 || sizeBytes > maxBytes) return undefined;
   const job = parseJobRecord(keyspace.get(key)?.value ?? EMPTY);
   if (job.state !== 'ready' || job.ticket !== ticket.toString('utf8')) return undefined;
   if (job.isStarted === true || job.attempts >= maxAttempts) return undefined;
@@ -153,8 +163,16 @@ function takeJobs(
   const deliveries = entryIds.map((entryId) => readDelivery(stream, entryId));
   const reply = [outcomes, deliveries, context.keyspace.version];
   let freeBytes = LIMITS.maxRememberedReplyBytes - estimateReplyBytes(reply);
+  let readBytes = 0;
   for (const delivery of deliveries) {
-    const job = startJob(context, request, delivery, freeBytes - REPLY_MEMBER_BYTES);
+    if (readBytes >= LIMITS.maxReadJobBytes) break;
+    const [, id = EMPTY, ticket = EMPTY] = delivery;
+    const key = Buffer.concat([request.jobPrefix, id]);
+    const sizeBytes = measureJob(context, key);
+    readBytes += sizeBytes;
+    const maxBytes = freeBytes - REPLY_MEMBER_BYTES;
+    if (sizeBytes === 0 || sizeBytes > maxBytes) continue;
+    const job = startJob(context, request, key, ticket, maxBytes);
     if (job === undefined) continue;
     delivery.push(job);
     freeBytes -= job.length + REPLY_MEMBER_BYTES;
@@ -171,6 +189,7 @@ export const quoinTakeJobs = defineCommand({
   flags: ['write', 'denyoom'],
   category: 'stream',
   summary: 'Completes jobs of a queue, and starts the next ones.',
+  mayGrow: (args) => parseCount(args[1]) !== 0,
   validate(args) {
     const request = parse(args);
     return request instanceof ErrorReply ? request : undefined;

@@ -1,7 +1,7 @@
 /** The requests that a worker sends for its jobs. */
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { z } from 'zod';
-import { QuoinError } from '../../../src/base/errors.js';
+import { type ErrorCode, QuoinError } from '../../../src/base/errors.js';
 import { abortableDelay } from '../../../src/client/signals.js';
 import type { StructureBucket } from '../../../src/client/transactions/structures.js';
 import { openWay, type Way } from '../../support/bucket-ways.js';
@@ -51,6 +51,14 @@ async function openQueue(way: Way, rules?: string) {
   return { bucket, runJobs };
 }
 
+function rejectTakes(bucket: StructureBucket, code: ErrorCode, isRejected: () => boolean): void {
+  const runCommand = bucket.runCommand.bind(bucket);
+  vi.spyOn(bucket, 'runCommand').mockImplementation(async (...args) => {
+    if (args[0].name === TAKE && isRejected()) throw new QuoinError(code, 'the take is rejected');
+    return await runCommand(...args);
+  });
+}
+
 const listNumbers = (length: number): string[] => Array.from({ length }, (_, at) => String(at));
 
 describe.each(['HTTP', 'the Redis protocol', 'an embedded node'] as const)('over %s', (way) => {
@@ -64,6 +72,12 @@ describe.each(['HTTP', 'the Redis protocol', 'an embedded node'] as const)('over
     expect(commands.filter(({ isWrite }) => isWrite)).toHaveLength(jobs / concurrency + 2);
     expect(commands.filter(({ isWrite }) => !isWrite).length).toBeLessThanOrEqual(4);
     expect(errors).toEqual([]);
+  });
+
+  test('the separate commands serve many jobs at once', async () => {
+    const { bucket, runJobs } = await openQueue(way);
+    rejectTakes(bucket, 'UNKNOWN_COMMAND', () => true);
+    expect((await runJobs(listNumbers(100), 50)).errors).toEqual([]);
   });
 });
 
@@ -105,6 +119,17 @@ test('a completion whose outcome stays unknown does not run its job again', asyn
   });
   expect((await runJobs(['a'], 1)).errors[0]).toMatchObject({ code: 'OUTCOME_UNKNOWN' });
 });
+
+test.each(['NO_DISK_SPACE', 'VALUE_DAMAGED'] as const)(
+  'running jobs complete while takes fail with %s',
+  async (code) => {
+    const { bucket, runJobs } = await openQueue('an embedded node');
+    const onJob = vi.fn();
+    rejectTakes(bucket, code, () => onJob.mock.calls.length > 0);
+    await runJobs(['a', 'b'], 2, onJob);
+    expect(onJob).toHaveBeenCalledTimes(2);
+  },
+);
 
 describe('rights', () => {
   test.each([
