@@ -77,7 +77,7 @@ describe('a Redis port that also serves HTTP', () => {
     const { dial } = await start();
     const [ending, endless] = [await dial(), await dial()];
     ending.socket.end('GET /path HTTP/1.1\r\n');
-    endless.socket.write(`GET /${'a'.repeat(300_000)}`);
+    endless.socket.write(format(`GET /${'a'.repeat(400_000)}`));
     expect(await ending.closed).toContain('wrong number of arguments');
     expect(await endless.closed).toContain('too big inline request');
   });
