@@ -2,7 +2,12 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { JsonObject } from '../../base/encoding/json-values.js';
 import { QuoinError } from '../../base/errors.js';
+import { splitAddress } from '../../base/network/address.js';
+import { hasErrorCode } from '../../client/bucket/key-errors.js';
+import { parseNodeIdentity } from '../../client/discovery/node-identity.js';
+import { findReachableHttpPort } from '../../client/discovery/seeds.js';
 import { isErrorCode } from '../../client/transport/http-errors.js';
+import type { Login } from '../../client/transport/login.js';
 import { queryNode } from '../../client/transport/single-request.js';
 import type { CompactionResult } from '../../recovery/disk-space/compactor.js';
 import { type ClusterClient, createOtherNodeError } from '../clients/cluster-client.js';
@@ -19,6 +24,28 @@ export async function compactNode(
   const { login } = cluster;
   const { address, map } = await cluster.findMember(String(node.id), String(node.http), timeoutMs);
   if (map.id !== cluster.map.id) throw createOtherNodeError(address);
+  try {
+    return await compactAt(address, node, login, timeoutMs);
+  } catch (error) {
+    const isRedisPort = cluster.sharedPort !== undefined && address === cluster.address;
+    if (!isRedisPort || !hasErrorCode(error, 'NOT_PERMITTED')) throw error;
+    // The HTTP port may be forwarded too, and needs no password.
+    const seed = { ...login, ...splitAddress(address) };
+    const separate = await findReachableHttpPort(
+      { ...parseNodeIdentity(map), seed, serves: true },
+      timeoutMs,
+    );
+    if (separate === undefined || separate.map.self !== node.id) throw error;
+    return await compactAt(separate.address, node, login, timeoutMs);
+  }
+}
+
+async function compactAt(
+  address: string,
+  node: JsonObject,
+  login: Login,
+  timeoutMs: number,
+): Promise<CompactionResult> {
   let status = await queryNode(address, PATH, timeoutMs, { login, method: 'POST' }).catch(
     (error: unknown) => {
       if (!(error instanceof QuoinError) || error.code !== 'NOT_FOUND') throw error;

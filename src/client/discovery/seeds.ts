@@ -207,17 +207,31 @@ export async function findHttpServer(
     });
   const search = { addresses: [formatAddress(seed.host, seed.port)], login: seed, searchMs };
   const findShared = async (): Promise<FoundNode> => ({ ...(await findNode(search, signal)), sharedPort });
-  if (sharedPort === 'direct') return await findShared();
-  const shared = await findShared().catch(() => undefined);
+  if (seed.locateSocket !== undefined) return await findShared();
+  const startedAtMs = performance.now();
+  const shared = await findShared().catch((error: unknown) => {
+    // A node that hangs would be waited for at both of its ports. One that serves no HTTP there fails at once.
+    if (sharedPort === 'direct' && performance.now() - startedAtMs > searchMs / 2) throw error;
+    return undefined;
+  });
   if (shared !== undefined && Number(shared.map.level ?? SHARED_PORT_LEVEL) >= SHARED_PORT_LEVEL)
     return shared;
-  // During an update, a load balancer may give any connection to a node that serves no HTTP there.
+  // During an update, a load balancer may give any connection to a node that serves no HTTP there. That also holds for a
+  // port that seems direct, since a Service of Kubernetes keeps the addresses of its clients.
+  return (await findReachableHttpPort(response, searchMs, signal)) ?? shared ?? (await findShared());
+}
+
+/** Like `findHttpPort`, but soon resolves to undefined if no candidate accepts a connection. */
+export async function findReachableHttpPort(
+  response: SeedResponse,
+  searchMs: number,
+  signal?: AbortSignal,
+): Promise<FoundNode | undefined> {
   const probes = listHttpAddresses(response)
     .flatMap((address) => parseAddress(address) ?? [])
     .map(isReachable);
   const hasHttpPort = (await Promise.all(probes)).includes(true);
-  const own = hasHttpPort ? await findHttpPort(response, searchMs, signal).catch(() => undefined) : undefined;
-  return own ?? shared ?? (await findShared());
+  return hasHttpPort ? await findHttpPort(response, searchMs, signal).catch(() => undefined) : undefined;
 }
 
 /** Searches for the separate HTTP port of the node that has responded. */

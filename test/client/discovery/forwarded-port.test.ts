@@ -6,6 +6,7 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { startHttpServer } from '../../../src/api/http/index.js';
 import { startRespServer } from '../../../src/api/resp/server.js';
 import { splitAddress } from '../../../src/base/network/address.js';
+import { compactNode } from '../../../src/cli/compact/serving-node.js';
 import { withCluster } from '../../../src/cli/connection.js';
 import { connect } from '../../../src/client/index.js';
 import { MemoryIo } from '../../cli/memory-io.js';
@@ -20,7 +21,7 @@ async function serve(node: FakeNode, isShared = true) {
   const serveHttp = (socket: Socket): void => http.admit(socket, { isLocal: false });
   const resp = await startRespServer({ node, address, serveHttp: isShared ? serveHttp : undefined });
   onTestFinished(async () => void (await Promise.all([resp.close(), http.close()])));
-  return { resp: resp.address, http: http.address };
+  return { resp: resp.address, http: http.address, admit: resp.admit };
 }
 
 /** Forwards each connection to the next of its targets. Without a target it accepts connections and stays silent. */
@@ -139,6 +140,38 @@ test('during an update, the HTTP ports serve the clients of a load balancer', as
       updated.http,
     );
   }
+});
+
+test('during an update, a load balancer that keeps the addresses of its clients is avoided too', async () => {
+  const nodes = createFakeCluster(2);
+  nodes[0]!.store.level = 4;
+  const [updated, old] = [await serve(nodes[0]!), await serve(nodes[1]!, false)];
+  setAddresses(nodes, [updated.resp, old.resp], [updated.http, old.http]);
+  for (const targets of [[updated], [updated, updated]]) {
+    // Like a Service of Kubernetes, this hands a node the client's own connection.
+    const service = createServer({ pauseOnConnect: true }, (socket) => (targets.pop() ?? old).admit(socket));
+    await once(service.listen(0, '127.0.0.1'), 'listening');
+    onTestFinished(() => void service.close());
+    const url = `127.0.0.1:${(service.address() as AddressInfo).port}`;
+    expect(await withCluster({ url, timeout: 15_000 }, new MemoryIo(), async ({ address }) => address)).toBe(
+      updated.http,
+    );
+  }
+});
+
+test('without a password, a node compacts at its forwarded HTTP port or not at all', async () => {
+  const { node, servers, silent, tunnel } = await startHidden();
+  silent.close();
+  const { compactor } = node.admin;
+  compactor.start = () => void Object.assign(compactor, { status: { state: 'done', afterBytes: 7 } });
+  const compact = () =>
+    withCluster({ url: tunnel.address, timeout: 15_000 }, new MemoryIo(), (cluster) =>
+      compactNode(cluster, { id: node.id, http: node.status.self().http }, 15_000),
+    );
+  await expect(compact()).rejects.toThrow('needs a user with a password');
+  // As with `docker -p`, the advertised port is open only on the typed host.
+  setAddresses([node], [silent.address], [`127.0.0.2:${splitAddress(servers.http).port}`]);
+  expect(await compact()).toMatchObject({ afterBytes: 7 });
 });
 
 test('a command leaves a load balancer that has stopped', async () => {
