@@ -12,8 +12,10 @@ import { invariant, QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { parseFencingToken } from '../bucket/arguments.js';
 import type { ChangeOptions } from '../bucket/inputs.js';
+import { hasErrorCode } from '../bucket/key-errors.js';
 import { isTransientError } from '../locks/lease.js';
 import { builtinModule } from '../platform.js';
+import { startRealTimer } from '../timers.js';
 import { hasEnclosingRun } from '../transactions/outer-writes.js';
 import type { RunTableWrite, TableWriter } from './writer.js';
 
@@ -43,9 +45,21 @@ async function tryUpdate(work: UpdateWork, writer: TableWriter): Promise<UpdateO
   try {
     return { row: await work(writer) };
   } catch (error) {
-    if (isTransientError(error)) throw error;
+    // The limit of a transaction's keys may have stopped the call between two writes.
+    if (isTransientError(error) || hasErrorCode(error, 'REQUEST_TOO_LARGE')) throw error;
     return { error };
   }
+}
+
+async function runUpdates(
+  work: UpdateWork,
+  followers: readonly WaitingUpdate[],
+  writer: TableWriter,
+): Promise<UpdateOutcome[]> {
+  if (followers.length === 0) return [{ row: await work(writer) }];
+  const outcomes = [await tryUpdate(work, writer)];
+  for (const follower of followers) outcomes.push(await tryUpdate(follower.work, writer));
+  return outcomes;
 }
 
 export class UpdateQueue {
@@ -96,20 +110,27 @@ export class UpdateQueue {
   ): Promise<UpdateOutcome[]> {
     let conflicts = -1;
     let followers: readonly WaitingUpdate[] = [];
+    let stall: Error | undefined;
     const runGroup = async (writer: TableWriter): Promise<UpdateOutcome[]> => {
+      if (stall !== undefined) throw stall;
       conflicts++;
       followers = [];
       await writer.readRow(id);
       // A long group would always lose against the short transactions of another process, so conflicts make it shorter.
       followers = waiting.slice(0, Math.floor(MAX_FOLLOWERS / 2 ** conflicts));
-      if (followers.length === 0) return [{ row: await work(writer) }];
-      const outcomes = [await tryUpdate(work, writer)];
-      for (const follower of followers) outcomes.push(await tryUpdate(follower.work, writer));
-      return outcomes;
+      // An asynchronous schema may hang. The group then rolls back, so that it holds up others no longer than a transaction does.
+      return await new Promise((resolve, reject) => {
+        const cancelTimer = startRealTimer(LIMITS.maxReservationMs, () => {
+          stall = new Error('the updates of a group take too long');
+          reject(stall);
+        });
+        runUpdates(work, followers, writer).finally(cancelTimer).then(resolve, reject);
+      });
     };
     try {
       return await this.#write(runGroup, options);
     } catch (error) {
+      if (stall !== undefined && error === stall) return ['alone', ...waiting.map(() => 'alone' as const)];
       // In an outage the other calls start at once, so that they do not time out one after another.
       if (isTransientError(error))
         return [

@@ -199,6 +199,37 @@ describe.each(['HTTP', 'the Redis protocol', 'an embedded node'] as const)('over
     expect(await users.index('byEmail').get('c')).toMatchObject({ visits: 3 });
   });
 
+  test('updates that together exceed the keys of a transaction are committed separately', async () => {
+    const users = bucket.table('users', User, { key: ['id'], indexes: { byVisits: ['visits'] } });
+    await users.prepare();
+    await users.insert(toUser(1));
+    const { maxPostedOperations } = LIMITS;
+    Object.assign(LIMITS, { maxPostedOperations: 6 });
+    onTestFinished(() => void Object.assign(LIMITS, { maxPostedOperations }));
+    const outcomes = await settle(Array.from({ length: 5 }, () => users.update(1, visit)));
+    expect(await users.index('byVisits').count()).toBe(1);
+    expect(new Set(outcomes)).toEqual(new Set([1, 2, 3, 4, 5]));
+  });
+
+  test('an update whose schema hangs blocks neither its group nor later calls', async () => {
+    const { maxReservationMs } = LIMITS;
+    Object.assign(LIMITS, { maxReservationMs: 20 });
+    onTestFinished(() => void Object.assign(LIMITS, { maxReservationMs }));
+    await createUsers(1);
+    let resume = (_isValid: boolean): void => {};
+    const lookup = new Promise<boolean>((resolve) => {
+      resume = resolve;
+    });
+    const Checked = User.refine(async ({ email }) => email !== 'slow' || (await lookup));
+    const users = bucket.table('users', Checked, DECLARATION);
+    const before = users.update(1, visit);
+    const hanging = users.update(1, (user) => ({ ...visit(user), email: 'slow' }));
+    await Promise.all([before, users.update(1, visit)]);
+    expect(await users.update(1, visit)).toMatchObject({ visits: 3 });
+    resume(true);
+    expect(await hanging).toEqual({ id: 1, email: 'slow', visits: 4 });
+  });
+
   test('an unknown outcome reaches each update of its commit, and none runs again', async () => {
     const users = await createUsers(1);
     const { transport } = bucket as BucketHandle;
