@@ -42,10 +42,12 @@ async function awaitProgress(programs: readonly RunningProcess[]): Promise<void>
   await Promise.all(
     programs.map(async (program) => {
       const wanted = countAcknowledged(program, 'added') + 10;
-      const hasFailed = (): boolean => /Error/.test(program.output());
+      let hasExited = false;
+      void program.exited.then(() => (hasExited = true));
       await waitFor('ten more transactions', TIMEOUT_MS, () =>
-        hasFailed() || countAcknowledged(program, 'added') >= wanted ? true : undefined,
+        hasExited || countAcknowledged(program, 'added') >= wanted ? true : undefined,
       );
+      expect(hasExited, program.output()).toBe(false);
       expect(program.output()).not.toMatch(/Error/);
     }),
   );
