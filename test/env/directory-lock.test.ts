@@ -1,8 +1,9 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import fs, { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { syncBuiltinESMExports } from 'node:module';
 import { Worker } from 'node:worker_threads';
-import { afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { freeLockOfDeadThread, lockDirectory } from '../../src/env/real/directory-lock.js';
 import { buildProgram } from '../support/processes/program.js';
 import { createTestDirectory } from '../support/test-directory.js';
@@ -190,6 +191,49 @@ describe('Without a lock of the kernel', () => {
     lockDirectory(data);
     // The thread that held the lock has exited, but its process is still running.
     freeLockOfDeadThread(data);
+    lockDirectory(data).release();
+    expect(readdirSync(data)).toEqual([]);
+  });
+
+  /** Linux has no process id this high. */
+  const STALE = `${2 ** 30}\n`;
+
+  it('only one of three processes replaces a stale file', () => {
+    const data = onlyCommand(undefined);
+    writeFileSync(`${data}/LOCK`, STALE);
+    let owners = 0;
+    const compete = (): void => {
+      try {
+        lockDirectory(data);
+        owners++;
+      } catch (error) {
+        expect(error).toEqual(IN_USE);
+      }
+    };
+    onTestFinished(() => {
+      vi.restoreAllMocks();
+      syncBuiltinESMExports();
+    });
+    // The second arrives while the first checks the stale id, and the third as soon as the first has moved a file.
+    vi.spyOn(process, 'kill').mockImplementationOnce((pid) => {
+      compete();
+      vi.spyOn(fs, 'renameSync').mockImplementationOnce((from, to) => {
+        fs.renameSync(from, to);
+        compete();
+      });
+      syncBuiltinESMExports();
+      return process.kill(pid, 0);
+    });
+    compete();
+    expect(owners).toBe(1);
+  });
+
+  it('a process that is removing a stale file keeps others out until it dies', () => {
+    const data = onlyCommand(undefined);
+    writeFileSync(`${data}/LOCK`, STALE);
+    writeFileSync(`${data}/LOCK.takeover`, `${process.pid}\n`);
+    expect(() => lockDirectory(data)).toThrow(IN_USE);
+    writeFileSync(`${data}/LOCK.takeover`, STALE);
     lockDirectory(data).release();
     expect(readdirSync(data)).toEqual([]);
   });

@@ -204,6 +204,10 @@ export class Attachment {
   }
 
   async #startNode(lock: DirectoryLock): Promise<EmbeddedNode> {
+    if (lock.weakness !== undefined)
+      warn(
+        `${this.#options.directory} is guarded by a process id alone, so a process in another container could corrupt it: ${lock.weakness}`,
+      );
     try {
       const node = await this.#options.start();
       node.ended.then(() => lock.release()).catch((error: unknown) => warn(asError(error).message));

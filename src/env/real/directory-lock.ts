@@ -112,6 +112,28 @@ function removeStale(path: string, text: string, aside: string): void {
   rmSync(aside, { force: true });
 }
 
+/**
+ * Removes a stale lock under a second lock file. Without the kernel's lock, all processes of a shared directory get here at once,
+ * and a third could take the name while `removeStale` has a fresh lock aside.
+ */
+function removeStaleExclusively(directory: string, text: string, own: string): void {
+  const path = `${directory}/${LOCK_FILE}`;
+  const guard = `${path}.takeover`;
+  if (tryLink(own, guard)) {
+    try {
+      if (readIfExists(path) === text) removeStale(path, text, `${own}.stale`);
+    } finally {
+      rmSync(guard, { force: true });
+    }
+    return;
+  }
+  const found = readIfExists(guard);
+  if (found === undefined) return;
+  const holder = liveHolder(found);
+  if (holder !== undefined) throw createInUseError(directory, holder);
+  removeStale(guard, found, `${own}.stale`);
+}
+
 /** Puts the file that names this process into place. Throws DIRECTORY_IN_USE when a live process is named there. */
 function takeLockFile(directory: string, hasKernelLock: boolean, mark?: typeof SHARED_MARK): DirectoryLock {
   const path = `${directory}/${LOCK_FILE}`;
@@ -141,7 +163,8 @@ function takeLockFile(directory: string, hasKernelLock: boolean, mark?: typeof S
       const isStale = hasKernelLock && found.split('\n')[3] === KERNEL_MARK;
       const holder = isStale ? undefined : liveHolder(found);
       if (holder !== undefined) throw createInUseError(directory, holder);
-      removeStale(path, found, `${own}.stale`);
+      if (hasKernelLock) removeStale(path, found, `${own}.stale`);
+      else removeStaleExclusively(directory, found, own);
     }
     throw new QuoinError(
       'DIRECTORY_IN_USE',

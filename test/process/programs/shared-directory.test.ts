@@ -162,6 +162,18 @@ test('a process that is too old to take over says so', async () => {
   expect(findLockHolder(directory)).toBeUndefined();
 });
 
+test('an owner without the lock of the kernel warns', async () => {
+  const program = await run(
+    `import { open } from 'quoin';
+    await (await open(process.env.DIRECTORY, { shared: true })).close();`,
+    { DIRECTORY: newDirectory(), PATH: newDirectory() },
+  );
+  expect([await end(program), program.output()]).toEqual([
+    0,
+    expect.stringMatching(/another container.*flock/),
+  ]);
+});
+
 test('wrong options and foreign directories are refused, and nothing is left behind', async () => {
   const parent = newDirectory();
   for (const options of [{ shared: true, listen: {} }, { shared: 'yes' }] as object[])
