@@ -1,6 +1,6 @@
 /**
  * A real cluster is updated node by node, goes back, and is updated for good, while clients work on strings and collections, run
- * scripts, watch keys and process the jobs of BullMQ. A client of this release works on a table and a queue.
+ * scripts, watch keys and process the jobs of BullMQ. Clients of both releases work on tables and queues.
  *
  * `fixtures/release-0.6.0.tar.br` is the package of the earlier release (`scripts/release-fixture.mjs`). Nodes n1 and n2 are
  * servers, and n3 is inside an application. As `docs/operate/updates.md` says, only `/readyz` decides when the next node stops.
@@ -70,6 +70,7 @@ let haproxy: RunningProcess;
 let redis: Redis;
 let checks: readonly FinalCheck[];
 let earlier: Release;
+let earlierClient: typeof Client;
 let next: Release;
 let application: string;
 const applications: QuoinProcess[] = [];
@@ -182,10 +183,10 @@ async function startWorkloads(): Promise<void> {
   checks = [...watches, useCollections(loops, clients.bucket('spread')), useScript(loops, redis)];
 }
 
-/** This client begins with the fallbacks for the earlier release, and leaves them when the level rises. */
-async function startStructures(): Promise<void> {
+/** The client of this release begins with its fallbacks, and leaves them when the level rises. */
+async function startStructures(connect: typeof Client.connect): Promise<void> {
   const { nodes } = fleet;
-  const client = Client.connect({ nodes: nodes.map(({ http }) => `http://${http}`), timeoutMs: TIMEOUT_MS });
+  const client = connect({ nodes: nodes.map(({ http }) => `http://${http}`), timeoutMs: TIMEOUT_MS });
   onTestFinished(() => client.close());
   for (const workload of Object.values(STRUCTURES)) {
     const check = await workload({ fleet, nodes, client, linearizable: 'default', loops: clients.loops });
@@ -209,9 +210,9 @@ beforeAll(async () => {
   await fleet.untilReady();
   // Applications are updated later than their cluster.
   const client = pathToFileURL(join(earlier.folder, 'dist/src/client/index.js')).href;
-  const { connect } = (await import(client)) as typeof Client;
+  earlierClient = (await import(client)) as typeof Client;
   const buckets = BUCKETS.map(({ name }) => name);
-  clients = new SteadyClients({ nodes: fleet.nodes, buckets, connect });
+  clients = new SteadyClients({ nodes: fleet.nodes, buckets, connect: earlierClient.connect });
   await startWorkloads().catch((error: unknown) => {
     process.stderr.write(`the nodes' output:\n${fleet.output()}\n`);
     throw error;
@@ -342,7 +343,7 @@ async function checkReplicas(): Promise<void> {
 }
 
 test('a cluster is updated, goes back, is updated for good and raised: no call fails, no answer is wrong, and no write is lost', async () => {
-  await startStructures();
+  for (const connect of [earlierClient.connect, Client.connect]) await startStructures(connect);
   await updateOnTrial();
   await killOneAndGoBack();
   await updateForGood();
