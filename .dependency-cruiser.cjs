@@ -52,7 +52,7 @@ const PUBLIC_FILES = {
     chunked-string) stream/(stream stream-group stream-id)`,
   commands: `
     arity command-keys command-levels cursor definition key-use noted-events registry shapes internal/(chunks
-    condition locks quoin-atomic quoin-check-range quoin-count-keys quoin-delete quoin-get quoin-list quoin-put
+    condition locks quoin-atomic quoin-check-range quoin-count-keys quoin-delete quoin-get quoin-list quoin-put quoin-read-index
     quoin-range quoin-size quoin-version quoin-watch range-page range-query transaction)
     internal/buckets/(quoin-deny quoin-evict quoin-expire quoin-remove-all) internal/scripts/* keys/(copy dbsize
     exists expire flushall flushdb memory-usage type) stream/(events quoin-take-jobs xadd) string/(get getdel incrby)`,

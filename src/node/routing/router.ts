@@ -41,7 +41,7 @@ const MAX_ATTEMPTS = 500;
 const ALL_SLOTS = -1;
 
 export interface RouterParts extends LargeRequestParts, FlushParts, LogsWaitParts {
-  readonly clock: Pick<Clock, 'setTimer' | 'defer' | 'monotonicMs'>;
+  readonly clock: Pick<Clock, 'setTimer' | 'defer' | 'monotonicMs' | 'running'>;
   readonly known: Pick<KnownMap, 'bucketsByName'> & {
     readonly current: Pick<ClusterMap, 'slotOwners'> | undefined;
   };

@@ -1,6 +1,7 @@
 /** A router over routes to linearizable buckets, without the rest of a node. */
 import { SeededRandom } from '../../../sim/env/random.js';
 import type { Clock } from '../../../src/env/env.js';
+import { RunningClock } from '../../../src/env/running-clock.js';
 import { Router } from '../../../src/node/routing/router.js';
 import type { Route } from '../../../src/replication/request.js';
 
@@ -17,7 +18,12 @@ const NO_CLOCK: Pick<Clock, 'setTimer'> = { setTimer: () => ({ cancel: () => {} 
 
 export function routerOf({ routes, owners, clock = NO_CLOCK, beginLogs }: RouterOptions): Router {
   return new Router({
-    clock: { defer: (callback) => void setImmediate(callback), monotonicMs: () => 0, ...clock },
+    clock: {
+      defer: (callback) => void setImmediate(callback),
+      monotonicMs: () => 0,
+      running: new RunningClock({ monotonicMs: () => 0 }),
+      ...clock,
+    },
     env: { random: new SeededRandom('router') },
     known: {
       get current() {
