@@ -112,13 +112,13 @@ describe('a Redis port that also serves HTTP', () => {
   it('lets other machines change the cluster only with a password', async () => {
     const { dial } = await start({ isLocal: false });
     const { send } = await dial();
-    for (const line of ['PUT /v1/buckets/b', 'DELETE /v1/buckets/default', 'DELETE /v1/nodes/n1'])
+    await send(format('PUT /v1/buckets/b', '{}'), 'HTTP/1.1 201');
+    for (const line of ['PATCH /v1/buckets/b', 'DELETE /v1/buckets/default', 'DELETE /v1/nodes/n1'])
       await send(format(line, '{}'), 'HTTP/1.1 403');
     await (await dial()).send('ACL SETUSER admin on >secret ~* +@all allbuckets\r\n', '+OK');
     const as = (user: string): string => `Sec-Quoin: 1\r\nAuthorization: Bearer ${user}.secret\r\n`;
-    await send(format('PUT /v1/buckets/b', '{}', as('default')), 'HTTP/1.1 403');
-    await send(format('PUT /v1/buckets/b', '{}', as('admin')), 'HTTP/1.1 201');
-    await send(format('PUT /v1/buckets/b', '{}'), 'HTTP/1.1 200');
+    await send(format('DELETE /v1/buckets/b', '', as('default')), 'HTTP/1.1 403');
+    await send(format('DELETE /v1/buckets/b', '', as('admin')), 'HTTP/1.1 204');
   });
 
   it('keeps to the connection limit of each protocol', async () => {

@@ -1,9 +1,9 @@
 /**
  * The HTTP connections that have arrived at a Redis port (`resp/wire/protocol-splitter.ts`). A firewall may open that port to
- * clients that it keeps from the HTTP port, so they get no more than Redis commands give them.
+ * clients that it keeps from the HTTP port, so it is not open for administration.
  *
- * Invariants: every request has the header `Sec-Quoin` and needs a login where Redis commands do; a change of the cluster or its
- * buckets needs a password, unless only this machine reaches the port.
+ * Invariants: every request has the header `Sec-Quoin` and needs a login where Redis commands do; a change of the cluster or of an
+ * existing bucket needs a password, unless only this machine reaches the port.
  */
 import type { Socket } from 'node:net';
 import type { FastifyReply, FastifyRequest } from 'fastify';
@@ -23,7 +23,8 @@ export interface SharedPort {
   readonly isLocal: boolean;
 }
 
-const CLUSTER_CHANGE = /^quoin\.(cluster|bucket)\|/;
+/** Applications create their buckets in `open`, which touches no existing data. */
+const CLUSTER_CHANGE = /^quoin\.(cluster\||bucket\|(?!create$))/;
 
 export class SharedPortConnections {
   readonly #node: Gateway['node'];
@@ -61,9 +62,6 @@ export class SharedPortConnections {
   checkChange(request: FastifyRequest, reply: FastifyReply, right: string, { account }: Caller): void {
     if (this.#ports.get(request.raw.socket)?.isLocal !== false || !CLUSTER_CHANGE.test(right)) return;
     if (!account.user.withoutPassword || account.name === LOCAL_ADMINISTRATOR) return;
-    const { name = '' } = request.params as { readonly name?: string };
-    // `open` sends a PUT for each of its buckets, which changes nothing if the bucket exists.
-    if (request.method === 'PUT' && this.#node.data.bucketByName(name) !== undefined) return;
     reply.header(NEEDS_HTTP_PORT_HEADER, '1');
     throw new QuoinError(
       'NOT_PERMITTED',

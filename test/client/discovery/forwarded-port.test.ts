@@ -9,7 +9,7 @@ import { splitAddress } from '../../../src/base/network/address.js';
 import { compactNode } from '../../../src/cli/compact/serving-node.js';
 import { withCluster } from '../../../src/cli/connection.js';
 import { connect } from '../../../src/client/index.js';
-import { MemoryIo } from '../../cli/memory-io.js';
+import { MemoryIo, quoin } from '../../cli/memory-io.js';
 import { createFakeCluster, FakeNode, setAddresses } from '../../support/fakes/fake-node.js';
 import { useLoopTime } from '../../support/fakes/loop-time.js';
 
@@ -110,14 +110,15 @@ test('a node that is reached directly may be created again, with a warning', asy
   expect(JSON.stringify(warning.mock.calls)).toContain('now belongs to another cluster');
 });
 
-test('without a password, a bucket is created at the HTTP port or not at all', async () => {
+test('without a password, a bucket is created through the tunnel, but dropped only at the HTTP port', async () => {
   const { node, servers, silent, tunnel } = await startHidden();
   silent.close();
-  const client = open(tunnel.address);
-  await expect(client.createBucket({ name: 'b' })).rejects.toThrow('needs a user with a password');
+  await open(tunnel.address).createBucket({ name: 'b' });
+  const drop = () => quoin(['bucket', 'drop', 'b', '--yes', '--url', tunnel.address]);
+  expect((await drop()).err).toContain('needs a user with a password');
   setAddresses([node], [servers.resp], [servers.http]);
-  await client.createBucket({ name: 'b' });
-  expect(node.data.bucketByName('b')).toBeDefined();
+  await drop();
+  expect(node.data.bucketByName('b')).toBeUndefined();
 });
 
 test.each(['silent', 'closed'])('the error names an HTTP port that is needed and %s', async (state) => {
