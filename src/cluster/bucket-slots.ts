@@ -8,6 +8,7 @@
  *   because each of them is as large as its slot.
  */
 import { invariant } from '../base/errors.js';
+import { isOneRun } from '../base/slot-runs.js';
 import { mix32 } from '../base/slots.js';
 import type { BucketDescription } from '../keyspace/types.js';
 import { type BucketSpecification, type ClusterMap, plannedOwners } from './map.js';
@@ -28,6 +29,7 @@ function chooseSlot(map: Slots, { id }: BucketDescription, emptiest: ReadonlySet
   const taken = new Set(map.buckets.flatMap(({ slot }) => slot ?? []));
   const groups = new Map<number, { readonly group: number; buckets: number; readonly free: number[] }>();
   const owners = plannedOwners(map);
+  if (taken.size === 0 && isOneRun(owners)) return mix32(id) % owners.length;
   for (let slot = 0; slot < owners.length; slot++) {
     const group = owners[slot]!;
     let found = groups.get(group);

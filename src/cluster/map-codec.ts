@@ -2,6 +2,7 @@
 
 import { QuoinError } from '../base/errors.js';
 import { describeRelease, THIS_RELEASE } from '../base/levels.js';
+import { isOneRun } from '../base/slot-runs.js';
 import { SLOT_COUNT } from '../base/slots.js';
 import type { ClusterMap, OwnedSlots } from './map.js';
 
@@ -18,6 +19,7 @@ export function ownedRanges(owners: Uint16Array): readonly OwnedSlots[] {
 }
 
 function findRanges(owners: Uint16Array): OwnedSlots[] {
+  if (isOneRun(owners)) return [{ first: 0, last: SLOT_COUNT - 1, group: owners[0]! }];
   const ranges: OwnedSlots[] = [];
   let first = 0;
   for (let slot = 1; slot <= SLOT_COUNT; slot++) {

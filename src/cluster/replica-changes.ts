@@ -22,6 +22,7 @@
  * - the old replicas of a slot stay in the map, also as nodes, until the change is over;
  * - `since` never goes back, and outlives the change.
  */
+import { isOneRun } from '../base/slot-runs.js';
 import { SLOT_COUNT } from '../base/slots.js';
 import { getReplication } from '../keyspace/replication-kinds/index.js';
 import type { BucketDescription } from '../keyspace/types.js';
@@ -116,7 +117,8 @@ function findRegions({ groups, slotOwners, replicas = NO_REPLICA_CHANGES }: Clus
   }
   const isSame = (slot: number, other: number): boolean =>
     slotOwners[slot] === slotOwners[other] && changing[slot] === changing[other];
-  for (let first = 0, end = 0; first < SLOT_COUNT; first = end) {
+  const isOneRegion = slots.length === 0 && isOneRun(slotOwners);
+  for (let first = 0, end = isOneRegion ? SLOT_COUNT : 0; first < SLOT_COUNT; first = end) {
     while (end < SLOT_COUNT && isSame(first, end)) end++;
     const group = slotOwners[first]!;
     const owner = regions.get(group);

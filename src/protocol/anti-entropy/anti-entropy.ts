@@ -46,7 +46,8 @@ interface Pair {
 
 interface KnownGroup {
   readonly group: RepairGroup;
-  readonly layout: number;
+  /** The hash is computed at its first use, which never comes on a single node. */
+  layout?: number;
 }
 
 export class AntiEntropy {
@@ -84,7 +85,7 @@ export class AntiEntropy {
       this.#removals,
       (group, layout) => {
         const known = this.#groups.get(group);
-        return known?.layout === layout ? known.group.slots : undefined;
+        return this.#getLayout(group) === layout ? known?.group.slots : undefined;
       },
       MAX_RECORD_BYTES,
     );
@@ -111,7 +112,7 @@ export class AntiEntropy {
       if (position === -1) continue;
       own.push(group);
       const former = formerGroups.get(group.group);
-      this.#groups.set(group.group, former?.group === group ? former : { group, layout: hashLayout(group) });
+      this.#groups.set(group.group, former?.group === group ? former : { group });
       group.members.forEach((peer, index) => {
         if (peer === self) return;
         const pair: Pair = { group, peer, initiates: position < index, dueMs: undefined };
@@ -137,8 +138,14 @@ export class AntiEntropy {
     else this.#endSession();
   }
 
+  #getLayout(group: number): number | undefined {
+    const known = this.#groups.get(group);
+    if (known !== undefined) known.layout ??= hashLayout(known.group);
+    return known?.layout;
+  }
+
   #computeScope({ group, peer }: Pair): string {
-    return JSON.stringify([this.#groups.get(group.group)?.layout, this.#listSharedBuckets(group, peer)]);
+    return JSON.stringify([this.#getLayout(group.group), this.#listSharedBuckets(group, peer)]);
   }
 
   setReachable(peer: NodeId, reachable: boolean): void {
@@ -265,7 +272,7 @@ export class AntiEntropy {
     this.#session = new RepairSession({
       peer,
       group: group.group,
-      layout: this.#groups.get(group.group)?.layout ?? 0,
+      layout: this.#getLayout(group.group) ?? 0,
       slots: group.slots,
       buckets,
       contents,

@@ -598,7 +598,14 @@ export class BucketKeySpace implements KeySpace {
     return this.#slots.owns(slot) ? this.engine.keyCountInSlot(slot) : 0;
   }
 
-  clear(): void {
+  clear(isEverySlotCurrent = false): void {
+    // An empty engine has no removal to note, so it needs no pass over all slots.
+    if (isEverySlotCurrent && this.engine.keyCount() === 0 && !this.#copies.isCopying) this.engine.clear();
+    else this.#clearEachSlot();
+    this.#elements?.clear();
+  }
+
+  #clearEachSlot(): void {
     this.#slots.forEachSlot((slot) => {
       if (this.#isReflected(slot)) return;
       // Every record there is older than the command that removes them all.
@@ -608,7 +615,6 @@ export class BucketKeySpace implements KeySpace {
       }
       this.clearSlot(slot);
     });
-    this.#elements?.clear();
   }
 
   removeEachKey(): void {

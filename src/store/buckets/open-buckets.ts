@@ -53,6 +53,8 @@ export interface OpenBucketsHost {
   readonly scripts: Scripts;
   /** Returns whether a snapshot of this slot already reflects the entry that is being applied. */
   readonly isReflected: (slot: number) => boolean;
+  /** Returns true only if the group has all slots, and `isReflected` is false for each. */
+  readonly isEverySlotCurrent?: () => boolean;
   readonly removed: RemovalNotes;
   readonly copies: RecordCopies;
   readonly feed: ChangeFeed;
@@ -187,7 +189,7 @@ export class OpenBuckets {
     this.#host.feed.store(bucket);
     this.#installed.delete(bucket.id);
     this.#installed.delete(toElementsBucketId(bucket.id));
-    if (isNew) this.#open.get(bucket.id)?.keyspace.clear();
+    if (isNew) this.#open.get(bucket.id)?.keyspace.clear(this.#host.isEverySlotCurrent?.());
   }
 
   drop(bucketId: number): boolean {

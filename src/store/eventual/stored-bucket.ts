@@ -72,7 +72,7 @@ export class StoredBucket {
     for (const [slot, throughMs] of metadata?.purges ?? []) this.#notePurge(slot, throughMs);
     if (metadata !== undefined && metadata.removals.length > 0) this.restoreRemovals(metadata.removals);
     if (engine.kind === 'memory') this.#scanAll();
-    else
+    else if (engine.keyCount() > 0)
       for (let slot = 0; slot < SLOT_COUNT; slot++)
         if (engine.keyCountInSlot(slot) > 0) this.#dead.forget(slot);
     this.#applyPolicy(description);

@@ -194,6 +194,7 @@ class StateMachine implements GroupStateMachine {
       engines: options.engines,
       control: this.#runner.control,
       scripts: this.scripts,
+      isEverySlotCurrent: () => this.slotTable.isEverySlotCurrent(),
       isReflected: (slot) => {
         const isReflected = this.#isReflected(slot, this.#index);
         if (isReflected) this.feed.missed();

@@ -8,6 +8,7 @@
 import { invariant } from '../../base/errors.js';
 import { SLOT_COUNT } from '../../base/slots.js';
 import type { LocalSlots, SlotHolder } from './local-slots.js';
+import type { SlotRange } from './slot-ranges.js';
 import {
   type BehindCopy,
   CURRENT_COPY,
@@ -32,6 +33,8 @@ export class HeldSlots implements SlotHolder {
   readonly #ahead = new Set<number>();
   readonly #installing = new Set<number>();
   #reflectedThrough = 0;
+  /** The number of slots for which `has` is true. */
+  #count = 0;
 
   constructor(node: LocalSlots, host: HeldSlotsHost) {
     this.node = node;
@@ -61,6 +64,10 @@ export class HeldSlots implements SlotHolder {
     return this.#underRepair.size === 0 && this.#ahead.size === 0;
   }
 
+  get hasEverySlot(): boolean {
+    return this.#count === SLOT_COUNT;
+  }
+
   getCopy(slot: number): SlotCopy {
     return this.node.getHolder(slot) === this ? this.node.getCopy(slot) : EMPTY_COPY;
   }
@@ -78,11 +85,20 @@ export class HeldSlots implements SlotHolder {
     this.node.transition(event, slot, this, after, move);
   }
 
+  /** Takes a range at once if no group holds a slot of it, and returns whether it did. */
+  loadEmptyRange(range: SlotRange, move: number): boolean {
+    if (!this.node.loadEmptyRange(range, this, move)) return false;
+    this.#count += range.last - range.first + 1;
+    this.#host.onHeldChanged();
+    return true;
+  }
+
   /** Gives up all slots but the incoming ones. */
   release(): void {
     for (let slot = 0; slot < SLOT_COUNT; slot++)
       if (this.has(slot)) this.transition('release', slot, EMPTY_COPY);
     this.#reflectedThrough = 0;
+    invariant(this.#count === 0, 'a group counts the slots that it holds');
     invariant(this.#listUnsettled().length === 0, 'a group has no state for a slot that it has released');
   }
 
@@ -155,7 +171,9 @@ export class HeldSlots implements SlotHolder {
     if (after.state === 'behind') this.#behind.set(slot, after);
     else if (before.state === 'behind') this.#behind.delete(slot);
     const wasHeld = before.state !== 'empty' && !isIncoming(before);
-    if (wasHeld !== this.has(slot)) this.#host.onHeldChanged();
+    if (wasHeld === this.has(slot)) return;
+    this.#count += wasHeld ? -1 : 1;
+    this.#host.onHeldChanged();
   }
 
   #findIndex(copy: SlotCopy): Set<number> | undefined {

@@ -12,7 +12,9 @@
  */
 import { InvariantViolation } from '../../base/errors.js';
 import { SLOT_COUNT } from '../../base/slots.js';
+import type { SlotRange } from './slot-ranges.js';
 import {
+  CURRENT_COPY,
   EMPTY_COPY,
   isIncoming,
   isUnderRepair,
@@ -88,6 +90,15 @@ export class LocalSlots {
     this.#copies[slot] = after;
     if (holder !== group) holder?.onTransition(slot, before, EMPTY_COPY);
     group.onTransition(slot, holder === group ? before : EMPTY_COPY, after);
+  }
+
+  /** Makes the transition `load` for a whole range, without `onTransition`. Does nothing and returns false unless all of it is `empty`. */
+  loadEmptyRange({ first, last }: SlotRange, group: SlotHolder, move: number): boolean {
+    if (this.#holders.slice(first, last + 1).some(Boolean)) return false;
+    this.#holders.fill(group, first, last + 1);
+    this.#moves.fill(move, first, last + 1);
+    this.#copies.fill(CURRENT_COPY, first, last + 1);
+    return true;
   }
 
   #hasRole(role: SlotTransition['by'], slot: number, group: SlotHolder, move: number): boolean {

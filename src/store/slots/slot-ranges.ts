@@ -1,4 +1,5 @@
 /** The slots of one replica group as sorted, disjoint runs, with the queries that the state machine needs. */
+import { isOneRun } from '../../base/slot-runs.js';
 import { keyHashToSlot, SLOT_COUNT, slotToFirstKeyHash } from '../../base/slots.js';
 
 /** Adjacent slots, both ends included. */
@@ -9,6 +10,7 @@ export interface SlotRange {
 
 /** The runs of slots that `owners` (16384 group ids) gives to a group. */
 export function listSlotRanges(owners: Uint16Array, group: number): SlotRange[] {
+  if (isOneRun(owners)) return owners[0] === group ? [{ first: 0, last: SLOT_COUNT - 1 }] : [];
   const ranges: SlotRange[] = [];
   for (let slot = 0; slot < SLOT_COUNT; slot++) {
     if (owners[slot] !== group) continue;

@@ -14,6 +14,7 @@
  */
 import type { ByteReader, ByteWriter } from '../../base/encoding/bytes.js';
 import { invariant } from '../../base/errors.js';
+import { isOneRun } from '../../base/slot-runs.js';
 import { mix32, SLOT_COUNT } from '../../base/slots.js';
 import { NO_SLOT } from '../sessions/sessions.js';
 import { HeldSlots } from './held-slots.js';
@@ -73,6 +74,7 @@ export class SlotTable {
   #start(shouldLoad: (slot: number) => boolean): void {
     for (const { first, last } of this.#initial) {
       this.#states.fill(SLOT_STATE.owned, first, last + 1);
+      if (this.held.loadEmptyRange({ first, last }, 0)) continue;
       for (let slot = first; slot <= last; slot++) if (shouldLoad(slot)) this.#load(slot);
     }
     this.#changed();
@@ -99,16 +101,26 @@ export class SlotTable {
   #changed(): void {
     const owned = new Uint8Array(SLOT_COUNT);
     this.#leavingCount = 0;
-    this.#hasImported = false;
-    for (let slot = 0; slot < SLOT_COUNT; slot++) {
-      const state = this.#states[slot];
-      if (state === SLOT_STATE.owned) owned[slot] = 1;
-      else if (state === SLOT_STATE.frozen) this.#leavingCount++;
-      if (this.#arrivals[slot]! > 0) this.#hasImported = true;
-    }
+    this.#hasImported = this.#arrivals[0]! > 0 || !isOneRun(this.#arrivals);
+    if (this.#ownsEverySlot()) owned.fill(1);
+    else
+      for (let slot = 0; slot < SLOT_COUNT; slot++) {
+        const state = this.#states[slot];
+        if (state === SLOT_STATE.owned) owned[slot] = 1;
+        else if (state === SLOT_STATE.frozen) this.#leavingCount++;
+      }
     this.slots.replace(owned);
     this.#tag = undefined;
     this.#written = undefined;
+  }
+
+  #ownsEverySlot(): boolean {
+    return this.#states[0] === SLOT_STATE.owned && isOneRun(this.#states);
+  }
+
+  /** Returns whether the group owns all slots, and the node has each of them as of the last applied entry. */
+  isEverySlotCurrent(): boolean {
+    return this.held.hasEverySlot && this.held.areAllCurrent && this.#ownsEverySlot();
   }
 
   /** Returns whether the group owns the slot and holds the node's copy. Every group owns `NO_SLOT`, for commands without a key. */
@@ -318,7 +330,8 @@ export class SlotTable {
       this.#states.fill(state, first, last + 1);
       this.#arrivals.fill(arrival, first, last + 1);
       this.#moves.fill(move, first, last + 1);
-      if (isOwn ? isHeld : state !== SLOT_STATE.absent)
+      const isLoaded = isOwn ? isHeld : state !== SLOT_STATE.absent;
+      if (isLoaded && !this.held.loadEmptyRange({ first, last }, arrival))
         for (let slot = first; slot <= last; slot++) this.#load(slot);
     }
     this.#changed();
