@@ -123,8 +123,9 @@ export class FeedSource {
       if (this.#prepared.has(replica)) continue;
       this.#prepared.add(replica);
       const { machine, groupLog, isMember } = replica;
+      const hasSlots = machine.slotTable.slots.ranges.length > 0;
       // A cluster that is just being formed has no watchers.
-      if (!hasLateLogs && isMember && groupLog.lastIndex() === 0 && machine.slots.size > 0) continue;
+      if (!hasLateLogs && isMember && groupLog.lastIndex() === 0 && hasSlots) continue;
       machine.feed.keepAll();
       // A watcher may be at the end of the term in which the restored state was stored.
       noteAppliedTerm(replica);

@@ -140,6 +140,7 @@ export class EngineHintStore implements HintStore {
   }
 
   targets(): readonly NodeId[] {
+    if (this.#engine.keyCount() === 0) return [];
     const targets: NodeId[] = [];
     for (let ordinal = 0; ordinal < MAX_WIDE_ORDINALS; ordinal++) {
       if (this.#engine.keyCountInSlot(ordinal) === 0) continue;
