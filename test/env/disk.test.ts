@@ -1,4 +1,5 @@
-import { type StatsFs, statfsSync, writeFileSync } from 'node:fs';
+import fs, { type StatsFs, statfsSync, writeFileSync } from 'node:fs';
+import { syncBuiltinESMExports } from 'node:module';
 import { beforeEach, describe, expect, it, vi } from 'vitest';
 import type { DiskSpace } from '../../src/env/env.js';
 import { RealDisk } from '../../src/env/real/disk.js';
@@ -97,8 +98,16 @@ describe('The real disk', () => {
     expect(disk.list(`${directory}/a`)).toEqual([]);
   });
 
-  it('counts room in the blocks of the file system, not in those of a transfer', async () => {
+  it.each([
+    ['virtiofs', 0x65735546, 512],
+    ['ext4', 0xef53, undefined],
+  ])('counts space in the blocks of %s, not in those of a transfer', async (_name, type, blockBytes) => {
     const found: StatsFs & { readonly frsize?: number } = statfsSync(directory);
+    found.type = type;
+    const report = (_path: string, callback: (error: null, stats: StatsFs) => void): void =>
+      callback(null, found);
+    const statfs = vi.spyOn(fs, 'statfs').mockImplementation(report as typeof fs.statfs);
+    syncBuiltinESMExports();
     writeFileSync(`${directory}/stat`, '#!/bin/sh\n[ "$1 $2 $3" = "-f -c %S" ] && echo 512\n', {
       mode: 0o755,
     });
@@ -107,10 +116,12 @@ describe('The real disk', () => {
     new RealDisk().measureSpace(directory, (measured) => {
       space = measured;
     });
+    statfs.mockRestore();
+    syncBuiltinESMExports();
     await until(() => space !== undefined);
     vi.unstubAllEnvs();
     // Recent versions of Node.js know it without the command.
-    expect(space?.totalBytes).toBe(found.blocks * (found.frsize ?? 512));
+    expect(space?.totalBytes).toBe(found.blocks * (found.frsize ?? blockBytes ?? found.bsize));
   });
 
   it('syncs no directory on Windows, which has no call for that', async () => {

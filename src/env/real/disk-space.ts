@@ -11,6 +11,9 @@ import type { DiskSpace } from '../env.js';
 /** Ends the command when a file server does not answer, so that no processes pile up. */
 const TIMEOUT_MS = 10_000;
 
+/** The types of ext4, XFS, Btrfs and tmpfs, where the two sizes are equal. They need no command, whose fork slows the whole process. */
+const TYPES_WITH_ONE_SIZE: ReadonlySet<number> = new Set([0xef53, 0x58465342, 0x9123683e, 0x01021994]);
+
 export class DiskSpaceMeter {
   /** Block size by path. */
   readonly #blockBytes = new Map<string, number>();
@@ -31,7 +34,7 @@ export class DiskSpaceMeter {
   #withBlockBytes(path: string, found: StatsFs, callback: (blockBytes: number) => void): void {
     const reported = 'frsize' in found && typeof found.frsize === 'number' ? found.frsize : undefined;
     const known = reported ?? this.#blockBytes.get(path);
-    if (known !== undefined || process.platform !== 'linux') {
+    if (known !== undefined || process.platform !== 'linux' || TYPES_WITH_ONE_SIZE.has(found.type)) {
       callback(known ?? found.bsize);
       return;
     }
