@@ -1,11 +1,11 @@
 /** The shortcuts that spare a starting node its passes over all slots. */
 import { afterEach, expect, test, vi } from 'vitest';
-import { isOneRun } from '../../src/base/slot-runs.js';
-import { SLOT_COUNT } from '../../src/base/slots.js';
-import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
-import { LocalSlots } from '../../src/store/slots/local-slots.js';
-import { SlotTable } from '../../src/store/slots/slot-table.js';
-import { ALL_SLOTS, TestMachine } from '../support/nodes/test-machine.js';
+import { isOneRun } from '../../../src/base/slot-runs.js';
+import { SLOT_COUNT } from '../../../src/base/slots.js';
+import { MemoryEngine } from '../../../src/engine/memory/memory-engine.js';
+import { LocalSlots } from '../../../src/store/slots/local-slots.js';
+import { SlotTable } from '../../../src/store/slots/slot-table.js';
+import { ALL_SLOTS, TestMachine } from '../../support/nodes/test-machine.js';
 
 afterEach(() => vi.restoreAllMocks());
 
