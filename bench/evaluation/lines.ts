@@ -79,7 +79,7 @@ export async function measurePoints(run: Run, loads: Readonly<Record<string, Lin
 const QUANTITIES = {
   rate: { unit: 'requests a second', of: ({ ratePerSecond }: LineSample) => ratePerSecond, digits: 0 },
   latency: { unit: 'ms', of: ({ meanMs }: LineSample) => meanMs, digits: 2 },
-  processor: { unit: 'µs of processor', of: ({ processorMicros }: LineSample) => processorMicros, digits: 0 },
+  processor: { unit: 'µs of CPU', of: ({ processorMicros }: LineSample) => processorMicros, digits: 0 },
 } as const;
 export type Quantity = keyof typeof QUANTITIES;
 

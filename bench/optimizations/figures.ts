@@ -6,7 +6,7 @@ import { median } from '../support/statistics.js';
 const QUANTITIES = {
   rate: { unit: 'requests a second', digits: 0, isMoreBetter: true },
   latency: { unit: 'mean latency, ms', digits: 2, isMoreBetter: false },
-  processor: { unit: 'µs of processor a request', digits: 1, isMoreBetter: false },
+  processor: { unit: 'µs of CPU a request', digits: 1, isMoreBetter: false },
   utilization: { unit: '% of a core', digits: 1, isMoreBetter: false },
 } as const;
 export type Quantity = keyof typeof QUANTITIES;

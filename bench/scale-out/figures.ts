@@ -66,7 +66,7 @@ function formatCell(load: LoadFigures, smallest: LoadFigures): string {
 
 export function buildScaleOutTable(figures: readonly LoadFigures[]): Table {
   const sizes = listSizes(figures);
-  const title = `Requests a second, ratio to ${sizes[0]} nodes, and processor time of a request`;
+  const title = `Requests a second, ratio to ${sizes[0]} nodes, and CPU time of a request`;
   const note = figures.some(isLimitedByMachine)
     ? ' (†: the machine was too busy to give the nodes their share)'
     : '';
