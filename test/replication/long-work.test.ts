@@ -113,7 +113,10 @@ test('a script that keeps reaching its limit is logged, and gets only quick runs
     durationMs: expect.any(Number),
   };
   expect(warn.mock.calls.filter(([, message]) => /script/.test(message))).toEqual(
-    [/limit$/, /limit again/, /slow script/].map((message) => [fields, expect.stringMatching(message)]),
+    [/limit, without effect/, /limit again/, /slow script/].map((message) => [
+      fields,
+      expect.stringMatching(message),
+    ]),
   );
 });
 
