@@ -90,7 +90,7 @@ function renderManual(directory: string): string {
     renderSummary(directory),
     [
       'Even the ratios depend on the processor, so [measure your own machine](../bench/README.md).',
-      "Compared stores alternate, and one's checkpoint can slow the other's run: [that favours Quoin's writes](../bench/README.md#short-runs-and-totals).",
+      "Tables without CPU times do not [charge a store for its checkpoints](../bench/README.md#short-runs-and-totals), which favours Quoin's writes.",
       "See also [further measurements](internals/measurements.md) and [the papers' experiments](start/experiments.md).",
     ].join('\n'),
     ...MANUAL_SECTIONS.flatMap((section) => renderSection(section, directory)),
