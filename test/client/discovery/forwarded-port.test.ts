@@ -21,7 +21,7 @@ async function serve(node: FakeNode, isShared = true) {
   const serveHttp = (socket: Socket): void => http.admit(socket, { isLocal: false });
   const resp = await startRespServer({ node, address, serveHttp: isShared ? serveHttp : undefined });
   onTestFinished(async () => void (await Promise.all([resp.close(), http.close()])));
-  return { resp: resp.address, http: http.address, admit: resp.admit };
+  return { resp: resp.address, http: http.address, admit: (socket: Socket) => resp.admit(socket) };
 }
 
 /** Forwards each connection to the next of its targets. Without a target it accepts connections and stays silent. */
