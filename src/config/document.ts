@@ -147,7 +147,7 @@ export class ConfigurationSource {
       value = document.toJS() ?? '';
     } catch (cause) {
       const reason = cause instanceof Error ? firstLine(cause.message) : String(cause);
-      throw new QuoinError('CONFIG_INVALID', `--set ${key}: the value is no YAML: ${reason}`, {
+      throw new QuoinError('CONFIG_INVALID', `--set ${key}: the value is not valid YAML: ${reason}`, {
         cause,
       });
     }

@@ -263,7 +263,7 @@ function checkUserRules({ security }: ConfigurationDocument, parseRules: UserPar
     invariant(parseRules !== undefined, 'a configuration with users comes with the parser of their rules');
     const user = parseRules('', rules);
     return typeof user === 'string'
-      ? { path: ['security', 'users', index, 'rules'], message: `does not hold: ${user}` }
+      ? { path: ['security', 'users', index, 'rules'], message: `has an invalid rule: ${user}` }
       : [];
   });
 }
@@ -299,10 +299,11 @@ function checkRelations(document: ConfigurationDocument, configuration: NodeConf
       message: `must be at most cluster.electionTimeout (${formatDuration(electionTimeoutMs)})`,
     });
   const { topology, placement } = cluster;
+  const conflict = topology === 'managed' ? `placement ${placement}` : `topology ${topology}`;
   if (cluster.rebalanceEveryMs > 0 && (topology !== 'managed' || placement === 'modulo'))
     issues.push({
       path: ['cluster', 'rebalanceEvery'],
-      message: `needs groups that may own any slot; ${topology === 'managed' ? 'the placement modulo' : `the topology ${topology}`} has none`,
+      message: `is not supported with the ${conflict}; leave the key out`,
     });
 
   const { tombstoneGraceMs, maxHintAgeMs } = configuration.quorum;
@@ -324,7 +325,7 @@ function checkRelations(document: ConfigurationDocument, configuration: NodeConf
   if (tls !== undefined && tls.ca === undefined && (cluster.join.length > 0 || tls.requireClientCertificate))
     issues.push({
       path: ['security', 'tls', 'ca'],
-      message: `is missing: the authority whose certificates ${cluster.join.length > 0 ? 'the other nodes' : 'clients'} show`,
+      message: `is missing; name the CA file that verifies ${cluster.join.length > 0 ? 'peers' : 'clients'}`,
     });
 
   const duplicateJoin = cluster.join.findIndex((item, index) => cluster.join.indexOf(item) !== index);
@@ -357,7 +358,7 @@ function checkRelations(document: ConfigurationDocument, configuration: NodeConf
   if (configuration.node.spare === true && cluster.join.length === 0)
     issues.push({
       path: ['node', 'spare'],
-      message: 'a node on its own stores its data itself; cluster.join names the others',
+      message: 'a node on its own cannot be a spare; set cluster.join, or leave the key out',
     });
 
   const listeners = ['resp', 'http', 'grpc', 'sentinel'] as const;
@@ -381,12 +382,12 @@ function checkRelations(document: ConfigurationDocument, configuration: NodeConf
   if (cluster.join.length === 0 && !configuration.node.roles.includes('storage'))
     issues.push({
       path: ['node', 'roles'],
-      message: 'a node on its own needs the role storage; cluster.join names the others',
+      message: 'a node on its own needs the role storage; add the role, or set cluster.join',
     });
   if (cluster.join.length === 0 && !configuration.node.roles.includes('coordinator'))
     issues.push({
       path: ['node', 'roles'],
-      message: 'a node on its own needs the role coordinator; cluster.join names the others',
+      message: 'a node on its own needs the role coordinator; add the role, or set cluster.join',
     });
   // The configuration does not say how many of the other nodes store data. If all of them do, a group has this size, so it can be
   // no larger.

@@ -49,8 +49,8 @@ const formatTimestamp = (date: string): string => new Date(date).toISOString().s
 function checkValidity(file: NamedFile, chain: readonly X509Certificate[], nowMs: number): void {
   for (const certificate of chain) {
     const { validFrom, validTo } = certificate;
-    const whose = certificate === chain[0] ? '' : `, which rests on ${formatSubject(certificate)}`;
-    const now = `; here it is ${formatTimestamp(new Date(nowMs).toISOString())} UTC`;
+    const whose = certificate === chain[0] ? '' : ` because of its CA (${formatSubject(certificate)})`;
+    const now = `; this machine's clock reads ${formatTimestamp(new Date(nowMs).toISOString())} UTC`;
     if (Date.parse(validTo) <= nowMs)
       throw invalidFileError(
         file,
@@ -60,7 +60,7 @@ function checkValidity(file: NamedFile, chain: readonly X509Certificate[], nowMs
     if (Date.parse(validFrom) > nowMs)
       throw invalidFileError(
         file,
-        `is not valid yet${whose}: it is from ${formatTimestamp(validFrom)} UTC on${now}`,
+        `is not valid yet${whose}: it is valid from ${formatTimestamp(validFrom)} UTC${now}`,
         'Correct the clock of this machine, or wait.',
       );
   }

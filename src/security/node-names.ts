@@ -76,7 +76,7 @@ export function checkNodeCertificate(
   certificate: X509Certificate,
 ): string | undefined {
   if (!isFor(SERVER_AUTHENTICATION, certificate) || !isFor(CLIENT_AUTHENTICATION, certificate))
-    return 'is for clients or for servers alone, and a node is both';
+    return 'needs both serverAuth and clientAuth in its extended key usage';
   const names = listCertifiedNodes(certificate, clusterName);
   if (names.has(node)) return undefined;
   return `does not name this node, '${node}', but ${[...names].join(', ') || 'no node of this cluster'}`;

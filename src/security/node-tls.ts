@@ -159,7 +159,8 @@ export class NodeTls implements ConnectionSecurity, PeerSecurity {
     const leftMs = expiresAtMs - Date.now();
     if (leftMs > Math.min(MAX_NOTICE_MS, lifetimeMs * NOTICE_SHARE)) return [];
     const when = new Date(expiresAtMs).toISOString().slice(0, 16).replace('T', ' ');
-    return [`the certificate in ${this.#options.configuration.cert} expires at ${when} UTC`];
+    const { cert } = this.#options.configuration;
+    return [`the certificate in ${cert} expires at ${when} UTC: renew it, or TLS connections will fail`];
   }
 
   /** Renews a certificate made by Quoin after two thirds of its lifetime, through the node that has the authority. */

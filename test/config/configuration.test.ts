@@ -230,7 +230,7 @@ describe('--set', () => {
     expect(issue('', ['nothing'])).toContain('--set nothing: must be key=value');
     expect(issue('', ['__proto__.x=1'])).toContain('must be key=value');
     expect(issue('', ['buckets[3].name=a'])).toContain('leaves a gap');
-    expect(issue('', ['cluster=[a'])).toContain('the value is no YAML');
+    expect(issue('', ['cluster=[a'])).toContain('the value is not valid YAML');
   });
 });
 
@@ -345,7 +345,7 @@ describe('a configuration error', () => {
     ['security: { tls: { key: a } }', 'security.tls.cert: is missing; it must be a path'],
     [
       'security: { tls: { cert: a, requireClientCertificate: on } }',
-      'security.tls.ca: is missing: the authority whose certificates clients show',
+      'security.tls.ca: is missing; name the CA file that verifies clients',
     ],
     ['node: { roles: [coordinator] }', 'node.roles: a node on its own needs the role storage'],
     ['node: { roles: [storage] }', 'node.roles: a node on its own needs the role coordinator'],
@@ -520,8 +520,8 @@ describe('the silence that a leader may keep', () => {
 
 test.each([
   ['rebalanceEvery: 5s', 'must be at least 30s, or never'],
-  ['rebalanceEvery: 1m, placement: modulo', 'the placement modulo has none'],
-  ['rebalanceEvery: 1m, topology: chord', 'the topology chord has none'],
+  ['rebalanceEvery: 1m, placement: modulo', 'is not supported with the placement modulo'],
+  ['rebalanceEvery: 1m, topology: chord', 'is not supported with the topology chord'],
   ['successors: 3', 'is for the topology chord'],
   ['successors: 0, topology: chord', 'must be a whole number from 1 to 32'],
 ])('a cluster with %s is refused', (cluster, reason) => {

@@ -116,7 +116,7 @@ test.each([
   [
     'one that is not valid yet',
     () => authority.files('new', { fromMs: Date.now() + 2 * DAY_MS }),
-    /new\.crt is not valid yet: it is from/,
+    /new\.crt is not valid yet: it is valid from/,
   ],
   [
     'a foreign authority',
@@ -142,7 +142,7 @@ test('in a cluster the certificate names the node', () => {
     });
   expect(() => open(good)).toThrow(/good\.crt does not name this node, 'n1', but localhost, good/);
   expect(() => open(authority.files('c', { names: ['n1'], isForClientsOnly: true }))).toThrow(
-    /is for clients or/,
+    /needs both serverAuth/,
   );
   expect(open(authority.node('n1')).credentials.certificate.subject).toBe('CN=n1');
 });

@@ -122,7 +122,7 @@ function findContradictions(
     .filter(([, isKept]) => !isKept)
     .map(([path]) => ({
       path,
-      message: 'in the topology static cluster.shards says this; leave the key out',
+      message: 'in the topology static, cluster.shards determines this; leave the key out',
     }));
   for (const listener of LISTENERS) {
     const { port } = splitAddress(own[listener]);
