@@ -9,8 +9,10 @@ import { cleanUp, newDirectory, quoin } from '../../support/processes/applicatio
 const ROWS = Number(process.env.QUOIN_ROWS ?? (IS_CAMPAIGN ? 1_000_000 : 500));
 const BATCH_ROWS = 100;
 const WRITE_PAUSE_MS = 20;
-/** A build lists a row, reads it and its entry, and commits both. The rest is for the catalog. */
+/** A build lists a row, reads it and its entry, and commits both. Each batch also reads and checks the catalog. */
 const KEYS_PER_ROW = 5.1;
+/** At any size, `prepare` takes a lock, changes the catalog twice, and samples a batch of rows for stale ones. */
+const KEYS_PER_BUILD = 30 + BATCH_ROWS;
 /** A write conflicts with one batch at most, which is then repeated in halves. */
 const KEYS_PER_CONFLICT = KEYS_PER_ROW * BATCH_ROWS;
 const User = z.object({ id: z.int(), email: z.string() });
@@ -82,7 +84,9 @@ test(`a unique index on ${ROWS} rows is complete, and takes a constant amount of
   await Promise.all([building, write(old, 0), write(current, 1)]);
   expect(work.keys).toBeGreaterThan(ROWS);
   expect(work.conflicts).toBeLessThanOrEqual(writes);
-  expect(work.keys).toBeLessThan(KEYS_PER_ROW * (ROWS + writes) + KEYS_PER_CONFLICT * work.conflicts);
+  expect(work.keys).toBeLessThan(
+    KEYS_PER_BUILD + KEYS_PER_ROW * (ROWS + writes) + KEYS_PER_CONFLICT * work.conflicts,
+  );
 
   let [entries, matches] = [0, 0];
   for await (const _ of bucket.entries({ prefix: 'table:users:index:', keysOnly: true })) entries++;
