@@ -121,6 +121,8 @@ describe.each(['HTTP', 'the Redis protocol', 'an embedded node'] as const)('an i
   });
 
   test('is read key by key at level 4, until the level rises', async () => {
+    const clock = vi.spyOn((bucket as StructureBucket).clock, 'monotonicMs').mockReturnValue(0);
+    onTestFinished(() => clock.mockRestore());
     store.machine.level = 4;
     onTestFinished(() => void Object.assign(store.machine, { level: HIGHEST_LEVEL }));
     const read = () => users.index('byEmail').get('a@x');
@@ -130,10 +132,7 @@ describe.each(['HTTP', 'the Redis protocol', 'an embedded node'] as const)('an i
       toUser('b'),
     );
     store.machine.level = HIGHEST_LEVEL;
-    const { clock } = bucket as StructureBucket;
-    const laterMs = clock.monotonicMs() + 5000;
-    const later = vi.spyOn(clock, 'monotonicMs').mockReturnValue(laterMs);
-    onTestFinished(() => later.mockRestore());
+    clock.mockReturnValue(5000);
     expect(await listCommands(read, toUser('a'))).toEqual([READ_INDEX]);
   });
 

@@ -24,7 +24,8 @@ const WORKLOAD = `import assert from 'node:assert';
   const count = async (name, write) => {
     for (let next = 1; ; next++) {
       assert.equal(await write(name + ':' + process.pid), next);
-      console.log(name, next);
+      // A full pipe makes stdout buffer in this process, and the kill would lose those lines.
+      await new Promise((resolve) => process.stdout.write(name + ' ' + next + '\\n', resolve));
       await delay(1);
     }
   };

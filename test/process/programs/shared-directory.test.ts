@@ -1,5 +1,13 @@
 /** `open` with `shared`, from the build. `drills/shared-directory.test.ts` has the writes during takeovers. */
-import { chmodSync, existsSync, mkdirSync, readdirSync, statSync, writeFileSync } from 'node:fs';
+import {
+  chmodSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -145,6 +153,9 @@ test('both sides must opt in, and the error names the option', async () => {
   const sharing = await startProgram(directory, SHARED);
   await expect(quoin.open(directory)).rejects.toMatchObject(inUse);
   process.kill(sharing.pid, 'SIGSTOP');
+  // On Linux the node's thread keeps responding until the main thread has been scheduled to take the signal.
+  if (process.platform === 'linux')
+    await expect.poll(() => readFileSync(`/proc/${sharing.pid}/stat`, 'utf8')).toContain(') T ');
   await expect(quoin.open(directory, { shared: true, timeoutMs: 100 })).rejects.toThrow('does not respond');
   await sharing.stop('SIGKILL');
   await startProgram(directory, {});
