@@ -9,7 +9,8 @@ process.on(CHECKPOINT_SIGNAL, () => {
 
 const tick = Reflect.get(Checkpointer.prototype, 'tick');
 Checkpointer.prototype.tick = function (this: Checkpointer, nowMs) {
-  if (isRequested) this.request(() => process.stdout.write(`${CHECKPOINT_LINE}\n`));
+  if (isRequested)
+    this.request(() => process.stdout.write(`${CHECKPOINT_LINE}\n`), { includesJournal: true });
   isRequested = false;
   tick.call(this, nowMs);
 };

@@ -90,7 +90,7 @@ function renderManual(directory: string): string {
     renderSummary(directory),
     [
       'Even the ratios depend on the processor, so [measure your own machine](../bench/README.md).',
-      "Tables without CPU times do not [charge a store for its checkpoints](../bench/README.md#short-runs-and-totals), which favours Quoin's writes.",
+      'Each store is warm, and [pays for its background work](../bench/README.md#short-runs-and-totals). *CPU µs* is the time of all its servers for one request.',
       "See also [further measurements](internals/measurements.md) and [the papers' experiments](start/experiments.md).",
     ].join('\n'),
     ...MANUAL_SECTIONS.flatMap((section) => renderSection(section, directory)),

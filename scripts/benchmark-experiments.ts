@@ -71,7 +71,7 @@ export const EXPERIMENT_SECTIONS: readonly Section[] = [
     heading: 'Shards',
     method: [
       '[A Simple Distributed Key-Value Store in Go](designs.md#a-simple-distributed-key-value-store-in-go) ("Benchmarks") loads four shards over HTTP.',
-      'Its BoltDB stands beside `lmdb`, and its BadgerDB, whose fsync setting it does not state, beside `rocksdb`.',
+      'Its BoltDB stands beside `lmdb`, and its BadgerDB, which replies faster than that disk syncs, beside `rocksdb` without fsync.',
       "Quoin's clients use the Redis protocol, at any of four nodes. The rows alternate in one run.",
     ],
     present: compareShards,

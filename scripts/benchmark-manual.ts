@@ -1,10 +1,13 @@
 /** The sections of `docs/benchmarks.md`. Their text holds for any figures, so that a new run needs no editing. */
 import { briefFootprint, briefRanges, briefScaleOut, briefSizes } from '../bench/compare/brief.js';
+import { methodCheck } from '../bench/compare/method.js';
 import { limits } from '../bench/compare/parts.js';
 import { deployed } from '../bench/deployed/deployed.js';
 import { failover } from '../bench/failover/comparison.js';
+import { LEADER_SILENCE_MS } from '../bench/failover/failover.js';
+import { SCALE_OUT_CORE_SHARE } from '../bench/scale-out/figures.js';
+import { stalls } from '../bench/stalls/stalls.js';
 import { strings } from '../bench/strings/strings.js';
-import { SLOW_CORE_SHARE } from '../bench/support/slow-nodes.js';
 import { types } from '../bench/types/types.js';
 import { valkey } from '../bench/valkey/valkey.js';
 import { describePart, type Section } from './benchmark-section.js';
@@ -45,7 +48,16 @@ export const MANUAL_SECTIONS: readonly Section[] = [
   describePart(failover, {
     heading: 'Failover',
     method: [
-      'Writes go through the surviving nodes. Applications that must reconnect, or whose leader hangs, [pause longer](start/failover.md#how-long-it-takes).',
+      `Quoin notices a killed leader by its closed connections, and a hung one after ${LEADER_SILENCE_MS} ms. With *equal timers*, that is etcd's election timeout.`,
+      'Writes go through the surviving nodes. Applications that must reconnect [pause longer](start/failover.md#how-long-it-takes).',
+    ],
+  }),
+  describePart(stalls, {
+    heading: 'Slow disks and pauses',
+    method: [
+      "ioredis appends to a list through Sentinels, with [the manual's options](start/failover.md). The list then shows lost and repeated writes.",
+      `Valkey has two replicas, \`appendfsync always\`, and \`down-after-milliseconds ${LEADER_SILENCE_MS}\`. Each fault runs once.`,
+      'The application sends no `WAITAOF`, so only Quoin waits for a replica.',
     ],
   }),
   describePart(briefSizes, {
@@ -61,9 +73,15 @@ export const MANUAL_SECTIONS: readonly Section[] = [
   describePart(briefScaleOut, {
     heading: 'More machines',
     method: [
-      `Each node [imitates a machine](../bench/README.md#slow-nodes) with ${SLOW_CORE_SHARE} of a core. The bucket spreads its keys, and clients route by key.`,
+      `Each node [imitates a machine](../bench/README.md#slow-nodes) with ${SCALE_OUT_CORE_SHARE} of a core. The bucket spreads its keys, and clients route by key.`,
       'Give a large cluster such clients: a node that forwards sends ever smaller batches to each leader.',
-      'The sizes run one after the other on a shared machine. Do not expect a ratio above 4 from real ones.',
+      'Both clusters are loaded at the same time, so that they meet an equally busy machine.',
+    ],
+  }),
+  describePart(methodCheck, {
+    heading: 'The method',
+    method: [
+      'The first ratio shows the noise: it is ideally 1. The second would be above 1 if short runs favoured Quoin.',
     ],
   }),
   describePart(limits, { heading: 'The machine', method: [] }),

@@ -16,7 +16,7 @@ const SHARD_RATES: Readonly<Record<string, readonly [number, number]>> = {
   'lmdb writes': [46.4, 49],
   'lmdb writes, no fsync': [3848.7, 10_043.2],
   'lmdb reads': [6423.6, 15_802.5],
-  'rocksdb writes': [6275.1, 14_304.8],
+  'rocksdb writes, no fsync': [6275.1, 14_304.8],
   'rocksdb reads': [6381, 17_425.9],
 };
 
@@ -95,12 +95,12 @@ export function compareShards(points: readonly Point[]): Presentation {
     tables: [tabulateShards(points)],
     conclusion: [
       ...compareLine('lmdb writes, no fsync', 'skipping fsync'),
-      ...compareLine('rocksdb writes', 'the LSM tree'),
+      ...compareLine('rocksdb writes, no fsync', 'the LSM tree'),
       '  Both of its engines commit through the same log; [larger stores](../reference/engines.md#measurements) tell them apart.',
       '- In the paper, four clients get hardly more synced B+tree writes than one.',
       isAbove(concurrent, synced)
         ? `  Quoin disagrees: they get ${gain} times as many.`
-        : `  In Quoin they get ${gain} times as many, which is within noise.`,
+        : `  In Quoin they get ${gain} times as many, which is no gain beyond noise.`,
     ],
   };
 }
@@ -134,6 +134,7 @@ export function compareRings(loads: readonly RingLoad[]): Presentation {
     conclusion: judgeClaim({
       high: { mean: own[0]!, margin: 0 },
       low: { mean: own.at(-1)!, margin: 0 },
+      publishedRatio: paper[0]! / paper.at(-1)!,
       describe: (ratio) =>
         `${ticks.at(-1)} virtual nodes divide the deviation by ${ratio}, and the paper's by ${(paper[0]! / paper.at(-1)!).toFixed(1)}`,
     }),
@@ -169,10 +170,14 @@ export function concludeDisk(points: readonly Point[]): string[] {
   const [unsynced, synced] = [findRate('nothing'), findRate('log')];
   const percent = Math.round(100 * (1 - synced.mean / unsynced.mean));
   if (Number.isNaN(percent)) return [];
-  if (!isAbove(unsynced, synced))
-    return ['Quoin does not confirm it: a synced log costs Mencius nothing beyond noise.'];
+  const checkpointed = findRate('checkpoints');
   return [
-    `Quoin ${percent > 50 ? 'agrees' : 'agrees only in direction'}: a synced log costs Mencius ${percent} % of its rate.`,
+    isAbove(unsynced, checkpointed)
+      ? `Checkpoints cost Quoin's Mencius ${Math.round(100 * (1 - checkpointed.mean / unsynced.mean))} % of its rate.`
+      : 'Quoin agrees on checkpoints: they cost Mencius nothing beyond noise.',
+    isAbove(unsynced, synced)
+      ? `On the log it ${percent > 50 ? 'agrees' : 'agrees only in direction'}: syncing costs ${percent} % of the rate.`
+      : 'It does not confirm the cost of the log, which is within noise.',
   ];
 }
 

@@ -77,12 +77,12 @@ const PROPERTIES = [
     );
     return `GET ${get} ms and SET ${set} ms at the leader, with a data center's delays`;
   }),
-  summarizePart(
-    failover,
-    'Failover',
-    ({ quoin = [], etcd = [] }) =>
-      `writes resume ${format(percentile(quoin, 0.5), 0)} ms after the leader is killed, in etcd ${format(percentile(etcd, 0.5), 0)} ms`,
-  ),
+  summarizePart(failover, 'Failover', (outages) => {
+    const [killed, hung] = ['', ', hung'].map((fault) =>
+      ['quoin', 'etcd, equal timers'].map((name) => format(percentile(outages[name + fault] ?? [], 0.5), 0)),
+    );
+    return `writes resume ${killed![0]} ms after the leader is killed and ${hung![0]} ms after it hangs; in etcd with equal timers, ${killed![1]} and ${hung![1]} ms`;
+  }),
   summarizePart(briefSizes, 'Size', ({ rates }) => {
     const [large = '–', small = '–'] = Object.keys(rates);
     return `with ${large}, ${listRatios(rates[large], rates[small])} times the rate of writes with ${small}`;
@@ -96,7 +96,7 @@ const PROPERTIES = [
   }),
   summarizePart(briefScaleOut, 'More machines', (loads) => {
     const [few, many] = [loads[0], loads.at(-1)].map((load) => format(load?.nodes, 0));
-    return `${many} throttled nodes serve ${format(computeSpeedup(loads, 'SET'))} times the writes and ${format(computeSpeedup(loads, 'GET'))} times the reads of ${few}; real machines gain at most in proportion`;
+    return `${many} throttled nodes serve ${format(computeSpeedup(loads, 'SET'))} times the writes and ${format(computeSpeedup(loads, 'GET'))} times the reads of ${few}`;
   }),
 ];
 
@@ -133,5 +133,5 @@ export const renderReadmeFigures = (directory: string): string =>
   renderLines(
     COMPARISONS,
     directory,
-    ' ([benchmarks](docs/benchmarks.md); the method favours its writes, and other processors give other ratios)',
+    ' ([benchmarks](docs/benchmarks.md); other processors give other ratios)',
   );

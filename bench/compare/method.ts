@@ -2,6 +2,7 @@
  * The part `method` checks `totals.ts` on Quoin against itself. Two equal clusters must get equal rates, and short runs must not give
  * a higher rate than one long run, in which a cluster has the machine to itself and no pause for its checkpoints.
  */
+import { CHECKPOINT_ENVIRONMENT, requestClusterCheckpoint } from '../support/checkpoint-request.js';
 import { fillTo, formatNumber, VALUE } from '../support/elements.js';
 import { QuoinCluster } from '../support/quoin-cluster.js';
 import { CLIENTS, measureDurableWrites } from '../valkey/durable-writes.js';
@@ -10,7 +11,7 @@ import { type Rates, tabulateRatios, warmUpLoads } from './rounds.js';
 import { compareRates, type TalliedContender } from './totals.js';
 
 async function startWriter(keys: number): ReturnType<TalliedContender['start']> {
-  const cluster = await QuoinCluster.start();
+  const cluster = await QuoinCluster.start({ environment: CHECKPOINT_ENVIRONMENT });
   const nextWrite = () => ['SET', `key:${formatNumber(Math.floor(Math.random() * keys))}`, VALUE];
   const load = {
     name: 'SET',
@@ -21,7 +22,7 @@ async function startWriter(keys: number): ReturnType<TalliedContender['start']> 
         seconds,
       ),
   };
-  return { loads: [load], stop: () => cluster.stop() };
+  return { loads: [load], checkpoint: () => requestClusterCheckpoint(cluster), stop: () => cluster.stop() };
 }
 
 export const methodCheck: Part<Rates> = {
@@ -34,7 +35,11 @@ export const methodCheck: Part<Rates> = {
     const alone = await first.start();
     try {
       await warmUpLoads(run, first, alone.loads);
-      const { amount, weight } = await alone.loads[0]!.run(Math.max(seconds, shortRuns.writeSeconds));
+      await alone.checkpoint?.();
+      const startedMs = performance.now();
+      const { amount } = await alone.loads[0]!.run(Math.max(seconds, shortRuns.writeSeconds));
+      await alone.checkpoint?.();
+      const weight = (performance.now() - startedMs) / 1000;
       const [short, long] = ['short runs of another cluster', 'one long run'];
       const measured = rates.first?.SET ?? [];
       return {

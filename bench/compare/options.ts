@@ -28,7 +28,7 @@ const MEASURE_SETS: Readonly<Record<string, readonly string[]>> = {
   security: ['users', 'tls'],
   // The manual shows these in `docs/benchmarks.md`.
   manual: [
-    ...['limits', 'strings', 'types', 'valkey', 'deployed', 'failover'],
+    ...['limits', 'method', 'strings', 'types', 'valkey', 'deployed', 'failover', 'stalls'],
     ...['ranges-brief', 'sizes-brief', 'footprint-brief', 'scale-out-brief'],
   ],
 };
@@ -42,7 +42,7 @@ const MIN_SECONDS = 10;
 /** The defaults that decide how long a run takes. */
 const EFFORTS = {
   quick: { rounds: 1, shortRounds: 1, writeSeconds: 0, seconds: 1, kills: 1 },
-  manual: { rounds: 3, shortRounds: 14, writeSeconds: 60, seconds: 3, kills: 7 },
+  manual: { rounds: 3, shortRounds: 14, writeSeconds: 40, seconds: 3, kills: 7 },
   full: { rounds: 5, shortRounds: 80, writeSeconds: 180, seconds: 10, kills: 30 },
 } as const;
 

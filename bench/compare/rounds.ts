@@ -32,7 +32,12 @@ export interface Contender<Sample = number> {
   readonly warmUpSeconds: number;
   /** Whether a checkpoint begins during each load. It must then fall into this contender's loads, and not into those of the next. */
   readonly countsCheckpoints?: boolean;
-  start(): Promise<{ readonly loads: readonly Load<Sample>[]; stop(): Promise<void> }>;
+  start(): Promise<{
+    readonly loads: readonly Load<Sample>[];
+    /** Completes the work that the system has put off. */
+    readonly checkpoint?: (() => Promise<void>) | undefined;
+    stop(): Promise<void>;
+  }>;
 }
 
 /** Samples by contender and load, one for each round. */

@@ -3,7 +3,8 @@
  * a few long runs would charge to one system. A total also includes the slow runs during a checkpoint, which a median would drop.
  *
  * Each system pays for its own background work. The next run begins when its servers are idle, and a load of writes is charged with
- * that time, and with the CPU time that its servers use until their next run. Such a load lasts for whole intervals between checkpoints.
+ * that time, and with the CPU time that its servers use until their next run. Where the system can be asked for a checkpoint, such a load
+ * begins after one and pays for another at its end, so it neither inherits nor leaves any work.
  */
 import { listChildProcesses, ProcessTree } from '../support/process-tree.js';
 import type { Run } from './part.js';
@@ -62,21 +63,30 @@ function mapValues<From, To>(record: Record<string, From>, map: (value: From) =>
   return Object.fromEntries(Object.entries(record).map(([name, value]) => [name, map(value)]));
 }
 
+interface StartedLoad<Sample> {
+  readonly contender: string;
+  readonly load: Load<Sample>;
+  readonly processes: ProcessTree;
+  readonly checkpoint: (() => Promise<void>) | undefined;
+}
+
 /** The runs of one load on one system. */
 class Series<Sample extends Tally> {
   readonly samples: (Sample & Usage)[] = [];
-  readonly #load: Load<Sample>;
-  readonly #processes: ProcessTree;
+  readonly #started: StartedLoad<Sample>;
   #cpuWhenIdle: number | undefined;
 
-  constructor(load: Load<Sample>, processes: ProcessTree) {
-    this.#load = load;
-    this.#processes = processes;
+  constructor(started: StartedLoad<Sample>) {
+    this.#started = started;
+  }
+
+  #measureCpuSinceIdle(): number {
+    return this.#cpuWhenIdle === undefined ? 0 : this.#started.processes.readCpuSeconds() - this.#cpuWhenIdle;
   }
 
   async addRun(): Promise<void> {
-    const [load, processes] = [this.#load, this.#processes];
-    const cpuBetween = this.#cpuWhenIdle === undefined ? 0 : processes.readCpuSeconds() - this.#cpuWhenIdle;
+    const { load, processes } = this.#started;
+    const cpuBetween = this.#measureCpuSinceIdle();
     await load.setUp?.(RUN_SECONDS);
     const cpuBefore = processes.readCpuSeconds();
     const sample = await load.run(RUN_SECONDS);
@@ -93,12 +103,20 @@ class Series<Sample extends Tally> {
           };
     this.samples.push({ ...sample, ...usage });
   }
-}
 
-interface StartedLoad<Sample> {
-  readonly contender: string;
-  readonly load: Load<Sample>;
-  readonly processes: ProcessTree;
+  /** Returns the total of the runs and of the last checkpoint. */
+  async finish(): Promise<Sample & Usage> {
+    const { load, checkpoint } = this.#started;
+    const total = sumSamples(this.samples);
+    if (load.isReadOnly === true || checkpoint === undefined) return total;
+    const [cpuBetween, startedMs] = [this.#measureCpuSinceIdle(), performance.now()];
+    await checkpoint();
+    return {
+      ...total,
+      cpuSeconds: total.cpuSeconds + this.#measureCpuSinceIdle(),
+      backgroundSeconds: total.backgroundSeconds + cpuBetween + (performance.now() - startedMs) / 1000,
+    };
+  }
 }
 
 type Schedule = CompareOptions['shortRuns'];
@@ -111,18 +129,20 @@ async function alternate<Sample extends Tally>(
 ): Promise<[contender: string, total: Sample & Usage][]> {
   const { name, isReadOnly } = loads[0]!.load;
   run.say(`${name} ...`);
-  for (const { processes } of loads) await processes.waitUntilIdle();
+  for (const { checkpoint, processes } of loads) {
+    await checkpoint?.();
+    await processes.waitUntilIdle();
+  }
   const endMs = performance.now() + (isReadOnly === true ? 0 : writeSeconds * 1000);
-  let order = loads.map(({ contender, load, processes }) => ({
-    contender,
-    series: new Series(load, processes),
-  }));
+  let order = loads.map((started) => ({ contender: started.contender, series: new Series(started) }));
   for (let round = 1; order.length > 0 && (round <= rounds || performance.now() < endMs); round++) {
     for (const { contender, series } of order)
       await run.attempt(`${name} on ${contender}`, () => series.addRun());
     order = order.filter(({ series }) => series.samples.length === round).reverse();
   }
-  return order.map(({ contender, series }) => [contender, sumSamples(series.samples)]);
+  const totals: [string, Sample & Usage][] = [];
+  for (const { contender, series } of order) totals.push([contender, await series.finish()]);
+  return totals;
 }
 
 /** Returns the sum of each field, by contender and load. A load that has failed in any round is reported, and has no total. */
@@ -145,7 +165,7 @@ export async function measureTotals<Sample extends Tally>(
           listChildProcesses(process.pid).filter((pid) => !others.includes(pid)),
         );
         for (const load of await warmUpLoads(run, contender, running.loads))
-          started.push({ contender: contender.name, load, processes });
+          started.push({ contender: contender.name, load, processes, checkpoint: running.checkpoint });
       });
     for (const name of new Set(started.map(({ load }) => load.name))) {
       const loads = started.filter(({ load }) => load.name === name);

@@ -13,7 +13,7 @@ import {
 } from '../load/machine-cluster.js';
 import { formatUrls } from '../load/machines.js';
 import { withCluster } from '../support/local-machine.js';
-import { type LineLoads, linesPlot, linesTable, measurePoints, type Point } from './lines.js';
+import { type LineLoads, linesPlot, linesTable, measurePoints, type Point, poolPoints } from './lines.js';
 import { attemptTwice } from './repeat.js';
 
 const MEMBERS = 3;
@@ -119,16 +119,19 @@ function withGroup<T>(
 export const disk: Part<Point[]> = {
   name: 'disk',
   measure: async (run) => {
+    const setups = Object.entries(DISK_WRITES);
+    const half = { ...run, options: { ...run.options, rounds: Math.ceil(run.options.rounds / 2) } };
     const points: Point[] = [];
-    // The clusters run one after the other, because the checkpoints of one would slow down the loads of another.
-    for (const [title, storage] of Object.entries(DISK_WRITES))
+    // The clusters run one after the other, because the checkpoints of one would slow down the loads of another. A second pass in the
+    // opposite order puts the machine's drift into the intervals.
+    for (const [title, storage] of [...setups, ...setups.toReversed()])
       await attemptTwice(run, title, async () => {
         const measured = await withGroup(run, storage, (cluster) =>
-          measurePoints(run, { [title]: createWriteLoads(cluster, MANY_CLIENTS) }),
+          measurePoints(half, { [title]: createWriteLoads(cluster, MANY_CLIENTS) }),
         );
         points.push(...measured);
       });
-    return points;
+    return poolPoints(points);
   },
   tables: (points) => [
     linesTable(`Writes by ${MANY_CLIENTS} clients to one group of three`, points, ['rate', 'processor']),

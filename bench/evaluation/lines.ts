@@ -76,6 +76,17 @@ export async function measurePoints(run: Run, loads: Readonly<Record<string, Lin
   return points;
 }
 
+/** Joins the samples of the points that have the same `x`. */
+export function poolPoints(points: readonly Point[]): Point[] {
+  const pooled = new Map<string, Record<string, readonly LineSample[]>>();
+  for (const { x, lines } of points) {
+    const all = pooled.get(x) ?? {};
+    for (const [line, samples] of Object.entries(lines)) all[line] = [...(all[line] ?? []), ...samples];
+    pooled.set(x, all);
+  }
+  return [...pooled].map(([x, lines]) => ({ x, lines }));
+}
+
 const QUANTITIES = {
   rate: { unit: 'requests a second', of: ({ ratePerSecond }: LineSample) => ratePerSecond, digits: 0 },
   latency: { unit: 'ms', of: ({ meanMs }: LineSample) => meanMs, digits: 2 },

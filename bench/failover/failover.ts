@@ -91,12 +91,12 @@ export type Outages = Record<string, number[]>;
 export function failoverTable(outages: Outages): Table[] {
   return [
     {
-      title: 'Leader killed with SIGKILL: ms until all that it led takes writes again',
+      title: 'Leader killed by SIGKILL, or hung by SIGSTOP: ms until all that it led takes writes again',
       rows: [
-        ['', 'kills', 'p50', 'p99', 'least', 'greatest'],
+        ['', 'faults', 'p50', 'least', 'greatest'],
         ...Object.entries(outages).map(([system, all]) => {
           const { min, max, count } = summarize(all);
-          const figures = [percentile(all, 0.5), percentile(all, 0.99), min, max];
+          const figures = [percentile(all, 0.5), min, max];
           return [system, String(count), ...figures.map((ms) => String(Math.round(ms)))];
         }),
       ],

@@ -3,11 +3,9 @@
  * new keys in pipelines. Each load of writes ends with a checkpoint, so its figures include storing them.
  */
 import { join } from 'node:path';
-import { pathToFileURL } from 'node:url';
 import type { Part } from '../compare/part.js';
 import { type Table, thousands } from '../compare/table.js';
-import { ROOT } from '../support/checkout.js';
-import { requestCheckpoint } from '../support/checkpoint-request.js';
+import { CHECKPOINT_FLAG, requestCheckpoint } from '../support/checkpoint-request.js';
 import { sendInBatches } from '../support/elements.js';
 import { sumFileBytes } from '../support/idle.js';
 import {
@@ -19,7 +17,6 @@ import {
 import { StoredNode } from '../support/stored-node.js';
 import { drawFilledKey, drawNewKey, drawValue, prepareStore, type StoreContent } from './filled-store.js';
 
-const CHECKPOINT_FLAG = `--import=${pathToFileURL(join(ROOT, 'dist', 'bench', 'checkpoint-signal.js')).href}`;
 const PIPELINE = 512;
 const MAX_READS = 50_000;
 /** These fill about one checkpoint. */

@@ -224,7 +224,8 @@ export const ranges: Part<RangesFigures> = {
       rates: cached,
       cpuMicros: cachedCpuMicros,
     } = await compareRates(run, [
-      { ...quoin, start: () => startStoredCluster(kinds) },
+      // The cluster serves three loads for each kind of collection.
+      { ...quoin, warmUpSeconds: 3 * warmUpSeconds, start: () => startStoredCluster(kinds) },
       { ...redis, start: () => startFilledReplicas(kinds) },
     ]);
     const { rates: uncached, cpuMicros: uncachedCpuMicros } = await compareRates(run, [

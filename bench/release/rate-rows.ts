@@ -90,7 +90,7 @@ function createClusterRow(
     async start({ script }, options) {
       const { sync } = options;
       const cluster = await (isEventual
-        ? startEventual(1, sync, script)
+        ? startEventual(1, sync, { script })
         : QuoinCluster.start({ script, args: ['--set', `storage.sync=${sync}`] }));
       try {
         const port = await cluster.findLeaderPort();

@@ -60,8 +60,6 @@ const SETTINGS = {
 /** A load can invalidate code that V8 compiled for an earlier one, so the warm-up goes through all loads more than once. */
 const WARM_UP_PASSES = 2;
 const WARM_UP_POLL_MS = 50;
-/** The uncounted start of a load, in which the pipelines fill. */
-const RAMP_MS = 500;
 const LEADERS_TIMEOUT_MS = 120_000;
 
 /** Returns the nodes with the slots that their clients ask for, once every node leads a group. */
@@ -88,7 +86,6 @@ async function takeSample(
   durationMs: number,
   countReplies: () => number,
 ): Promise<ScaleOutSample> {
-  await delay(RAMP_MS);
   const before = readCounters(pids, countReplies());
   await delay(durationMs);
   const after = readCounters(pids, countReplies());
@@ -138,23 +135,29 @@ async function measurePair(large: MachineCluster, small: MachineCluster, run: Ru
     scaleOut: { onlyLoad },
   } = run.options;
   const loads = LOADS.filter(({ name }) => onlyLoad === undefined || name === onlyLoad);
-  const [loadLarge, loadSmall] = [
-    await prepareCluster(large, loads, run),
-    await prepareCluster(small, loads, run),
-  ];
+  // Both warm up at once, so that their nodes have equally long to compile code.
+  const [loadLarge, loadSmall] = await Promise.all([
+    prepareCluster(large, loads, run),
+    prepareCluster(small, loads, run),
+  ]);
   const [largePids, smallPids] = [await slowDownNodes(large), await slowDownNodes(small)];
   const pairs = new Map(loads.map((load) => [load, [] as [ScaleOutSample, ScaleOutSample][]]));
-  for (let round = 1; round <= rounds; round++)
-    for (const [load, taken] of pairs) {
-      const pair = await loadLarge(load, (countLarge) =>
-        loadSmall(load, (countSmall) =>
-          Promise.all([takeSample(largePids, loadMs, countLarge), takeSample(smallPids, loadMs, countSmall)]),
-        ),
-      );
-      taken.push(pair);
-      const rates = pair.map(({ ratePerSecond }) => Math.round(ratePerSecond)).join(' beside ');
-      run.say(`  ${large.nodes.length} nodes, round ${round}: ${load.command} ${load.name}: ${rates}`);
-    }
+  for (const [load, taken] of pairs)
+    await loadLarge(load, (countLarge) =>
+      loadSmall(load, async (countSmall) => {
+        // A slow node needs seconds to accept its connections, so the first half of a load does not count.
+        await delay(rounds * loadMs);
+        while (taken.length < rounds) {
+          const pair = await Promise.all([
+            takeSample(largePids, loadMs, countLarge),
+            takeSample(smallPids, loadMs, countSmall),
+          ]);
+          taken.push(pair);
+          const rates = pair.map(({ ratePerSecond }) => Math.round(ratePerSecond)).join(' beside ');
+          run.say(`  ${large.nodes.length} nodes, ${load.command} ${load.name}: ${rates}`);
+        }
+      }),
+    );
   return [...pairs].flatMap(([{ name, command }, taken]) => {
     const baseline = { name, command, nodes: small.nodes.length, samples: taken.map(([, sample]) => sample) };
     return [

@@ -6,7 +6,9 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { asError } from '../../src/base/errors.js';
+import { buildNodeEnvironment, buildNodeFlags } from '../../src/cli/up/node-process.js';
 import { localLogin } from '../../src/cli/up/secured.js';
+import { computeDefaultBudget } from '../../src/env/real/memory.js';
 import type { Part, Run } from '../compare/part.js';
 import { LoadStatistics } from '../load/statistics.js';
 import { sumFileBytes } from '../support/idle.js';
@@ -81,7 +83,12 @@ async function injectFault(cluster: QuoinCluster, number: number): Promise<void>
   if (step === nodes.length) {
     await cluster.kill(nodes.at(-1)!);
     await delay(SOAK_FAULT_SECONDS * 1000);
-    await cluster.revive(nodes.at(-1)!);
+    // With other settings than those of `quoin up`, the node's memory could not be compared with its earlier one.
+    const { GLIBC_TUNABLES = '' } = buildNodeEnvironment();
+    await cluster.revive(nodes.at(-1)!, buildNodeFlags(computeDefaultBudget(nodes.length)), {
+      GLIBC_TUNABLES,
+      QUOIN_LOCAL_NODES: String(nodes.length),
+    });
     return;
   }
   const pids = (step < nodes.length ? [nodes[step]!] : nodes).map(({ id }) => cluster.findPid(id));
@@ -134,12 +141,19 @@ async function measureSoak(run: Run, cluster: QuoinCluster, directory: string): 
       storeProgress(run, figures);
     }
     await endLoad();
-    await waitFor(
-      'the last jobs',
-      DRAIN_TIMEOUT_MS,
-      async () => (await workload.countJobs()) === 0 || undefined,
-    );
-    return { ...figures, orders: await workload.audit() };
+    // A job that never completes must not hide the audit, which counts it as lost.
+    await run.attempt('the end of the soak', async () => {
+      await waitFor(
+        'the last jobs',
+        DRAIN_TIMEOUT_MS,
+        async () => (await workload.countJobs()) === 0 || undefined,
+      );
+    });
+    const audited = { ...figures, orders: await workload.audit() };
+    storeProgress(run, audited);
+    const { lost, repeated } = audited.orders;
+    if (lost + repeated > 0) throw new Error(`${lost} orders were lost, and ${repeated} were repeated`);
+    return audited;
   } finally {
     await endLoad().finally(() => workload.stop());
   }

@@ -20,6 +20,8 @@ const THINK_MS = 10;
 const BEFORE_MS = 1500;
 const FAULT_MS = 5000;
 const AFTER_MS = 3000;
+/** With the manual's options alone, a store that never recovers would hang the run. */
+const GIVE_UP_MS = 60_000;
 
 interface Fault {
   /** Indexes into the machines of a deployment. */
@@ -58,6 +60,7 @@ function connectThroughSentinels({ sentinelPorts }: SentinelDeployment): Redis {
     sentinelReconnectStrategy: () => 1000,
     retryStrategy: () => 100,
     maxRetriesPerRequest: null,
+    commandTimeout: GIVE_UP_MS,
   });
   // The client reconnects by itself, and a call that fails is counted.
   return client.on('error', () => {});

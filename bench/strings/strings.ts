@@ -9,11 +9,12 @@ import { type Load, tabulateRatios } from '../compare/rounds.js';
 import { type ComparedRates, compareRates, countRequests, type Tally } from '../compare/totals.js';
 import type { CompareOptions } from '../compare/types.js';
 import { fetchRoutedTargets } from '../load/routes.js';
+import { CHECKPOINT_ENVIRONMENT, requestClusterCheckpoint } from '../support/checkpoint-request.js';
 import { VALUE } from '../support/elements.js';
 import { etcd } from '../systems/etcd.js';
 import { eventualOne, quoinDefault, startEventual } from '../systems/quoin.js';
 import { redisCluster, startRedisCluster } from '../systems/redis.js';
-import type { System } from '../systems/system.js';
+import type { RunningSystem, System } from '../systems/system.js';
 import { FIRST_REQUESTS, RANDOM, sendCommands } from '../types/commands.js';
 
 const WORKLOAD = THROUGHPUT_MEASURES[0].workload;
@@ -22,10 +23,9 @@ const TRIAL_SHARE = 0.05;
 
 type Operation = 'set' | 'get';
 
-interface Store {
+interface Store extends Omit<RunningSystem, 'run'> {
   /** Returns the requests a second. */
   send(operation: Operation, requests: number): Promise<number>;
-  stop(): Promise<void>;
 }
 
 async function startLinearizable(
@@ -39,6 +39,7 @@ async function startLinearizable(
       if (sample === undefined) throw new Error('the system does not support this workload');
       return sample.ratePerSecond;
     },
+    checkpoint: running.checkpoint,
     stop: () => running.stop(),
   };
 }
@@ -48,7 +49,9 @@ async function startLinearizable(
  * quarter of a second, which is too coarse for a short run.
  */
 async function startRouted(system: System, { sync, overwrittenKeys: keys }: CompareOptions): Promise<Store> {
-  const cluster = await (system === redisCluster ? startRedisCluster() : startEventual(1, sync));
+  const cluster = await (system === redisCluster
+    ? startRedisCluster()
+    : startEventual(1, sync, { environment: CHECKPOINT_ENVIRONMENT }));
   const seed = { host: '127.0.0.1', port: 'port' in cluster ? cluster.port : cluster.basePort };
   return {
     async send(operation, requests) {
@@ -67,6 +70,7 @@ async function startRouted(system: System, { sync, overwrittenKeys: keys }: Comp
       });
       return targets.length * Math.min(...(await Promise.all(rates)));
     },
+    checkpoint: 'port' in cluster ? undefined : () => requestClusterCheckpoint(cluster),
     stop: () => cluster.stop(),
   };
 }
@@ -98,7 +102,11 @@ function comparePair(run: Run, { ours, theirs, start }: (typeof PAIRS)[number]):
       warmUpSeconds: (system === ours ? 3 : 0.5) * options.seconds,
       start: async () => {
         const store = await start(system, options);
-        return { loads: createLoads(store, options.overwrittenKeys), stop: () => store.stop() };
+        return {
+          loads: createLoads(store, options.overwrittenKeys),
+          checkpoint: store.checkpoint,
+          stop: () => store.stop(),
+        };
       },
     }));
   return compareRates(run, contenders);

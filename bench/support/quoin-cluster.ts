@@ -147,10 +147,16 @@ export class QuoinCluster {
   }
 
   /** Restarts a killed node with its data. Resolves when its process is running, which may be before it serves. */
-  async revive(node: ClusterNode): Promise<void> {
+  async revive(
+    node: ClusterNode,
+    flags: readonly string[] = [],
+    environment: Readonly<Record<string, string>> = {},
+  ): Promise<void> {
     // `quoin up` keeps a node's configuration beside its directory.
     const args = ['--config', `${node.dir}.yaml`, ...this.#settings.flatMap((setting) => ['--set', setting])];
-    const revived = await startProcess(process.execPath, [QUOIN, 'start', ...args]);
+    const revived = await startProcess(process.execPath, [...flags, QUOIN, 'start', ...args], {
+      environment,
+    });
     this.#revived.set(node.id, revived);
   }
 

@@ -5,10 +5,10 @@
  */
 import { computeSlot } from '../../src/base/slots.js';
 import type { SyncMode } from '../../src/wal/types.js';
-import { QUOIN } from '../support/checkout.js';
+import { CHECKPOINT_ENVIRONMENT, requestClusterCheckpoint } from '../support/checkpoint-request.js';
 import { HOT_KEY } from '../support/limiter-script.js';
 import { freeBasePort, quoinPortOffsets } from '../support/ports.js';
-import { parsePort, QuoinCluster, SPREAD_KEYS } from '../support/quoin-cluster.js';
+import { type ClusterOptions, parsePort, QuoinCluster, SPREAD_KEYS } from '../support/quoin-cluster.js';
 import { redisBenchmark } from '../support/redis-benchmark.js';
 import type { RunningSystem, System, Workload } from './system.js';
 
@@ -42,20 +42,28 @@ export const quoinDefault: System = {
     '3 nodes, the bucket default with its keys together, linearizable, a majority has synced before the answer',
   packages: ['redis-tools'],
   start: async (sync) => {
-    const cluster = await QuoinCluster.start({ args: ['--set', `storage.sync=${sync}`] });
+    const cluster = await QuoinCluster.start({
+      args: ['--set', `storage.sync=${sync}`],
+      environment: CHECKPOINT_ENVIRONMENT,
+    });
     return {
       // One leader serves all keys, so clients that know the cluster connect to it alone.
       run: async (workload) =>
         await redisBenchmark(await cluster.findLeaderPort(), { ...workload, mode: 'plain' }),
+      checkpoint: () => requestClusterCheckpoint(cluster),
       stop: () => cluster.stop(),
     };
   },
 };
 
 /** The default bucket of the preset `memory`, with its r and w changed. */
-export async function startEventual(replicas: number, sync: SyncMode, script = QUOIN): Promise<QuoinCluster> {
+export async function startEventual(
+  replicas: number,
+  sync: SyncMode,
+  options: Pick<ClusterOptions, 'script' | 'environment'> = {},
+): Promise<QuoinCluster> {
   const cluster = await QuoinCluster.start({
-    script,
+    ...options,
     basePort: await freeBasePort([...quoinPortOffsets(3), PROXY_PORT_OFFSET]),
     args: ['--preset', 'memory', '--coordinators', '0', '--set', `storage.sync=${sync}`],
   });

@@ -25,6 +25,8 @@ export interface Sample {
 export interface RunningSystem {
   /** Runs one workload. The result is undefined when the system does not support its mode. */
   run(workload: Workload): Promise<Sample | undefined>;
+  /** Completes the work that the system has put off. */
+  readonly checkpoint?: (() => Promise<void>) | undefined;
   stop(): Promise<void>;
 }
 
@@ -49,7 +51,6 @@ export interface System {
   readonly description: string;
   /** Debian packages that the system needs. */
   readonly packages: readonly string[];
-  /** Starts the system on loopback without data. */
-  /** `sync` says when Quoin's nodes acknowledge writes. */
+  /** Starts the system on loopback without data. `sync` says when Quoin's nodes acknowledge writes. */
   start(sync: SyncMode): Promise<RunningSystem>;
 }

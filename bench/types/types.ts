@@ -12,6 +12,7 @@ import {
   type Tally,
 } from '../compare/totals.js';
 import type { CompareOptions } from '../compare/types.js';
+import { CHECKPOINT_ENVIRONMENT, requestClusterCheckpoint } from '../support/checkpoint-request.js';
 import { fillTo, VALUE } from '../support/elements.js';
 import { loadLimiterScript } from '../support/limiter-script.js';
 import { QuoinCluster } from '../support/quoin-cluster.js';
@@ -70,11 +71,15 @@ function listContenders(options: CompareOptions): TalliedContender[] {
   const { seconds, systems, sync } = options;
   const quoin: TalliedContender = {
     name: 'quoin',
-    warmUpSeconds: 4 * seconds,
+    warmUpSeconds: 8 * seconds,
     start: async () => {
-      const cluster = await QuoinCluster.start({ args: ['--set', `storage.sync=${sync}`] });
+      const cluster = await QuoinCluster.start({
+        args: ['--set', `storage.sync=${sync}`],
+        environment: CHECKPOINT_ENVIRONMENT,
+      });
       return {
         loads: createLoads(() => cluster.findLeaderPort()),
+        checkpoint: () => requestClusterCheckpoint(cluster),
         stop: () => cluster.stop(),
       };
     },

@@ -5,6 +5,7 @@
 import type { Part } from '../compare/part.js';
 import { type Load, tabulateRatios } from '../compare/rounds.js';
 import { type ComparedRates, compareRates, type TalliedContender, type Tally } from '../compare/totals.js';
+import { CHECKPOINT_ENVIRONMENT, requestClusterCheckpoint } from '../support/checkpoint-request.js';
 import { type DataType, fillTo, formatNumber, VALUE } from '../support/elements.js';
 import { QuoinCluster } from '../support/quoin-cluster.js';
 import { startReplicated } from '../systems/redis.js';
@@ -48,9 +49,13 @@ export const valkey: Part<ValkeyFigures> = {
       name: 'quoin',
       warmUpSeconds: 4 * seconds,
       start: async () => {
-        const cluster = await QuoinCluster.start({ args: ['--set', `storage.sync=${sync}`] });
+        const cluster = await QuoinCluster.start({
+          args: ['--set', `storage.sync=${sync}`],
+          environment: CHECKPOINT_ENVIRONMENT,
+        });
         return {
           loads: createLoads(() => cluster.findLeaderPort(), false, keys),
+          checkpoint: () => requestClusterCheckpoint(cluster),
           stop: () => cluster.stop(),
         };
       },

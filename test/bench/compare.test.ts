@@ -244,7 +244,7 @@ describe('results', () => {
     const text = renderResults(results, 'markdown');
     expect(text).toContain('| quoin | 50.0 k, 2.0 / 5.0 | 3 nodes, keys spread');
     expect(text).toContain('| etcd | 11.0 k, 20.0 / 50.0 |');
-    expect(text).toContain('| quoin | 3 | 200 | 300 | 100 | 300 |');
+    expect(text).toContain('| quoin | 3 | 200 | 100 | 300 |');
     expect(text).toContain('- simulator: not there');
     expect(text).toContain('Machine: a machine');
     expect(text).toContain('`npm run bench`');
@@ -264,7 +264,7 @@ describe('results', () => {
 
   test('fill docs/benchmarks.md without a gap, in at most 1,500 words', () => {
     const page = renderBenchmarks()['docs/benchmarks.md'];
-    expect(page.split(/\s+/).length).toBeLessThanOrEqual(1500);
+    expect(page.split(/[\s|]+/).length).toBeLessThanOrEqual(1500);
     expect(page).not.toMatch(/–|NaN|undefined/);
   });
 
@@ -413,6 +413,29 @@ describe('rounds', () => {
     );
     expect(events.join(', ')).toBe('a SET, b SET, b SET, a SET, a GET, b GET, b GET, failed, a GET');
     expect(compared.rates).toEqual({ a: { SET: [20], GET: [100] }, b: { SET: [50] } });
+  });
+
+  test('of writes pay for the checkpoint of their own work, and not for that of the fill', async () => {
+    let [nowMs, deferredMs] = [0, 0];
+    const clock = vi.spyOn(performance, 'now').mockImplementation(() => ++nowMs);
+    onTestFinished(() => clock.mockRestore());
+    const write = () => {
+      deferredMs += 3_000_000;
+      return Promise.resolve({ amount: 100_000, weight: 1000 });
+    };
+    const running = {
+      loads: [{ name: 'SET', prepare: async () => void (await write()), run: write }],
+      checkpoint: () => {
+        [nowMs, deferredMs] = [nowMs + deferredMs, 0];
+        return Promise.resolve();
+      },
+      stop: () => Promise.resolve(),
+    };
+    const { rates } = await compareRates(
+      { options: parseCompareOptions(['--rounds', '2'])!, say: () => {}, attempt: (_what, work) => work() },
+      [{ name: 'a', warmUpSeconds: 0, start: () => Promise.resolve(running) }],
+    );
+    expect(rates.a?.SET?.[0]).toBeCloseTo(25);
   });
 });
 
