@@ -47,7 +47,7 @@ interface ProcessClusterOptions {
 
 export class ProcessCluster implements LifecycleCluster {
   readonly #options: ProcessClusterOptions;
-  readonly #commands: Commands;
+  #commands: Commands;
   readonly nodes = new Map<string, ProbedNode>();
   longestStallMs = 0;
   /** How long the nodes took to start, as text. */
@@ -55,8 +55,13 @@ export class ProcessCluster implements LifecycleCluster {
 
   constructor(options: ProcessClusterOptions) {
     this.#options = options;
-    const toSeed = (index: number) => ({ host: HOST, port: options.basePort + index, ...ANONYMOUS_LOGIN });
-    this.#commands = new Commands({
+    this.#commands = this.#connect();
+  }
+
+  #connect(): Commands {
+    const { basePort } = this.#options;
+    const toSeed = (index: number) => ({ host: HOST, port: basePort + index, ...ANONYMOUS_LOGIN });
+    return new Commands({
       seeds: [toSeed(0), toSeed(1), toSeed(2)],
       clusterId: undefined,
       timeoutMs: CALL_TIMEOUT_MS,
@@ -106,6 +111,9 @@ export class ProcessCluster implements LifecycleCluster {
 
   async recreate(): Promise<void> {
     await Promise.all(ALL_IDS.map((id) => this.wipe(id)));
+    // A client stays with the cluster that it has met first.
+    this.#commands.close();
+    this.#commands = this.#connect();
     await Promise.all(FIRST_NODE_IDS.map((id) => this.start(id)));
   }
 
