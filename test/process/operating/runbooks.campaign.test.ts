@@ -28,7 +28,7 @@ async function start(id: string): Promise<void> {
   const node = new QuoinProcess(['start', '--config', join(directory, id, 'quoin.yaml')]);
   nodes.set(id, node);
   await waitForLog(node, 'the node serves');
-  await expect.poll(() => node.stdout).toContain(' ready: ');
+  await waitFor('the ready line', TIMEOUT_MS, () => node.stdout.includes(' ready: ') || undefined);
 }
 
 async function run(line: string, environment = admin): Promise<string> {
