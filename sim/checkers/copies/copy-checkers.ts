@@ -5,7 +5,6 @@ import { DataReplica } from '../../../src/replication/log/replica/data-replica.j
 import type { PendingRequest } from '../../../src/replication/log/replica/pending.js';
 import { DirectReplies } from '../../../src/replication/log/replica/replies.js';
 import { ReplyGate } from '../../../src/replication/log/replica/reply-gate.js';
-import { LogRoute } from '../../../src/replication/log/routing/log-route.js';
 import { isSlotEntry, readSlotEntry, SLOT_ENTRY } from '../../../src/store/slots/slot-entries.js';
 import type { SimulatedCluster } from '../../cluster.js';
 import { type HiddenMethod, patchHidden, undoAll } from '../../patch.js';
@@ -41,18 +40,13 @@ export class CopyCheckers {
     if (!this.#isEnabled) return this.#monitor.observe();
     let applying: readonly [DataReplica, LogEntry] | undefined;
     const respond: HiddenMethod = (_replies, args, next) => {
-      if (applying !== undefined) this.#writes.applied(...applying, args[0] as PendingRequest);
-      return next(args);
+      if (applying === undefined) return next(args);
+      return next([this.#writes.applied(...applying, args[0] as PendingRequest), ...args.slice(1)]);
     };
     return undoAll([
       this.#monitor.observe(),
       patchHidden(DirectReplies.prototype, 'respond', respond),
       patchHidden(ReplyGate.prototype, 'respond', respond),
-      patchHidden(LogRoute.prototype, 'replied', (_route, args, next) => {
-        this.#writes.isRelaying = true;
-        next(args);
-        this.#writes.isRelaying = false;
-      }),
       patchHidden(DataReplica.prototype, 'applyEntry', (replica, args, next) => {
         applying = [replica as DataReplica, args[0] as LogEntry];
         next(args);

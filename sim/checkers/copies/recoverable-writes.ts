@@ -6,13 +6,13 @@
  */
 
 import { getKeyMapping } from '../../../src/base/key-mapping.js';
+import { toNodeId } from '../../../src/cluster/map.js';
 import { findFirstKey } from '../../../src/commands/command-keys.js';
 import { replicasAwaited } from '../../../src/keyspace/replication-kinds/primary.js';
-import { ErrorReply } from '../../../src/keyspace/reply.js';
+import type { Reply } from '../../../src/keyspace/reply.js';
 import type { LogEntry } from '../../../src/protocol/log-core.js';
 import { DataReplica } from '../../../src/replication/log/replica/data-replica.js';
-import type { PendingRequest } from '../../../src/replication/log/replica/pending.js';
-import { patchMethod } from '../../patch.js';
+import { type PendingRequest, TranslatedRequest } from '../../../src/replication/log/replica/pending.js';
 import type { MonitoredReplica, ReplicaMonitor } from '../../replica-monitor.js';
 import { SimulationViolation } from '../violation.js';
 import type { DiskLosses } from './disk-losses.js';
@@ -59,8 +59,6 @@ export class RecoverableWrites {
   readonly #slots = new Map<string, WrittenSlot>();
   readonly #slotsByLog = new Map<number, Set<WrittenSlot>>();
   readonly #due = new Set<WrittenSlot>();
-  /** Whether a route is handling a peer's reply. That peer has acknowledged its own entry, not a retry in the log here. */
-  isRelaying = false;
 
   constructor(clock: { readonly nowMs: number }, monitor: ReplicaMonitor, losses: DiskLosses) {
     this.#clock = clock;
@@ -68,23 +66,21 @@ export class RecoverableWrites {
     this.#losses = losses;
   }
 
-  /** Called when a replica has applied a request, whose reply may still wait for other replicas. */
-  applied(replica: DataReplica, { index, term }: LogEntry, request: PendingRequest): void {
+  /**
+   * Called when a replica has applied a request, whose reply may still wait for other replicas. Returns the request that must get
+   * this entry's reply. The original one may also be answered by a timeout, by a peer, or by another entry after a retry.
+   */
+  applied(replica: DataReplica, { index, term }: LogEntry, request: PendingRequest): PendingRequest {
+    const { definition, args } = request;
     const { machine, logNumber, policy, members, host } = replica;
     const bucket = machine.buckets.get(request.bucketId);
-    const key = findFirstKey(request.definition, request.args);
-    if (!request.definition.isWrite || bucket === undefined || key === undefined) return;
+    const key = findFirstKey(definition, args);
+    if (!definition.isWrite || bucket === undefined || key === undefined) return request;
     // With `acks: 0` any failover may lose the write.
-    if (policy.mayDiverge && replicasAwaited(bucket) === 0) return;
+    if (policy.mayDiverge && replicasAwaited(bucket) === 0) return request;
     const slot = getKeyMapping(bucket).computeSlot(key);
     const arrival = machine.slotTable.getArrival(slot);
-    const undo = patchMethod(request, 'respond', () => (reply) => {
-      undo();
-      // A route that gives up on a held reply acknowledges nothing.
-      if (this.isRelaying || (reply instanceof ErrorReply && reply.code === 'OUTCOME_UNKNOWN')) {
-        request.respond(reply);
-        return;
-      }
+    const acknowledge = (reply: Reply): Reply => {
       const written = this.#getSlot(host.protocol.replication, slot);
       const { firstIndex = index, lastIndex = 0 } = written.spans.get(arrival) ?? {};
       if (index > lastIndex)
@@ -92,14 +88,9 @@ export class RecoverableWrites {
       written.acknowledgedMs = this.#clock.nowMs;
       written.spareDisks = members.length > 1 ? 1 : 0;
       this.#follow(written, replica);
-      request.respond(reply);
-    });
-    // A rejected request is retried, and then belongs to another entry.
-    const undoRefuse = patchMethod(request, 'refuse', () => (reason) => {
-      undo();
-      undoRefuse();
-      request.refuse(reason);
-    });
+      return reply;
+    };
+    return new TranslatedRequest(request, { definition, args, restore: acknowledge });
   }
 
   /** Called when a replica has applied an entry about the migration of a slot. */
@@ -122,8 +113,11 @@ export class RecoverableWrites {
     return written;
   }
 
-  #follow(written: WrittenSlot, { logNumber, members }: DataReplica): void {
+  #follow(written: WrittenSlot, { logNumber, members, core }: DataReplica): void {
     for (const member of members) written.holders.add(member);
+    // Log replicas are not among `members`, and one may lose its disk while its acknowledgement is in flight.
+    const { voters, outgoing } = core.status().configuration;
+    for (const voter of [...voters, ...outgoing]) written.holders.add(toNodeId(voter));
     this.#slotsByLog.set(logNumber, (this.#slotsByLog.get(logNumber) ?? new Set<WrittenSlot>()).add(written));
     this.#due.add(written);
   }

@@ -2,44 +2,70 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { RecoverableWrites } from '../../../sim/checkers/copies/recoverable-writes.js';
 import { TimeRules } from '../../../sim/checkers/time-rules.js';
-import { ErrorReply, type Reply } from '../../../src/keyspace/reply.js';
 import { ClusterTime } from '../../../src/protocol/time/cluster-time.js';
+import type { PendingRequest } from '../../../src/replication/log/replica/pending.js';
+import { UNANSWERED } from '../../../src/replication/request.js';
 import { bucketOf, bytes, command } from '../../support/nodes/test-machine.js';
 
-/** Answers a write of which no replica has a copy. */
-function checkAfter(reply: Reply, isRelaying = false): void {
+/** Sets up a write of which no replica has a copy. The voter n3 is a log replica. */
+function setUpWrite(lostDisks: readonly string[] = []) {
   const writes = new RecoverableWrites(
     { nowMs: 0 },
     { replicas: [] } as never,
-    { mayHaveLost: () => false } as never,
+    { mayHaveLost: (node: string) => lostDisks.includes(node) } as never,
   );
   const replica = {
     machine: { buckets: new Map([[0, bucketOf(0)]]), slotTable: { getArrival: () => 0 } },
     logNumber: 1,
     policy: {},
-    members: ['n1'],
+    members: ['n1', 'n2'],
+    core: { status: () => ({ configuration: { voters: ['n1', 'n2', 'n3'], outgoing: [] } }) },
     host: { protocol: { replication: 'raft' } },
   };
-  const request = {
+  const request: PendingRequest = {
     bucketId: 0,
     definition: command('incr'),
     args: [bytes('k')],
-    respond(_reply: Reply) {},
+    requestId: { session: 's', sequence: 1, acknowledgedBelow: 1 },
+    throughLog: true,
+    respond() {},
     refuse() {},
   };
-  writes.applied(replica as never, { index: 1, term: 1 } as never, request as never);
-  writes.isRelaying = isRelaying;
-  request.respond(reply);
-  writes.check();
+  const apply = (index: number): PendingRequest =>
+    writes.applied(replica as never, { index, term: 1 } as never, request);
+  return { request, apply, check: () => writes.check() };
 }
 
-test('a write must be recoverable unless its outcome was reported as unknown', () => {
-  expect(() => checkAfter(1)).toThrow('are lost');
-  expect(() => checkAfter(new ErrorReply('OUTCOME_UNKNOWN', 'UNKNOWN no answer in time'))).not.toThrow();
+test.each([
+  ['a timeout', UNANSWERED],
+  ["a former primary's late reply", 1],
+])('%s does not acknowledge an entry whose reply is held', (_name, reply) => {
+  const { request, apply, check } = setUpWrite();
+  const held = apply(1);
+  request.respond(reply);
+  expect(check).not.toThrow();
+  held.respond(1);
+  expect(check).toThrow('are lost');
 });
 
-test("a former primary's late reply does not acknowledge the retry at the next primary", () => {
-  expect(() => checkAfter(1, true)).not.toThrow();
+test('the reply of an entry does not acknowledge its retry in the same log', () => {
+  const { request, apply, check } = setUpWrite();
+  const held = apply(1);
+  request.refuse('not-leader');
+  apply(2);
+  held.respond(1);
+  expect(check).toThrow('"lastIndex":1,');
+});
+
+test("a log replica's disk counts as lost, also if that happens before the first reply", () => {
+  const checkWithout = (...lostDisks: string[]): void => {
+    const { apply, check } = setUpWrite(lostDisks);
+    apply(1).respond(1);
+    check();
+  };
+  expect(() => checkWithout('n1', 'n3')).not.toThrow();
+  expect(() => checkWithout('n3')).toThrow('are lost');
+  expect(() => checkWithout('n1', 'n4')).toThrow('are lost');
 });
 
 test('wall clocks affect the expiry of an eventual key until all processes have met', () => {
