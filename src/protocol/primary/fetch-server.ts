@@ -7,7 +7,7 @@
  *   how many replicas have them too (`PrimaryCore.storedIndex`);
  * - members change as in Raft: a configuration is settled when a majority holds it.
  */
-import type { NodeId } from '../log-core.js';
+import type { NodeId, ProposeOutcome } from '../log-core.js';
 import type { Progress } from '../raft/progress.js';
 import { type AppendResponse, type Fetch, Replication } from '../raft/replication.js';
 import type { PrimaryState } from './state.js';
@@ -16,6 +16,10 @@ export class FetchServer extends Replication {
   declare protected readonly state: PrimaryState;
   /** The pending fetch request of each follower. */
   readonly #open = new Map<NodeId, Fetch>();
+
+  override propose(payload: Buffer): ProposeOutcome {
+    return this.state.mayAppend ? super.propose(payload) : { accepted: false, reason: 'not-leader' };
+  }
 
   override tick(mayStepDown: boolean): void {
     if (this.state.diskHangs && this.#tryStepDown()) return;
@@ -50,6 +54,10 @@ export class FetchServer extends Replication {
     const progress = state.role === 'leader' ? state.progress.get(from) : undefined;
     if (progress === undefined) return;
     state.heard(progress);
+    // A member whose log begins after this one can acknowledge no append, but is fit to take over.
+    const { lastIndex, lastTerm } = state.log;
+    if (!state.mayAppend && message.nextIndex - 1 > lastIndex && message.previousTerm >= lastTerm)
+      progress.acknowledge(lastIndex);
     this.#open.set(from, message);
     state.sendPending = true;
   }

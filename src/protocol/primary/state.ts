@@ -82,6 +82,14 @@ export class PrimaryState extends RaftState {
     return lastIndex > this.log.lastIndex || (term >= 0 && term !== lastTerm);
   }
 
+  /**
+   * An elected reserve member only passes its log on. An entry of its own would contradict the former primary, which has applied
+   * more and may have the last usable state, and a reserve member has no snapshot to replace that.
+   */
+  override get mayAppend(): boolean {
+    return !this.isReserve(this.id) || this.selfIsQuorum;
+  }
+
   override get isFitToLead(): boolean {
     return super.isFitToLead && this.log.lastIndex >= this.reflectedIndex;
   }

@@ -84,7 +84,7 @@ export class Roles {
     state.resetElectionDeadline();
   }
 
-  /** Becomes the leader and opens its term with a no-op (section 8). */
+  /** Becomes the leader and opens its term with a no-op (section 8), unless it only passes its log on. */
   becomeLeader(): void {
     const state = this.#state;
     this.#transition('leader');
@@ -96,7 +96,7 @@ export class Roles {
     this.#transfer.clear();
     state.uncommitted.reset();
     state.termStartIndex = next;
-    state.log.append({ index: next, term: state.term, payload: EMPTY });
+    if (state.mayAppend) state.log.append({ index: next, term: state.term, payload: EMPTY });
     state.sendPending = true;
   }
 

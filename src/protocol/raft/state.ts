@@ -367,6 +367,11 @@ export class RaftState {
     return this.options.isReserve?.(id) ?? false;
   }
 
+  /** Whether this member adds entries when it leads. Otherwise it settles nothing, confirms no read and changes no members. */
+  get mayAppend(): boolean {
+    return true;
+  }
+
   /** Picks a new random election deadline. A reserve member waits until all others have tried. */
   resetElectionDeadline(): void {
     const timeoutMs = this.options.electionTimeoutMs;
