@@ -63,6 +63,29 @@ describe('a slot that is missing', () => {
     expect(plain(other.run('GET', 'elsewhere'))).toBe('v');
   });
 
+  test.each([
+    ['an expiry', 'quoin.expire', ['elsewhere', 1]],
+    ['a flush', 'FLUSHDB', []],
+  ] as const)('hides no later change from watchers when it replays %s', (_what, name, args) => {
+    const pair = new Pair();
+    const { machine } = pair.other;
+    const { feed } = machine;
+    feed.noteTerm(1);
+    feed.keep(0, 0);
+    pair.run('SET', 'k', 'v');
+    machine.declareMissing([SLOT]);
+    machine.awaitMissing(pair.other.index);
+    const content = new Content(pair.whole);
+    pair.run(name, ...args);
+    const before = feed.end().position;
+    pair.run('SET', 'elsewhere', 'first');
+    const after = feed.end().position;
+    expect(content.giveTo(pair.other)).toBe(true);
+    pair.run('SET', 'elsewhere', 'second');
+    expect(feed.read(0, before, 1000)).toBe('gone');
+    expect(feed.read(0, after, 1000)).toMatchObject({ changes: [{ value: bytes('second') }] });
+  });
+
   test.each(['recordsRepaired', 'settle'] as const)(
     'keeps a write that comes between `%s` and the catch-up',
     (repair) => {

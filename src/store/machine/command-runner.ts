@@ -53,6 +53,8 @@ export class GroupCommandRunner {
   level = FIRST_LEVEL;
   /** The slot of the current command, or `NO_SLOT`. */
   slot = NO_SLOT;
+  /** Holds the log's version while a deferred command runs with its earlier one. */
+  #versionBeforeReplay: number | undefined;
   /** The functions for control commands. */
   readonly control: GroupControl;
   readonly #host: CommandRunnerHost;
@@ -216,6 +218,7 @@ export class GroupCommandRunner {
   /** Runs a command of an earlier entry, with that entry's version, time and level. */
   runDeferred({ version, timeMs, level, slot, bucketId, definition, args }: LateCommand): Reply {
     const saved = { version: this.version, logTimeMs: this.logTimeMs, level: this.level };
+    this.#versionBeforeReplay = this.version;
     this.version = version;
     this.logTimeMs = timeMs;
     this.level = level;
@@ -226,7 +229,13 @@ export class GroupCommandRunner {
       this.version = saved.version;
       this.logTimeMs = saved.logTimeMs;
       this.level = saved.level;
+      this.#versionBeforeReplay = undefined;
     }
+  }
+
+  /** The version that the log has reached. Unlike `version`, it does not go back during a deferred command. */
+  get reachedVersion(): number {
+    return this.#versionBeforeReplay ?? this.version;
   }
 
   /**

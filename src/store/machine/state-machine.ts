@@ -181,7 +181,7 @@ class StateMachine implements GroupStateMachine {
     this.#loads = options.loads;
     this.#nodeLevel = options.nodeLevel ?? new NodeLevel();
     this.#copies = options.copies ?? new RecordCopies();
-    this.feed = new ChangeFeed(() => this.#runner.version, histories && { histories, logNumber });
+    this.feed = new ChangeFeed(() => this.#runner.reachedVersion, histories && { histories, logNumber });
     this.slotTable = new SlotTable(options.slots, options.localSlots ?? new LocalSlots(), (slot) =>
       this.#buckets.clearSlot(slot),
     );
