@@ -96,6 +96,16 @@ export class LostSlots {
     });
   }
 
+  /** Returns whether another node's copy can catch up from this replica's log. One that needs a snapshot is replaced by it. */
+  #hasRecentCopy(slot: number, replica: DataReplica): boolean {
+    const baseIndex = replica.groupLog.firstIndex() - 1;
+    return this.#holders(slot).some(
+      (other) =>
+        other !== replica &&
+        (other.logNumber !== replica.logNumber || other.groupLog.lastIndex() >= baseIndex),
+    );
+  }
+
   /** Returns whether all lost slots can be repaired without this node's disk. */
   mayDamage(node: ClusterNode): boolean {
     return [...this.#lostSlots].every((slot) => this.#hasSoundCopy(slot, node));
@@ -105,7 +115,7 @@ export class LostSlots {
     const slot = this.#cluster.slotOfKey(this.#random.pick(this.#keys()));
     const victim = this.#getVictim(slot);
     const replica = victim.state === 'running' ? this.#holderOn(victim, slot) : undefined;
-    if (replica === undefined) return;
+    if (replica === undefined || !this.#hasRecentCopy(slot, replica)) return;
     this.#cluster.within(victim.id, () => {
       if (!this.#hasSoundCopy(slot) || !replica.slots.repair([slot])) return;
       this.#lostSlots.add(slot);
