@@ -92,6 +92,10 @@ describe('slots that move between groups which share engines', () => {
     (seed) => expect(problemOf(`slots ${seed}`)).toBeUndefined(),
   );
 
+  test.each([31, 44])('reach a replica whose snapshot waits for a slot in parts (seed %i)', (seed) => {
+    expect(problemOf(`slots ${seed}`)).toBeUndefined();
+  });
+
   test.each<readonly [string, () => () => void]>([
     [
       'a replica that is behind writes what is another group’s',

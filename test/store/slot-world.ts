@@ -740,13 +740,13 @@ class SlotWorld {
   #crash(): void {
     const node = this.random.integer(this.nodes.length);
     // One node at a time lacks the state of a group, otherwise none could send it.
-    if (this.nodes.some((other) => [...other.replicas.values()].some(({ isMissing }) => isMissing))) return;
+    if (this.#isAnyStateMissing()) return;
     this.nodes[node]!.restart(this.random);
     for (const [group, leader] of this.leaders) if (leader === node) this.leaders.set(group, -1);
   }
 
   #beginSnapshot(): void {
-    if (this.nodes.some((node) => [...node.replicas.values()].some(({ isMissing }) => isMissing))) return;
+    if (this.#isAnyStateMissing()) return;
     const group = this.random.pick(GROUPS);
     const node = this.random.pick(MEMBERS[group]!.filter((member) => member !== this.leaders.get(group)));
     this.#install(this.#replica(group, node));
@@ -787,13 +787,24 @@ class SlotWorld {
       }
   }
 
+  #finishInstalling(): void {
+    for (let i = 0; i < 300 && this.#isAnyStateMissing(); i++) this.#goOnInstalling();
+  }
+
+  #isAnyStateMissing(): boolean {
+    return this.nodes.some((node) => [...node.replicas.values()].some(({ isMissing }) => isMissing));
+  }
+
   /** Completes all work in flight, and checks the result. */
   finish(): void {
-    for (let i = 0; i < 300; i++) this.#goOnInstalling();
+    this.#finishInstalling();
     for (let steps = 0; this.movements.some(({ phase }) => phase !== 'done'); steps++) {
       if (steps > 100_000) throw new Error('slots do not arrive');
       this.#goOnMoving();
+      // A snapshot waits for a slot that arrives in parts, and other migrations may wait for that snapshot.
+      this.#finishInstalling();
     }
+    if (this.#isAnyStateMissing()) throw new Error('a snapshot does not arrive');
     for (const window of this.#windows.values())
       for (const increment of [...window]) this.#send(window, increment, false);
     for (const group of GROUPS) while (this.#removeLeftOvers(group) > 0);
