@@ -231,6 +231,24 @@ describe('a route to a group', () => {
     expect(fixture.sent().map(({ word }) => word)).toEqual(['a']);
   });
 
+  test('does not delay a resend for earlier replies while the leader rejects later requests', () => {
+    const fixture = new Fixture();
+    const { route } = fixture;
+    route.noteLeader('n2', 1);
+    // The leader rejects both, and the rejections are lost.
+    fixture.submit(set('a'));
+    fixture.tick(300);
+    fixture.submit(set('b'));
+    fixture.sent();
+    fixture.tick(1700);
+    fixture.submit(set('c'));
+    expect(fixture.sent().map(({ word }) => word)).toEqual(['a', 'c']);
+    route.replied('n2', 1, undefined, OK);
+    route.replied('n2', 3, 'not-leader', null);
+    fixture.tick(300);
+    expect(fixture.sent().map(({ word }) => word)).toEqual(['b', 'c']);
+  });
+
   test('waits while its leader cannot be reached', () => {
     const fixture = new Fixture();
     fixture.route.noteLeader('n2', 1);

@@ -354,6 +354,7 @@ export class LogRoute {
     // The leader had no capacity for a retry. The previous attempt may be what occupies it, and may still be answered.
     const isForwarded = routed.sentTo !== undefined && routed.sentTo !== this.#host.self;
     if (rejection === 'overloaded' && isForwarded && (routed.isRepeat || routed.mayHaveHappened)) return;
+    if (rejection === 'not-leader' && isForwarded) this.#deadlines.noteRejected(routed);
     const error = toRejectionError(routed, rejection);
     if (error !== undefined) {
       routed.respond(error);

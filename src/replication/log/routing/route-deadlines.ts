@@ -37,6 +37,8 @@ export class RouteDeadlines {
   /** The node's total of stalled time at the last tick, and when the window last advanced. */
   #stalledBeforeTickMs = 0;
   #stalledBeforeAdvanceMs = 0;
+  /** The request that a peer last rejected for a retry, and the last tick before that. */
+  #rejected = { sequence: 0, atMs: 0 };
 
   constructor(logNumber: number, window: RequestWindow, host: LocalGroups['host']) {
     this.#logNumber = logNumber;
@@ -123,9 +125,18 @@ export class RouteDeadlines {
     return nowMs >= deadlineMs + transferMs * (1 + repeats);
   }
 
+  noteRejected({ sequence }: RoutedRequest): void {
+    this.#rejected = { sequence, atMs: this.tickedAtMs };
+  }
+
   isResendDue(routed: RoutedRequest, nowMs: number): boolean {
     const stalledMs = this.#measureStallsSince(routed.stalledBeforeSendMs, nowMs);
-    const waitedMs = nowMs - stalledMs - Math.max(routed.sentAtMs, this.#waitingSinceMs);
+    // A leader that rejects later requests may be waiting for this one, whose rejection was lost (`forward-gate.ts`). Replies to
+    // earlier requests then do not show that it is queued there.
+    const { sequence, atMs } = this.#rejected;
+    const mayBeRejected = sequence > routed.sequence && atMs >= this.#window.advancedAtMs;
+    const sinceMs = mayBeRejected ? routed.sentAtMs : Math.max(routed.sentAtMs, this.#waitingSinceMs);
+    const waitedMs = nowMs - stalledMs - sinceMs;
     // A large request gets more time, because a second copy would need as much space again, on the link and in the log.
     return waitedMs >= RESEND_MS + Math.max(this.#window.transferMs, routed.transferMs);
   }
