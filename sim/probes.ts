@@ -45,6 +45,14 @@ export function sendProbe(
   );
 }
 
+/** A node whose disk hangs cannot store a change of replicas, and the others then reject it (`docs/reference/replication.md`). */
+function hasOldReplicas({ server }: ClusterNode, others: readonly ClusterNode[]): boolean {
+  const epoch = server?.status.map()?.epoch;
+  return (
+    epoch !== undefined && others.some((other) => (other.server?.status.map()?.replicas?.since ?? 0) > epoch)
+  );
+}
+
 export class Probes {
   /** Writes that are not acknowledged yet. */
   readonly waiting = new Set<string>();
@@ -65,7 +73,12 @@ export class Probes {
       for (const key of selectKeys(node, keys)) {
         for (const bucket of this.#buckets) this.#probe(node, bucket, key);
         if (hasEventualBucket && node !== full && this.#hasQuorum(key, healthy))
-          this.#probe(node, EVENTUAL_BUCKET, key);
+          this.#probe(
+            node,
+            EVENTUAL_BUCKET,
+            key,
+            () => !healthy.includes(node) && hasOldReplicas(node, healthy),
+          );
       }
   }
 
@@ -76,12 +89,12 @@ export class Probes {
     return takers.length >= Math.min(2, n);
   }
 
-  #probe(node: ClusterNode, bucket: string, key: string): void {
+  #probe(node: ClusterNode, bucket: string, key: string, isExcused?: () => boolean): void {
     const name = `${bucket}/${key} at ${node.id}`;
     this.waiting.add(name);
     const attempt = (): void =>
       sendProbe(this.#cluster, { node, bucket, key }, 'set', (result) => {
-        if (result.kind === 'reply') this.waiting.delete(name);
+        if (result.kind === 'reply' || isExcused?.() === true) this.waiting.delete(name);
         else this.#cluster.later(RETRY_MS, attempt);
       });
     attempt();

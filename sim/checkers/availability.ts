@@ -192,13 +192,17 @@ export class Availability {
       ({ id }) => id === node.id || quorums.some(({ nodes }) => nodes.includes(id)),
     );
     return (
-      this.#haveFaultsChanged(involved) || (bucket === EVENTUAL_BUCKET && this.#areChoosingClock(involved))
+      this.#haveFaultsChanged(involved) ||
+      (bucket === EVENTUAL_BUCKET && this.#areChoosingClock(node, involved))
     );
   }
 
-  /** Nodes that have started with very different clocks reject each other's versions until they have chosen one. */
-  #areChoosingClock(involved: readonly ClusterNode[]): boolean {
-    if (involved.every(({ startedAtMs }) => this.#cluster.nowMs - startedAtMs > THIRD_CLOCK_MS)) return false;
+  /** Nodes that have started with very different clocks reject each other's versions until a majority has chosen one. */
+  #areChoosingClock(node: ClusterNode, involved: readonly ClusterNode[]): boolean {
+    const { nodes, nowMs } = this.#cluster;
+    const reached = nodes.filter(({ id, state }) => state !== 'down' && this.#areConnected(node.id, id));
+    const haveWaited = involved.every(({ startedAtMs }) => nowMs - startedAtMs > THIRD_CLOCK_MS);
+    if (haveWaited && reached.length > nodes.length / 2) return false;
     const timesMs = involved.flatMap(({ server }) => server?.status.clusterTimeMs() ?? []);
     return Math.max(...timesMs) - Math.min(...timesMs) > this.#maxClockDriftMs;
   }

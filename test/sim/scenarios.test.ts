@@ -1,17 +1,17 @@
 /** Scripted runs of faults that seeds have found, in the nodes or in the checkers. */
 import { expect, it, onTestFinished } from 'vitest';
 import { IDLE } from '../../sim/mutations/focus.js';
-import { findLeader, isolate, reach, restartAll, wait } from '../../sim/mutations/scenarios.js';
+import { findLeader, isolate, pickThree, reach, restartAll, wait } from '../../sim/mutations/scenarios.js';
 import { observeTime } from '../../sim/observe.js';
-import { sendProbe } from '../../sim/probes.js';
+import { Probes, sendProbe } from '../../sim/probes.js';
 import { runSimulation } from '../../sim/run.js';
 import type { Scenario } from '../../sim/scenario.js';
 import type { Focus } from '../../sim/swarm.js';
 import { LostEntries } from '../../src/recovery/log-repair/lost-entries.js';
 import { markCall } from './marks.js';
 
-async function play(focus: Focus, scenario: Scenario) {
-  return runSimulation({ seed: '1', steps: 0, nodes: 3, focus: { ...IDLE, ...focus }, scenario });
+async function play(focus: Focus, scenario: Scenario, nodes = 3) {
+  return runSimulation({ seed: '1', steps: 0, nodes, focus: { ...IDLE, ...focus }, scenario });
 }
 
 it('all nodes crash before any client has used the cluster', async () => {
@@ -84,4 +84,47 @@ it('one of two data nodes loses its disk while engines lose slots', async () => 
   });
   expect(violation).toBeUndefined();
   expect(faults.lostSlots).toBeGreaterThan(0);
+});
+
+it('the replicas of eventual keys change while a disk hangs', async () => {
+  const focus: Focus = { eventualClients: 1, thinkMeanMs: 200, syncStrategy: 'background' };
+  const { violation } = await play(focus, async (cluster, until) => {
+    const [first, second, hanging] = pickThree(cluster);
+    hanging.machine.disk.hang();
+    await wait(until, 1000);
+    const setReplicas = (n: number): void => {
+      cluster.within(first.id, () => {
+        first.server!.admin.buckets.update('eventual', { n }).catch(() => {});
+      });
+    };
+    setReplicas(2);
+    await reach(until, 'other replicas', () =>
+      [first, second].every(({ server }) => server?.status.map()?.replicas !== undefined),
+    );
+    const probes = new Probes(cluster, []);
+    probes.start([hanging], [first, second]);
+    expect(probes.waiting.size).toBeGreaterThan(0);
+    await reach(until, 'the end of the probes', () => probes.waiting.size === 0);
+    hanging.machine.disk.resume();
+    // The verification compares all three nodes.
+    await wait(until, 3000);
+    setReplicas(3);
+    await wait(until, 3000);
+  });
+  expect(violation).toBeUndefined();
+});
+
+it('two nodes of five start with different clocks, and stay a minority', async () => {
+  const focus = { eventualClients: 1, thinkMeanMs: 2000, quorum: { maxClockDriftMs: 1000 } };
+  const scenario: Scenario = async (cluster, until) => {
+    await restartAll('keep', 300)(cluster, until);
+    const [first, second] = pickThree(cluster);
+    first.machine.clock.aheadMs = 3000;
+    for (const node of [first, second]) cluster.start(node);
+    await wait(until, 11_000);
+    expect(first.server!.status.clusterTimeMs() - second.server!.status.clusterTimeMs()).toBeGreaterThan(
+      1000,
+    );
+  };
+  expect((await play(focus, scenario, 5)).violation).toBeUndefined();
 });
