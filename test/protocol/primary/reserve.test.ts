@@ -1,12 +1,22 @@
 /** A log replica has no snapshot to send, so its election must not contradict the last state that agrees with its log. */
 import { expect, it } from 'vitest';
+import type { LogCoreOptions } from '../../../src/protocol/log-core-options.js';
 import { PrimaryCore } from '../../../src/protocol/primary/core.js';
+import {
+  LeadershipTransfer,
+  type LeadingReplica,
+} from '../../../src/replication/log/leadership/leadership-transfer.js';
 import { MemoryLog } from '../raft/memory-log.js';
 
 const EMPTY = Buffer.alloc(0);
 
 /** Starts a member that has applied entries of these terms. */
-function startMember(id: string, terms: readonly number[], compactedIndex = 0) {
+function startMember(
+  id: string,
+  terms: readonly number[],
+  compactedIndex = 0,
+  options: Partial<LogCoreOptions> = {},
+) {
   const log = new MemoryLog();
   log.append(terms.map((term, at) => ({ index: at + 1, term, payload: EMPTY })));
   log.compact(compactedIndex);
@@ -30,6 +40,7 @@ function startMember(id: string, terms: readonly number[], compactedIndex = 0) {
     maxInflightAppends: 4,
     maxInflightAppendBytes: 128,
     maxUncommittedBytes: 2000,
+    ...options,
   });
   return { id, log, core };
 }
@@ -65,3 +76,28 @@ it.each([0, 4])(
     expect(second.core.status()).toMatchObject({ role: 'leader', lastIndex: 5 });
   },
 );
+
+it('a log replica hands over to another data node when its first choice has lost power', () => {
+  const voters = ['n1', 'n2', 'n3', 'l1', 'l2'];
+  const isReserve = (member: string): boolean => member.startsWith('l');
+  const options = {
+    isReserve,
+    configuration: { index: 1, configuration: { voters, outgoing: [], learners: [] } },
+  };
+  // The former primary n3 is down, so n1 cannot learn whether it has lost entries, and does not campaign.
+  const inDoubt = startMember('n1', [2], 0, { ...options, doubtTimeoutMs: 60_000 });
+  const healthy = startMember('n2', [2], 0, options);
+  const reserve = startMember('l1', [2, 2], 0, options);
+  const members = [inDoubt, healthy, reserve, startMember('l2', [2], 0, options)];
+  const transfer = new LeadershipTransfer({
+    host: { memberIds: { getNodeId: (member: string) => member } },
+    core: reserve.core,
+    lag: { isLagging: () => false },
+    isReserve,
+  } as unknown as LeadingReplica);
+  for (let nowMs = 0; nowMs < 3000; nowMs += 10) {
+    tick(members, nowMs);
+    transfer.toBest(nowMs);
+  }
+  expect([inDoubt, healthy].map(({ core }) => core.status().role)).toContain('leader');
+});

@@ -34,6 +34,8 @@ export class LeadershipTransfer {
   #nextCheckMs = 0;
   /** The members that were last asked to take over, while this one still leads in the same term. */
   #attempts: { readonly term: number; readonly members: MemberId[]; readonly retryAtMs: number } | undefined;
+  /** The members that `toBest` has chosen in a term, the latest one last. */
+  #triedBest: { readonly term: number; readonly members: readonly MemberId[] } | undefined;
 
   constructor(replica: LeadingReplica) {
     this.#replica = replica;
@@ -46,7 +48,15 @@ export class LeadershipTransfer {
       this.#listSuccessors(() => true),
       lag,
     );
-    return successors.some((member) => core.transferLeadership(member, nowMs));
+    // A member may ignore the request, for example after a power loss, so the next attempt goes to another one.
+    const { term } = core.status();
+    const tried = this.#triedBest?.term === term ? this.#triedBest.members : [];
+    const successor = [...successors]
+      .sort((a, b) => tried.indexOf(a) - tried.indexOf(b))
+      .find((member) => core.transferLeadership(member, nowMs));
+    if (successor === undefined) return false;
+    this.#triedBest = { term, members: [...tried.filter((member) => member !== successor), successor] };
+    return true;
   }
 
   /** Hands over to a member that has free disk space and does not lag, because this one has no space or is far behind. */
