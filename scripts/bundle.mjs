@@ -62,9 +62,9 @@ function keepCommands(names) {
   return {
     name: 'keep-commands',
     setup({ onResolve }) {
-      // Only a command on a directory needs this program.
+      // Only a command on a directory needs this program, and `start` has no `--url`.
       onResolve({ filter: /^\.\/attach-tool\.js$/ }, () => ({
-        path: './directory/attach-tool.js',
+        path: names.includes('start') ? 'omitted:attach-tool' : './directory/attach-tool.js',
         external: true,
       }));
       onResolve({ filter: /^\.\/commands\// }, ({ path, kind }) =>
