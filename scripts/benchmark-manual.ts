@@ -81,7 +81,7 @@ export const MANUAL_SECTIONS: readonly Section[] = [
   describePart(methodCheck, {
     heading: 'The method',
     method: [
-      'The first ratio shows the noise: it is ideally 1. The second would be above 1 if short runs favoured Quoin.',
+      'The first ratio shows the noise: it is ideally 1. The others would be above 1 if short runs favoured Quoin.',
     ],
   }),
   describePart(limits, { heading: 'The machine', method: [] }),

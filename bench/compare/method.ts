@@ -1,12 +1,12 @@
 /**
  * The part `method` checks `totals.ts` on Quoin against itself. Two equal clusters must get equal rates, and short runs must not give
- * a higher rate than one long run, in which a cluster has the machine to itself and no pause for its checkpoints.
+ * a higher rate than long runs, in which a cluster has the machine to itself and no pause for its checkpoints.
  */
 import { CHECKPOINT_ENVIRONMENT, requestClusterCheckpoint } from '../support/checkpoint-request.js';
 import { fillTo, formatNumber, VALUE } from '../support/elements.js';
 import { QuoinCluster } from '../support/quoin-cluster.js';
 import { CLIENTS, measureDurableWrites } from '../valkey/durable-writes.js';
-import type { Part } from './part.js';
+import type { Part, Run } from './part.js';
 import { type Rates, tabulateRatios, warmUpLoads } from './rounds.js';
 import { compareRates, type TalliedContender } from './totals.js';
 
@@ -25,30 +25,36 @@ async function startWriter(keys: number): ReturnType<TalliedContender['start']> 
   return { loads: [load], checkpoint: () => requestClusterCheckpoint(cluster), stop: () => cluster.stop() };
 }
 
+async function measureLongRun(run: Run, contender: TalliedContender): Promise<number> {
+  const { seconds, shortRuns } = run.options;
+  const alone = await contender.start();
+  try {
+    await warmUpLoads(run, contender, alone.loads);
+    await alone.checkpoint?.();
+    const startedMs = performance.now();
+    const { amount } = await alone.loads[0]!.run(Math.max(seconds, shortRuns.writeSeconds));
+    await alone.checkpoint?.();
+    return (1000 * amount) / (performance.now() - startedMs);
+  } finally {
+    await alone.stop();
+  }
+}
+
 export const methodCheck: Part<Rates> = {
   name: 'method',
   packages: () => ['redis-tools'],
   async measure(run) {
-    const { seconds, shortRuns, overwrittenKeys } = run.options;
+    const { seconds, overwrittenKeys } = run.options;
     const first = { name: 'first', warmUpSeconds: 4 * seconds, start: () => startWriter(overwrittenKeys) };
+    const before = await measureLongRun(run, first);
     const { rates } = await compareRates(run, [first, { ...first, name: 'second' }]);
-    const alone = await first.start();
-    try {
-      await warmUpLoads(run, first, alone.loads);
-      await alone.checkpoint?.();
-      const startedMs = performance.now();
-      const { amount } = await alone.loads[0]!.run(Math.max(seconds, shortRuns.writeSeconds));
-      await alone.checkpoint?.();
-      const weight = (performance.now() - startedMs) / 1000;
-      const [short, long] = ['short runs of another cluster', 'one long run'];
-      const measured = rates.first?.SET ?? [];
-      return {
-        'short runs': { [short]: measured, [long]: measured },
-        control: { [short]: rates.second?.SET ?? [], [long]: [amount / weight] },
-      };
-    } finally {
-      await alone.stop();
-    }
+    const control = {
+      'short runs of another cluster': rates.second?.SET ?? [],
+      'a long run before': [before],
+      'a long run after': [await measureLongRun(run, first)],
+    };
+    const measured = Object.keys(control).map((row) => [row, rates.first?.SET ?? []] as const);
+    return { 'short runs': Object.fromEntries(measured), control };
   },
   tables: (rates) =>
     tabulateRatios(`Quoin beside itself: SET a second by ${CLIENTS} clients`, rates, 'short runs', 'control'),

@@ -42,8 +42,8 @@ const MIN_SECONDS = 10;
 /** The defaults that decide how long a run takes. */
 const EFFORTS = {
   quick: { rounds: 1, shortRounds: 1, writeSeconds: 0, seconds: 1, kills: 1 },
-  manual: { rounds: 3, shortRounds: 14, writeSeconds: 40, seconds: 3, kills: 7 },
-  full: { rounds: 5, shortRounds: 80, writeSeconds: 180, seconds: 10, kills: 30 },
+  manual: { rounds: 3, shortRounds: 8, writeSeconds: 40, seconds: 3, kills: 7 },
+  full: { rounds: 5, shortRounds: 32, writeSeconds: 180, seconds: 10, kills: 30 },
 } as const;
 
 const SYNC_MODES: readonly SyncMode[] = ['always', 'interval', 'never'];
@@ -54,8 +54,8 @@ Measures Quoin on this machine, side by side with other stores. Results are kept
 docs/benchmarks.md is written: see bench/README.md.
 
   --quick             one short round, few kills and seeds: does it run, not how fast is it
-  --rounds N          rounds (default 5; of runs of 0.4 s 80)
-  --write-seconds N   runs of 0.4 s that write go on for this long (default 180, or with --rounds 0)
+  --rounds N          rounds (default 5; of runs of 1 s 32)
+  --write-seconds N   runs of 1 s that write go on for this long (default 180, or with --rounds 0)
   --requests N        requests of a run (default 200000; four times as many when pipelined); more where that took less than
                       ten seconds, unless --quick or without a warm-up
   --warm-up N         requests of each kind before any are counted (default: as many as are counted; 0: none);

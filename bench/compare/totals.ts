@@ -3,15 +3,17 @@
  * a few long runs would charge to one system. A total also includes the slow runs during a checkpoint, which a median would drop.
  *
  * Each system pays for its own background work. The next run begins when its servers are idle, and a load of writes is charged with
- * that time, and with the CPU time that its servers use until their next run. Where the system can be asked for a checkpoint, such a load
+ * that time, and with the work that its servers do until their next run. Where the system can be asked for a checkpoint, such a load
  * begins after one and pays for another at its end, so it neither inherits nor leaves any work.
  */
 import { listChildProcesses, ProcessTree } from '../support/process-tree.js';
 import type { Run } from './part.js';
+import { estimateDeferredCpuSeconds, type Pause } from './pauses.js';
 import { type Contender, type Load, type Rates, sizeRunsByRate, warmUpLoads } from './rounds.js';
 import type { CompareOptions } from './types.js';
 
-const RUN_SECONDS = 0.4;
+/** In shorter runs, new connections cost Quoin a tenth of its rate. */
+const RUN_SECONDS = 1;
 
 /** A figure is the sum of its amounts divided by the sum of its weights: for a rate, requests by seconds. */
 export interface Tally {
@@ -74,47 +76,52 @@ interface StartedLoad<Sample> {
 class Series<Sample extends Tally> {
   readonly samples: (Sample & Usage)[] = [];
   readonly #started: StartedLoad<Sample>;
-  #cpuWhenIdle: number | undefined;
+  readonly #pauses: Pause[] = [];
+  #idle: { readonly atMs: number; readonly cpuSeconds: number } | undefined;
 
   constructor(started: StartedLoad<Sample>) {
     this.#started = started;
   }
 
-  #measureCpuSinceIdle(): number {
-    return this.#cpuWhenIdle === undefined ? 0 : this.#started.processes.readCpuSeconds() - this.#cpuWhenIdle;
+  #endPause(): void {
+    if (this.#idle === undefined) return;
+    this.#pauses.push({
+      seconds: (performance.now() - this.#idle.atMs) / 1000,
+      cpuSeconds: this.#started.processes.readCpuSeconds() - this.#idle.cpuSeconds,
+    });
   }
 
   async addRun(): Promise<void> {
     const { load, processes } = this.#started;
-    const cpuBetween = this.#measureCpuSinceIdle();
+    this.#endPause();
     await load.setUp?.(RUN_SECONDS);
     const cpuBefore = processes.readCpuSeconds();
     const sample = await load.run(RUN_SECONDS);
     const cpuAfter = processes.readCpuSeconds();
     const busySeconds = await processes.waitUntilIdle();
-    this.#cpuWhenIdle = processes.readCpuSeconds();
+    this.#idle = { atMs: performance.now(), cpuSeconds: processes.readCpuSeconds() };
     // What follows a read is the checkpoint of an earlier load, which has paid for one already.
     const usage =
       load.isReadOnly === true
         ? { cpuSeconds: cpuAfter - cpuBefore, backgroundSeconds: 0 }
-        : {
-            cpuSeconds: this.#cpuWhenIdle - cpuBefore + cpuBetween,
-            backgroundSeconds: busySeconds + cpuBetween,
-          };
+        : { cpuSeconds: this.#idle.cpuSeconds - cpuBefore, backgroundSeconds: busySeconds };
     this.samples.push({ ...sample, ...usage });
   }
 
-  /** Returns the total of the runs and of the last checkpoint. */
+  /** Returns the total of the runs, the pauses and the last checkpoint. */
   async finish(): Promise<Sample & Usage> {
-    const { load, checkpoint } = this.#started;
+    const { load, checkpoint, processes } = this.#started;
     const total = sumSamples(this.samples);
-    if (load.isReadOnly === true || checkpoint === undefined) return total;
-    const [cpuBetween, startedMs] = [this.#measureCpuSinceIdle(), performance.now()];
-    await checkpoint();
+    if (load.isReadOnly === true) return total;
+    this.#endPause();
+    const deferredSeconds = estimateDeferredCpuSeconds(this.#pauses);
+    const [cpuBefore, startedMs] = [processes.readCpuSeconds(), performance.now()];
+    await checkpoint?.();
+    const checkpointSeconds = checkpoint === undefined ? 0 : (performance.now() - startedMs) / 1000;
     return {
       ...total,
-      cpuSeconds: total.cpuSeconds + this.#measureCpuSinceIdle(),
-      backgroundSeconds: total.backgroundSeconds + cpuBetween + (performance.now() - startedMs) / 1000,
+      cpuSeconds: total.cpuSeconds + deferredSeconds + processes.readCpuSeconds() - cpuBefore,
+      backgroundSeconds: total.backgroundSeconds + deferredSeconds + checkpointSeconds,
     };
   }
 }

@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { listComparePackages, runCompareCommand } from '../../bench/compare/main.js';
 import { MEASURE_NAMES, parseCompareOptions } from '../../bench/compare/options.js';
+import { estimateDeferredCpuSeconds } from '../../bench/compare/pauses.js';
 import { type Results, renderResults, storedResult, storeResults } from '../../bench/compare/results.js';
 import { type Contender, measureInRounds, sizeRunsByRate } from '../../bench/compare/rounds.js';
 import { compareRates, type TalliedContender } from '../../bench/compare/totals.js';
@@ -413,6 +414,15 @@ describe('rounds', () => {
     );
     expect(events.join(', ')).toBe('a SET, b SET, b SET, a SET, a GET, b GET, b GET, failed, a GET');
     expect(compared.rates).toEqual({ a: { SET: [20], GET: [100] }, b: { SET: [50] } });
+  });
+
+  test.each([
+    [[], 0],
+    [[0.2, 0.2, 0.2, 0.2, 0.2, 0.2, 0.2, 0.2], 0],
+    [[0.2, 0.2, 0.2, 0.3, 0.3, 0.3, 0.3, 0.3], 0.5],
+  ])('with pauses that use %j of a core pay %d s, and nothing for heartbeats', (shares, seconds) => {
+    const pauses = shares.map((cpuSeconds) => ({ cpuSeconds, seconds: 1 }));
+    expect(estimateDeferredCpuSeconds(pauses)).toBeCloseTo(seconds);
   });
 
   test('of writes pay for the checkpoint of their own work, and not for that of the fill', async () => {
