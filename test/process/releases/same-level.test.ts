@@ -55,6 +55,7 @@ if (IS_CAMPAIGN)
     ['0.4.0', 2],
     ['0.5.0', 3],
     ['0.6.0', 4],
+    ['0.7.0', 5],
   ] as const)(
     'a cluster of %s is updated node by node at level %i and goes back, after a crash of each node',
     async (version, level) => {
@@ -73,7 +74,7 @@ if (IS_CAMPAIGN)
     },
   );
 
-test.each(['0.3.0', '0.4.0', '0.5.0', '0.6.0'] as const)(
+test.each(['0.3.0', '0.4.0', '0.5.0', '0.6.0', '0.7.0'] as const)(
   'the directories of crashed nodes of %s open, and rise to the highest level',
   async (version) => {
     const fleet = await prepareFleet('0s');
