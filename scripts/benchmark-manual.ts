@@ -82,6 +82,7 @@ export const MANUAL_SECTIONS: readonly Section[] = [
     heading: 'The method',
     method: [
       'The first ratio shows the noise: it is ideally 1. The others would be above 1 if short runs favoured Quoin.',
+      'The long runs do not alternate, so their difference is the drift of the machine.',
     ],
   }),
   describePart(limits, { heading: 'The machine', method: [] }),
