@@ -90,11 +90,13 @@ it('a log replica hands over to another data node when its first choice has lost
   const reserve = startMember('l1', [2, 2], 0, options);
   const members = [inDoubt, healthy, reserve, startMember('l2', [2], 0, options)];
   const transfer = new LeadershipTransfer({
-    host: { memberIds: { getNodeId: (member: string) => member } },
+    host: { memberIds: { getNodeId: (member: string) => member } } as LeadingReplica['host'],
     core: reserve.core,
     lag: { isLagging: () => false },
+    policy: { forceHandOver: () => expect.fail('the handover is not forced') },
     isReserve,
-  } as unknown as LeadingReplica);
+    isSendingTo: () => false,
+  });
   for (let nowMs = 0; nowMs < 3000; nowMs += 10) {
     tick(members, nowMs);
     transfer.toBest(nowMs);
