@@ -312,6 +312,8 @@ export class Replication {
   }
 
   connectionLost(peer: NodeId): void {
+    // A process that has ended cannot take over, so proposals need not wait for the transfer's timeout.
+    if (this.#transfer.target === peer) this.#transfer.clear();
     const progress = this.state.progress.get(peer);
     if (progress !== undefined && progress.mode !== 'snapshot') this.#suspect(progress);
   }

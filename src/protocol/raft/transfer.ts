@@ -1,6 +1,6 @@
 /**
  * Leadership transfer (thesis 3.10): the leader brings the chosen voter up to date, refuses proposals meanwhile, and asks it to
- * campaign at once. It gives up after an election time-out and continues to lead.
+ * campaign at once. It gives up after an election time-out, or when that voter's process ends, and continues to lead.
  *
  * A leader whose own disk hangs hands over by itself: a majority of the others may commit its proposals, but it can apply none of
  * them, and so answers no client.

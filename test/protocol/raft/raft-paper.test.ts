@@ -318,6 +318,20 @@ describe('section 8 and thesis 6.4, client interaction', () => {
   });
 });
 
+describe('thesis 3.10, leadership transfer', () => {
+  it('a leader accepts proposals again as soon as the process of its successor has ended', () => {
+    const bench = new Bench();
+    bench.lead();
+    const { core, nowMs } = bench;
+    bench.step('n2', { kind: 'heartbeat-response', term: 1, readRound: 0 });
+    expect(core.transferLeadership('n2', nowMs)).toBe(true);
+    core.peerConnectionLost('n3', nowMs);
+    expect(core.propose(Buffer.from('a'), nowMs)).toEqual({ accepted: false, reason: 'transferring' });
+    core.peerConnectionLost('n2', nowMs);
+    expect(core.propose(Buffer.from('a'), nowMs)).toMatchObject({ accepted: true });
+  });
+});
+
 describe('thesis 6.4.1, leases', () => {
   it('a node that keeps leases gives no vote for an election time-out after its start, unless the leader hands over', () => {
     const bench = new Bench({ options: { leaseReads: true } });

@@ -17,6 +17,9 @@ const MOST_UNCOMMITTED_BYTES = 4 * 1024 * 1024;
 /** A handover that fails has blocked writes for an election timeout, so each failure adds to the pause, up to this many. */
 const MAX_COUNTED_ATTEMPTS = 4;
 
+/** A node that stops spends up to one election timeout on handovers, and closes its links soon afterwards. */
+const STOP_ELECTION_TIMEOUTS = 2;
+
 /** The view of a replica that leadership transfer uses. */
 export interface LeadingReplica {
   readonly host: Pick<ReplicaHost, 'self' | 'env' | 'memberIds' | 'peers' | 'diskSpace' | 'timing'>;
@@ -36,9 +39,22 @@ export class LeadershipTransfer {
   #attempts: { readonly term: number; readonly members: MemberId[]; readonly retryAtMs: number } | undefined;
   /** The members that `toBest` has chosen in a term, the latest one last. */
   #triedBest: { readonly term: number; readonly members: readonly MemberId[] } | undefined;
+  /** The leader that last asked this member to take over, and the time until which it may be stopping. */
+  #predecessor: { readonly member: MemberId; readonly untilMs: number } | undefined;
 
   constructor(replica: LeadingReplica) {
     this.#replica = replica;
+  }
+
+  /** Records a request to take over. A node that stops still looks healthy for a moment, and must not get the lead back then. */
+  noteRequest(member: MemberId): void {
+    const { env, timing } = this.#replica.host;
+    const untilMs = env.clock.monotonicMs() + STOP_ELECTION_TIMEOUTS * timing.electionTimeoutMs;
+    this.#predecessor = { member, untilMs };
+  }
+
+  #mayBeStopping(member: MemberId, nowMs: number): boolean {
+    return this.#predecessor?.member === member && nowMs < this.#predecessor.untilMs;
   }
 
   /** Hands over to the voter with data whose log is the most complete, if possible one that does not lag. Returns false when there is none. */
@@ -66,7 +82,7 @@ export class LeadershipTransfer {
     const attempts = this.#listAttempts();
     // Below level 5, only a failed attempt shows that a member lags.
     const [successor] = this.#listSuccessors((node) => host.diskSpace.hasFreeSpace(node))
-      .filter((member) => !lag.isLagging(member))
+      .filter((member) => !lag.isLagging(member) && !this.#mayBeStopping(member, nowMs))
       .sort((a, b) => attempts.lastIndexOf(a) - attempts.lastIndexOf(b));
     if (successor === undefined) return;
     this.#nextCheckMs = nowMs + CHECK_INTERVAL_MS;
@@ -94,7 +110,7 @@ export class LeadershipTransfer {
     if (nowMs < this.#nextCheckMs || preferred === host.self || !host.diskSpace.hasFreeSpace(preferred))
       return;
     const member = host.memberIds.getMemberId(preferred);
-    if (this.#replica.lag.isLagging(member)) return;
+    if (this.#replica.lag.isLagging(member) || this.#mayBeStopping(member, nowMs)) return;
     this.#nextCheckMs = nowMs + CHECK_INTERVAL_MS;
     const { activePeers, matchIndexes, commitIndex } = core.status();
     if (!activePeers.has(member) || !host.peers.connected(preferred)) return;

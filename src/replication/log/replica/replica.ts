@@ -447,6 +447,7 @@ export abstract class Replica<Read>
     // A replica without its state could lead but answer nothing, and a leader receives no snapshot.
     // An appointed primary has already resigned, so its successor must take over if it has a copy.
     if (this.host.protocol.handsOver(message)) {
+      this.leadershipTransfer.noteRequest(from);
       if (this.state.rules.hasCopy && !this.policy.handsOverOnStop) this.#resumeState();
       else if (!this.state.rules.mayApply || !this.hasNoBetterSource) return;
       else if (this.policy.handsOverOnStop && this.#takeover.holds(() => this.step(from, message))) return;

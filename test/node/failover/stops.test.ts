@@ -1,0 +1,44 @@
+/** With the shipped timers, a leader that is stopped costs its clients one handover, and no election timeout. */
+import { expect, test } from 'vitest';
+import { defaultConfiguration } from '../../../src/config/types.js';
+import { NodeWorld } from '../../support/nodes/nodes.js';
+
+const { cluster } = defaultConfiguration();
+const { electionTimeoutMs, heartbeatIntervalMs } = cluster;
+
+/** The outcome depends on where the stop falls between the ticks of the other nodes. */
+const STOP_TIMES_MS = Array.from({ length: 10 }, (_, index) => 1000 + 2 * index);
+
+test('a preferred leader that stops does not get the lead back', async () => {
+  for (const stopTimeMs of STOP_TIMES_MS) {
+    const world = new NodeWorld(`stop ${stopTimeMs}`, 3);
+    const nodes = await world.startAll({ electionTimeoutMs, heartbeatIntervalMs });
+    await world.run(nodes[0]!, ['set', 'first', 'write']);
+    // The preferred leader takes over meanwhile.
+    await world.pass(3000);
+    const findLeader = ({ data } = nodes[0]!) => {
+      const bucket = data.bucketByName('default')!;
+      return data.locate(bucket.slot ?? 0, bucket).leader;
+    };
+    const victim = nodes.findIndex(({ id }) => id === findLeader());
+    const other = nodes[(victim + 1) % nodes.length]!;
+    await world.run(other, ['incr', 'counter']);
+    await world.pass(stopTimeMs);
+
+    const leaders = [findLeader(other)];
+    const stopped = nodes[victim]!.stop();
+    const untilMs = world.scheduler.nowMs + 300;
+    for (let count = 2; world.scheduler.nowMs < untilMs; count++) {
+      const replies = world.submit(other, ['incr', 'counter']);
+      const isAnswered = (): boolean => {
+        const leader = findLeader(other);
+        if (leader !== undefined && leader !== leaders.at(-1)) leaders.push(leader);
+        return replies.length > 0;
+      };
+      await world.until('the write is answered', isAnswered, electionTimeoutMs / 4);
+      expect(replies).toEqual([count]);
+    }
+    await world.settled(stopped);
+    expect(leaders).toHaveLength(2);
+  }
+});
