@@ -52,7 +52,9 @@ export const EXPERIMENT_SECTIONS: readonly Section[] = [
       tables: tabulateComparisons(figures, 'optimization'),
       conclusion: concludeOptimizations(figures),
     }),
-    conclusion: ['Under other loads a gain can vanish.'],
+    conclusion: [
+      'Under other loads a gain can vanish. At this distance a read without a lease [waits for a second round trip](../reference/replication.md#reads).',
+    ],
   }),
   describeExperiment(optimizations, {
     heading: 'The cost of safeguards',
