@@ -96,6 +96,10 @@ describe('slots that move between groups which share engines', () => {
     expect(problemOf(`slots ${seed}`)).toBeUndefined();
   });
 
+  test('leave no keys at a replica that restarts during a snapshot', () => {
+    expect(problemOf('slots 134')).toBeUndefined();
+  });
+
   test.each<readonly [string, () => () => void]>([
     [
       'a replica that is behind writes what is another group’s',

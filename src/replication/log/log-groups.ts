@@ -507,6 +507,7 @@ export class LogGroups implements ReplicationRuntime {
       logNumber: this.getLogNumber(group),
       slots,
       engines: this.host.engines,
+      listMapBuckets: () => this.host.known.bucketsByReplication(this.replication).values(),
       localSlots: this.#localSlots,
       loads: this.host.loads,
       copies: this.#logs.copies,

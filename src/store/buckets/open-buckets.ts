@@ -260,6 +260,16 @@ export class OpenBuckets {
     for (const { keyspace } of this.#open.values()) keyspace.discard(held);
   }
 
+  /** Removes the records that the node stores of these slots in a bucket, which need be neither open nor installed. */
+  discardStored(bucket: BucketDescription, slots: readonly number[]): void {
+    const { engines } = this.#host;
+    for (const table of [bucket, toElementsBucket(bucket)]) {
+      if (!engines.has(table)) continue;
+      const engine = engines.open(table);
+      for (const slot of slots) if (engine.keyCountInSlot(slot) > 0) engine.clearSlot(slot);
+    }
+  }
+
   /** Removes the keys of a slot, including those that wait for their bucket. */
   clearSlot(slot: number): void {
     for (const { keyspace } of this.#open.values()) keyspace.clearSlot(slot);

@@ -91,6 +91,8 @@ export interface StateMachineOptions {
   /** The slots with which the group began. */
   readonly slots: readonly SlotRange[];
   readonly engines: LogEngineProvider;
+  /** Returns the buckets that the cluster map has for this kind of log. Applying entries never depends on them. */
+  readonly listMapBuckets?: () => Iterable<BucketDescription>;
   /** Shared by all groups of a node, as the engines are. Absent if there is no other group. */
   readonly localSlots?: LocalSlots;
   /** Counts how much slots are used. */
@@ -169,6 +171,9 @@ class StateMachine implements GroupStateMachine {
   #isCollectingReplies = false;
   /** True after a reset: an engine may still hold keys that an earlier, interrupted snapshot left there. */
   #isEmptied = false;
+  /** Whether the state continues from a checkpoint. */
+  #isRecovered = false;
+  readonly #listMapBuckets: () => Iterable<BucketDescription>;
   readonly #versions = new LogVersions();
   #readSeed = 0;
 
@@ -179,6 +184,7 @@ class StateMachine implements GroupStateMachine {
     this.#sessions = new SessionTable(LIMITS.maxSessionsPerGroup, options.recentReplies);
     this.#skipped = options.skippedCommands ?? new Set();
     this.#loads = options.loads;
+    this.#listMapBuckets = options.listMapBuckets ?? (() => []);
     this.#nodeLevel = options.nodeLevel ?? new NodeLevel();
     this.#copies = options.copies ?? new RecordCopies();
     this.feed = new ChangeFeed(() => this.#runner.reachedVersion, histories && { histories, logNumber });
@@ -696,6 +702,7 @@ class StateMachine implements GroupStateMachine {
 
   restoreMetadata(bytes: Buffer): void {
     this.#restore(bytes, true);
+    this.#isRecovered = true;
     this.feed.resume(this.buckets.values(), bytes);
   }
 
@@ -747,10 +754,23 @@ class StateMachine implements GroupStateMachine {
       for (const slot of heldBefore) if (!isKept || !this.slotTable.isHeld(slot)) engine.clearSlot(slot);
     }
     // Discard records that an earlier, interrupted snapshot left behind.
+    this.#discardUnopened(heldBefore, openBefore);
     const held = this.slotTable.heldSlots();
     for (const [id, { keyspace }] of this.#buckets.entries())
       keyspace.discard(openBefore.has(id) ? held.filter((slot) => !kept.has(slot)) : held);
     return kept;
+  }
+
+  /**
+   * Clears the slots of a state that is given up, in the buckets that it had not opened. A snapshot can bring records of such buckets,
+   * and a checkpoint stores these records without naming their buckets.
+   */
+  #discardUnopened(slots: readonly number[], openIds: ReadonlySet<number>): void {
+    // Without a checkpoint the group holds its founding slots, whose records may be those of a group that is not restored yet.
+    if (!this.#isRecovered) return;
+    this.#isRecovered = false;
+    for (const bucket of [...this.buckets.values(), ...this.#listMapBuckets()])
+      if (!openIds.has(bucket.id)) this.#buckets.discardStored(bucket, slots);
   }
 
   beginCopy(bucketIds: ReadonlySet<number>, aheadMs: number, follows: boolean): GroupCopy {
@@ -778,6 +798,7 @@ class StateMachine implements GroupStateMachine {
 
   reset(): void {
     this.#copies.replacing(this.#logNumber);
+    this.#discardUnopened(this.slotTable.heldSlots(), new Set(this.#buckets.ids()));
     this.#held.resetStates();
     this.#late.end();
     for (const { slot } of this.slotTable.leaving())
