@@ -45,12 +45,9 @@ export function sendProbe(
   );
 }
 
-/** A node whose disk hangs cannot store a change of replicas, and the others then reject it (`docs/reference/replication.md`). */
-function hasOldReplicas({ server }: ClusterNode, others: readonly ClusterNode[]): boolean {
-  const epoch = server?.status.map()?.epoch;
-  return (
-    epoch !== undefined && others.some((other) => (other.server?.status.map()?.replicas?.since ?? 0) > epoch)
-  );
+/** Returns whether the client or the node gave up waiting for a write to an eventual bucket. */
+function hasTimedOut(result: AttemptResult): boolean {
+  return result.kind === 'maybe' && (result.reply === undefined || result.reply.code === 'OUTCOME_UNKNOWN');
 }
 
 export class Probes {
@@ -73,12 +70,7 @@ export class Probes {
       for (const key of selectKeys(node, keys)) {
         for (const bucket of this.#buckets) this.#probe(node, bucket, key);
         if (hasEventualBucket && node !== full && this.#hasQuorum(key, healthy))
-          this.#probe(
-            node,
-            EVENTUAL_BUCKET,
-            key,
-            () => !healthy.includes(node) && hasOldReplicas(node, healthy),
-          );
+          this.#probe(node, EVENTUAL_BUCKET, key);
       }
   }
 
@@ -89,12 +81,24 @@ export class Probes {
     return takers.length >= Math.min(2, n);
   }
 
-  #probe(node: ClusterNode, bucket: string, key: string, isExcused?: () => boolean): void {
+  /** A node whose disk hangs cannot store a change of replicas, and its requests to them time out (`docs/reference/replication.md`). */
+  #cannotStoreReplicas({ machine, server }: ClusterNode, key: string): boolean {
+    const epoch = server?.status.map()?.epoch;
+    if (epoch === undefined || Number.isFinite(machine.disk.slowUntilMs)) return false;
+    const replicas = this.#cluster.getReplicas(key, this.#cluster.eventualReplicas);
+    return this.#cluster.nodes.some(
+      (other) => replicas.includes(other.id) && (other.server?.status.map()?.replicas?.since ?? 0) > epoch,
+    );
+  }
+
+  #probe(node: ClusterNode, bucket: string, key: string): void {
     const name = `${bucket}/${key} at ${node.id}`;
     this.waiting.add(name);
     const attempt = (): void =>
       sendProbe(this.#cluster, { node, bucket, key }, 'set', (result) => {
-        if (result.kind === 'reply' || isExcused?.() === true) this.waiting.delete(name);
+        const isExcused =
+          bucket === EVENTUAL_BUCKET && hasTimedOut(result) && this.#cannotStoreReplicas(node, key);
+        if (result.kind === 'reply' || isExcused) this.waiting.delete(name);
         else this.#cluster.later(RETRY_MS, attempt);
       });
     attempt();

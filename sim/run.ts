@@ -192,6 +192,7 @@ class Run {
       ),
       observeWrites(() => this.#cluster.gateway.submitting),
       this.#timeRules.observe(),
+      this.#availability.observe(),
       observeMigrations(this.#checkers, (node) => this.#injectors.nemesis.primaryMigrates(node)),
       observeFetches(),
       this.#injectors.observe(),

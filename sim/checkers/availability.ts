@@ -4,6 +4,7 @@
  *
  * The time counts from when a fault last began or ended on that node or on a member of that group. Faults elsewhere excuse nothing.
  */
+import { ClusterTime } from '../../src/protocol/time/cluster-time.js';
 import { describeReadinessReasons } from '../../src/replication/readiness-reason.js';
 import type { SimulatedCluster } from '../cluster.js';
 import type { ClusterNode } from '../cluster-node.js';
@@ -70,6 +71,8 @@ export class Availability {
   readonly #loggedBuckets: readonly string[];
   /** When each node was last ready, and so had repaired all earlier damage. */
   readonly #readyAtMs = new Map<string, number>();
+  /** When each node last reported an agreed cluster time. A report of its own clock removes the entry. */
+  readonly #agreedAtMs = new Map<string, number>();
   #targets: Target[] = [];
   #checkedAtMs = 0;
   #isHolding = false;
@@ -80,6 +83,23 @@ export class Availability {
     this.#recoveryMs = computeRecoveryMs(swarm);
     // That fault gives slots other owners without telling their logs.
     this.#loggedBuckets = swarm.replicaChangesEveryMs > 0 ? [] : ['default', SECOND_BUCKET];
+  }
+
+  /** Notes which nodes know cluster time, until the returned function is called. */
+  observe(): () => void {
+    const note = (node: string, isAgreed: boolean): void => {
+      if (isAgreed) this.#agreedAtMs.set(node, this.#cluster.nowMs);
+      else this.#agreedAtMs.delete(node);
+    };
+    return patchMethod(
+      ClusterTime.prototype,
+      'receive',
+      (original) =>
+        function (this: ClusterTime, from, boot, report, monotonicMs) {
+          note(from, report.isAgreed);
+          original.call(this, from, boot, report, monotonicMs);
+        },
+    );
   }
 
   start(): void {
@@ -193,17 +213,33 @@ export class Availability {
     );
     return (
       this.#haveFaultsChanged(involved) ||
-      (bucket === EVENTUAL_BUCKET && this.#areChoosingClock(node, involved))
+      (bucket === EVENTUAL_BUCKET &&
+        (this.#areChoosingClock(involved) || this.#lacksClusterTime(node, involved)))
     );
   }
 
-  /** Nodes that have started with very different clocks reject each other's versions until a majority has chosen one. */
-  #areChoosingClock(node: ClusterNode, involved: readonly ClusterNode[]): boolean {
-    const { nodes, nowMs } = this.#cluster;
-    const reached = nodes.filter(({ id, state }) => state !== 'down' && this.#areConnected(node.id, id));
-    const haveWaited = involved.every(({ startedAtMs }) => nowMs - startedAtMs > THIRD_CLOCK_MS);
-    if (haveWaited && reached.length > nodes.length / 2) return false;
-    const timesMs = involved.flatMap(({ server }) => server?.status.clusterTimeMs() ?? []);
+  /** Nodes that have started with very different clocks reject each other's versions until they have chosen one. */
+  #areChoosingClock(involved: readonly ClusterNode[]): boolean {
+    if (involved.every(({ startedAtMs }) => this.#cluster.nowMs - startedAtMs > THIRD_CLOCK_MS)) return false;
+    return this.#doTimesDiffer(involved);
+  }
+
+  /** Starting nodes that meet only each other, as a minority, keep their own clocks (`docs/reference/replication.md`). */
+  #lacksClusterTime(node: ClusterNode, involved: readonly ClusterNode[]): boolean {
+    const members = node.server?.status.map()?.nodes ?? [];
+    const reached = this.#cluster.nodes.filter(
+      ({ id, state }) =>
+        state !== 'down' && members.some((member) => member.id === id) && this.#areConnected(node.id, id),
+    );
+    return (
+      reached.length <= members.length / 2 &&
+      reached.every(({ id, startedAtMs }) => (this.#agreedAtMs.get(id) ?? 0) <= startedAtMs) &&
+      this.#doTimesDiffer(involved.filter((one) => reached.includes(one)))
+    );
+  }
+
+  #doTimesDiffer(nodes: readonly ClusterNode[]): boolean {
+    const timesMs = nodes.flatMap(({ server }) => server?.status.clusterTimeMs() ?? []);
     return Math.max(...timesMs) - Math.min(...timesMs) > this.#maxClockDriftMs;
   }
 

@@ -3,11 +3,14 @@ import { expect, it, onTestFinished } from 'vitest';
 import { IDLE } from '../../sim/mutations/focus.js';
 import { findLeader, isolate, pickThree, reach, restartAll, wait } from '../../sim/mutations/scenarios.js';
 import { observeTime } from '../../sim/observe.js';
+import { patchMethod } from '../../sim/patch.js';
 import { Probes, sendProbe } from '../../sim/probes.js';
 import { runSimulation } from '../../sim/run.js';
 import type { Scenario } from '../../sim/scenario.js';
 import type { Focus } from '../../sim/swarm.js';
+import { ErrorReply } from '../../src/keyspace/reply.js';
 import { LostEntries } from '../../src/recovery/log-repair/lost-entries.js';
+import { QuorumReplica } from '../../src/replication/quorum/quorum-replica.js';
 import { markCall } from './marks.js';
 
 async function play(focus: Focus, scenario: Scenario, nodes = 3) {
@@ -102,7 +105,11 @@ it('the replicas of eventual keys change while a disk hangs', async () => {
       [first, second].every(({ server }) => server?.status.map()?.replicas !== undefined),
     );
     const probes = new Probes(cluster, []);
+    const stopRejecting = patchMethod(cluster, 'attemptAt', () => (_node, _attempt, done) => {
+      done({ kind: 'failed', reply: ErrorReply.of('OVERLOADED', 'only a timeout is excused') });
+    });
     probes.start([hanging], [first, second]);
+    stopRejecting();
     expect(probes.waiting.size).toBeGreaterThan(0);
     await reach(until, 'the end of the probes', () => probes.waiting.size === 0);
     hanging.machine.disk.resume();
@@ -127,4 +134,17 @@ it('two nodes of five start with different clocks, and stay a minority', async (
     );
   };
   expect((await play(focus, scenario, 5)).violation).toBeUndefined();
+});
+
+it('different times do not excuse a minority that has known cluster time', async () => {
+  const focus = { eventualClients: 1, thinkMeanMs: 2000, quorum: { maxClockDriftMs: 1000 } };
+  const scenario: Scenario = async (cluster, until) => {
+    await wait(until, 2000);
+    for (const node of cluster.nodes.slice(2)) cluster.kill(node, 'keep');
+    const [first] = pickThree(cluster);
+    patchMethod(first.server!.status, 'clusterTimeMs', () => () => 0);
+    onTestFinished(patchMethod(QuorumReplica.prototype, 'receive', () => () => {}));
+    await wait(until, 8000);
+  };
+  expect((await play(focus, scenario, 5)).violation?.message).toContain('has not served eventual/');
 });
