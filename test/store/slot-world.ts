@@ -640,7 +640,7 @@ class SlotWorld {
       this.#catchUp(present.giver, this.logs.get(from)!.length);
       return;
     }
-    for (const bucket of buckets.values()) machine.transfers.installBucket(bucket);
+    for (const bucket of buckets.values()) machine.transfers.installBucket(bucket, 'migration');
     const writer = new PartsWriter();
     present.stream.write(writer, 1, isFrozen);
     if (present.stream.isNearEnd && this.random.chance(0.3))

@@ -207,14 +207,15 @@ export class OpenBuckets {
     return true;
   }
 
-  /** Prepares a bucket for keys of a snapshot. */
-  install(bucket: BucketDescription): void {
+  /** Prepares a bucket for keys of a snapshot or a migration. The records of `keptSlots` stay. */
+  install(bucket: BucketDescription, keptSlots?: ReadonlySet<number>): void {
     if (this.#open.has(bucket.id) || this.#installed.has(bucket.id)) return;
     const keyspace = this.#newKeySpace(bucket);
     this.#installed.set(bucket.id, keyspace);
     // Discard leftovers of an earlier, interrupted snapshot.
-    keyspace.discard(this.#host.heldSlots());
-    this.#openStoredElements(keyspace)?.discard(this.#host.heldSlots());
+    const slots = this.#host.heldSlots().filter((slot) => keptSlots?.has(slot) !== true);
+    keyspace.discard(slots);
+    this.#openStoredElements(keyspace)?.discard(slots);
   }
 
   /** Opens the elements of a bucket's collections if this node has any. */

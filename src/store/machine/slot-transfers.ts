@@ -120,8 +120,9 @@ export class SlotTransfers {
    * Installs a bucket that has records in fetched slots. The local log may open it only later, and commands do not see it until
    * then.
    */
-  installBucket(bucket: BucketDescription): void {
-    this.#buckets.install(bucket);
+  installBucket(bucket: BucketDescription, transfer: 'snapshot' | 'migration' = 'snapshot'): void {
+    // Slots that are ahead of the log may have got records of this bucket before a restart, and the log will not write them again.
+    this.#buckets.install(bucket, transfer === 'migration' ? this.#held.ahead : undefined);
   }
 
   /** Installs a part of a slot (`store/slots/slot-stream.ts`). */

@@ -171,7 +171,7 @@ class StateMachine implements GroupStateMachine {
   #isCollectingReplies = false;
   /** True after a reset: an engine may still hold keys that an earlier, interrupted snapshot left there. */
   #isEmptied = false;
-  /** Whether the state continues from a checkpoint. */
+  /** Whether a checkpoint was restored since the last reset. */
   #isRecovered = false;
   readonly #listMapBuckets: () => Iterable<BucketDescription>;
   readonly #versions = new LogVersions();
@@ -768,7 +768,6 @@ class StateMachine implements GroupStateMachine {
   #discardUnopened(slots: readonly number[], openIds: ReadonlySet<number>): void {
     // Without a checkpoint the group holds its founding slots, whose records may be those of a group that is not restored yet.
     if (!this.#isRecovered) return;
-    this.#isRecovered = false;
     for (const bucket of [...this.buckets.values(), ...this.#listMapBuckets()])
       if (!openIds.has(bucket.id)) this.#buckets.discardStored(bucket, slots);
   }
@@ -798,7 +797,11 @@ class StateMachine implements GroupStateMachine {
 
   reset(): void {
     this.#copies.replacing(this.#logNumber);
-    this.#discardUnopened(this.slotTable.heldSlots(), new Set(this.#buckets.ids()));
+    this.#discardUnopened(
+      [...this.slotTable.heldSlots(), ...this.#held.incoming],
+      new Set(this.#buckets.ids()),
+    );
+    this.#isRecovered = false;
     this.#held.resetStates();
     this.#late.end();
     for (const { slot } of this.slotTable.leaving())

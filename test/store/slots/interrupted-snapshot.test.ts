@@ -6,7 +6,7 @@ import type { BucketDescription } from '../../../src/keyspace/types.js';
 import { createStateMachine } from '../../../src/store/machine/state-machine.js';
 import { encodeForget, encodeFreeze } from '../../../src/store/slots/slot-entries.js';
 import { occupiedSlots } from '../../support/fakes/reference-engine.js';
-import { bucketOf, bytes, copySlot, TestMachine } from '../../support/nodes/test-machine.js';
+import { bucketOf, bytes, copySlot, recordsOf, TestMachine } from '../../support/nodes/test-machine.js';
 
 const SLOT = computeSlot(bytes('k'));
 const OTHER_SLOT = computeSlot(bytes('other'));
@@ -27,6 +27,7 @@ function interruptSnapshot(mapBuckets: readonly BucketDescription[]) {
   leader.run('SADD', 'k', ...Array.from({ length: 200 }, (_, member) => member));
   machine.transfers.installBucket(NEW_BUCKET);
   copySlot(leader.machine, machine, SLOT);
+  machine.transfers.setSlotReflects(SLOT, leader.index);
   const restarted = createStateMachine({ group: 2, slots, engines, listMapBuckets: () => mapBuckets });
   return { leader, restarted, engines, checkpoint: machine.encodeMetadata() };
 }
@@ -52,4 +53,21 @@ test('a replica without a checkpoint keeps records that may belong to another gr
   const { restarted, engines } = interruptSnapshot([NEW_BUCKET]);
   restarted.reset();
   expect(occupiedSlots(engines)).toContain(SLOT);
+});
+
+test('a replica that leaves its group removes the records of a slot that it was importing', () => {
+  const { restarted, engines } = interruptSnapshot([NEW_BUCKET]);
+  const { machine } = new TestMachine({ keys: 'spread', slots: [] });
+  machine.incomingSlots.begin(MOVE);
+  restarted.restoreMetadata(machine.encodeMetadata());
+  restarted.reset();
+  expect(occupiedSlots(engines)).toEqual([OTHER_SLOT]);
+});
+
+test('a migration to a restarted replica keeps the records of slots that are ahead of the log', () => {
+  const { leader, restarted, checkpoint } = interruptSnapshot([NEW_BUCKET]);
+  restarted.restoreMetadata(checkpoint);
+  restarted.transfers.installBucket(NEW_BUCKET, 'migration');
+  for (let index = 2; index <= leader.index; index++) restarted.apply(index, leader.log[index - 1]!, false);
+  expect(recordsOf(restarted, SLOT)).toHaveLength(201);
 });

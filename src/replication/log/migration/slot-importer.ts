@@ -419,7 +419,7 @@ export class SlotImporter implements SlotTarget {
   }
 
   beforeInstall({ buckets }: SlotChunk): boolean {
-    for (const bucket of buckets) this.#replica.machine.transfers.installBucket(bucket);
+    for (const bucket of buckets) this.#replica.machine.transfers.installBucket(bucket, 'migration');
     return true;
   }
 
