@@ -9,12 +9,14 @@
  * Invariant: a slot that was lost keeps a whole copy on a sound disk. Only one node ever loses a given slot, and its copy does not
  * count from then on, since a crash can undo the repair. Other faults of disks ask before they strike (`mayDamage`).
  */
+import { LIMITS } from '../../src/base/limits.js';
 import { DataReplica } from '../../src/replication/log/replica/data-replica.js';
+import { Replica } from '../../src/replication/log/replica/replica.js';
 import type { SimulatedCluster } from '../cluster.js';
 import type { ClusterNode } from '../cluster-node.js';
 import type { SeededRandom } from '../env/random.js';
 import { getReplicaNode } from '../observe.js';
-import { patchMethod } from '../patch.js';
+import { patchHidden, patchMethod, undoAll } from '../patch.js';
 
 /** Keys whose values are changed at the end. */
 const CHANGED_KEYS = 5;
@@ -29,6 +31,8 @@ export class LostSlots {
   readonly #lostSlots = new Set<number>();
   /** The number of the log in which each slot was changed. Every log of a group holds the slot. */
   readonly #changed = new Map<number, number>();
+  /** The last entry of each log that a member was allowed to drop. */
+  readonly #droppable = new Map<number, number>();
   #isStopped = false;
   lost = 0;
 
@@ -47,7 +51,7 @@ export class LostSlots {
   observe(): () => void {
     if (this.#everyMs === 0) return () => {};
     const replicas = this.#replicas;
-    return patchMethod(
+    const undoTick = patchMethod(
       DataReplica.prototype,
       'tick',
       (original) =>
@@ -56,6 +60,30 @@ export class LostSlots {
           original.call(this, nowMs);
         },
     );
+    const undoCheckpointed = patchHidden(Replica.prototype, 'checkpointed', (replica, args, next) => {
+      const index = next(args);
+      if (replica instanceof DataReplica) this.#noteDroppable(replica);
+      return index;
+    });
+    return undoAll([undoTick, undoCheckpointed]);
+  }
+
+  /** A member may drop the entries that a second node has, and those beyond what a primary keeps on a full disk. */
+  #noteDroppable(replica: DataReplica): void {
+    const { host, logNumber, durableIndex, groupLog } = replica;
+    const maxEntries = Math.min(LIMITS.retainedLogEntries, LIMITS.recentLogEntries);
+    const boundIndex = host.log.startOfLast(
+      logNumber,
+      durableIndex,
+      maxEntries,
+      LIMITS.retainedUnreplicatedBytes,
+    );
+    let index = this.#droppable.get(logNumber) ?? 0;
+    if (boundIndex >= groupLog.firstIndex()) index = Math.max(index, boundIndex);
+    for (const other of this.#replicas.values())
+      if (other.logNumber === logNumber && other.host.self !== host.self)
+        index = Math.max(index, Math.min(durableIndex, other.groupLog.lastIndex()));
+    this.#droppable.set(logNumber, index);
   }
 
   start(): void {
@@ -96,9 +124,12 @@ export class LostSlots {
     });
   }
 
-  /** Returns whether another node's copy can catch up from this replica's log. One that needs a snapshot is replaced by it. */
+  /** Returns whether another node's copy must be able to catch up from this replica's log. A log that was cut too early is no excuse. */
   #hasRecentCopy(slot: number, replica: DataReplica): boolean {
-    const baseIndex = replica.groupLog.firstIndex() - 1;
+    const baseIndex = Math.min(
+      replica.groupLog.firstIndex() - 1,
+      this.#droppable.get(replica.logNumber) ?? 0,
+    );
     return this.#holders(slot).some(
       (other) =>
         other !== replica &&

@@ -9,7 +9,7 @@ import { runSimulation } from '../../../sim/run.js';
 import type { Scenario } from '../../../sim/scenario.js';
 import type { Focus } from '../../../sim/swarm.js';
 
-it('a primary loses no slot while its log does not reach back to any replica', async () => {
+it('a primary loses no slot while all replicas are further behind than its log has to reach', async () => {
   const focus: Focus = {
     ...IDLE,
     topology: 'static',

@@ -573,6 +573,7 @@ export abstract class Replica<Read>
     const status = this.core.status();
     return Math.min(
       this.#retention.checkpointed({ status, durableIndex, durableBefore, staleIndex, isComplete }),
+      this.#retention.keepUnreplicated(status, durableIndex, this.core.primary?.storedIndex(1)),
       this.#outgoing.compactableIndex,
       Math.max(durableBefore, this.#findLaggingIndex()),
       this.#durableIndexTracker.index,
