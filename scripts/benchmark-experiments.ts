@@ -45,7 +45,7 @@ export const EXPERIMENT_SECTIONS: readonly Section[] = [
       '[Building a Practical Key-Value Store](designs.md#building-a-practical-key-value-store) is a proposal, and gives no figures.',
       'Its section 5 plans to measure each optimization off and on, under a load that suits it.',
       '',
-      `*Slow nodes* get ${SLOW_CORE_SHARE} of a CPU core each. *Distant nodes* have a round trip of ${ROUND_TRIP_MS} ms.`,
+      `Here *slow nodes* get ${SLOW_CORE_SHARE} of a CPU core each. *Distant nodes* have a round trip of ${ROUND_TRIP_MS} ms.`,
       ...DIFFERENCE_RULE,
     ],
     present: (figures) => ({
