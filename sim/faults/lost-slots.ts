@@ -11,6 +11,7 @@
  */
 import { LIMITS } from '../../src/base/limits.js';
 import { DataReplica } from '../../src/replication/log/replica/data-replica.js';
+import { computeUnreplicatedBytes } from '../../src/replication/log/replica/log-retention.js';
 import { Replica } from '../../src/replication/log/replica/replica.js';
 import type { SimulatedCluster } from '../cluster.js';
 import type { ClusterNode } from '../cluster-node.js';
@@ -76,7 +77,7 @@ export class LostSlots {
       logNumber,
       durableIndex,
       maxEntries,
-      LIMITS.retainedUnreplicatedBytes,
+      computeUnreplicatedBytes(host),
     );
     let index = this.#droppable.get(logNumber) ?? 0;
     if (boundIndex >= groupLog.firstIndex()) index = Math.max(index, boundIndex);

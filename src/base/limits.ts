@@ -505,7 +505,7 @@ export const LIMITS = {
   maxCountedDiscardBytes: 8 * MIB,
   /** Bytes kept behind a checkpoint in a group of one member. */
   retainedLogBytesAlone: 4 * MIB,
-  /** Bytes of entries that a primary keeps even on a full disk while no replica has them. They are copied into each new segment. */
+  /** Bytes of entries that the `primary` logs of a node keep together, even on a full disk, while no replica has them. */
   retainedUnreplicatedBytes: 128 * KIB,
   /**
    * Entries kept behind a checkpoint while this replica is missing slots. Those slots catch up from the log. Also, the other

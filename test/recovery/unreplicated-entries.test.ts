@@ -80,3 +80,15 @@ test('on a full disk the kept entries are bounded, and dropped once a replica ha
   await start(1);
   await world.until('the log is short', () => countBytes() < LARGE_VALUE_BYTES);
 });
+
+test('the logs of a node share the bound of a full disk', async () => {
+  const { world, getPrimary } = await writeAlone([1], 'full', LARGE_VALUE_BYTES);
+  const { groupLog, host } = getPrimary();
+  expect(host.countLogs()).toBe(1);
+  host.countLogs = () => 2;
+  expect(await world.run(world.nodes.get(0)!, ['DEL', 'k0'])).toBe(1);
+  await world.pass(SETTLE_MS);
+  const keptBytes = groupLog.payloadBytesAfter(groupLog.firstIndex() - 1);
+  expect(keptBytes).toBeGreaterThan(LARGE_VALUE_BYTES);
+  expect(keptBytes).toBeLessThanOrEqual(LIMITS.retainedUnreplicatedBytes / 2);
+});

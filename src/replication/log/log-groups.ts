@@ -79,7 +79,7 @@ export interface MapDecisions {
 export interface LogsHost
   extends Omit<
       DataReplicaHost,
-      'slots' | 'protocol' | 'memberIds' | 'onLeadership' | 'known' | 'checkpointer'
+      'slots' | 'protocol' | 'memberIds' | 'countLogs' | 'onLeadership' | 'known' | 'checkpointer'
     >,
     Pick<SlotMigratorHost, 'throttle' | 'rounds'> {
   readonly logger: Logger;
@@ -138,6 +138,7 @@ export class LogGroups implements ReplicationRuntime {
       ...host,
       protocol,
       memberIds: logs.memberIds,
+      countLogs: () => this.replicas.size,
       onLeadership: (logNumber, leader, term) => this.#noteLeadership(logNumber, leader, term),
       slots: {
         throttle: host.throttle,

@@ -28,6 +28,11 @@ interface CheckpointedLog {
   readonly isComplete: boolean;
 }
 
+/** Returns what one log keeps on a full disk. The logs share one limit, because all their kept entries must fit into a new segment. */
+export function computeUnreplicatedBytes(host: ReplicaHost): number {
+  return LIMITS.retainedUnreplicatedBytes / Math.max(1, host.countLogs());
+}
+
 export class LogRetention {
   readonly #host: ReplicaHost;
   readonly #logNumber: number;
@@ -81,9 +86,9 @@ export class LogRetention {
     };
     const reachesReplica = this.#highestReplicatedIndex >= log.group(this.#logNumber).firstIndex() - 1;
     const keepsLongLog = reachesReplica && diskSpace.hasFreeSpace(self) && others.some(fits);
-    const { retainedLogEntries, recentLogEntries, retainedUnreplicatedBytes } = LIMITS;
+    const { retainedLogEntries, recentLogEntries } = LIMITS;
     const maxEntries = keepsLongLog ? retainedLogEntries : Math.min(retainedLogEntries, recentLogEntries);
-    const maxBytes = keepsLongLog ? Number.POSITIVE_INFINITY : retainedUnreplicatedBytes;
+    const maxBytes = keepsLongLog ? Number.POSITIVE_INFINITY : computeUnreplicatedBytes(this.#host);
     return Math.max(replicatedIndex, log.startOfLast(this.#logNumber, durableIndex, maxEntries, maxBytes));
   }
 

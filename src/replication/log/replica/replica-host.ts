@@ -35,6 +35,8 @@ export interface ReplicaHost {
   readonly epochs?: Pick<ShardEpochs, 'isEnabled' | 'find'>;
   /** While the disk hangs, other nodes should lead. */
   readonly disk: Pick<DiskWatch, 'hangs'>;
+  /** Returns how many logs of this protocol the node has. */
+  countLogs(): number;
   /** Called when a replica's role, term or known leader has changed. */
   onLeadership(logNumber: number, leader: NodeId | undefined, term: number): void;
   /** Called when a record of a bucket is damaged on every replica. */
