@@ -253,6 +253,7 @@ class Life {
         isInDoubt: false,
         disk: { hangs: false },
         diskSpace,
+        countLogs: () => 1,
         onLeadership: () => {},
         onRecordLost: () => {},
         onFatal: (_group, error) => world.failures.push(error),
