@@ -2,10 +2,9 @@
  * Nodes whose logs of buckets with a primary are damaged. Entries that only one node has may have been acknowledged there, and no
  * other node can restore them.
  */
-import { describe, expect, onTestFinished, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { addressOfNode } from '../../sim/env/addresses.js';
 import { SimulatedDiskContents } from '../../sim/env/disk-store.js';
-import { changeLimits } from '../../sim/limits.js';
 import { patchMethod } from '../../sim/patch.js';
 import { type LogFields, SILENT_LOGGER } from '../../src/base/logger.js';
 import { splitAddress } from '../../src/base/network/address.js';
@@ -257,24 +256,4 @@ test('an entry that is damaged on every member of a group with elections costs t
   const nodes = await startAgain(world, [0, 1, 2], options);
   for (const each of nodes) await expectAll(world, each, 10, [6]);
   expect(reports.length).toBeGreaterThan(0);
-});
-
-test('a damaged entry is not replaced when the log of a later epoch begins after it', async () => {
-  onTestFinished(changeLimits({ retainedLogEntries: 0 }));
-  const world = new NodeWorld('later epoch', 2);
-  const { options, reports } = withReports(shardOf(2));
-  const [node] = await world.startAll(options);
-  await write(world, node!, 0, 5);
-  await world.pass(500);
-  for (const number of [0, 1]) world.crash(number, 'keep');
-  spoilWrites(world, 0, [2]);
-  const successor = await world.start(1, { ...options, checkpointIntervalMs: 100 });
-  await world.pass(6000);
-  await world.settled(successor.admin.failovers.order(1));
-  await write(world, successor, 5, 10);
-  await world.pass(500);
-  const [again] = await startAgain(world, [0], options);
-  await world.pass(2000);
-  expect(await world.run(again!, ['GET', 'k2'], { consistency: 'stale' })).toBe('value 2.');
-  expect(reports).toEqual([]);
 });

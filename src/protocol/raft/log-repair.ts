@@ -272,11 +272,6 @@ function keepAllRemaining(
     const log = baseFrom(known, hole + 1, others);
     if (log !== undefined) return withoutGaps(log);
   }
-  // A later primary's state may reflect the missing entries, although no common entry is left to show it. Its snapshot replaces this
-  // whole log anyway, so only the position is kept, which decides votes.
-  const end = getLastEntry(known);
-  if (others.some(({ baseIndex, baseTerm }) => baseIndex > end.index && baseTerm > end.term))
-    return sliceAfter(known, end.index, end.term);
   return isBehindState ? withoutGaps(sliceAfter(known, state.index, state.term)) : undefined;
 }
 
