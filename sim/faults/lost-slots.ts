@@ -9,9 +9,8 @@
  * Invariant: a slot that was lost keeps a whole copy on a sound disk. Only one node ever loses a given slot, and its copy does not
  * count from then on, since a crash can undo the repair. Other faults of disks ask before they strike (`mayDamage`).
  */
-import { LIMITS } from '../../src/base/limits.js';
 import { DataReplica } from '../../src/replication/log/replica/data-replica.js';
-import { computeUnreplicatedBytes } from '../../src/replication/log/replica/log-retention.js';
+import { computeFullDiskBounds } from '../../src/replication/log/replica/log-retention.js';
 import { Replica } from '../../src/replication/log/replica/replica.js';
 import type { SimulatedCluster } from '../cluster.js';
 import type { ClusterNode } from '../cluster-node.js';
@@ -72,13 +71,7 @@ export class LostSlots {
   /** A member may drop the entries that a second node has, and those beyond what a primary keeps on a full disk. */
   #noteDroppable(replica: DataReplica): void {
     const { host, logNumber, durableIndex, groupLog } = replica;
-    const maxEntries = Math.min(LIMITS.retainedLogEntries, LIMITS.recentLogEntries);
-    const boundIndex = host.log.startOfLast(
-      logNumber,
-      durableIndex,
-      maxEntries,
-      computeUnreplicatedBytes(host),
-    );
+    const boundIndex = host.log.startOfLast(logNumber, durableIndex, ...computeFullDiskBounds(host));
     let index = this.#droppable.get(logNumber) ?? 0;
     if (boundIndex >= groupLog.firstIndex()) index = Math.max(index, boundIndex);
     for (const other of this.#replicas.values())

@@ -506,7 +506,7 @@ export const LIMITS = {
   /** Bytes kept behind a checkpoint in a group of one member. */
   retainedLogBytesAlone: 4 * MIB,
   /** Bytes of entries that the `primary` logs of a node keep together, even on a full disk, while no replica has them. */
-  retainedUnreplicatedBytes: 128 * KIB,
+  retainedUnreplicatedBytes: 64 * KIB,
   /**
    * Entries kept behind a checkpoint while this replica is missing slots. Those slots catch up from the log. Also, the other
    * members may hold their only copies, and must not come to need a snapshot from this replica.

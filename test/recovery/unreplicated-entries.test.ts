@@ -12,7 +12,7 @@ const SHARED_KEYS = 5;
 const FREE_BYTES = { low: LIMITS.lowDiskBytes / 2, full: LIMITS.minFreeDiskBytes / 2 };
 /** Nodes measure their disks and take several checkpoints in this time. */
 const SETTLE_MS = 2500;
-const LARGE_VALUE_BYTES = 50_000;
+const LARGE_VALUE_BYTES = 25_000;
 
 async function writeAlone(replicas: readonly number[], disk: keyof typeof FREE_BYTES, valueBytes: number) {
   let primary: DataReplica | undefined;

@@ -29,8 +29,10 @@ interface CheckpointedLog {
 }
 
 /** Returns what one log keeps on a full disk. The logs share one limit, because all their kept entries must fit into a new segment. */
-export function computeUnreplicatedBytes(host: ReplicaHost): number {
-  return LIMITS.retainedUnreplicatedBytes / Math.max(1, host.countLogs());
+export function computeFullDiskBounds(host: ReplicaHost): [maxEntries: number, maxBytes: number] {
+  const { retainedLogEntries, recentLogEntries, retainedUnreplicatedBytes } = LIMITS;
+  const logs = Math.max(1, host.countLogs());
+  return [Math.min(retainedLogEntries, Math.ceil(recentLogEntries / logs)), retainedUnreplicatedBytes / logs];
 }
 
 export class LogRetention {
@@ -86,9 +88,9 @@ export class LogRetention {
     };
     const reachesReplica = this.#highestReplicatedIndex >= log.group(this.#logNumber).firstIndex() - 1;
     const keepsLongLog = reachesReplica && diskSpace.hasFreeSpace(self) && others.some(fits);
-    const { retainedLogEntries, recentLogEntries } = LIMITS;
-    const maxEntries = keepsLongLog ? retainedLogEntries : Math.min(retainedLogEntries, recentLogEntries);
-    const maxBytes = keepsLongLog ? Number.POSITIVE_INFINITY : computeUnreplicatedBytes(this.#host);
+    const [maxEntries, maxBytes] = keepsLongLog
+      ? [LIMITS.retainedLogEntries, Number.POSITIVE_INFINITY]
+      : computeFullDiskBounds(this.#host);
     return Math.max(replicatedIndex, log.startOfLast(this.#logNumber, durableIndex, maxEntries, maxBytes));
   }
 
