@@ -91,6 +91,7 @@ export const EXPERIMENT_SECTIONS: readonly Section[] = [
     method: [
       `${SPS} (figure 5) gets faster with more groups, up to the four that it tries. Its text gives no rates.`,
       'Here each group has three [slow nodes](../../bench/README.md#slow-nodes), and a single group is loaded simultaneously as the baseline.',
+      'The writes are pipelined and no checkpoint is due by time, so they cost less than in the other sections.',
     ],
     present: (figures) => ({ conclusion: concludeGroups(figures) }),
   }),
@@ -99,6 +100,7 @@ export const EXPERIMENT_SECTIONS: readonly Section[] = [
     method: [
       `${SPS} (figure 6) loses little throughput to checkpoints, and much to persisting its log.`,
       'Its text gives no rates. It turns disk writes off, whereas Quoin only skips fsync.',
+      'Connecting is not timed here, unlike in the short runs [beside etcd](../benchmarks.md).',
     ],
     present: (points) => ({ conclusion: concludeDisk(points) }),
     conclusion: [

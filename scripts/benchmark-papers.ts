@@ -75,17 +75,17 @@ function tabulateShards(points: readonly Point[]): Table {
 export function compareShards(points: readonly Point[]): Presentation {
   const [one, four] = points;
   const synced = estimateLine(one, 'lmdb writes', 'rate');
-  const compareLine = (line: string, change: string): string[] => {
-    const publishedRatio = SHARD_RATES[line]![0] / SHARD_RATES['lmdb writes']![0];
+  const compareLine = (line: string, base: string, change: string): string[] => {
+    const publishedRatio = SHARD_RATES[line]![0] / SHARD_RATES[base]![0];
     const high = estimateLine(one, line, 'rate');
     const verdict = judgeClaim({
       high,
-      low: synced,
+      low: estimateLine(one, base, 'rate'),
       publishedRatio,
       describe: (ratio) => `its factor is ${ratio}`,
     });
     return verdict.flatMap((sentence) => [
-      `- In the paper, ${change} makes one writer ${publishedRatio.toFixed(0)} times as fast.`,
+      `- In the paper, ${change} makes one writer ${Number(publishedRatio.toPrecision(2))} times as fast.`,
       `  ${sentence}`,
     ]);
   };
@@ -94,8 +94,12 @@ export function compareShards(points: readonly Point[]): Presentation {
   return {
     tables: [tabulateShards(points)],
     conclusion: [
-      ...compareLine('lmdb writes, no fsync', 'skipping fsync'),
-      ...compareLine('rocksdb writes, no fsync', 'the LSM tree'),
+      ...compareLine('lmdb writes, no fsync', 'lmdb writes', 'skipping fsync'),
+      ...compareLine(
+        'rocksdb writes, no fsync',
+        'lmdb writes, no fsync',
+        'an LSM tree instead of the unsynced B+tree',
+      ),
       '  Both of its engines commit through the same log; [larger stores](../reference/engines.md#measurements) tell them apart.',
       '- In the paper, four clients get hardly more synced B+tree writes than one.',
       isAbove(concurrent, synced)
