@@ -53,7 +53,7 @@ export const EXPERIMENT_SECTIONS: readonly Section[] = [
       conclusion: concludeOptimizations(figures),
     }),
     conclusion: [
-      'Under other loads a gain can vanish. At this distance a read without a lease [waits for a second round trip](../reference/replication.md#reads).',
+      'Under other loads a gain can vanish. Distant reads without leases [take two round trips](../reference/replication.md#reads).',
     ],
   }),
   describeExperiment(optimizations, {
@@ -89,9 +89,9 @@ export const EXPERIMENT_SECTIONS: readonly Section[] = [
   describeExperiment(groupScaling, {
     heading: 'Replica groups',
     method: [
-      `${SPS} (figure 5) gets faster with more groups, up to the four that it tries. Its text gives no rates.`,
-      'Here each group has three [slow nodes](../../bench/README.md#slow-nodes), and a single group is loaded simultaneously as the baseline.',
-      'The writes are pipelined and no checkpoint is due by time, so they cost less than in the other sections.',
+      `${SPS} (figure 5) gets faster from one group to four. Its text gives no rates.`,
+      'Each group has three [slow nodes](../../bench/README.md#slow-nodes). The baseline runs simultaneously.',
+      'Writes are pipelined, without periodic checkpoints.',
     ],
     present: (figures) => ({ conclusion: concludeGroups(figures) }),
   }),
@@ -100,7 +100,7 @@ export const EXPERIMENT_SECTIONS: readonly Section[] = [
     method: [
       `${SPS} (figure 6) loses little throughput to checkpoints, and much to persisting its log.`,
       'Its text gives no rates. It turns disk writes off, whereas Quoin only skips fsync.',
-      'Connecting is not timed here, unlike in the short runs [beside etcd](../benchmarks.md).',
+      'Unlike [beside etcd](../benchmarks.md), connecting is not timed.',
     ],
     present: (points) => ({ conclusion: concludeDisk(points) }),
     conclusion: [
