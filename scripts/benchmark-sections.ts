@@ -56,5 +56,6 @@ export const MEASUREMENT_SECTIONS: readonly Section[] = [
       `Every third sample begins with a fault of ${SOAK_FAULT_SECONDS} s: one node is paused, n3 is killed, or all nodes are paused.`,
       'A sample has the peaks of memory and disk in its interval. Caches and the log fill up first, so compare the last two thirds.',
     ],
+    conclusion: ['Disk use rises and falls as the log is trimmed, so its peaks say more than its medians.'],
   }),
 ];
