@@ -105,11 +105,15 @@ function listLifecycleRuns({ environment }) {
 
 /** The steps divide the remaining time by their weights. */
 const STEPS = {
-  simulator: simulatorStep(8),
-  updates: simulatorStep(2, '--updates'),
+  product: simulatorStep(6, '--product'),
+  updates: simulatorStep(2, '--product', '--updates'),
+  eventual: simulatorStep(1, '--design', 'eventual'),
+  mencius: simulatorStep(1, '--design', 'mencius'),
+  primary: simulatorStep(1, '--design', 'primary'),
+  simulator: simulatorStep(2),
   snapshots: simulatorStep(2, '--snapshots'),
-  static: simulatorStep(1, '--topology', 'static'),
-  chord: simulatorStep(1, '--topology', 'chord'),
+  static: simulatorStep(1, '--design', 'shards'),
+  chord: simulatorStep(1, '--design', 'ring'),
   processes: { weight: 6, listRuns: (options) => listSearches(options, isProcessTest) },
   lifecycle: { weight: 6, listRuns: listLifecycleRuns },
   ...Object.fromEntries(TESTED_VERSIONS.map((version) => [`node-${version}`, nodeVersionStep(version)])),

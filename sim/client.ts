@@ -62,6 +62,8 @@ export class SimulatedClient {
   bucket = 'default';
   /** Describes the last read without an answer, for the message of a failed run. */
   lastFailedRead = '';
+  /** The number of its requests that have succeeded. */
+  acknowledged = 0;
   readonly #gateway: ClusterGateway;
   readonly #session: string;
   #sequence = 0;
@@ -85,6 +87,13 @@ export class SimulatedClient {
     this.#gateway.later(delayMs, callback);
   }
 
+  #attempt(attempt: Attempt, done: (result: AttemptResult) => void): void {
+    this.#gateway.attempt(this.random, attempt, (result) => {
+      if (result.kind === 'reply') this.acknowledged++;
+      done(result);
+    });
+  }
+
   /**
    * Makes one attempt at an eventual bucket, with the given quorum. It is never repeated, because each repetition would be
    * another write.
@@ -96,8 +105,7 @@ export class SimulatedClient {
     quorum: QuorumChoice,
     done: (result: AttemptResult) => void,
   ): void {
-    this.#gateway.attempt(
-      this.random,
+    this.#attempt(
       {
         command,
         bucket,
@@ -137,8 +145,7 @@ export class SimulatedClient {
     const attemptOnce = (): void => {
       attemptsLeft--;
       const session = { session: this.#session, sequence: 1, acknowledgedBelow: 1, version };
-      this.#gateway.attempt(
-        this.random,
+      this.#attempt(
         { command, bucket, args: encodedArgs, consistency: 'linearizable', session, home: undefined, quorum },
         (result) => {
           const newer = result.kind === 'maybe' ? parseNewerVersion(result.reply) : undefined;
@@ -169,8 +176,7 @@ export class SimulatedClient {
     bucket = this.bucket,
     consistency?: ReadConsistency,
   ): void {
-    this.#gateway.attempt(
-      this.random,
+    this.#attempt(
       {
         command,
         bucket,
@@ -211,7 +217,7 @@ export class SimulatedClient {
     let attemptsLeft = MAX_ATTEMPTS;
     const attemptOnce = (): void => {
       attemptsLeft--;
-      this.#gateway.attempt(this.random, attempt, (result) => {
+      this.#attempt(attempt, (result) => {
         if (result.kind === 'maybe') doubtful = true;
         const repeat =
           this.persistent &&

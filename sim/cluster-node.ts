@@ -12,10 +12,12 @@ export interface ClusterNode {
   id: string;
   readonly machine: SimulatedMachine;
   readonly storage: NodeStorage;
-  state: 'down' | 'starting' | 'running';
+  state: 'down' | 'starting' | 'running' | 'stopping';
   server: NodeServer | undefined;
   /** The release that the node runs, or starts with next. */
   release: Release;
+  /** The release that is installed once the process has ended. */
+  nextRelease?: Release | undefined;
   /** Why the server has failed. */
   failure: Error | undefined;
   lives: number;

@@ -19,6 +19,7 @@ import type { SimulatedFabric } from './env/network.js';
 import type { SeededRandom } from './env/random.js';
 import type { ScheduledEvent, Scheduler } from './env/scheduler.js';
 import { NodeStorage } from './env/storage.js';
+import { CleanStops } from './faults/clean-stops.js';
 import { MisplacedDisk } from './faults/misplaced-disk.js';
 import { Power } from './faults/power.js';
 import { withLostSegments, withRottenEntries } from './faults/rotten-log.js';
@@ -70,6 +71,7 @@ export class SimulatedCluster implements ClusterGateway {
   readonly gateway: Gateway;
   readonly supervisor: Supervisor;
   readonly power: Power;
+  readonly stops: CleanStops;
   readonly faults = new FaultLog(this);
   readonly placements = new Placements();
   closing = false;
@@ -133,6 +135,7 @@ export class SimulatedCluster implements ClusterGateway {
       };
     });
     this.power = new Power(swarm, this.nodes);
+    this.stops = new CleanStops(this, swarm);
     this.gateway = new Gateway(this, scheduler, swarm);
     this.supervisor = new Supervisor(this, swarm, this.checkers, this.#random);
     this.monitor = new ReplicaMonitor(this.nodes);
@@ -319,6 +322,8 @@ export class SimulatedCluster implements ClusterGateway {
     node.storage.crash(mode);
     node.state = 'down';
     node.server = undefined;
+    node.release = node.nextRelease ?? node.release;
+    node.nextRelease = undefined;
     for (const attempt of [...node.underWay]) attempt.end({ kind: 'maybe' });
   }
 

@@ -6,14 +6,17 @@
 import { setImmediate } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { isTopology } from '../src/topology/names.js';
+import { DESIGNS, type DesignName, drawShortRun, isDesignName } from './draws/designs.js';
 import { drawSnapshotRun, SNAPSHOT_STEPS } from './draws/snapshots.js';
 import { PairTable } from './draws/table.js';
 import { MUTATIONS, mutationByName } from './mutations/index.js';
 import { UPDATED } from './mutations/levels.js';
 import type { Mutation } from './mutations/mutation.js';
-import { type RunResult, runSimulation } from './run.js';
+import { type RunOptions, type RunResult, runSimulation } from './run.js';
 import type { Focus, Swarm } from './swarm.js';
 import { Throughput } from './throughput.js';
+
+const DESIGN_NAMES = Object.keys(DESIGNS).join(', ');
 
 const USAGE = `Usage: quoin sim [options]
 
@@ -21,11 +24,13 @@ Runs a cluster of real nodes under virtual time, injects faults, and checks ever
 Several seeds end with a table of how often each feature met each fault,
 and with the seeds, faults and operations per minute of processor time.
 
+  --product         short runs of what users get by default: one, three or five nodes with Raft buckets
+  --design NAME     short runs of one design: ${DESIGN_NAMES}
   --seed S          seed of the run, or of the first run of a campaign (default 1)
   --seeds COUNT     number of seeds to run, counting up from --seed
   --minutes N       count up from --seed, and start no run after this time; 0.5 is 30 seconds
-  --steps N         events per run (default 100000)
-  --nodes N         nodes of the cluster (default 5)
+  --steps N         events per run (default 100000; a short run draws them)
+  --nodes N         nodes of the cluster (default 5; a short run draws them)
   --topology NAME   managed (default); static: shards with primaries; chord: a ring with eventual buckets alone
   --updates         upgrade nodes to a newer release, and roll them back
   --snapshots       short runs (${SNAPSHOT_STEPS} steps) with faults during snapshots and slot migrations; the seed draws the cluster
@@ -42,8 +47,10 @@ interface Settings {
   readonly seed: string;
   readonly seeds: number;
   readonly minutes: number;
-  readonly steps: number;
-  readonly nodes: number;
+  readonly design: DesignName | undefined;
+  /** Undefined if each seed draws them. */
+  readonly steps: number | undefined;
+  readonly nodes: number | undefined;
   readonly topology: Swarm['topology'];
   readonly mutation: string | undefined;
   readonly updates: boolean;
@@ -51,10 +58,12 @@ interface Settings {
   readonly json: boolean;
 }
 
+type Size = Pick<RunOptions, 'steps' | 'nodes'>;
+
 class UsageError extends Error {}
 
-function count(name: string, text: string | undefined, fallback: number, low: number, high: number): number {
-  if (text === undefined) return fallback;
+function count(name: string, text: string | undefined, low: number, high: number): number | undefined {
+  if (text === undefined) return undefined;
   const value = Number(text);
   if (!Number.isInteger(value) || value < low || value > high)
     throw new UsageError(`--${name} must be an integer from ${low} to ${high}`);
@@ -67,6 +76,8 @@ function readSettings(args: string[]): Settings | 'help' {
     values = parseArgs({
       args,
       options: {
+        product: { type: 'boolean' },
+        design: { type: 'string' },
         seed: { type: 'string' },
         seeds: { type: 'string' },
         minutes: { type: 'string' },
@@ -92,7 +103,7 @@ function readSettings(args: string[]): Settings | 'help' {
   const minutes = hasBudget ? Number(text('minutes')) : Number.POSITIVE_INFINITY;
   if (hasBudget && !(Number.isFinite(minutes) && minutes > 0))
     throw new UsageError('--minutes must be a number above 0, such as 10 or 0.5');
-  const seeds = count('seeds', text('seeds'), hasBudget ? MAX_SEEDS : 1, 1, MAX_SEEDS);
+  const seeds = count('seeds', text('seeds'), 1, MAX_SEEDS) ?? (hasBudget ? MAX_SEEDS : 1);
   const seed = text('seed') ?? '1';
   if (seeds > 1 && !/^\d+$/.test(seed))
     throw new UsageError(`--${hasBudget ? 'minutes' : 'seeds'} counts up from a --seed that is a number`);
@@ -104,42 +115,51 @@ function readSettings(args: string[]): Settings | 'help' {
   const snapshots = values.snapshots === true;
   if (snapshots && (values.nodes ?? values.topology ?? values.updates) !== undefined)
     throw new UsageError('--snapshots draws the cluster, so it takes no --nodes, --topology or --updates');
+  const design = readDesign(values.product === true, text('design'));
+  if (design !== undefined && (snapshots || values.topology !== undefined))
+    throw new UsageError(
+      '--product and --design choose the cluster, so they take no --snapshots or --topology',
+    );
   return {
+    design,
     snapshots,
     seed,
     seeds,
     minutes,
-    steps: count('steps', text('steps'), snapshots ? SNAPSHOT_STEPS : DEFAULT_STEPS, 1_000, 1_000_000_000),
-    nodes: count(
-      'nodes',
-      text('nodes'),
-      mutationByName(mutation ?? '')?.nodes ?? DEFAULT_NODES,
-      1,
-      MAX_NODES,
-    ),
-    topology,
+    steps: count('steps', text('steps'), 1_000, 1_000_000_000),
+    nodes: count('nodes', text('nodes'), 1, MAX_NODES) ?? mutationByName(mutation ?? '')?.nodes,
+    topology: design === undefined ? topology : DESIGNS[design].topology,
     mutation,
     updates: values.updates === true,
     json: values.json === true,
   };
 }
 
+function readDesign(isProduct: boolean, name: string | undefined): DesignName | undefined {
+  if (name === undefined) return isProduct ? 'product' : undefined;
+  if (isProduct) throw new UsageError('--product is a design, so it takes no --design');
+  if (!isDesignName(name)) throw new UsageError(`--design must be one of ${DESIGN_NAMES}`);
+  return name;
+}
+
+/** Returns the size of a seed's run. The options win over what the seed draws. */
+function chooseSize({ design, snapshots, steps, nodes }: Settings, seed: string): Size {
+  const usual =
+    design === undefined
+      ? { steps: snapshots ? SNAPSHOT_STEPS : DEFAULT_STEPS, nodes: DEFAULT_NODES }
+      : drawShortRun(design, seed);
+  return { steps: steps ?? usual.steps, nodes: nodes ?? usual.nodes };
+}
+
 /** Returns the command that repeats a run exactly. */
-export function replayCommand(
-  seed: string,
-  {
-    steps,
-    nodes,
-    topology,
-    mutation,
-    updates,
-    snapshots,
-  }: Omit<Settings, 'seed' | 'seeds' | 'minutes' | 'json'>,
-): string {
-  const chosen = topology === 'managed' ? '' : ` --topology ${topology}`;
-  const planted = mutation === undefined ? '' : ` --mutation ${mutation}`;
-  if (snapshots) return `quoin sim --seed ${seed} --steps ${steps} --snapshots${planted}`;
-  return `quoin sim --seed ${seed} --steps ${steps} --nodes ${nodes}${chosen}${updates ? ' --updates' : ''}${planted}`;
+function formatReplay(seed: string, { steps, nodes }: Size, settings: Settings): string {
+  const { design, topology, mutation, updates, snapshots } = settings;
+  const words = [`quoin sim --seed ${seed} --steps ${steps}`, snapshots ? '--snapshots' : `--nodes ${nodes}`];
+  if (design !== undefined) words.push(design === 'product' ? '--product' : `--design ${design}`);
+  else if (topology !== 'managed') words.push(`--topology ${topology}`);
+  if (updates) words.push('--updates');
+  if (mutation !== undefined) words.push(`--mutation ${mutation}`);
+  return words.join(' ');
 }
 
 export async function runSimCommand(args: string[]): Promise<number> {
@@ -175,22 +195,26 @@ function aimFocus({ topology, updates }: Settings, focus: Focus): Focus {
 }
 
 async function runSeeds(settings: Settings, planted: Mutation | undefined): Promise<number> {
-  const { steps, nodes, topology, updates, snapshots, json } = settings;
+  const { design, topology, updates, snapshots, json } = settings;
   const focus = aimFocus(settings, planted?.focus ?? {});
   const reached = new Map(['migrations', 'snapshots', 'spools', 'transferFaults'].map((name) => [name, 0]));
   const deadlineMs = performance.now() + settings.minutes * 60_000;
-  const table = new PairTable(settings);
+  // The largest cluster can draw the most switches.
+  const maxNodes =
+    settings.nodes ?? (design === undefined ? DEFAULT_NODES : Math.max(...DESIGNS[design].nodes));
+  const table = new PairTable({ ...settings, nodes: maxNodes });
   const throughput = new Throughput();
   const replays: string[] = [];
   let runs = 0;
   do {
     const seed = settings.seeds === 1 ? settings.seed : String(BigInt(settings.seed) + BigInt(runs));
+    const size = chooseSize(settings, seed);
     const setup = snapshots
       ? drawSnapshotRun(seed)
-      : { nodes, topology, updates, focus, scenario: planted?.scenario };
-    const result = await runSimulation({ seed, steps, ...setup, soughtChecker: planted?.checker });
+      : { design, topology, updates, focus, scenario: planted?.scenario };
+    const result = await runSimulation({ seed, ...size, ...setup, soughtChecker: planted?.checker });
     for (const [name, sum] of reached) reached.set(name, sum + (result.faults[name] ?? 0));
-    const replay = replayCommand(seed, settings);
+    const replay = formatReplay(seed, size, settings);
     print(json ? jsonLine(result, replay) : textLines(result, replay));
     throughput.add(result);
     table.add(result.switches, result.faults);

@@ -156,7 +156,7 @@ function buildConfiguration(start: NodeStart): NodeConfiguration {
       swarm.topology === 'chord'
         ? eventualBucket(start, 'default', 1)
         : { ...linearizableBucket(start, 'default'), historyBytes: swarm.historyBytes },
-      ...(swarm.topology === 'static'
+      ...(swarm.topology === 'static' || !swarm.hasEventualBuckets
         ? []
         : [eventualBucket(start, EVENTUAL_BUCKET, 2), eventualBucket(start, LOOSE_BUCKET, 1)]),
       ...(swarm.hasManualFailover
@@ -167,7 +167,14 @@ function buildConfiguration(start: NodeStart): NodeConfiguration {
       ...(swarm.backupClients > 0 ? RESTORED_BUCKETS.map((name) => restoredBucket(start, name)) : []),
       ...(swarm.secondReplication === ''
         ? []
-        : [{ name: SECOND_BUCKET, replication: swarm.secondReplication, engine: swarm.engine, ttlMs: 0 }]),
+        : [
+            {
+              name: SECOND_BUCKET,
+              replication: swarm.secondReplication,
+              engine: swarm.secondEngine || swarm.engine,
+              ttlMs: 0,
+            },
+          ]),
     ],
   };
 }

@@ -5,7 +5,7 @@
  * 2. safety: clients work while the nemesis causes faults. The last of these stay until every connected majority has served;
  * 3. liveness: faults end, all nodes or all except one come back, and every group must soon accept a write at every node;
  * 4. lasting fault: one fault remains but leaves a majority healthy, and every group must continue to accept writes;
- * 5. calm: clients continue until the steps are used up;
+ * 5. calm: clients continue until the steps are used up, except in a short seed;
  * 6. verification: clients end, the last node comes back, every key is read once more, eventual buckets converge, replicas are
  *    compared, and histories are checked.
  *
@@ -69,6 +69,7 @@ export interface RunResult {
   /** Virtual time. */
   readonly simulatedMs: number;
   readonly trace: string;
+  /** The requests of clients that were acknowledged. */
   readonly operations: number;
   readonly swarm: Record<string, number | string | boolean>;
   /** The features and faults that a plain run has drawn. */
@@ -99,10 +100,10 @@ const AIMED_WIND_DOWN_MS = 2000;
 const TIMEOUT_MS = 60_000;
 
 function drawRun(
-  { focus = {}, nodes, topology = 'managed', updates = false }: RunOptions,
+  { focus = {}, nodes, topology = 'managed', updates = false, design }: RunOptions,
   random: SeededRandom,
 ) {
-  if (Object.keys(focus).length === 0) return drawPlainSwarm(random, { nodes, topology, updates });
+  if (Object.keys(focus).length === 0) return drawPlainSwarm(random, { nodes, topology, updates, design });
   return { swarm: focusSwarm(drawSwarm(random), focus), switches: [] };
 }
 
@@ -205,7 +206,8 @@ class Run {
       await this.#safety();
       await this.#liveness();
       await this.#testLastingFault();
-      await this.#until(() => this.#scheduler.steps >= this.#options.steps);
+      if (this.#options.design === undefined)
+        await this.#until(() => this.#scheduler.steps >= this.#options.steps);
       steps = this.#scheduler.steps;
       await this.#verification.run();
     } catch (error) {
@@ -416,6 +418,7 @@ class Run {
         ...this.#fabric.counters,
         ...disks,
         ...this.#cluster.counters,
+        cleanStops: this.#cluster.stops.completed,
         ...this.#counters,
         ...this.#workloads.counters,
         terms: this.#checkers.leaders.terms,

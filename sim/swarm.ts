@@ -55,7 +55,13 @@ export interface Swarm {
   readonly keysTogether: boolean;
   /** Replication of a second linearizable bucket, which has its own clients; '': there is none. */
   readonly secondReplication: ReplicationName | '';
+  /** The engine of that bucket, unless it is that of `default`. */
+  readonly secondEngine: BucketEngine | '';
+  /** Whether a cluster that can have buckets with quorums has them. */
+  readonly hasEventualBuckets: boolean;
   readonly crashEveryMs: number;
+  /** One node or all are stopped cleanly. */
+  readonly stopEveryMs: number;
   readonly downMeanMs: number;
   /** One node is away for longer than a restart takes, possibly longer than hints are kept. */
   readonly awayEveryMs: number;

@@ -156,7 +156,7 @@ export class Verification {
   }
 
   async #converge(): Promise<void> {
-    if (this.#swarm.topology === 'static') return;
+    if (this.#swarm.topology === 'static' || !this.#swarm.hasEventualBuckets) return;
     await this.#followMigrations();
     const convergence = new Convergence({
       cluster: this.#cluster,

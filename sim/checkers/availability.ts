@@ -171,7 +171,13 @@ export class Availability {
 
   #isHealthy({ id, state, failure, isLeaving }: ClusterNode, statuses: GroupViews['statuses']): boolean {
     const { faults, nowMs } = this.#cluster;
-    if (state === 'down' || failure !== undefined || isLeaving || faults.has(id, ['pause', 'disk'], nowMs))
+    if (
+      state === 'down' ||
+      state === 'stopping' ||
+      failure !== undefined ||
+      isLeaving ||
+      faults.has(id, ['pause', 'disk'], nowMs)
+    )
       return false;
     // A node that has lost data, or has never had any, may need more than a majority to get it.
     const readyAtMs = this.#readyAtMs.get(id);

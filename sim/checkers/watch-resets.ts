@@ -1,6 +1,6 @@
 /**
  * Checks that a watcher is reset only for a reason that `docs/reference/library.md` names. Only what has happened since the watcher was
- * last up to date counts, and it must have cost every member of one group the changes.
+ * last up to date counts, and it must have cost every member of one group that holds watched keys the changes.
  */
 import type { WatchPosition } from '../../src/services/watch/position.js';
 import type { SimulatedCluster } from '../cluster.js';
@@ -40,11 +40,16 @@ export function checkReset(cluster: SimulatedCluster, swarm: Swarm, reset: Watch
     faults.has(member, ['crash', 'down', 'damage'], syncedAtMs) ||
     checkers.histories.hasGap(member, group, syncedAtMs) ||
     (hasWaited && wasOutOfReach(member));
-  const groups = placements.listMaps(syncedAtMs).flatMap(({ groups }) => groups);
-  if (groups.some(({ id, members }) => id !== 0 && members.every((member) => mayLackChanges(member, id))))
-    return;
+  // A bucket whose keys live together has them in one group. Otherwise every group with slots has some.
+  const groups = placements.listMaps(syncedAtMs).flatMap(({ buckets, groups, slotOwners }) => {
+    const slot = buckets.find(({ name }) => name === 'default')?.slot;
+    return groups.filter(({ id }) =>
+      slot === undefined ? slotOwners.includes(id) : slotOwners[slot] === id,
+    );
+  });
+  if (groups.some(({ id, members }) => members.every((member) => mayLackChanges(member, id)))) return;
   throw new SimulationViolation(
     'watch resets',
-    `a watcher at ${node} was reset at ${Math.round(nowMs)} ms, although each group has a member with all changes since it was up to date at ${Math.round(syncedAtMs)} ms`,
+    `a watcher at ${node} was reset at ${Math.round(nowMs)} ms, although each group with watched keys has a member with all changes since it was up to date at ${Math.round(syncedAtMs)} ms`,
   );
 }

@@ -1,5 +1,6 @@
 /** What cannot be in one run, and why. Nothing else restricts what a seed draws. */
 import type { TopologyName } from '../../src/topology/names.js';
+import { DESIGNS, type Design, type DesignName } from './designs.js';
 import type { FaultName } from './faults.js';
 import type { FeatureName } from './features.js';
 
@@ -10,6 +11,8 @@ export interface Setup {
   readonly topology: TopologyName;
   readonly nodes: number;
   readonly updates: boolean;
+  /** Set for short seeds. */
+  readonly design?: DesignName | undefined;
 }
 
 /** Switches that have no effect without another one, and turn it on. */
@@ -78,6 +81,7 @@ const CONFLICTS: readonly Conflict[] = [
     LOG_CLIENTS.filter((name) => name !== 'write-once keys' && name !== 'counters'),
     'without elections a read may return a write that no replica has, and that a failover then discards',
   ],
+  [['memory bucket'], ['second log protocol', 'ordered failovers'], 'a run has one second bucket'],
   [['primary'], ['mencius'], 'a bucket has one replication'],
   [['memory engine'], ['side engine'], 'a bucket has one engine'],
   [['spread keys'], ['locks'], 'a fenced write needs its key in the slot of its lock'],
@@ -139,6 +143,7 @@ const CONFLICTS: readonly Conflict[] = [
     [
       ...DISK_LOSSES,
       'crashes',
+      'clean stops',
       'faults in transfers',
       'absences',
       'power losses',
@@ -234,7 +239,7 @@ const EXCLUSIONS: readonly Exclusion[] = [
   ],
   [
     ({ topology }) => topology !== 'managed',
-    ['spread keys', 'primary', 'locks'],
+    ['spread keys', 'primary', 'locks', 'memory bucket'],
     'this topology fixes the replication, and spreads all keys',
   ],
   [
@@ -281,5 +286,14 @@ export function findExclusion(name: SwitchName, setup: Setup): string | undefine
   const exclusion = EXCLUSIONS.find(
     ([applies, names]) => applies(setup) && withNeeded(name).some((one) => names.includes(one)),
   );
-  return exclusion?.[2] ?? (setup.updates ? findConflict(name, 'updates') : undefined);
+  return (
+    exclusion?.[2] ??
+    (setup.updates ? findConflict(name, 'updates') : undefined) ??
+    (setup.design === undefined ? undefined : findDesignExclusion(name, DESIGNS[setup.design]))
+  );
+}
+
+function findDesignExclusion(name: SwitchName, { always, never }: Design): string | undefined {
+  if (withNeeded(name).some((one) => never.includes(one))) return 'this belongs to another design';
+  return always.map((other) => findConflict(name, other)).find((reason) => reason !== undefined);
 }

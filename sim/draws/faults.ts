@@ -45,6 +45,7 @@ export const FAULTS = {
   'slow entries': fault(0.12, 'slowEntryRate', [0.005, 0.2], 'slowEntries'),
   'suspended machines': { chance: 0.05, on: () => ({ suspendsMachines: true }), counters: ['suspensions'] },
   crashes: fault(0.45, 'crashEveryMs', [300, 6000], 'crashes'),
+  'clean stops': fault(0.5, 'stopEveryMs', [400, 6000], 'cleanStops'),
   'mass crashes': fault(0.25, 'massCrashRate', [0.05, 0.3], 'massCrashes'),
   'power losses': fault(0.6, 'powerLossRate', [0.5, 1], 'powerLosses'),
   blackouts: fault(0.06, 'blackoutEveryMs', [1000, 6000], 'blackouts'),

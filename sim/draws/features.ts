@@ -1,10 +1,20 @@
 /** The features that a seed may use: how its buckets are made, and which clients work. */
+import { defaultConfiguration } from '../../src/config/types.js';
 import { DEFAULT_ENGINE, SIDE_ENGINES } from '../../src/engine/engines.js';
+import type { Focus } from '../swarm.js';
 import { HINTS_ALONE } from './base.js';
 import { POWER_LOSS_TIMEOUT_MS } from './focus.js';
 import { type NumericSetting, numericSwitch, type Switch } from './switch.js';
 
 const KIB = 1024;
+
+const { cluster, storage } = defaultConfiguration();
+const SHIPPED_TIMERS: Focus = {
+  electionTimeoutMs: cluster.electionTimeoutMs,
+  heartbeatIntervalMs: cluster.heartbeatIntervalMs,
+  checkpointIntervalMs: storage.checkpointIntervalMs,
+  syncStrategy: storage.syncStrategy,
+};
 
 function clients(
   chance: number,
@@ -39,6 +49,8 @@ export const FEATURES = {
     (random) => random.pick([16 * KIB, 16 * KIB * KIB]),
     [],
   ),
+  'shipped timers': { chance: 0.5, on: () => SHIPPED_TIMERS },
+  'memory bucket': { chance: 0.15, on: () => ({ secondReplication: 'raft', secondEngine: 'memory' }) },
   'cold stores': numericSwitch(0.15, 'coldReadMs', (random) => random.pick([0.5, 3]), []),
   'second log protocol': {
     chance: 0.12,

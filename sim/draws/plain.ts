@@ -19,6 +19,7 @@ import {
   type SwitchName,
   withNeeded,
 } from './conflicts.js';
+import { DESIGNS, SHORT_THINK_MS } from './designs.js';
 import { FAULTS } from './faults.js';
 import { FEATURES } from './features.js';
 import type { Switch } from './switch.js';
@@ -33,6 +34,7 @@ function getRank(name: SwitchName): number {
 function drawSwitches(random: SeededRandom, setup: Setup): SwitchName[] {
   const drawn = NAMES.filter((name) => random.fork(name).chance(SWITCHES[name].chance));
   const kept: SwitchName[] = setup.updates ? ['updates'] : [];
+  if (setup.design !== undefined) kept.push(...DESIGNS[setup.design].always);
   // A ring has few workloads, and would often be idle.
   if (setup.topology === 'chord') drawn.push('quorums of two');
   for (const name of drawn.sort((a, b) => getRank(a) - getRank(b)))
@@ -79,6 +81,11 @@ function deriveSettings({ topology }: Setup, switches: readonly SwitchName[]): F
     : {};
 }
 
+function drawDesignSettings(random: SeededRandom, { design }: Setup): Focus {
+  if (design === undefined) return {};
+  return { hasEventualBuckets: DESIGNS[design].hasEventualBuckets, thinkMeanMs: random.pick(SHORT_THINK_MS) };
+}
+
 export function drawPlainSwarm(
   random: SeededRandom,
   setup: Setup,
@@ -88,6 +95,7 @@ export function drawPlainSwarm(
     ...NAMES.map((name) => SWITCHES[name].off ?? {}),
     ...switches.map((name) => SWITCHES[name].on(random.fork(`settings/${name}`), setup.nodes)),
     deriveSettings(setup, switches),
+    drawDesignSettings(random.fork('design'), setup),
     { limits: { backgroundRedoBytes: random.fork('redo').pick([1, LIMITS.backgroundRedoBytes]) } },
     { limits: { maxUnsortedKeys: random.fork('sorted runs').pick([1, LIMITS.maxUnsortedKeys]) } },
   ];

@@ -13,6 +13,9 @@ import { fillDisks } from './full-disks.js';
 /** In a mass crash each node dies with this probability. */
 const MASS_CRASH_SHARE = 0.75;
 
+/** This share of the clean stops ends all nodes at once. */
+const FULL_STOP_RATE = 0.2;
+
 const BROKEN_LINK_MEAN_MS = 8000;
 
 /** How often the nemesis checks whether damaged logs have been repaired. Only then may a disk be lost. */
@@ -99,6 +102,7 @@ export class Nemesis {
   start(): void {
     this.#setClockWrong();
     this.#every('crash', this.#swarm.crashEveryMs, (random) => this.#crash(random));
+    this.#every('clean stop', this.#swarm.stopEveryMs, (random) => this.#stopCleanly(random));
     this.#every('partition', this.#swarm.partitionEveryMs, (random) => this.#partition(random));
     this.#every('broken link', this.#swarm.brokenLinkEveryMs, (random) => this.#breakLink(random));
     this.#every('disk stall', this.#swarm.diskStallEveryMs, (random) => this.#stallDisks(random));
@@ -177,6 +181,14 @@ export class Nemesis {
     const victims = all ? nodes.filter(() => random.chance(MASS_CRASH_SHARE)) : [this.#victim(random)];
     if (all) this.counters.massCrashes++;
     for (const node of victims) this.crashNode(node, random);
+  }
+
+  /** Stops one node or all, as for maintenance. The power may then be switched off. */
+  #stopCleanly(random: SeededRandom): void {
+    const { nodes, stops } = this.#cluster;
+    for (const node of random.chance(FULL_STOP_RATE) ? nodes : [this.#victim(random)])
+      if (node.state !== 'down')
+        stops.restart(node, this.#crashMode(random), random.exponential(this.#swarm.downMeanMs));
   }
 
   crashNode(node: ClusterNode, random: SeededRandom): void {

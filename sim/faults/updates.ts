@@ -20,6 +20,7 @@ import type { ClusterNode } from '../cluster-node.js';
 import type { CrashMode } from '../env/inode.js';
 import type { SeededRandom } from '../env/random.js';
 import { patchHidden, undoAll } from '../patch.js';
+import type { CleanStops } from './clean-stops.js';
 
 const NEWER_LEVEL = HIGHEST_LEVEL;
 export const NEWER_RELEASE = THIS_RELEASE;
@@ -29,6 +30,8 @@ const RESTART_MEAN_MS = 50;
 /** A node that is rolled back as the level rises is often down for long enough to need a snapshot. */
 const AWAY_MEAN_MS = 1000;
 const RAISE_EVERY_MS = 300;
+/** The manual stops a node cleanly for an update. The other nodes are killed. */
+const CLEAN_STOP_RATE = 0.7;
 
 /** Returns whether a node has stopped because it runs the older release in a cluster at the newer level. */
 export function isTooOld({ release }: Pick<ClusterNode, 'release'>, error: unknown): boolean {
@@ -39,6 +42,7 @@ export function isTooOld({ release }: Pick<ClusterNode, 'release'>, error: unkno
 /** What the operator does with a `SimulatedCluster`. */
 interface UpdatedCluster {
   readonly nodes: readonly ClusterNode[];
+  readonly stops: CleanStops;
   later(delayMs: number, callback: () => void): void;
   within(id: string, work: () => void): void;
   kill(node: ClusterNode, mode: CrashMode): void;
@@ -50,6 +54,7 @@ export class Updates {
   readonly counters = { updatedNodes: 0, nodesTakenBack: 0, raisedUnderFaults: 0 };
   readonly #cluster: UpdatedCluster;
   readonly #random: SeededRandom;
+  readonly #stops: SeededRandom;
   readonly #everyMs: number;
   /** Nodes that have been given the newer release at some time. */
   readonly #updated = new Set<ClusterNode>();
@@ -61,6 +66,7 @@ export class Updates {
   constructor(cluster: UpdatedCluster, random: SeededRandom, everyMs: number) {
     this.#cluster = cluster;
     this.#random = random;
+    this.#stops = random.fork('clean stops');
     this.#everyMs = everyMs;
   }
 
@@ -153,12 +159,18 @@ export class Updates {
 
   #restart(node: ClusterNode, release: Release, downMs: number): void {
     if (release === NEWER_RELEASE) this.#updated.add(node);
-    if (node.release === release) return;
+    if ((node.nextRelease ?? node.release) === release) return;
     this.counters[release === NEWER_RELEASE ? 'updatedNodes' : 'nodesTakenBack']++;
-    node.release = release;
-    if (node.state === 'down') return;
-    this.#cluster.kill(node, 'keep');
-    this.#cluster.startLater(node, downMs);
+    if (node.state === 'down') {
+      node.release = release;
+      return;
+    }
+    node.nextRelease = release;
+    if (this.#stops.chance(CLEAN_STOP_RATE)) this.#cluster.stops.restart(node, 'keep', downMs);
+    else {
+      this.#cluster.kill(node, 'keep');
+      this.#cluster.startLater(node, downMs);
+    }
   }
 
   #raiseLater(): void {

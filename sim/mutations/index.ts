@@ -72,6 +72,7 @@ import { SCRIPT_MUTATIONS } from './scripts.js';
 import { FAILOVER_MUTATIONS } from './serving/failovers.js';
 import { NOTICE_MUTATIONS } from './serving/notices.js';
 import { READ_ORDER_MUTATIONS } from './serving/read-order.js';
+import { STOP_MUTATIONS } from './serving/stops.js';
 import { SYNC_MUTATIONS } from './serving/syncs.js';
 import { TAKEOVER_MUTATIONS } from './serving/takeovers.js';
 
@@ -720,6 +721,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...RAFT_MUTATIONS,
   ...PAIR_READ_MUTATIONS,
   ...SYNC_MUTATIONS,
+  ...STOP_MUTATIONS,
   ...MENCIUS_MUTATIONS,
   ...LOG_MUTATIONS,
   ...LOG_REPLICA_MUTATIONS,

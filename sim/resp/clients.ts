@@ -82,6 +82,7 @@ export class RespClients {
       if (connection === undefined) return client.later(RECONNECT_MS, () => done([]));
       connection.send(commands, (replies) => {
         const texts = replies.map(toTextReply);
+        client.acknowledged += texts.filter(isSuccess).length;
         const failed = commands.findIndex((_, index) => !isSuccess(texts[index]));
         if (failed >= 0)
           client.lastFailedRead = formatBriefly([this.#bucket, commands[failed]?.map(String), texts[failed]]);

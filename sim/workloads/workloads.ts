@@ -42,6 +42,7 @@ export class Workloads {
   readonly #swarm: Swarm;
   readonly #timeRules: TimeRules;
   readonly #random: SeededRandom;
+  readonly #clients: SimulatedClient[] = [];
   clientsBusy = 0;
   #thinkMeanMs: number;
 
@@ -110,8 +111,9 @@ export class Workloads {
     return this.#swarm.topology === 'chord';
   }
 
+  /** The number of requests that were acknowledged. */
   get operations(): number {
-    return this.all.reduce((sum, { workload }) => sum + workload.operations, 0);
+    return this.#clients.reduce((sum, { acknowledged }) => sum + acknowledged, 0);
   }
 
   get counters(): Record<string, number> {
@@ -145,6 +147,7 @@ export class Workloads {
           : undefined;
         const client = new SimulatedClient(id, random, this.#cluster, random.chance(0.4), home);
         client.bucket = bucket;
+        this.#clients.push(client);
         const next = (): void => {
           if (this.#cluster.closing) return;
           this.clientsBusy++;

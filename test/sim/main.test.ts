@@ -1,4 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { drawShortRun } from '../../sim/draws/designs.js';
 import { runSimCommand } from '../../sim/main.js';
 import { IS_CAMPAIGN } from '../support/effort.js';
 
@@ -46,6 +47,14 @@ describe('quoin sim', () => {
     );
   });
 
+  it('prints the drawn size of a short seed in the command that replays it', async () => {
+    const { steps, nodes } = drawShortRun('product', '1');
+    expect(await runSimCommand(['--product', '--mutation', 'writes-fail-internally'])).toBe(1);
+    expect(out).toContain(
+      `replay: quoin sim --seed 1 --steps ${steps} --nodes ${nodes} --product --mutation`,
+    );
+  });
+
   it('counts the seeds of a campaign', async () => {
     expect(await runSimCommand(['--seed', '40', '--seeds', '2', '--steps', '1000', '--nodes', '1'])).toBe(0);
     expect(out).toContain('seed 40: ok');
@@ -83,6 +92,9 @@ describe('quoin sim', () => {
     [['--mutation', 'none-such'], 'no mutation none-such'],
     [['--seed', 'x', '--seeds', '2'], '--seeds counts up'],
     [['--snapshots', '--nodes', '3'], '--snapshots draws the cluster'],
+    [['--design', 'paxos'], '--design must be one of product, eventual'],
+    [['--product', '--design', 'ring'], 'takes no --design'],
+    [['--product', '--topology', 'static'], 'choose the cluster'],
     [['--frobnicate'], 'frobnicate'],
   ])('exits 2 on wrong usage: %j', async (args, message) => {
     expect(await runSimCommand(args)).toBe(2);

@@ -1,4 +1,4 @@
-/** Passes what replicas do to `RecoverableWrites` and `WholeCopies`, whose guarantees hold from level 3 on. */
+/** Passes what replicas do to `RecoverableWrites` and `WholeCopies`. */
 
 import type { LogEntry } from '../../../src/protocol/log-core.js';
 import { DataReplica } from '../../../src/replication/log/replica/data-replica.js';
@@ -30,8 +30,8 @@ export class CopyCheckers {
       soughtChecker === 'recoverable writes' ? undefined : new WholeCopies(this.#monitor, this.#losses);
     const isWanted =
       soughtChecker === undefined || ['recoverable writes', 'whole copies'].includes(soughtChecker);
-    // Runs with updates begin below level 3, and changes of replicas reassign slots without their logs.
-    this.#isEnabled = isWanted && swarm.updateEveryMs + swarm.replicaChangesEveryMs === 0;
+    // Changes of replicas reassign slots without their logs.
+    this.#isEnabled = isWanted && swarm.replicaChangesEveryMs === 0;
     this.#hasFixedMembers = swarm.exchangeEveryMs + swarm.replaceNodesEveryMs === 0;
   }
 

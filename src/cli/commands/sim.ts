@@ -5,9 +5,11 @@ import { loadTool } from '../load-tool.js';
 
 const OPTIONS = `
 Options:
+  --product           short runs of what users get by default: one, three or five nodes with Raft buckets
+  --design <name>     short runs of one design: product, eventual, mencius, primary, shards, ring
   --seed <seed>       seed of the run, or of the first of several (default 1)
-  --steps <count>     events in each run (default 100000)
-  --nodes <count>     nodes in the cluster (default 5)
+  --steps <count>     events in each run (default 100000; a short run draws them)
+  --nodes <count>     nodes in the cluster (default 5; a short run draws them)
   --topology <name>   managed (default); static: shards with primaries; chord: a ring with eventual buckets alone
   --updates           update nodes to a newer release, and roll them back
   --snapshots         short runs with faults during snapshots and slot migrations
@@ -22,7 +24,7 @@ Exit code 1 on a violation, with the command that replays it.
 
 Examples:
   $ quoin sim --seed 7 --steps 200000
-  $ quoin sim --seeds 20 --json`;
+  $ quoin sim --product --seeds 20 --json`;
 
 export function addSimCommand(program: Command, context: CliContext): void {
   program

@@ -1,0 +1,91 @@
+/**
+ * Stops nodes as SIGTERM does: they hand over their lead, end their requests and write a last checkpoint. Other faults go on
+ * meanwhile, and may kill a node that is stopping.
+ *
+ * The checker `clean stop` requires that a stop ends in time, and without an error that no fault of the node's disk explains.
+ */
+import { asError } from '../../src/base/errors.js';
+import { LIMITS } from '../../src/base/limits.js';
+import type { FaultKind, FaultLog } from '../checkers/fault-log.js';
+import { isDueToFullDisk, mayStopWith } from '../checkers/node-failures.js';
+import { SimulationViolation } from '../checkers/violation.js';
+import type { ClusterNode } from '../cluster-node.js';
+import type { CrashMode } from '../env/inode.js';
+import type { Swarm } from '../swarm.js';
+
+/** Besides the handover and the checkpoint, a stop closes its links and syncs a few files. */
+const CLOSING_MS = 2000;
+const CLOSING_SYNCS = 50;
+/** A process that does not run, or whose disk does not answer, cannot stop. */
+const DELAYS: readonly FaultKind[] = ['pause', 'disk'];
+
+/** What a stop needs of a `SimulatedCluster`. */
+interface StoppedCluster {
+  readonly nowMs: number;
+  readonly faults: FaultLog;
+  later(delayMs: number, callback: () => void): void;
+  within(id: string, work: () => void): void;
+  kill(node: ClusterNode, mode: CrashMode): void;
+  startLater(node: ClusterNode, delayMs: number): void;
+  report(error: unknown): void;
+}
+
+export class CleanStops {
+  /** The number of stops that have ended by themselves. */
+  completed = 0;
+  readonly #cluster: StoppedCluster;
+  readonly #withinMs: number;
+
+  constructor(cluster: StoppedCluster, { electionTimeoutMs, disk }: Swarm) {
+    this.#cluster = cluster;
+    this.#withinMs =
+      electionTimeoutMs + LIMITS.stopCheckpointMs + CLOSING_MS + CLOSING_SYNCS * disk.syncMeanMs;
+  }
+
+  /**
+   * Stops a node, and starts it again `downMs` after its process has ended. Unless `mode` is 'keep', its machine then loses power.
+   * A process that has not opened its node yet ends at once.
+   */
+  restart(node: ClusterNode, mode: CrashMode, downMs: number): void {
+    const cluster = this.#cluster;
+    const { server } = node;
+    const { process } = node.machine;
+    if (process === undefined || node.state === 'stopping') return;
+    const end = (endMode: CrashMode): void => {
+      cluster.kill(node, endMode);
+      cluster.startLater(node, downMs);
+    };
+    if (server === undefined) {
+      end(mode);
+      return;
+    }
+    node.state = 'stopping';
+    cluster.faults.record('crash', node.id);
+    this.#checkProgress(node, cluster.nowMs, () => process.alive);
+    const stopped = (error?: unknown): void => {
+      if (!process.alive) return;
+      if (error !== undefined && !mayStopWith(node, error) && !isDueToFullDisk(node, error))
+        cluster.report(
+          new SimulationViolation('clean stop', `${node.id} stops with ${asError(error).message}`),
+        );
+      this.completed++;
+      // After a failed sync the machine restarts, so that no process reads from the cache what the disk lacks.
+      end(node.machine.disk.counters.syncFailures > node.excusedFailures ? 'lose' : mode);
+    };
+    cluster.within(node.id, () => void server.stop().then(stopped, stopped));
+  }
+
+  #checkProgress(node: ClusterNode, sinceMs: number, isRunning: () => boolean): void {
+    const cluster = this.#cluster;
+    const check = (): void => {
+      if (!isRunning()) return;
+      const dueMs = cluster.faults.findCalmEnd(node.id, DELAYS, sinceMs, this.#withinMs);
+      if (cluster.nowMs < dueMs) cluster.later(Math.min(dueMs - cluster.nowMs + 1, this.#withinMs), check);
+      else
+        cluster.report(
+          new SimulationViolation('clean stop', `${node.id} has not stopped within ${this.#withinMs} ms`),
+        );
+    };
+    check();
+  }
+}

@@ -1,0 +1,71 @@
+/** Short seeds: what they draw, and that each design keeps its guarantees under them. */
+import { describe, expect, it } from 'vitest';
+import { DESIGNS, type DesignName, drawShortRun } from '../../sim/draws/designs.js';
+import { drawPlainSwarm } from '../../sim/draws/plain.js';
+import { SeededRandom } from '../../sim/env/random.js';
+import { runSimulation } from '../../sim/run.js';
+import { defaultConfiguration } from '../../src/config/types.js';
+
+const OTHER_DESIGNS = (Object.keys(DESIGNS) as DesignName[]).filter((name) => name !== 'product');
+
+function drawSeeds(design: DesignName, updates = false) {
+  return Array.from({ length: 200 }, (_, seed) => {
+    const run = drawShortRun(design, String(seed));
+    return { ...run, ...drawPlainSwarm(new SeededRandom(String(seed)), { ...run, updates }) };
+  });
+}
+
+describe.each([false, true])('the seeds of the product, with updates: %s', (updates) => {
+  const seeds = drawSeeds('product', updates);
+  const { buckets, cluster, storage } = defaultConfiguration();
+
+  it('have the shipped `default`, and no bucket of another replication', () => {
+    const { replication, engine, historyBytes = 0 } = buckets[0]!;
+    const shipped = { replication, engine, historyBytes, sync: storage.sync, leaseReads: cluster.leaseReads };
+    for (const { swarm } of seeds) {
+      expect(swarm).toMatchObject({ ...shipped, keysTogether: true, hasEventualBuckets: false, logNodes: 0 });
+      expect(['/', 'raft/memory']).toContain(`${swarm.secondReplication}/${swarm.secondEngine}`);
+    }
+    expect(seeds.some(({ swarm }) => swarm.secondEngine === 'memory')).toBe(true);
+  });
+
+  it('have one, three or five nodes, and are seldom long', () => {
+    expect(new Set(seeds.map(({ nodes }) => nodes))).toEqual(new Set([1, 3, 5]));
+    const long = seeds.filter(({ steps }) => steps > 20_000);
+    expect(long.length).toBeGreaterThan(0);
+    expect(long.length).toBeLessThan(seeds.length / 10);
+  });
+
+  it('have the shipped timers in about half of the runs', () => {
+    const shipped = seeds.filter(
+      ({ swarm }) =>
+        swarm.electionTimeoutMs === cluster.electionTimeoutMs &&
+        swarm.heartbeatIntervalMs === cluster.heartbeatIntervalMs &&
+        swarm.checkpointIntervalMs === storage.checkpointIntervalMs &&
+        swarm.syncStrategy === storage.syncStrategy,
+    );
+    expect(shipped.length / seeds.length).toBeCloseTo(0.5, 0.6);
+  });
+});
+
+it.each(['mencius', 'primary'] as const)('every seed of the design %s has that replication', (design) => {
+  expect(new Set(drawSeeds(design).map(({ swarm }) => swarm.replication))).toEqual(new Set([design]));
+});
+
+describe('a short seed keeps every guarantee', () => {
+  it.each([
+    { nodes: 1, updates: false },
+    { nodes: 3, updates: false },
+    { nodes: 3, updates: true },
+    { nodes: 5, updates: false },
+  ])('of the product on $nodes nodes, with updates: $updates', async (setup) => {
+    const result = await runSimulation({ seed: '1', design: 'product', steps: 10_000, ...setup });
+    expect(result.violation).toBeUndefined();
+    expect(result.operations).toBeGreaterThan(0);
+  });
+
+  it.each(OTHER_DESIGNS)('of the design %s', async (design) => {
+    const result = await runSimulation({ seed: '1', ...drawShortRun(design, '1'), nodes: 3, steps: 3000 });
+    expect(result.violation).toBeUndefined();
+  });
+});
