@@ -1,5 +1,5 @@
 /** Helpers for waits that an `AbortSignal` can cancel. */
-import { startRealTimer } from './timers.js';
+import { type ApplicationClock, REAL_RUNTIME } from './timers.js';
 
 /** The abort callbacks of each signal. */
 const ABORT_CALLBACKS = new WeakMap<AbortSignal, Set<() => void>>();
@@ -64,11 +64,16 @@ export function linkSignals(
   };
 }
 
-/** Resolves after the pause, or when the signal is aborted. */
-export function abortableDelay(
+/** Resolves after the pause in real time, or when the signal is aborted. */
+export function abortableDelay(pauseMs: number, signal: AbortSignal): Promise<void> {
+  return sleepOn(REAL_RUNTIME, pauseMs, signal);
+}
+
+/** Resolves after the pause on a clock or a runtime, or when the signal is aborted. */
+export function sleepOn(
+  { startTimer }: Pick<ApplicationClock, 'startTimer'>,
   pauseMs: number,
   signal: AbortSignal,
-  startTimer = startRealTimer,
 ): Promise<void> {
   return new Promise((resolve) => {
     const done = (): void => {

@@ -23,12 +23,47 @@ export const startRealTimer: StartTimer = (delayMs, callback) => {
   return () => realClearTimeout(timer);
 };
 
+/**
+ * What transactions, tables, queues and locks take from their process. No test moves these timers. All stores of a real process
+ * share one runtime; the simulator has one for each instance of an application.
+ */
+export interface ApplicationRuntime {
+  readonly startTimer: StartTimer;
+  readonly defer: (callback: () => void) => void;
+  /** Returns a number in [0, 1). */
+  random(): number;
+  createUniqueId(): string;
+}
+
+export const REAL_RUNTIME: ApplicationRuntime = {
+  startTimer: startRealTimer,
+  defer,
+  random: () => Math.random(),
+  createUniqueId: () => crypto.randomUUID(),
+};
+
+/** Returns the accessor of state that exists once in each process. */
+export function defineProcessState<State>(
+  create: (runtime: ApplicationRuntime) => State,
+): (runtime: ApplicationRuntime) => State {
+  const states = new WeakMap<ApplicationRuntime, State>();
+  return (runtime) => {
+    let state = states.get(runtime);
+    if (state === undefined) {
+      state = create(runtime);
+      states.set(runtime, state);
+    }
+    return state;
+  };
+}
+
 /** The clock that drives an application's leases, schedules and waits. A test store has one that the test advances. */
 export interface ApplicationClock {
   /** Milliseconds since 1970. */
   wallMs(): number;
   monotonicMs(): number;
   readonly startTimer: StartTimer;
+  readonly runtime: ApplicationRuntime;
 }
 
 /** Uses the current globals, so that fake timers control these times as they control the application's own. */
@@ -39,4 +74,5 @@ export const SYSTEM_CLOCK: ApplicationClock = {
     const timer = setTimeout(callback, delayMs);
     return () => clearTimeout(timer);
   },
+  runtime: REAL_RUNTIME,
 };

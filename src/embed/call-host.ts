@@ -21,6 +21,7 @@ import {
   validateCommand,
 } from '../api/operations/gateway.js';
 import { LockQueue } from '../api/operations/locks.js';
+import { REAL_WAIT_CLOCK, type WaitClock } from '../api/operations/wait-clock.js';
 import { EventStream, pollEvents } from '../api/operations/watch.js';
 import { quoinExec } from '../commands/internal/scripts/quoin-exec.js';
 import { registeredCommand } from '../commands/registry.js';
@@ -124,6 +125,7 @@ function prepareCommand(name: CommandName, args: readonly Buffer[] | ErrorReply)
 
 export class CallHost {
   readonly #node: NodeServer;
+  readonly #clock: WaitClock;
   readonly #locks: LockQueue;
   readonly #limits: EntryLimits;
   readonly #send: (packet: Packet) => void;
@@ -133,9 +135,15 @@ export class CallHost {
   /** The callers of reads that may be long, by the id of the call. */
   readonly #readers = new Map<number, { hasLeft: boolean }>();
 
-  constructor(node: NodeServer, limits: EntryLimits, send: (packet: Packet) => void) {
+  constructor(
+    node: NodeServer,
+    limits: EntryLimits,
+    send: (packet: Packet) => void,
+    clock = REAL_WAIT_CLOCK,
+  ) {
+    this.#clock = clock;
     this.#node = node;
-    this.#locks = new LockQueue(node);
+    this.#locks = new LockQueue(node, clock);
     this.#limits = limits;
     this.#send = send;
     node.data.loop.addParticipant({ beginIteration: () => {}, endIteration: () => this.flush() });
@@ -218,7 +226,9 @@ export class CallHost {
     });
     const waitMs = Number(args[0]);
     return Number(
-      await this.#waiting(id, (signal) => waitUntilReady(this.#node, { bucket, call, waitMs, signal })),
+      await this.#waiting(id, (signal) =>
+        waitUntilReady(this.#node, { bucket, call, waitMs, signal }, this.#clock),
+      ),
     );
   }
 
@@ -289,7 +299,7 @@ export class CallHost {
 
   #complete(id: number, reply: Reply): void {
     // Most responses are flushed at the end of the node's loop iteration, before this callback runs.
-    if (this.#responses.empty) setImmediate(() => this.flush());
+    if (this.#responses.empty) this.#clock.defer(() => this.flush());
     const result = toCallResult(reply);
     if (result instanceof ErrorReply) this.#responses.error(id, toQuoinError(result));
     else this.#responses.value(id, result);

@@ -1,6 +1,6 @@
 /** Real time plus an offset that a test increases. The application's thread has one, and the nodes share another. */
 import { performance as realPerformance } from 'node:perf_hooks';
-import { type ApplicationClock, type StartTimer, startRealTimer } from '../client/timers.js';
+import { type ApplicationClock, REAL_RUNTIME, type StartTimer, startRealTimer } from '../client/timers.js';
 
 /** Node.js fires longer timers at once. */
 const LONGEST_TIMER_MS = 2 ** 31 - 1;
@@ -12,6 +12,7 @@ interface PendingTimer {
 }
 
 export class MovableClock implements ApplicationClock {
+  readonly runtime = REAL_RUNTIME;
   readonly #timers = new Set<PendingTimer>();
   #offsetMs = 0;
 

@@ -6,7 +6,7 @@ import type { LockQueues } from '../client/locks/lock-queue.js';
 import type { JobOptions, ScheduledJob } from '../client/locks/options.js';
 import type { Job } from '../client/locks/schedule.js';
 import { onAbort } from '../client/signals.js';
-import type { ApplicationClock } from '../client/timers.js';
+import { type ApplicationClock, REAL_RUNTIME } from '../client/timers.js';
 import type { TransactionWork } from '../client/transactions/run.js';
 import { WorkerTransport } from '../embed/worker-transport.js';
 import type { Generation } from './generation.js';
@@ -20,6 +20,7 @@ export class TestBucket extends BucketHandle {
       wallMs: () => current().clock.wallMs(),
       monotonicMs: () => current().clock.monotonicMs(),
       startTimer: (delayMs, callback) => current().clock.startTimer(delayMs, callback),
+      runtime: REAL_RUNTIME,
     };
     super(new WorkerTransport(name, (...call) => current().call(nodeId, ...call), clock));
     this.#current = current;

@@ -22,6 +22,13 @@ const AMBIENT: readonly (readonly [string, string])[] = [
   ['random bytes', "import { randomBytes } from 'node:crypto';\nexport { randomBytes };"],
 ];
 
+const CLIENT_AMBIENT: readonly [string, string][] = [
+  ['Math.random', 'export const chance = Math.random();'],
+  ['crypto.randomUUID', 'export const id = crypto.randomUUID();'],
+  ['a real timer', "import { startRealTimer } from '../timers.js';\nexport { startRealTimer };"],
+  ['a real delay', "import { abortableDelay } from '../signals.js';\nexport { abortableDelay };"],
+];
+
 const HASH = "import { createHash } from 'node:crypto';\nexport { createHash };";
 
 type Sample = readonly [name: string, folder: string, code: string, rules: readonly unknown[]];
@@ -31,6 +38,16 @@ const SAMPLES: readonly Sample[] = [
     [`refuses ${name}`, 'src/base', code, [expect.stringMatching(/no-restricted-|no-current-date/)]],
     [`allows ${name}`, 'src/env/real', code, []],
   ]),
+  ...['locks', 'queues', 'tables', 'transactions'].flatMap((part) =>
+    CLIENT_AMBIENT.map(
+      ([name, code]): Sample => [
+        `refuses ${name}`,
+        `src/client/${part}`,
+        code,
+        [expect.stringMatching(/no-restricted-/)],
+      ],
+    ),
+  ),
   ['allows hashes', 'src/base', HASH, []],
   ['refuses every module of the platform', 'src/protocol/raft', HASH, ['eslint(no-restricted-imports)']],
   [

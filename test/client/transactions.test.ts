@@ -4,6 +4,7 @@ import { AsyncResource } from 'node:async_hooks';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { z } from 'zod';
 import type { Bucket, Transaction } from '../../src/client/index.js';
+import { startRealTimer } from '../../src/client/timers.js';
 import { ConflictQueue } from '../../src/client/transactions/conflict-queue.js';
 import { type OpenWay, openWay, WAYS } from '../support/bucket-ways.js';
 import { MachineStore } from '../support/nodes/machine-store.js';
@@ -200,7 +201,7 @@ describe.each(WAYS)('a transaction over %s', (way) => {
 });
 
 test('a callback that hangs does not block the queue, and an outage empties it', async () => {
-  const queue = new ConflictQueue();
+  const queue = new ConflictQueue(startRealTimer);
   const [, second, , last] = Array.from({ length: 4 }, () => queue.reserve(['key']));
   await second!.granted;
   second!.release(true);

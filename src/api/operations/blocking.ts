@@ -15,6 +15,7 @@ import type { Request, Route } from '../../replication/request.js';
 import type { RightsGuard } from '../auth/rights-guard.js';
 import type { CollectionCall } from './collection-call.js';
 import { toQuoinError } from './gateway.js';
+import { REAL_WAIT_CLOCK } from './wait-clock.js';
 
 const READY = 1;
 
@@ -48,6 +49,7 @@ export interface ReadinessWait {
 export async function waitUntilReady(
   node: NodeServer,
   { bucket, call, waitMs, signal, guard }: ReadinessWait,
+  clock = REAL_WAIT_CLOCK,
 ): Promise<boolean> {
   const { definition, args } = call;
   const waiting = definition.getBlockingRequest?.(args);
@@ -60,12 +62,12 @@ export async function waitUntilReady(
   const request = { definition, bucket, args, completion: { complete }, ordered: false, session: undefined };
   const running = node.data.wait({ ...request, consistency: 'linearizable' }, new DryRoute(node, waiting));
   const end = (): void => running?.end(NULL_ARRAY);
-  const timer = setTimeout(end, waitMs);
+  const timer = clock.setTimer(waitMs, end);
   signal?.addEventListener('abort', end);
   const stopGuarding = guard?.onRevoked(end);
   const reply = await replied;
   stopGuarding?.();
-  clearTimeout(timer);
+  timer.cancel();
   signal?.removeEventListener('abort', end);
   if (guard !== undefined) await node.data.channels.mapBarrier.wait();
   guard?.check();

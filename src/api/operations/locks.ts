@@ -6,6 +6,7 @@ import type { BucketDescription, RequestId } from '../../keyspace/types.js';
 import type { NodeServer } from '../../node/types.js';
 import type { RightsGuard } from '../auth/rights-guard.js';
 import { submit, unexpectedReply } from './gateway.js';
+import { REAL_WAIT_CLOCK, type WaitClock } from './wait-clock.js';
 import { EventStream } from './watch.js';
 
 /** The polling interval when the queue's changes cannot be watched. */
@@ -43,18 +44,20 @@ interface QueueState extends LockQueueEntry {
   readonly ahead: PrecedingLease | undefined;
 }
 
-function decodeQueueEntry(reply: Reply): QueueState {
+function decodeQueueEntry(reply: Reply, nowMs: number): QueueState {
   const [fencingToken, key, endsInMs] = isArrayReply(reply) ? reply : [];
   if (typeof fencingToken !== 'number') throw unexpectedReply('quoin.lock');
   if (!Buffer.isBuffer(key)) return { fencingToken, isHeld: true, ahead: undefined };
-  const endsAtMs = performance.now() + Number(endsInMs) + LEASE_MARGIN_MS;
+  const endsAtMs = nowMs + Number(endsInMs) + LEASE_MARGIN_MS;
   return { fencingToken, isHeld: false, ahead: { key, endsAtMs } };
 }
 
 export class LockQueue {
   readonly #node: NodeServer;
+  readonly #clock: WaitClock;
 
-  constructor(node: NodeServer) {
+  constructor(node: NodeServer, clock = REAL_WAIT_CLOCK) {
+    this.#clock = clock;
     this.#node = node;
   }
 
@@ -64,11 +67,11 @@ export class LockQueue {
    */
   async take(request: LockRequest, signal: AbortSignal): Promise<LockQueueEntry> {
     const { leaseMs, waitMs, session } = request;
-    const untilMs = performance.now() + waitMs;
+    const untilMs = this.#clock.monotonicMs() + waitMs;
     let entry = await this.#submitLock(request, request.fencingToken, session);
-    while (entry.ahead !== undefined && performance.now() < untilMs && !signal.aborted) {
+    while (entry.ahead !== undefined && this.#clock.monotonicMs() < untilMs && !signal.aborted) {
       // Wake up in time to renew the waiter's own lease.
-      const renewAtMs = performance.now() + leaseMs / 3;
+      const renewAtMs = this.#clock.monotonicMs() + leaseMs / 3;
       await this.#awaitLeaseEnd(request, entry.ahead, Math.min(untilMs, renewAtMs), signal);
       await this.#checkRights(request, entry.fencingToken);
       entry = await this.#submitLock(request, entry.fencingToken, undefined);
@@ -101,7 +104,8 @@ export class LockQueue {
     session: RequestId | undefined,
   ): Promise<QueueState> {
     const args = [toLockKey(name), Buffer.from(String(fencingToken)), Buffer.from(String(leaseMs))];
-    return decodeQueueEntry(await submit({ node: this.#node }, 'quoin.lock', bucket, args, { session }));
+    const reply = await submit({ node: this.#node }, 'quoin.lock', bucket, args, { session });
+    return decodeQueueEntry(reply, this.#clock.monotonicMs());
   }
 
   /** Waits until the lease of the preceding queue entry may have ended. */
@@ -112,12 +116,12 @@ export class LockQueue {
     signal: AbortSignal,
   ): Promise<void> {
     let wakeAtMs = Math.min(untilMs, endsAtMs);
-    const leftMs = (): number => Math.max(0, wakeAtMs - performance.now());
+    const leftMs = (): number => Math.max(0, wakeAtMs - this.#clock.monotonicMs());
     let stream: EventStream | undefined;
     const end = (): void => stream?.close();
     signal.addEventListener('abort', end);
     try {
-      stream = new EventStream(this.#node, { bucket, prefix: key, after: undefined }, guard);
+      stream = new EventStream(this.#node, { bucket, prefix: key, after: undefined }, guard, this.#clock);
       // The first event says that the watch has begun. The lease may have ended before that.
       await stream.next(leftMs());
       if ((await submit({ node: this.#node }, 'quoin.version', bucket, [key])) === 0) return;
@@ -129,7 +133,7 @@ export class LockQueue {
         if (changes.length > 0) wakeAtMs = untilMs;
       }
     } catch {
-      await new Promise((resolve) => setTimeout(resolve, Math.min(POLL_MS, leftMs())));
+      await new Promise<void>((resolve) => this.#clock.setTimer(Math.min(POLL_MS, leftMs()), resolve));
     } finally {
       signal.removeEventListener('abort', end);
       end();

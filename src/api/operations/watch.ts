@@ -6,6 +6,7 @@ import type { MapBarrier } from '../../services/pubsub/map-barrier.js';
 import type { Watch, WatchEvent } from '../../services/watch/watch.js';
 import type { RequiredRight } from '../auth/access-control.js';
 import type { RightsGuard } from '../auth/rights-guard.js';
+import { REAL_WAIT_CLOCK, type WaitClock } from './wait-clock.js';
 
 export interface WatchedKeys {
   readonly bucket: BucketDescription;
@@ -21,6 +22,7 @@ export function listWatchNeeds({ bucket, prefix }: WatchedKeys): readonly Requir
 
 export class EventStream {
   readonly #watch: Watch;
+  readonly #clock: WaitClock;
   readonly #guard: RightsGuard | undefined;
   readonly #mapBarrier: MapBarrier | undefined;
   readonly #stopGuarding: (() => void) | undefined;
@@ -28,7 +30,13 @@ export class EventStream {
   #isClosed = false;
 
   /** `guard` is absent for an embedded node, which has no users. */
-  constructor(node: NodeServer, { bucket, prefix, after }: WatchedKeys, guard?: RightsGuard) {
+  constructor(
+    node: NodeServer,
+    { bucket, prefix, after }: WatchedKeys,
+    guard?: RightsGuard,
+    clock = REAL_WAIT_CLOCK,
+  ) {
+    this.#clock = clock;
     this.#watch = node.data.watch(bucket, prefix, after, () => this.#wake());
     this.#guard = guard;
     this.#mapBarrier = guard && node.data.channels.mapBarrier;
@@ -45,9 +53,9 @@ export class EventStream {
     const events = this.#take();
     if (events.length > 0 || this.#isClosed) return events;
     await new Promise<void>((resolve) => {
-      const timer = setTimeout(resolve, waitMs);
+      const timer = this.#clock.setTimer(waitMs, resolve);
       this.#wake = () => {
-        clearTimeout(timer);
+        timer.cancel();
         resolve();
       };
     });

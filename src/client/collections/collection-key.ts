@@ -120,7 +120,7 @@ export class CollectionKey {
       try {
         if (await this.#bucket.waitUntilReady({ name, args: toBuffers(args) }, leftMs, signal)) return true;
       } catch (error) {
-        await pauseAfter(error, signal);
+        await pauseAfter(error, signal, this.clock.runtime);
       }
     }
   }

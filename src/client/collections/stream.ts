@@ -153,7 +153,7 @@ export class BucketStream<Value, Input> implements StreamHandle<Value, Input> {
         await this.#key.readBulk('XRANGE', [`(${id}`, '+', 'COUNT', String(pageSize)], options),
       );
     } catch (error) {
-      await pauseAfter(error, options.signal);
+      await pauseAfter(error, options.signal, this.#key.clock.runtime);
       return [];
     }
   }

@@ -3,7 +3,7 @@
 import { QuoinError } from '../../base/errors.js';
 import { type Bytes, copyToBuffer } from '../bucket/bucket.js';
 import { quoteKeyText, toKeyText } from '../bucket/key-errors.js';
-import { abortableDelay, onAbort, unlessAborted } from '../signals.js';
+import { onAbort, sleepOn, unlessAborted } from '../signals.js';
 import { isTransientError, Lease } from './lease.js';
 import type { LockQueues, LockTicket } from './lock-queue.js';
 import {
@@ -87,7 +87,7 @@ class LockWaiter {
     } catch (error) {
       if (isLoss(error)) return undefined;
       if (signal.aborted || !isTransientError(error)) throw error;
-      await abortableDelay(PAUSE_MS, signal);
+      await sleepOn(this.#queues.clock.runtime, PAUSE_MS, signal);
       return { token: fencingToken, isHeld: false };
     }
   }
@@ -190,7 +190,7 @@ export async function elect<Result>(
       lease = await new LockWaiter(queues, own, choice).acquire();
     } catch (error) {
       if (signal.aborted || !isTransientError(error)) throw error;
-      await abortableDelay(PAUSE_MS, signal);
+      await sleepOn(queues.clock.runtime, PAUSE_MS, signal);
       continue;
     }
     try {

@@ -13,7 +13,7 @@ import type { Bucket, Bytes } from '../bucket/bucket.js';
 import { LAST_RUN_SUFFIX } from '../bucket/derived-keys.js';
 import { quoteKeyText } from '../bucket/key-errors.js';
 import { KnownOptions, warn } from '../known-options.js';
-import { abortableDelay, linkSignals } from '../signals.js';
+import { linkSignals, sleepOn } from '../signals.js';
 import { CronTimes } from './cron-times.js';
 import { LastRun } from './last-run.js';
 import { isTransientError } from './lease.js';
@@ -122,15 +122,14 @@ export class Schedule implements ScheduledJob {
           this.#report(error);
           return;
         }
-        await abortableDelay(RETRY_MS, signal, this.#locks.clock.startTimer);
+        await sleepOn(this.#locks.clock, RETRY_MS, signal);
       }
     }
   }
 
   async #waitUntil(timeMs: number): Promise<void> {
-    const { startTimer } = this.#locks.clock;
     while (this.#nowMs < timeMs && !this.#signal.aborted)
-      await abortableDelay(Math.min(timeMs - this.#nowMs, MAX_BACKOFF_MS), this.#signal, startTimer);
+      await sleepOn(this.#locks.clock, Math.min(timeMs - this.#nowMs, MAX_BACKOFF_MS), this.#signal);
   }
 
   get #nowMs(): number {

@@ -114,7 +114,7 @@ export class JobStore {
   schedule(buffer: TransactionBuffer, id: string, { raw, attempts }: JobContent, delayMs: number): void {
     invariant(delayMs >= 0, 'a delay is not negative');
     if (delayMs === 0) {
-      const ticket = crypto.randomUUID();
+      const ticket = this.bucket.clock.runtime.createUniqueId();
       this.#save(buffer, id, { raw, attempts, state: 'ready', ticket });
       buffer.addCommand(this.toKey('ready'), 'XADD', ['*', 'id', id, 'ticket', ticket]);
       return;

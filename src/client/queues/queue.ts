@@ -97,7 +97,7 @@ export class BucketQueue<Input, Value> implements JobQueue<Input, Value> {
   ): (buffer: TransactionBuffer) => Promise<string | undefined> {
     const delayMs = parseJobDelay(options);
     const givenId = options?.id;
-    const id = givenId === undefined ? crypto.randomUUID() : checkJobId(givenId);
+    const id = givenId === undefined ? this.#jobs.bucket.clock.runtime.createUniqueId() : checkJobId(givenId);
     const key = this.#jobs.toKey(`job:${id}`);
     const encoding = (async () => await this.#format.encode(key, value))();
     encoding.catch(() => undefined);

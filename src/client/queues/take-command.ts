@@ -17,7 +17,6 @@ import {
   decodeTextReply,
 } from '../collections/command.js';
 import { isTransientError } from '../locks/lease.js';
-import { defer } from '../timers.js';
 import type { JobAttempt, JobDelivery, JobStore } from './job-store.js';
 
 /** A cluster that is being updated is tried again after this long. */
@@ -62,7 +61,8 @@ export class TakeJobsCommand {
   complete(attempt: JobAttempt): Promise<boolean> {
     if (!this.#isAvailable) return Promise.resolve(false);
     return new Promise((resolve, reject) => {
-      if (this.#completions.push({ attempt, resolve, reject }) === 1) defer(() => this.#flush());
+      if (this.#completions.push({ attempt, resolve, reject }) === 1)
+        this.#jobs.bucket.clock.runtime.defer(() => this.#flush());
     });
   }
 

@@ -16,8 +16,8 @@ import { hasErrorCode } from '../bucket/key-errors.js';
 import { CollectionKey } from '../collections/collection-key.js';
 import { isTransientError } from '../locks/lease.js';
 import { RENEWALS_PER_LEASE, startRenewals } from '../locks/renewals.js';
-import { abortableDelay, onAbort, unlessAborted } from '../signals.js';
-import { type ApplicationClock, type StartTimer, startRealTimer } from '../timers.js';
+import { onAbort, sleepOn, unlessAborted } from '../signals.js';
+import type { ApplicationClock, StartTimer } from '../timers.js';
 import { JobDeliveries } from './deliveries.js';
 import { JobExecution, type JobHandling } from './execution.js';
 import type { JobDelivery, JobStore } from './job-store.js';
@@ -100,7 +100,7 @@ export class JobWorker<Value> implements QueueWorker {
     this.#halt();
     for (let left = Number.POSITIVE_INFINITY; this.#running.size < left; ) {
       left = this.#running.size;
-      if (await endsWithin(drained, RELEASE_WAIT_MS, startRealTimer)) return;
+      if (await endsWithin(drained, RELEASE_WAIT_MS, this.#clock.runtime.startTimer)) return;
     }
   }
 
@@ -138,7 +138,7 @@ export class JobWorker<Value> implements QueueWorker {
       try {
         await step(signal);
       } catch (error) {
-        if (!signal.aborted) await abortableDelay(this.#handleError(error), signal);
+        if (!signal.aborted) await sleepOn(this.#clock.runtime, this.#handleError(error), signal);
       }
     }
   }
@@ -243,12 +243,13 @@ export class JobWorker<Value> implements QueueWorker {
       this.#clock.monotonicMs() + waitMs,
       signal,
     );
-    await abortableDelay(Math.random() * PROMOTION_JITTER_MS, signal);
+    const { runtime } = this.#clock;
+    await sleepOn(runtime, runtime.random() * PROMOTION_JITTER_MS, signal);
   }
 
   /** The renewals do not wait for these reads, which may be as slow as writes. */
   async #waitAndVerify(signal: AbortSignal): Promise<void> {
-    await abortableDelay(this.#jobs.policy.leaseMs / RENEWALS_PER_LEASE, signal, this.#clock.startTimer);
+    await sleepOn(this.#clock, this.#jobs.policy.leaseMs / RENEWALS_PER_LEASE, signal);
     signal.throwIfAborted();
     await Promise.all([...this.#running.values()].map((execution) => execution.verify()));
   }

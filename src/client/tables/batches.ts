@@ -3,7 +3,6 @@ import { QuoinError } from '../../base/errors.js';
 import type { ChangeOptions } from '../bucket/inputs.js';
 import { hasErrorCode } from '../bucket/key-errors.js';
 import { toCheckedArray } from '../collections/command-arguments.js';
-import { defer } from '../timers.js';
 import { transactOnBuffer } from '../transactions/structures.js';
 import type { TransactionEntry } from '../transactions/types.js';
 import { groupIntoBatches } from './reader.js';
@@ -70,7 +69,10 @@ export async function walkRows<Result>(
 }
 
 /** Rejects with WRONG_ARGUMENTS, and names the position of the row. */
-export async function encodeRows({ format }: TableParts, inputs: Iterable<unknown>): Promise<EncodedRow[]> {
+export async function encodeRows(
+  { bucket, format }: TableParts,
+  inputs: Iterable<unknown>,
+): Promise<EncodedRow[]> {
   const pending = toCheckedArray(inputs);
   const rows: EncodedRow[] = [];
   const encode = (input: unknown, offset: number): Promise<EncodedRow> =>
@@ -80,7 +82,7 @@ export async function encodeRows({ format }: TableParts, inputs: Iterable<unknow
       throw new QuoinError(code, `rows[${rows.length + offset}]: ${message}`, { cause: error, remedy });
     });
   while (rows.length < pending.length) {
-    if (rows.length > 0) await new Promise<void>(defer);
+    if (rows.length > 0) await new Promise<void>(bucket.clock.runtime.defer);
     rows.push(
       ...(await Promise.all(pending.slice(rows.length, rows.length + CONCURRENT_ENCODINGS).map(encode))),
     );

@@ -151,7 +151,7 @@ export class BucketTable<Shape extends TableShape> extends TableRows<Shape> impl
     };
     const source = new BucketRowSource(bucket);
     const write = createWriteRunner(parts);
-    super(parts, source, write, new UpdateQueue(write));
+    super(parts, source, write, new UpdateQueue(write, bucket.clock.runtime.startTimer));
     this.name = name;
     this.bucketName = bucket.name;
     this.#schema = schema;

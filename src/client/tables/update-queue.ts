@@ -15,7 +15,7 @@ import type { ChangeOptions } from '../bucket/inputs.js';
 import { hasErrorCode } from '../bucket/key-errors.js';
 import { isTransientError } from '../locks/lease.js';
 import { builtinModule } from '../platform.js';
-import { startRealTimer } from '../timers.js';
+import type { StartTimer } from '../timers.js';
 import { hasEnclosingRun } from '../transactions/outer-writes.js';
 import type { RunTableWrite, TableWriter } from './writer.js';
 
@@ -64,10 +64,12 @@ async function runUpdates(
 
 export class UpdateQueue {
   readonly #write: RunTableWrite;
+  readonly #startTimer: StartTimer;
   /** The calls that wait behind each leader, by their signal, and by their fencing token and row. */
   readonly #queues = new WeakMap<object, Map<string, WaitingUpdate[]>>();
 
-  constructor(write: RunTableWrite) {
+  constructor(write: RunTableWrite, startTimer: StartTimer) {
+    this.#startTimer = startTimer;
     this.#write = write;
   }
 
@@ -120,7 +122,7 @@ export class UpdateQueue {
       followers = waiting.slice(0, Math.floor(MAX_FOLLOWERS / 2 ** conflicts));
       // An asynchronous schema may hang. The group then rolls back, so that it holds up others no longer than a transaction does.
       return await new Promise((resolve, reject) => {
-        const cancelTimer = startRealTimer(LIMITS.maxReservationMs, () => {
+        const cancelTimer = this.#startTimer(LIMITS.maxReservationMs, () => {
           stall = new Error('the updates of a group take too long');
           reject(stall);
         });

@@ -19,7 +19,6 @@ import { hasErrorCode, quoteKeyText, toKeyText } from '../bucket/key-errors.js';
 import type { CommandArg } from '../collections/collection-key.js';
 import type { CollectionCommand } from '../collections/command.js';
 import { looksLikeSummary } from '../json/summaries.js';
-import { defer } from '../timers.js';
 import { KeyReadAhead } from './read-ahead.js';
 import { fetchKeyVersion, replyAsEmpty, type TransactionSource } from './source.js';
 import { isReadingStep, isWritingStep, type TransactionStep } from './step.js';
@@ -290,7 +289,7 @@ export class TransactionBuffer {
     for (const { lastCall } of this.#keys.values()) if (lastCall !== RESOLVED) await lastCall;
     if (this.#calls.size > 0) await Promise.allSettled(this.#calls);
     // A function that was called without `await` continues once its read is answered. It must fail before the commit.
-    await new Promise<void>(defer);
+    await new Promise<void>(this.source.clock.runtime.defer);
     if (this.#failures.length > 0) throw this.#failures[0];
   }
 

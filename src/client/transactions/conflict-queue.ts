@@ -5,7 +5,7 @@
  * Invariant: a reservation joins the queues of all its keys at once and waits only for earlier ones, so there is no deadlock.
  */
 import { LIMITS } from '../../base/limits.js';
-import { startRealTimer } from '../timers.js';
+import type { StartTimer } from '../timers.js';
 
 export interface KeyReservation {
   /** Resolves when all earlier reservations of the keys have ended. */
@@ -19,7 +19,7 @@ export interface KeyReservation {
 const GRANTED = Promise.resolve();
 
 /** Nearly every commit takes this path, which needs only one promise. */
-function startUncontended(onEnd: () => void): KeyReservation {
+function startUncontended(startTimer: StartTimer, onEnd: () => void): KeyReservation {
   let end: ((isOutage: boolean) => void) | undefined;
   const ended = new Promise<boolean>((resolve) => {
     end = resolve;
@@ -31,20 +31,24 @@ function startUncontended(onEnd: () => void): KeyReservation {
     cancelTimer();
     onEnd();
   };
-  const cancelTimer = startRealTimer(LIMITS.maxReservationMs, release);
+  const cancelTimer = startTimer(LIMITS.maxReservationMs, release);
   return { granted: GRANTED, ended, release };
 }
 
 /** `earlier` are the ends of the reservations that this one waits for. */
-export function startReservation(earlier: readonly Promise<boolean>[], onEnd: () => void): KeyReservation {
-  if (earlier.length === 0) return startUncontended(onEnd);
+export function startReservation(
+  earlier: readonly Promise<boolean>[],
+  startTimer: StartTimer,
+  onEnd: () => void,
+): KeyReservation {
+  if (earlier.length === 0) return startUncontended(startTimer, onEnd);
   const granted = Promise.all(new Set(earlier));
   let release: KeyReservation['release'] = () => {};
   const released = new Promise<boolean>((resolve) => {
     release = (isOutage = false) => resolve(isOutage);
   });
   const ended = granted.then(async (outages) => {
-    const cancelTimer = startRealTimer(LIMITS.maxReservationMs, release);
+    const cancelTimer = startTimer(LIMITS.maxReservationMs, release);
     const isOutage = outages.includes(true) || (await released);
     cancelTimer();
     onEnd();
@@ -56,6 +60,11 @@ export function startReservation(earlier: readonly Promise<boolean>[], onEnd: ()
 export class ConflictQueue {
   /** The end of each key's latest reservation. It resolves to whether there is an outage. */
   readonly #tails = new Map<string, Promise<boolean>>();
+  readonly #startTimer: StartTimer;
+
+  constructor(startTimer: StartTimer) {
+    this.#startTimer = startTimer;
+  }
 
   isReserved(keys: readonly string[]): boolean {
     return keys.some((key) => this.#tails.has(key));
@@ -63,7 +72,7 @@ export class ConflictQueue {
 
   reserve(keys: readonly string[]): KeyReservation {
     const earlier = keys.map((key) => this.#tails.get(key)).filter((tail) => tail !== undefined);
-    const reservation: KeyReservation = startReservation(earlier, () => {
+    const reservation: KeyReservation = startReservation(earlier, this.#startTimer, () => {
       for (const key of keys) if (this.#tails.get(key) === reservation.ended) this.#tails.delete(key);
     });
     for (const key of keys) this.#tails.set(key, reservation.ended);

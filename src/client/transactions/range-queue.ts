@@ -6,6 +6,7 @@
  */
 import { isInRange, type KeyRange } from '../../base/key-range.js';
 import { LIMITS } from '../../base/limits.js';
+import type { StartTimer } from '../timers.js';
 import { type KeyReservation, startReservation } from './conflict-queue.js';
 
 interface RangeAccess {
@@ -35,6 +36,11 @@ export class RangeQueue {
   /** Both maps hold the end of each reservation. */
   readonly #readers = new Map<RangeAccess, Promise<boolean>>();
   readonly #writers = new Map<RangeAccess, Promise<boolean>>();
+  readonly #startTimer: StartTimer;
+
+  constructor(startTimer: StartTimer) {
+    this.#startTimer = startTimer;
+  }
 
   reserve(bucketName: string, ranges: readonly KeyRange[], writes: readonly Buffer[]): KeyReservation {
     const access = { bucketName, ranges, writes };
@@ -43,7 +49,7 @@ export class RangeQueue {
     for (const [reader, ended] of this.#readers) if (writesInto(access, reader)) earlier.push(ended);
     if (isReader)
       for (const [writer, ended] of this.#writers) if (writesInto(writer, access)) earlier.push(ended);
-    const reservation = startReservation(earlier, () => {
+    const reservation = startReservation(earlier, this.#startTimer, () => {
       this.#readers.delete(access);
       this.#writers.delete(access);
     });

@@ -5,10 +5,11 @@
  */
 import { LIMITS } from '../../base/limits.js';
 import type { Entry } from '../bucket/bucket.js';
+import { defineProcessState } from '../timers.js';
 import type { TransactionSource } from './source.js';
 
 /** The count covers all transactions, so that their guesses cannot fill a client's queue of calls. */
-let fetchesInFlight = 0;
+const getFetches = defineProcessState(() => ({ inFlight: 0 }));
 
 export class KeyReadAhead {
   readonly #source: TransactionSource;
@@ -22,11 +23,12 @@ export class KeyReadAhead {
 
   start(key: Buffer, fetchEntry?: () => Promise<Entry | undefined>): void {
     const name = key.toString('latin1');
-    if (fetchesInFlight >= LIMITS.maxReadsAhead || this.#fetched.has(name)) return;
+    const fetches = getFetches(this.#source.clock.runtime);
+    if (fetches.inFlight >= LIMITS.maxReadsAhead || this.#fetched.has(name)) return;
     const fetching = fetchEntry?.() ?? this.#source.getEntry(key, { signal: this.#signal });
     this.#fetched.set(name, fetching);
-    fetchesInFlight++;
-    void fetching.catch(() => this.#fetched.delete(name)).then(() => fetchesInFlight--);
+    fetches.inFlight++;
+    void fetching.catch(() => this.#fetched.delete(name)).then(() => fetches.inFlight--);
   }
 
   /** Removes the fetch of a key, and returns it if there was one. */

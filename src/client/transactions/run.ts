@@ -12,7 +12,8 @@ import type { ChangeOptions } from '../bucket/bucket.js';
 import { hasErrorCode, quoteKeyText, toKeyText } from '../bucket/key-errors.js';
 import { NEVER } from '../collections/waiting.js';
 import { isTransientError } from '../locks/lease.js';
-import { abortableDelay, unlessAborted } from '../signals.js';
+import { sleepOn, unlessAborted } from '../signals.js';
+import { defineProcessState } from '../timers.js';
 import { TransactionBuffer } from './buffer.js';
 import { ConflictQueue, type KeyReservation } from './conflict-queue.js';
 import { createTransactionHandle } from './handle.js';
@@ -28,11 +29,14 @@ const MAX_SELF_CONFLICTS = 3;
 const MAX_BACKOFF_MS = 100;
 const MAX_NAMED_KEYS = 3;
 const CONFLICT = Symbol('conflict');
+
 /** All clients and nodes of a process share the queues, since they usually reach the same cluster. */
-const QUEUE = new ConflictQueue();
-const RANGE_QUEUE = new RangeQueue();
-/** Tracking has a cost, so a process tracks only this many first runs, which shows a mistake in development, and all reruns. */
-let firstRunsToTrack = 100;
+const getProcessState = defineProcessState(({ startTimer }) => ({
+  keyQueue: new ConflictQueue(startTimer),
+  rangeQueue: new RangeQueue(startTimer),
+  /** Tracking has a cost, so a process tracks only this many first runs, which shows a mistake in development, and all reruns. */
+  firstRunsToTrack: 100,
+}));
 
 export type TransactionWork<Result> = (tx: Transaction) => Result | Promise<Result>;
 
@@ -70,6 +74,7 @@ class TransactionRunner<Result> {
   readonly #work: TransactionWork<Result>;
   readonly #options: ChangeOptions;
   readonly #signal: AbortSignal;
+  readonly #process: ReturnType<typeof getProcessState>;
   /** The keys that the latest run has read. */
   #reads: readonly TransactionStep[] = [];
   /** The ranges that the latest run has asked for, and the keys that it has written. A rerun likely does the same. */
@@ -85,6 +90,7 @@ class TransactionRunner<Result> {
     this.#work = work;
     this.#options = options;
     this.#signal = options.signal ?? NEVER;
+    this.#process = getProcessState(bucket.clock.runtime);
   }
 
   async run(): Promise<Result> {
@@ -120,10 +126,11 @@ class TransactionRunner<Result> {
   }
 
   async #waitForKeys(conflicts: number): Promise<void> {
+    const { runtime } = this.#bucket.clock;
     // A conflict despite a reservation comes from another process. A random pause keeps the two from colliding again.
     if (conflicts > 1)
-      await abortableDelay(Math.min(MAX_BACKOFF_MS, 2 ** conflicts) * Math.random(), this.#signal);
-    this.#reservation = QUEUE.reserve(this.#toQueueKeys(this.#reads));
+      await sleepOn(runtime, Math.min(MAX_BACKOFF_MS, 2 ** conflicts) * runtime.random(), this.#signal);
+    this.#reservation = this.#process.keyQueue.reserve(this.#toQueueKeys(this.#reads));
     await this.#unlessAborted(this.#reservation.granted);
     if (this.#ranges.length > 0) await this.#reserveRanges(this.#ranges);
   }
@@ -133,7 +140,7 @@ class TransactionRunner<Result> {
     invariant(this.#rangeReservation === undefined, 'a run reserves ranges once');
     // A nested transaction must not queue behind the run that waits for it.
     if (hasEnclosingRun()) return;
-    this.#rangeReservation = RANGE_QUEUE.reserve(this.#bucket.name, ranges, this.#writes);
+    this.#rangeReservation = this.#process.rangeQueue.reserve(this.#bucket.name, ranges, this.#writes);
     await this.#unlessAborted(this.#rangeReservation.granted);
   }
 
@@ -145,7 +152,7 @@ class TransactionRunner<Result> {
     this.#signal.throwIfAborted();
     const { signal } = this.#options;
     const buffer = new TransactionBuffer(this.#bucket, signal, isFirstRun);
-    const isTracked = !isFirstRun || firstRunsToTrack-- > 0;
+    const isTracked = !isFirstRun || this.#process.firstRunsToTrack-- > 0;
     this.#tracked = isTracked ? new TrackedRun(this.#bucket, buffer) : undefined;
     let result: Result;
     try {
@@ -210,8 +217,8 @@ class TransactionRunner<Result> {
     if (this.#reservation === undefined) {
       // A first run must not invalidate the reads of transactions that are already queued.
       const modified = this.#toQueueKeys(this.#reads.filter(isWritingStep));
-      if (QUEUE.isReserved(modified)) return false;
-      if (modified.length > 0) this.#reservation = QUEUE.reserve(modified);
+      if (this.#process.keyQueue.isReserved(modified)) return false;
+      if (modified.length > 0) this.#reservation = this.#process.keyQueue.reserve(modified);
     }
     if (this.#rangeReservation === undefined && this.#writes.length > 0) await this.#reserveRanges([]);
     try {

@@ -7,6 +7,7 @@ import { toKeyRange } from '../../../src/base/key-range.js';
 import { HIGHEST_LEVEL } from '../../../src/base/levels.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import type { Bucket } from '../../../src/client/index.js';
+import { startRealTimer } from '../../../src/client/timers.js';
 import { RangeQueue } from '../../../src/client/transactions/range-queue.js';
 import { beforeEachWithBucket, collect } from './setup.js';
 
@@ -115,7 +116,7 @@ test.each([
 );
 
 test('a reader that hangs holds up only writes into its range, and not forever', async () => {
-  const queue = new RangeQueue();
+  const queue = new RangeQueue(startRealTimer);
   queue.reserve('shop', [toKeyRange({ prefix: Buffer.from('b') })], []);
   const order: string[] = [];
   await Promise.all(
