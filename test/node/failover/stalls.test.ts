@@ -325,3 +325,32 @@ test('a Mencius member does not propose the write that it had collected when it 
   await world.pass(HANG_MS);
   expect(await world.run(nodes[other]!, ['get', 'k'])).toBe('new');
 });
+
+test('a write that has hung with its leader is not sent again when that leader has a later term', async () => {
+  const { world, nodes, leader, pause, connect, finish } = await open({}, 5);
+  const { groups, slotOwners, buckets: described } = nodes[0]!.status.map()!;
+  const { members } = groups.find(({ id }) => id === slotOwners[described[0]!.slot!])!;
+  const outsider = nodes.findIndex(({ id }) => !members.includes(id));
+  const others = [...nodes.keys()].filter((machine) => machine !== leader && machine !== outsider);
+  const { data } = nodes[others[0]!]!;
+  const findLeader = (): number =>
+    nodes.findIndex(({ id }) => id === data.locate(described[0]!.slot!, data.bucketByName('default')).leader);
+  const client = await connect(outsider);
+  world.separate([leader, outsider], others);
+  pause(2 * HANG_MS, leader, outsider);
+  client.send('SET k old');
+  client.moveTo(others[0]!, false);
+  client.send('SET k new');
+  const hungUntilMs = world.scheduler.nowMs + 2 * HANG_MS;
+  await finish(client);
+
+  // The deposed leader confirms that it has hung too, and receives the write.
+  await world.pass(hungUntilMs + 50 - world.scheduler.nowMs);
+  // Long work is no absence, and hides the successor's term from the node.
+  world.machines[outsider]!.process!.workFor(2 * HANG_MS);
+  world.fabric.healAll();
+  world.separate([outsider], others);
+  await world.until('the former leader leads again', () => findLeader() === leader, 2 * HANG_MS);
+  await world.pass(LONG_MS);
+  expect(await world.run(nodes[leader]!, ['get', 'k'])).toBe('new');
+});
