@@ -173,6 +173,34 @@ describe('clients that wait', () => {
     }
   });
 
+  test('are woken although a request to leave the queue arrives after they have joined it again', async () => {
+    const scene = await Scene.start();
+    const { world, nodes, leader } = scene;
+    const [follower] = scene.followers;
+    const clients = await scene.block([follower]);
+    const delayed: (() => void)[] = [];
+    const restore = patchMethod(
+      Waits.prototype,
+      'send',
+      (original) =>
+        function (this: Waits, owner, request) {
+          if (request.kind === 'leave') delayed.push(() => original.call(this, owner, request));
+          else original.call(this, owner, request);
+        },
+    );
+    onTestFinished(restore);
+    const machine = nodes.indexOf(follower);
+    world.separate([machine], [(machine + 1) % 3, (machine + 2) % 3]);
+    await world.until('the follower has given up its leader', () => delayed.length > 0);
+    world.fabric.healAll();
+    await world.until('it knows the leader again', () => follower.data.locate(SLOT).leader === leader.id);
+    await world.pass(10 * PROMPT_MS);
+    for (const send of delayed) send();
+    await world.pass(PROMPT_MS);
+    await world.run(leader, ['RPUSH', KEY, 'a']);
+    expect(await scene.replies(clients)).toEqual(popped('a'));
+  });
+
   test('follow their slot to another group', async () => {
     const scene = await Scene.start();
     const { world, nodes } = scene;

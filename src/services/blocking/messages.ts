@@ -1,6 +1,6 @@
 /**
- * The messages between the node of a blocked client and the leader that owns its wait queue. Any of them may be lost or
- * duplicated. `number` identifies a wait within its node's process.
+ * The messages between the node of a blocked client and the leader that owns its wait queue. Any of them may be lost,
+ * duplicated or overtaken. `number` identifies a wait within its node's process, for as long as it stays with one leader.
  */
 import { buffer, type Codec, flag, listOf, variants, varint } from '../../base/encoding/codec.js';
 

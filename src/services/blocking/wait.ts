@@ -5,7 +5,8 @@
  * Invariants:
  * - at most one attempt is in flight, and none begins after `end`;
  * - elements that an attempt has taken are always returned to the client, even if the wait was ended meanwhile;
- * - the request is completed once.
+ * - the request is completed once;
+ * - a number that has left a queue joins none again, because the request to leave may arrive after a later one to join.
  */
 
 import type { CommandDefinition, Demand, Waiting } from '../../commands/definition.js';
@@ -45,11 +46,13 @@ interface WaitOwner {
   findOwner(wait: Wait): QueueOwner | undefined;
   send(owner: QueueOwner, request: WaitRequest): void;
   countWoken(wait: Wait, change: 1 | -1): void;
+  /** Returns a new number for the wait, and forgets its present one. */
+  renumber(wait: Wait): number;
   forget(wait: Wait): void;
 }
 
 export class Wait implements RunningWait {
-  readonly number: number;
+  number: number;
   readonly request: Request;
   readonly slot: number;
   isBlocked = false;
@@ -115,7 +118,10 @@ export class Wait implements RunningWait {
   #join(): void {
     const waits = this.#waits;
     const owner = waits.findOwner(this);
-    if (!this.isOwnedBy(owner)) this.#leave();
+    if (this.#owner !== undefined && !this.isOwnedBy(owner)) {
+      this.#leave();
+      this.number = waits.renumber(this);
+    }
     this.#owner = owner;
     this.#nextJoinMs = waits.host.clock.monotonicMs() + RETRY_MS;
     if (owner === undefined) {

@@ -37,8 +37,9 @@ export class Waits implements MessageReceiver, IterationParticipant {
   readonly messageKinds = [MESSAGE.waitRequest, MESSAGE.waitNotice];
   readonly host: WaitsHost;
   readonly #owner: WaitQueueOwner;
-  /** By number, in the order in which they began. A new leader gets them in this order. */
-  readonly #waits = new Map<number, Wait>();
+  /** A new leader gets the waits in this order, in which they began. */
+  readonly #waits = new Set<Wait>();
+  readonly #byNumber = new Map<number, Wait>();
   /** Number of woken commands in flight, by bucket and slot. */
   readonly #woken = new Map<number, number>();
   #lastNumber = 0;
@@ -68,7 +69,8 @@ export class Waits implements MessageReceiver, IterationParticipant {
       completion.complete(TOO_MANY);
     else {
       const wait = new Wait(this, route, ++this.#lastNumber, request, slot, waiting);
-      this.#waits.set(wait.number, wait);
+      this.#waits.add(wait);
+      this.#byNumber.set(wait.number, wait);
       this.#sizeBytes += estimateBytes(request);
       wait.start();
       return wait;
@@ -76,9 +78,16 @@ export class Waits implements MessageReceiver, IterationParticipant {
     return undefined;
   }
 
-  forget({ number, request }: Wait): void {
-    this.#waits.delete(number);
-    this.#sizeBytes -= estimateBytes(request);
+  renumber(wait: Wait): number {
+    this.#byNumber.delete(wait.number);
+    this.#byNumber.set(++this.#lastNumber, wait);
+    return this.#lastNumber;
+  }
+
+  forget(wait: Wait): void {
+    this.#waits.delete(wait);
+    this.#byNumber.delete(wait.number);
+    this.#sizeBytes -= estimateBytes(wait.request);
   }
 
   /** Returns the leader that owns the wait's queue, or undefined if no leader is known. */
@@ -128,7 +137,7 @@ export class Waits implements MessageReceiver, IterationParticipant {
   }
 
   #notice(from: QueueOwner, notice: WaitNotice): void {
-    const wait = this.#waits.get(notice.number);
+    const wait = this.#byNumber.get(notice.number);
     if (wait?.isOwnedBy(from) === true) wait.notice(notice);
     else this.send(from, { kind: 'leave', number: notice.number });
   }
@@ -155,17 +164,17 @@ export class Waits implements MessageReceiver, IterationParticipant {
 
   /** Called with each newer map, in which slots may have other owners. */
   follow(): void {
-    for (const wait of this.#waits.values())
+    for (const wait of this.#waits)
       if (!this.host.known.bucketsById.has(wait.request.bucket.id)) wait.end(DROPPED);
     this.#follow();
   }
 
   #follow(electedLog?: number): void {
     const nowMs = this.host.clock.monotonicMs();
-    for (const wait of this.#waits.values()) wait.follow(nowMs, electedLog);
+    for (const wait of this.#waits) wait.follow(nowMs, electedLog);
   }
 
   stop(): void {
-    for (const wait of this.#waits.values()) wait.end(STOPPING);
+    for (const wait of this.#waits) wait.end(STOPPING);
   }
 }
