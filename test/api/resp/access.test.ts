@@ -2,6 +2,7 @@
 import { afterAll, describe, expect, it } from 'vitest';
 import type { UserDescription } from '../../../src/access/user.js';
 import { ConnectionLimiter } from '../../../src/api/connection-limiter.js';
+import { LIMITS } from '../../../src/base/limits.js';
 import { FakeNode } from '../../support/fakes/fake-node.js';
 import { RespError, type RespSocket } from '../../support/resp-socket.js';
 import { ADMINISTRATOR, CLOSED_DEFAULT, useCheapHashes, userWith } from '../../support/users.js';
@@ -81,8 +82,10 @@ describe('logging in', () => {
       ['HELLO', '3'],
       ['AUTH', 'anything'],
       ['AUTH', 'admin', 'root of all'],
+      ['DEL', ...Array.from({ length: LIMITS.maxUnauthenticatedArguments }, String)],
+      ['SET', 'a', 'x'.repeat(LIMITS.maxUnauthenticatedBytes + 1)],
     ])
-      expect(await client.command(...words), words.join(' ')).toEqual(USERS_UNKNOWN);
+      expect(await client.command(...words), words[0]).toEqual(USERS_UNKNOWN);
     // The cluster turns out to have no users.
     node.phase = { phase: 'serving', reason: '' };
     expect(await other.command('CONFIG', 'SET', 'timeout', '0')).toBe('OK');

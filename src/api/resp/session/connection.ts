@@ -243,6 +243,8 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pau
   #readNext(): boolean {
     const parser = this.#parser;
     parser.isTrusted = this.session.authenticated;
+    if (!parser.isTrusted)
+      parser.untrustedRejection = this.#server.access.isWaiting ? this.#server.usersUnknown : undefined;
     const outcome = this.#input.next();
     if (outcome === INCOMPLETE) return false;
     if (outcome === COMMAND) {

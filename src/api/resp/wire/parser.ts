@@ -101,6 +101,8 @@ export class RequestParser {
   error: ErrorReply | undefined;
   /** False until the client has logged in. Until then it may send only as much as a login needs. */
   isTrusted = true;
+  /** If set, a larger request is skipped with this error and is no protocol error, because its client may not need a login. */
+  untrustedRejection: ErrorReply | undefined;
   maxUntrustedArguments: number = LIMITS.maxUnauthenticatedArguments;
 
   constructor(limits: ParserLimits = LIMITS, budget?: InputBudget) {
@@ -145,14 +147,15 @@ export class RequestParser {
           return this.#fail('invalid multibulk length');
         }
         if (count > this.#limits.maxArguments) return this.#fail('invalid multibulk length');
-        if (!this.isTrusted && count > this.maxUntrustedArguments)
+        const isTooLong = !this.isTrusted && count > this.maxUntrustedArguments;
+        if (isTooLong && this.untrustedRejection === undefined)
           return this.#fail('unauthenticated multibulk length');
         if (count === 0) continue;
         this.#inRequest = true;
         this.#argsLeft = count;
         this.#expectsName = true;
         this.#bulkLength = -1;
-        this.#rejection = undefined;
+        this.#rejection = isTooLong ? this.untrustedRejection : undefined;
         this.args = [];
         this.requestBytes = 0;
       }
@@ -200,8 +203,10 @@ export class RequestParser {
           return this.#fail('invalid bulk length');
         }
         if (length > MAX_BULK_BYTES) return this.#fail('invalid bulk length');
-        if (!this.isTrusted && length > LIMITS.maxUnauthenticatedBytes)
-          return this.#fail('unauthenticated bulk length');
+        if (!this.isTrusted && length > LIMITS.maxUnauthenticatedBytes) {
+          this.#rejection ??= this.untrustedRejection;
+          if (this.#rejection === undefined) return this.#fail('unauthenticated bulk length');
+        }
         this.requestBytes += length;
         if (length > this.#limits.maxValueBytes || this.requestBytes > this.#limits.maxRequestBytes) {
           this.#refuse(length);
