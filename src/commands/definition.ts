@@ -205,6 +205,8 @@ export interface CommandDefinition {
   readonly complexity?: string;
   /** True: reading a key with this command does not count as a use. */
   readonly peeks?: boolean;
+  /** True: the reply is the number of removed keys that existed. */
+  readonly countsRemovals?: boolean;
   /** Whether the command is hidden from clients: HTTP, embedding and the node itself use it. Derived: it has no `since`. */
   readonly internal: boolean;
   /**
@@ -311,6 +313,7 @@ const ALL_FIELDS: object = {
   syntax: undefined,
   complexity: undefined,
   peeks: undefined,
+  countsRemovals: undefined,
   internal: undefined,
   valueAfterKey: undefined,
   mayGrow: undefined,

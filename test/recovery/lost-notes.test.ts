@@ -227,6 +227,23 @@ test.each([4, 5])(
   },
 );
 
+test.each([1, 3])(
+  'deleting a key in doubt on %i nodes ends the doubt, and does not count the key',
+  async (count) => {
+    const scene = await new Scene('together', count).fill();
+    const numbers = [...scene.world.nodes.keys()];
+    for (const number of numbers) scene.damage(number);
+    await scene.start(...numbers);
+    await scene.world.pass(count === 1 ? 0 : 10_000);
+    expect(await scene.run('get token')).toEqual(DAMAGED);
+    const deletions = ['del token', 'unlink destroyed', 'quoin.delete other any', 'del never kept'];
+    const replies = [];
+    for (const command of deletions) replies.push(await scene.run(command));
+    expect(replies).toEqual([0, 0, 0, 1]);
+    expect(await scene.run('mget token destroyed other never kept')).toEqual([null, null, null, null, null]);
+  },
+);
+
 test('a snapshot carries the deletion of a key in doubt, which changes no record', async () => {
   onTestFinished(changeLimits({ retainedLogEntries: 0 }));
   const scene = await new Scene('together', 3).fill();

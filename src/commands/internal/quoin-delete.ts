@@ -18,6 +18,7 @@ export const quoinDelete = defineCommand({
   category: 'generic',
   summary: 'Removes a key on a condition.',
   inEventualBuckets: 'write',
+  countsRemovals: true,
   validate(args) {
     const condition = parseCondition(args[1]!);
     return condition instanceof ErrorReply ? condition : undefined;

@@ -14,6 +14,7 @@ export const del = defineCommand({
   syntax: 'key...',
   complexity: 'O(N) for N keys',
   inEventualBuckets: 'write',
+  countsRemovals: true,
   split: { merge: mergeSum },
   execute(context, args) {
     let removed = 0;

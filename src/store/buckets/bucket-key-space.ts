@@ -132,6 +132,8 @@ export class BucketKeySpace implements KeySpace {
   commandId = 0;
   /** Whether the current command may be part of a log entry, so that all replicas must give the same reply. */
   isInEntry = false;
+  /** The number of keys that the current command has removed, and that may never have existed. */
+  removalsInDoubt = 0;
   /** Version of the last command that has written or removed a record. */
   changedAt = 0;
   nowMs = 0;
@@ -176,6 +178,7 @@ export class BucketKeySpace implements KeySpace {
     if (this.idleKeysFound.length > 0) this.idleKeysFound = [];
     this.clockBehind = false;
     this.isInEntry = false;
+    this.removalsInDoubt = 0;
     // Keys are compared by identity, and a buffer may be reused between two commands.
     this.#lastKey = NO_BYTES;
     this.#lastKeyHash = this.#emptyKeyHash;
@@ -399,7 +402,9 @@ export class BucketKeySpace implements KeySpace {
   /** A lost record can be removed without reading it. */
   #removeLost(key: Buffer): boolean {
     const keyHash = this.getKeyHash(key);
-    if (this.engine.damage.find(keyHash, key)?.isLost !== true) return false;
+    const damaged = this.engine.damage.find(keyHash, key);
+    if (damaged?.isLost !== true) return false;
+    if (damaged.key === undefined) this.removalsInDoubt++;
     this.#noteRemoved(keyHash, this.version);
     this.engine.remove(keyHash, key);
     // This removal is never undone, so its change is not held back.

@@ -167,9 +167,6 @@ export function toBlindWrite(
   return write;
 }
 
-/** Commands whose reply is the number of keys that existed. */
-const COUNTS_EXISTING = new Set(['del', 'unlink', 'quoin.delete']);
-
 /** Returns the reply to one key's part of a command of kind `write`. */
 export function replyToWrite(definition: CommandDefinition, outcome: WriteOutcome): Reply {
   if (!outcome.ok)
@@ -177,7 +174,7 @@ export function replyToWrite(definition: CommandDefinition, outcome: WriteOutcom
       ? supersededError(outcome.newerVersion)
       : failedWrite(outcome.reason);
   if (definition.name === 'quoin.put') return outcome.version;
-  if (COUNTS_EXISTING.has(definition.name)) return outcome.existed ? 1 : 0;
+  if (definition.countsRemovals === true) return outcome.existed ? 1 : 0;
   return OK;
 }
 

@@ -139,8 +139,23 @@ export class GroupCommandRunner {
   /**
    * Runs a command. `keyHash` is the key hash of its first key, or `NO_KEY_HASH` if that is not known. Throws `RecordDamaged` if a
    * record must be repaired first.
+   *
+   * A removed key in doubt does not count, because callers take a 1 for proof that it existed. Scripts and transactions do count it:
+   * their writes may depend on the reply, and replicas of earlier releases must compute the same.
    */
   run(
+    bucketId: number,
+    definition: CommandDefinition,
+    args: readonly Buffer[],
+    keyHash: number,
+    reading: boolean,
+  ): Reply {
+    const reply = this.#execute(bucketId, definition, args, keyHash, reading);
+    if (definition.countsRemovals !== true || typeof reply !== 'number') return reply;
+    return reply - this.#buckets.get(bucketId)!.keyspace.removalsInDoubt;
+  }
+
+  #execute(
     bucketId: number,
     definition: CommandDefinition,
     args: readonly Buffer[],
@@ -192,7 +207,7 @@ export class GroupCommandRunner {
         ? computeCommandSlot(keyMapping, definition, args)
         : keyHashToSlot(keyMapping.firstKeyHash);
     if (slot !== NO_KEYS && slot !== this.slot) return NOT_IN_ONE_SLOT;
-    return this.run(bucketId, definition, args, NO_KEY_HASH, false, position);
+    return this.#execute(bucketId, definition, args, NO_KEY_HASH, false, position);
   }
 
   /** The key space is not prepared again, so it keeps its time, and remembers the expired keys that earlier parts have met. */
