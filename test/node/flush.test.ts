@@ -24,6 +24,7 @@ async function flush(
     eventual: { fence: () => options.fence ?? 77 },
     known: { current: undefined, bucketsByName: new Map(buckets.map((one) => [one.name, one])) },
     topology: {
+      slots: { plan: () => Promise.resolve() },
       buckets: {
         update: () => Promise.resolve(),
         flush: async (bucketName, version) => {

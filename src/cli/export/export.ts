@@ -134,7 +134,11 @@ export async function copyBuckets(
   };
   try {
     for (const bucket of buckets.filter(({ isImplied }) => !isImplied)) {
-      const doubt = await verifyExport(reader.connection, bucket.name, () => copyBucket(bucket));
+      // The scan of an empty bucket could start logs that nobody needs.
+      const doubt =
+        bucket.keys === 0
+          ? undefined
+          : await verifyExport(reader.connection, bucket.name, () => copyBucket(bucket));
       bucket.isVerified = doubt === undefined;
       if (doubt !== undefined) job.warn(`the copy of bucket '${bucket.name}' is not verified: ${doubt}`);
     }

@@ -1,12 +1,14 @@
 /**
  * Holds requests for a bucket whose replication has no logs yet. The first request starts the logs (`cluster/logs.ts`), and all
- * requests wait for them.
+ * requests wait for them. Only DBSIZE starts none, since tools count every bucket: it is 0 once group 0 confirms that there are no logs.
  *
  * Invariant: held requests are sent in the order of their arrival, and before any later one.
  */
 import { asError, QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import type { BucketChanges } from '../../cluster/map.js';
+import { keepsLogsFor } from '../../cluster/logs.js';
+import type { BucketChanges, ClusterMap } from '../../cluster/map.js';
+import { dbsize } from '../../commands/keys/dbsize.js';
 import { getReplication } from '../../keyspace/replication-kinds/index.js';
 import { ErrorReply } from '../../keyspace/reply.js';
 import type { BucketDescription } from '../../keyspace/types.js';
@@ -15,7 +17,11 @@ import type { Request, Route } from '../../replication/request.js';
 
 export interface LogsWaitParts {
   readonly conditions: Pick<ConditionWaiter, 'until'>;
-  readonly topology: { readonly buckets: { update(name: string, changes: BucketChanges): Promise<unknown> } };
+  readonly known: { readonly current: Pick<ClusterMap, 'epoch' | 'logs' | 'withoutRaft'> | undefined };
+  readonly topology: {
+    readonly buckets: { update(name: string, changes: BucketChanges): Promise<unknown> };
+    readonly slots: { plan(owners: readonly [], epoch: number): Promise<unknown> };
+  };
 }
 
 interface RouteSource {
@@ -54,7 +60,8 @@ export class LogsWait {
   async #begin(bucket: BucketDescription, held: HeldRequest[]): Promise<void> {
     this.#held.set(bucket.replication, held);
     try {
-      await this.#beginLogs(bucket);
+      await this.#answerCounts(bucket, held);
+      if (held.length > 0) await this.#beginLogs(bucket);
     } catch (error) {
       this.#held.delete(bucket.replication);
       for (const { request } of held) request.completion.complete(ErrorReply.from(error));
@@ -62,6 +69,26 @@ export class LogsWait {
     }
     this.#held.delete(bucket.replication);
     for (const { proceed } of held) proceed();
+  }
+
+  /** Replies to the held requests for as long as they are all counts, and this node's map without the logs is the newest. */
+  async #answerCounts(bucket: BucketDescription, held: HeldRequest[]): Promise<void> {
+    while (held.length > 0 && held.every(({ request }) => request.definition === dbsize)) {
+      // A confirmation says nothing about writes that precede a later request.
+      const { length } = held;
+      if (!(await this.#confirmsNoLogs(bucket))) return;
+      for (const { request } of held.splice(0, length)) request.completion.complete(0);
+    }
+  }
+
+  /** Group 0 accepts a plan only at the epoch that it was made for, and an empty plan changes nothing. */
+  async #confirmsNoLogs({ replication }: BucketDescription): Promise<boolean> {
+    const map = this.#parts.known.current;
+    if (map === undefined || keepsLogsFor(map, replication)) return false;
+    return this.#parts.topology.slots.plan([], map.epoch).then(
+      () => true,
+      () => false,
+    );
   }
 
   /** Any change of a bucket starts the missing logs of its replication. */

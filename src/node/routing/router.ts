@@ -43,7 +43,7 @@ const ALL_SLOTS = -1;
 export interface RouterParts extends LargeRequestParts, FlushParts, LogsWaitParts {
   readonly clock: Pick<Clock, 'setTimer' | 'defer' | 'monotonicMs' | 'running'>;
   readonly known: Pick<KnownMap, 'bucketsByName'> & {
-    readonly current: Pick<ClusterMap, 'slotOwners'> | undefined;
+    readonly current: Pick<ClusterMap, 'slotOwners' | 'epoch' | 'logs' | 'withoutRaft'> | undefined;
   };
   readonly runtimes: readonly Pick<ReplicationRuntime, 'replication' | 'routes'>[];
   /** Changes buckets in the cluster map (`BucketAdministration`). */

@@ -28,7 +28,7 @@ export function routerOf({ routes, owners, clock = NO_CLOCK, beginLogs }: Router
     known: {
       get current() {
         const slotOwners = owners();
-        return slotOwners && { slotOwners };
+        return slotOwners && { slotOwners, epoch: 1 };
       },
       bucketsByName: new Map(),
     },
@@ -36,6 +36,7 @@ export function routerOf({ routes, owners, clock = NO_CLOCK, beginLogs }: Router
     eventual: { fence: () => 0 },
     conditions: { until: (condition) => Promise.resolve(condition()) },
     topology: {
+      slots: { plan: () => Promise.resolve() },
       buckets: { update: () => beginLogs?.() ?? Promise.resolve(), flush: () => Promise.resolve() },
     },
   });
