@@ -1,6 +1,7 @@
 /**
  * Makes the cluster of a restore continue above the versions of the backup's source, which clients still hold as ETags and fencing
- * tokens. Versions follow the clock, so there is work only if those of the source are ahead of it, as after `quoin recover`.
+ * tokens. Versions follow the clock, so there is work only if those of the source are ahead of it, as after `quoin recover`,
+ * or if the time of the target lags behind it, as after a sleep.
  *
  * Invariant: the versions are raised before a record is written, so a restored key has a greater version than it had.
  */
@@ -14,6 +15,8 @@ import type { TargetsOptions } from './targets.js';
 
 /** The source is assumed to have run at least this long after its backup, whatever the clocks say. */
 const MIN_ELAPSED_MS = 60_000;
+/** A target whose cluster time is behind its wall clock by more than this has slept. */
+const MAX_LAG_MS = 1000;
 /** These errors do not end the restore, which is still better than none. */
 const CANNOT_RAISE: ReadonlySet<ErrorCode> = new Set([
   'LEVEL_TOO_LOW',
@@ -35,6 +38,8 @@ export class VersionFloor {
   /** The time of the cluster when the restore began. */
   #nowMs = 0;
   #raisedTo = 0;
+  /** The version of the wall clock, if the versions of the target lag behind it. */
+  #wallVersion = 0;
   #rejection: string | undefined;
   #hasWarned = false;
 
@@ -74,7 +79,10 @@ export class VersionFloor {
     this.#nowMs = Array.isArray(time)
       ? Number(String(time[0])) * 1000 + Math.floor(Number(String(time[1])) / 1000)
       : Date.now();
-    this.#raisedTo = firstVersionAt(this.#nowMs);
+    const { timeMs } = await client.request('GET', '/v1/cluster').catch(() => ({ timeMs: undefined }));
+    const isLagging = typeof timeMs === 'number' && this.#nowMs - timeMs > MAX_LAG_MS;
+    this.#raisedTo = firstVersionAt(isLagging ? timeMs : this.#nowMs);
+    if (isLagging) this.#wallVersion = firstVersionAt(this.#nowMs);
   }
 
   /** Raises the versions of the cluster above all that have been observed. */
@@ -83,7 +91,7 @@ export class VersionFloor {
     const lead = Math.max(0, this.#version - firstVersionAt(this.#atMs));
     const elapsedMs = Math.max(MIN_ELAPSED_MS, this.#nowMs - this.#atMs);
     const known = this.#version + Math.min(lead, elapsedMs * VERSIONS_PER_MS);
-    const floor = Math.max(known, this.#assumedVersion);
+    const floor = Math.max(known, this.#assumedVersion, this.#wallVersion);
     if (floor > this.#raisedTo) {
       this.#raisedTo = floor;
       for (const name of this.#buckets) await this.#raiseBucket(name, floor);

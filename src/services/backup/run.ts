@@ -26,6 +26,7 @@ import type { BackupCalls } from './calls.js';
 import { BackupEncoder } from './format.js';
 import { GroupCopies, type GroupPart } from './group-copies.js';
 import type { BackupCall, BackupParts } from './types.js';
+import { WallTimes } from './wall-times.js';
 
 const RESPONSE_TIMEOUT_MS = 15_000;
 /** How long the search for enough replicas of a slot may take. */
@@ -71,6 +72,7 @@ export class BackupRun {
   readonly #request: BackupRequest;
   readonly #encoder: BackupEncoder;
   readonly #copies: GroupCopies;
+  readonly #wallTimes: WallTimes;
   /** Number of slots read so far, summed over all buckets, and the total number to read. */
   #done = 0;
   #total = 0;
@@ -83,6 +85,7 @@ export class BackupRun {
     this.#calls = calls;
     this.#request = request;
     this.#copies = new GroupCopies(parts, calls, this.#follows);
+    this.#wallTimes = new WallTimes(parts);
   }
 
   /** Cluster time. */
@@ -114,7 +117,7 @@ export class BackupRun {
     const startedAtMs = Math.floor(this.#timeMs);
     try {
       if (linearizable.length > 0) await this.#copies.begin(linearizable);
-      const atMs = linearizable.length > 0 ? this.#copies.atMs : startedAtMs;
+      const atMs = this.#wallTimes.toWallMs(linearizable.length > 0 ? this.#copies.atMs : startedAtMs);
       const id = this.#parts.env.random.hex(8);
       const { everyMs } = this.#request;
       const quoin = this.#parts.level.release.version;
@@ -192,8 +195,10 @@ export class BackupRun {
     return block;
   }
 
-  #block({ moment, records, bytes }: RecordBlock): Buffer[] {
+  #block(block: RecordBlock): Buffer[] {
+    const { moment, records } = block;
     if (records === 0) return [];
+    const bytes = this.#wallTimes.convertRecords(block, this.#follows);
     const doneShare = this.#done / this.#total;
     return this.#follows
       ? this.#encoder.changes(doneShare, moment, records, bytes)
@@ -227,7 +232,8 @@ export class BackupRun {
         await Promise.all(copies.parts.map((part) => copies.verify(part)));
         const changedBuckets = this.#findChanged(firstBuckets);
         const changes = changedBuckets.length === 0 ? {} : { changedBuckets };
-        yield* this.#encoder.moment({ moment, atMs: copies.atMs, versions: copies.versions, ...changes });
+        const atMs = this.#wallTimes.toWallMs(copies.atMs);
+        yield* this.#encoder.moment({ moment, atMs, versions: copies.versions, ...changes });
         found = undefined;
       }
       if (this.#linearizableIds() !== firstLoggedIds)

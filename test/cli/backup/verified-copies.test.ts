@@ -120,6 +120,22 @@ test('a key from a pipe gets a greater version than it had, also under another r
   );
 });
 
+test('a restore into a store that has slept continues above the versions of a source that has not', async () => {
+  await call(source.client, 'SET a 1');
+  await source.command('backup', file);
+  const wallMs = Date.now() + 8 * 3_600_000;
+  const sleeper = await connect(await startSingleNode());
+  try {
+    vi.spyOn(Date, 'now').mockReturnValue(wallMs);
+    expect(await sleeper.command('restore', file)).toMatchObject({ code: 0 });
+    expect(await sleeper.takeVersion()).toBeGreaterThan(firstVersionAt(wallMs - 1000));
+  } finally {
+    vi.restoreAllMocks();
+    sleeper.client.close();
+    await sleeper.node.stop();
+  }
+});
+
 test('a restore warns if its user may not raise the versions', async () => {
   await skipVersions();
   await source.command('backup', file);
