@@ -91,6 +91,8 @@ export interface Swarm {
   readonly isolatedPauseRate: number;
   /** A pause suspends the whole machine, including its monotonic clock. */
   readonly suspendsMachines: boolean;
+  /** All machines sleep at once, with their clients. */
+  readonly sleepEveryMs: number;
   readonly clockSkewMaxMs: number;
   readonly clockDriftMax: number;
   readonly clockJumpEveryMs: number;

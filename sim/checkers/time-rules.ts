@@ -63,8 +63,13 @@ export class TimeRules implements ExpiryRules {
   }
 
   get #wallRanges() {
-    const { nodes, nowMs } = this.#cluster;
-    return nodes.map(({ machine }) => machine.clock.getWallRange(nowMs));
+    const { nodes, faults, nowMs } = this.#cluster;
+    return nodes.map(({ id, machine: { clock } }) => {
+      const range = clock.getWallRange(nowMs);
+      // A damaged disk may have lost the sleeps that it had stored.
+      const lostMs = faults.has(id, ['damage'], 0) ? clock.storedSleepMs : 0;
+      return { ...range, earliestMs: range.earliestMs - lostMs };
+    });
   }
 
   get #clockDifferenceMs(): number {

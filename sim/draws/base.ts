@@ -159,6 +159,7 @@ export function drawSwarm(random: SeededRandom): Swarm {
     isolatedPauseRate: random.pick([0, 0.5]),
     // Times to live deviate by the duration of a suspension, as documented, so only runs that do not check them suspend machines.
     suspendsMachines: false,
+    sleepEveryMs: 0,
     clockSkewMaxMs: random.pick([0, 50, 2000]),
     clockDriftMax: random.pick([0, 0.001, 0.04]),
     clockJumpEveryMs: rate(0.3, 500, 6_000),

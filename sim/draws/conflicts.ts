@@ -111,6 +111,11 @@ const CONFLICTS: readonly Conflict[] = [
     'TTLs, leases and bounds of staleness rely on a monotonic clock that keeps running',
   ],
   [
+    ['sleeps'],
+    EVENTUAL_CLIENTS,
+    'a node that is killed as it wakes may write versions that are hours ahead, and no run lasts until they are accepted',
+  ],
+  [
     ['damaged stores'],
     [
       ...DISK_LOSSES,
@@ -233,6 +238,7 @@ const EXCLUSIONS: readonly Exclusion[] = [
       'ordered failovers',
       'faults in transfers',
       'slow entries',
+      'sleeps',
       'lasting fault',
     ],
     'a ring has only eventual buckets, and no groups with logs or leaders',

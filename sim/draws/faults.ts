@@ -44,6 +44,7 @@ export const FAULTS = {
   'busy nodes': fault(0.12, 'busyNodeRate', [0.3, 1], 'busyTasks'),
   'slow entries': fault(0.12, 'slowEntryRate', [0.005, 0.2], 'slowEntries'),
   'suspended machines': { chance: 0.05, on: () => ({ suspendsMachines: true }), counters: ['suspensions'] },
+  sleeps: fault(0.08, 'sleepEveryMs', [5000, 30_000], 'sleeps'),
   crashes: fault(0.45, 'crashEveryMs', [300, 6000], 'crashes'),
   'clean stops': fault(0.5, 'stopEveryMs', [400, 6000], 'cleanStops'),
   'mass crashes': fault(0.25, 'massCrashRate', [0.05, 0.3], 'massCrashes'),

@@ -19,6 +19,9 @@ export class MachineClock {
   skewMs: number;
   /** Additional lead while the clock is wrong. */
   aheadMs = 0;
+  /** The length of all sleeps of the whole cluster, and the part of it that every node has had time to store (`faults/sleeps.ts`). */
+  sleptMs = 0;
+  storedSleepMs = 0;
   /** The range of skew and lead that the wall clock has shown so far. */
   #minOffsetMs: number;
   #maxOffsetMs: number;
@@ -45,13 +48,16 @@ export class MachineClock {
     const offsetMs = this.skewMs + this.aheadMs;
     this.#minOffsetMs = Math.min(this.#minOffsetMs, offsetMs);
     this.#maxOffsetMs = Math.max(this.#maxOffsetMs, offsetMs);
-    return Math.floor(EPOCH_WALL_MS + virtualMs * this.rate + this.skewMs + this.aheadMs);
+    return Math.floor(EPOCH_WALL_MS + virtualMs * this.rate + offsetMs + this.sleptMs);
   }
 
   /** Returns the wall times that the clock would show if its greatest errors so far had lasted. */
   getWallRange(virtualMs: number): { readonly earliestMs: number; readonly latestMs: number } {
     const wallMs = EPOCH_WALL_MS + virtualMs * this.rate;
-    return { earliestMs: wallMs + this.#minOffsetMs, latestMs: wallMs + this.#maxOffsetMs };
+    return {
+      earliestMs: wallMs + this.#minOffsetMs + this.storedSleepMs,
+      latestMs: wallMs + this.#maxOffsetMs + this.sleptMs,
+    };
   }
 }
 

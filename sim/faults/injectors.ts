@@ -14,6 +14,7 @@ import { MemberChanges } from './member-changes.js';
 import { Nemesis } from './nemesis.js';
 import { Replacements } from './replacements.js';
 import { ReplicaChangesOperator } from './replica-changes.js';
+import { Sleeps } from './sleeps.js';
 import { SlotMigrationOperator } from './slot-migrations.js';
 import { SlowEntries } from './slow-entries.js';
 import { TransferFaults } from './transfer-faults.js';
@@ -22,6 +23,7 @@ import { Updates } from './updates.js';
 export class FaultInjectors {
   readonly nemesis: Nemesis;
   readonly busyNodes: BusyNodes;
+  readonly sleeps: Sleeps;
   readonly slowEntries: SlowEntries;
   readonly memberChanges: MemberChanges;
   readonly slotMoves: SlotMigrationOperator;
@@ -45,6 +47,7 @@ export class FaultInjectors {
       swarm.replicaChangesEveryMs,
     );
     this.busyNodes = new BusyNodes(cluster, random.fork('busy nodes'), swarm.busyNodeRate);
+    this.sleeps = new Sleeps(cluster, random.fork('sleeps'), swarm.sleepEveryMs);
     this.slowEntries = new SlowEntries(cluster, random.fork('slow entries'), swarm.slowEntryRate);
     this.ringMembers = new RingMembers(cluster, random.fork('ring members'), swarm.ringChangesEveryMs);
     this.replacements = new Replacements(cluster, random.fork('replacements'), swarm.replaceNodesEveryMs);
@@ -79,6 +82,7 @@ export class FaultInjectors {
   start(): void {
     this.nemesis.start();
     this.busyNodes.start();
+    this.sleeps.start();
     this.slowEntries.start();
     this.transfers.start();
     this.memberChanges.start();
@@ -95,6 +99,7 @@ export class FaultInjectors {
   /** Starts no further faults. Migrations, updates and changes of a ring are ended separately, later. */
   stop(): void {
     this.nemesis.stop();
+    this.sleeps.stop();
     this.slowEntries.stop();
     this.transfers.stop();
     this.slotMoves.missed.stop();
@@ -111,6 +116,7 @@ export class FaultInjectors {
       ...this.nemesis.counters,
       ...this.transfers.counters,
       busyTasks: this.busyNodes.tasks,
+      sleeps: this.sleeps.count,
       slowEntries: this.slowEntries.count,
       exchangedMembers: this.memberChanges.exchanged,
       movedSlots: this.slotMoves.movedSlots,

@@ -10,6 +10,7 @@ import { DiskStores } from '../../src/engine/disk/disk-stores.js';
 import { InterruptedCheckpoint } from '../../src/engine/ledger/interrupted-checkpoint.js';
 import { PartWriter } from '../../src/engine/sequential/part.js';
 import type { Env } from '../../src/env/env.js';
+import { ClockFile } from '../../src/node/directory/clock-file.js';
 import { RollbackCheck } from '../../src/node/directory/rollback-check.js';
 import { Relays } from '../../src/peers/relays.js';
 import type { LogEntry } from '../../src/protocol/log-core.js';
@@ -37,6 +38,7 @@ import { readSlotPart } from '../../src/store/slots/slot-stream.js';
 import { SlotTable } from '../../src/store/slots/slot-table.js';
 import { EndMarker } from '../../src/wal/end-marker.js';
 import { Inode } from '../env/inode.js';
+import { STORED_WITHIN_MS, sleepCluster } from '../faults/sleeps.js';
 import type { AnyReplica } from '../observe.js';
 import { patchGetter, patchHidden, patchMethod, undoAll } from '../patch.js';
 import type { Focus } from '../swarm.js';
@@ -473,6 +475,19 @@ export const RAFT_MUTATIONS: readonly Mutation[] = [
     firstSeed: 4,
     focus: { ...STEPPING_CLOCKS, clockSkewMaxMs: 2000, quorum: { maxClockDriftMs: 100 } },
     apply: () => patchMethod(ClusterTime.prototype, 'receive', () => () => {}),
+  },
+  {
+    name: 'start-jumps-over-a-sleep',
+    sentence:
+      'A start begins at the wall clock, so it takes an earlier sleep from the lifetime of every key.',
+    checker: 'expiry',
+    focus: { ...IDLE, expiryClients: 2 },
+    nodes: 3,
+    scenario: async (cluster, until) => {
+      sleepCluster(cluster, 8 * 3_600_000);
+      await restartAll('lose', STORED_WITHIN_MS + 500)(cluster, until);
+    },
+    apply: () => patchMethod(ClockFile.prototype, 'computeStartMs', () => (wallMs) => wallMs),
   },
   {
     name: 'follower-skips-entries',

@@ -21,6 +21,7 @@ import { settingsBeforeStart } from '../topology/index.js';
 import { holdsReplication } from '../topology/names.js';
 import type { WriteAheadLog } from '../wal/types.js';
 import { openLog } from '../wal/write-ahead-log.js';
+import { ClockFile } from './directory/clock-file.js';
 import { takeCopy } from './directory/copied-directory.js';
 import { DirectoryFiles } from './directory/directory-files.js';
 import { emptyDirectory } from './directory/empty-directory.js';
@@ -219,6 +220,12 @@ async function openNode(
     if (lacksRecords(host, log)) readStarts().loseRecords();
     if (host.storeFile !== undefined) await limitTransactions(host.storeFile, env.disk, directory);
     const starts = readStarts();
+    const clockFile = new ClockFile({
+      disk: env.disk,
+      logger: dependencies.logger,
+      directory,
+      start: starts.line.number + 1,
+    });
     starts.begin({ syncsLater: log.syncsLater });
     if (starts.isInDoubt)
       dependencies.logger.warn(
@@ -256,6 +263,7 @@ async function openNode(
         diskSpaceMonitor,
         repairedLocations,
         starts,
+        clockFile,
         files,
         engines,
         users: dependencies.users ?? [],

@@ -364,6 +364,8 @@ export class NodeLifecycle implements Ticked, LifecycleControl {
         {},
         'the last checkpoint is not complete, so the next start takes longer; no data is lost',
       );
+    if (clean) this.parts.storeClock();
+    await this.#resources.clockFile.settled();
     await this.parts.epochs.close();
     await this.#resources.files.close();
     await mirror?.stop();

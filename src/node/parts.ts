@@ -61,6 +61,7 @@ import { holdsReplication } from '../topology/names.js';
 import type { Topology } from '../topology/topology.js';
 import type { WriteAheadLog } from '../wal/types.js';
 import { hasHandedOverAll } from './cleaning.js';
+import type { ClockFile } from './directory/clock-file.js';
 import type { DirectoryFiles } from './directory/directory-files.js';
 import { RollbackCheck } from './directory/rollback-check.js';
 import type { Starts } from './directory/starts.js';
@@ -85,6 +86,7 @@ export interface NodeResources {
   /** Number of damaged regions of the log that were repaired at startup. */
   readonly repairedLocations: number;
   readonly starts: Starts;
+  readonly clockFile: ClockFile;
   readonly files: DirectoryFiles;
   readonly level: NodeLevel;
   readonly engines: EngineHost;
@@ -147,6 +149,7 @@ export class NodeParts {
   readonly waits: Waits;
   readonly rollbackCheck: RollbackCheck;
   readonly messages: PeerMessages;
+  readonly #clockFile: ClockFile;
   readonly #timing: LogTiming;
   readonly #heartbeats: HeartbeatSchedule;
   /** The parts, in the order in which they are ticked. */
@@ -167,6 +170,7 @@ export class NodeParts {
       self,
       log,
       starts,
+      clockFile,
       level,
       engines,
       mirror,
@@ -225,7 +229,9 @@ export class NodeParts {
       diskSpace: this.diskSpace,
       directory: `${this.directory}/spool`,
     });
-    this.time = new ClusterTime(self.id, this.peers.boot, clock.wallMs(), clock.monotonicMs());
+    this.#clockFile = clockFile;
+    const startMs = clockFile.computeStartMs(clock.wallMs());
+    this.time = new ClusterTime(self.id, this.peers.boot, startMs, clock.monotonicMs());
     this.#heartbeats = new HeartbeatSchedule(cluster.heartbeatIntervalMs, this.time);
     this.driver = new Driver(clock, log, this.peers, (error) => lifecycle.fail(error));
     this.driver.addParticipant({ beginIteration: () => starts.record(), endIteration: () => {} });
@@ -479,6 +485,7 @@ export class NodeParts {
   /** `lateMs` is the delay of this tick. `isResting` means that nothing has happened since the previous one. */
   tick(lateMs: number, isResting: boolean): void {
     const nowMs = this.clock.monotonicMs();
+    this.storeClock();
     if (this.rollbackCheck.isHeld) {
       this.rollbackCheck.tick(nowMs);
       return;
@@ -490,6 +497,16 @@ export class NodeParts {
       if (isMaintenanceDue || !this.#maintenance.has(part)) part.tick(nowMs, lateMs);
       else part.beat?.(nowMs);
     this.driver.schedule();
+  }
+
+  /** Stores how far the wall clock is ahead of the time by which keys expire. */
+  storeClock(): void {
+    const nowMs = this.clock.monotonicMs();
+    const wallMs = this.clock.wallMs();
+    // A log is ahead after a start with a wall clock that was behind. The next start must catch up with it to count its downtime.
+    let timeMs = this.time.at(nowMs);
+    for (const replica of this.logs.allData()) timeMs = Math.max(timeMs, replica.getTimeMs(nowMs));
+    this.#clockFile.update({ wallMs, timeMs }, nowMs);
   }
 
   /** When an idle node next has to do more than send heartbeats. */

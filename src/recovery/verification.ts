@@ -61,6 +61,7 @@ const SMALL_FILES: readonly {
   { name: 'log.json', purpose: 'how far the log has come', isFirst: true },
   { name: 'starts.json', purpose: 'the starts of the node', isFirst: true },
   { name: 'epochs.json', purpose: 'the latest failover of each shard' },
+  { name: 'clock.json', purpose: 'the lead of the wall clock' },
 ];
 
 function checkSmallFiles({ disk, directory }: StoppedNode): readonly DamageFinding[] {

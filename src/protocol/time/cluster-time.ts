@@ -1,7 +1,7 @@
 /**
- * Cluster time: the time with which a node stamps writes and checks expiry. It begins with the wall clock, continues with the
- * monotonic clock whatever the wall clock does, and is the same on all nodes, within `TOLERANCE_MS`, whatever their wall clocks
- * show.
+ * Cluster time: the time with which a node stamps writes and checks expiry. It begins with the wall clock, less the lead that this
+ * had before the start (`node/directory/clock-file.ts`). It continues with the monotonic clock whatever the wall clock does, and is
+ * the same on all nodes, within `TOLERANCE_MS`, whatever their wall clocks show.
  *
  * Every node has a vote: a time that it proposes. Cluster time is the median of all votes, so a wrong clock is outvoted. Nodes
  * report both to each other (`TimeReport`) once a second and as soon as they are connected. The difference between monotonic
@@ -81,10 +81,10 @@ export class ClusterTime {
   onSetBack: (timeMs: number) => void = () => {};
 
   /** `boot` identifies this process to the others. */
-  constructor(self: NodeId, boot: string, wallMs: number, monotonicMs: number) {
+  constructor(self: NodeId, boot: string, startMs: number, monotonicMs: number) {
     this.#self = self;
     this.#boot = boot;
-    this.#offsetMs = wallMs - monotonicMs;
+    this.#offsetMs = startMs - monotonicMs;
     this.#voteMs = this.#offsetMs;
     this.#changedAtMs = monotonicMs;
   }

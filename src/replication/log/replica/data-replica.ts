@@ -224,6 +224,11 @@ export class DataReplica extends Replica<PendingRequest> implements ReplicaView 
     super.synced();
   }
 
+  /** Returns the time of this log, by which its keys expire. */
+  getTimeMs(nowMs: number): number {
+    return this.#time.at(nowMs);
+  }
+
   override tick(nowMs: number): void {
     this.#slowReads.tick(nowMs);
     this.#time.follow(this.machine.logTimeMs, nowMs);

@@ -1,0 +1,124 @@
+/**
+ * Keeps the distance between the wall clock and cluster time in `clock.json`, while the wall clock is ahead. That follows a
+ * sleep, during which cluster time stands still. Without the file the next start would jump to the wall clock, and take the
+ * length of the sleep from every key that was written after it.
+ *
+ * Invariants:
+ * - a start never begins later than the wall clock;
+ * - a file counts only for the start that follows its own, because a version that ignores it may have run in between;
+ * - a file that is missing, damaged or cannot be written stops nothing: the next start then begins at the wall clock.
+ */
+import { sealJson, unsealJson } from '../../base/encoding/sealed-json.js';
+import { invariant, QuoinError } from '../../base/errors.js';
+import { VERSION_EPOCH_MS } from '../../base/eventual-version.js';
+import type { Logger } from '../../base/logger.js';
+import type { Disk } from '../../env/env.js';
+import { StateFile } from '../../env/state-file.js';
+
+const FORMAT = 1;
+/** Smaller distances, and smaller changes of the distance, are not worth a write. */
+const TOLERANCE_MS = 250;
+/** The file is rewritten this often, so that it bounds the time of the stop even if the wall clock is set back afterwards. */
+const REFRESH_MS = 10_000;
+
+/** The wall clock and the time by which keys expire, at one moment. */
+export interface ClockReading {
+  readonly wallMs: number;
+  readonly timeMs: number;
+}
+
+export interface ClockFileOptions {
+  readonly disk: Disk;
+  readonly logger: Logger;
+  readonly directory: string;
+  /** The number of the start that is about to be recorded (`starts.ts`). */
+  readonly start: number;
+}
+
+function computeLeadMs({ wallMs, timeMs }: ClockReading): number {
+  return Math.max(0, wallMs - timeMs);
+}
+
+export class ClockFile {
+  readonly #options: ClockFileOptions;
+  readonly #path: string;
+  readonly #file: StateFile;
+  /** The latest reading of a wall clock that was ahead, or undefined if the file has none. */
+  #stored: ClockReading | undefined;
+  #nextRefreshMs = Number.NEGATIVE_INFINITY;
+  #hasFailed = false;
+
+  /** Passes the file on to the new start before that is recorded, so that a kill at any moment leaves a file that counts. */
+  constructor(options: ClockFileOptions) {
+    const { disk, directory } = options;
+    this.#options = options;
+    this.#path = `${directory}/clock.json`;
+    this.#file = new StateFile(disk, this.#path);
+    if (!disk.exists(this.#path)) return;
+    this.#stored = this.#read();
+    if (this.#stored === undefined) disk.remove(this.#path);
+    else disk.replace(this.#path, this.#encode(this.#stored));
+  }
+
+  /** Returns the time at which a node begins that starts at `wallMs`. */
+  computeStartMs(wallMs: number): number {
+    const stored = this.#stored;
+    if (stored === undefined) return wallMs;
+    // A wall clock that was set back hides the downtime, so time continues from the latest moment at which the node can have stopped.
+    const elapsedMs = wallMs >= stored.wallMs ? wallMs - stored.wallMs : REFRESH_MS;
+    return Math.min(wallMs, stored.timeMs + elapsedMs);
+  }
+
+  /** Stores the reading if the distance has changed, or if the file is due for a refresh. */
+  update(reading: ClockReading, nowMs: number): void {
+    const leadMs = computeLeadMs(reading);
+    const storedMs = this.#stored === undefined ? 0 : computeLeadMs(this.#stored);
+    const isDue = (this.#stored !== undefined || this.#hasFailed) && nowMs >= this.#nextRefreshMs;
+    if (!isDue && Math.abs(leadMs - storedMs) < TOLERANCE_MS) return;
+    this.#stored = leadMs < TOLERANCE_MS ? undefined : reading;
+    this.#nextRefreshMs = nowMs + REFRESH_MS;
+    this.#file.store(this.#encode(reading), (error) => {
+      if (error !== undefined && !this.#hasFailed)
+        this.#options.logger.warn(
+          { path: this.#path, error: error.message, leadMs },
+          'the lead of the wall clock could not be stored, so the next start may expire keys early: check the disk',
+        );
+      this.#hasFailed = error !== undefined;
+    });
+  }
+
+  /** Resolves when no write is in flight. */
+  settled(): Promise<void> {
+    return this.#file.settled();
+  }
+
+  #encode({ wallMs, timeMs }: ClockReading): Buffer {
+    invariant(Number.isFinite(wallMs + timeMs), 'a stored reading has two times');
+    return sealJson({ format: FORMAT, start: this.#options.start, wallMs, timeMs });
+  }
+
+  #read(): ClockReading | undefined {
+    const { format, start, wallMs, timeMs } = this.#unseal();
+    // The file names the new start already if an earlier attempt ended before it had recorded itself.
+    const isCurrent = start === this.#options.start - 1 || start === this.#options.start;
+    if (format !== FORMAT || !isCurrent || typeof wallMs !== 'number' || typeof timeMs !== 'number')
+      return undefined;
+    // Versions cannot express a time before their epoch, as after a first start with a clock that was not set yet.
+    return timeMs >= VERSION_EPOCH_MS && wallMs - timeMs >= TOLERANCE_MS ? { wallMs, timeMs } : undefined;
+  }
+
+  #unseal(): Readonly<Record<string, unknown>> {
+    const { disk, logger } = this.#options;
+    try {
+      const unsealed = unsealJson(this.#path, disk.read(this.#path), '');
+      if (unsealed?.isSealed === true) return unsealed.value;
+    } catch (error) {
+      if (!(error instanceof QuoinError) || error.code !== 'DIRECTORY_DAMAGED') throw error;
+    }
+    logger.warn(
+      { path: this.#path },
+      'the stored lead of the wall clock is damaged, so keys may expire early: check the disk for faults',
+    );
+    return {};
+  }
+}
