@@ -25,6 +25,16 @@ test("the pulse thread's own sampling does not add up in the process's time", ()
   expect(readings).toEqual([0, 0, 0, 2]);
 });
 
+test('where each thread has its own hrtime, both sides agree on when a tick is due', () => {
+  process.versions.bun = '1';
+  onTestFinished(() => void delete process.versions.bun);
+  const loop = new SharedLoop();
+  const hrtime = vi.spyOn(process.hrtime, 'bigint').mockReturnValue(0n);
+  onTestFinished(() => hrtime.mockRestore());
+  loop.planTick(1234);
+  expect(new SharedLoop(loop.cells).readDueMs()).toBeCloseTo(1234, -1);
+});
+
 test('both sides of the shared memory see the same times', () => {
   const loop = new SharedLoop();
   const thread = new SharedLoop(loop.cells);

@@ -110,8 +110,8 @@ export function onStop(
   process.on('SIGHUP', hangUp);
   process.on('disconnect', stopOnce);
   process.channel?.unref();
-  // The parent may have closed the channel before this listener existed.
-  if (process.connected === false) setImmediate(stopOnce);
+  // The parent may have closed the channel before this listener existed. Bun also reports a process without a channel as disconnected.
+  if (process.send !== undefined && process.connected === false) setImmediate(stopOnce);
   const isStartedByNpm = environment.npm_lifecycle_event !== undefined && !leadsSession();
   const forgetParent = isStartedByNpm
     ? watchParent(parentId, () => terminalClosed && staysWithoutTerminal, stopOnce)

@@ -9,6 +9,7 @@
 import { writeSync } from 'node:fs';
 import { inspect } from 'node:util';
 import { getEnvironmentData, isMainThread, setEnvironmentData, type Worker } from 'node:worker_threads';
+import { isBunOrDeno } from '../../base/runtime.js';
 
 const STATE_NAME = 'quoin/exit-guard';
 /** The positions in the state that a thread shares with its workers. */
@@ -81,7 +82,7 @@ export function guardNextWorker(): void {
 /** When this thread exits, the worker gets an `Int32Array`, which it must pass to `parkThread`. */
 export function parkWorkerAtExit(worker: Worker): void {
   // These runtimes have other parsers.
-  if ('bun' in process.versions || 'deno' in process.versions) return;
+  if (isBunOrDeno()) return;
   workersToPark.add(worker);
   worker.once('exit', () => workersToPark.delete(worker));
 }

@@ -1,8 +1,10 @@
 /** The packed file with pnpm, Deno and Bun, which come from their makers' packages. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from 'vitest';
-import { cleanUp, newDirectory, ROOT } from '../../support/processes/applications.js';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { freeBasePort, quoinPortOffsets } from '../../../bench/support/ports.js';
+import { startProcess } from '../../../bench/support/processes.js';
+import { cleanUp, connect, newDirectory, ROOT, TIMEOUT_MS } from '../../support/processes/applications.js';
 import { INSTALL, INSTALL_TIMEOUT_MS, newProject, runIn } from '../../support/processes/installation.js';
 import { requireTools } from '../../support/tools.js';
 
@@ -65,10 +67,35 @@ beforeAll(async () => {
 }, INSTALL_TIMEOUT_MS);
 afterAll(cleanUp);
 
-test.each([
+const RUNTIMES: [string, string[]][] = [
   ['deno', ['run', '-A']],
   ['bun', ['run', '--no-install']],
-])(
+];
+
+test.each(RUNTIMES)('on %s `quoin start` serves until it is stopped', async (name, args) => {
+  const base = await freeBasePort(quoinPortOffsets(1));
+  const ports = ['resp', 'http', 'grpc'].map(
+    (kind, index) => `listen.${kind}=127.0.0.1:${base + 1000 * index}`,
+  );
+  const command = [
+    'node_modules/quoin/bin/quoin',
+    'start',
+    '--db-location',
+    newDirectory(),
+    '--set',
+    ...ports,
+  ];
+  const server = await startProcess(join(tools, 'node_modules/.bin', name), [...args, ...command], {
+    directory: project,
+    environment: { DENO_NO_UPDATE_CHECK: '1', DO_NOT_TRACK: '1' },
+  });
+  onTestFinished(() => server.stop());
+  await server.line((line) => line.includes('ready'), TIMEOUT_MS);
+  await using client = connect({ nodes: [`http://127.0.0.1:${base + 1000}`] });
+  expect(await client.bucket().increment('n')).toBe(1);
+});
+
+test.each(RUNTIMES)(
   'on %s a directory reopens after a close and a kill, and a URL and a test store work',
   async (name, args) => {
     const directory = newDirectory();

@@ -1,6 +1,7 @@
 /** The memory that an event loop shares with its pulse thread, and the loop's processor time as that thread reads it. */
 import { openSync, readlinkSync, readSync } from 'node:fs';
 import { performance as realPerformance } from 'node:perf_hooks';
+import { isBunOrDeno } from '../../../base/runtime.js';
 import { MIN_PROGRESS_MS } from '../../pulse-sender.js';
 
 const DUE = 0;
@@ -9,9 +10,12 @@ const WORKED = 1;
 const toNanoseconds = (ms: number): bigint => BigInt(Math.round(ms * 1e6));
 const toMs = (nanoseconds: bigint): number => Number(nanoseconds) / 1e6;
 
-/** Returns the machine's monotonic time at which this thread's clock showed 0. A preemption can spoil one measurement. */
+/** Bun and Deno give each thread its own `hrtime`. The wall clock may jump, but each side reads it only as the thread starts. */
+const readCommonMs = (): number => (isBunOrDeno() ? Date.now() : toMs(process.hrtime.bigint()));
+
+/** Returns the common time at which this thread's clock showed 0. A preemption can spoil one measurement. */
 function measureOriginMs(): number {
-  const measure = (): number => toMs(process.hrtime.bigint()) - realPerformance.now();
+  const measure = (): number => readCommonMs() - realPerformance.now();
   return Math.max(measure(), measure(), measure());
 }
 
