@@ -91,6 +91,34 @@ const keepNodeWhole = {
   },
 };
 
+/** An embedded node, or its handle, loads these while the application runs. */
+const isLoadedLate = (source) =>
+  NODE_ADDITIONS.test(`/${source}`) ||
+  /^src\/(embed\/(configuration-check|sharing\/shared-store)|access\/rules)\.ts$/.test(source);
+
+/** If `require` fails, the `import` after it does the work or reports the error. */
+const REQUIRE_CHUNK =
+  'function requireChunk(path) { if (process.features.require_module && !process.versions.pnp) try { require(path); } catch {} }';
+
+/**
+ * `import()` reads through the thread pool of Node.js, which the application may fill for seconds. So `require` loads each late
+ * chunk first, and the import finds it in the cache. The import stays for tracers, and for versions that cannot require an ES module.
+ */
+function requireLateChunks({ outputs }) {
+  for (const [output, { imports }] of Object.entries(outputs)) {
+    const late = imports.filter(
+      ({ kind, path }) => kind === 'dynamic-import' && isLoadedLate(outputs[path]?.entryPoint),
+    );
+    if (late.length === 0) continue;
+    const names = new Set(late.map(({ path }) => basename(path)));
+    const file = join(ROOT, output);
+    const text = readFileSync(file, 'utf8').replace(/\bimport\(\s*"([^"]+)"\s*\)/g, (call, path) =>
+      names.has(basename(path)) ? `(requireChunk("${path}"),${call})` : call,
+    );
+    writeFileSync(file, text.replace(/^(?=\/\/# sourceMappingURL=)/m, `${REQUIRE_CHUNK}\n`));
+  }
+}
+
 /** What all that Node.js runs has in common. */
 const SHARED = {
   absWorkingDir: ROOT,
@@ -170,6 +198,7 @@ for (const program of PROGRAMS) {
     metafile: true,
     ...program,
   });
+  requireLateChunks(metafile);
   metafiles.push(metafile);
 }
 

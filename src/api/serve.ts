@@ -10,13 +10,14 @@ import { divideMemoryBudget } from '../base/memory/budget.js';
 import { MEMORY_GUARD } from '../base/memory/guard.js';
 import { OLD_SPACE_BYTES } from '../base/memory/heap.js';
 import { isLoopbackHost, splitAddress } from '../base/network/address.js';
+import { isBunOrDeno } from '../base/runtime.js';
 import type { ClusterMap } from '../cluster/map.js';
 import type { NodeConfiguration } from '../config/types.js';
 import { checkEngine, openCheckedStores } from '../engine/disk/open-stores.js';
 import { rebuildStores } from '../engine/repair/rebuild-stores.js';
 import type { Network } from '../env/env.js';
 import type { ClientServices } from '../env/real/grpc-network.js';
-import { realEnv } from '../env/real/index.js';
+import { type OffPool, realEnv } from '../env/real/index.js';
 import { computeOwnBudget, createMemoryProbe } from '../env/real/memory.js';
 import { countFreeClientDescriptors, descriptorBounds } from '../env/real/open-files.js';
 import { collectWhenQuiet } from '../env/real/quiet-collection.js';
@@ -106,7 +107,7 @@ function createNodeTls({ security, cluster, node }: NodeConfiguration, logger: L
 
 /** Moving a connection between servers relies on the HTTP server of Node.js, which Bun and Deno replace with their own. */
 function sharesRespPort({ security }: NodeConfiguration): boolean {
-  return security?.httpOnRespPort !== false && !('bun' in process.versions || 'deno' in process.versions);
+  return security?.httpOnRespPort !== false && !isBunOrDeno();
 }
 
 /** Users are stored in the cluster map, so `report` is called once, when the map is first known. */
@@ -139,6 +140,8 @@ export interface ServeOptions
   readonly opensPorts?: boolean;
   /** If true, a node without ports listens on the socket of its directory, whose lock the caller holds. */
   readonly isShared?: boolean;
+  /** An embedded node does not share the thread pool with its application. */
+  readonly offPool?: OffPool | undefined;
 }
 
 export async function serveNode(
@@ -151,6 +154,7 @@ export async function serveNode(
     isShared = false,
     skippedCommands,
     createdBuckets,
+    offPool,
   }: ServeOptions = {},
 ): Promise<ServedNode> {
   // Loading blocks the thread, so it comes before the node has peers that wait for it.
@@ -200,7 +204,7 @@ export async function serveNode(
       }
     },
   };
-  const env = realEnv(offer, security);
+  const env = realEnv(offer, security, offPool);
   let waiting: WaitingClients | undefined;
   const users = await configuredUsers(configuration);
   const create = waitsForFreeSpace ? createNodeOrWait : createNodeUnlessFull;

@@ -3,8 +3,8 @@
  * which its nodes know each other. They are in `cluster-layout.json` beside the nodes' directories.
  */
 import { randomBytes } from 'node:crypto';
-import { existsSync } from 'node:fs';
-import { readFile, writeFile } from 'node:fs/promises';
+import { existsSync, readFileSync } from 'node:fs';
+import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { NodeAddresses } from '../api/serve.js';
 import { QuoinError } from '../base/errors.js';
@@ -45,11 +45,11 @@ function isAddresses(value: unknown): value is NodeAddresses {
 }
 
 /** The layout of a directory; undefined when it has none. Throws FOREIGN_DIRECTORY when the file is not a layout. */
-export async function readLayout(directory: string): Promise<ClusterLayout | undefined> {
+export function readLayout(directory: string): ClusterLayout | undefined {
   const path = join(directory, FILE);
   let text: string;
   try {
-    text = await readFile(path, 'utf8');
+    text = readFileSync(path, 'utf8');
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
     throw diskError(error, 'read', path);

@@ -161,7 +161,7 @@ export async function startCluster(options: StartClusterOptions = {}): Promise<E
   checkNames(options);
   checkPreset(options.preset);
   const { dir, basePort, preset } = options;
-  const stored = dir === undefined ? undefined : await readLayout(dir);
+  const stored = dir === undefined ? undefined : readLayout(dir);
   if (dir !== undefined && stored !== undefined && hasFormed(dir, stored.nodes.length)) {
     checkAgainst(stored, options);
     return await startOnce(options, stored).catch((error: unknown) => {

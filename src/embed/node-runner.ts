@@ -17,6 +17,7 @@ import { type ErrorCode, QuoinError } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
 import type { BucketSpecification } from '../cluster/map.js';
 import type { NodeConfiguration } from '../config/types.js';
+import type { OffPool } from '../env/real/index.js';
 import { ensureBucket } from '../node/ensure-bucket.js';
 import type { Node } from '../node/node.js';
 import { writeBackupFile } from './backup-file.js';
@@ -58,6 +59,7 @@ export class NodeRunner {
   readonly #isEphemeral: boolean;
   readonly #opensPorts: boolean;
   readonly #isShared: boolean;
+  readonly #offPool: OffPool | undefined;
   #admitAttached: ServedNode['admitAttached'];
   #acceptResp: ServedNode['acceptResp'];
   readonly #stopRequested: Promise<undefined>;
@@ -88,7 +90,9 @@ export class NodeRunner {
   constructor(
     { configuration, logLevel, wantedBuckets = [], opensPorts = true, isShared = false }: WorkerStart,
     post: Post,
+    offPool?: OffPool,
   ) {
+    this.#offPool = offPool;
     this.#post = post;
     this.#opensPorts = opensPorts;
     this.#isShared = isShared;
@@ -153,6 +157,7 @@ export class NodeRunner {
       createdBuckets,
       opensPorts: this.#opensPorts,
       isShared: this.#isShared,
+      offPool: this.#offPool,
     });
     this.#admitAttached = served.admitAttached;
     this.#acceptResp = served.acceptResp;

@@ -1,6 +1,6 @@
 /** `open`: a store in a directory, on a node inside this process, or the cluster at a URL. */
 
-import { realpath } from 'node:fs/promises';
+import { realpathSync } from 'node:fs';
 import { QuoinError } from '../base/errors.js';
 import { CONNECT_OPTION_NAMES } from '../client/client.js';
 import {
@@ -81,15 +81,15 @@ function configure(dataDir: string, options: StartNodeOptions): Promise<NodeConf
 }
 
 /** Creates the directory, and returns the path by which all spellings of it share a node. */
-async function resolveDirectory(path: string): Promise<string> {
+function resolveDirectory(path: string): string {
   // A new node beside those of `startCluster` would look as if their data were lost.
-  if ((await readLayout(path)) !== undefined)
+  if (readLayout(path) !== undefined)
     throw new QuoinError('FOREIGN_DIRECTORY', `${path} holds the nodes of startCluster`, {
       remedy: 'Open it with startCluster({ dir }).',
     });
   try {
     new RealDisk().makeDirectory(path);
-    return await realpath(path);
+    return realpathSync.native(path);
   } catch (error) {
     throw diskError(error, 'create', path);
   }
@@ -118,7 +118,7 @@ async function openDirectory(
   const { buckets, logger, ...rest } = options;
   const opensPorts = rest.listen !== undefined || rest.slack !== undefined || checked.cluster.join.length > 0;
   checkSharing(shared, opensPorts);
-  const dataDir = await resolveDirectory(path);
+  const dataDir = resolveDirectory(path);
   const configuration = { ...checked, node: { ...checked.node, dataDir } };
   const settings = JSON.stringify(shared ? { ...rest, shared } : rest);
   const start = async () =>

@@ -5,11 +5,13 @@ import { fileURLToPath } from 'node:url';
 import { type ResourceLimits, Worker } from 'node:worker_threads';
 import { QuoinError } from '../base/errors.js';
 import { computeHeapSizes } from '../base/memory/budget.js';
+import { isBunOrDeno } from '../base/runtime.js';
 import { sourceUrl } from '../base/source-folder.js';
 import { guardNextWorker, parkWorkerAtExit } from '../env/real/exit-guard.js';
 import { computeEmbeddedBudget } from '../env/real/memory.js';
 import type { NodeSettings } from './node-settings.js';
 import type { WorkerStart } from './protocol.js';
+import { startWithoutPreloads } from './thread-flags.js';
 
 /** `path` is relative to the sources. Throws PACKAGE_MISSING. */
 export function startWorker(
@@ -18,9 +20,6 @@ export function startWorker(
   workerData: unknown,
   resourceLimits: ResourceLimits = {},
 ): Worker {
-  // A thread inherits the application's flags, and ignores process-only flags, as long as `execArgv` is not given. It must not
-  // inherit the flag for a script given as text, because the thread has a file of its own.
-  const inherits = !process.execArgv.some((argument) => argument.startsWith('--input-type'));
   const script = sourceUrl(path);
   if (!existsSync(script))
     throw new QuoinError('PACKAGE_MISSING', `no script for a node's thread at ${fileURLToPath(script)}`, {
@@ -28,12 +27,12 @@ export function startWorker(
         "Have your bundler leave the package 'quoin' outside (external), and install it beside the bundle.",
     });
   guardNextWorker();
-  return new Worker(script, {
-    workerData,
-    ...(inherits ? {} : { execArgv: [] }),
-    name,
-    resourceLimits,
-  });
+  const options = { workerData, name, resourceLimits };
+  if (isBunOrDeno()) return new Worker(script, options);
+  // Unlike `import`, `require` reads without the thread pool, which the application may fill. Yarn's loader needs `import`.
+  const isRequired = process.features.require_module && !('pnp' in process.versions);
+  const entry = isRequired ? `require(${JSON.stringify(fileURLToPath(script))})` : script;
+  return startWithoutPreloads((flags) => new Worker(entry, { ...options, ...flags, eval: isRequired }));
 }
 
 const NODE_SCRIPT = 'embed/worker.js';

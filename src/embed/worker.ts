@@ -1,6 +1,9 @@
 /** The thread of an embedded node, so that a busy loop in the application delays no heartbeat. */
 import { parentPort } from 'node:worker_threads';
 import { invariant } from '../base/errors.js';
+import { isBunOrDeno } from '../base/runtime.js';
+import { FileThreads } from '../env/real/background/file-threads.js';
+import { createPeerLookup } from '../env/real/background/peer-lookup.js';
 import { parkThread } from '../env/real/exit-guard.js';
 import { NodeRunner } from './node-runner.js';
 import type { ToWorker, WorkerStart } from './protocol.js';
@@ -8,6 +11,8 @@ import type { ToWorker, WorkerStart } from './protocol.js';
 invariant(parentPort !== null, 'this file does not run as a worker thread');
 const port = parentPort;
 
+/** The threads of Deno do not share their descriptors, and neither runtime has the pool of Node.js. */
+const offPool = isBunOrDeno() ? undefined : { files: new FileThreads(), lookup: createPeerLookup() };
 let runner: NodeRunner | undefined;
 
 /** The thread ends once nothing listens. Deno's port has no `close`. */
@@ -20,7 +25,7 @@ function receive(message: WorkerStart | ToWorker | Int32Array | null): void {
   else if (message instanceof Int32Array) parkThread(message);
   else if ('kind' in message) runner?.receive(message);
   else {
-    runner = new NodeRunner(message, (reply, transfer = []) => port.postMessage(reply, transfer));
+    runner = new NodeRunner(message, (reply, transfer = []) => port.postMessage(reply, transfer), offPool);
     void runner.run().finally(stopListening);
   }
 }

@@ -1,5 +1,5 @@
 /**
- * Chooses between a blocking sync on the event loop and one in the thread pool, by the cost of both on this machine now.
+ * Chooses between a blocking sync on the event loop and one on another thread, by the cost of both on this machine now.
  *
  * A background sync costs a batch two thread hops of latency but leaves the loop free; a blocking one has no hops but holds
  * everything up while it lasts. Under group commit most of what the loop could do meanwhile waits for the sync anyway, so

@@ -28,7 +28,7 @@ export interface GroupLog extends LogReader {
  */
 export type SyncMode = 'always' | 'interval' | 'never';
 
-/** How a sync runs: blocking on the event loop, or in the thread pool. */
+/** How a sync runs: blocking on the event loop, or on another thread. */
 export type SyncStrategy = 'blocking' | 'background';
 
 export interface LogStatistics {

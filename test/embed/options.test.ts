@@ -90,13 +90,13 @@ describe('options of a cluster', () => {
       code: 'CONFIG_INVALID',
       message: expect.stringContaining(issue),
     });
-    expect(await readLayout(join(directory, 'new'))).toBeUndefined();
+    expect(readLayout(join(directory, 'new'))).toBeUndefined();
   });
 
   test('that contradict what the directory holds are refused', async () => {
     const layout = { name: 'embedded-test', nodes: addressesFrom(12_000, 2) };
     await writeLayout(directory, layout);
-    expect(await readLayout(directory)).toEqual(layout);
+    expect(readLayout(directory)).toEqual(layout);
     // A node that knows its cluster makes the layout final.
     await writeLayout(join(directory, 'n1'), layout);
     writeFileSync(join(directory, 'n1', 'cluster.json'), '{}');

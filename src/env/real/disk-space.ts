@@ -5,8 +5,9 @@
  * there is no such command.
  */
 import { execFile } from 'node:child_process';
-import { type StatsFs, statfs } from 'node:fs';
+import type { StatsFs } from 'node:fs';
 import type { DiskSpace } from '../env.js';
+import type { BackgroundFiles } from './background/background-files.js';
 
 /** Ends the command when a file server does not answer, so that no processes pile up. */
 const TIMEOUT_MS = 10_000;
@@ -17,10 +18,15 @@ const TYPES_WITH_ONE_SIZE: ReadonlySet<number> = new Set([0xef53, 0x58465342, 0x
 export class DiskSpaceMeter {
   /** Block size by path. */
   readonly #blockBytes = new Map<string, number>();
+  readonly #files: BackgroundFiles;
+
+  constructor(files: BackgroundFiles) {
+    this.#files = files;
+  }
 
   /** Calls back with undefined if the system does not report the space. */
   measure(path: string, callback: (space: DiskSpace | undefined) => void): void {
-    statfs(path, (error, found) => {
+    this.#files.statfs(path, (error, found) => {
       if (error !== null) {
         callback(undefined);
         return;

@@ -9,7 +9,6 @@ import {
   close,
   closeSync,
   existsSync,
-  fdatasync,
   fdatasyncSync,
   constants as fileConstants,
   fstatSync,
@@ -18,7 +17,6 @@ import {
   lstatSync,
   mkdirSync,
   openSync,
-  read,
   readdirSync,
   readFileSync,
   readlinkSync,
@@ -28,13 +26,12 @@ import {
   rmSync,
   statSync,
   symlinkSync,
-  write,
   writeSync,
 } from 'node:fs';
-import { open, rename, rm } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import { invariant, QuoinError } from '../../base/errors.js';
 import type { DirectoryLock, Disk, DiskFile, DiskSpace, NameChangeOptions } from '../env.js';
+import { type BackgroundFiles, POOL_FILES } from './background/background-files.js';
 import { readBootId } from './boot-id.js';
 import { lockDirectory } from './directory-lock.js';
 import { diskError, systemCode } from './disk-errors.js';
@@ -45,11 +42,13 @@ import { syncDirectory, syncDirectoryBlocking } from './sync-directory.js';
 class RealFile implements DiskFile {
   readonly path: string;
   readonly #descriptor: number;
+  readonly #files: BackgroundFiles;
   /** Number of reads, writes and syncs in the background. */
   #inFlight = 0;
   #closed = false;
 
-  constructor(path: string, descriptor: number) {
+  constructor(path: string, descriptor: number, files: BackgroundFiles) {
+    this.#files = files;
     this.path = path;
     this.#descriptor = descriptor;
   }
@@ -86,17 +85,11 @@ class RealFile implements DiskFile {
   ): void {
     this.#checkOpen();
     this.#inFlight++;
-    read(
-      this.#descriptor,
-      Buffer.allocUnsafe(lengthBytes),
-      0,
-      lengthBytes,
-      position,
-      (error, count, bytes) => {
-        this.#ended();
-        callback(error === null ? bytes.subarray(0, count) : undefined);
-      },
-    );
+    const bytes = Buffer.allocUnsafe(lengthBytes);
+    this.#files.read(this.#descriptor, bytes, position, (error, count) => {
+      this.#ended();
+      callback(error === null ? bytes.subarray(0, count) : undefined);
+    });
   }
 
   writeAt(position: number, bytes: Uint8Array): void {
@@ -131,7 +124,7 @@ class RealFile implements DiskFile {
         callback(undefined);
         return;
       }
-      write(this.#descriptor, bytes, done, bytes.length - done, at, (error, count) => {
+      this.#files.write(this.#descriptor, bytes.subarray(done), at, (error, count) => {
         if (error !== null) {
           this.#ended();
           callback(diskError(error, 'write', this.path));
@@ -157,7 +150,7 @@ class RealFile implements DiskFile {
   sync(callback: (error: Error | undefined) => void): void {
     this.#checkOpen();
     this.#inFlight++;
-    fdatasync(this.#descriptor, (error) => {
+    this.#files.fdatasync(this.#descriptor, (error) => {
       this.#ended();
       callback(error === null ? undefined : diskError(error, 'sync', this.path));
     });
@@ -221,8 +214,14 @@ const SYSTEM_FILE =
   /^(\.DS_Store|\._.*|\.Spotlight-V100|\.fseventsd|\.Trash(es|-\d+)?|\.directory|\.nfs[\da-f]+|\.fuse_hidden[\da-f]+|\.snapshots?|\.zfs|\.(git)?keep|lost\+found|@eaDir|Thumbs\.db|desktop\.ini|\$RECYCLE\.BIN|System Volume Information)$/i;
 
 export class RealDisk implements Disk {
-  readonly #space = new DiskSpaceMeter();
+  readonly #files: BackgroundFiles;
+  readonly #space: DiskSpaceMeter;
   #replacements = 0;
+
+  constructor(files = POOL_FILES) {
+    this.#files = files;
+    this.#space = new DiskSpaceMeter(files);
+  }
 
   makeDirectory(path: string, options?: NameChangeOptions): void {
     const missing: string[] = [];
@@ -266,7 +265,7 @@ export class RealDisk implements Disk {
     const flags = fileConstants.O_RDWR | (options.create ? fileConstants.O_CREAT : 0);
     let file: RealFile | undefined;
     try {
-      file = new RealFile(path, openSync(path, flags, DATA_FILE_MODE));
+      file = new RealFile(path, openSync(path, flags, DATA_FILE_MODE), this.#files);
       if (options.create) inheritOwner(path);
       return file;
     } catch (error) {
@@ -307,20 +306,20 @@ export class RealDisk implements Disk {
     // The temporary name is always the same for a path, so that the next write replaces a file left behind by a crash.
     const temporary = `${path}.new`;
     const work = async (): Promise<void> => {
-      const file = await open(temporary, 'w', DATA_FILE_MODE);
+      const file = await this.#files.open(temporary, 'w', DATA_FILE_MODE);
       try {
         inheritOwner(temporary, path);
         await file.writeFile(bytes);
         await file.datasync();
       } catch (error) {
         // On a full disk the partial file would keep the last free space.
-        await rm(temporary, { force: true });
+        await this.#files.rm(temporary, { force: true });
         throw error;
       } finally {
         await file.close();
       }
-      await rename(temporary, path);
-      await syncDirectory(dirname(path));
+      await this.#files.rename(temporary, path);
+      await syncDirectory(dirname(path), this.#files);
     };
     settle(work(), 'replace', path, callback);
   }
@@ -368,8 +367,8 @@ export class RealDisk implements Disk {
 
   removeInBackground(path: string, callback: (error: Error | undefined) => void): void {
     const work = async (): Promise<void> => {
-      await rm(path, { force: true });
-      await syncDirectory(dirname(path));
+      await this.#files.rm(path, { force: true });
+      await syncDirectory(dirname(path), this.#files);
     };
     settle(work(), 'remove', path, callback);
   }
@@ -423,7 +422,7 @@ export class RealDisk implements Disk {
   }
 
   syncDirectoryInBackground(path: string, callback: (error: Error | undefined) => void): void {
-    settle(syncDirectory(path), 'sync directory', path, callback);
+    settle(syncDirectory(path, this.#files), 'sync directory', path, callback);
   }
 
   measureSpace(path: string, callback: (space: DiskSpace | undefined) => void): void {

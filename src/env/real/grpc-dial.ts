@@ -1,4 +1,5 @@
 /** Dials a link to a node. The pulse thread needs this part of the network alone. */
+import type { LookupFunction } from 'node:net';
 import { QuoinError } from '../../base/errors.js';
 import { type HostAndPort, splitAddress } from '../../base/network/address.js';
 import type { PeerSecurity } from '../../base/network/connection-security.js';
@@ -24,9 +25,10 @@ export function dialLink(
   security: DialSecurity | undefined,
   address: string,
   events: LinkEvents,
+  lookup?: LookupFunction,
 ): Link {
   const tls = security?.dialOptions(address);
-  const socket = reads.connect(parseHostAndPort(address), (bytes) => stream.read(bytes), tls);
+  const socket = reads.connect({ ...parseHostAndPort(address), lookup }, (bytes) => stream.read(bytes), tls);
   if (tls !== undefined) socket.on('error', (error) => security?.dialFailed(address, error));
   const stream = new GrpcStream(socket, true, {
     onOpen: () => {

@@ -7,7 +7,7 @@
  * exists (stopped, paging, in a long event loop iteration) gets the keepalive time of `grpc-stream.ts` before it counts as
  * gone.
  */
-import { createServer, type Server, type Socket } from 'node:net';
+import { createServer, type LookupFunction, type Server, type Socket } from 'node:net';
 import { QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { PeerSecurity } from '../../base/network/connection-security.js';
@@ -232,8 +232,10 @@ export class GrpcNetwork implements Network {
   #listener: GrpcListener | undefined;
   readonly #offer: ClientServices | undefined;
   readonly #security: PeerSecurity | undefined;
+  readonly #lookup: LookupFunction | undefined;
 
-  constructor(offer?: ClientServices, security?: PeerSecurity) {
+  constructor(offer?: ClientServices, security?: PeerSecurity, lookup?: LookupFunction) {
+    this.#lookup = lookup;
     this.#offer = offer;
     this.#security = security;
   }
@@ -254,6 +256,6 @@ export class GrpcNetwork implements Network {
   }
 
   dial(address: string, events: LinkEvents): Link {
-    return dialLink(this.#reads, this.#security, address, events);
+    return dialLink(this.#reads, this.#security, address, events, this.#lookup);
   }
 }

@@ -1,6 +1,8 @@
 /** The real environment: the machine's clock, randomness and disk, and gRPC between nodes. */
+import type { LookupFunction } from 'node:net';
 import type { PeerSecurity } from '../../base/network/connection-security.js';
 import type { Env } from '../env.js';
+import type { BackgroundFiles } from './background/background-files.js';
 import { RealClock } from './clock.js';
 import { RealDisk } from './disk.js';
 import { type ClientServices, GrpcNetwork } from './grpc-network.js';
@@ -8,16 +10,23 @@ import { startPulseThread } from './pulse/pulse-thread.js';
 import { RealRandom } from './random.js';
 import { RealWatchdog } from './watchdog.js';
 
+/** Replacements for the calls that would run in the thread pool of Node.js. */
+export interface OffPool {
+  readonly files: BackgroundFiles;
+  readonly lookup: LookupFunction;
+}
+
 /** `offer`: services for gRPC clients on the port that nodes use among themselves. `security`: TLS between nodes. */
 export function realEnv(
   offer?: ClientServices,
   security?: PeerSecurity,
+  offPool?: OffPool,
 ): Env & { readonly network: GrpcNetwork } {
   return {
     clock: new RealClock(),
     random: new RealRandom(),
-    disk: new RealDisk(),
-    network: new GrpcNetwork(offer, security),
+    disk: new RealDisk(offPool?.files),
+    network: new GrpcNetwork(offer, security, offPool?.lookup),
     watchdog: new RealWatchdog(),
     startPulseThread: (options) => startPulseThread(security, options),
   };

@@ -3,7 +3,7 @@
  * own journal of names.
  */
 import { closeSync, fsyncSync, openSync } from 'node:fs';
-import { open } from 'node:fs/promises';
+import { POOL_FILES } from './background/background-files.js';
 
 const canSync = (): boolean => process.platform !== 'win32';
 
@@ -17,9 +17,9 @@ export function syncDirectoryBlocking(path: string): void {
   }
 }
 
-export async function syncDirectory(path: string): Promise<void> {
+export async function syncDirectory(path: string, files = POOL_FILES): Promise<void> {
   if (!canSync()) return;
-  const directory = await open(path, 'r');
+  const directory = await files.open(path, 'r');
   try {
     await directory.sync();
   } finally {

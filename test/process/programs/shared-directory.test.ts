@@ -25,6 +25,7 @@ import {
   runNode,
   TIMEOUT_MS,
 } from '../../support/processes/applications.js';
+import { preloadIntoNodeThread } from '../../support/processes/thread-preload.js';
 
 afterEach(cleanUp);
 
@@ -120,10 +121,10 @@ test('workers of node:cluster and threads that start at once on a new directory 
 
 test('an owner that exits while it parses HTTP requests does not abort', async () => {
   // Node.js aborts if it terminates a thread in a timer's microtask, and that thread then reads a request.
-  const preload = join(newDirectory(), 'busy.cjs');
-  writeFileSync(
-    preload,
-    `if (!require('node:worker_threads').isMainThread)
+  const hooks = newDirectory();
+  const preload = preloadIntoNodeThread(
+    hooks,
+    `require('node:fs').writeFileSync(${JSON.stringify(join(hooks, 'busy'))}, '');
     setInterval(async () => { for (const start = await Date.now(); Date.now() < start + 50; ); }, 1).unref();`,
   );
   const directory = newDirectory();
@@ -133,6 +134,7 @@ test('an owner that exits while it parses HTTP requests does not abort', async (
     "process.on('SIGINT', () => setTimeout(process.exit, 20)); console.log('ready');",
     { NODE_OPTIONS: `--require ${JSON.stringify(preload)}` },
   );
+  expect(existsSync(join(hooks, 'busy'))).toBe(true);
   const request = 'GET /healthz HTTP/1.1\r\nsec-quoin: 1\r\nhost: a\r\n\r\n';
   let responses = 0;
   // With several connections, some are still to be read in the loop iteration that the exit interrupts.
