@@ -4,6 +4,7 @@
  * are covered.
  */
 import { computeSlot, SLOT_COUNT } from '../src/base/slots.js';
+import { MAP_NOT_STORED } from '../src/replication/request.js';
 import type { AttemptResult } from './client.js';
 import type { SimulatedCluster } from './cluster.js';
 import type { ClusterNode } from './cluster-node.js';
@@ -45,9 +46,11 @@ export function sendProbe(
   );
 }
 
-/** Returns whether the client or the node gave up waiting for a write to an eventual bucket. */
-function hasTimedOut(result: AttemptResult): boolean {
-  return result.kind === 'maybe' && (result.reply === undefined || result.reply.code === 'OUTCOME_UNKNOWN');
+/** A node whose disk hangs cannot follow a change of replicas. It must then reject the write and report that it is not ready. */
+function sendsClientAway({ machine, server }: ClusterNode, result: AttemptResult): boolean {
+  const hangs = !Number.isFinite(machine.disk.slowUntilMs);
+  const isRejected = result.kind !== 'reply' && result.reply?.text === MAP_NOT_STORED.text;
+  return hangs && isRejected && server?.status.ready() === false;
 }
 
 export class Probes {
@@ -81,24 +84,12 @@ export class Probes {
     return takers.length >= Math.min(2, n);
   }
 
-  /** A node whose disk hangs cannot store a change of replicas, and its requests to them time out (`docs/reference/replication.md`). */
-  #cannotStoreReplicas({ machine, server }: ClusterNode, key: string): boolean {
-    const epoch = server?.status.map()?.epoch;
-    if (epoch === undefined || Number.isFinite(machine.disk.slowUntilMs)) return false;
-    const replicas = this.#cluster.getReplicas(key, this.#cluster.eventualReplicas);
-    return this.#cluster.nodes.some(
-      (other) => replicas.includes(other.id) && (other.server?.status.map()?.replicas?.since ?? 0) > epoch,
-    );
-  }
-
   #probe(node: ClusterNode, bucket: string, key: string): void {
     const name = `${bucket}/${key} at ${node.id}`;
     this.waiting.add(name);
     const attempt = (): void =>
       sendProbe(this.#cluster, { node, bucket, key }, 'set', (result) => {
-        const isExcused =
-          bucket === EVENTUAL_BUCKET && hasTimedOut(result) && this.#cannotStoreReplicas(node, key);
-        if (result.kind === 'reply' || isExcused) this.waiting.delete(name);
+        if (result.kind === 'reply' || sendsClientAway(node, result)) this.waiting.delete(name);
         else this.#cluster.later(RETRY_MS, attempt);
       });
     attempt();

@@ -88,6 +88,8 @@ export class KnownMap {
   #bucketsByReplication = new Map<ReplicationName, Map<number, BucketDescription>>();
   /** Buckets that newer maps no longer have, and whose engines still exist. */
   readonly droppedBuckets = new Set<number>();
+  /** Whether the disk hangs, so that no map will be stored soon (`replication/disk-watch.ts`). */
+  isStoringStalled = false;
 
   constructor(disk: Disk, directory: string) {
     this.#disk = disk;
@@ -102,6 +104,11 @@ export class KnownMap {
   /** The newest map, even if it is not stored yet. A change must build on this one, or it would undo an earlier change. */
   get latest(): ClusterMap | undefined {
     return this.#unstored.at(-1) ?? this.#map;
+  }
+
+  /** The newest map while a disk that hangs keeps this node from using it. It only tells which requests cannot be routed. */
+  get blocked(): ClusterMap | undefined {
+    return this.isStoringStalled ? this.#unstored.at(-1) : undefined;
   }
 
   get latestEpoch(): number {

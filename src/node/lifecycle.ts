@@ -167,6 +167,7 @@ export class NodeLifecycle implements Ticked, LifecycleControl {
     const map = known.current;
     if (map === undefined) return [];
     const found = eventual.readinessReasons();
+    if (known.blocked !== undefined) found.push({ text: 'waits for its disk to store the cluster map' });
     if (logs.runtimes.length > 0) return [...logs.readinessReasons(map), ...found];
     // This topology elects no leader, but the other nodes have to be found.
     return membership.hasTriedAll && eventual.firstContact.isOver

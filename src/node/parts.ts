@@ -262,7 +262,7 @@ export class NodeParts {
       onFailure: (error) => lifecycle.fail(error),
     });
     diskSpaceMonitor.serve({ engines, log, checkpointer: this.checkpointer });
-    const disk = new DiskWatch(this.driver, this.checkpointer, cluster.electionTimeoutMs, logger);
+    const disk = new DiskWatch(this, cluster.electionTimeoutMs);
     const damageLog = new DamageLog(logger, this.known);
     this.damageLog = damageLog;
     this.epochs = new ShardEpochs({
@@ -456,6 +456,7 @@ export class NodeParts {
     return (
       !this.rollbackCheck.isHeld &&
       !this.driver.isSyncing &&
+      this.known.latest === this.known.current &&
       !this.checkpointer.isRunning &&
       this.conditions.isEmpty &&
       this.watches.isAtRest &&

@@ -41,6 +41,12 @@ export const CANCELLED = ErrorReply.of('TIMEOUT', 'the write was cancelled; noth
 /** The reply to a write that the log has not answered. */
 export const UNANSWERED = ErrorReply.of('OUTCOME_UNKNOWN', 'no answer in time; the write may have happened');
 
+/** The reply to a request that needs a map which this node cannot store (`KnownMap.blocked`). */
+export const MAP_NOT_STORED = ErrorReply.of(
+  'STARTING',
+  'the disk of this node hangs, so it cannot follow a change of the cluster; use another node',
+);
+
 /** Decides before each attempt whether a client's request may still go to a log. */
 export interface SendGate {
   /** Whether the gate cancels every write that its client may have given up during a stall of this node. */

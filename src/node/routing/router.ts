@@ -20,7 +20,7 @@ import { getReplication, type ReplicationName } from '../../keyspace/replication
 import { ErrorReply, type Reply } from '../../keyspace/reply.js';
 import type { BucketDescription } from '../../keyspace/types.js';
 import { combineReplies, ReplyCollector, toPartialError } from '../../replication/reply-collector.js';
-import { CANCELLED, type Request, type Route } from '../../replication/request.js';
+import { CANCELLED, MAP_NOT_STORED, type Request, type Route } from '../../replication/request.js';
 import type { ReplicationRuntime } from '../../replication/runtime.js';
 import { unsupportedCommandError } from '../../store/eventual/commands.js';
 import { SLOT_MOVED } from '../../store/machine/roles.js';
@@ -44,6 +44,7 @@ export interface RouterParts extends LargeRequestParts, FlushParts, LogsWaitPart
   readonly clock: Pick<Clock, 'setTimer' | 'defer' | 'monotonicMs' | 'running'>;
   readonly known: Pick<KnownMap, 'bucketsByName'> & {
     readonly current: Pick<ClusterMap, 'slotOwners' | 'epoch' | 'logs' | 'withoutRaft'> | undefined;
+    readonly blocked?: ClusterMap | undefined;
   };
   readonly runtimes: readonly Pick<ReplicationRuntime, 'replication' | 'routes'>[];
   /** Changes buckets in the cluster map (`BucketAdministration`). */
@@ -289,7 +290,9 @@ export class Router implements Sender {
       completion.complete(definition.merge?.([], args) ?? []);
       return;
     }
-    const gathering = new ReplyCollector(routes.length, (replies) => {
+    const gathering = new ReplyCollector(routes.length, (received) => {
+      const isBlocked = this.#parts.known.blocked !== undefined;
+      const replies = received.map((reply) => (isBlocked && reply === SLOT_MOVED ? MAP_NOT_STORED : reply));
       if (replies.includes(SLOT_MOVED) && tries < MAX_ATTEMPTS) {
         this.#parts.clock.setTimer(TICK_MS, () => this.#sendToAll(request, tries + 1));
         return;
@@ -299,7 +302,10 @@ export class Router implements Sender {
         definition.merge === undefined ? all : definition.merge(all, args),
       );
       // An earlier attempt has run in the groups whose slots did not move.
-      completion.complete(reply === CANCELLED && tries > 1 ? toPartialError(CANCELLED) : reply);
+      const isRejected = reply === CANCELLED || (reply === MAP_NOT_STORED && definition.isWrite);
+      completion.complete(
+        isRejected && tries > 1 && reply instanceof ErrorReply ? toPartialError(reply) : reply,
+      );
     });
     const { linearizable } = getReplication(request.bucket);
     for (const [position, [group, route]] of routes.entries()) {

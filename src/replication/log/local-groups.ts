@@ -20,7 +20,7 @@ export interface LocalGroups {
     readonly busy: Pick<BusyNotices, 'delaysRequests' | 'abandoned'>;
     readonly leaders: Pick<Leaders, 'of'>;
     readonly level: Pick<NodeLevel, 'inUse'>;
-    readonly known: Pick<KnownMap, 'bucketsById'>;
+    readonly known: Pick<KnownMap, 'bucketsById' | 'current' | 'blocked'>;
   };
   /** Number of requests that were sent to other nodes since the start. */
   requestsForwarded: number;

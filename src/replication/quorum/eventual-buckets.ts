@@ -94,7 +94,10 @@ export interface EventualBucketsOptions {
   readonly env: Env;
   readonly time: ClusterTime;
   readonly self: NodeId;
-  readonly known: Pick<KnownMap, 'epoch' | 'latestEpoch' | 'hasUnstoredDrop' | 'getUnstoredFlush'>;
+  readonly known: Pick<
+    KnownMap,
+    'epoch' | 'latestEpoch' | 'blocked' | 'hasUnstoredDrop' | 'getUnstoredFlush'
+  >;
   readonly peers: PeerHub;
   readonly driver: Driver;
   readonly log: WriteAheadLog;
@@ -712,6 +715,12 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
     return this.#options.known.getUnstoredFlush(bucketId);
   }
 
+  /** Whether the other replicas reject this node, because its disk hangs and it cannot store their latest change. */
+  get missesReplicaChange(): boolean {
+    const { blocked, epoch } = this.#options.known;
+    return (blocked?.replicas?.since ?? 0) > epoch;
+  }
+
   /** Resubmits a request whose times are already translated, after it reached nodes that are no longer replicas of the key. */
   resubmit(request: Request, key: Buffer): void {
     const route = this.routes.get(this.#map?.slotOwners[computeSlot(key)] ?? 0);
@@ -722,7 +731,8 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
   /** Calls `retry` when a newer map is in use, or `giveUp` after the timeout. Returns false when no newer map is expected. */
   postpone(retry: () => void, giveUp: () => void): boolean {
     const { env, settings, known } = this.#options;
-    const expectsMap = known.latestEpoch > known.epoch || this.#knowsOfNewerMap();
+    const expectsMap =
+      known.blocked === undefined && (known.latestEpoch > known.epoch || this.#knowsOfNewerMap());
     if (!expectsMap || this.#postponed.length >= LIMITS.maxInflightRequestsPerGroup) return false;
     this.#postponed.push({ retry, giveUp, deadlineMs: env.clock.monotonicMs() + settings.timeoutMs });
     return true;

@@ -45,7 +45,7 @@ import type { SlotLoads } from '../../store/slots/slot-loads.js';
 import type { ClientClock } from '../client-clock.js';
 import { type DiskSpaceStatus, needsDiskSpace } from '../disk-space-status.js';
 import { combineReplies, ReplyCollector } from '../reply-collector.js';
-import type { Completion, QuorumChoice, Request, Route } from '../request.js';
+import { type Completion, MAP_NOT_STORED, type QuorumChoice, type Request, type Route } from '../request.js';
 import type { FirstContact } from './first-contact.js';
 import type { QuorumReplica } from './quorum-replica.js';
 import type { RemoteQueries, RemoteQuery } from './remote-queries.js';
@@ -59,6 +59,8 @@ const FLUSH_NOT_STORED = ErrorReply.of(
 /** What a route needs of `EventualBuckets`, which owns it. */
 interface RoutedBuckets {
   readonly isFilling: boolean;
+  /** Whether the other replicas reject this node until its disk works again. */
+  readonly missesReplicaChange: boolean;
   /** Cluster time. */
   readonly timeMs: number;
   /** Returns whether this bucket is open here, and not known to be dropped. */
@@ -311,6 +313,8 @@ export class QuorumRoute implements Route {
     const replicas = this.#parts.sets.of(this.#group, request.bucket.id, key);
     const r = chosen(request.quorum, 'r', policy.r, replicas);
     if (r > countReplicas(replicas)) refuseCount(request, 'r', replicas);
+    else if (this.#parts.buckets.missesReplicaChange && (r > 1 || !replicas.includesSelf))
+      completion.complete(MAP_NOT_STORED);
     else this.#parts.replica.submit(new RoutedRead(request, key, this.#parts, replicas, r, policy));
   }
 
@@ -335,6 +339,7 @@ export class QuorumRoute implements Route {
     const replicas = this.#parts.sets.of(this.#group, bucket.id, write.key);
     const w = chosen(request.quorum, 'w', policy.w, replicas);
     if (w > countReplicas(replicas)) refuseCount(request, 'w', replicas);
+    else if (this.#parts.buckets.missesReplicaChange) completion.complete(MAP_NOT_STORED);
     else if (!this.#hasFreeSpace(definition, replicas, w))
       completion.complete(
         ErrorReply.of('NO_DISK_SPACE', "the disks of too many of the key's replicas are full"),

@@ -43,6 +43,7 @@ class Fixture {
   isFilling = false;
   readonly timeMs = 1_800_000_000_000;
   readonly resubmitted: Request[] = [];
+  readonly missesReplicaChange = false;
   readonly route: QuorumRoute;
 
   constructor() {

@@ -31,7 +31,7 @@ export function routeGroups(
       },
       leaders: { of: () => undefined },
       level: { inUse: 1 },
-      known: { bucketsById: buckets },
+      known: { bucketsById: buckets, current: undefined, blocked: undefined },
     },
     routes: new Map(),
     replicaReads: { trySend: () => false },

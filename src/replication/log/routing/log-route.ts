@@ -13,6 +13,7 @@
 
 import { invariant } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
+import type { ClusterMap } from '../../../cluster/map.js';
 import { mayUseReserve } from '../../../commands/internal/scripts/implicit-read.js';
 import { ErrorReply, type Reply } from '../../../keyspace/reply.js';
 import { admitReply } from '../../../keyspace/reply-admission.js';
@@ -37,6 +38,7 @@ import {
   toRejectionError,
   toStoppingError,
   toTimeoutError,
+  toUnroutableError,
 } from './route-errors.js';
 import { routeSession } from './route-session.js';
 import { RoutedRequest } from './routed-request.js';
@@ -261,11 +263,29 @@ export class LogRoute {
   }
 
   tick(nowMs: number): void {
+    const { blocked } = this.#host.known;
+    if (blocked !== undefined) this.#rejectUnroutable(blocked);
     if (this.#movingSlots.size > 0 && nowMs >= this.#nextTryMs) this.followSlots();
     this.#deadlines.tick(nowMs, this.#leader !== undefined);
     this.#window.release();
     if (this.inflight > 0) this.#checkDeadlines(nowMs);
     this.#redispatch();
+  }
+
+  /** Fails the requests that wait for this map: it gives their slot to another group, or their group to members that are not heard here. */
+  #rejectUnroutable({ slotOwners, groups }: ClusterMap): void {
+    const { peers, known, leaders, self } = this.#host;
+    const [before, after] = [known.current?.groups, groups].map((all) =>
+      all?.find(({ id }) => id === this.#group)?.members.join(),
+    );
+    const leader = leaders.of(this.#logNumber);
+    const isLost = before !== after && leader !== self && (leader === undefined || !peers.connected(leader));
+    for (const routed of this.#window) {
+      if (routed.sentTo !== undefined) continue;
+      const { slot } = routed;
+      if (isLost || (slot >= 0 && slotOwners[slot] !== this.#group))
+        routed.respond(toUnroutableError(routed));
+    }
   }
 
   #checkDeadlines(nowMs: number): void {

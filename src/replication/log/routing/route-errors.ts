@@ -1,6 +1,6 @@
 /** The errors with which a route ends a request. Each says whether the request may have happened. */
 import { ErrorReply } from '../../../keyspace/reply.js';
-import { UNANSWERED } from '../../request.js';
+import { MAP_NOT_STORED, UNANSWERED } from '../../request.js';
 import type { Rejection } from '../replica/pending.js';
 import type { RoutedRequest } from './routed-request.js';
 
@@ -44,6 +44,12 @@ export function toDroppedBucketError(routed: RoutedRequest): ErrorReply {
   return routed.mayHaveHappened
     ? ErrorReply.of('OUTCOME_UNKNOWN', `bucket '${name}' was dropped; the write may have happened before`)
     : ErrorReply.of('UNKNOWN_BUCKET', `bucket '${name}' was dropped`);
+}
+
+export function toUnroutableError(routed: RoutedRequest): ErrorReply {
+  return routed.outcomeUnknown
+    ? ErrorReply.of('OUTCOME_UNKNOWN', 'the disk of this node hangs; an earlier attempt may have happened')
+    : MAP_NOT_STORED;
 }
 
 export function toStoppingError(routed: RoutedRequest): ErrorReply {
