@@ -27,6 +27,7 @@ export function simulatePulseThread({
   let planned = { dueMs, fromMs: 0 };
   let observedMs = 0;
   let reportedMs = 0;
+  let starvedMs = 0;
   const readDueMs = (): number => {
     if (planned.fromMs <= scheduler.nowMs) dueMs = planned.dueMs;
     return dueMs;
@@ -35,9 +36,14 @@ export function simulatePulseThread({
   const addWork = (durationMs: number): void => {
     observedMs += durationMs;
   };
-  const sender = new PulseSender(clock, network, { readDueMs, readProcessorMs, addWork }, overdueMs);
+  const setStarvedMs = (durationMs: number): void => {
+    starvedMs = durationMs;
+  };
+  const watched = { readDueMs, readProcessorMs, readQueuedMs: () => loop.queuedMs, addWork, setStarvedMs };
+  const sender = new PulseSender(clock, network, watched, overdueMs);
   return {
     close,
+    readStarvedMs: () => starvedMs,
     order: (order) => clock.soon(() => sender.order(order)),
     planTick: (nextDueMs) => {
       readDueMs();

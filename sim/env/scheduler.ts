@@ -18,6 +18,8 @@ export class SimulatedProcess {
   alive = true;
   /** No event of this process runs before this time. Setting it blocks the event loop without using the processor. */
   busyUntilMs = 0;
+  /** The total time for which the event loop has waited in the run queue. */
+  queuedMs = 0;
   /** The pulse thread has events of its own, which continue while the event loop is busy. */
   pulseThread: SimulatedProcess | undefined;
   readonly #time: { readonly nowMs: number };

@@ -254,6 +254,8 @@ export interface PulseThread {
   planTick(dueMs: number): void;
   /** Returns the total time for which the thread has seen the loop compute past a due tick. */
   readWorkedMs(): number;
+  /** Returns for how long the loop has been ready to run and has got almost no CPU time, up to a few seconds. */
+  readStarvedMs(): number;
   close(): void;
 }
 

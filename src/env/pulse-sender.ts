@@ -1,6 +1,7 @@
 /**
  * The program of a pulse thread, which the real thread and the simulated one both run. It watches the event loop's ticks. While one
- * is overdue and the loop's processor time advances, the loop is working, and the thread tells the peers so.
+ * is overdue and the loop's processor time advances, the loop is working, and the thread tells the peers so. It also measures
+ * whether the loop starves (`starvation-meter.ts`).
  *
  * Invariants:
  * - a loop that only waits, as for a disk or a lock, causes no frame, and neither does a paused process;
@@ -15,6 +16,7 @@ import {
   type PulseFrames,
   type PulseOrder,
 } from './env.js';
+import { type LoopTimes, StarvationMeter } from './starvation-meter.js';
 
 const PULSE_INTERVAL_MS = 100;
 const SAMPLES_PER_OVERDUE = 4;
@@ -25,11 +27,11 @@ const MAX_GAP_MS = 300;
 const REDIAL_INTERVAL_MS = 1000;
 
 /** What the thread shares with the event loop. */
-export interface WatchedLoop {
+export interface WatchedLoop extends LoopTimes {
   /** Returns when the next tick is due, on the thread's clock. The value stays until that tick has ended. */
   readDueMs(): number;
-  readProcessorMs(): number;
   addWork(durationMs: number): void;
+  setStarvedMs(durationMs: number): void;
 }
 
 interface PulseLink {
@@ -51,6 +53,7 @@ export class PulseSender {
   readonly #network: Pick<Network, 'dial'>;
   readonly #loop: WatchedLoop;
   readonly #overdueMs: number;
+  readonly #starvation: StarvationMeter;
   readonly #links = new Map<string, PulseLink>();
   #order: PulseOrder = new Map();
   #nextDialMs = 0;
@@ -61,6 +64,7 @@ export class PulseSender {
     this.#network = network;
     this.#loop = loop;
     this.#overdueMs = overdueMs;
+    this.#starvation = new StarvationMeter(loop);
     clock.setTimer(0, this.#wake);
   }
 
@@ -77,7 +81,8 @@ export class PulseSender {
   readonly #wake = (): void => {
     const nowMs = this.#clock.monotonicMs();
     if (nowMs >= this.#nextDialMs) this.#dialMissing();
-    this.#clock.setTimer(this.#watch(nowMs), this.#wake);
+    this.#loop.setStarvedMs(this.#starvation.measure(nowMs));
+    this.#clock.setTimer(this.#starvation.planSleep(nowMs, this.#watch(nowMs)), this.#wake);
   };
 
   /** Returns the time until the next look. */

@@ -45,6 +45,7 @@ import { SpoolDirectory } from '../replication/log/transfer/spool-directory.js';
 import { EventualBuckets } from '../replication/quorum/eventual-buckets.js';
 import type { ReplicationRuntime } from '../replication/runtime.js';
 import { ScriptWatch } from '../replication/script-watch.js';
+import { Starvation } from '../replication/starvation.js';
 import { Backups } from '../services/backup/index.js';
 import { Waits } from '../services/blocking/waits.js';
 import { ClusterLevel } from '../services/levels/cluster-level.js';
@@ -263,6 +264,7 @@ export class NodeParts {
     });
     diskSpaceMonitor.serve({ engines, log, checkpointer: this.checkpointer });
     const disk = new DiskWatch(this, cluster.electionTimeoutMs);
+    const starvation = new Starvation(this);
     const damageLog = new DamageLog(logger, this.known);
     this.damageLog = damageLog;
     this.epochs = new ShardEpochs({
@@ -326,6 +328,7 @@ export class NodeParts {
       {
         ...replicated,
         disk,
+        starvation,
         histories: this.histories,
         spools: this.spools,
         busy: this.busy,
@@ -401,6 +404,7 @@ export class NodeParts {
     this.#ticked = [
       this.peers,
       this.busy,
+      starvation,
       ...replicating,
       loadMeter,
       this.membership,

@@ -119,6 +119,10 @@ export class Pulses {
     return this.#earlierWorkMs + (this.#thread?.readWorkedMs() ?? 0);
   }
 
+  get starvedMs(): number {
+    return this.#thread?.readStarvedMs() ?? 0;
+  }
+
   planTick(dueMs: number): void {
     this.#thread?.planTick(dueMs);
   }

@@ -66,6 +66,8 @@ export interface LogCoreOptions {
   readonly isReserve?: (member: NodeId) => boolean;
   /** Members, possibly this one, that are known to be late in applying committed entries. Others lead first. Default: none. */
   readonly isLagging?: (member: NodeId) => boolean;
+  /** Returns whether this member applies its entries promptly. If so, it applies all of them before it hands over. Default: false. */
+  readonly keepsUp?: () => boolean;
   /**
    * Members may acknowledge entries before these are synced. Then a member that loses power forgets some; when a majority does,
    * even committed entries are lost, and a leader may lack entries that are committed here. Default: false, which makes that a

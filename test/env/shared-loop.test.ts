@@ -1,8 +1,16 @@
 /** What the real pulse thread reads about its event loop. */
 import { pbkdf2 } from 'node:crypto';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { findThreadStatistics, openProcessorTime, SharedLoop } from '../../src/env/real/pulse/shared-loop.js';
+import {
+  findThreadStatistics,
+  openProcessorTime,
+  openQueuedTime,
+  SharedLoop,
+} from '../../src/env/real/pulse/shared-loop.js';
 
 test("a loop's processor time leaves out the work of other threads, where the system counts it", async () => {
   const path = findThreadStatistics();
@@ -11,6 +19,18 @@ test("a loop's processor time leaves out the work of other threads, where the sy
   await promisify(pbkdf2)('password', 'salt', 300_000, 64, 'sha512');
   const [loopMs, processMs] = readers.map((read, index) => read() - before[index]!);
   expect(loopMs! < processMs! / 2).toBe(process.platform === 'linux');
+});
+
+test("a loop's long waits in the run queue count, and many short ones do not", () => {
+  const directory = mkdtempSync(join(tmpdir(), 'quoin-'));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const path = join(directory, 'schedstat');
+  writeFileSync(path, '5000000 70000000 3\n');
+  const read = openQueuedTime(path);
+  writeFileSync(path, '8000000 160000000 33\n');
+  expect(read()).toBe(0);
+  writeFileSync(path, '9000000 250000000 34\n');
+  expect([read(), openProcessorTime(path)(), openQueuedTime(undefined)()]).toEqual([90, 9, 0]);
 });
 
 test("the pulse thread's own sampling does not add up in the process's time", () => {

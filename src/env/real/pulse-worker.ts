@@ -5,7 +5,7 @@ import { PulseSender } from '../pulse-sender.js';
 import { RealClock } from './clock.js';
 import { type DialSecurity, dialLink } from './grpc-dial.js';
 import type { PulseWorkerData, PulseWorkerOrder } from './pulse/pulse-thread.js';
-import { openProcessorTime, SharedLoop } from './pulse/shared-loop.js';
+import { openProcessorTime, openQueuedTime, SharedLoop } from './pulse/shared-loop.js';
 
 const { cells, statisticsPath, overdueMs } = workerData as PulseWorkerData;
 const loop = new SharedLoop(cells);
@@ -29,7 +29,9 @@ const sender = new PulseSender(
   {
     readDueMs: () => loop.readDueMs(),
     readProcessorMs: openProcessorTime(statisticsPath),
+    readQueuedMs: openQueuedTime(statisticsPath),
     addWork: (durationMs) => loop.addWork(durationMs),
+    setStarvedMs: (durationMs) => loop.setStarvedMs(durationMs),
   },
   overdueMs,
 );

@@ -419,6 +419,7 @@ export class RaftCore implements LogCore {
     invariant(index >= state.appliedIndex, 'the applied index goes back');
     invariant(index <= state.handedIndex, 'entries are applied that were not handed out as committed');
     state.appliedIndex = index;
+    this.#transfer.proceed();
   }
 
   /**

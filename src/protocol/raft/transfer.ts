@@ -2,6 +2,8 @@
  * Leadership transfer (thesis 3.10): the leader brings the chosen voter up to date, refuses proposals meanwhile, and asks it to
  * campaign at once. It gives up after an election time-out, or when that voter's process ends, and continues to lead.
  *
+ * It first applies its own log, because clients that follow the leader leave soon after the election and repeat what has no reply.
+ *
  * A leader whose own disk hangs hands over by itself: a majority of the others may commit its proposals, but it can apply none of
  * them, and so answers no client.
  *
@@ -13,11 +15,15 @@ import { preferUpToDate } from '../successors.js';
 import type { LeaderReads } from './reads.js';
 import type { RaftState } from './state.js';
 
+/** The share of the transfer's time for which a leader waits until it has applied its log. */
+const APPLYING_SHARE = 1 / 4;
+
 export class RaftLeadershipTransfer {
   readonly #state: RaftState;
   readonly #reads: LeaderReads;
   #target: NodeId | undefined = undefined;
   #deadlineMs = 0;
+  #appliesUntilMs = 0;
   #resendAtMs = Number.NEGATIVE_INFINITY;
   /**
    * The earliest time for the next handover because of a hanging disk. An attempt blocks proposals, so waiting ones are let
@@ -52,6 +58,7 @@ export class RaftLeadershipTransfer {
     if (progress === undefined || progress.mode === 'snapshot' || !state.isActive(progress)) return false;
     this.#target = to;
     this.#deadlineMs = state.nowMs + state.options.electionTimeoutMs;
+    this.#appliesUntilMs = state.nowMs + APPLYING_SHARE * state.options.electionTimeoutMs;
     this.#resendAtMs = Number.NEGATIVE_INFINITY;
     this.proceed();
     return true;
@@ -61,13 +68,19 @@ export class RaftLeadershipTransfer {
   proceed(): void {
     const state = this.#state;
     if (this.#target === undefined || state.nowMs < this.#resendAtMs) return;
-    if (state.progress.get(this.#target)?.matchIndex !== state.log.lastIndex) return;
+    if (state.progress.get(this.#target)?.matchIndex !== state.log.lastIndex || this.#isApplying) return;
     this.#reads.forfeitLease();
     const { heartbeatIntervalMs } = state.options;
     // A target with a backlog may act a heartbeat later, and must not do so after this leader has resumed.
     const isLast = state.nowMs + 2 * heartbeatIntervalMs > this.#deadlineMs;
     this.#resendAtMs = isLast ? Number.POSITIVE_INFINITY : state.nowMs + heartbeatIntervalMs;
     state.outbox.send(this.#target, { kind: 'timeout-now', term: state.term });
+  }
+
+  get #isApplying(): boolean {
+    const { appliedIndex, log, nowMs, diskHangs, options } = this.#state;
+    if (appliedIndex >= log.lastIndex || nowMs >= this.#appliesUntilMs) return false;
+    return !diskHangs && options.keepsUp?.() === true;
   }
 
   tick(): void {

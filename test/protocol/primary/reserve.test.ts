@@ -92,7 +92,7 @@ it('a log replica hands over to another data node when its first choice has lost
   const transfer = new LeadershipTransfer({
     host: { memberIds: { getNodeId: (member: string) => member } } as LeadingReplica['host'],
     core: reserve.core,
-    lag: { isLagging: () => false },
+    lag: { isLagging: () => false, declinesLead: () => false },
     policy: { forceHandOver: () => expect.fail('the handover is not forced') },
     isReserve,
     isSendingTo: () => false,

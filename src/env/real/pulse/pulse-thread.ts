@@ -55,6 +55,7 @@ export function startPulseThread(security: PeerSecurity | undefined, pulse: Puls
     },
     planTick: (dueMs) => loop.planTick(dueMs),
     readWorkedMs: () => loop.readWorkedMs(),
+    readStarvedMs: () => loop.readStarvedMs(),
     close: () => {
       isClosed = true;
       void worker.terminate();

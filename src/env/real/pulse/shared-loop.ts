@@ -6,6 +6,9 @@ import { MIN_PROGRESS_MS } from '../../pulse-sender.js';
 
 const DUE = 0;
 const WORKED = 1;
+const STARVED = 2;
+/** This is a few time slices of the kernel's scheduler. */
+const LONG_WAIT_MS = 15;
 
 const toNanoseconds = (ms: number): bigint => BigInt(Math.round(ms * 1e6));
 const toMs = (nanoseconds: bigint): number => Number(nanoseconds) / 1e6;
@@ -23,7 +26,7 @@ export class SharedLoop {
   readonly cells: BigInt64Array<SharedArrayBuffer>;
   readonly #originMs = measureOriginMs();
 
-  constructor(cells = new BigInt64Array(new SharedArrayBuffer(2 * BigInt64Array.BYTES_PER_ELEMENT))) {
+  constructor(cells = new BigInt64Array(new SharedArrayBuffer(3 * BigInt64Array.BYTES_PER_ELEMENT))) {
     this.cells = cells;
   }
 
@@ -41,6 +44,14 @@ export class SharedLoop {
 
   readWorkedMs(): number {
     return toMs(Atomics.load(this.cells, WORKED));
+  }
+
+  setStarvedMs(durationMs: number): void {
+    Atomics.store(this.cells, STARVED, toNanoseconds(durationMs));
+  }
+
+  readStarvedMs(): number {
+    return toMs(Atomics.load(this.cells, STARVED));
   }
 }
 
@@ -70,19 +81,54 @@ function openProcessTime(): () => number {
   };
 }
 
-/** Returns a reader of a thread's processor time, or of the whole process's where the kernel does not count that. */
-export function openProcessorTime(statisticsPath: string | undefined): () => number {
-  if (statisticsPath === undefined) return openProcessTime();
+interface ThreadStatistics {
+  readonly processorMs: number;
+  readonly queuedMs: number;
+  /** How often the thread has got a processor. */
+  readonly runs: number;
+}
+
+/** Returns a reader of a thread's statistics, or undefined if the kernel does not count them. */
+function openStatistics(path: string | undefined): (() => ThreadStatistics) | undefined {
+  if (path === undefined) return undefined;
   try {
     // The file stays open, since descriptors may run out. Node.js closes it with the calling worker.
-    const descriptor = openSync(statisticsPath, 'r');
+    const descriptor = openSync(path, 'r');
     const buffer = Buffer.alloc(64);
-    const readThreadMs = (): number => {
+    const read = (): ThreadStatistics => {
       const length = readSync(descriptor, buffer, 0, buffer.length, 0);
-      return Number.parseInt(buffer.toString('latin1', 0, length), 10) / 1e6;
+      const [processorNs = 0, queuedNs = 0, runs = 0] = buffer
+        .toString('latin1', 0, length)
+        .split(' ')
+        .map(Number);
+      return { processorMs: processorNs / 1e6, queuedMs: queuedNs / 1e6, runs };
     };
-    return readThreadMs() > 0 ? readThreadMs : openProcessTime();
+    return read().processorMs > 0 ? read : undefined;
   } catch {
-    return openProcessTime();
+    return undefined;
   }
+}
+
+/** Returns a reader of a thread's processor time, or of the whole process's where the kernel does not count that. */
+export function openProcessorTime(statisticsPath: string | undefined): () => number {
+  const read = openStatistics(statisticsPath);
+  return read === undefined ? openProcessTime() : () => read().processorMs;
+}
+
+/**
+ * Returns a reader of a thread's long waits in the run queue, which stays 0 where the kernel does not count them. On a busy machine
+ * a thread that wakes often waits briefly each time. That adds up, although the thread gets all the CPU time that it needs.
+ */
+export function openQueuedTime(statisticsPath: string | undefined): () => number {
+  const read = openStatistics(statisticsPath);
+  if (read === undefined) return () => 0;
+  let last = read();
+  let totalMs = 0;
+  return () => {
+    const before = last;
+    last = read();
+    const queuedMs = last.queuedMs - before.queuedMs;
+    if (queuedMs >= LONG_WAIT_MS * (last.runs - before.runs)) totalMs += queuedMs;
+    return totalMs;
+  };
 }

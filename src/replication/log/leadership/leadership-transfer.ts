@@ -25,7 +25,7 @@ export interface LeadingReplica {
   readonly host: Pick<ReplicaHost, 'self' | 'env' | 'memberIds' | 'peers' | 'diskSpace' | 'timing'>;
   readonly core: Pick<LogCore, 'status' | 'transferLeadership' | 'uncommittedBytes'>;
   readonly policy: Pick<ReplicaPolicy, 'forceHandOver'>;
-  readonly lag: Pick<MemberLag, 'isLagging'>;
+  readonly lag: Pick<MemberLag, 'isLagging' | 'declinesLead'>;
   /** Returns whether the member only keeps the log. */
   isReserve(member: MemberId): boolean;
   /** Returns whether a member is still receiving its state. */
@@ -75,15 +75,21 @@ export class LeadershipTransfer {
     return true;
   }
 
-  /** Hands over to a member that has free disk space and does not lag, because this one has no space or is far behind. */
-  toHealthy(nowMs: number): void {
+  /**
+   * Hands over to a member that has free disk space and does not lag, because this one has no space, is far behind or starves.
+   * Unless it starves, a member that does is the last resort, since a slow leader is better than one that cannot serve.
+   */
+  toHealthy(nowMs: number, isStarving: boolean): void {
     if (nowMs < this.#nextCheckMs) return;
     const { host, lag } = this.#replica;
     const attempts = this.#listAttempts();
     // Below level 5, only a failed attempt shows that a member lags.
-    const [successor] = this.#listSuccessors((node) => host.diskSpace.hasFreeSpace(node))
-      .filter((member) => !lag.isLagging(member) && !this.#mayBeStopping(member, nowMs))
+    const candidates = this.#listSuccessors((node) => host.diskSpace.hasFreeSpace(node))
+      .filter((member) => !this.#mayBeStopping(member, nowMs))
       .sort((a, b) => attempts.lastIndexOf(a) - attempts.lastIndexOf(b));
+    const successor =
+      candidates.find((member) => !lag.isLagging(member)) ??
+      candidates.find((member) => !isStarving && lag.declinesLead(member));
     if (successor === undefined) return;
     this.#nextCheckMs = nowMs + CHECK_INTERVAL_MS;
     this.#attempt(successor, nowMs);

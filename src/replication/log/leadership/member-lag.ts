@@ -5,12 +5,16 @@
  * A member that merely lags is passed over as a successor, while a leader gives up only when it is far behind. The gap between
  * the two keeps the lead from going back and forth.
  *
+ * The time in which a leader answers the reads before an entry does not count, because the next leader would get the same reads.
+ *
  * Invariant: the marks ascend in index and time, and their number is bounded.
  */
 import type { MemberId } from './member-ids.js';
 
 /** The interval of the members' reports (`../replica/state-reports.ts`). */
 export const STATE_REPORT_MS = 1000;
+/** From this level on, the reports have the applied index. */
+export const APPLIED_INDEX_LEVEL = 5;
 
 /** These durations are in election timeouts. A report is judged more mildly, because a follower learns of commits late. */
 const OWN_LAG = 1 / 4;
@@ -33,6 +37,7 @@ export class MemberLag {
   readonly #reports = new Map<MemberId, { readonly appliedIndex: number; readonly waitMs: number }>();
   #lastTickMs: number | undefined;
   #runningMs = 0;
+  #excusedMs = 0;
   #ownWaitMs = 0;
   /** A member that has just started cannot tell yet how long its backlog takes. */
   #startsWithBacklog = false;
@@ -43,11 +48,18 @@ export class MemberLag {
   }
 
   tick(nowMs: number, commitIndex: number, appliedIndex: number): void {
-    this.#runningMs += Math.min(nowMs - (this.#lastTickMs ?? nowMs), LONGEST_TICK * this.#electionTimeoutMs);
+    const passedMs = Math.max(0, nowMs - (this.#lastTickMs ?? nowMs) - this.#excusedMs);
+    this.#runningMs += Math.min(passedMs, LONGEST_TICK * this.#electionTimeoutMs);
+    this.#excusedMs = 0;
     this.#lastTickMs = nowMs;
     this.#mark(commitIndex);
     this.#ownWaitMs = this.#measureWaitMs(appliedIndex);
     this.#startsWithBacklog = appliedIndex < commitIndex && this.#runningMs < this.#electionTimeoutMs;
+  }
+
+  /** Takes this much off the time since the last tick. */
+  excuse(durationMs: number): void {
+    this.#excusedMs += durationMs;
   }
 
   reported(member: MemberId, appliedIndex: number): void {
@@ -69,6 +81,14 @@ export class MemberLag {
     // A member that has stopped reporting is taken to have applied nothing since.
     const overdueMs = this.#measureWaitMs(report.appliedIndex) - 2 * STATE_REPORT_MS;
     return Math.max(report.waitMs, overdueMs) > REPORTED_LAG * this.#electionTimeoutMs;
+  }
+
+  /** Returns whether a running member reports no applied entry at all, as it does without a state or while it starves. */
+  declinesLead(member: MemberId): boolean {
+    const report = this.#reports.get(member);
+    // In a new group nobody has applied anything.
+    if (report?.appliedIndex !== 0 || report.waitMs <= REPORTED_LAG * this.#electionTimeoutMs) return false;
+    return Number.isFinite(report.waitMs);
   }
 
   /** Whether this member should give up the lead to one that does not lag. */

@@ -12,6 +12,7 @@ import type { LogEntry, NodeId } from '../../../protocol/log-core.js';
 import type { GroupStateMachine } from '../../../store/machine/group-state-machine.js';
 import { isCut, isSlotEntry } from '../../../store/slots/slot-entries.js';
 import type { GroupNote } from '../../group-note.js';
+import type { Starvation } from '../../starvation.js';
 import type { DataReplicaHost } from '../data-replica-host.js';
 import { countDiscardedWrites } from '../failover/discarded-writes.js';
 import type { SnapshotTarget } from '../transfer/snapshot-download.js';
@@ -177,14 +178,28 @@ export class DataReplica extends Replica<PendingRequest> implements ReplicaView 
 
   override applyCommitted(): void {
     const appliedBefore = this.appliedIndex;
-    if (this.#diskWaits.hasReads) this.guard(() => this.#diskWaits.serveLoaded());
-    if (this.#slowReads.hasReads) this.guard(() => this.#slowReads.serveWaiting());
+    if (this.#diskWaits.hasReads || this.#slowReads.hasReads) this.guard(() => this.#serveWaitingReads());
     super.applyCommitted();
     if (this.failed) return;
     // Commands that were collected in the meantime can be proposed now.
     if (this.appliedIndex > appliedBefore && this.#writes.batches.isWaiting) this.markDirty();
     this.#replies.release();
     this.slots.afterEntries();
+  }
+
+  #serveWaitingReads(): void {
+    const beganMs = this.host.env.clock.monotonicMs();
+    if (this.#diskWaits.hasReads) this.#diskWaits.serveLoaded();
+    if (this.#slowReads.hasReads) this.#slowReads.serveWaiting();
+    this.noteReading(beganMs);
+  }
+
+  protected override get isServingLongReads(): boolean {
+    return !this.#slowReads.mayApply(this.appliedIndex + 1) || this.#diskWaits.isProgressing;
+  }
+
+  protected override get starvation(): Starvation | undefined {
+    return this.host.starvation;
   }
 
   protected override mayApply(entry: LogEntry): boolean {

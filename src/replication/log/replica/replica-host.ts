@@ -11,6 +11,7 @@ import type { DiskSpaceStatus } from '../../disk-space-status.js';
 import type { DiskWatch } from '../../disk-watch.js';
 import type { Driver } from '../../driver.js';
 import type { DecidedSpool } from '../../group-note.js';
+import type { Starvation } from '../../starvation.js';
 import type { ShardEpochs } from '../failover/shard-epochs.js';
 import type { MemberId, MemberIds } from '../leadership/member-ids.js';
 import type { LogProtocol } from '../log-protocol.js';
@@ -33,6 +34,8 @@ export interface ReplicaHost {
   readonly diskSpace: DiskSpaceStatus;
   /** Absent where replicas run without a whole node. */
   readonly epochs?: Pick<ShardEpochs, 'isEnabled' | 'find'>;
+  /** Absent where replicas run without a whole node. */
+  readonly starvation?: Starvation;
   /** While the disk hangs, other nodes should lead. */
   readonly disk: Pick<DiskWatch, 'hangs'>;
   /** Returns how many logs of this protocol the node has. */

@@ -32,6 +32,7 @@ import type { GroupLog } from '../../../wal/types.js';
 import type { Checkpointed } from '../../checkpointer.js';
 import type { Driven } from '../../driver.js';
 import type { GroupNote } from '../../group-note.js';
+import type { Starvation } from '../../starvation.js';
 import { DeferredTakeover } from '../leadership/deferred-takeover.js';
 import { LeadershipTransfer } from '../leadership/leadership-transfer.js';
 import type { MemberId } from '../leadership/member-ids.js';
@@ -102,6 +103,8 @@ export abstract class Replica<Read>
   #isRetired = false;
   /** The last entry that kept old segments of the node's log at the last checkpoint, or 0. */
   #staleIndex = 0;
+  /** Whether the last loop iteration had no time for all reads that were ready. */
+  #hasUnservedReads = false;
   #leading = false;
   #term = 0;
   #leader: NodeId | undefined;
@@ -126,7 +129,11 @@ export abstract class Replica<Read>
       host.timing.heartbeatIntervalMs,
       () => this.#isApplying && this.appliedIndex < this.core.status().commitIndex,
     );
-    this.core = host.protocol.createCore({ ...options, isLagging: (member) => this.lag.isLagging(member) });
+    this.core = host.protocol.createCore({
+      ...options,
+      isLagging: (member) => this.lag.isLagging(member),
+      keepsUp: () => this.#isApplying && !this.lag.isLagging(this.member),
+    });
     this.policy = host.protocol.createPolicy(this.core, start);
     this.core.setStateMissing(start.stateMissing);
     if (start.spool !== undefined) this.policy.setRestoring(true);
@@ -277,6 +284,7 @@ export abstract class Replica<Read>
       this.core.setStateMissing(this.#yieldsToOthers);
       this.#reportReflected();
       const { commitIndex } = this.core.status();
+      if (this.#leading && this.#isHeldByReads) this.lag.excuse(Number.POSITIVE_INFINITY);
       this.lag.tick(nowMs, commitIndex, this.#isApplying ? this.appliedIndex : commitIndex);
       this.core.tick(nowMs);
       this.#receiver.advance();
@@ -287,14 +295,44 @@ export abstract class Replica<Read>
       if (this.#staleIndex > 0) this.#outgrowStaleEntries();
       if (this.stateMissing) this.#seekState(nowMs);
       else if (this.#leading) {
-        if (!this.host.diskSpace.hasFreeSpace(this.host.self) || this.lag.isFarBehind)
-          this.leadershipTransfer.toHealthy(nowMs);
-        else if (this.policy.prefersFirstMember) this.leadershipTransfer.toPreferred(this.members, nowMs);
+        this.#offerLead(nowMs);
         this.#settle(nowMs);
         this.lead(nowMs);
       }
     });
     if (this.core.hasEffects()) this.markDirty();
+  }
+
+  /** Hands over if another member would lead better. Load follows the lead, so the preferred member waits until it has passed. */
+  #offerLead(nowMs: number): void {
+    const { host, starvation } = this;
+    if (
+      !host.diskSpace.hasFreeSpace(host.self) ||
+      this.lag.isFarBehind ||
+      starvation?.shouldHandOver === true
+    )
+      this.leadershipTransfer.toHealthy(nowMs, starvation?.isStarving === true);
+    else if (this.policy.prefersFirstMember && starvation?.followsLead !== true && !this.#isHeldByReads)
+      this.leadershipTransfer.toPreferred(this.members, nowMs);
+  }
+
+  /** Undefined in a log whose members send no reports, since its lead would return to a preferred member that starves. */
+  protected get starvation(): Starvation | undefined {
+    return undefined;
+  }
+
+  get #isHeldByReads(): boolean {
+    return this.#hasUnservedReads || this.isServingLongReads;
+  }
+
+  /** Whether reads that are past their barrier make progress, and the next entry has to wait for them. */
+  protected get isServingLongReads(): boolean {
+    return false;
+  }
+
+  /** Records that reads have been served since this time. */
+  protected noteReading(sinceMs: number): void {
+    if (this.#leading) this.lag.excuse(this.host.env.clock.monotonicMs() - sinceMs);
   }
 
   /** A protocol that keeps its last entries would keep their segments for as long as the group is quiet. Empty entries replace them. */
@@ -676,7 +714,11 @@ export abstract class Replica<Read>
         isInTime = clock.monotonicMs() - beganMs < APPLYING_MS_PER_ITERATION;
       }
       if ((state.rules.mayApply && state.committed.refill(state.appliedIndex)) || !isInTime) this.markDirty();
-      if (state.appliedIndex > appliedBefore) this.core.applied(state.appliedIndex);
+      if (state.appliedIndex > appliedBefore) {
+        this.core.applied(state.appliedIndex);
+        // A handover may have waited for these entries.
+        if (this.#leading && this.core.hasEffects()) this.markDirty();
+      }
       this.#takeover.resume();
     });
   }
@@ -698,8 +740,12 @@ export abstract class Replica<Read>
   }
 
   #serveReads(): boolean {
+    this.#hasUnservedReads = false;
     if (this.#reads.isNoneReady || !this.state.rules.mayApply) return true;
+    const beganMs = this.host.env.clock.monotonicMs();
     const areServed = this.#reads.serve(this.appliedIndex);
+    this.noteReading(beganMs);
+    this.#hasUnservedReads = !areServed;
     if (!areServed) this.markDirty();
     return areServed;
   }
@@ -812,13 +858,16 @@ export abstract class Replica<Read>
   }
 
   #noteLeadership(): void {
-    const { role, term, leader } = this.core.status();
+    const { role, term, leader, configuration } = this.core.status();
     const leading = role === 'leader';
     const hasLeadershipEnded = this.#leading && (!leading || term !== this.#term);
     // In Mencius followers send snapshots too, and a member ignores those of an earlier term.
     if (hasLeadershipEnded || term !== this.#term) this.#outgoing.abandon();
     if (hasLeadershipEnded && !this.policy.keepsProposals) this.refusePending();
+    if (hasLeadershipEnded) this.starvation?.noteLostLead();
     if (leading && (!this.#leading || term !== this.#term)) {
+      if (configuration.voters.some((member) => this.lag.declinesLead(member)))
+        this.starvation?.noteTakeover(this.host.env.clock.monotonicMs());
       const lastIndex = this.groupLog.lastIndex();
       this.#outgoing.admission.beginLeading(lastIndex);
       this.beginLeading(lastIndex);

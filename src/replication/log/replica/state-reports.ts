@@ -8,18 +8,16 @@ import { MESSAGE } from '../../../peers/frame.js';
 import type { LogStatus } from '../../../protocol/log-core.js';
 import type { DataReplicaHost } from '../data-replica-host.js';
 import type { MemberId } from '../leadership/member-ids.js';
-import { STATE_REPORT_MS } from '../leadership/member-lag.js';
+import { APPLIED_INDEX_LEVEL, STATE_REPORT_MS } from '../leadership/member-lag.js';
 import type { SlotCopies } from '../migration/slot-copies.js';
 import { hasLogReplica } from './kept-log.js';
-
-const APPLIED_INDEX_LEVEL = 5;
 
 interface StateReport {
   /** The state reflects the log durably up to this index. 0 means that the node has no state. */
   readonly durableIndex: number;
   /** The state has every slot that the group has imported up to this index. */
   readonly completeIndex: number | undefined;
-  /** The state reflects the log up to this index, or 0 without a state. */
+  /** The state reflects the log up to this index, or 0 without a state. A node that starves sends 0 too, so that it counts as lagging. */
   readonly appliedIndex: number | undefined;
 }
 
@@ -57,7 +55,7 @@ export class StateReports {
   }
 
   #report(replica: StateHolder): void {
-    const { peers, memberIds, level } = this.#host;
+    const { peers, memberIds, level, starvation } = this.#host;
     const { logNumber, stateMissing, slots } = replica;
     const { configuration } = replica.status();
     if (
@@ -69,7 +67,7 @@ export class StateReports {
     const report = {
       durableIndex: stateMissing ? 0 : replica.durableIndex,
       completeIndex: slots.copies.completeIndex,
-      appliedIndex: stateMissing ? 0 : replica.appliedIndex,
+      appliedIndex: stateMissing || starvation?.declinesLead === true ? 0 : replica.appliedIndex,
     };
     const body = encode(STATE_REPORT, report, level.inUse);
     for (const member of configuration.voters) {

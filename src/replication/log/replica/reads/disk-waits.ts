@@ -16,6 +16,9 @@ import type { PendingRequest } from '../pending.js';
 import type { ReplicaView } from '../replica-view.js';
 import { READING_MS_PER_ITERATION } from './pending-reads.js';
 
+/** A disk that has loaded the keys of no read for this long is slow or hangs. */
+const MAX_LOAD_GAP_MS = 250;
+
 type WaitingReplica = Pick<ReplicaView<ReadMachine>, 'host' | 'machine' | 'isReady' | 'markDirty'>;
 
 interface ColdRead {
@@ -37,6 +40,7 @@ export class DiskWaits {
   readonly #stale: ColdStaleRead[] = [];
   /** An entry is preloaded only once, so it is applied even if its keys do not stay in the cache. */
   #entry = { index: 0, isLoading: false };
+  #loadedAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(replica: WaitingReplica) {
     this.#replica = replica;
@@ -51,6 +55,11 @@ export class DiskWaits {
 
   get #holdsEntries(): boolean {
     return this.#loading.size > 0 || this.#loaded.length > 0;
+  }
+
+  /** Whether entries wait for reads because these are many, and not because one of them hangs. */
+  get isProgressing(): boolean {
+    return this.#holdsEntries && this.#clock.monotonicMs() - this.#loadedAtMs < MAX_LOAD_GAP_MS;
   }
 
   get hasReads(): boolean {
@@ -69,6 +78,7 @@ export class DiskWaits {
     const isLoading = this.#preloader.preloadCommands([request], () => {
       if (!this.#loading.delete(read)) return;
       this.#loaded.push(read);
+      this.#loadedAtMs = this.#clock.monotonicMs();
       this.#replica.markDirty();
     });
     if (isLoading) this.#loading.add(read);
