@@ -82,6 +82,9 @@ export interface Swarm {
   readonly busyNodeRate: number;
   /** The share of the entries that take long to apply, outside the breaks after such entries. */
   readonly slowEntryRate: number;
+  /** The mean time between bursts of long reads, and between the times in which machines get almost no CPU. 0: never. */
+  readonly longReadsEveryMs: number;
+  readonly starveEveryMs: number;
   readonly partitionEveryMs: number;
   readonly partitionMeanMs: number;
   readonly oneWayRate: number;
@@ -130,6 +133,8 @@ export interface Swarm {
   readonly sizeClients: number;
   /** Redis clients that give up a write when another leader is elected, and go on there. */
   readonly failoverClients: number;
+  /** Redis clients that follow the Sentinels with the manual's options. */
+  readonly sentinelClients: number;
   /** 1: an operator makes backups and restores them. */
   readonly backupClients: number;
   /** Clients of a bucket with `maxMemory` and this `eviction`. */

@@ -57,6 +57,7 @@ const LOG_CLIENTS = [
   'MULTI',
   'multi-write scripts',
   'clients that fail over',
+  'Sentinel clients',
 ] as const;
 const DISK_LOSSES = ['wiped disk', 'flipped bits', 'outdated disks', 'damaged logs'] as const;
 /** These lose a write that only its primary has. */
@@ -239,6 +240,7 @@ const EXCLUSIONS: readonly Exclusion[] = [
       'faults in transfers',
       'slow entries',
       'sleeps',
+      'long reads',
       'lasting fault',
     ],
     'a ring has only eventual buckets, and no groups with logs or leaders',

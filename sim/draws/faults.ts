@@ -43,6 +43,8 @@ export const FAULTS = {
   pauses: fault(0.45, 'pauseEveryMs', [300, 6000], 'pauses'),
   'busy nodes': fault(0.12, 'busyNodeRate', [0.3, 1], 'busyTasks'),
   'slow entries': fault(0.12, 'slowEntryRate', [0.005, 0.2], 'slowEntries'),
+  'long reads': fault(0.15, 'longReadsEveryMs', [500, 4000], 'readBursts'),
+  'starved machines': fault(0.15, 'starveEveryMs', [500, 4000], 'starvations'),
   'suspended machines': { chance: 0.05, on: () => ({ suspendsMachines: true }), counters: ['suspensions'] },
   sleeps: fault(0.08, 'sleepEveryMs', [5000, 30_000], 'sleeps'),
   crashes: fault(0.45, 'crashEveryMs', [300, 6000], 'crashes'),

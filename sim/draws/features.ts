@@ -102,6 +102,7 @@ export const FEATURES = {
   'multi-write scripts': clients(0.35, 'scriptClients', [1, 2], 'checkedScripts'),
   'threshold sizes': clients(0.35, 'sizeClients', [1, 1], 'checkedSizes'),
   'clients that fail over': clients(0.35, 'failoverClients', [2, 4], 'checkedMasters'),
+  'Sentinel clients': clients(0.35, 'sentinelClients', [1, 3], 'sentinelWrites'),
   maxMemory: {
     chance: 0.25,
     on: (random) => ({ cacheClients: 2, eviction: random.pick(['noeviction', 'lru', 'lfu'] as const) }),

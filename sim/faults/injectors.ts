@@ -9,6 +9,7 @@ import type { Workloads } from '../workloads/workloads.js';
 import { BusyNodes } from './busy-nodes.js';
 import { DamagedStores } from './damaged-stores.js';
 import { FailoverOperator } from './failovers.js';
+import { LongReads } from './long-reads.js';
 import { LostSlots } from './lost-slots.js';
 import { MemberChanges } from './member-changes.js';
 import { Nemesis } from './nemesis.js';
@@ -17,6 +18,7 @@ import { ReplicaChangesOperator } from './replica-changes.js';
 import { Sleeps } from './sleeps.js';
 import { SlotMigrationOperator } from './slot-migrations.js';
 import { SlowEntries } from './slow-entries.js';
+import { StarvedMachines } from './starvation.js';
 import { TransferFaults } from './transfer-faults.js';
 import { Updates } from './updates.js';
 
@@ -25,6 +27,8 @@ export class FaultInjectors {
   readonly busyNodes: BusyNodes;
   readonly sleeps: Sleeps;
   readonly slowEntries: SlowEntries;
+  readonly longReads: LongReads;
+  readonly starvedMachines: StarvedMachines;
   readonly memberChanges: MemberChanges;
   readonly slotMoves: SlotMigrationOperator;
   readonly lostSlots: LostSlots;
@@ -49,6 +53,8 @@ export class FaultInjectors {
     this.busyNodes = new BusyNodes(cluster, random.fork('busy nodes'), swarm.busyNodeRate);
     this.sleeps = new Sleeps(cluster, random.fork('sleeps'), swarm.sleepEveryMs);
     this.slowEntries = new SlowEntries(cluster, random.fork('slow entries'), swarm.slowEntryRate);
+    this.longReads = new LongReads(cluster, random.fork('long reads'), swarm);
+    this.starvedMachines = new StarvedMachines(cluster, random.fork('starved machines'), swarm);
     this.ringMembers = new RingMembers(cluster, random.fork('ring members'), swarm.ringChangesEveryMs);
     this.replacements = new Replacements(cluster, random.fork('replacements'), swarm.replaceNodesEveryMs);
     this.updates = new Updates(cluster, random.fork('updates'), swarm.updateEveryMs);
@@ -72,6 +78,7 @@ export class FaultInjectors {
       this.memberChanges.observe(),
       this.lostSlots.observe(),
       this.slowEntries.observe(),
+      this.longReads.observe(),
       this.replicaChanges.observe(),
       this.updates.observe(),
       this.failovers.observe(),
@@ -84,6 +91,8 @@ export class FaultInjectors {
     this.busyNodes.start();
     this.sleeps.start();
     this.slowEntries.start();
+    this.longReads.start();
+    this.starvedMachines.start();
     this.transfers.start();
     this.memberChanges.start();
     this.slotMoves.start();
@@ -101,6 +110,8 @@ export class FaultInjectors {
     this.nemesis.stop();
     this.sleeps.stop();
     this.slowEntries.stop();
+    this.longReads.stop();
+    this.starvedMachines.stop();
     this.transfers.stop();
     this.slotMoves.missed.stop();
     this.lostSlots.stop();
@@ -118,6 +129,8 @@ export class FaultInjectors {
       busyTasks: this.busyNodes.tasks,
       sleeps: this.sleeps.count,
       slowEntries: this.slowEntries.count,
+      readBursts: this.longReads.bursts,
+      ...this.starvedMachines.counters,
       exchangedMembers: this.memberChanges.exchanged,
       movedSlots: this.slotMoves.movedSlots,
       migrations: this.slotMoves.migrations,

@@ -28,7 +28,9 @@ function getEndpoint(server: NodeServer, defer: (callback: () => void) => void):
       state: new ServerState(server, LIMITS, access, createCommandTable(), () => {}),
       loop: new IoLoop(server, defer, new IterationThrottle(idleHost)),
     };
-    endpoint.state.absences.defer = defer;
+    const { absences, sentinel } = endpoint.state;
+    absences.defer = defer;
+    server.status.lifecycle.watchTicks((_lateMs, nowMs) => sentinel.tick(nowMs));
     ENDPOINTS.set(server, endpoint);
   }
   return endpoint;

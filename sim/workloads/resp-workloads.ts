@@ -7,6 +7,7 @@ import { AtomicWriteWorkload } from './atomic-writes.js';
 import { BACKUP_TAG, BackupWorkload } from './backups.js';
 import { FailoverWorkload } from './failovers.js';
 import { PIPELINE_TAG, PipelineWorkload } from './pipelines.js';
+import { SENTINEL_TAG, SentinelWorkload } from './sentinels.js';
 import { SizeWorkload } from './sizes.js';
 import type { WorkloadClients } from './workload.js';
 import type { WriteHistory } from './write-once.js';
@@ -78,6 +79,7 @@ export function createRespWorkloads(
       key: PIPELINE_TAG,
     },
     { workload: new FailoverWorkload(cluster, swarm), clients: swarm.failoverClients, key: 'failover:0' },
+    { workload: new SentinelWorkload(cluster, swarm), clients: swarm.sentinelClients, key: SENTINEL_TAG },
     { workload: sizes, clients: swarm.sizeClients, key: SIZE_TAG },
     { workload: backups, clients: swarm.backupClients, key: BACKUP_TAG },
   ].filter(({ clients }) => clients > 0);

@@ -1,11 +1,13 @@
 /** Planted bugs in how a node treats Redis clients when it or a part of the cluster fails (see `index.ts`). */
 import { LateWrites } from '../../../src/node/failover/late-writes.js';
 import { IsolationMonitor } from '../../../src/node/isolation.js';
-import { patchMethod } from '../../patch.js';
+import { MemberLag } from '../../../src/replication/log/leadership/member-lag.js';
+import { Starvation } from '../../../src/replication/starvation.js';
+import { patchGetter, patchMethod } from '../../patch.js';
 import type { Scenario } from '../../scenario.js';
 import { IDLE } from '../focus.js';
 import type { Mutation } from '../mutation.js';
-import { findLeader, pickThree, wait } from '../scenarios.js';
+import { findLeader, pickThree, runFor, wait } from '../scenarios.js';
 
 /** The pause is long enough for an election, but too short to count as a stall. */
 const pauseMaster: Scenario = async (cluster, until) => {
@@ -20,6 +22,8 @@ const killFirstShard: Scenario = async (cluster, until) => {
   await wait(until, 3500);
 };
 
+const RAFT_AS_SHIPPED = { ...IDLE, keysTogether: true, replication: 'raft' } as const;
+
 export const FAILOVER_MUTATIONS: readonly Mutation[] = [
   {
     name: 'former-master-forwards-writes',
@@ -29,6 +33,24 @@ export const FAILOVER_MUTATIONS: readonly Mutation[] = [
     nodes: 3,
     scenario: pauseMaster,
     apply: () => patchMethod(LateWrites.prototype, 'isOutdated', () => () => false),
+  },
+  {
+    name: 'long-reads-count-as-lag',
+    sentence: 'A leader hands over because entries wait for long reads, which then follow the lead.',
+    checker: 'repeated writes',
+    focus: { ...RAFT_AS_SHIPPED, sentinelClients: 3, longReadsEveryMs: 100 },
+    nodes: 3,
+    scenario: runFor(12_000),
+    apply: () => patchMethod(MemberLag.prototype, 'excuse', () => () => {}),
+  },
+  {
+    name: 'starved-leader-stays',
+    sentence: 'A leader that gets almost no CPU time goes on leading.',
+    checker: 'starved leader',
+    focus: { ...RAFT_AS_SHIPPED, starveEveryMs: 100 },
+    nodes: 3,
+    scenario: runFor(7000),
+    apply: () => patchGetter(Starvation.prototype, 'shouldHandOver', () => false),
   },
   {
     name: 'dead-shard-closes-all-clients',
