@@ -15,7 +15,7 @@
 /// <reference types="node" preserve="true" />
 
 export type { NodeAddresses } from './api/serve.js';
-export { ERRORS, type ErrorCode, QuoinError } from './base/errors.js';
+export { ERRORS, type ErrorCode, QuoinError, type SchemaIssue } from './base/errors.js';
 export type { Logger } from './base/logger.js';
 export type {
   Bucket,

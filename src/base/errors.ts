@@ -521,6 +521,12 @@ export const ERRORS = {
 
 export type ErrorCode = keyof typeof ERRORS;
 
+/** An issue of Standard Schema. `path` leads to the field. */
+export interface SchemaIssue {
+  readonly message: string;
+  readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[] | undefined;
+}
+
 /** The only kind of error that Quoin raises on purpose. */
 export class QuoinError extends Error {
   override readonly name = 'QuoinError';
@@ -533,16 +539,25 @@ export class QuoinError extends Error {
   declare readonly raw?: string;
   /** The unique index, or `primary key`, if a CONDITION_FAILED means that another row of a table has the same value. */
   declare readonly duplicate?: { readonly table: string; readonly index: string };
+  /** What a schema has found wrong with a value. It may contain the value, so it is not enumerable, and stays out of logs. */
+  declare readonly issues?: readonly SchemaIssue[];
   constructor(
     code: ErrorCode,
     message: string,
-    options?: { cause?: unknown; remedy?: string | undefined; key?: string; hasTakenEffect?: boolean },
+    options?: {
+      cause?: unknown;
+      remedy?: string | undefined;
+      key?: string;
+      hasTakenEffect?: boolean;
+      issues?: readonly SchemaIssue[] | undefined;
+    },
   ) {
     super(message, options);
     this.code = code;
     if (options?.hasTakenEffect === true) Object.defineProperty(this, 'definite', { value: false });
     this.remedy = options?.remedy ?? ERRORS[code].remedy;
     if (options?.key !== undefined) this.key = options.key;
+    if (options?.issues !== undefined) Object.defineProperty(this, 'issues', { value: options.issues });
   }
   /** An application can have several copies of this class, from bundles or a hot reload. `instanceof` accepts them all. */
   static override [Symbol.hasInstance](value: unknown): boolean {

@@ -4,7 +4,7 @@
  * @module quoin/client
  */
 /// <reference types="node" preserve="true" />
-export { ERRORS, type ErrorCode, QuoinError } from '../base/errors.js';
+export { ERRORS, type ErrorCode, QuoinError, type SchemaIssue } from '../base/errors.js';
 export type {
   Bucket,
   Bytes,

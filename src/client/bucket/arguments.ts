@@ -24,7 +24,11 @@ import { quoteKeyText, toKeyText } from './key-errors.js';
 
 /** The options of all methods together. */
 const BUCKET_OPTIONS = new KnownOptions<
-  ReadOptions & WriteOptions & EntriesOptions & WatchOptions & TransactionSetOptions
+  ReadOptions &
+    WriteOptions &
+    EntriesOptions &
+    WatchOptions &
+    TransactionSetOptions & { readonly dryRun?: boolean }
 >('a bucket', {
   r: true,
   w: true,
@@ -41,6 +45,7 @@ const BUCKET_OPTIONS = new KnownOptions<
   keysOnly: true,
   after: true,
   token: true,
+  dryRun: true,
 });
 
 /** An application may pass a held lock, `{ signal, token }`, to every call, and one `{ r, w }` to every call on a key. */
@@ -60,6 +65,7 @@ const METHOD_OPTIONS = {
   'tx.set': ['ttlMs', 'keepTtl'],
   'a queue': CALL_OPTIONS,
   'a table': CALL_OPTIONS,
+  'table.prepare': [...CALL_OPTIONS, 'dryRun'],
   'table.set': [...CALL_OPTIONS, 'ttlMs', 'keepTtl'],
   'table.entries': [...CALL_OPTIONS, 'prefix', 'from', 'to', 'reverse', 'limit', 'after'],
   'tx.entries': ['prefix', 'pageSize', 'from', 'to', 'reverse', 'limit'],

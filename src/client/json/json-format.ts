@@ -4,7 +4,7 @@
  * Invariant: with a schema or a codec, `encode` returns only text for which `decode` has just returned what the schema makes of
  * the value.
  */
-import { asError, QuoinError } from '../../base/errors.js';
+import { asError, QuoinError, type SchemaIssue } from '../../base/errors.js';
 import { checkCallback } from '../bucket/arguments.js';
 import type { Bytes } from '../bucket/inputs.js';
 import { quoteKeyText, toKeyText } from '../bucket/key-errors.js';
@@ -45,10 +45,16 @@ function whenValidated<Output, Result>(
   return 'then' in outcome ? Promise.resolve(outcome).then(next) : next(outcome);
 }
 
-function toWriteError(key: Bytes, reason: string, remedy?: string): QuoinError {
+function toWriteError(
+  key: Bytes,
+  reason: string,
+  remedy?: string,
+  issues?: readonly SchemaIssue[],
+): QuoinError {
   return new QuoinError('WRONG_ARGUMENTS', `the value for key ${quoteKeyText(key)} is refused: ${reason}`, {
     key: toKeyText(key),
     remedy,
+    issues,
   });
 }
 
@@ -57,7 +63,7 @@ function toReadError(
   rawBytes: Buffer,
   { effect, ...location }: ValueOrigin,
   reason: string,
-  options?: ErrorOptions,
+  options?: ErrorOptions & { readonly issues?: readonly SchemaIssue[] },
 ): InvalidValueError {
   const error = new InvalidValueError(
     'WRONG_TYPE',
@@ -145,7 +151,8 @@ export class JsonFormat<Input, Output> {
     retained?: RetainedFields,
   ): EncodedValue<Output> | Promise<EncodedValue<Output>> {
     return whenValidated(this.#validate(value), (outcome) => {
-      if (outcome.issues !== undefined) throw toWriteError(key, formatSchemaIssues(outcome.issues));
+      if (outcome.issues !== undefined)
+        throw toWriteError(key, formatSchemaIssues(outcome.issues), undefined, outcome.issues);
       const output = outcome.value;
       const aligned = () => alignWithOutput(value, output, retained);
       // A default cannot be stored if a read would transform it again, and a schema that renames fields needs the whole input.
@@ -163,10 +170,23 @@ export class JsonFormat<Input, Output> {
       outcome = await this.#read(bytes.toString('utf8'));
     } catch (cause) {
       // A transform or an upgrade may throw on a value that it was not written for.
-      throw toReadError(key, bytes, origin, asError(cause).message, { cause });
+      throw toReadError(key, bytes, origin, await this.#explain(bytes, asError(cause).message), { cause });
     }
-    if (outcome.issues === undefined) return outcome.value;
-    throw toReadError(key, bytes, origin, formatSchemaIssues(outcome.issues));
+    const { issues } = outcome;
+    if (issues === undefined) return outcome.value;
+    throw toReadError(key, bytes, origin, await this.#explain(bytes, formatSchemaIssues(issues)), { issues });
+  }
+
+  /** Names `upgrade` if the value would not have this problem without it. */
+  async #explain(bytes: Buffer, problem: string): Promise<string> {
+    if (this.#upgrade === undefined) return problem;
+    let own: string;
+    try {
+      own = formatSchemaIssues((await this.#read(bytes.toString('utf8'), false)).issues ?? []);
+    } catch (error) {
+      own = asError(error).message;
+    }
+    return own === problem ? problem : `${problem} (after upgrade)`;
   }
 
   /** Encodes the first candidate that reads back as `output`. */
@@ -207,7 +227,7 @@ export class JsonFormat<Input, Output> {
     throw new Error('it has no form in JSON');
   }
 
-  #read(text: string): SchemaOutcome<Output> | Promise<SchemaOutcome<Output>> {
+  #read(text: string, upgrades = true): SchemaOutcome<Output> | Promise<SchemaOutcome<Output>> {
     let value: unknown;
     try {
       value = this.#codec.parse(text);
@@ -216,7 +236,7 @@ export class JsonFormat<Input, Output> {
         issues: [{ message: this.#codec === PLAIN_JSON ? 'it is not JSON' : asError(error).message }],
       };
     }
-    if (this.#upgrade === undefined) return this.#validate(value);
+    if (this.#upgrade === undefined || !upgrades) return this.#validate(value);
     const upgraded = this.#upgrade(value as Record<string, unknown>);
     return upgraded instanceof Promise
       ? upgraded.then((result) => this.#validate(result))

@@ -1,4 +1,5 @@
 /** The part of the interface of standardschema.dev, version 1, that Quoin uses: Zod, Valibot, ArkType and others have it. */
+import type { SchemaIssue } from '../../base/errors.js';
 
 export interface StandardSchema<Input = unknown, Output = Input> {
   readonly '~standard': {
@@ -12,18 +13,13 @@ export interface StandardSchema<Input = unknown, Output = Input> {
 
 export type SchemaOutcome<Output> =
   | { readonly value: Output; readonly issues?: undefined }
-  | { readonly issues: readonly Issue[] };
+  | { readonly issues: readonly SchemaIssue[] };
 
-interface Issue {
-  readonly message: string;
-  readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[] | undefined;
-}
-
-function formatIssue({ message, path = [] }: Issue): string {
+function formatIssue({ message, path = [] }: SchemaIssue): string {
   const keys = path.map((part) => String(typeof part === 'object' ? part.key : part));
   return keys.length === 0 ? message : `${keys.join('.')}: ${message}`;
 }
 
-export function formatSchemaIssues(issues: readonly Issue[]): string {
+export function formatSchemaIssues(issues: readonly SchemaIssue[]): string {
   return issues.map(formatIssue).join('; ');
 }

@@ -42,6 +42,16 @@ export function getOwnField(fields: object, name: string): unknown {
   return Object.hasOwn(fields, name) ? (fields as Fields)[name] : undefined;
 }
 
+/** Copies plain objects and arrays at any depth. Other values are shared. */
+export function copyPlainData(value: unknown, copies = new Map<unknown, object>()): unknown {
+  const isPlain = Array.isArray(value) || (hasFields(value) && listClasses(value).length === 0);
+  if (!isPlain || copies.has(value)) return copies.get(value) ?? value;
+  const copy = Array.isArray(value) ? [...(value as unknown[])] : { ...value };
+  copies.set(value, copy);
+  for (const [name, part] of Object.entries(copy)) Reflect.set(copy, name, copyPlainData(part, copies));
+  return copy;
+}
+
 /** Returns an object whose own fields have the content of `value`. */
 export function toContent(value: object, tag: string): object {
   if (tag === 'Set' || tag === 'Map') return [...(value as Iterable<unknown>)];

@@ -37,7 +37,7 @@ async function* runBatch<Row extends { readonly id: string }, Result>(
       throw new QuoinError(
         error.code,
         `row ${quoteTuple(rows[0]!.id)} of table '${table.layout.name}': ${error.message}`,
-        { cause: error, remedy: 'Correct or delete the row, and repeat the call.' },
+        { cause: error, issues: error.issues, remedy: 'Correct or delete the row, and repeat the call.' },
       );
     const maySplit = error === CONTENDED || isUnindexable(error) || hasErrorCode(error, 'REQUEST_TOO_LARGE');
     if (rows.length === 1 || !maySplit) throw error;
@@ -46,14 +46,16 @@ async function* runBatch<Row extends { readonly id: string }, Result>(
   }
 }
 
-/** Passes all stored rows to `work`, by their ids. */
-export async function walkRows<Result>(
+type RowWork<Result> = (writer: TableWriter, rows: ReadonlyMap<string, TransactionEntry>) => Promise<Result>;
+
+/** Passes the rows with these ids to `work`, unless they are deleted. */
+export async function visitRows<Result>(
   table: TableParts,
+  ids: readonly string[],
   options: ChangeOptions,
-  work: (writer: TableWriter, rows: ReadonlyMap<string, TransactionEntry>) => Promise<Result>,
+  work: RowWork<Result>,
   onCommit?: (result: Result) => Promise<void> | void,
 ): Promise<void> {
-  const prefix = table.layout.rowPrefix;
   const readAndWork = async (writer: TableWriter, listed: readonly { readonly id: string }[]) => {
     const rows = await Promise.all(listed.map(({ id }) => writer.readRow(id)));
     return await work(
@@ -61,11 +63,29 @@ export async function walkRows<Result>(
       new Map(rows.flatMap((row, at) => (row === undefined ? [] : [[listed[at]!.id, row]]))),
     );
   };
-  const keys = table.bucket.entries({ prefix, keysOnly: true, signal: options.signal });
-  for await (const batch of groupIntoBatches(keys, BATCH_ROWS)) {
-    const listed = batch.map(({ key }) => ({ id: key.slice(prefix.length) }));
-    for await (const result of runBatch(table, listed, readAndWork, options)) await onCommit?.(result);
-  }
+  const listed = ids.map((id) => ({ id }));
+  for await (const result of runBatch(table, listed, readAndWork, options)) await onCommit?.(result);
+}
+
+export async function* listRowIds(
+  { bucket, layout }: TableParts,
+  signal: AbortSignal | undefined,
+): AsyncIterable<string> {
+  const prefix = layout.rowPrefix;
+  for await (const { key } of bucket.entries({ prefix, keysOnly: true, signal }))
+    yield key.slice(prefix.length);
+}
+
+/** Passes the stored rows to `work`, by their ids. */
+export async function walkRows<Result>(
+  table: TableParts,
+  options: ChangeOptions,
+  work: RowWork<Result>,
+  onCommit?: (result: Result) => Promise<void> | void,
+  ids = listRowIds(table, options.signal),
+): Promise<void> {
+  for await (const batch of groupIntoBatches(ids, BATCH_ROWS))
+    await visitRows(table, batch, options, work, onCommit);
 }
 
 /** Rejects with WRONG_ARGUMENTS, and names the position of the row. */
@@ -78,8 +98,12 @@ export async function encodeRows(
   const encode = (input: unknown, offset: number): Promise<EncodedRow> =>
     format.encode(input).catch((error: unknown) => {
       if (!(error instanceof QuoinError)) throw error;
-      const { code, message, remedy } = error;
-      throw new QuoinError(code, `rows[${rows.length + offset}]: ${message}`, { cause: error, remedy });
+      const { code, message, remedy, issues } = error;
+      throw new QuoinError(code, `rows[${rows.length + offset}]: ${message}`, {
+        cause: error,
+        remedy,
+        issues,
+      });
     });
   while (rows.length < pending.length) {
     if (rows.length > 0) await new Promise<void>(bucket.clock.runtime.defer);

@@ -6,12 +6,22 @@
 import { walkRows } from './batches.js';
 import { type IndexDefinition, parseStoredFields, type StoredFields } from './layout.js';
 import { decodeRowKey } from './tuples.js';
-import type { TableCheck } from './types.js';
-import { ignoreUnindexable, type TableParts, type TableWriter } from './writer.js';
+import type { RowSample, TableCheck } from './types.js';
+import { ignoreUnindexable, readStoredCatalog, type TableParts, type TableWriter } from './writer.js';
 
 type RowFault = keyof TableCheck['samples'];
 
 const MAX_SAMPLES = 100;
+
+/** Counts rows, and keeps the primary keys of the first ones. */
+export class RowTally {
+  count = 0;
+  readonly samples: RowSample[] = [];
+
+  add(id: string): void {
+    if (++this.count <= MAX_SAMPLES) this.samples.push(decodeRowKey(id) ?? id);
+  }
+}
 
 class RowChecker {
   readonly #table: TableParts;
@@ -68,24 +78,19 @@ class RowChecker {
   }
 }
 
-export async function checkTableRows(
+/** Passes the faults of each row to `report`, with what `examine` has found out about it. Returns the number of rows. */
+export async function inspectRows<Finding>(
   table: TableParts,
   signal: AbortSignal | undefined,
-): Promise<TableCheck> {
-  const { bucket, layout } = table;
+  examine: (id: string, bytes: Buffer) => Promise<Finding>,
+  report: (id: string, faults: ReadonlySet<RowFault>, finding: Finding) => void,
+): Promise<number> {
+  const { layout } = table;
   // Entries mean nothing to a declaration that contradicts the catalog, so that rejects.
-  const catalog = layout.parseCatalog(
-    (await bucket.transport.call('getEntry', layout.catalogKey, {}, signal))?.value,
-  );
+  const catalog = layout.parseCatalog(await readStoredCatalog(table, signal));
   for (const index of layout.indexes) layout.findListed(catalog, index);
   const checker = new RowChecker(table);
-  const counts = { rows: 0, invalid: 0, stale: 0, missing: 0, duplicates: 0 };
-  const samples: Record<RowFault, TableCheck['samples'][RowFault][number][]> = {
-    invalid: [],
-    stale: [],
-    missing: [],
-    duplicates: [],
-  };
+  let count = 0;
   await walkRows(
     table,
     { signal },
@@ -94,14 +99,47 @@ export async function checkTableRows(
         [...rows].map(async ([id, { value }]) => ({
           id,
           faults: await checker.findFaults(writer, id, value),
+          finding: await examine(id, value),
         })),
       ),
     (results) => {
-      counts.rows += results.length;
-      for (const { id, faults } of results)
-        for (const fault of faults)
-          if (++counts[fault] <= MAX_SAMPLES) samples[fault].push(decodeRowKey(id) ?? id);
+      count += results.length;
+      for (const { id, faults, finding } of results) report(id, faults, finding);
     },
   );
-  return { ...counts, samples };
+  return count;
+}
+
+export async function checkTableRows(
+  table: TableParts,
+  signal: AbortSignal | undefined,
+): Promise<TableCheck> {
+  const tallies = {
+    invalid: new RowTally(),
+    stale: new RowTally(),
+    missing: new RowTally(),
+    duplicates: new RowTally(),
+  };
+  const rows = await inspectRows(
+    table,
+    signal,
+    () => Promise.resolve(),
+    (id, faults) => {
+      for (const fault of faults) tallies[fault].add(id);
+    },
+  );
+  const { invalid, stale, missing, duplicates } = tallies;
+  return {
+    rows,
+    invalid: invalid.count,
+    stale: stale.count,
+    missing: missing.count,
+    duplicates: duplicates.count,
+    samples: {
+      invalid: invalid.samples,
+      stale: stale.samples,
+      missing: missing.samples,
+      duplicates: duplicates.samples,
+    },
+  };
 }

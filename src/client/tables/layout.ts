@@ -5,6 +5,7 @@
  *   table:NAME:row:ID                   a row
  *   table:NAME:index:INDEX:VALUES       an entry of a unique index, which holds the id of its row
  *   table:NAME:index:INDEX:VALUES ID    an entry of another index, without the space
+ *   table:NAME:old:ID                   a mark of rows that older code has written (`marks.ts`); for several, ID is random
  *
  * Clients of all releases share these keys, so they cannot change.
  */
@@ -33,6 +34,10 @@ export interface TableCatalog {
   readonly indexes: readonly ListedIndex[];
   /** The highest version for which the rows have been rewritten. Clients of 0.6 keep it, but ignore it. */
   readonly version?: number | undefined;
+  /** The version for which the rows are being rewritten. Clients of 0.7 keep this and the next field, but ignore them. */
+  readonly targetVersion?: number | undefined;
+  /** Set if older code may have written any row. Each such commit stores another value. */
+  readonly markOfAll?: string | undefined;
 }
 
 const OPTIONS = new KnownOptions<TableDeclaration>('table', {
@@ -91,6 +96,8 @@ export class TableLayout {
   readonly version: number | undefined;
   readonly catalogKey: string;
   readonly rowPrefix: string;
+  /** It is as long as that of rows, so the key of a mark fits wherever its row's does. */
+  readonly markPrefix: string;
   /** The entries of all indexes begin with this. */
   readonly entryPrefix: string;
 
@@ -112,6 +119,7 @@ export class TableLayout {
     this.entryPrefix = `table:${name}:index:`;
     this.catalogKey = `table:${name}:catalog`;
     this.rowPrefix = `table:${name}:row:`;
+    this.markPrefix = `table:${name}:old:`;
   }
 
   getIndex(name: PropertyKey): IndexDefinition {
@@ -159,6 +167,11 @@ export class TableLayout {
 
   needsRewrite(catalog: TableCatalog): boolean {
     return this.version !== undefined && this.version > (catalog.version ?? -1);
+  }
+
+  /** Returns whether newer code has migrated the table, or is migrating it. */
+  isOutdated({ version = -1, targetVersion = -1 }: TableCatalog): boolean {
+    return (this.version ?? -1) < Math.max(version, targetVersion);
   }
 
   listUnbuilt(catalog: TableCatalog): IndexDefinition[] {

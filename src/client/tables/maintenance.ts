@@ -6,21 +6,30 @@
  *
  * Invariants:
  * - a version is recorded only after its rows are rewritten and its indexes built, and never falls;
+ * - the target version is recorded before its walk, so older code marks the rows that it writes behind the walk;
  * - the catalog is deleted only by a commit that finds no rows.
  */
-import { invariant, QuoinError } from '../../base/errors.js';
+import { asError, invariant, QuoinError } from '../../base/errors.js';
 import type { ChangeOptions } from '../bucket/inputs.js';
+import { hasErrorCode } from '../bucket/key-errors.js';
 import { InvalidValues } from '../json/invalid-values.js';
+import { warn } from '../known-options.js';
+import { isTransientError } from '../locks/lease.js';
 import type { TransactionBuffer } from '../transactions/buffer.js';
 import { readTransactionRange } from '../transactions/ranges.js';
 import { checkStructureBucket, transactOnBuffer } from '../transactions/structures.js';
 import { BATCH_ROWS, walkRows } from './batches.js';
-import type { TableCatalog } from './layout.js';
+import { CatalogCache } from './catalog-cache.js';
+import { parseStoredFields, type TableCatalog, TableLayout } from './layout.js';
 import { groupIntoBatches } from './reader.js';
-import { type TableParts, TableWriter } from './writer.js';
+import { MarkRepair } from './repair.js';
+import { readStoredCatalog, type TableParts, TableWriter } from './writer.js';
 
 /** `drop` gives up on a table that has new rows after each of this many walks. */
 const MAX_CLEARS = 10;
+
+/** `prepare` gives up after this many attempts, each of which has lost its lock or the outcome of a write. */
+const MAX_PREPARE_ATTEMPTS = 10;
 
 /** Returns the catalog as it was before. */
 function changeCatalog(
@@ -52,24 +61,86 @@ async function sampleRows(table: TableParts, signal: AbortSignal | undefined): P
   for await (const { value } of rows) await warnIfStale(table, value);
 }
 
-async function migrateTable(table: TableParts, catalog: TableCatalog, held: ChangeOptions): Promise<void> {
+async function removeIndex(table: TableParts, name: string, held: ChangeOptions): Promise<boolean> {
+  const { bucket, layout } = table;
+  const before = await changeCatalog(table, held, ({ indexes }) => ({
+    indexes: indexes.filter((index) => index.name !== name),
+  }));
+  const entries = bucket.entries({ prefix: layout.toIndexPrefix(name), keysOnly: true, signal: held.signal });
+  for await (const batch of groupIntoBatches(entries, BATCH_ROWS))
+    await bucket.transaction((tx) => {
+      for (const { keyBytes } of batch) tx.delete(keyBytes);
+    }, held);
+  return before.indexes.some((index) => index.name === name);
+}
+
+/** `added` receives the indexes that are of no use if the migration fails. */
+async function migrateTable(table: TableParts, held: ChangeOptions, added: Set<string>): Promise<void> {
   const { layout } = table;
-  if (layout.needsRewrite(catalog)) await rewriteTable(table, held);
+  const catalog = await changeCatalog(table, held, (latest) =>
+    layout.needsRewrite(latest) && !layout.isOutdated(latest) ? { targetVersion: layout.version } : {},
+  );
+  if (layout.needsRewrite(catalog)) await rewriteRows(table, held);
   for (const index of layout.listUnbuilt(catalog)) {
     const list = (isReady: boolean) =>
       changeCatalog(table, held, ({ indexes }) => ({
         indexes: [...indexes.filter(({ name }) => name !== index.name), { ...index, isReady }],
       }));
+    added.add(index.name);
     await list(false);
     await walkRows(table, held, async (writer, rows) => {
       for (const { value } of rows.values()) await warnIfStale(table, value);
       await writer.fillIndex({ ...index, isReady: false }, rows);
     });
     await list(true);
+    // Without a version, an index can be read as soon as it is built.
+    if (layout.version === undefined) added.delete(index.name);
   }
   if (layout.needsRewrite(catalog))
     await changeCatalog(table, held, (latest) =>
-      layout.needsRewrite(latest) ? { version: layout.version } : {},
+      layout.needsRewrite(latest) ? { ...endTarget(table, latest), version: layout.version } : {},
+    );
+}
+
+function endTarget({ layout }: TableParts, { targetVersion }: TableCatalog): Partial<TableCatalog> {
+  return targetVersion === layout.version ? { targetVersion: undefined } : {};
+}
+
+/** An unfinished unique index would reject writes of the code that goes on running. */
+async function migrateOrUndo(table: TableParts, held: ChangeOptions): Promise<void> {
+  const added = new Set<string>();
+  try {
+    await migrateTable(table, held, added);
+  } catch (error) {
+    if (held.signal?.aborted === true || isTransientError(error) || hasErrorCode(error, 'LOCK_LOST'))
+      throw error;
+    const undo = async (): Promise<void> => {
+      for (const name of added) await removeIndex(table, name, held);
+      await changeCatalog(table, held, (latest) => endTarget(table, latest));
+    };
+    // The caller needs the cause. If this fails too, the next `prepare` tries again.
+    await undo().catch(() => undefined);
+    throw error;
+  }
+}
+
+/** A row that older code has written must not stop a start, so all that goes wrong here is a warning. */
+async function repairOrWarn(
+  table: TableParts,
+  catalog: TableCatalog,
+  signal: AbortSignal | undefined,
+): Promise<void> {
+  const repair = new MarkRepair(table, { signal });
+  const subject = `table '${table.layout.name}'`;
+  try {
+    await repair.run(catalog.markOfAll);
+  } catch (error) {
+    signal?.throwIfAborted();
+    warn(`${subject}: rows that older code may have written are not migrated: ${asError(error).message}`);
+  }
+  if (repair.firstError !== undefined)
+    warn(
+      `${subject}: ${repair.failedRows} of the rows that older code has written cannot be migrated, so an index may miss them; check() lists them: ${repair.firstError.message}`,
     );
 }
 
@@ -78,15 +149,20 @@ export async function prepareTable(table: TableParts, signal: AbortSignal | unde
   const openCatalog = () =>
     transactOnBuffer(bucket, (buffer) => new TableWriter(table, buffer).openCatalog(), { signal });
   await checkStructureBucket(bucket, 'table', signal);
-  const catalog = await openCatalog();
-  if (layout.listUnbuilt(catalog).length > 0 || layout.needsRewrite(catalog))
-    await bucket.lock(
-      layout.catalogKey,
-      async (held) => await migrateTable(table, await openCatalog(), held),
-      { signal },
-    );
+  let catalog: TableCatalog;
   // A catalog that was just written has a new version. With that in the cache, the first insert reads nothing.
-  await openCatalog();
+  for (let attempts = 1, isDone = false; ; attempts++)
+    try {
+      catalog = await openCatalog();
+      if (isDone) break;
+      if (layout.listUnbuilt(catalog).length > 0 || layout.needsRewrite(catalog))
+        await bucket.lock(layout.catalogKey, (held) => migrateOrUndo(table, held), { signal });
+      isDone = true;
+    } catch (error) {
+      if (attempts >= MAX_PREPARE_ATTEMPTS || !hasErrorCode(error, 'LOCK_LOST', 'OUTCOME_UNKNOWN'))
+        throw error;
+    }
+  if (layout.version !== undefined) await repairOrWarn(table, catalog, signal);
   // The sample only warns, so a user who may not list keys can still prepare.
   await sampleRows(table, signal).catch(() => undefined);
 }
@@ -96,30 +172,11 @@ export function dropTableIndex(
   name: string,
   signal: AbortSignal | undefined,
 ): Promise<boolean> {
-  const { bucket, layout } = table;
-  return bucket.lock(
-    layout.catalogKey,
-    async (held) => {
-      const before = await changeCatalog(table, held, ({ indexes }) => ({
-        indexes: indexes.filter((index) => index.name !== name),
-      }));
-      const entries = bucket.entries({
-        prefix: layout.toIndexPrefix(name),
-        keysOnly: true,
-        signal: held.signal,
-      });
-      for await (const batch of groupIntoBatches(entries, BATCH_ROWS))
-        await bucket.transaction((tx) => {
-          for (const { keyBytes } of batch) tx.delete(keyBytes);
-        }, held);
-      return before.indexes.some((index) => index.name === name);
-    },
-    { signal },
-  );
+  return table.bucket.lock(table.layout.catalogKey, (held) => removeIndex(table, name, held), { signal });
 }
 
 /** An invalid row does not hold back the others. Without `onInvalid`, the call rejects after them. */
-export async function rewriteTable(table: TableParts, options: ChangeOptions): Promise<number> {
+async function rewriteRows(table: TableParts, options: ChangeOptions): Promise<number> {
   const invalid = new InvalidValues(table.format.options.onInvalid);
   let changedRows = 0;
   await walkRows(
@@ -127,7 +184,7 @@ export async function rewriteTable(table: TableParts, options: ChangeOptions): P
     options,
     (writer, rows) => writer.rewrite(rows),
     async (outcomes) => {
-      for (const outcome of outcomes) {
+      for (const outcome of outcomes.values()) {
         if (typeof outcome === 'boolean') changedRows += Number(outcome);
         else await invalid.add(outcome);
       }
@@ -137,7 +194,20 @@ export async function rewriteTable(table: TableParts, options: ChangeOptions): P
   return changedRows;
 }
 
-export async function clearTable(table: TableParts, options: ChangeOptions): Promise<number> {
+export async function rewriteTable(table: TableParts, signal: AbortSignal | undefined): Promise<number> {
+  const { markOfAll } = table.layout.parseCatalog(await readStoredCatalog(table, signal));
+  const changedRows = await rewriteRows(table, { signal });
+  const repair = new MarkRepair(table, { signal });
+  if (table.layout.version !== undefined) await repair.run(markOfAll, true);
+  return changedRows + repair.changedRows;
+}
+
+/** Without `ids`, it deletes all rows. */
+export async function clearTable(
+  table: TableParts,
+  options: ChangeOptions,
+  ids?: AsyncIterable<string>,
+): Promise<number> {
   let deletedRows = 0;
   await walkRows(
     table,
@@ -146,6 +216,7 @@ export async function clearTable(table: TableParts, options: ChangeOptions): Pro
     (count) => {
       deletedRows += count;
     },
+    ids,
   );
   return deletedRows;
 }
@@ -157,15 +228,25 @@ async function listFirstKeys(buffer: TransactionBuffer, prefix: string, limit: n
   return keys;
 }
 
-/** Deletes a batch of the entries that have outlived their rows, and the catalog with the last batch. */
+/** Deletes a batch of the entries and marks that have outlived their rows, and the catalog with the last batch. */
 async function dropIfEmpty({ layout }: TableParts, buffer: TransactionBuffer) {
   const catalog = await buffer.read(layout.catalogKey);
   if ((await listFirstKeys(buffer, layout.rowPrefix, 1)).length > 0) return 'has rows';
-  const entries = await listFirstKeys(buffer, layout.entryPrefix, BATCH_ROWS);
-  for (const key of entries) buffer.delete(key);
-  if (entries.length === BATCH_ROWS) return 'has entries';
+  for (const prefix of [layout.entryPrefix, layout.markPrefix]) {
+    const keys = await listFirstKeys(buffer, prefix, BATCH_ROWS);
+    for (const key of keys) buffer.delete(key);
+    if (keys.length === BATCH_ROWS) return 'has entries';
+  }
   buffer.delete(layout.catalogKey);
   return catalog === undefined ? 'absent' : 'dropped';
+}
+
+/** Returns the table with the primary key that it has in the store, which a changed declaration would contradict. */
+async function withStoredKey(table: TableParts, signal: AbortSignal | undefined): Promise<TableParts> {
+  const stored = await readStoredCatalog(table, signal);
+  if (stored === undefined) return table;
+  const layout = new TableLayout(table.layout.name, { key: parseStoredFields(stored).key as string[] });
+  return { ...table, layout, catalogs: new CatalogCache(layout) };
 }
 
 export async function dropTable(table: TableParts, signal: AbortSignal | undefined): Promise<boolean> {
@@ -183,7 +264,7 @@ export async function dropTable(table: TableParts, signal: AbortSignal | undefin
             remedy: 'Stop the writers of the table, and repeat the call.',
             hasTakenEffect: true,
           });
-        await clearTable(table, held);
+        await clearTable(await withStoredKey(table, held.signal), held);
       }
     },
     { signal },

@@ -8,7 +8,8 @@ import { QuoinError } from '../../base/errors.js';
 import { rangeBefore, toKeyRange } from '../../base/key-range.js';
 import { checkBucketOptions, checkLimit, parseFlag } from '../bucket/arguments.js';
 import type { CallOptions } from '../bucket/inputs.js';
-import { decodePages } from '../json/invalid-values.js';
+import { toCheckedArray } from '../collections/command-arguments.js';
+import { decodePages, InvalidValues } from '../json/invalid-values.js';
 import type { TransactionKeyedEntry } from '../transactions/types.js';
 import { INDEX_BATCH_ROWS, type TableScan } from './index-pages.js';
 import {
@@ -21,7 +22,7 @@ import {
 import type { RowFormat } from './row-format.js';
 import type { RowSource } from './row-sources.js';
 import { decodeTuple, encodeLeadingTuple, encodeWholeTuple } from './tuples.js';
-import type { RowEntry, RowRangeOptions } from './types.js';
+import type { RowEntry, RowPage, RowRangeOptions } from './types.js';
 
 export type UncheckedRowRange = Omit<RowRangeOptions<never>, 'prefix' | 'from' | 'to'> &
   Partial<Record<'prefix' | 'from' | 'to', unknown>>;
@@ -34,6 +35,9 @@ interface FoundRow {
   readonly stored?: StoredFields;
 }
 
+const DEFAULT_PAGE_ROWS = 100;
+/** Bounds the reads that one `getMany` has in flight. */
+const CONCURRENT_READS = 1000;
 const POSITION = /^([0-9a-f]{2})+$/;
 
 export async function* groupIntoBatches<Item>(
@@ -55,7 +59,7 @@ function parseScan(base: string, fields: readonly string[], options: UncheckedRo
   const toKey = (bound: string): Buffer => Buffer.from(base + prefix + bound);
   const range = toKeyRange({ prefix: toKey(''), from: toKey(from), to: to === '' ? undefined : toKey(to) });
   const reverse = parseFlag('reverse', options.reverse);
-  const { after } = options;
+  const after = options.after ?? undefined;
   if (after !== undefined && (typeof after !== 'string' || !POSITION.test(after)))
     throw new QuoinError('WRONG_ARGUMENTS', 'after must be the position of a row');
   const left =
@@ -63,6 +67,19 @@ function parseScan(base: string, fields: readonly string[], options: UncheckedRo
       ? range
       : rangeBefore(range, Buffer.concat([Buffer.from(base), Buffer.from(after, 'hex')]), !reverse);
   return { prefix: base + prefix, range: left, isReverse: reverse, limit, signal: options.signal };
+}
+
+async function* takeRows(pages: AsyncIterable<FoundRow[]>, limit: number): AsyncIterable<FoundRow> {
+  let count = 0;
+  for await (const page of pages)
+    for (const row of page) {
+      yield row;
+      if (++count === limit) return;
+    }
+}
+
+function toPosition(key: string, base: string): string {
+  return Buffer.from(key.slice(base.length)).toString('hex');
 }
 
 export class TableReader {
@@ -80,8 +97,23 @@ export class TableReader {
 
   async get(key: unknown, options: CallOptions | undefined): Promise<object | undefined> {
     checkBucketOptions('a table', options);
-    const id = encodeWholeTuple(this.#layout.key, key);
-    const row = await this.#source.read(this.#layout.rowPrefix + id, options?.signal);
+    return await this.#readRow(encodeWholeTuple(this.#layout.key, key), options?.signal);
+  }
+
+  /** All keys are checked before the first is read. */
+  async getMany(keys: Iterable<unknown>, options: CallOptions | undefined): Promise<(object | undefined)[]> {
+    checkBucketOptions('a table', options);
+    const ids = toCheckedArray(keys).map((key) => encodeWholeTuple(this.#layout.key, key));
+    const rows: (object | undefined)[] = [];
+    while (rows.length < ids.length) {
+      const batch = ids.slice(rows.length, rows.length + CONCURRENT_READS);
+      rows.push(...(await Promise.all(batch.map((id) => this.#readRow(id, options?.signal)))));
+    }
+    return rows;
+  }
+
+  async #readRow(id: string, signal: AbortSignal | undefined): Promise<object | undefined> {
+    const row = await this.#source.read(this.#layout.rowPrefix + id, signal);
     return row && (await this.#format.read(id, row.value));
   }
 
@@ -140,12 +172,30 @@ export class TableReader {
       pages,
       async ({ key, id, bytes, stored }) => ({
         value: await this.#format.read(id, bytes, stored),
-        position: Buffer.from(key.slice(base.length)).toString('hex'),
+        position: toPosition(key, base),
       }),
       this.#format.options.onInvalid,
       options.signal,
       limit,
     );
+  }
+
+  /** One more row than the limit is looked for, but not decoded, so that the last page is known to be the last. */
+  async page(index: IndexDefinition | undefined, options: UncheckedRowRange = {}): Promise<RowPage<object>> {
+    checkBucketOptions('table.entries', options);
+    const limit = checkLimit(options.limit ?? DEFAULT_PAGE_ROWS);
+    const { pages, base } = this.#findRows(index, { ...options, limit: limit + 1 }, false);
+    const found: FoundRow[] = [];
+    for await (const row of takeRows(pages, limit + 1)) found.push(row);
+    const invalid = new InvalidValues(this.#format.options.onInvalid);
+    const rows: object[] = [];
+    for (const { id, bytes, stored } of found.slice(0, limit))
+      await this.#format.read(id, bytes, stored).then(
+        (row) => rows.push(row),
+        (error: unknown) => invalid.add(error),
+      );
+    invalid.throwIfAny();
+    return { rows, next: found.length > limit ? toPosition(found[limit - 1]!.key, base) : undefined };
   }
 
   /** Walks the range, because clients of 0.6 would not maintain a counter. */
@@ -157,6 +207,12 @@ export class TableReader {
       if (count >= limit) return limit;
     }
     return count;
+  }
+
+  /** Yields the ids of a range of the primary key. */
+  async *listIds(options: UncheckedRowRange): AsyncIterable<string> {
+    const { pages, limit } = this.#findRows(undefined, options, true);
+    for await (const { id } of takeRows(pages, limit)) yield id;
   }
 
   #findRows(index: IndexDefinition | undefined, options: UncheckedRowRange, keysOnly: boolean) {

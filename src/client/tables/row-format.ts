@@ -11,8 +11,15 @@ import { JsonFormat } from '../json/json-format.js';
 import type { JsonOptions } from '../json/options.js';
 import type { StandardSchema } from '../json/standard-schema.js';
 import { distinguishFromSummary } from '../json/summaries.js';
-import { alignWithOutput, findDifferingPath, type RetainedFields, retainFields } from '../json/values.js';
+import {
+  alignWithOutput,
+  copyPlainData,
+  findDifferingPath,
+  type RetainedFields,
+  retainFields,
+} from '../json/values.js';
 import { warn } from '../known-options.js';
+import { warnOfConversions } from './conversions.js';
 import { parseStoredFields, type StoredFields, type TableLayout } from './layout.js';
 import { RowUpdate } from './row-update.js';
 import { checkKeyDate, toKeyScalar } from './tuples.js';
@@ -50,6 +57,7 @@ export function toRowBytes(stored: StoredFields): Buffer {
 export class RowFormat {
   readonly options: JsonOptions;
   readonly #layout: TableLayout;
+  readonly #schema: object;
   readonly #json: JsonFormat<unknown, object>;
 
   constructor(
@@ -59,6 +67,7 @@ export class RowFormat {
   ) {
     this.options = { onInvalid, ...(upgrade !== undefined && { upgrade }) };
     this.#layout = layout;
+    this.#schema = schema;
     this.#json = new JsonFormat(schema, this.options, `table '${layout.name}'`, PLAIN_JSON_REMEDY);
   }
 
@@ -113,6 +122,7 @@ export class RowFormat {
     // The retained fields belong to other code, and are not worth a warning.
     const own = (retained?.size ?? 0) === 0 ? stored : alignWithOutput(stored, value);
     this.#json.warnOfHiddenValues(own, value);
+    await warnOfConversions(name, this.#schema, { stored, value }, (row) => this.#json.tryParse(row));
     return { id: this.#layout.toId(stored), stored, value };
   }
 
@@ -129,6 +139,19 @@ export class RowFormat {
       );
     const { input, retained } = await update.merge(returned);
     return await this.encode(input, retained);
+  }
+
+  /** Encodes a stored row with other values of some top-level fields. The other fields stay as they are stored, at any depth. */
+  async encodeFields(id: string, bytes: Buffer, fields: StoredFields): Promise<EncodedRow> {
+    const stored = await this.#upgrade(bytes).catch(async (error: unknown) => {
+      // A read names the row and `upgrade`.
+      await this.decode(id, bytes);
+      throw error;
+    });
+    const others = omitFields(Object(stored) as StoredFields, Object.keys(fields));
+    // A schema may change its input, and the transaction may run again.
+    const input = { ...(stored as object), ...(copyPlainData(fields) as object) };
+    return await this.encode(input, retainFields(Object.values(others)));
   }
 
   /** Encodes a stored row in today's form. Rejects with `InvalidValueError` if it cannot be read. */

@@ -1,10 +1,12 @@
 /** The handles of a table, inside and outside a transaction. Their methods are described in `types.ts`. */
 
-import { checkBucketOptions, checkCallback, parseKeptTtl } from '../bucket/arguments.js';
+import { QuoinError } from '../../base/errors.js';
+import { checkBucketOptions, parseFlag, parseKeptTtl } from '../bucket/arguments.js';
 import type { JsonChange } from '../bucket/bucket.js';
 import type { Changes } from '../bucket/changes.js';
 import type { CallOptions, ChangeOptions } from '../bucket/inputs.js';
 import type { StandardSchema } from '../json/standard-schema.js';
+import { copyPlainData, hasFields } from '../json/values.js';
 import type { TransactionBuffer } from '../transactions/buffer.js';
 import {
   checkStructureName,
@@ -16,15 +18,19 @@ import {
 import { encodeRows, setInBatches } from './batches.js';
 import { CatalogCache } from './catalog-cache.js';
 import { checkTableRows } from './check.js';
-import { type TableDeclaration, TableLayout } from './layout.js';
+import { type StoredFields, type TableDeclaration, TableLayout } from './layout.js';
 import { clearTable, dropTable, dropTableIndex, prepareTable, rewriteTable } from './maintenance.js';
+import { previewMigration } from './preview.js';
 import { TableReader, type UncheckedRowRange } from './reader.js';
 import { RowFormat } from './row-format.js';
 import { BucketRowSource, type RowSource } from './row-sources.js';
 import { decodeRowKey, encodeLeadingTuple, encodeWholeTuple } from './tuples.js';
 import type {
+  MigrationPreview,
+  PrepareOptions,
   RowChange,
   RowEntry,
+  RowPage,
   RowWriteOptions,
   Table,
   TableCheck,
@@ -32,11 +38,43 @@ import type {
   TransactionTable,
 } from './types.js';
 import { UpdateQueue } from './update-queue.js';
-import { type RowTtl, type RunTableWrite, type TableParts, TableWriter } from './writer.js';
+import { type RowChanges, type RowTtl, type RunTableWrite, type TableParts, TableWriter } from './writer.js';
 
 function parseRowTtl(options: RowWriteOptions | undefined): RowTtl {
   checkBucketOptions('table.set', options);
   return parseKeptTtl(options);
+}
+
+/** Captures the fields at once. `undefined` leaves a field as it is, since forms produce it. */
+function parseRowChanges(change: unknown): RowChanges {
+  if (typeof change === 'function') return change as (row: object) => unknown;
+  if (!hasFields(change))
+    throw new QuoinError(
+      'WRONG_ARGUMENTS',
+      'the change of a row must be a function, or an object with fields',
+    );
+  return copyPlainData(
+    Object.fromEntries(Object.entries(change).filter(([, value]) => value !== undefined)),
+  ) as StoredFields;
+}
+
+const CLEAR_BOUNDS = ['prefix', 'from', 'to', 'after', 'limit'];
+const CLEAR_OPTIONS = [...CLEAR_BOUNDS, 'reverse', 'signal', 'token'];
+
+function toClearError(problem: string): QuoinError {
+  return new QuoinError('WRONG_ARGUMENTS', `clear ${problem}`, {
+    remedy: `Pass some of ${CLEAR_OPTIONS.join(', ')}, or nothing to delete all rows.`,
+  });
+}
+
+/** Elsewhere an option without effect is a warning. Here it would delete more rows than the caller has meant. */
+function checkClearOptions(options: unknown): void {
+  if (!hasFields(options)) throw toClearError("takes an object with options, such as { prefix: ['ada'] }");
+  for (const [name, value] of Object.entries(options)) {
+    if (!CLEAR_OPTIONS.includes(name)) throw toClearError(`has no option ${name}`);
+    if (CLEAR_BOUNDS.includes(name) && (value === undefined || value === null))
+      throw toClearError(`has got ${value} for ${name}`);
+  }
 }
 
 /** A row is captured at once, so its encoding may fail before its write awaits it. */
@@ -58,36 +96,45 @@ function createWriteRunner(parts: TableParts): RunTableWrite {
 
 class TableRows<Shape extends TableShape> implements TransactionTable<Shape> {
   protected readonly parts: TableParts;
-  readonly #reader: TableReader;
+  protected readonly reader: TableReader;
   readonly #write: RunTableWrite;
   /** A transaction has none, because it commits its own updates. */
   readonly #updates: UpdateQueue | undefined;
 
   constructor(parts: TableParts, source: RowSource, write: RunTableWrite, updates?: UpdateQueue) {
     this.parts = parts;
-    this.#reader = new TableReader(parts.layout, parts.format, source);
+    this.reader = new TableReader(parts.layout, parts.format, source);
     this.#write = write;
     this.#updates = updates;
   }
 
   get(key: unknown, options?: CallOptions): Promise<Shape['row'] | undefined> {
-    return this.#reader.get(key, options);
+    return this.reader.get(key, options);
+  }
+
+  getMany(keys: Iterable<unknown>, options?: CallOptions): Promise<(Shape['row'] | undefined)[]> {
+    return this.reader.getMany(keys, options);
+  }
+
+  page(options?: UncheckedRowRange): Promise<RowPage<Shape['row']>> {
+    return this.reader.page(undefined, options);
   }
 
   entries(options?: UncheckedRowRange): AsyncIterable<RowEntry<Shape['row']>> {
-    return this.#reader.entries(undefined, options);
+    return this.reader.entries(undefined, options);
   }
 
   count(options?: UncheckedRowRange): Promise<number> {
-    return this.#reader.count(undefined, options);
+    return this.reader.count(undefined, options);
   }
 
-  index(name: PropertyKey): Pick<TableRows<Shape>, 'get' | 'entries' | 'count'> {
+  index(name: PropertyKey): Pick<TableRows<Shape>, 'get' | 'page' | 'entries' | 'count'> {
     const index = this.parts.layout.getIndex(name);
     return {
-      get: (key, options) => this.#reader.getByIndex(index, key, options),
-      entries: (options) => this.#reader.entries(index, options),
-      count: (options) => this.#reader.count(index, options),
+      get: (key, options) => this.reader.getByIndex(index, key, options),
+      page: (options) => this.reader.page(index, options),
+      entries: (options) => this.reader.entries(index, options),
+      count: (options) => this.reader.count(index, options),
     };
   }
 
@@ -111,15 +158,11 @@ class TableRows<Shape extends TableShape> implements TransactionTable<Shape> {
     return await this.#write(async (writer) => await writer.setIfAbsent(await encoding, ttlMs), options);
   }
 
-  async update(
-    key: unknown,
-    change: (row: Shape['row']) => Shape['input'],
-    options?: RowWriteOptions,
-  ): Promise<Shape['row'] | undefined> {
-    checkCallback('the change of a row', change);
+  async update(key: unknown, change: unknown, options?: RowWriteOptions): Promise<Shape['row'] | undefined> {
+    const changes = parseRowChanges(change);
     const ttlMs = parseRowTtl(options) ?? (options?.keepTtl === false ? undefined : 'keep');
     const id = encodeWholeTuple(this.parts.layout.key, key);
-    const work = (writer: TableWriter) => writer.update(id, change, ttlMs);
+    const work = (writer: TableWriter) => writer.update(id, changes, ttlMs);
     return await (this.#updates?.run(id, work, options) ?? this.#write(work, options));
   }
 
@@ -172,7 +215,7 @@ export class BucketTable<Shape extends TableShape> extends TableRows<Shape> impl
     checkBucketOptions('watch', options);
     const { bucket, layout, format } = this.parts;
     const prefix = layout.rowPrefix + encodeLeadingTuple('prefix', layout.key, options.prefix);
-    const { signal, after } = options;
+    const [signal, after] = [options.signal, options.after ?? undefined];
     const changes = bucket
       .json(this.#schema, format.options)
       .watch({ prefix, signal, ...(after !== undefined && { after }) });
@@ -196,14 +239,19 @@ export class BucketTable<Shape extends TableShape> extends TableRows<Shape> impl
     return rows;
   }
 
-  async prepare(options?: CallOptions): Promise<void> {
-    checkBucketOptions('a table', options);
+  prepare(options: CallOptions & { readonly dryRun: true }): Promise<MigrationPreview>;
+  prepare(options?: CallOptions & { readonly dryRun?: false }): Promise<void>;
+  prepare(options?: PrepareOptions): Promise<MigrationPreview | undefined>;
+  async prepare(options?: PrepareOptions): Promise<unknown> {
+    checkBucketOptions('table.prepare', options);
+    if (parseFlag('dryRun', options?.dryRun)) return await previewMigration(this.parts, options?.signal);
     await prepareTable(this.parts, options?.signal);
+    return undefined;
   }
 
   async rewrite(options?: CallOptions): Promise<number> {
     checkBucketOptions('a table', options);
-    return await rewriteTable(this.parts, { signal: options?.signal });
+    return await rewriteTable(this.parts, options?.signal);
   }
 
   override async setMany(rows: Iterable<Shape['input']>, options?: RowWriteOptions): Promise<void> {
@@ -216,9 +264,9 @@ export class BucketTable<Shape extends TableShape> extends TableRows<Shape> impl
     return await checkTableRows(this.parts, options?.signal);
   }
 
-  async clear(options?: ChangeOptions): Promise<number> {
-    checkBucketOptions('a table', options);
-    return await clearTable(this.parts, options ?? {});
+  async clear(options: UncheckedRowRange & ChangeOptions = {}): Promise<number> {
+    checkClearOptions(options);
+    return await clearTable(this.parts, options, this.reader.listIds(options));
   }
 
   async drop(options?: CallOptions): Promise<boolean> {

@@ -70,8 +70,8 @@ export interface RowRangeOptions<Values> extends CallOptions {
   readonly reverse?: boolean;
   /** Maximum number of rows. Default: all. */
   readonly limit?: number;
-  /** The position of the last row of the previous page. */
-  readonly after?: string | undefined;
+  /** The position of the last row of the previous page. `null` means the start, as `undefined` does. */
+  readonly after?: string | null | undefined;
 }
 
 export interface RowEntry<Row> {
@@ -79,6 +79,18 @@ export interface RowEntry<Row> {
   /** Pass this as `after`, with the same other options, to continue behind this row. */
   readonly position: string;
 }
+
+export interface RowPage<Row> {
+  readonly rows: Row[];
+  /** Pass this as `after`, with the same other options, for the next page. The last page has none. */
+  readonly next: string | undefined;
+}
+
+/** Top-level fields, as input for the schema. `undefined` leaves a field as it is. */
+export type RowFields<Input> = { readonly [Name in keyof Input]?: Input[Name] | undefined } & {
+  /** Only functions have this, so a callback of the wrong type does not pass for fields. */
+  readonly [Symbol.hasInstance]?: never;
+};
 
 /** `key` is the primary key: a value, or a tuple if it has several fields. A date is ISO text there, and a `reset` has no key. */
 export type RowChange<Row> = {
@@ -88,6 +100,9 @@ export type RowChange<Row> = {
   | { readonly type: 'put'; readonly value: Row }
   | { readonly type: 'delete' | 'expire' | 'evict' | 'reset'; readonly value: undefined }
 );
+
+/** The primary key of a row, in a report. A date is ISO text there. */
+export type RowSample = KeyPart | readonly KeyPart[];
 
 /** The numbers of rows that `check` has found. */
 export interface TableCheck {
@@ -100,15 +115,39 @@ export interface TableCheck {
   readonly missing: number;
   /** Rows that are read with the unique value of another row. One row of each such group is not counted. */
   readonly duplicates: number;
-  /** The primary keys of up to 100 rows of each kind. A date is ISO text there. */
-  readonly samples: Readonly<
-    Record<'invalid' | 'stale' | 'missing' | 'duplicates', readonly (KeyPart | readonly KeyPart[])[]>
-  >;
+  /** The primary keys of up to 100 rows of each kind. */
+  readonly samples: Readonly<Record<'invalid' | 'stale' | 'missing' | 'duplicates', readonly RowSample[]>>;
+}
+
+export interface PrepareOptions extends CallOptions {
+  /** Writes nothing, and reports what a migration would do. */
+  readonly dryRun?: boolean;
+}
+
+/** What a migration would do to the rows. */
+export interface MigrationPreview {
+  readonly rows: number;
+  /** Rows that would be stored differently. */
+  readonly changed: number;
+  /** Rows that cannot be migrated: they miss the schema, `upgrade` fails, or their primary key would change. */
+  readonly invalid: number;
+  /** Rows that would have the unique value of another row. One row of each such group is not counted. */
+  readonly duplicates: number;
+  /** Up to 100 fields, such as `address.city`, whose stored value would be in no field of its row afterwards. */
+  readonly lostFields: readonly {
+    readonly field: string;
+    readonly rows: number;
+    readonly samples: readonly RowSample[];
+  }[];
+  /** The primary keys of up to 100 rows of each kind. */
+  readonly samples: Readonly<Record<'changed' | 'invalid' | 'duplicates', readonly RowSample[]>>;
 }
 
 export interface TableIndex<Row, Fields> {
   /** Yields rows in the order of the fields. Outside a transaction, a row that moves meanwhile may be missed or repeated. */
   entries(options?: RowRangeOptions<FieldValues<Row, Fields>>): AsyncIterable<RowEntry<Row>>;
+  /** Returns the first rows of a range: `limit` of them, 100 by default, less those that `onInvalid` has received. */
+  page(options?: RowRangeOptions<FieldValues<Row, Fields>>): Promise<RowPage<Row>>;
   /** Counts the rows of a range by walking it. Rows that miss the schema count too. */
   count(options?: RowRangeOptions<FieldValues<Row, Fields>>): Promise<number>;
 }
@@ -122,6 +161,11 @@ export interface UniqueIndex<Row, Fields> extends TableIndex<Row, Fields> {
  * Inside a transaction, `signal` and `token` belong to the transaction.
  */
 export interface TransactionTable<Shape extends TableShape> extends UniqueIndex<Shape['row'], Shape['key']> {
+  /** Returns the rows in the order of the keys, with undefined for a missing one. Outside a transaction they are no snapshot. */
+  getMany(
+    keys: Iterable<RowKey<Shape['row'], Shape['key']>>,
+    options?: CallOptions,
+  ): Promise<(Shape['row'] | undefined)[]>;
   /**
    * Adds a row, and returns it as it is read, with its defaults. Rejects with CONDITION_FAILED and `duplicate` if its primary key or
    * a unique value exists. In a transaction the commit may be the first to notice; the callback then runs again, and this rejects.
@@ -134,13 +178,13 @@ export interface TransactionTable<Shape extends TableShape> extends UniqueIndex<
   /** Returns false, and writes nothing, if a row has this primary key. */
   setIfAbsent(row: Shape['input'], options?: RowWriteOptions): Promise<boolean>;
   /**
-   * Changes a row atomically and returns it, or undefined if there is none. `change` is synchronous, and may run several times.
-   * A field that it changes is input for the schema. The others are not transformed again.
+   * Changes a row atomically and returns it, or undefined if there is none. Fields replace those of the stored row.
+   * A callback is synchronous, and may run several times. A field that it changes is input for the schema.
    * Outside a transaction, concurrent calls on one row may share a commit, which a watch sees as one change.
    */
   update(
     key: RowKey<Shape['row'], Shape['key']>,
-    change: (row: Shape['row']) => Shape['input'],
+    change: RowFields<Shape['input']> | ((row: Shape['row']) => Shape['input']),
     options?: RowWriteOptions,
   ): Promise<Shape['row'] | undefined>;
   /** Returns whether the row existed. */
@@ -155,11 +199,14 @@ export interface Table<Shape extends TableShape> extends TransactionTable<Shape>
   watch(
     options?: Pick<RowRangeOptions<FieldValues<Shape['row'], Shape['key']>>, 'prefix' | 'after' | 'signal'>,
   ): Changes<RowChange<Shape['row']>>;
+  /** Reports what a migration would do, also before `version` is raised. It writes nothing. */
+  prepare(options: CallOptions & { readonly dryRun: true }): Promise<MigrationPreview>;
   /**
    * Rewrites the rows if `version` has risen, and builds the declared indexes that the table lacks, while others write.
-   * It is safe to repeat, also in several processes.
+   * It also migrates the rows that older code has written since. It is safe to repeat, also in several processes.
    */
-  prepare(options?: CallOptions): Promise<void>;
+  prepare(options?: CallOptions & { readonly dryRun?: false }): Promise<void>;
+  prepare(options?: PrepareOptions): Promise<MigrationPreview | undefined>;
   /**
    * Stores each row as `upgrade` and the schema read it, and restores missing entries of indexes. Returns how many rows needed
    * either. Rows keep their expiry.
@@ -167,8 +214,11 @@ export interface Table<Shape extends TableShape> extends TransactionTable<Shape>
   rewrite(options?: CallOptions): Promise<number>;
   /** Compares all rows with the schema and the declared indexes. It writes nothing. */
   check(options?: CallOptions): Promise<TableCheck>;
-  /** Deletes all rows in batches, and returns their number. The indexes and the version stay. */
-  clear(options?: ChangeOptions): Promise<number>;
+  /**
+   * Deletes the rows of a range in batches, by default all, and returns their number. The indexes and the version stay.
+   * It rejects an unknown option, and a bound that is undefined.
+   */
+  clear(options?: RowRangeOptions<FieldValues<Shape['row'], Shape['key']>> & ChangeOptions): Promise<number>;
   /** Deletes the rows, the indexes and the version. Returns whether the table existed. A later write creates it again. */
   drop(options?: CallOptions): Promise<boolean>;
   /** Removes an index with its entries. Returns whether it existed. */

@@ -4,7 +4,8 @@
  * Invariants:
  * - a write reads the catalog and maintains every index there, so no row escapes an index that other code has added;
  * - a write makes all its checks before it buffers anything, so a callback may catch its error and go on;
- * - an entry does not expire before its row.
+ * - an entry does not expire before its row;
+ * - a row that older code writes is marked in the same commit.
  */
 
 import { invariant, QuoinError } from '../../base/errors.js';
@@ -26,10 +27,14 @@ import {
   type TableCatalog,
   type TableLayout,
 } from './layout.js';
+import { markRow } from './marks.js';
 import { type EncodedRow, type RowFormat, toRowBytes } from './row-format.js';
 import { quoteTuple } from './tuples.js';
 
 export type RowTtl = number | 'keep' | undefined;
+
+/** What `update` takes: a callback, or the fields to replace. */
+export type RowChanges = ((row: object) => unknown) | StoredFields;
 
 export interface TableParts {
   readonly bucket: StructureBucket;
@@ -62,6 +67,14 @@ export function isUnindexable(error: unknown): error is QuoinError {
 
 export function ignoreUnindexable(error: unknown): undefined {
   if (!isUnindexable(error)) throw error;
+}
+
+/** Reads outside a transaction, and past any near cache. */
+export async function readStoredCatalog(
+  { bucket, layout }: TableParts,
+  signal: AbortSignal | undefined,
+): Promise<Buffer | undefined> {
+  return (await bucket.transport.call('getEntry', layout.catalogKey, {}, signal))?.value;
 }
 
 /** Its calls must follow each other, except for reads. */
@@ -159,7 +172,9 @@ export class TableWriter {
       const key = layout.toEntryKey(index, id, stored);
       if (key !== undefined) writes.push({ key: Buffer.from(key), value, mustBeAbsent: index.isUnique });
     }
-    return this.#buffer.setUnread(writes, ttlMs === 'keep' ? undefined : ttlMs);
+    const isWritten = this.#buffer.setUnread(writes, ttlMs === 'keep' ? undefined : ttlMs);
+    if (isWritten && layout.isOutdated(catalog)) markRow(this.#buffer, layout, catalog, id);
+    return isWritten;
   }
 
   async setIfAbsent(row: EncodedRow, ttlMs: RowTtl): Promise<boolean> {
@@ -168,10 +183,14 @@ export class TableWriter {
     return true;
   }
 
-  async update(id: string, change: (row: object) => unknown, ttlMs: RowTtl): Promise<object | undefined> {
+  async update(id: string, change: RowChanges, ttlMs: RowTtl): Promise<object | undefined> {
     const old = await this.#readForWrite(id);
     if (old === undefined) return undefined;
-    const row = this.#checkId(id, await this.#format.encodeUpdate(id, old.value, change));
+    const encoding =
+      typeof change === 'function'
+        ? this.#format.encodeUpdate(id, old.value, change)
+        : this.#format.encodeFields(id, old.value, change);
+    const row = this.#checkId(id, await encoding);
     await this.#stage(() => this.#put(row, old, ttlMs));
     return row.value;
   }
@@ -190,11 +209,29 @@ export class TableWriter {
     return rows.size;
   }
 
-  /** Returns for each row whether it or one of its entries has changed, or why it cannot be read. */
-  async rewrite(rows: ReadonlyMap<string, TransactionEntry>): Promise<(boolean | InvalidValueError)[]> {
+  /**
+   * Returns for each row whether it or one of its entries has changed, or why it cannot be read. `hasOlderReaders` keeps the nested
+   * fields that this schema strips, as a rewrite for another version than the catalog's does.
+   */
+  async rewrite(
+    rows: ReadonlyMap<string, TransactionEntry>,
+    hasOlderReaders = false,
+  ): Promise<Map<string, boolean | InvalidValueError>> {
+    try {
+      return await this.#rewrite(rows, hasOlderReaders);
+    } catch (error) {
+      const isAboutRow = hasErrorCode(error, 'WRONG_ARGUMENTS', 'CONDITION_FAILED');
+      if (isAboutRow && this.#format.options.upgrade !== undefined) error.message += ' (after upgrade)';
+      throw error;
+    }
+  }
+
+  async #rewrite(
+    rows: ReadonlyMap<string, TransactionEntry>,
+    hasOlderReaders: boolean,
+  ): Promise<Map<string, boolean | InvalidValueError>> {
     const { indexes, version } = await this.readCatalog();
-    // Code of another version may still need the nested fields that this schema strips.
-    const keepsNestedFields = version !== this.#layout.version;
+    const keepsNestedFields = hasOlderReaders || version !== this.#layout.version;
     const encodings = await Promise.all(
       [...rows].map(async ([id, old]) => {
         try {
@@ -211,10 +248,12 @@ export class TableWriter {
         }
       }),
     );
-    const outcomes: (boolean | InvalidValueError)[] = [];
+    const outcomes = new Map<string, boolean | InvalidValueError>();
     await this.#stage(async () => {
-      for (const row of encodings)
-        outcomes.push('stored' in row ? await this.#rewriteRow(indexes, row, rows.get(row.id)!) : row);
+      for (const [at, [id, old]] of [...rows].entries()) {
+        const row = encodings[at]!;
+        outcomes.set(id, 'stored' in row ? await this.#rewriteRow(indexes, row, old) : row);
+      }
     });
     return outcomes;
   }
@@ -261,14 +300,20 @@ export class TableWriter {
     invariant(this.#staged === undefined, 'the writes of a table follow each other');
     const staged = new Map<string, StagedWrite>();
     this.#staged = staged;
+    let catalog: TableCatalog;
     try {
       await work();
+      catalog = await this.readCatalog();
     } finally {
       this.#staged = undefined;
     }
+    const layout = this.#layout;
+    const isOutdated = layout.isOutdated(catalog);
     for (const [key, { entry, ttlMs }] of staged) {
       if (entry === undefined) this.#buffer.delete(key);
       else this.#buffer.set(key, entry.value, ttlMs);
+      if (isOutdated && entry !== undefined && key.startsWith(layout.rowPrefix))
+        markRow(this.#buffer, layout, catalog, key.slice(layout.rowPrefix.length));
     }
   }
 

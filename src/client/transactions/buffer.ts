@@ -32,6 +32,9 @@ interface UnreadWrite {
   readonly mustBeAbsent: boolean;
 }
 
+/** Returns a write that sums up a run. Without a free key, it must be to one that the run has used. */
+type CreateLastWrite = (hasFreeKey: boolean) => { readonly key: string; readonly value: Buffer };
+
 interface BufferedKey extends TransactionStep {
   fetched?: Promise<Entry | undefined>;
   /** Resolves when all calls on the key so far have taken effect. */
@@ -65,6 +68,7 @@ export class TransactionBuffer {
   readonly #calls = new Set<Promise<unknown>>();
   readonly #keys = new Map<string, BufferedKey>();
   readonly #failures: unknown[] = [];
+  readonly #lastWrites: CreateLastWrite[] = [];
   #lastInSequence: Promise<unknown> = Promise.resolve();
   #readAhead: KeyReadAhead | undefined;
   #operations = 0;
@@ -125,6 +129,21 @@ export class TransactionBuffer {
       step.skipsQueue = true;
     }
     return true;
+  }
+
+  /** Adds a write whose content is known only when the callback has ended. The key does not expire. */
+  addLastWrite(create: CreateLastWrite): void {
+    this.#lastWrites.push(create);
+  }
+
+  #applyLastWrites(): void {
+    for (const create of this.#lastWrites) {
+      const { key: text, value } = create(this.#operations < LIMITS.maxPostedOperations);
+      const key = Buffer.from(text);
+      const step = this.#keys.get(key.toString('latin1')) ?? this.#addStep(key, key.toString('latin1'));
+      step.write = { value, ttlMs: 0 };
+      step.skipsQueue = true;
+    }
   }
 
   /** Fetches a key that the run will probably read. `fetchEntry` replaces the plain read of the key. */
@@ -291,6 +310,7 @@ export class TransactionBuffer {
     // A function that was called without `await` continues once its read is answered. It must fail before the commit.
     await new Promise<void>(this.source.clock.runtime.defer);
     if (this.#failures.length > 0) throw this.#failures[0];
+    this.#applyLastWrites();
   }
 
   #enqueue<Result>(key: Bytes, call: (step: BufferedKey) => Promise<Result>): Promise<Result> {
@@ -324,12 +344,13 @@ export class TransactionBuffer {
 
   #getStep(key: Buffer, name = key.toString('latin1')): BufferedKey {
     this.checkOpen(key);
-    let step = this.#keys.get(name);
-    if (step === undefined) {
-      this.#countOperation();
-      step = { key, expected: undefined, write: undefined, commands: [], lastCall: RESOLVED };
-      this.#keys.set(name, step);
-    }
+    return this.#keys.get(name) ?? this.#addStep(key, name);
+  }
+
+  #addStep(key: Buffer, name: string): BufferedKey {
+    this.#countOperation();
+    const step = { key, expected: undefined, write: undefined, commands: [], lastCall: RESOLVED };
+    this.#keys.set(name, step);
     return step;
   }
 

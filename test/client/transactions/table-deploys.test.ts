@@ -217,6 +217,6 @@ test.each(Array.from({ length: effort(100, 8) }, (_, seed) => seed))(
       await table.rewrite();
       expect([await areIndexesTrue(code), await table.rewrite()]).toEqual([true, 0]);
     }
-    expect(warnings.filter((text) => !text.includes('a row stores'))).toEqual([]);
+    expect(warnings.filter((text) => !/a row stores|would convert the field/.test(text))).toEqual([]);
   },
 );

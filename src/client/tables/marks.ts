@@ -1,0 +1,59 @@
+/**
+ * Remembers which rows older code has written, so that the newest code can migrate them. Code is older if its declared version is
+ * below the catalog's. It leaves one *mark* in each commit that writes rows.
+ *
+ * Invariants:
+ * - a mark is written without being read, so it makes no writers conflict;
+ * - a mark is removed only by the newest code, after it has migrated the rows, and only if no commit has written it since.
+ */
+import { invariant } from '../../base/errors.js';
+import type { TransactionBuffer } from '../transactions/buffer.js';
+import { parseStoredFields, type TableCatalog, type TableLayout } from './layout.js';
+
+export interface RowMark {
+  /** The rows have the form of this version. Code without a version has -1. */
+  readonly version: number;
+  readonly ids: readonly string[];
+}
+
+/** The ids that a run has written, by their table and its declared version. */
+const WRITTEN_IDS = new WeakMap<TransactionBuffer, Map<string, Set<string>>>();
+
+export function toMarkBytes(mark: RowMark): Buffer {
+  return Buffer.from(JSON.stringify(mark));
+}
+
+/** A value that is no mark names no rows. */
+export function parseMark(value: Buffer): RowMark {
+  const { version, ids } = parseStoredFields(value);
+  const isValid = typeof version === 'number' && Array.isArray(ids);
+  return isValid ? { version, ids: ids.filter((id) => typeof id === 'string') } : { version: -1, ids: [] };
+}
+
+/** Adds a row to the mark of the run's commit. */
+export function markRow(
+  buffer: TransactionBuffer,
+  layout: TableLayout,
+  catalog: TableCatalog,
+  id: string,
+): void {
+  invariant(layout.isOutdated(catalog), 'the newest code leaves no marks');
+  const tables = WRITTEN_IDS.get(buffer) ?? new Map<string, Set<string>>();
+  const name = `${layout.name} ${layout.version}`;
+  const ids = tables.get(name) ?? new Set();
+  WRITTEN_IDS.set(buffer, tables.set(name, ids));
+  if (ids.size === 0)
+    buffer.addLastWrite((hasFreeKey) => {
+      const unique = buffer.source.clock.runtime.createUniqueId();
+      // A transaction that is at its limit has read the catalog, so that is the only key left to write.
+      if (!hasFreeKey)
+        return {
+          key: layout.catalogKey,
+          value: Buffer.from(JSON.stringify({ ...catalog, markOfAll: unique })),
+        };
+      // A row that is written again and again keeps one mark.
+      const key = layout.markPrefix + (ids.size === 1 ? id : unique);
+      return { key, value: toMarkBytes({ version: layout.version ?? -1, ids: [...ids] }) };
+    });
+  ids.add(id);
+}
