@@ -1,12 +1,12 @@
 /**
- * Reads queues and retries their dead jobs without the application's code, for the command line and the dashboard. A job's value
+ * Reads queues, and retries or deletes their jobs, without the application's code, for the command line and the dashboard. A job's value
  * stays the text that is stored, so any codec works.
  */
 import { QuoinError } from '../../base/errors.js';
 import type { Bucket } from '../bucket/bucket.js';
 import { hasErrorCode } from '../bucket/key-errors.js';
 import type { StandardSchema } from '../json/standard-schema.js';
-import type { DeadJob, JobCounts } from '../queues/types.js';
+import type { DeadJob, JobCounts, QueuedJob } from '../queues/types.js';
 import { groupIntoBatches } from '../tables/reader.js';
 import { type InspectedPage, listStructures, type StructurePage } from './names.js';
 
@@ -31,6 +31,24 @@ export interface DeadJobQuery {
   /** Whether the latest failure comes first. */
   readonly reverse?: boolean;
 }
+
+export const LIVE_JOB_STATES = ['running', 'ready', 'delayed'] as const;
+
+export interface JobQuery {
+  /** Default: the jobs of all these states. */
+  readonly state?: (typeof LIVE_JOB_STATES)[number] | undefined;
+  readonly after?: string | undefined;
+  readonly limit: number;
+}
+
+/** A job's id, and the position from which a page finds it first. */
+interface ListedJob {
+  readonly id: string;
+  readonly position: string;
+}
+
+/** A position is the id of a delivery, or the number of delayed jobs before it. */
+const JOB_POSITION = /^(?:(\d{1,20}-\d{1,20})|(\d{1,15}))$/;
 
 const toDeadKey = (name: string): string => `queue:${name}:dead`;
 
@@ -103,6 +121,64 @@ export async function readDeadJobPage(
     return [{ id, failedAt, attempts: 0, error, value: undefined, raw: '' }];
   });
   return { items: (await Promise.all(jobs)).flat(), next: members.length > limit ? String(end) : undefined };
+}
+
+/** Yields the ids of the deliveries, which are in the order in which they start, and then those of the delayed jobs. */
+async function* listJobs(
+  bucket: Bucket,
+  name: string,
+  { state, after, limit }: JobQuery,
+): AsyncIterable<ListedJob> {
+  const [position, from, rank] = JOB_POSITION.exec(after ?? '') ?? [];
+  if (after !== undefined && position === undefined)
+    throw new QuoinError('WRONG_ARGUMENTS', 'after must be the position of a page of jobs');
+  if (state !== 'delayed' && rank === undefined) {
+    // The running jobs come first, so the search for them does not walk through the ready ones.
+    const running = state === 'running' ? (await countJobs(bucket, name)).running : undefined;
+    const range = {
+      pageSize: limit + 1,
+      ...(from !== undefined && { from }),
+      ...(running !== undefined && { limit: running }),
+    };
+    if (running !== 0)
+      for await (const { id, fields } of bucket.stream(`queue:${name}:ready`).entries(range))
+        yield { id: fields.id ?? '', position: id };
+  }
+  if (state !== undefined && state !== 'delayed') return;
+  const delayed = bucket.sortedSet(`queue:${name}:delayed`);
+  for (let start = Number(rank ?? 0); ; start += limit + 1) {
+    const members = await delayed.slice(start, start + limit + 1);
+    yield* members.map(({ member }, at) => ({ id: member, position: String(start + at) }));
+    if (members.length <= limit) return;
+  }
+}
+
+/** The pages are no snapshot: a job that changes its state meanwhile may be missed or repeated. */
+export async function readJobPage(
+  bucket: Bucket,
+  name: string,
+  query: JobQuery,
+): Promise<InspectedPage<QueuedJob<unknown>>> {
+  const queue = bucket.queue(name, ANY_VALUE);
+  const states: readonly string[] = query.state === undefined ? LIVE_JOB_STATES : [query.state];
+  // The delivery of a deleted job stays, and leads to the next job with its id.
+  const found = new Map<string, QueuedJob<unknown>>();
+  for await (const batch of groupIntoBatches(listJobs(bucket, name, query), query.limit + 1)) {
+    const jobs = await Promise.all(
+      batch.map(async ({ id }) => (id === '' ? undefined : await queue.get(id))),
+    );
+    for (const [at, job] of jobs.entries()) {
+      if (job === undefined || !states.includes(job.state) || found.has(job.id)) continue;
+      if (found.size === query.limit) return { items: [...found.values()], next: batch[at]!.position };
+      found.set(job.id, job);
+    }
+  }
+  return { items: [...found.values()], next: undefined };
+}
+
+/** Returns false if no job has this id. */
+export function deleteJob(bucket: Bucket, name: string, id: string): Promise<boolean> {
+  return bucket.queue(name, ANY_VALUE).delete(id);
 }
 
 /** Returns false if no dead job has this id. */

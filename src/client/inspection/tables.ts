@@ -1,6 +1,6 @@
 /**
  * Reads tables without the application's code, for the command line and the dashboard. A table is declared from its catalog, so rows
- * appear as they are stored: without defaults and upgrades. Nothing here writes, or counts rows, which would take a scan.
+ * appear as they are stored: without defaults and upgrades. Nothing here writes, and only `countRows` takes a scan.
  */
 import { QuoinError } from '../../base/errors.js';
 import type { Bucket } from '../bucket/bucket.js';
@@ -13,6 +13,7 @@ import {
   type TableCatalog,
 } from '../tables/layout.js';
 import { checkStructureName } from '../transactions/structures.js';
+import { resolveBounds, type TypedBounds } from './bounds.js';
 import { type InspectedPage, listStructures, type StructurePage } from './names.js';
 import { toReadableKey } from './structure-keys.js';
 
@@ -24,11 +25,11 @@ export interface InspectedTable extends TableCatalog {
 }
 
 /** The bounds are as a user types them: `2`, `"2"`, `open`, or `["open", 2]` for several fields. */
-export interface RowQuery {
+export interface RowRangeQuery extends TypedBounds {
   readonly index?: string | undefined;
-  readonly prefix?: string | undefined;
-  readonly from?: string | undefined;
-  readonly to?: string | undefined;
+}
+
+export interface RowQuery extends RowRangeQuery {
   readonly reverse?: boolean;
   readonly after?: string | undefined;
   readonly limit: number;
@@ -82,15 +83,6 @@ export function listTables(bucket: Bucket, after?: string): Promise<StructurePag
   );
 }
 
-function parseBound(text = ''): string[] {
-  if (text === '') return [];
-  try {
-    return [JSON.parse(text) as string | string[]].flat();
-  } catch {
-    return [text];
-  }
-}
-
 function findIndex({ name, indexes }: InspectedTable, wanted: string): ListedIndex {
   const index = indexes.find((listed) => listed.name === wanted);
   if (index !== undefined) return index;
@@ -113,6 +105,33 @@ function openRows(
   return index === undefined ? table : table.index(index.name);
 }
 
+/** The declaration takes any field for text, so the bounds must pass as that. */
+async function findRanges(
+  bucket: Bucket,
+  { name, key }: InspectedTable,
+  index: ListedIndex | undefined,
+  query: TypedBounds,
+) {
+  const base = index === undefined ? `table:${name}:row:` : `table:${name}:index:${index.name}:`;
+  return (await resolveBounds(bucket, base, index?.fields ?? key, query)) as {
+    prefix: [];
+    from: string[];
+    to: string[];
+  }[];
+}
+
+export async function countRows(
+  bucket: Bucket,
+  table: InspectedTable,
+  query: RowRangeQuery,
+): Promise<number> {
+  const index = query.index === undefined ? undefined : findIndex(table, query.index);
+  const rows = openRows(bucket, table, index, () => undefined);
+  let count = 0;
+  for (const range of await findRanges(bucket, table, index, query)) count += await rows.count(range);
+  return count;
+}
+
 export async function readRowPage(bucket: Bucket, table: InspectedTable, query: RowQuery): Promise<RowPage> {
   const { limit, after, reverse = false } = query;
   const index = query.index === undefined ? undefined : findIndex(table, query.index);
@@ -126,14 +145,17 @@ export async function readRowPage(bucket: Bucket, table: InspectedTable, query: 
   const rows = openRows(bucket, table, index, ({ key }) =>
     add({ key, position: Buffer.from(key.slice(`table:${table.name}:row:`.length)).toString('hex') }),
   );
-  const range = {
-    prefix: parseBound(query.prefix) as [],
-    from: parseBound(query.from),
-    to: parseBound(query.to),
-  };
+  const ranges = await findRanges(bucket, table, index, query);
   try {
-    for await (const row of rows.entries({ ...range, reverse, after, limit: limit + 1, signal: full.signal }))
-      add(row);
+    for (const range of reverse ? ranges.toReversed() : ranges)
+      for await (const row of rows.entries({
+        ...range,
+        reverse,
+        after,
+        limit: limit + 1,
+        signal: full.signal,
+      }))
+        add(row);
   } catch (error) {
     if (!full.signal.aborted) throw error;
   }

@@ -27,7 +27,7 @@ import {
   StructureView,
 } from './parts.js';
 
-const BOUND_HINT = 'Text, a JSON value such as 2 or "2", or a JSON list for several fields';
+const BOUND_HINT = 'A value of the type that the table stores, or a JSON list for several fields';
 
 interface TableProps {
   readonly bucket: string;

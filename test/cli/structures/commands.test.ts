@@ -1,4 +1,5 @@
 /** `quoin table` and `quoin queue`, on data that the client of the last release has written. */
+import { once } from 'node:events';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { z } from 'zod';
 import { type Client, connect } from '../../../src/client/index.js';
@@ -78,6 +79,72 @@ test('rows come in pages, by key or by index', async () => {
   expect((await call('table rows tickets.v-2')).out).toMatch(/# +1 .*\n.*# +"1"\n/);
 });
 
+test('a bound has the type of the stored keys, unless it is given as a JSON list or in quotes', async () => {
+  const bucket = await createBucket('typed');
+  const schema = z.object({ id: z.union([z.string(), z.number()]), zip: z.string() });
+  const options = { key: ['id'], indexes: { byZip: ['zip'] } } as const;
+  const rows = [
+    { id: 5, zip: '01067' },
+    { id: 4711, zip: '80331' },
+    { id: '4711', zip: '10115' },
+    { id: '9', zip: 'true' },
+  ];
+  await bucket.table('mixed', schema, options).setMany(rows);
+  await bucket.table('texts', schema, options).setMany(rows.slice(2));
+  const read = (line: string) => readJson(`table rows ${line} --bucket typed`);
+  for (const [line, ids] of [
+    ['texts --prefix 4711', ['4711']],
+    ['texts --to 5', ['4711']],
+    ['mixed --index byZip --from 10000', ['4711', 4711, '9']],
+    ['mixed --index byZip --prefix true', ['9']],
+    ['mixed --prefix 4711', [4711, '4711']],
+    ['mixed --prefix [4711]', [4711]],
+    ['mixed --prefix "4711"', ['4711']],
+    ['mixed --from 6', [4711, '9']],
+    ['mixed --to 6 --reverse', ['4711', 5]],
+  ] as const) {
+    expect(
+      (await read(line)).rows.map(({ id }) => id),
+      line,
+    ).toEqual(ids);
+    const counted = `table count ${line.replace(' --reverse', '')} --bucket typed`;
+    expect((await call(counted)).out, line).toBe(`${ids.length}\n`);
+  }
+  const { next } = await read('mixed --prefix 4711 --limit 1');
+  expect(await read(`mixed --prefix 4711 --after ${next}`)).toMatchObject({
+    rows: [{ id: '4711' }],
+    next: null,
+  });
+  expect(await readJson('table count tickets')).toEqual({ count: 120 });
+});
+
+test('jobs are listed by their state in pages, and can be deleted', async () => {
+  const queue = openMails(await createBucket('jobs'));
+  for (const id of ['a', 'b', 'c', 'd']) await queue.add(id, { id });
+  for (const id of ['y', 'x']) await queue.add(id, { id, delayMs: id === 'x' ? 3_600_000 : 7_200_000 });
+  const worker = queue.work(({ signal }) => once(signal, 'abort'), { onError: () => undefined });
+  onTestFinished(() => worker.stop({ waitMs: 0 }));
+  await expect.poll(async () => (await queue.get('a'))?.state).toBe('running');
+  const listPages = async (options: string): Promise<string[]> => {
+    const pages: string[] = [];
+    for (let after = ''; ; ) {
+      const { jobs, next } = await readJson(`queue jobs mails --bucket jobs ${options}${after}`);
+      pages.push(jobs.map(({ id }) => id).join(''));
+      if (next === null) return pages;
+      after = ` --after ${next}`;
+    }
+  };
+  expect(await listPages('--limit 2')).toEqual(['ab', 'cd', 'xy']);
+  expect(await listPages('--state ready --limit 2')).toEqual(['bc', 'd']);
+  expect(await listPages('--state running')).toEqual(['a']);
+  expect(await listPages('--state delayed --limit 1')).toEqual(['x', 'y']);
+  expect((await call('queue jobs mails --bucket jobs')).out).toMatch(
+    /^id +state +due .*\na +running +- +1 +to a\n/,
+  );
+  expect((await call('queue delete mails c x --bucket jobs')).out).toBe('Deleted 2 jobs.\n');
+  expect(await listPages('--limit 5')).toEqual(['abdy']);
+});
+
 test.each(['table rows tickets.v-2', 'queue dead mails'])('%s cannot control a terminal', async (line) => {
   for (const { out } of [await call(line), await call(line, '--json')]) {
     expect(out).toContain('\\u001b[2J\\u009b\\u202e');
@@ -90,6 +157,11 @@ test.each([
   ['table rows tickets --index constructor', 1, 'NOT_FOUND'],
   ['table rows tickets --prefix [1,2]', 1, 'WRONG_ARGUMENTS'],
   ['table rows tickets --after x', 1, 'WRONG_ARGUMENTS'],
+  ['table count ticket', 1, 'NOT_FOUND'],
+  ['queue jobs mail', 1, 'NOT_FOUND'],
+  ['queue jobs mails --after x', 1, 'WRONG_ARGUMENTS'],
+  ['queue jobs mails --state dead', 2, 'USAGE'],
+  ['queue delete mails nobody', 1, 'NOT_FOUND'],
   ['queue dead mail', 1, 'NOT_FOUND'],
   ['queue dead mails --after x', 1, 'WRONG_ARGUMENTS'],
   ['queue retry mail --all', 1, 'NOT_FOUND'],

@@ -1,12 +1,16 @@
-/** `quoin queue list`, `quoin queue dead NAME` and `quoin queue retry NAME [ID…]` */
-import type { Command } from 'commander';
+/** `quoin queue list`, `jobs NAME`, `dead NAME`, `retry NAME [ID…]` and `delete NAME ID…` */
+import { type Command, Option } from 'commander';
 import { plural } from '../../../api/status/figures.js';
 import { QuoinError } from '../../../base/errors.js';
 import {
   type DeadJobQuery,
+  deleteJob,
   inspectQueue,
+  type JobQuery,
+  LIVE_JOB_STATES,
   listQueues,
   readDeadJobPage,
+  readJobPage,
   retryAllDeadJobs,
   retryDeadJob,
 } from '../../../client/inspection/queues.js';
@@ -26,6 +30,49 @@ const MAX_ERROR_LENGTH = 200;
 
 interface RetryOptions extends StructureOptions {
   readonly all?: boolean;
+}
+
+function printJobs(name: string, options: StructureOptions & JobQuery, io: CliIo): Promise<void> {
+  return withBucketHandle(options, io, async (bucket) => {
+    const { items, next } = await readJobPage(bucket, name, options);
+    if (items.length === 0) await inspectQueue(bucket, name);
+    if (options.json === true) {
+      printJson(io, { jobs: items, next: next ?? null });
+      return;
+    }
+    const cells = items.map(({ id, state, dueAt, attempts, raw }) => [
+      id,
+      state,
+      dueAt?.toJSON() ?? '-',
+      attempts,
+      truncateCell(raw),
+    ]);
+    printLine(
+      io.stdout,
+      items.length === 0 ? 'No jobs.' : formatTable(['id', 'state', 'due', 'attempts', 'value'], cells),
+    );
+    printNextPage(io, next);
+  });
+}
+
+function deleteJobs(
+  name: string,
+  ids: readonly string[],
+  options: StructureOptions,
+  io: CliIo,
+): Promise<void> {
+  return withBucketHandle(options, io, async (bucket) => {
+    const missing: string[] = [];
+    for (const id of new Set(ids)) if (!(await deleteJob(bucket, name, id))) missing.push(id);
+    const deleted = new Set(ids).size - missing.length;
+    if (deleted === 0) await inspectQueue(bucket, name);
+    if (options.json === true) printJson(io, { deleted, missing });
+    else printLine(io.stdout, `Deleted ${plural(deleted, 'job')}.`);
+    if (missing.length > 0)
+      throw new QuoinError('NOT_FOUND', `queue '${name}' has no job '${missing.join("', '")}'`, {
+        remedy: `See \`quoin queue jobs ${name}\`.`,
+      });
+  });
 }
 
 function printDeadJobs(name: string, options: StructureOptions & DeadJobQuery, io: CliIo): Promise<void> {
@@ -82,7 +129,7 @@ async function retryJobs(
 export function addQueueCommand(program: Command, { io }: CliContext): void {
   const parent = program
     .command('queue')
-    .description('list job queues, and print or retry their dead jobs')
+    .description('list job queues, and print, retry or delete their jobs')
     .addHelpText('after', '\nExamples:\n  $ quoin queue list\n  $ quoin queue dead mails');
   addStructureSubcommand(parent, 'list', 'a JSON list')
     .description('list the queues of a bucket, with the number of jobs in each state')
@@ -95,6 +142,12 @@ export function addQueueCommand(program: Command, { io }: CliContext): void {
         toCells: ({ name, ready, running, delayed, dead }) => [name, ready, running, delayed, dead],
       }),
     );
+  withPages(addStructureSubcommand(parent, 'jobs', '{ jobs, next }, with whole values'), 'jobs')
+    .description('print a page of running, ready and delayed jobs, in the order in which they start')
+    .argument('<name>', 'the queue')
+    .addOption(new Option('--state <state>', 'only jobs in this state').choices(LIVE_JOB_STATES))
+    .addHelpText('after', '\nExamples:\n  $ quoin queue jobs mails --state delayed')
+    .action((name: string, options: StructureOptions & JobQuery) => printJobs(name, options, io));
   withPages(
     addStructureSubcommand(parent, 'dead', '{ jobs, next }, with whole values and the details of errors'),
     'jobs',
@@ -114,4 +167,12 @@ export function addQueueCommand(program: Command, { io }: CliContext): void {
       '\nExamples:\n  $ quoin queue retry mails welcome-17\n  $ quoin queue retry mails --all',
     )
     .action((name: string, ids: string[], options: RetryOptions) => retryJobs(name, ids, options, io));
+  addStructureSubcommand(parent, 'delete', '{ deleted, missing }')
+    .description(
+      'delete jobs in any state; a running one can no longer complete. Exits with 1 if an id is unknown',
+    )
+    .argument('<name>', 'the queue')
+    .argument('<ids...>', 'the jobs')
+    .addHelpText('after', '\nExamples:\n  $ quoin queue delete mails welcome-17')
+    .action((name: string, ids: string[], options: StructureOptions) => deleteJobs(name, ids, options, io));
 }

@@ -1,14 +1,16 @@
-/** `quoin table list` and `quoin table rows NAME` */
+/** `quoin table list`, `quoin table rows NAME` and `quoin table count NAME` */
 import type { Command } from 'commander';
 import { plural } from '../../../api/status/figures.js';
 import { visibleLine } from '../../../base/visible-text.js';
 import {
+  countRows,
   formatRowCell,
   formatTableIndex,
   inspectTable,
   listTables,
   type RowPage,
   type RowQuery,
+  type RowRangeQuery,
   readRowPage,
 } from '../../../client/inspection/tables.js';
 import { type CliContext, type CliIo, printJson, printLine } from '../../io.js';
@@ -34,10 +36,22 @@ function printGrid(io: CliIo, { items, columns, omittedColumnCount, invalid, nex
   printNextPage(io, next);
 }
 
+function withRange(command: Command): Command {
+  return command
+    .argument('<name>', 'the table')
+    .option('--index <name>', 'read through this index')
+    .option(
+      '--prefix <values>',
+      'only rows whose first fields equal these: one value, of the type that the table stores, or a JSON list',
+    )
+    .option('--from <values>', 'only rows from these values on, in the fields after the prefix')
+    .option('--to <values>', 'only rows below these values');
+}
+
 export function addTableCommand(program: Command, { io }: CliContext): void {
   const parent = program
     .command('table')
-    .description('list tables, and print their rows')
+    .description('list tables, and print or count their rows')
     .addHelpText('after', '\nExamples:\n  $ quoin table list\n  $ quoin table rows tickets');
   addStructureSubcommand(parent, 'list', 'a JSON list')
     .description('list the tables of a bucket, with their keys and indexes')
@@ -55,16 +69,13 @@ export function addTableCommand(program: Command, { io }: CliContext): void {
         ],
       }),
     );
-  withPages(addStructureSubcommand(parent, 'rows', '{ rows, invalidKeys, next }, with whole values'), 'rows')
+  withRange(
+    withPages(
+      addStructureSubcommand(parent, 'rows', '{ rows, invalidKeys, next }, with whole values'),
+      'rows',
+    ),
+  )
     .description('print a page of rows as they are stored, in the order of the primary key or of an index')
-    .argument('<name>', 'the table')
-    .option('--index <name>', 'read through this index')
-    .option(
-      '--prefix <values>',
-      'only rows whose first fields equal these: text, a JSON value, or a JSON list of several',
-    )
-    .option('--from <values>', 'only rows from these values on, in the fields after the prefix')
-    .option('--to <values>', 'only rows below these values')
     .option('--reverse', 'begin with the last row')
     .addHelpText(
       'after',
@@ -83,6 +94,16 @@ Examples:
             invalidKeys: page.invalid.map(({ key }) => key),
             next: page.next ?? null,
           });
+      }),
+    );
+  withRange(addStructureSubcommand(parent, 'count', '{ count }'))
+    .description('count the rows of a table or of a range, by walking it')
+    .addHelpText('after', '\nExamples:\n  $ quoin table count tickets --index byStatus --prefix open')
+    .action((name: string, options: StructureOptions & RowRangeQuery) =>
+      withBucketHandle(options, io, async (bucket) => {
+        const count = await countRows(bucket, await inspectTable(bucket, name), options);
+        if (options.json === true) printJson(io, { count });
+        else printLine(io.stdout, String(count));
       }),
     );
 }
