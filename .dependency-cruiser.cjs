@@ -76,7 +76,7 @@ const PUBLIC_FILES = {
     read-position readiness-reason reply-collector request runtime script-watch log/(data-replica-host group-status
     log-groups log-protocol primary-protocol protocols replicated-logs) log/failover/(failovers host shard-epochs) log/leadership/(leaders
     member-ids) log/migration/(migration-rounds migration-throttle) log/replica/(data-replica pending replica
-    replica-host) log/replica/writes/log-buckets log/transfer/(log-exchange snapshot-records spool spool-directory)
+    replica-host) log/replica/writes/log-buckets log/set-aside/types log/transfer/(log-exchange snapshot-records spool spool-directory)
     quorum/(eventual-buckets journal settings slot-reading statistics)`,
   topology: `
     index names topology chord/(ring-history ring-view) managed/(departure own-entry) static/(shard-map shards)`,
@@ -85,7 +85,7 @@ const PUBLIC_FILES = {
     collection-scrubber damage-log damage-monitor damaged-store lost-notes scrubber verification disk-space/(cluster-disk-space
     compactor disk-space-monitor pending-deletions) log-repair/(log-repair lost-records small-files) mirror/(mirror store-copy)`,
   services: `
-    backup/(format index) blocking/(wait waits) levels/(cluster-level level-gate peer-releases) pubsub/(channels
+    backup/(format index set-aside-directory) blocking/(wait waits) levels/(cluster-level level-gate peer-releases) pubsub/(channels
     key-events map-barrier subscriptions) rebalance/(periodic-balance rebalancer types) watch/(index watch)`,
   node: `
     create-node ensure-bucket lifecycle node types written-keys directory/(empty-directory identity)

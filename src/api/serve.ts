@@ -248,6 +248,12 @@ export async function serveNode(
       access,
     }),
     ...(security?.warnings() ?? []),
+    ...node.status
+      .listSetAsideFiles()
+      .map(
+        (file) =>
+          `keys that may be the last copy are set aside in ${file}: restore what you need, then remove the file`,
+      ),
   ];
   const stopCollecting = collectWhenQuiet(() => node.status.counters().memoryBytes);
   const stopGuarding = guardMemory(node, memoryBytes, logger);

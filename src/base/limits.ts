@@ -503,6 +503,8 @@ export const LIMITS = {
   retainedLogAgeBytes: 256 * MIB,
   /** Bytes of a discarded log whose writes are counted one by one. They are read in one loop iteration. */
   maxCountedDiscardBytes: 8 * MIB,
+  /** Files with keys that a node has set aside. Only the operator removes them, and one incident leaves one for each group. */
+  maxSetAsideFiles: 64,
   /** Bytes kept behind a checkpoint in a group of one member. */
   retainedLogBytesAlone: 4 * MIB,
   /** Bytes of entries that the `primary` logs of a node keep together, even on a full disk, while no replica has them. */

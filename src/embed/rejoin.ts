@@ -8,6 +8,7 @@ import { isEphemeralId } from '../base/ephemeral-ids.js';
 import { QuoinError } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
 import { formatAddress, splitAddress } from '../base/network/address.js';
+import { SET_ASIDE_FOLDER } from '../base/set-aside-folder.js';
 import { KnownMap } from '../cluster/known-map.js';
 import type { NodeConfiguration } from '../config/types.js';
 import { RealDisk } from '../env/real/disk.js';
@@ -43,6 +44,11 @@ function moveAside(disk: RealDisk, directory: string): string | undefined {
     return undefined;
   }
   disk.makeDirectory(path);
+  // The next rejoin deletes the old directory, and must not take these files with it.
+  if (existsSync(`${aside}/${SET_ASIDE_FOLDER}`)) {
+    renameSync(`${aside}/${SET_ASIDE_FOLDER}`, `${path}/${SET_ASIDE_FOLDER}`);
+    disk.syncDirectory(path);
+  }
   return aside;
 }
 

@@ -374,6 +374,7 @@ export class NodeLifecycle implements Ticked, LifecycleControl {
     if (clean && log.failure === undefined) await this.#resources.starts.end();
     await histories.close();
     spools.close();
+    this.parts.setAside.close();
     await engines.close();
     releaseDirectory();
   }

@@ -102,6 +102,10 @@ export class StatusService implements StatusApi {
     return { state, ...space };
   }
 
+  listSetAsideFiles(): string[] {
+    return this.#parts.setAside.list();
+  }
+
   ringPosition(): RingPosition | undefined {
     return this.#parts.topology.ringPosition;
   }

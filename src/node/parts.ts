@@ -47,6 +47,7 @@ import type { ReplicationRuntime } from '../replication/runtime.js';
 import { ScriptWatch } from '../replication/script-watch.js';
 import { Starvation } from '../replication/starvation.js';
 import { Backups } from '../services/backup/index.js';
+import { SetAsideDirectory } from '../services/backup/set-aside-directory.js';
 import { Waits } from '../services/blocking/waits.js';
 import { ClusterLevel } from '../services/levels/cluster-level.js';
 import { Channels } from '../services/pubsub/channels.js';
@@ -117,6 +118,7 @@ export class NodeParts {
   readonly loads: SlotLoads;
   readonly histories: StoredHistories;
   readonly spools: SpoolDirectory;
+  readonly setAside: SetAsideDirectory;
   readonly known: KnownMap;
   readonly level: NodeLevel;
   readonly conditions: ConditionWaiter;
@@ -233,6 +235,15 @@ export class NodeParts {
     this.#clockFile = clockFile;
     const startMs = clockFile.computeStartMs(clock.wallMs());
     this.time = new ClusterTime(self.id, this.peers.boot, startMs, clock.monotonicMs());
+    this.setAside = new SetAsideDirectory({
+      env,
+      logger,
+      level,
+      time: this.time,
+      clusterName: cluster.name,
+      dataDir: this.directory,
+      getFreeBytes: () => diskSpaceMonitor.space?.freeBytes,
+    });
     this.#heartbeats = new HeartbeatSchedule(cluster.heartbeatIntervalMs, this.time);
     this.driver = new Driver(clock, log, this.peers, (error) => lifecycle.fail(error));
     this.driver.addParticipant({ beginIteration: () => starts.record(), endIteration: () => {} });
@@ -331,6 +342,7 @@ export class NodeParts {
         starvation,
         histories: this.histories,
         spools: this.spools,
+        setAside: this.setAside,
         busy: this.busy,
         scriptWatch: new ScriptWatch(env, logger, configuration.limits.scriptTimeoutMs),
         recentReplies: new RecentReplies(),

@@ -292,6 +292,8 @@ export interface StatusApi {
   /** Returns cluster time, which the versions in eventual buckets contain, in milliseconds since 1970. */
   clusterTimeMs(): number;
   disk(): DiskStatus;
+  /** Returns the paths of the backup files with keys that this node has given up, although they may be the last copy. */
+  listSetAsideFiles(): string[];
   /** Returns the node's position on a ring without a master, or undefined if there is no ring or the node does not serve yet. */
   ringPosition(): RingPosition | undefined;
   groupStatus(): GroupStatus[];

@@ -35,7 +35,7 @@ export class DamageLog implements DivergenceListener {
     this.discardedWrites += writes;
     this.#logger.error(
       { group, writes, isEstimate },
-      'acknowledged writes are discarded, because the new primary lacks them: the application must repeat them',
+      'acknowledged writes are discarded, because the new primary lacks them: the application must repeat those that are not set aside',
     );
   }
 

@@ -19,6 +19,7 @@ import {
 } from '../../base/levels.js';
 import type { Logger } from '../../base/logger.js';
 import { NodeLevel } from '../../base/node-level.js';
+import { SET_ASIDE_FOLDER } from '../../base/set-aside-folder.js';
 import { FIRST_MAP_FILE } from '../../cluster/known-map.js';
 import type { Disk, Env } from '../../env/env.js';
 
@@ -121,7 +122,8 @@ export function openIdentity(
   if (!disk.exists(path)) {
     const foreignFiles = disk
       .list(directory)
-      .filter((name) => !name.startsWith('LOCK') && !name.startsWith(`${IDENTITY_FILE}.`));
+      .filter((name) => !name.startsWith('LOCK') && !name.startsWith(`${IDENTITY_FILE}.`))
+      .filter((name) => name !== SET_ASIDE_FOLDER);
     if (foreignFiles.length > 0) {
       throw new QuoinError(
         'FOREIGN_DIRECTORY',

@@ -10,7 +10,9 @@
  *
  * The store does not use this disk. The mirror has copies of it instead (`store-copy.ts`).
  */
+
 import { asError } from '../../base/errors.js';
+import { SET_ASIDE_FOLDER } from '../../base/set-aside-folder.js';
 import type { Clock, DirectoryLock, Disk, DiskFile, DiskSpace, NameChangeOptions } from '../../env/env.js';
 
 /** The data directory, and its mirror. */
@@ -86,7 +88,8 @@ export class MirroredDisk implements Disk {
     const { primary } = this.directories;
     if (path !== primary && !path.startsWith(`${primary}/`)) return undefined;
     const rest = path.slice(primary.length);
-    if (['/store', '/history', '/spool', '/LOCK'].some((own) => rest.startsWith(own))) return undefined;
+    if (['/store', '/history', '/spool', `/${SET_ASIDE_FOLDER}`, '/LOCK'].some((own) => rest.startsWith(own)))
+      return undefined;
     return `${this.directories[side]}${rest}`;
   }
 

@@ -8,6 +8,7 @@ import type { ClusterTime } from '../../protocol/time/cluster-time.js';
 import type { ScriptWatch } from '../script-watch.js';
 import type { SlotMigratorHost } from './migration/types.js';
 import type { ReplicaHost } from './replica/replica-host.js';
+import type { SetAsideFiles } from './set-aside/types.js';
 import type { SpoolDirectory } from './transfer/spool-directory.js';
 
 /** Receives the results, for the node's log file. */
@@ -28,6 +29,7 @@ export interface DataReplicaHost extends ReplicaHost {
   readonly slots: SlotMigratorHost;
   readonly engines: Pick<EngineHost, 'note' | 'withoutDoubts'>;
   readonly spools: SpoolDirectory;
+  readonly setAside: SetAsideFiles;
   readonly time: ClusterTime;
   readonly level: NodeLevel;
   readonly scriptWatch: ScriptWatch;

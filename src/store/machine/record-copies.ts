@@ -75,7 +75,8 @@ export interface RecordWatcher {
 }
 
 export interface GroupCopyOptions {
-  readonly logNumber: number;
+  /** The log whose replacement fails the copy. */
+  readonly logNumber?: number;
   readonly slots: readonly number[];
   /** The engines by bucket id. */
   readonly engines: ReadonlyMap<number, Engine>;
@@ -87,6 +88,8 @@ export interface GroupCopyOptions {
   readonly aheadMs: number;
   /** Whether the copy continues with all later changes. */
   readonly follows: boolean;
+  /** Whether the copy is of use although damaged records are missing from it. */
+  readonly mayBeIncomplete?: boolean;
 }
 
 /**
@@ -191,7 +194,7 @@ export class GroupCopy implements RecordWatcher {
     this.#endBlock();
     this.#baseBlocksLeft = this.#blocks.length;
     const mismatch = this.totals.findMismatch();
-    if (mismatch !== undefined) this.fail(mismatch);
+    if (mismatch !== undefined && this.#options.mayBeIncomplete !== true) this.fail(mismatch);
   }
 
   /** Continues reading a bucket until a block is full. Returns whether it has reached the end of the slot. */

@@ -16,7 +16,7 @@ import { EMPTY_COPY } from '../slots/slot-states.js';
 import { readSlotPart, SlotStream } from '../slots/slot-stream.js';
 import { SlotSummary } from '../slots/slot-summary.js';
 import type { SlotTable } from '../slots/slot-table.js';
-import type { RecordCopies } from './record-copies.js';
+import { GroupCopy, type GroupCopyOptions, type RecordCopies } from './record-copies.js';
 import { readSnapshotSlots, type SnapshotSlot } from './state-metadata.js';
 
 interface SlotTransferParts {
@@ -80,6 +80,30 @@ export class SlotTransfers {
     const engines = this.#buckets.enginesByBucket();
     const keyMappings = new Map([...this.#buckets.ids()].map((id) => [id, this.#buckets.getKeyMapping(id)]));
     return new SlotStream({ slot, engines, copies: this.#parts.copies, keyMappings, heldSections });
+  }
+
+  /**
+   * Begins a copy of the records that can be read of these slots, also if they are missing, or frozen for another group of this node.
+   * No entry may be applied until its end. Returns undefined if they have no records.
+   */
+  copyReadable(
+    slots: readonly number[],
+    times: Pick<GroupCopyOptions, 'logTimeMs' | 'aheadMs'>,
+  ): GroupCopy | undefined {
+    const engines = new Map(this.#buckets.enginesByBucket());
+    const used = slots.filter((slot) =>
+      [...engines.values()].some((engine) => engine.keyCountInSlot(slot) > 0),
+    );
+    if (used.length === 0) return undefined;
+    const throughVersion = Number.POSITIVE_INFINITY;
+    return new GroupCopy({
+      ...times,
+      slots: used,
+      engines,
+      throughVersion,
+      follows: false,
+      mayBeIncomplete: true,
+    });
   }
 
   /** Begins to compute the fingerprints of a slot's sections. Returns undefined if the slot is too small to need them. */

@@ -97,7 +97,10 @@ describe('a replaced primary that starts before its successor', () => {
     const errors: unknown[] = [];
     await restart(1, { logger: { ...SILENT_LOGGER, error: (fields) => errors.push(fields) } });
     await world.until('it has discarded them', () => errors.length > 0);
-    expect(errors).toEqual([{ group: 1, writes: 3, isEstimate: false }]);
+    expect(errors).toEqual([
+      { group: 1, file: expect.stringContaining('/set-aside/') },
+      { group: 1, writes: 3, isEstimate: false },
+    ]);
     expect(await read(1)).toBe('10');
   });
 });

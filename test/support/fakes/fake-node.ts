@@ -306,6 +306,7 @@ function createStatus(node: FakeNode): StatusApi {
     },
     users: () => (node.phase.phase === 'starting' ? node.firstUsers : store.users),
     clusterTimeMs,
+    listSetAsideFiles: () => [],
     disk: () => ({ state: 'ample', freeBytes: 2 ** 40, totalBytes: 2 ** 41 }),
     ringPosition: () => undefined,
     groupStatus: () => node.groups.map((group) => describeGroup(node, group)),

@@ -45,6 +45,7 @@ import { SLOT_TRANSFER_KINDS } from '../../../src/replication/log/transfer/slot-
 import { SNAPSHOT_KINDS } from '../../../src/replication/log/transfer/snapshot-codec.js';
 import { SpoolDirectory } from '../../../src/replication/log/transfer/spool-directory.js';
 import { ScriptWatch } from '../../../src/replication/script-watch.js';
+import { SetAsideDirectory } from '../../../src/services/backup/set-aside-directory.js';
 import { createStateMachine } from '../../../src/store/machine/state-machine.js';
 import type { SlotRange } from '../../../src/store/slots/slot-ranges.js';
 import type { SyncMode, WriteAheadLog } from '../../../src/wal/types.js';
@@ -201,6 +202,15 @@ class Life {
         level,
         engines,
         spools,
+        setAside: new SetAsideDirectory({
+          env,
+          logger: SILENT_LOGGER,
+          level,
+          time: lonelyTime(env.clock),
+          clusterName: 'test',
+          dataDir: '/data',
+          getFreeBytes: () => undefined,
+        }),
         busy: new BusyNotices({
           self: member.id,
           clock: env.clock,

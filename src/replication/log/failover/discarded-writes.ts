@@ -11,10 +11,15 @@ import type { LastEntry, LogReader } from '../../../protocol/log-core.js';
 import { isLaterAppointment } from '../../../protocol/primary/appointment.js';
 import { BatchCursor } from '../../../store/machine/batch.js';
 
+/** A replica that keeps up is not further behind, and no failover is quicker. */
+const MAX_REPLICATION_LAG_MS = 1000;
+
 export interface DiscardedWrites {
   readonly writes: number;
   /** Whether some entries were compacted, or too many to read. Each of these counts as one write. */
   readonly isEstimate: boolean;
+  /** Whether these are only the last writes with `acks: 0` before a failure, which had not reached the successor yet. */
+  readonly isReplicationLag: boolean;
 }
 
 export interface Divergence {
@@ -74,8 +79,19 @@ export function countDiscardedWrites(log: LogReader, divergence: Divergence): Di
   const first = Math.min(contradictedIndex, end, ...bases.map((base) => findFirstAfter(log, base)));
   const from = Math.max(first, log.firstIndex());
   const entries = from < end ? log.entries(from, end, LIMITS.maxCountedDiscardBytes) : [];
-  const isCounted = mayHaveLostReplicated(lastTerm, divergence) ? () => true : acknowledgesAlone;
+  const isLossy = mayHaveLostReplicated(lastTerm, divergence);
+  const isCounted = isLossy ? () => true : acknowledgesAlone;
   const unread = end - first - entries.length;
-  const writes = entries.reduce((sum, { payload }) => sum + countWrites(payload, isCounted), unread);
-  return { writes, isEstimate: unread > 0 };
+  const counts = entries.map(({ payload }) => countWrites(payload, isCounted));
+  const times = entries
+    .filter((_, at) => counts[at]! > 0)
+    .map(({ payload }) => new BatchCursor(payload).timeMs);
+  const isBrief = (times.at(-1) ?? 0) - (times[0] ?? 0) < MAX_REPLICATION_LAG_MS;
+  // Entries of a later term show that the primary has resumed after a restart, and that its successor never heard of that.
+  const hasResumed = bases.some(({ term }) => term < lastTerm);
+  return {
+    writes: counts.reduce((sum, count) => sum + count, unread),
+    isEstimate: unread > 0,
+    isReplicationLag: !isLossy && unread === 0 && isBrief && !hasResumed,
+  };
 }

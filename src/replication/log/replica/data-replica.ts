@@ -14,7 +14,8 @@ import { isCut, isSlotEntry } from '../../../store/slots/slot-entries.js';
 import type { GroupNote } from '../../group-note.js';
 import type { Starvation } from '../../starvation.js';
 import type { DataReplicaHost } from '../data-replica-host.js';
-import { countDiscardedWrites } from '../failover/discarded-writes.js';
+import { DiscardTracker } from '../failover/discard-tracker.js';
+import { describeReplacedState } from '../set-aside/replaced-state.js';
 import type { SnapshotTarget } from '../transfer/snapshot-download.js';
 import { Cuts } from './cuts.js';
 import { OpenCuts } from './open-cuts.js';
@@ -52,9 +53,8 @@ export class DataReplica extends Replica<PendingRequest> implements ReplicaView 
   readonly #sizeLimits = new RequestSizeLimits(this);
   readonly #slowReads = new SlowReads(this, this.#sizeLimits);
   readonly #diskWaits: DiskWaits;
+  readonly #discards = new DiscardTracker(this);
   entriesApplied = 0;
-  /** The last term of the log whose discarded writes were reported. A dropped state keeps its log until a snapshot arrives. */
-  #discardedTerm = 0;
   #lastScriptMs = Number.NEGATIVE_INFINITY;
 
   constructor(host: DataReplicaHost, start: ReplicaStart, machine: GroupStateMachine) {
@@ -265,6 +265,7 @@ export class DataReplica extends Replica<PendingRequest> implements ReplicaView 
   }
 
   protected override beginLeading(lastIndex: number): void {
+    this.#discards.ledTerm = this.status().term;
     this.slots.beginLeading(lastIndex);
     this.#replies.begin(lastIndex);
   }
@@ -308,7 +309,8 @@ export class DataReplica extends Replica<PendingRequest> implements ReplicaView 
 
   protected override get snapshotTarget(): SnapshotTarget {
     const { logNumber, host, machine, slots, policy } = this;
-    return { logNumber, host, machine, fetcher: slots.fetcher, mayDiverge: policy.mayDiverge };
+    const replaced = describeReplacedState(this, this.#time);
+    return { logNumber, host, machine, replaced, fetcher: slots.fetcher, mayDiverge: policy.mayDiverge };
   }
 
   override onStateDiscarded(): void {
@@ -318,19 +320,11 @@ export class DataReplica extends Replica<PendingRequest> implements ReplicaView 
   }
 
   override reportDiscardedWrites(cutIndex?: number): void {
-    const { core, host, group, logEnd } = this;
-    if (core.primary === undefined || logEnd.term === this.#discardedTerm) return;
-    const buckets = host.known.bucketsByReplication(host.protocol.replication);
-    const { writes, isEstimate } = countDiscardedWrites(this.groupLog, {
-      term: core.status().term,
-      contradictedIndex: cutIndex ?? core.primary.contradictedIndex,
-      hasManualFailover: core.primary.appointment !== undefined,
-      appointment: host.epochs?.find(group),
-      acknowledgesAlone: (bucketId) => buckets.get(bucketId)?.primary?.acks === 0,
-    });
-    if (writes === 0) return;
-    this.#discardedTerm = logEnd.term;
-    host.divergence.writesDiscarded(group, writes, isEstimate);
+    this.#discards.report(cutIndex);
+  }
+
+  override get hasLastWrites(): boolean {
+    return this.#discards.hasLastWrites;
   }
 
   protected override leave(): void {

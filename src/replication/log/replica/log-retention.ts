@@ -29,7 +29,7 @@ interface CheckpointedLog {
 }
 
 /** Returns what one log keeps on a full disk. The logs share one limit, because all their kept entries must fit into a new segment. */
-export function computeFullDiskBounds(host: ReplicaHost): [maxEntries: number, maxBytes: number] {
+function computeFullDiskBounds(host: ReplicaHost): [maxEntries: number, maxBytes: number] {
   const { retainedLogEntries, recentLogEntries, retainedUnreplicatedBytes } = LIMITS;
   const logs = Math.max(1, host.countLogs());
   return [Math.min(retainedLogEntries, Math.ceil(recentLogEntries / logs)), retainedUnreplicatedBytes / logs];

@@ -133,6 +133,7 @@ export class ReplicaSlots {
   mayApply(entry: LogEntry): boolean {
     const slotImport = readSlotImport(entry.payload);
     if (slotImport === undefined) return true;
+    if (!this.#replica.isReady) return false;
     // If the group lost an applied import, this node would drop its copy of the slots, which the source group shares. But a
     // member that waits for the state may be needed for the majority, and then the import cannot wait for that majority.
     if (!this.#witnesses.survivesElections(entry.index) && !this.#replica.isStateAwaited) return false;

@@ -437,6 +437,11 @@ export abstract class Replica<Read>
   /** Called before the log is given up, or cut from `cutIndex` on. */
   reportDiscardedWrites(_cutIndex?: number): void {}
 
+  /** Whether the log has acknowledged writes that the leader lacks, and that must be set aside (`set-aside/last-copy.ts`). */
+  get hasLastWrites(): boolean {
+    return false;
+  }
+
   /**
    * Returns the other nodes with data that belong to the group in this configuration. Default: the current configuration, as far
    * as this node knows.
@@ -552,7 +557,12 @@ export abstract class Replica<Read>
   }
 
   #reportReflected(): void {
-    this.policy.setReflectedIndex(this.state.rules.checkpoint === 'whole' ? this.reflectedIndex : 0);
+    const { checkpoint, snapshot } = this.state.rules;
+    const isWhole = checkpoint === 'whole';
+    // The primary must not cut entries that are to be set aside. As committed ones they make it send a snapshot instead.
+    if (isWhole && snapshot !== 'decided' && this.hasLastWrites)
+      this.policy.setReflectedIndex(this.groupLog.lastIndex());
+    this.policy.setReflectedIndex(isWhole ? this.reflectedIndex : 0);
   }
 
   /** Handles a message of one of the `SNAPSHOT_KINDS`. */
@@ -692,15 +702,11 @@ export abstract class Replica<Read>
     let isInTime = true;
     this.guard(() => {
       this.#receiver.advance();
-      while (
-        isInTime &&
-        this.#serveReads() &&
-        state.rules.mayApply &&
-        this.host.checkpointer.mayApplyNext()
-      ) {
+      const isApplying = (): boolean => state.rules.mayApply || this.#receiver.isApplyingLog;
+      while (isInTime && this.#serveReads() && isApplying() && this.host.checkpointer.mayApplyNext()) {
         const entry = state.committed.next;
-        if (entry !== undefined && this.#replacesReflected(entry)) state.discard();
-        if (entry === undefined || !state.rules.mayApply || !this.mayApply(entry)) break;
+        if (entry !== undefined && state.rules.mayApply && this.#replacesReflected(entry)) state.discard();
+        if (entry === undefined || !isApplying() || !this.mayApply(entry)) break;
         state.committed.take();
         if (entry.index <= state.appliedIndex) continue;
         invariant(
@@ -713,7 +719,7 @@ export abstract class Replica<Read>
         this.#durableIndexTracker.applied(entry);
         isInTime = clock.monotonicMs() - beganMs < APPLYING_MS_PER_ITERATION;
       }
-      if ((state.rules.mayApply && state.committed.refill(state.appliedIndex)) || !isInTime) this.markDirty();
+      if ((isApplying() && state.committed.refill(state.appliedIndex)) || !isInTime) this.markDirty();
       if (state.appliedIndex > appliedBefore) {
         this.core.applied(state.appliedIndex);
         // A handover may have waited for these entries.

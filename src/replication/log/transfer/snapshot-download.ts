@@ -5,7 +5,8 @@
  * Invariants:
  * - a kept state is not changed before `finish`;
  * - a download with a spool is ready only when the spool is synced and has been read back;
- * - a slot that is whole here is not given up for a snapshot that lacks it, while a member that may have it is away.
+ * - a slot that is whole here is not given up for a snapshot that lacks it, while a member that may have it is away. When all
+ *   are present it is set aside first (`set-aside/last-copy.ts`).
  */
 import { encode } from '../../../base/encoding/codec.js';
 import { invariant } from '../../../base/errors.js';
@@ -16,6 +17,7 @@ import type { TransferMachine } from '../../../store/machine/roles.js';
 import { LARGE_WRITE_BYTES } from '../../disk-space-status.js';
 import type { DecidedSpool } from '../../group-note.js';
 import type { DataReplicaHost } from '../data-replica-host.js';
+import { LastCopy, type ReplacedState } from '../set-aside/last-copy.js';
 import type { SlotFetcher } from './slot-fetcher.js';
 import type { WantedSlot } from './slot-transfer-codec.js';
 import type { SnapshotMetadata, SnapshotProgress } from './snapshot-codec.js';
@@ -36,6 +38,7 @@ export interface SnapshotTarget {
   readonly logNumber: number;
   readonly host: Pick<DataReplicaHost, 'env' | 'log' | 'checkpointer' | 'spools' | 'peers' | 'driver'>;
   readonly machine: TransferMachine;
+  readonly replaced: ReplacedState;
   readonly fetcher: Pick<SlotFetcher, 'fetchSnapshot' | 'hasFetchedSnapshot'>;
   /** Whether applied entries can be lost. */
   readonly mayDiverge: boolean;
@@ -63,6 +66,7 @@ export class SnapshotDownload {
   readonly #frozenHere: ReadonlySet<number>;
   readonly #slots: SnapshotSlots;
   readonly #spool: Spool | undefined;
+  readonly #lastCopy: LastCopy;
   /** Is set when the last slot is in the spool. */
   #entries: SnapshotEntries | undefined;
   #entriesPosition = 0;
@@ -95,6 +99,12 @@ export class SnapshotDownload {
       wanted,
       mayStore: () => this.#spool?.isBehind !== true,
       store: (changes) => this.#store(changes),
+    });
+    this.#lastCopy = new LastCopy({
+      state: target.replaced,
+      slots: this.#slots,
+      keepsState,
+      wake: options.wake,
     });
     target.fetcher.fetchSnapshot(this.#slots);
   }
@@ -141,8 +151,20 @@ export class SnapshotDownload {
 
   /** Does the work of one loop iteration. */
   advance(nowMs: number): void {
-    const spool = this.#spool;
-    if (spool === undefined || this.hasFailed) return;
+    if (this.#spool !== undefined && !this.hasFailed) this.#advanceSpool(this.#spool, nowMs);
+    if (this.#isFetched) this.#lastCopy.advance(this.#spool?.sizeBytes ?? 0);
+  }
+
+  /** Whether the state has changed for being set aside, so that the download must begin again. */
+  get mustRestart(): boolean {
+    return this.#lastCopy.isOutdated;
+  }
+
+  get isApplyingLog(): boolean {
+    return this.#lastCopy.isApplyingLog;
+  }
+
+  #advanceSpool(spool: Spool, nowMs: number): void {
     if (this.#entries === undefined) {
       if (!this.#target.fetcher.hasFetchedSnapshot || this.awaitedMembers.length > 0) return;
       this.#entries = this.#beginEntries(spool);
@@ -188,15 +210,19 @@ export class SnapshotDownload {
     return this.shortage !== undefined || this.#spool?.failure !== undefined;
   }
 
-  /** The result, once the download is ready. */
-  get progress(): SnapshotProgress | undefined {
+  get #isFetched(): boolean {
     const spool = this.#spool;
-    const isReady =
+    const isComplete =
       spool === undefined
         ? this.#target.fetcher.hasFetchedSnapshot
         : this.#entries?.areComplete === true && spool.isSynced && this.#verifiedBytes === spool.sizeBytes;
+    return isComplete && !this.hasFailed && !this.mustRestart;
+  }
+
+  /** The result, once the download is ready. */
+  get progress(): SnapshotProgress | undefined {
     const { reflectsIndex, wanted } = this.#slots;
-    return isReady && !this.hasFailed ? { reflectsIndex, lackedSlots: wanted.size } : undefined;
+    return this.#isFetched && this.#lastCopy.isSafe ? { reflectsIndex, lackedSlots: wanted.size } : undefined;
   }
 
   /** Whether the spool no longer fits the kept state, because another group of this node has taken or released a slot. */
@@ -215,6 +241,7 @@ export class SnapshotDownload {
     invariant(this.progress !== undefined, 'a state is given up only for a snapshot that is ready');
     const { machine, fetcher } = this.#target;
     fetcher.fetchSnapshot(undefined);
+    this.#lastCopy.finish();
     if (this.#options.keepsState) this.#options.replaceState(this.#options.snapshot.metadata);
     declareLacked(machine, [...this.#slots.wanted.keys()]);
     if (this.#spool === undefined) return undefined;
@@ -226,5 +253,6 @@ export class SnapshotDownload {
   cancel(): void {
     this.#target.fetcher.fetchSnapshot(undefined);
     this.#spool?.remove();
+    this.#lastCopy.cancel();
   }
 }

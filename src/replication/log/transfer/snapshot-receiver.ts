@@ -72,6 +72,11 @@ export class SnapshotReceiver {
     );
   }
 
+  /** Whether the suspended state must apply the rest of its log, before it is set aside. */
+  get isApplyingLog(): boolean {
+    return this.#options.state.incoming?.download?.isApplyingLog === true;
+  }
+
   /** Describes what keeps a snapshot from completing, if an operator can help. */
   get waitReason(): string | undefined {
     const awaited = this.#options.state.incoming?.download?.awaitedMembers ?? [];
@@ -209,6 +214,10 @@ export class SnapshotReceiver {
     // The log of a later leader may begin after this snapshot.
     const isAbandoned = snapshot.term < core.status().term || nowMs - this.#senderSeenMs > SENDER_TIMEOUT_MS;
     if (isAbandoned || download?.hasFailed === true) state.cancelSnapshot();
+    else if (download?.mustRestart === true) {
+      state.cancelSnapshot();
+      this.#begin(from, snapshot);
+    }
   }
 
   #waitForSpace(shortage: SpaceShortage, { snapshotId }: SnapshotHead, nowMs: number): void {

@@ -28,6 +28,7 @@ export class SnapshotSlots implements SlotTarget {
   readonly #wanted: Map<number, WantedSlot>;
   readonly #bucketIds = new Set<number>();
   readonly #overwritten = new Set<number>();
+  readonly #equal = new Set<number>();
   #changes: SlotChange[] = [];
   #chunkIndex = 0;
   #reflectsIndex: number;
@@ -54,6 +55,11 @@ export class SnapshotSlots implements SlotTarget {
     return this.#overwritten.has(slot);
   }
 
+  /** Returns whether the snapshot has the slot with the content that it has here. */
+  isEqual(slot: number): boolean {
+    return this.#equal.has(slot);
+  }
+
   mayInstall(): boolean {
     return this.#options.mayStore();
   }
@@ -77,6 +83,7 @@ export class SnapshotSlots implements SlotTarget {
   }
 
   onSlotInstalled(slot: number, reflects: number, history: Buffer): void {
+    if ((this.#wanted.get(slot)?.fingerprint ?? 0) !== 0) this.#equal.add(slot);
     if (!this.#wanted.delete(slot)) return;
     this.#reflectsIndex = Math.max(this.#reflectsIndex, reflects);
     this.#changes.push({ kind: 'end', slot, reflects, history });

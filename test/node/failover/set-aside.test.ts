@@ -1,0 +1,237 @@
+/** A node sets aside what may be the last copy of an acknowledged write, and an ordinary failover pays for no copy. */
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { changeLimits } from '../../../sim/limits.js';
+import { LIMITS } from '../../../src/base/limits.js';
+import { SILENT_LOGGER } from '../../../src/base/logger.js';
+import { getTableKeyMapping, getTableRange } from '../../../src/engine/disk/table-names.js';
+import { emptyDirectory } from '../../../src/node/directory/empty-directory.js';
+import { readBackup } from '../../../src/services/backup/format.js';
+import { NodeWorld, type StartOptions } from '../../support/nodes/nodes.js';
+import { BUCKETS, shardsOn } from '../../support/nodes/shards.js';
+
+const PAIR: StartOptions = { shards: shardsOn([0, 1]) };
+const KEYS = Array.from({ length: 20 }, (_, number) => `k${number}`);
+const FOLDER = '/data/set-aside';
+
+async function startCluster(count: number, options: StartOptions) {
+  const world = new NodeWorld('set aside', count);
+  const errors: { readonly fields: object; readonly message: string }[] = [];
+  const all: StartOptions = {
+    checkpointIntervalMs: 300,
+    rebuildsStores: true,
+    logger: { ...SILENT_LOGGER, error: (fields, message) => errors.push({ fields, message }) },
+    ...options,
+  };
+  await world.startAll(all);
+  const node = (number: number) => world.nodes.get(number)!;
+  return {
+    world,
+    node,
+    errors,
+    start: (number: number, changes: StartOptions = {}) =>
+      world.settled(world.start(number, { ...all, ...changes })),
+    write: async (at: number, value: string, keys = KEYS) => {
+      for (const key of keys) expect(await world.run(node(at), ['SET', key, value])).toBe('+OK');
+    },
+    failOver: (to: number, force = false) =>
+      world.settled(node(to).admin.failovers.order(1, node(to).id, { force })),
+    /** Returns the keys with this value in the files that the node names. */
+    readAside: async (number: number, value: string) => {
+      const keys: string[] = [];
+      for (const path of node(number).status.listSetAsideFiles())
+        for await (const chunk of readBackup(toSource(viewDisk(world, number).read(path))))
+          if (chunk.kind === 'records')
+            keys.push(...chunk.records.flatMap((one) => (one.value.includes(value) ? one.key.toString() : [])));
+      return keys.sort();
+    },
+  };
+}
+
+function viewDisk({ machines }: NodeWorld, number: number) {
+  const { disk, process } = machines[number]!;
+  return disk.view(process!);
+}
+
+async function* toSource(bytes: Buffer): AsyncGenerator<Buffer> {
+  yield bytes;
+}
+
+type Cluster = Awaited<ReturnType<typeof startCluster>>;
+const SORTED_KEYS = [...KEYS].sort();
+
+describe('the last node is away for longer than the logs reach, and the stores of all others are damaged', () => {
+  async function damageOthers({ world, start, write }: Cluster, beforeReturn = () => {}): Promise<void> {
+    const away = world.machines.length - 1;
+    const others = [...Array(away).keys()];
+    onTestFinished(changeLimits({ retainedLogEntries: 0, recentLogEntries: 0 }));
+    world.crash(away, 'keep');
+    await world.pass(2500);
+    await write(0, 'missed', ['missed']);
+    for (let round = 0; round < 5; round++) await write(0, 'v'.repeat(25_000), ['later']);
+    for (const number of others) world.machines[number]!.disk.freeBytes = LIMITS.minFreeDiskBytes / 2;
+    await world.pass(2500);
+    await world.run(world.nodes.get(0)!, ['DEL', 'later']);
+    await world.pass(2500);
+    for (const number of others) {
+      world.crash(number, 'keep');
+      world.machines[number]!.disk.empty();
+      const contents = world.contents[number]!;
+      for (const name of contents.tables.keys())
+        if (getTableKeyMapping(name) !== undefined) contents.loseRange(name, getTableRange(name));
+    }
+    beforeReturn();
+    for (const number of [...others, away]) await start(number);
+    for (let second = 0; second < 12; second++) {
+      await world.pass(1000);
+      for (const number of [...world.failures.keys()]) {
+        world.failures.delete(number);
+        world.ended(number);
+        await start(number);
+      }
+    }
+    world.machines[away]!.disk.empty();
+    await world.pass(2500);
+    await write(0, 'served again', ['later']);
+  }
+
+  test.each([
+    ['a shard of two', 2, PAIR],
+    ['three nodes with the bucket default', 3, {}],
+  ])('in %s its keys are set aside, and outlive a power loss and its data', async (_, count, options) => {
+    const cluster = await startCluster(count, options);
+    const { world, node, errors, start, write, readAside } = cluster;
+    const away = count - 1;
+    await write(0, 'intact');
+    await world.pass(2500);
+    await damageOthers(cluster);
+    const files = node(away).status.listSetAsideFiles();
+    expect(files).toHaveLength(1);
+    expect(errors.map(({ fields }) => fields)).toContainEqual(expect.objectContaining({ file: files[0] }));
+    expect(await world.run(node(0), ['GET', 'k0'])).not.toBe('intact');
+
+    world.crash(away, 'lose');
+    const { env } = world.machines[away]!.start();
+    emptyDirectory(env.disk, '/data');
+    world.crash(away, 'keep');
+    world.contents[away]!.wipe();
+    await start(away);
+    expect(await readAside(away, 'intact')).toEqual(SORTED_KEYS);
+    viewDisk(world, away).remove(files[0]!);
+    expect(node(away).status.listSetAsideFiles()).toEqual([]);
+  });
+
+  test('a replica also sets aside the writes since its last checkpoint', async () => {
+    const cluster = await startCluster(2, PAIR);
+    cluster.world.crash(1, 'keep');
+    await cluster.start(1, { checkpointIntervalMs: 60_000 });
+    await cluster.write(0, 'in the log');
+    await cluster.world.pass(1000);
+    await damageOthers(cluster);
+    expect(await cluster.readAside(1, 'in the log')).toEqual(SORTED_KEYS);
+  });
+
+  test.each([
+    ['has too many files', 'intact', { maxSetAsideFiles: 0 }, 'files already'],
+    ['lacks the space', 'v'.repeat(100_000), {}, 'half of the free disk space'],
+  ])('a node that %s logs an error, and recovers without a file', async (_, value, limits, reason) => {
+    onTestFinished(changeLimits(limits));
+    const cluster = await startCluster(2, PAIR);
+    const { world, node, errors, write } = cluster;
+    const { disk } = world.machines[1]!;
+    await write(0, value);
+    await world.pass(2500);
+    await damageOthers(cluster, () => {
+      disk.freeBytes = LIMITS.minFreeDiskBytes + 2 * 1024 * 1024;
+    });
+    expect(errors.map(({ fields }) => fields)).toContainEqual({
+      group: 1,
+      reason: expect.stringContaining(reason),
+    });
+    expect(node(1).status.ready()).toBe(true);
+    expect(disk.list(FOLDER)).toEqual([]);
+  });
+});
+
+describe('a replaced primary', () => {
+  const UNCHECKPOINTED: StartOptions = { ...PAIR, checkpointIntervalMs: 60_000 };
+
+  async function expectAside({ world, node, readAside }: Cluster, keys: readonly string[]): Promise<void> {
+    await world.until('it has discarded its writes', () => node(0).status.counters().discardedWrites > 0);
+    await world.until('it follows', () => node(0).status.ready());
+    expect(await readAside(0, 'discarded')).toEqual(keys);
+    expect(await readAside(0, 'replicated')).toEqual([]);
+    expect(await world.run(node(0), ['GET', 'k0'])).toBeNull();
+    expect(await world.run(node(0), ['GET', 'shared'])).toBe('replicated');
+  }
+
+  async function startPair(options = UNCHECKPOINTED): Promise<Cluster> {
+    const cluster = await startCluster(2, options);
+    await cluster.write(0, 'replicated', ['shared']);
+    await cluster.world.pass(200);
+    return cluster;
+  }
+
+  test.each([false, true])('that starts first sets aside its writes (killed again: %s)', async (isKilled) => {
+    const cluster = await startPair();
+    const { world, start, write, failOver } = cluster;
+    world.crash(0, 'keep');
+    await failOver(1);
+    await write(1, 'later', ['other']);
+    world.crash(1, 'keep');
+    await start(0);
+    await world.pass(5000);
+    await write(0, 'discarded');
+    if (isKilled) world.crash(0, 'keep');
+    await start(1);
+    if (isKilled) await start(0);
+    await expectAside(cluster, SORTED_KEYS);
+  });
+
+  test('that was only cut off sets aside its writes', async () => {
+    const cluster = await startPair();
+    cluster.world.separate([0], [1]);
+    await cluster.world.pass(2000);
+    await cluster.failOver(1);
+    await cluster.write(0, 'discarded');
+    cluster.world.fabric.healAll();
+    await expectAside(cluster, SORTED_KEYS);
+  });
+
+  test.each([
+    ['sets aside the writes of a long time without its replica', 100, SORTED_KEYS],
+    ['sets nothing aside if only its last writes with acks 0 were not replicated', 0, []],
+  ])('that was killed %s', async (_, pauseMs, expected) => {
+    const cluster = await startPair();
+    const { world, start, write, failOver } = cluster;
+    world.separate([0], [1]);
+    for (const key of KEYS) {
+      await write(0, 'discarded', [key]);
+      if (pauseMs > 0) await world.pass(pauseMs);
+    }
+    world.crash(0, 'keep');
+    world.fabric.healAll();
+    await world.pass(2000);
+    await failOver(1);
+    await start(0);
+    await expectAside(cluster, expected);
+  });
+
+  test('sets aside the writes with acks 1 that a forced failover drops', async () => {
+    const buckets = [
+      { ...BUCKETS[0]!, primary: { acks: 1 as const } },
+      { ...BUCKETS[0]!, name: 'alone' },
+    ];
+    const cluster = await startCluster(3, { ...UNCHECKPOINTED, shards: shardsOn([0, 1, 2]), buckets });
+    const { world, start, write, failOver } = cluster;
+    await write(0, 'replicated', ['shared']);
+    await world.pass(200);
+    world.crash(1, 'keep');
+    await write(0, 'discarded');
+    for (const number of [0, 2]) world.crash(number, 'keep');
+    await start(1);
+    await world.pass(1500);
+    await failOver(1, true);
+    await start(0);
+    await expectAside(cluster, SORTED_KEYS);
+  });
+});
