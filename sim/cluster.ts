@@ -8,6 +8,7 @@ import { computeSlot } from '../src/base/slots.js';
 import type { ClusterMap } from '../src/cluster/map.js';
 import { checkBlockingSync } from './checkers/blocking-syncs.js';
 import type { Checkers } from './checkers/checkers.js';
+import { DamageLedger } from './checkers/copies/damage-ledger.js';
 import { FaultLog } from './checkers/fault-log.js';
 import { Placements } from './checkers/placements.js';
 import type { Attempt, AttemptResult, ClusterGateway } from './client.js';
@@ -73,6 +74,7 @@ export class SimulatedCluster implements ClusterGateway {
   readonly power: Power;
   readonly stops: CleanStops;
   readonly faults = new FaultLog(this);
+  readonly damage = new DamageLedger(this);
   readonly placements = new Placements();
   closing = false;
   readonly lostDisks: LostDisk[] = [];
@@ -147,6 +149,11 @@ export class SimulatedCluster implements ClusterGateway {
 
   get clientTimeoutMs(): number {
     return this.#swarm.clientTimeoutMs;
+  }
+
+  get hasEventualWrites(): boolean {
+    const { eventualClients, looseClients, evictingClients } = this.#swarm;
+    return eventualClients + looseClients + evictingClients > 0;
   }
 
   /** The first violation, if there was one. */
@@ -238,7 +245,7 @@ export class SimulatedCluster implements ClusterGateway {
     this.kill(node, 'keep');
     node.undoFlip?.();
     node.undoFlip = undefined;
-    this.faults.record('damage', node.id);
+    this.damage.record(node, 'log');
     if (cuts) node.misplaced.cutLog();
     else node.misplaced.copyOrPutBack();
     node.awayUntilMs = this.nowMs + MISPLACING_MS;
@@ -272,7 +279,7 @@ export class SimulatedCluster implements ClusterGateway {
   /** Ends a member of a ring for good, together with its machine. */
   lose(node: ClusterNode): void {
     this.kill(node, 'lose');
-    this.faults.record('damage', node.id);
+    this.damage.record(node, 'disk');
     node.retired = true;
     node.isLeaving = true;
     // Only the latest lost disk counts, because `sim/chord/members.ts` waits until others hold the data of the one before.
@@ -282,6 +289,7 @@ export class SimulatedCluster implements ClusterGateway {
   /** Another node takes over the machine and joins the cluster. */
   replace(node: ClusterNode, id: string): void {
     if (node.state !== 'down') this.stop(node);
+    this.monitor.forget(node.id);
     this.#empty(node);
     node.machine.move();
     Object.assign(node, { id, joins: true, isLeaving: false, retired: false, awayUntilMs: 0 });
@@ -289,7 +297,7 @@ export class SimulatedCluster implements ClusterGateway {
   }
 
   #empty(node: ClusterNode): void {
-    this.faults.record('damage', node.id);
+    this.damage.record(node, 'disk');
     node.machine.disk.wipe();
     node.storage.wipe();
     node.misplaced.forget();
@@ -338,7 +346,7 @@ export class SimulatedCluster implements ClusterGateway {
 
   flipBit(node: ClusterNode): void {
     if (node.undoFlip !== undefined) return;
-    this.faults.record('damage', node.id);
+    this.damage.record(node, 'log');
     node.undoFlip = node.machine.disk.flipBit((path) => path.includes('/log'))?.undo;
   }
 
@@ -351,7 +359,7 @@ export class SimulatedCluster implements ClusterGateway {
       random === undefined
         ? withRottenEntries(image, node.index, this.nodes.length)
         : withLostSegments(image, this.#earlier.get(node) ?? image, random);
-    this.faults.record('damage', node.id);
+    this.damage.record(node, 'log');
     this.#earlier.set(node, image);
     disk.putBack(rotten, { copied: false });
     node.undoFlip = () => disk.putBack(image, { copied: false });

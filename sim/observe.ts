@@ -18,6 +18,7 @@ import { LocalSlots } from '../src/store/slots/local-slots.js';
 import { isSlotEntry, readSlotEntry, SLOT_ENTRY } from '../src/store/slots/slot-entries.js';
 import type { Checkers } from './checkers/checkers.js';
 import { SimulationViolation } from './checkers/violation.js';
+import type { SimulatedCluster } from './cluster.js';
 import { patchHidden, patchMethod, undoAll } from './patch.js';
 
 /** A replica of any kind. */
@@ -116,7 +117,10 @@ export function observeReplicas(
 const MIGRATION_STEPS: readonly number[] = [SLOT_ENTRY.freeze, SLOT_ENTRY.importFetched];
 
 /** Reports imported slots to the checkers, and calls `onPrimaryStep` when a primary has frozen or imported slots. */
-export function observeMigrations(checkers: Checkers, onPrimaryStep: (node: string) => void): () => void {
+export function observeMigrations(
+  { checkers, damage, nodes }: Pick<SimulatedCluster, 'checkers' | 'damage' | 'nodes'>,
+  onPrimaryStep: (node: string) => void,
+): () => void {
   return patchHidden(DataReplica.prototype, 'applyEntry', (replica, args, next) => {
     const { index, term, payload } = args[0] as LogEntry;
     if (!(replica instanceof DataReplica) || !isSlotEntry(payload)) return next(args);
@@ -127,6 +131,8 @@ export function observeMigrations(checkers: Checkers, onPrimaryStep: (node: stri
     next(args);
     for (const { slot } of imported) {
       if (!slotTable.isHeld(slot) || missingSlots.has(slot)) continue;
+      // A copy that is damaged between its fetch and the import is repaired like any other.
+      if (nodes.some((node) => node.id === getReplicaNode(replica) && damage.isInStore(node, slot))) continue;
       const slotImport = `slot ${slot} at index ${index} in term ${term} of log ${replica.logNumber}`;
       checkers.slotImports.imported(getReplicaNode(replica), slotImport, contents.getFingerprint(slot));
     }

@@ -18,6 +18,7 @@ import { canSpareNode } from './absence.js';
 import { Availability } from './checkers/availability.js';
 import { Checkers } from './checkers/checkers.js';
 import { CopyCheckers } from './checkers/copies/copy-checkers.js';
+import { CurrentCopiesLost } from './checkers/copies/set-aside-copies.js';
 import { FaultMonitor } from './checkers/fault-monitor.js';
 import { TimeRules } from './checkers/time-rules.js';
 import { SimulationViolation } from './checkers/violation.js';
@@ -31,6 +32,7 @@ import { CALM_NETWORK } from './env/network-faults.js';
 import { SeededRandom } from './env/random.js';
 import { Scheduler } from './env/scheduler.js';
 import { FaultInjectors } from './faults/injectors.js';
+import { maySpareNode } from './faults/last-copies.js';
 import { LastingFaultTest, selectLastingFault } from './faults/lasting-fault.js';
 import { sendOversizedSnapshot } from './faults/oversized-snapshot.js';
 import { changeLimits } from './limits.js';
@@ -194,7 +196,7 @@ class Run {
       observeWrites(() => this.#cluster.gateway.submitting),
       this.#timeRules.observe(),
       this.#availability.observe(),
-      observeMigrations(this.#checkers, (node) => this.#injectors.nemesis.primaryMigrates(node)),
+      observeMigrations(this.#cluster, (node) => this.#injectors.nemesis.primaryMigrates(node)),
       observeFetches(),
       this.#injectors.observe(),
       this.#copyCheckers.observe(),
@@ -322,9 +324,11 @@ class Run {
     };
     if (this.#swarm.healOnlyMajority && this.#toleratesFailure && canSpareNode(this.#swarm, losses)) {
       const dead = this.#random.fork('heal').pick(nodes);
-      dead.retired = true;
-      this.#counters.deadNodes++;
-      this.#cluster.kill(dead, 'keep');
+      if (maySpareNode(this.#cluster, dead)) {
+        dead.retired = true;
+        this.#counters.deadNodes++;
+        this.#cluster.kill(dead, 'keep');
+      }
     }
     for (const node of nodes) node.awayUntilMs = 0;
     for (const node of nodes) if (node.state === 'down') this.#cluster.startLater(node, 100);
@@ -368,10 +372,11 @@ class Run {
     if (selectLastingFault(this.#swarm) === 'none' || !this.#toleratesFailure) return;
     if (nodes.some(({ wiped, state }) => wiped || state !== 'running')) return;
     const testLastingFault = new LastingFaultTest(this.#cluster, this.#swarm, this.#random.fork('endurance'));
+    const { healthy, full } = testLastingFault;
+    if (nodes.some((node) => !healthy.includes(node) && !maySpareNode(this.#cluster, node))) return;
     testLastingFault.begin();
     this.#counters.lastingFaults++;
     const probes = this.#newProbes();
-    const { healthy, full } = testLastingFault;
     probes.start(nodes, healthy, full);
     const { waiting } = probes;
     const withinMs = Math.min(this.#timeoutMs, testLastingFault.withinMs);
@@ -393,7 +398,8 @@ class Run {
   }
 
   #result(steps: number): RunResult {
-    const { violation } = this.#cluster;
+    const isLost = this.#cluster.violation instanceof CurrentCopiesLost;
+    const violation = isLost ? undefined : this.#cluster.violation;
     const disks = { syncs: 0, syncFailures: 0, tornCrashes: 0, bitFlips: 0, refusedWrites: 0 };
     for (const { machine } of this.#cluster.nodes) {
       const { counters } = machine.disk;
@@ -421,6 +427,7 @@ class Run {
         cleanStops: this.#cluster.stops.completed,
         ...this.#counters,
         ...this.#workloads.counters,
+        lostCurrentCopies: isLost ? 1 : 0,
         terms: this.#checkers.leaders.terms,
         entries: this.#checkers.logs.entries,
         convergedMs: Math.round(this.#verification.convergedMs),

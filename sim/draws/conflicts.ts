@@ -1,4 +1,7 @@
-/** What cannot be in one run, and why. Nothing else restricts what a seed draws. */
+/**
+ * What cannot be in one run, and why. Nothing else restricts what a seed draws. Faults that could together take the last copy of a
+ * write are not listed: each decides when it strikes (`faults/last-copies.ts`).
+ */
 import type { TopologyName } from '../../src/topology/names.js';
 import { DESIGNS, type Design, type DesignName } from './designs.js';
 import type { FaultName } from './faults.js';
@@ -115,19 +118,6 @@ const CONFLICTS: readonly Conflict[] = [
     ['sleeps'],
     EVENTUAL_CLIENTS,
     'a node that is killed as it wakes may write versions that are hours ahead, and no run lasts until they are accepted',
-  ],
-  [
-    ['damaged stores'],
-    [
-      ...DISK_LOSSES,
-      ...MAP_CHANGES,
-      'failed syncs',
-      'lost slots',
-      'full disks',
-      'node stays dead',
-      'lasting fault',
-    ],
-    'the repair needs the remaining copies',
   ],
   [
     ['quorums of one'],
@@ -265,20 +255,20 @@ const EXCLUSIONS: readonly Exclusion[] = [
   ],
   [
     ({ nodes }) => nodes < 3,
-    [
-      'log replicas',
-      'broken links',
-      'wiped disk',
-      'damaged stores',
-      'lost slots',
-      'node stays dead',
-      'lasting fault',
-    ],
+    ['log replicas', 'broken links', 'wiped disk', 'most stores lost', 'node stays dead', 'lasting fault'],
     'this needs three nodes',
   ],
   [
     ({ nodes }) => nodes < 2,
-    ['slot migrations', 'replica changes', 'outdated disks', 'damaged logs', 'ordered failovers'],
+    [
+      'slot migrations',
+      'replica changes',
+      'outdated disks',
+      'damaged logs',
+      'damaged stores',
+      'lost slots',
+      'ordered failovers',
+    ],
     'this needs two nodes',
   ],
   [

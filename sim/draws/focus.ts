@@ -24,6 +24,7 @@ export function focusSwarm(swarm: Swarm, focus: Focus): Swarm {
       // With other faults than the drawn ones, hints alone may not be enough.
       quorum: { ...swarm.quorum, antiEntropy: true, ...focus.quorum },
     }),
+    focus,
   );
   if (focused.topology === 'chord') return withoutLogs(focused);
   if (focused.topology === 'static') return withFixedShards(focused);
@@ -48,7 +49,7 @@ function withReplacements(swarm: Swarm, focus: Focus): Swarm {
     exchangeEveryMs: 0,
     moveSlotsEveryMs: focus.moveSlotsEveryMs ?? 0,
     loseSlotsEveryMs: 0,
-    damageStoresEveryMs: 0,
+    damageStoresEveryMs: focus.damageStoresEveryMs ?? 0,
     replicaChangesEveryMs: 0,
     logNodes: 0,
     lastingFault: 'none',
@@ -110,29 +111,29 @@ function withoutLogs(swarm: Swarm): Swarm {
   };
 }
 
-/** Disables faults that could remove the remaining copies, because data that is damaged on one node must exist on the others. */
-function withDamagedStores(swarm: Swarm): Swarm {
+/** Other faults of disks and members would slow a run that is aimed at damage, so it has only those that its focus names. */
+function withDamagedStores(swarm: Swarm, focus: Focus): Swarm {
   if (swarm.damageStoresEveryMs === 0) return swarm;
   return {
     ...swarm,
     sync: 'always',
     blackoutEveryMs: 0,
     disk: { ...swarm.disk, syncFailureRate: 0 },
-    wipeWithinMs: 0,
-    bitFlipRate: 0,
-    misplaceEveryMs: 0,
-    rotEveryMs: 0,
-    exchangeEveryMs: 0,
-    moveSlotsEveryMs: 0,
+    wipeWithinMs: focus.wipeWithinMs ?? 0,
+    bitFlipRate: focus.bitFlipRate ?? 0,
+    misplaceEveryMs: focus.misplaceEveryMs ?? 0,
+    rotEveryMs: focus.rotEveryMs ?? 0,
+    exchangeEveryMs: focus.exchangeEveryMs ?? 0,
+    moveSlotsEveryMs: focus.moveSlotsEveryMs ?? 0,
     replicaChangesEveryMs: 0,
-    loseSlotsEveryMs: 0,
-    fullDiskEveryMs: 0,
+    loseSlotsEveryMs: focus.loseSlotsEveryMs ?? 0,
+    fullDiskEveryMs: focus.fullDiskEveryMs ?? 0,
     // Records of eventual buckets may exist only in the lost stores.
     eventualClients: swarm.losesMostStores ? 0 : swarm.eventualClients,
     // A write that a single replica has acknowledged may exist on only one disk.
     looseClients: 0,
     evictingClients: 0,
-    healOnlyMajority: false,
+    healOnlyMajority: focus.healOnlyMajority ?? false,
     lastingFault: 'none',
     // Nodes that all start at once may agree on the time of a wrong clock.
     wrongClockMs: 0,

@@ -6,20 +6,23 @@
  * - a single node loses any amount of data: its whole store, its notes, or everything since an earlier checkpoint;
  * - most members of a group do so at once (`majority-loss.ts`).
  *
- * So no record is damaged on every replica, and at the end all damage must have been found and repaired.
+ * No strike takes the last copy (`last-copies.ts`), so at the end all damage must have been found and repaired.
  */
+import { toOwnerBucketId } from '../../src/base/key-mapping.js';
 import { keyHashToSlot, SLOT_COUNT, slotToFirstKeyHash } from '../../src/base/slots.js';
+import { parseBucketId } from '../../src/engine/disk/table-names.js';
 import { isStorageNote, noteName } from '../../src/engine/engine-host.js';
 import { DAMAGE_NOTE } from '../../src/engine/repair/damage.js';
+import { describeDamage } from '../checkers/copies/damage-ledger.js';
 import { SimulationViolation } from '../checkers/violation.js';
 import type { SimulatedCluster } from '../cluster.js';
 import type { ClusterNode } from '../cluster-node.js';
 import type { SimulatedDiskContents } from '../env/disk-store.js';
 import type { SeededRandom } from '../env/random.js';
-import { countDamage, isOfBucket } from '../env/salvage.js';
-import type { StorageImage } from '../env/storage.js';
+import { isOfBucket } from '../env/salvage.js';
 import type { Swarm } from '../swarm.js';
-import { MajorityLoss } from './majority-loss.js';
+import { mayDamageEventualSlot, mayDamageSlot, mayLoseNode } from './last-copies.js';
+import { type EarlierStore, MajorityLoss } from './majority-loss.js';
 
 /** Slots that are damaged on the same node. */
 const BLOCK_SLOTS = 64;
@@ -33,7 +36,7 @@ export class DamagedStores {
   /** The only node whose store is damaged, in runs of the second kind. */
   readonly #victim: ClusterNode | undefined;
   readonly #majorityLoss: MajorityLoss | undefined;
-  #earlier: StorageImage | undefined;
+  #earlier: EarlierStore | undefined;
   #isStopped = false;
   #nextCheckMs = 0;
   records = 0;
@@ -53,7 +56,7 @@ export class DamagedStores {
   }
 
   start(): void {
-    if (this.#everyMs === 0 || this.#cluster.nodes.length < 3) return;
+    if (this.#everyMs === 0 || this.#cluster.nodes.length < 2) return;
     this.#cluster.later(this.#random.exponential(this.#everyMs), () => {
       if (this.#isStopped) return;
       if (this.#majorityLoss === undefined) this.#damage();
@@ -76,10 +79,10 @@ export class DamagedStores {
       for (const node of damaged) this.#whileDown(node, isStopped, () => this.#corruptAll(node));
     } else if (random.chance(0.5))
       this.#whileDown(victim, random.chance(0.5), () => this.#corruptAll(victim));
-    else
+    else if (mayLoseNode(this.#cluster, victim))
       this.#whileDown(victim, true, () => {
         const earlier = this.#earlier;
-        this.#earlier = victim.storage.image();
+        this.#earlier = { image: victim.storage.image(), atMs: this.#cluster.nowMs };
         this.#loseStore(victim, earlier);
       });
   }
@@ -88,17 +91,20 @@ export class DamagedStores {
   #whileDown(node: ClusterNode, isStopped: boolean, work: () => void): void {
     const wasRunning = node.state !== 'down';
     if (isStopped && wasRunning) this.#cluster.kill(node, 'keep');
-    this.#cluster.faults.record('damage', node.id);
     work();
     if (isStopped && wasRunning) this.#cluster.startLater(node, this.#random.exponential(this.#downMeanMs));
   }
 
   /** Removes the store, or restores an earlier state of it, as if writes had been lost or misdirected. */
-  #loseStore({ storage }: ClusterNode, earlier: StorageImage | undefined): void {
+  #loseStore(node: ClusterNode, earlier: EarlierStore | undefined): void {
+    const { storage } = node;
+    const { damage } = this.#cluster;
+    damage.record(node, 'store');
     this.stores++;
     const what = this.#random.pick(['gone', 'earlier', 'notes'] as const);
     if (what === 'gone') storage.wipe();
-    else if (what === 'earlier' && earlier !== undefined) storage.putBack(earlier);
+    else if (what === 'earlier' && earlier !== undefined && !damage.isEmptiedSince(node, earlier.atMs))
+      storage.putBack(earlier.image);
     else for (const contents of storage.stores.slice(0, 1)) this.#loseNotes(contents);
   }
 
@@ -127,28 +133,43 @@ export class DamagedStores {
     const found: { readonly token: number; readonly key: Buffer }[] = [];
     const table = contents.tables.get(tableName)!;
     for (const cursor = table.cursor(0); cursor.reference !== 0; cursor.next())
-      if (this.#mayDamage(cursor.keyHash, node) && table.record(cursor.reference).value.length > 0)
+      if (this.#isChosen(cursor.keyHash, node) && table.record(cursor.reference).value.length > 0)
         found.push({ token: cursor.keyHash, key: table.key(cursor.reference) });
     if (found.length === 0) return;
+    const mayDamage = (slot: number): boolean => this.#mayDamage(node, tableName, slot);
     for (const { token: keyHash, key } of random.shuffle(found).slice(0, 1 + random.integer(4))) {
+      if (!mayDamage(keyHashToSlot(keyHash))) continue;
+      this.#cluster.damage.record(node, [keyHashToSlot(keyHash)]);
       this.records++;
       contents.damage(tableName, keyHash, key);
       if (random.chance(0.3)) contents.damageHeader(tableName, keyHash, key);
     }
     if (!random.chance(0.15)) return;
-    this.ranges++;
-    node.hasNewDamage = true;
     const first = keyHashToSlot(random.pick(found).token);
     const end = Math.min((Math.floor(first / BLOCK_SLOTS) + 1) * BLOCK_SLOTS, SLOT_COUNT);
     const toSlot = first + 1 + random.integer(end - first);
+    const slots = Array.from({ length: toSlot - first }, (_, offset) => first + offset);
+    if (!slots.every(mayDamage)) return;
+    this.ranges++;
+    node.hasNewDamage = true;
+    this.#cluster.damage.record(node, slots);
     contents.loseRange(tableName, {
       fromKeyHash: slotToFirstKeyHash(first),
       toKeyHash: slotToFirstKeyHash(toSlot),
     });
   }
 
-  /** Returns whether this part of the key space may be damaged on this node. */
-  #mayDamage(keyHash: number, node: ClusterNode): boolean {
+  #mayDamage(node: ClusterNode, tableName: string, slot: number): boolean {
+    const bucketId = toOwnerBucketId(parseBucketId(tableName)!);
+    // Buckets that are created during a run have logs.
+    const isEventual = this.#cluster.layout.buckets.some(
+      ({ id, quorum }) => id === bucketId && quorum !== undefined,
+    );
+    return (isEventual ? mayDamageEventualSlot : mayDamageSlot)(this.#cluster, node, slot);
+  }
+
+  /** Returns whether this part of the key space is damaged on this node. Each node has its own parts, so that all can be damaged at once. */
+  #isChosen(keyHash: number, node: ClusterNode): boolean {
     if (this.#victim !== undefined) return node === this.#victim;
     return Math.floor(keyHashToSlot(keyHash) / BLOCK_SLOTS) % this.#cluster.nodes.length === node.index;
   }
@@ -162,19 +183,10 @@ export class DamagedStores {
     for (const { id, server } of nodes)
       if ((server?.status.counters().lostParts ?? 0) > 0)
         throw new SimulationViolation('damage', `${id} counts a record as lost that others have`);
-    return nodes.every((node) => this.#describeDamage(node) === '');
-  }
-
-  #describeDamage({ server, storage }: ClusterNode): string {
-    if (server === undefined) return 'down';
-    const { damagedParts, slotsMissing } = server.status.counters();
-    const onDisk = storage.stores.reduce((sum, contents) => sum + countDamage(contents), 0);
-    const isFilling = server.status.eventual.statistics()?.filling !== false;
-    if (damagedParts + slotsMissing + onDisk === 0 && !isFilling) return '';
-    return `${damagedParts} damaged, ${slotsMissing} slots missing, ${onDisk} on the disk${isFilling ? ', filling' : ''}`;
+    return nodes.every((node) => describeDamage(node) === '');
   }
 
   describe(): string {
-    return this.#cluster.nodes.map((node) => `${node.id}: ${this.#describeDamage(node)}`).join('; ');
+    return this.#cluster.nodes.map((node) => `${node.id}: ${describeDamage(node)}`).join('; ');
   }
 }

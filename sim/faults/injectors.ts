@@ -41,9 +41,7 @@ export class FaultInjectors {
   readonly failovers: FailoverOperator;
 
   constructor(cluster: SimulatedCluster, swarm: Swarm, random: SeededRandom, workloads: Workloads) {
-    this.nemesis = new Nemesis(cluster, swarm, random.fork('nemesis'), (node) =>
-      this.lostSlots.mayDamage(node),
-    );
+    this.nemesis = new Nemesis(cluster, swarm, random.fork('nemesis'));
     this.transfers = new TransferFaults(cluster, swarm, random.fork('transfer faults'), this.nemesis);
     this.replicaChanges = new ReplicaChangesOperator(
       cluster,
@@ -76,7 +74,6 @@ export class FaultInjectors {
   observe(): () => void {
     return undoAll([
       this.memberChanges.observe(),
-      this.lostSlots.observe(),
       this.slowEntries.observe(),
       this.longReads.observe(),
       this.replicaChanges.observe(),

@@ -6,17 +6,14 @@
  * - at the end, when clients are quiet, some replicas silently hold other values. Comparisons must find and repair them before
  *   all keys are read once more.
  *
- * Invariant: a slot that was lost keeps a whole copy on a sound disk. Only one node ever loses a given slot, and its copy does not
- * count from then on, since a crash can undo the repair. Other faults of disks ask before they strike (`mayDamage`).
+ * A slot is lost only if another node has a copy of it, however old (`last-copies.ts`).
  */
 import { DataReplica } from '../../src/replication/log/replica/data-replica.js';
-import { computeFullDiskBounds } from '../../src/replication/log/replica/log-retention.js';
-import { Replica } from '../../src/replication/log/replica/replica.js';
 import type { SimulatedCluster } from '../cluster.js';
 import type { ClusterNode } from '../cluster-node.js';
 import type { SeededRandom } from '../env/random.js';
 import { getReplicaNode } from '../observe.js';
-import { patchHidden, patchMethod, undoAll } from '../patch.js';
+import { mayDamageSlot } from './last-copies.js';
 
 /** Keys whose values are changed at the end. */
 const CHANGED_KEYS = 5;
@@ -26,13 +23,8 @@ export class LostSlots {
   readonly #random: SeededRandom;
   readonly #everyMs: number;
   readonly #keys: () => readonly string[];
-  /** The replicas of running processes, by node and log. */
-  readonly #replicas = new Map<string, DataReplica>();
-  readonly #lostSlots = new Set<number>();
   /** The number of the log in which each slot was changed. Every log of a group holds the slot. */
   readonly #changed = new Map<number, number>();
-  /** The last entry of each log that a member was allowed to drop. */
-  readonly #droppable = new Map<number, number>();
   #isStopped = false;
   lost = 0;
 
@@ -46,38 +38,6 @@ export class LostSlots {
     this.#random = random;
     this.#everyMs = everyMs;
     this.#keys = keys;
-  }
-
-  observe(): () => void {
-    if (this.#everyMs === 0) return () => {};
-    const replicas = this.#replicas;
-    const undoTick = patchMethod(
-      DataReplica.prototype,
-      'tick',
-      (original) =>
-        function (this: DataReplica, nowMs) {
-          replicas.set(`${getReplicaNode(this)}/${this.logNumber}`, this);
-          original.call(this, nowMs);
-        },
-    );
-    const undoCheckpointed = patchHidden(Replica.prototype, 'checkpointed', (replica, args, next) => {
-      const index = next(args);
-      if (replica instanceof DataReplica) this.#noteDroppable(replica);
-      return index;
-    });
-    return undoAll([undoTick, undoCheckpointed]);
-  }
-
-  /** A member may drop the entries that a second node has, and those beyond what a primary keeps on a full disk. */
-  #noteDroppable(replica: DataReplica): void {
-    const { host, logNumber, durableIndex, groupLog } = replica;
-    const boundIndex = host.log.startOfLast(logNumber, durableIndex, ...computeFullDiskBounds(host));
-    let index = this.#droppable.get(logNumber) ?? 0;
-    if (boundIndex >= groupLog.firstIndex()) index = Math.max(index, boundIndex);
-    for (const other of this.#replicas.values())
-      if (other.logNumber === logNumber && other.host.self !== host.self)
-        index = Math.max(index, Math.min(durableIndex, other.groupLog.lastIndex()));
-    this.#droppable.set(logNumber, index);
   }
 
   start(): void {
@@ -94,14 +54,22 @@ export class LostSlots {
   }
 
   /** Returns the replica on a running node that holds the slot with its state. */
-  #holderOn({ id }: ClusterNode, slot: number, logNumber?: number): DataReplica | undefined {
-    for (const [name, replica] of this.#replicas) {
-      const { failed, stateMissing, isMember, machine } = replica;
-      if (logNumber !== undefined && replica.logNumber !== logNumber) continue;
-      if (name.startsWith(`${id}/`) && !failed && !stateMissing && isMember && machine.slotTable.isHeld(slot))
-        return replica;
-    }
-    return undefined;
+  #holderOn(node: ClusterNode, slot: number, logNumber?: number): DataReplica | undefined {
+    return this.#listReplicas(node).find(
+      ({ failed, stateMissing, isMember, machine, logNumber: number }) =>
+        number === (logNumber ?? number) &&
+        !failed &&
+        !stateMissing &&
+        isMember &&
+        machine.slotTable.isHeld(slot),
+    );
+  }
+
+  /** Returns the replicas of a node's current process. */
+  #listReplicas(of: ClusterNode): DataReplica[] {
+    return this.#cluster.monitor.replicas.flatMap(({ node, life, replica }) =>
+      node === of && life === of.lives && replica instanceof DataReplica ? [replica] : [],
+    );
   }
 
   #getVictim(slot: number): ClusterNode {
@@ -109,43 +77,15 @@ export class LostSlots {
     return nodes[slot % nodes.length]!;
   }
 
-  /** Returns whether a node other than the slot's victim and `except` has the slot, and no damage that it has not repaired. */
-  #hasSoundCopy(slot: number, except?: ClusterNode): boolean {
-    return this.#cluster.running().some((node) => {
-      if (node === except || node === this.#getVictim(slot) || node.misplaced.isPending) return false;
-      const isWhole = this.#holderOn(node, slot)?.machine.missingSlots.has(slot) === false;
-      return isWhole && node.server?.status.ready() === true;
-    });
-  }
-
-  /** Returns whether another node's copy must be able to catch up from this replica's log. A log that was cut too early is no excuse. */
-  #hasRecentCopy(slot: number, replica: DataReplica): boolean {
-    const baseIndex = Math.min(
-      replica.groupLog.firstIndex() - 1,
-      this.#droppable.get(replica.logNumber) ?? 0,
-    );
-    return this.#holders(slot).some(
-      (other) =>
-        other !== replica &&
-        (other.logNumber !== replica.logNumber || other.groupLog.lastIndex() >= baseIndex),
-    );
-  }
-
-  /** Returns whether all lost slots can be repaired without this node's disk. */
-  mayDamage(node: ClusterNode): boolean {
-    return [...this.#lostSlots].every((slot) => this.#hasSoundCopy(slot, node));
-  }
-
   #lose(): void {
     const slot = this.#cluster.slotOfKey(this.#random.pick(this.#keys()));
     const victim = this.#getVictim(slot);
     const replica = victim.state === 'running' ? this.#holderOn(victim, slot) : undefined;
-    if (replica === undefined || !this.#hasRecentCopy(slot, replica)) return;
+    if (replica === undefined) return;
     this.#cluster.within(victim.id, () => {
-      if (!this.#hasSoundCopy(slot) || !replica.slots.repair([slot])) return;
-      this.#lostSlots.add(slot);
+      if (!mayDamageSlot(this.#cluster, victim, slot) || !replica.slots.repair([slot])) return;
       replica.machine.transfers.clearSlot(slot);
-      this.#cluster.faults.record('damage', victim.id);
+      this.#cluster.damage.record(victim, [slot]);
       this.lost++;
     });
   }
@@ -162,7 +102,8 @@ export class LostSlots {
       // With fewer than three replicas there is no majority that agrees.
       if (holders.length < 3 || follower === undefined || this.#changed.has(slot)) continue;
       this.#changed.set(slot, follower.logNumber);
-      this.#cluster.faults.record('damage', getReplicaNode(follower));
+      const node = this.#cluster.nodes.find(({ id }) => id === getReplicaNode(follower))!;
+      this.#cluster.damage.record(node, [slot]);
       follower.machine.transfers.installRecord(0, Buffer.from(key), Buffer.from('-1'), 1, 0);
     }
   }
@@ -171,11 +112,16 @@ export class LostSlots {
     return this.#cluster.running().flatMap((node) => this.#holderOn(node, slot) ?? []);
   }
 
+  get #incomplete(): DataReplica[] {
+    return this.#cluster
+      .running()
+      .flatMap((node) => this.#listReplicas(node))
+      .filter(({ isMember, machine }) => isMember && machine.missingSlots.size > 0);
+  }
+
   /** Whether all replicas hold all their slots, and the changed slots are equal again. */
   get areWhole(): boolean {
-    const running = this.#cluster.running().map(({ id }) => id);
-    for (const [name, { machine, isMember }] of this.#replicas)
-      if (isMember && running.includes(name.split('/')[0]!) && machine.missingSlots.size > 0) return false;
+    if (this.#incomplete.length > 0) return false;
     return [...this.#changed].every(([slot, logNumber]) => {
       const holders = this.#cluster.running().flatMap((node) => this.#holderOn(node, slot, logNumber) ?? []);
       return new Set(holders.map(({ machine }) => machine.contents.getDigest(slot))).size === 1;
@@ -183,9 +129,11 @@ export class LostSlots {
   }
 
   describe(): string {
-    return [...this.#replicas]
-      .filter(([, { machine }]) => machine.missingSlots.size > 0)
-      .map(([name, { machine }]) => `${name} lacks ${[...machine.missingSlots].join()}`)
+    return this.#incomplete
+      .map(
+        ({ host, logNumber, machine }) =>
+          `${host.self}/${logNumber} lacks ${[...machine.missingSlots].join()}`,
+      )
       .concat(`changed: ${[...this.#changed.keys()].join()}`)
       .join('; ');
   }

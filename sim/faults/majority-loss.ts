@@ -15,6 +15,12 @@ import type { StorageImage } from '../env/storage.js';
 /** Members that keep their stores often return after the others have tried to elect a leader. */
 const SURVIVOR_DOWN_MEAN_MS = 500;
 
+/** The content of a store at some time. It is put back only on the disk that had it. */
+export interface EarlierStore {
+  readonly image: StorageImage;
+  readonly atMs: number;
+}
+
 interface Member {
   readonly node: ClusterNode;
   readonly status: NonNullable<LogView['local']>;
@@ -28,14 +34,14 @@ function canRestore(survivor: Member, { status }: Member): boolean {
 export class MajorityLoss {
   readonly #cluster: SimulatedCluster;
   readonly #random: SeededRandom;
-  readonly #loseStore: (node: ClusterNode, earlier: StorageImage | undefined) => void;
+  readonly #loseStore: (node: ClusterNode, earlier: EarlierStore | undefined) => void;
   /** An earlier content of each node's store, taken after its disk was last replaced. */
-  readonly #earlier = new Map<ClusterNode, StorageImage>();
+  readonly #earlier = new Map<ClusterNode, EarlierStore>();
 
   constructor(
     cluster: SimulatedCluster,
     random: SeededRandom,
-    loseStore: (node: ClusterNode, earlier: StorageImage | undefined) => void,
+    loseStore: (node: ClusterNode, earlier: EarlierStore | undefined) => void,
   ) {
     this.#cluster = cluster;
     this.#random = random;
@@ -47,9 +53,13 @@ export class MajorityLoss {
     const { nodes } = this.#cluster;
     const random = this.#random;
     const copied = random.pick(nodes);
-    if (!this.#earlier.has(copied) || random.chance(0.1)) this.#earlier.set(copied, copied.storage.image());
+    if (!this.#earlier.has(copied) || random.chance(0.1))
+      this.#earlier.set(copied, { image: copied.storage.image(), atMs: this.#cluster.nowMs });
     const logs = this.#findHealthyLogs();
-    if (logs === undefined) return;
+    const { damage } = this.#cluster;
+    // The survivor's copy must be intact, and its log too.
+    const isDamaged = nodes.some((node) => damage.has(node, 'log') || damage.listSlots(node).length > 0);
+    if (logs === undefined || isDamaged) return;
     const founders = nodes.filter(({ wiped }) => !wiped);
     if (nodes.length - founders.length < 2 && random.chance(0.7)) {
       const replaced = random.pick(founders);

@@ -9,6 +9,7 @@ import type { CrashMode } from '../env/inode.js';
 import type { SeededRandom } from '../env/random.js';
 import type { Swarm } from '../swarm.js';
 import { fillDisks } from './full-disks.js';
+import { maySpareNode } from './last-copies.js';
 
 /** In a mass crash each node dies with this probability. */
 const MASS_CRASH_SHARE = 0.75;
@@ -81,19 +82,11 @@ export class Nemesis {
   readonly #swarm: Swarm;
   readonly #random: SeededRandom;
   readonly #migrations: SeededRandom;
-  /** Returns whether other faults have left enough copies for the node's disk to be damaged too. */
-  readonly #mayDamage: (node: ClusterNode) => boolean;
   #isolatedUntilMs = 0;
   #stopped = false;
 
-  constructor(
-    cluster: SimulatedCluster,
-    swarm: Swarm,
-    random: SeededRandom,
-    mayDamage: (node: ClusterNode) => boolean,
-  ) {
+  constructor(cluster: SimulatedCluster, swarm: Swarm, random: SeededRandom) {
     this.#cluster = cluster;
-    this.#mayDamage = mayDamage;
     this.#swarm = swarm;
     this.#random = random;
     this.#migrations = random.fork('migrations');
@@ -195,7 +188,8 @@ export class Nemesis {
     if (node.state === 'down') return;
     this.counters.crashes++;
     this.#cluster.kill(node, this.#crashMode(random));
-    if (random.chance(this.#swarm.bitFlipRate) && this.#mayDamage(node)) this.#cluster.flipBit(node);
+    if (random.chance(this.#swarm.bitFlipRate) && maySpareNode(this.#cluster, node))
+      this.#cluster.flipBit(node);
     this.#cluster.startLater(node, random.exponential(this.#swarm.downMeanMs));
   }
 
@@ -237,7 +231,7 @@ export class Nemesis {
     const { nodes } = this.#cluster;
     if (nodes.length === 1 || nodes.some(({ misplaced }) => misplaced.isPending)) return;
     const node = random.pick(nodes);
-    if (node.state === 'down' || !this.#mayDamage(node)) return;
+    if (node.state === 'down' || !maySpareNode(this.#cluster, node)) return;
     this.counters.misplacedDisks++;
     this.#cluster.misplace(node, random.chance(0.25));
   }
@@ -253,7 +247,7 @@ export class Nemesis {
     const victims = random.shuffle(running).slice(0, random.pick([1, 1, 2, nodes.length]));
     const isMuch = victims.length === 1 && random.chance(0.6);
     for (const node of victims) {
-      if (!this.#mayDamage(node)) continue;
+      if (!maySpareNode(this.#cluster, node)) continue;
       this.counters.rottenLogs++;
       this.#cluster.rot(node, isMuch ? random : undefined);
       this.#cluster.startLater(node, random.exponential(this.#swarm.downMeanMs));
@@ -272,7 +266,12 @@ export class Nemesis {
     const wipe = (node: ClusterNode): void => {
       if (this.#stopped) return;
       // This disk may have the only copy of entries that another node's damaged log lacks, or of a lost slot.
-      if ((this.counters.rottenLogs > 0 && !nodes.every(isRepaired)) || !this.#mayDamage(node)) {
+      const isAnotherEmpty = nodes.some((other) => other !== node && this.#cluster.damage.has(other, 'disk'));
+      if (
+        (this.counters.rottenLogs > 0 && !nodes.every(isRepaired)) ||
+        isAnotherEmpty ||
+        !maySpareNode(this.#cluster, node)
+      ) {
         this.#cluster.later(REPAIR_POLL_MS, () => wipe(node));
         return;
       }

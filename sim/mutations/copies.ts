@@ -2,12 +2,14 @@
 import { ImportWait } from '../../src/replication/log/migration/import-wait.js';
 import { SlotExporter } from '../../src/replication/log/migration/slot-exporter.js';
 import { ReplicaState } from '../../src/replication/log/replica/state/replica-state.js';
+import { LastCopy } from '../../src/replication/log/set-aside/last-copy.js';
 import { SnapshotEntries } from '../../src/replication/log/transfer/snapshot-entries.js';
 import { SpoolDirectory } from '../../src/replication/log/transfer/spool-directory.js';
 import { CopyTotals } from '../../src/store/machine/copy-totals.js';
 import { GroupCopy } from '../../src/store/machine/record-copies.js';
 import { SHARD_WITH_SNAPSHOTS, WITH_SNAPSHOTS } from '../draws/snapshots.js';
 import { patchGetter, patchMethod, undoAll } from '../patch.js';
+import { loseSlotWhileReplicaIsAway, SHARD_WITHOUT_LOG } from '../scenarios/last-copy.js';
 import { stallBackupPastSnapshot } from '../scenarios/stalled-backup.js';
 import { IDLE } from './focus.js';
 import type { Mutation } from './mutation.js';
@@ -87,6 +89,19 @@ export const COPY_MUTATIONS: readonly Mutation[] = [
     checker: 'whole copies',
     ...RAFT_GROUPS,
     apply: forgetAtOnce,
+  },
+  {
+    name: 'snapshot-erases-last-copy',
+    sentence: 'A replica gives up its intact slot for a snapshot that lacks it, and sets nothing aside.',
+    checker: 'set aside',
+    nodes: 2,
+    focus: SHARD_WITHOUT_LOG,
+    scenario: loseSlotWhileReplicaIsAway,
+    apply: () =>
+      undoAll([
+        patchMethod(LastCopy.prototype, 'advance', () => () => {}),
+        patchGetter(LastCopy.prototype, 'isSafe', () => true),
+      ]),
   },
   {
     name: 'backup-is-not-verified',

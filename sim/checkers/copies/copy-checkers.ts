@@ -12,6 +12,7 @@ import type { CopyChange, ReplicaMonitor } from '../../replica-monitor.js';
 import type { Swarm } from '../../swarm.js';
 import { DiskLosses } from './disk-losses.js';
 import { RecoverableWrites } from './recoverable-writes.js';
+import { SetAsideCopies } from './set-aside-copies.js';
 import { WholeCopies } from './whole-copies.js';
 
 export class CopyCheckers {
@@ -19,12 +20,14 @@ export class CopyCheckers {
   readonly #losses: DiskLosses;
   readonly #writes: RecoverableWrites;
   readonly #copies: WholeCopies | undefined;
+  readonly #setAside: SetAsideCopies;
   readonly #isEnabled: boolean;
   readonly #hasFixedMembers: boolean;
 
   constructor(cluster: SimulatedCluster, swarm: Swarm, soughtChecker: string | undefined) {
     this.#monitor = cluster.monitor;
     this.#losses = new DiskLosses(cluster, this.#monitor);
+    this.#setAside = new SetAsideCopies(cluster);
     this.#writes = new RecoverableWrites(cluster, this.#monitor, this.#losses);
     this.#copies =
       soughtChecker === 'recoverable writes' ? undefined : new WholeCopies(this.#monitor, this.#losses);
@@ -37,7 +40,7 @@ export class CopyCheckers {
 
   /** Starts observing, and returns a function that stops it. */
   observe(): () => void {
-    if (!this.#isEnabled) return this.#monitor.observe();
+    if (!this.#isEnabled) return undoAll([this.#monitor.observe(), this.#setAside.observe()]);
     let applying: readonly [DataReplica, LogEntry] | undefined;
     const respond: HiddenMethod = (_replies, args, next) => {
       if (applying === undefined) return next(args);
@@ -45,6 +48,7 @@ export class CopyCheckers {
     };
     return undoAll([
       this.#monitor.observe(),
+      this.#setAside.observe(),
       patchHidden(DirectReplies.prototype, 'respond', respond),
       patchHidden(ReplyGate.prototype, 'respond', respond),
       patchHidden(DataReplica.prototype, 'applyEntry', (replica, args, next) => {

@@ -19,7 +19,8 @@ export class DiskLosses {
 
   /** Called before the checkers run. */
   update(): void {
-    const { lostDisks, nodes, nowMs } = this.#cluster;
+    const { damage, lostDisks, nodes, nowMs } = this.#cluster;
+    damage.update();
     for (; this.#knownCount < lostDisks.length; this.#knownCount++) {
       const { node } = lostDisks[this.#knownCount]!;
       this.#monitor.forget(node);
@@ -32,18 +33,25 @@ export class DiskLosses {
         this.#refilledAtMs.set(node, nowMs);
   }
 
-  /** Damage may be found at any later time. A loss of writes that were acknowledged before their sync counts too. */
+  /** Damage counts until it is repaired. A loss of writes that were acknowledged before their sync counts too. */
   isDamaged(id: string): boolean {
-    const { faults, lostDisks, lostPower, power } = this.#cluster;
+    const { damage, lostPower, nodes, power } = this.#cluster;
     return (
       power.hasHadBlackout ||
       lostPower.some(({ node }) => node === id) ||
-      faults.list(id, ['damage'], 0).length > lostDisks.filter(({ node }) => node === id).length
+      nodes.some((node) => node.id === id && (damage.has(node, 'log') || damage.hasStoreDamage(node)))
     );
   }
 
   /** Returns whether the node may have lost data that it stored at this time. */
   mayHaveLost(id: string, storedAtMs: number): boolean {
-    return storedAtMs < (this.#refilledAtMs.get(id) ?? 0) || this.isDamaged(id);
+    const wholeAtMs = Math.max(this.#refilledAtMs.get(id) ?? 0, this.#cluster.damage.getRepairTime(id));
+    return storedAtMs < wholeAtMs || this.isDamaged(id) || this.#isReplaced(id);
+  }
+
+  /** Returns whether the node's machine was emptied after it had left the cluster, and is not ready again. */
+  #isReplaced(id: string): boolean {
+    const { damage, nodes } = this.#cluster;
+    return nodes.some((node) => node.id === id && !node.wiped && damage.has(node, 'disk'));
   }
 }

@@ -41,7 +41,9 @@ async function startCluster(count: number, options: StartOptions) {
       for (const path of node(number).status.listSetAsideFiles())
         for await (const chunk of readBackup(toSource(viewDisk(world, number).read(path))))
           if (chunk.kind === 'records')
-            keys.push(...chunk.records.flatMap((one) => (one.value.includes(value) ? one.key.toString() : [])));
+            keys.push(
+              ...chunk.records.flatMap((one) => (one.value.includes(value) ? one.key.toString() : [])),
+            );
       return keys.sort();
     },
   };

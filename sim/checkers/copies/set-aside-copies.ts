@@ -1,0 +1,98 @@
+/**
+ * Checks "served or set aside": a member that decides for a snapshot has written the intact records of all slots that the snapshot
+ * lacks to a file, unless its disk has failed it.
+ *
+ * If no member has such a slot any more, the damage has taken acknowledged writes, as the manual says it can. No history holds after
+ * that, so the run ends.
+ */
+import { ByteReader } from '../../../src/base/encoding/bytes.js';
+import { SET_ASIDE_FOLDER } from '../../../src/base/set-aside-folder.js';
+import { DataReplica } from '../../../src/replication/log/replica/data-replica.js';
+import { Replica } from '../../../src/replication/log/replica/replica.js';
+import type { SimulatedCluster } from '../../cluster.js';
+import type { ClusterNode } from '../../cluster-node.js';
+import { patchHidden } from '../../patch.js';
+import { SimulationViolation } from '../violation.js';
+
+/** Ends a run without a violation. */
+export class CurrentCopiesLost extends Error {}
+
+/** Returns the records of each slot as a backup has them, without their expiry. */
+function readRecords({ machine }: DataReplica): Map<number, Buffer[]> {
+  const slots = new Map<number, Buffer[]>();
+  for (const slot of machine.slotTable.heldSlots()) {
+    const copy = machine.transfers.copyReadable([slot], { logTimeMs: machine.logTimeMs, aheadMs: 0 });
+    const records: Buffer[] = [];
+    for (let block = copy?.take(); block !== undefined; block = copy?.take())
+      for (const reader = new ByteReader(block.bytes); reader.remainingBytes > 0; reader.varint()) {
+        const start = block.bytes.length - reader.remainingBytes;
+        reader.varint();
+        reader.bytes();
+        reader.bytes();
+        reader.varint();
+        records.push(block.bytes.subarray(start, block.bytes.length - reader.remainingBytes));
+      }
+    if (records.length > 0) slots.set(slot, records);
+  }
+  return slots;
+}
+
+export class SetAsideCopies {
+  readonly #cluster: SimulatedCluster;
+
+  constructor(cluster: SimulatedCluster) {
+    this.#cluster = cluster;
+  }
+
+  /** Starts observing, and returns a function that stops it. */
+  observe(): () => void {
+    return patchHidden(Replica.prototype, 'receiveSnapshot', (replica, args, next) => {
+      if (!(replica instanceof DataReplica)) return next(args);
+      if ((replica.state.incoming?.download?.progress?.lackedSlots ?? 0) === 0) return next(args);
+      const records = readRecords(replica);
+      next(args);
+      if (replica.state.rules.snapshot === 'decided') this.#check(replica, records);
+      return undefined;
+    });
+  }
+
+  #check(replica: DataReplica, records: ReadonlyMap<number, readonly Buffer[]>): void {
+    const node = this.#cluster.nodes.find(({ id }) => id === replica.host.self)!;
+    const { disk } = node.machine;
+    const files = disk
+      .image()
+      .files.flatMap(({ path, bytes }) =>
+        path.includes(`/${SET_ASIDE_FOLDER}/`) ? [Buffer.from(bytes)] : [],
+      );
+    const isExcused =
+      disk.lowOnSpaceUntilMs >= node.startedAtMs || disk.counters.syncFailures > node.excusedFailures;
+    const lacked = [...replica.machine.missingSlots];
+    const erased = lacked.find((slot) =>
+      records.get(slot)?.some((record) => !files.some((file) => file.includes(record))),
+    );
+    if (erased !== undefined && !isExcused)
+      this.#cluster.report(
+        new SimulationViolation(
+          'set aside',
+          `${node.id} has erased records of slot ${erased}, which its snapshot lacks (log ${replica.logNumber})`,
+        ),
+      );
+    if (lacked.some((slot) => this.#isLost(replica.logNumber, slot, node)))
+      this.#cluster.report(new CurrentCopiesLost());
+  }
+
+  /** Returns whether injected damage has left no other member with the slot. */
+  #isLost(logNumber: number, slot: number, behind: ClusterNode): boolean {
+    const { monitor, damage } = this.#cluster;
+    const others = monitor.replicas.filter(
+      ({ node, replica }) => node !== behind && replica.logNumber === logNumber,
+    );
+    const holders = others.filter(
+      ({ replica }) =>
+        replica instanceof DataReplica &&
+        replica.state.rules.hasCopy &&
+        replica.machine.slotTable.isHeld(slot),
+    );
+    return holders.length > 0 && holders.every(({ node }) => !damage.isSound(node, slot));
+  }
+}

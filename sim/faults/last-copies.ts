@@ -1,0 +1,84 @@
+/**
+ * The rule for faults that meet damaged stores: strike unless it takes the last copy. It is decided at the time of the fault, from
+ * the replicas and from the damage that is not repaired yet.
+ *
+ * A copy that is further behind than the logs reach counts when a slot is damaged, since its node must then set it aside. It does not
+ * count when a whole node is lost, because its group could not go on.
+ */
+import { DataReplica } from '../../src/replication/log/replica/data-replica.js';
+import type { SimulatedCluster } from '../cluster.js';
+import type { ClusterNode } from '../cluster-node.js';
+
+type Cluster = Pick<SimulatedCluster, 'nodes' | 'damage' | 'monitor' | 'hasEventualWrites'>;
+
+interface Copy {
+  readonly node: ClusterNode;
+  readonly replica: DataReplica;
+}
+
+function listCopies({ monitor }: Cluster): Copy[] {
+  return monitor.replicas.flatMap(({ node, replica }) =>
+    replica instanceof DataReplica && replica.isMember ? [{ node, replica }] : [],
+  );
+}
+
+/** Returns whether the replica has the slot intact, or without one all its slots. */
+function isIntact({ damage }: Cluster, { node, replica }: Copy, slot: number | undefined): boolean {
+  const { slotTable, missingSlots } = replica.machine;
+  if (replica.failed || !replica.state.rules.hasCopy || !damage.isSound(node, slot)) return false;
+  return slot === undefined ? missingSlots.size === 0 : slotTable.isHeld(slot) && !missingSlots.has(slot);
+}
+
+/** Returns whether every log that has the slot on this node has another intact copy of it. */
+export function mayDamageSlot(cluster: Cluster, node: ClusterNode, slot: number): boolean {
+  const copies = listCopies(cluster);
+  return copies
+    .filter((copy) => copy.node === node && copy.replica.machine.slotTable.isHeld(slot))
+    .every(({ replica: { logNumber } }) =>
+      copies.some(
+        (other) =>
+          other.node !== node && other.replica.logNumber === logNumber && isIntact(cluster, other, slot),
+      ),
+    );
+}
+
+/** A write of an eventual bucket may be on any two replicas, so its slot is damaged on one node at a time. */
+export function mayDamageEventualSlot({ nodes, damage }: Cluster, node: ClusterNode, slot: number): boolean {
+  return nodes.every((other) => other === node || damage.isSound(other, slot));
+}
+
+/** Returns whether the node may lose its store, its log or its disk, or stay away for good. */
+export function mayLoseNode(cluster: Cluster, node: ClusterNode): boolean {
+  const { nodes, damage } = cluster;
+  const others = nodes.filter((other) => other !== node);
+  // Their logs may be the only other ones with an entry, and their votes the only other ones of a majority.
+  if (
+    others.some(
+      (other) => damage.has(other, 'log') || damage.has(other, 'disk') || damage.has(other, 'store'),
+    )
+  )
+    return false;
+  const damagedSlots = others.flatMap((other) => damage.listSlots(other));
+  if (cluster.hasEventualWrites && damagedSlots.length > 0) return false;
+  const copies = listCopies(cluster);
+  return copies
+    .filter((copy) => copy.node === node)
+    .every(({ replica: { logNumber, machine } }) => {
+      const members = copies.filter(({ replica }) => replica.logNumber === logNumber);
+      const baseIndex = Math.max(...members.map(({ replica }) => replica.groupLog.firstIndex() - 1));
+      const current = members.filter(
+        (other) => other.node !== node && other.replica.groupLog.lastIndex() >= baseIndex,
+      );
+      if (current.some((other) => isIntact(cluster, other, undefined))) return true;
+      const slots = machine.slotTable.heldSlots();
+      return (
+        current.length > 0 && slots.every((slot) => current.some((other) => isIntact(cluster, other, slot)))
+      );
+    });
+}
+
+/** Like `mayLoseNode`, for faults that have their own rules among themselves, and only have to mind the damage of other stores. */
+export function maySpareNode(cluster: Cluster, node: ClusterNode): boolean {
+  const meetsDamage = cluster.nodes.some((other) => other !== node && cluster.damage.hasStoreDamage(other));
+  return !meetsDamage || mayLoseNode(cluster, node);
+}
