@@ -61,8 +61,6 @@ export class TransactionBuffer {
   hasConflict = false;
   /** Whether even a single read needs the commit's check: it was assumed, or took several requests, as for a collection. */
   needsCheck = false;
-  /** The ranges that the run has asked for, however far it has read them. */
-  readonly requestedRanges: KeyRange[] = [];
   readonly #ranges: TransactionStep[] = [];
   /** The calls in flight that belong to no single key. */
   readonly #calls = new Set<Promise<unknown>>();
@@ -208,7 +206,6 @@ export class TransactionBuffer {
     this.needsCheck = true;
     const step = { key, expected: undefined, write: undefined, commands: [] };
     this.#ranges.push(step);
-    this.requestedRanges.push(range);
     return step;
   }
 

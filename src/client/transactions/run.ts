@@ -77,7 +77,7 @@ class TransactionRunner<Result> {
   readonly #process: ReturnType<typeof getProcessState>;
   /** The keys that the latest run has read. */
   #reads: readonly TransactionStep[] = [];
-  /** The ranges that the latest run has asked for, and the keys that it has written. A rerun likely does the same. */
+  /** The ranges as far as the latest run has read them, and the keys that it has written. A rerun likely does the same. */
   #ranges: readonly KeyRange[] = [];
   #writes: readonly Buffer[] = [];
   #reservation: KeyReservation | undefined;
@@ -176,10 +176,10 @@ class TransactionRunner<Result> {
       return result;
     } finally {
       buffer.close();
-      const { steps, requestedRanges } = buffer;
+      const { steps } = buffer;
       this.#reads = steps.filter(isReadingStep);
       this.#writes = steps.filter(isWritingStep).map(({ key }) => key);
-      this.#ranges = requestedRanges;
+      this.#ranges = steps.flatMap(({ range }) => range ?? []);
     }
   }
 
