@@ -23,6 +23,12 @@ const FIRST_SUSPECT_ATTEMPT = 3;
 /** With a long lease, a renewal must still reach another node before its call times out. */
 const MAX_HEDGE_AFTER_MS = 4000;
 
+interface FetchOrder {
+  /** Looks for ended leases although it is not time for that yet. */
+  readonly mustClaim: boolean;
+  readonly isNewFirst: boolean;
+}
+
 function toJobDelivery({ id: entryId, fields: { id = '', ticket = '' } }: StreamEntry): JobDelivery {
   return { entryId, id, ticket };
 }
@@ -48,19 +54,24 @@ export class JobDeliveries {
   }
 
   /**
-   * Takes deliveries whose lease has ended, or else new ones. A worker's `stop` does not abort these calls, because an entry whose
+   * Takes deliveries whose lease has ended, or else new ones; with `isNewFirst` the other way round. A worker's `stop` does not abort these calls, because an entry whose
    * reply is dropped would wait for its lease to end.
    */
-  async fetch(limit: number, mustClaim: boolean): Promise<JobDelivery[]> {
+  async fetch(limit: number, { mustClaim, isNewFirst }: FetchOrder): Promise<JobDelivery[]> {
     const { bucket, policy } = this.#jobs;
     const signal = this.#closing;
     const openGroup = () => bucket.stream(this.#ready.bytes).group(WORKER_GROUP);
+    const takeNew = async (): Promise<JobDelivery[]> =>
+      (await this.#command.take(limit)) ??
+      (await openGroup().read(WORKER_CONSUMER, { limit, signal })).map(toJobDelivery);
     try {
       if (!this.#hasGroup) {
         await checkStructureBucket(bucket, 'queue', signal);
         await openGroup().create({ signal });
         this.#hasGroup = true;
       }
+      const early = isNewFirst ? await takeNew() : undefined;
+      if (early !== undefined && early.length > 0) return early;
       const nowMs = bucket.clock.monotonicMs();
       if (mustClaim || nowMs >= this.#claimAtMs) {
         const expired = await this.#listExpired(limit);
@@ -68,8 +79,7 @@ export class JobDeliveries {
         const claimed = await this.#claim(expired);
         if (claimed.length > 0) return claimed;
       }
-      const taken = await this.#command.take(limit);
-      return taken ?? (await openGroup().read(WORKER_CONSUMER, { limit, signal })).map(toJobDelivery);
+      return early ?? (await takeNew());
     } catch (error) {
       // The bucket may have been emptied.
       this.#hasGroup = false;

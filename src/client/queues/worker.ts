@@ -4,6 +4,7 @@
  *
  * A suspect (`deliveries.ts`) runs alone, so that a crash costs no other job its attempts. It waits one lease at most for the
  * running jobs, and keeps others out for one lease more: any job may take hours, or wait for another. After that it is an ordinary job.
+ * New jobs then go first for as long as the suspect has kept them out, so neither kind starves, however many suspects there are.
  *
  * Invariants:
  * - at most `concurrency` handlers run, not counting those whose signal has been aborted;
@@ -62,6 +63,9 @@ export class JobWorker<Value> implements QueueWorker {
   #lastTake: Promise<unknown> = Promise.resolve();
   #onFreeSlot: (() => void) | undefined;
   #hasSuspect = false;
+  /** For how long the last suspect has kept new jobs out. They get that time from the next take on, since no slot may be free before. */
+  #owedMs: number | undefined;
+  #newFirstUntilMs = Number.NEGATIVE_INFINITY;
   #busySlots = 0;
   #takenCount = 0;
 
@@ -166,7 +170,7 @@ export class JobWorker<Value> implements QueueWorker {
     const taking = this.#lastTake.then(async () => {
       const limit = this.#freeSlots;
       if (limit === 0 || this.#stopping.signal.aborted) return true;
-      const deliveries = await this.#deliveries.fetch(limit, mustClaim);
+      const deliveries = await this.#deliveries.fetch(limit, { mustClaim, isNewFirst: this.#startTake() });
       invariant(
         deliveries.length === 1 || deliveries.every(({ isSuspect }) => isSuspect !== true),
         'a suspect is claimed by itself',
@@ -176,6 +180,14 @@ export class JobWorker<Value> implements QueueWorker {
     });
     this.#lastTake = taking.catch(() => undefined);
     return taking;
+  }
+
+  /** Returns whether new jobs go before those whose lease has ended. */
+  #startTake(): boolean {
+    const nowMs = this.#clock.monotonicMs();
+    if (this.#owedMs !== undefined) this.#newFirstUntilMs = nowMs + this.#owedMs;
+    this.#owedMs = undefined;
+    return nowMs <= this.#newFirstUntilMs;
   }
 
   #execute(delivery: JobDelivery): void {
@@ -205,6 +217,7 @@ export class JobWorker<Value> implements QueueWorker {
   #executeAlone(delivery: JobDelivery): JobExecution<Value> {
     const { leaseMs } = this.#jobs.policy;
     const { signal } = this.#stopping;
+    const sinceMs = this.#clock.monotonicMs();
     this.#hasSuspect = true;
     const neighbours = [...this.#running.values()].filter((running) => !this.#longRunning.has(running));
     const drained = Promise.all(neighbours.map(({ ended }) => ended));
@@ -214,6 +227,7 @@ export class JobWorker<Value> implements QueueWorker {
       for (const neighbour of neighbours) this.#longRunning.add(neighbour);
       await this.#waitAtMost(execution.ended, leaseMs, signal);
       this.#hasSuspect = false;
+      this.#owedMs = this.#clock.monotonicMs() - sinceMs;
       this.#onFreeSlot?.();
     });
     return execution;
