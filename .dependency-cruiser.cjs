@@ -219,19 +219,20 @@ module.exports = {
       name: 'simulator-skips-the-servers',
       severity: 'error',
       comment:
-        'The simulator runs whole nodes, without listeners and the command line. Only sim/resp drives Redis connections and restores.',
-      from: { path: '^sim/', pathNot: '^sim/(resp|mutations)/' },
+        'The simulator runs whole nodes, without listeners and the command line. Only sim/resp drives Redis connections and restores, and sim/application the calls of bucket handles.',
+      from: { path: '^sim/', pathNot: '^sim/(resp|mutations|application)/' },
       to: { path: '^src/(api|embed|cli|testing)/|^(bench|test)/' },
     },
     {
       name: 'simulated-connections-stay-narrow',
       severity: 'error',
       comment:
-        'Of the servers and the command line, sim/resp and the planted bugs need only Redis connections and the restore.',
-      from: { path: '^sim/(resp|mutations)/' },
+        'Of the servers and the command line, sim/resp, sim/application and the planted bugs need only Redis connections, the restore and the calls of bucket handles.',
+      from: { path: '^sim/(resp|mutations|application)/' },
       to: {
         path: '^src/(api|embed|cli|testing)/|^(bench|test)/',
-        pathNot: '^src/(api/(resp|auth|operations)|cli/backup)/',
+        pathNot:
+          '^src/(api/(resp|auth|operations)|cli/backup)/|^src/embed/(call-host|packet|worker-transport)\\.ts$',
       },
     },
     {

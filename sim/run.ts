@@ -15,6 +15,7 @@
 
 import { hasManualFailover } from '../src/cluster/map.js';
 import { canSpareNode } from './absence.js';
+import { Applications } from './application/applications.js';
 import { Availability } from './checkers/availability.js';
 import { Checkers } from './checkers/checkers.js';
 import { CopyCheckers } from './checkers/copies/copy-checkers.js';
@@ -126,6 +127,7 @@ class Run {
   readonly #copyCheckers: CopyCheckers;
   readonly #availability: Availability;
   readonly #timeRules: TimeRules;
+  readonly #applications: Applications;
   readonly #workloads: Workloads;
   readonly #switches: readonly SwitchName[];
   readonly #counters = { deadNodes: 0, lastingFaults: 0, oversizedSnapshots: 0 };
@@ -155,7 +157,11 @@ class Run {
     this.#copyCheckers = new CopyCheckers(this.#cluster, swarm, options.soughtChecker);
     this.#availability = new Availability(this.#cluster, swarm);
     this.#timeRules = new TimeRules(this.#cluster, swarm);
-    this.#workloads = new Workloads(this.#cluster, swarm, this.#random, this.#timeRules);
+    this.#applications = new Applications(
+      { cluster: this.#cluster, scheduler: this.#scheduler, swarm, timeRules: this.#timeRules },
+      this.#random.fork('applications'),
+    );
+    this.#workloads = new Workloads(this.#cluster, swarm, this.#random, this.#timeRules, this.#applications);
     this.#injectors = new FaultInjectors(this.#cluster, swarm, this.#random, this.#workloads);
     this.#verification = new Verification({
       cluster: this.#cluster,
@@ -200,6 +206,7 @@ class Run {
       observeFetches(),
       this.#injectors.observe(),
       this.#copyCheckers.observe(),
+      this.#applications.observe(),
       registerTwin(),
     ]);
     let steps = 0;
@@ -235,7 +242,7 @@ class Run {
       if (this.#scheduler.nowMs > deadlineMs) return condition();
       if (!this.#scheduler.step()) throw new SimulationViolation('simulator', 'nothing is left to happen');
       // Promises that the event resolved continue before the next event, as between two iterations of a real event loop.
-      await Promise.resolve();
+      await this.#applications.settle();
       if (this.#isHealing && this.#scheduler.steps >= this.#options.steps) this.#windDown();
       this.#faultMonitor.tick();
       this.#availability.tick();

@@ -135,6 +135,18 @@ export interface Swarm {
   readonly failoverClients: number;
   /** Redis clients that follow the Sentinels with the manual's options. */
   readonly sentinelClients: number;
+  /** Callers of the real client, two in each instance of an application (`application/`). Only where `keysTogether`. */
+  readonly transactionCallers: number;
+  readonly tableCallers: number;
+  readonly jobCallers: number;
+  readonly lockCallers: number;
+  readonly scheduleCallers: number;
+  /** The `timeoutMs` of their calls. */
+  readonly applicationTimeoutMs: number;
+  /** An instance of each application is killed, paused or cut off, or gets its replies late. */
+  readonly instanceFaultEveryMs: number;
+  /** The share of a producer's operations that add a job which crashes its worker. Unless it is 0, scheduled jobs crash too. */
+  readonly crashLoopRate: number;
   /** 1: an operator makes backups and restores them. */
   readonly backupClients: number;
   /** Clients of a bucket with `maxMemory` and this `eviction`. */

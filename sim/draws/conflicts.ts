@@ -38,8 +38,10 @@ export function withNeeded(name: SwitchName): SwitchName[] {
 }
 
 const EVENTUAL_CLIENTS = ['quorums of two', 'quorums of one', 'maxIdle'] as const;
+const APPLICATIONS = ['transactions', 'tables', 'jobs', 'held locks', 'scheduled jobs'] as const;
 /** The checkers of these clients cannot allow for a lost write. */
 const EXACT_CLIENTS = [
+  ...APPLICATIONS,
   'registers',
   'counters',
   'expiry',
@@ -88,6 +90,7 @@ const CONFLICTS: readonly Conflict[] = [
   [['memory bucket'], ['second log protocol', 'ordered failovers'], 'a run has one second bucket'],
   [['primary'], ['mencius'], 'a bucket has one replication'],
   [['memory engine'], ['side engine'], 'a bucket has one engine'],
+  [['spread keys'], APPLICATIONS, 'tables, queues and ranges need keys that live together'],
   [['spread keys'], ['locks'], 'a fenced write needs its key in the slot of its lock'],
   [
     ['deferred sync'],
@@ -237,7 +240,7 @@ const EXCLUSIONS: readonly Exclusion[] = [
   ],
   [
     ({ topology }) => topology !== 'managed',
-    ['spread keys', 'primary', 'locks', 'memory bucket'],
+    [...APPLICATIONS, 'spread keys', 'primary', 'locks', 'memory bucket'],
     'this topology fixes the replication, and spreads all keys',
   ],
   [

@@ -49,6 +49,8 @@ export const FAULTS = {
   sleeps: fault(0.08, 'sleepEveryMs', [5000, 30_000], 'sleeps'),
   crashes: fault(0.45, 'crashEveryMs', [300, 6000], 'crashes'),
   'clean stops': fault(0.5, 'stopEveryMs', [400, 6000], 'cleanStops'),
+  'instance faults': fault(0.7, 'instanceFaultEveryMs', [500, 6000], 'instanceFaults'),
+  'jobs that crash': fault(0.3, 'crashLoopRate', [0.005, 0.05]),
   'mass crashes': fault(0.25, 'massCrashRate', [0.05, 0.3], 'massCrashes'),
   'power losses': fault(0.6, 'powerLossRate', [0.5, 1], 'powerLosses'),
   blackouts: fault(0.06, 'blackoutEveryMs', [1000, 6000], 'blackouts'),

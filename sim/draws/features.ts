@@ -1,4 +1,5 @@
 /** The features that a seed may use: how its buckets are made, and which clients work. */
+import { LIMITS } from '../../src/base/limits.js';
 import { defaultConfiguration } from '../../src/config/types.js';
 import { DEFAULT_ENGINE, SIDE_ENGINES } from '../../src/engine/engines.js';
 import type { Focus } from '../swarm.js';
@@ -103,6 +104,18 @@ export const FEATURES = {
   'threshold sizes': clients(0.35, 'sizeClients', [1, 1], 'checkedSizes'),
   'clients that fail over': clients(0.35, 'failoverClients', [2, 4], 'checkedMasters'),
   'Sentinel clients': clients(0.35, 'sentinelClients', [1, 3], 'sentinelWrites'),
+  transactions: {
+    chance: 0.6,
+    on: (random) => ({
+      transactionCallers: 2 + random.integer(3),
+      limits: { maxReservationMs: random.pick([200, LIMITS.maxReservationMs]) },
+    }),
+    counters: ['checkedCommits'],
+  },
+  tables: clients(0.7, 'tableCallers', [3, 4], 'checkedRows'),
+  jobs: clients(0.7, 'jobCallers', [2, 4], 'checkedJobs'),
+  'held locks': clients(0.6, 'lockCallers', [3, 4], 'checkedHolders'),
+  'scheduled jobs': clients(0.3, 'scheduleCallers', [3, 3], 'checkedSchedules'),
   maxMemory: {
     chance: 0.25,
     on: (random) => ({ cacheClients: 2, eviction: random.pick(['noeviction', 'lru', 'lfu'] as const) }),

@@ -42,6 +42,10 @@ import { STORED_WITHIN_MS, sleepCluster } from '../faults/sleeps.js';
 import type { AnyReplica } from '../observe.js';
 import { patchGetter, patchHidden, patchMethod, undoAll } from '../patch.js';
 import type { Focus } from '../swarm.js';
+import { JOB_MUTATIONS } from './application/jobs.js';
+import { HELD_LOCK_MUTATIONS } from './application/locks.js';
+import { TABLE_MUTATIONS } from './application/tables.js';
+import { TRANSACTION_MUTATIONS } from './application/transactions.js';
 import { MEMBER_MUTATIONS } from './chord-members.js';
 import { COLLECTION_MUTATIONS } from './collections.js';
 import { COPY_MUTATIONS } from './copies.js';
@@ -761,6 +765,10 @@ export const MUTATIONS: readonly Mutation[] = [
   ...QUEUE_MUTATIONS,
   ...SCRIPT_MUTATIONS,
   ...CHUNK_MUTATIONS,
+  ...TRANSACTION_MUTATIONS,
+  ...TABLE_MUTATIONS,
+  ...JOB_MUTATIONS,
+  ...HELD_LOCK_MUTATIONS,
   MIXED_UP_LOGS,
 ];
 

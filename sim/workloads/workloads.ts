@@ -1,6 +1,8 @@
 /** The workloads of a run, and the clients that drive them. */
 
 import { computeSlot } from '../../src/base/slots.js';
+import type { Applications } from '../application/applications.js';
+import { APPLICATION_KEY } from '../application/world.js';
 import { EventualKeys } from '../checkers/eventual-keys.js';
 import type { TimeRules } from '../checkers/time-rules.js';
 import { SimulatedClient } from '../client.js';
@@ -46,7 +48,13 @@ export class Workloads {
   clientsBusy = 0;
   #thinkMeanMs: number;
 
-  constructor(cluster: SimulatedCluster, swarm: Swarm, random: SeededRandom, timeRules: TimeRules) {
+  constructor(
+    cluster: SimulatedCluster,
+    swarm: Swarm,
+    random: SeededRandom,
+    timeRules: TimeRules,
+    applications: Applications,
+  ) {
     this.#timeRules = timeRules;
     this.#cluster = cluster;
     this.#swarm = swarm;
@@ -65,6 +73,7 @@ export class Workloads {
       ...(swarm.queueClients > 0 ? QUEUE_KEYS : []),
       ...(swarm.largeStringClients > 0 ? LARGE_KEYS : []),
       ...resp.keys,
+      ...(applications.workloads.length > 0 ? [APPLICATION_KEY] : []),
     ];
     const eventual = [
       { workload: this.#eventualWorkload(EVENTUAL_BUCKET, 2), clients: swarm.eventualClients },
@@ -104,7 +113,13 @@ export class Workloads {
     ];
     this.all = this.#isRing
       ? [...eventual, ...resp.workloads]
-      : [...logged, ...eventual, ...(hasSecondBucket ? second : []), ...resp.workloads];
+      : [
+          ...logged,
+          ...eventual,
+          ...(hasSecondBucket ? second : []),
+          ...resp.workloads,
+          ...applications.workloads,
+        ];
   }
 
   get #isRing(): boolean {
@@ -117,7 +132,11 @@ export class Workloads {
   }
 
   get counters(): Record<string, number> {
-    return Object.fromEntries(this.all.flatMap(({ workload }) => Object.entries(workload.counters ?? {})));
+    const sums: Record<string, number> = {};
+    for (const { workload } of this.all)
+      for (const [name, count] of Object.entries(workload.counters ?? {}))
+        sums[name] = (sums[name] ?? 0) + count;
+    return sums;
   }
 
   /** Returns the slots that clients currently use, in any bucket. */

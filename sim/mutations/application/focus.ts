@@ -1,0 +1,29 @@
+/** What the planted bugs of the real client share. One node without faults is enough for them, and keeps their runs short. */
+import type { TransactionStep } from '../../../src/client/transactions/step.js';
+import { WorkerTransport } from '../../../src/embed/worker-transport.js';
+import { patchMethod } from '../../patch.js';
+import type { Focus } from '../../swarm.js';
+import { IDLE } from '../focus.js';
+import type { Mutation } from '../mutation.js';
+import { runFor } from '../scenarios.js';
+
+export type ClientBug = Pick<Mutation, 'name' | 'sentence' | 'checker' | 'apply'>;
+
+/** Gives bugs the same run, so that they share its control. */
+export function aimBugs(focus: Focus, forMs: number, bugs: readonly ClientBug[]): Mutation[] {
+  const run = { nodes: 1, focus: { ...IDLE, keysTogether: true, ...focus }, scenario: runFor(forMs) };
+  return bugs.map((bug) => ({ ...bug, ...run }));
+}
+
+export function changeCommits(
+  change: (steps: readonly TransactionStep[]) => readonly TransactionStep[],
+): () => void {
+  return patchMethod(
+    WorkerTransport.prototype,
+    'commit',
+    (original) =>
+      function (this: WorkerTransport, steps, ...rest) {
+        return original.call(this, change(steps), ...rest);
+      },
+  );
+}
