@@ -38,11 +38,14 @@ const TOOLS = {
   bash: debian('bash', 'bash'),
   chromium: debian('chromium', '/usr/bin/chromium'),
   curl: debian('curl', 'curl'),
+  e2fsprogs: debian('e2fsprogs', 'mkfs.ext4'),
   git: debian('git', 'git'),
   haproxy: debian('haproxy', 'haproxy'),
   iproute2: debian('iproute2', 'ip'),
+  mount: debian('mount', 'losetup', 'mount', 'umount'),
   nftables: debian('nftables', 'nft'),
   openssl: debian('openssl', 'openssl'),
+  perl: debian('perl-base', 'perl'),
   php: debian('php-cli', 'php'),
   predis: debian('php-predis', '/usr/share/php/Predis/autoload.php'),
   promtool: debian('prometheus', 'promtool'),
@@ -52,6 +55,7 @@ const TOOLS = {
   'redis-benchmark': debian('redis-tools', 'redis-benchmark'),
   'redis-cli': debian('redis-tools', 'redis-cli'),
   'redis-server': debian('redis-server', 'redis-server', 'redis-check-rdb'),
+  strace: debian('strace', 'strace'),
   'systemd-analyze': debian('systemd', 'systemd-analyze'),
   tar: debian('tar', 'tar'),
   'util-linux': debian('util-linux', 'flock', 'nsenter', 'prlimit', 'script', 'unshare'),
@@ -59,6 +63,8 @@ const TOOLS = {
   ipv6: { isAvailable: () => hasAddress('::1') },
   /** Linux has `/proc`, and loopback addresses other than 127.0.0.1. */
   linux: { isAvailable: () => existsSync('/proc/self/stat') },
+  /** These need root, and in a container `--privileged`. */
+  'loop-devices': { isAvailable: () => succeeds('unshare', '--mount', 'losetup', '--find') },
   namespaces: { isAvailable: () => succeeds('unshare', '--user', '--map-root-user', '--net', 'true') },
   'npm-registry': { isAvailable: reachesRegistry },
   /** The packages of `test/packages` need the registry only until they are installed. */
