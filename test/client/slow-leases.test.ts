@@ -1,5 +1,6 @@
 /** Leases while writes are slow, or a node hangs. */
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { QuoinError } from '../../src/base/errors.js';
 import { WORKER_GROUP } from '../../src/base/job-record.js';
 import { parseNodeUrl } from '../../src/client/discovery/node-selector.js';
 import { acquireLock } from '../../src/client/locks/lock.js';
@@ -117,5 +118,57 @@ describe('a lock with the default lease', () => {
     expect((await holdLock((request) => (request === 0 ? 0 : 4700))).reason).toMatchObject({
       code: 'LOCK_LOST',
     });
+  });
+});
+
+describe('the holder of a lease of 10 s', () => {
+  /** The first requests have these outcomes, and all later ones hang. A grant takes 3 s. */
+  async function acquire(...outcomes: (QuoinError | 'held')[]) {
+    vi.useFakeTimers();
+    onTestFinished(() => void vi.useRealTimers());
+    const sentAtMs: number[] = [];
+    const queues: LockQueues = {
+      clock: SYSTEM_CLOCK,
+      closing: undefined,
+      async joinLockQueue() {
+        const outcome = outcomes.shift();
+        if (outcome === 'held') sentAtMs.push(Date.now());
+        await new Promise((resolve) => outcome && setTimeout(resolve, outcome === 'held' ? 3000 : 0));
+        if (outcome instanceof QuoinError) throw outcome;
+        return { token: 1, isHeld: true };
+      },
+      leaveLockQueue: async () => {},
+    };
+    let lostAtMs = Number.NaN;
+    const acquiring = acquireLock(queues, NAME, { ttlMs: 10_000 });
+    await vi.advanceTimersByTimeAsync(3000);
+    const lock = await acquiring;
+    lock.signal.addEventListener('abort', () => {
+      lostAtMs = Date.now();
+    });
+    await vi.advanceTimersByTimeAsync(60_000);
+    return { lock, renewals: sentAtMs.length - 1, heldForMs: lostAtMs - sentAtMs.at(-1)! };
+  }
+
+  test.each([0, 1, 2])(
+    'gives it up 8 s after sending the last confirmed request (%i renewals)',
+    async (count) => {
+      const { renewals, heldForMs } = await acquire(...Array<'held'>(1 + count).fill('held'));
+      expect(renewals).toBe(count);
+      expect(heldForMs).toBeCloseTo(8000, -1);
+    },
+  );
+
+  test.each([
+    ['OUTCOME_UNKNOWN', 1],
+    ['NO_LEADER', 1],
+    ['LOCK_LOST', 0],
+  ] as const)('after a renewal that fails with %s renews it %i times', async (code, renewals) => {
+    expect(await acquire('held', new QuoinError(code, 'failed'), 'held')).toMatchObject({ renewals });
+  });
+
+  test('learns from release that it has lost the lock', async () => {
+    const { lock } = await acquire('held');
+    await expect(lock.release()).rejects.toMatchObject({ code: 'LOCK_LOST' });
   });
 });

@@ -42,6 +42,7 @@ describe.each(WAYS)('a transaction over %s', (way) => {
       code: 'CONDITION_FAILED',
       key: 'count',
       message: expect.stringContaining('outer handle'),
+      definite: false,
     });
     expect(runs).toBeLessThanOrEqual(4);
     expect(await bucket.has('result')).toBe(false);

@@ -1,7 +1,8 @@
 /** The client's side of exactly-once writes: what the groups' state machines rely on. */
 import fc from 'fast-check';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { LIMITS } from '../../src/base/limits.js';
+import { RequestWriter } from '../../src/client/transport/resp-writer.js';
 import { type WriteRequestId, WriteSessions } from '../../src/client/transport/write-sessions.js';
 
 interface Sent {
@@ -33,6 +34,16 @@ describe('write sessions', () => {
     const first = sent(stamp);
     sessions.begin().end();
     expect(sent(stamp)).toEqual(first);
+  });
+
+  test('a write over the Redis protocol does not acknowledge an earlier one that is open', () => {
+    const sessions = new WriteSessions();
+    sessions.begin().end();
+    sessions.begin();
+    const writer = new RequestWriter();
+    const writeNumber = vi.spyOn(writer, 'number');
+    sessions.begin().write(writer);
+    expect(writeNumber.mock.calls.slice(0, 2)).toEqual([[3], [2]]);
   });
 
   test('two clients never share a session', () => {

@@ -87,6 +87,14 @@ describe.each([
     expect(holder.leave()).toBe(false);
   });
 
+  test('does not renew a lease that has ended, even if nobody else wants the lock', () => {
+    const machine = machineOf();
+    const holder = new LockClient(machine);
+    holder.ask();
+    machine.nowMs += LEASE_MS;
+    expect(holder.ask()).toBe('lost');
+  });
+
   test.each(['', '}', 'a}b', '{tag}', '{', 'käse'])('can have any name: %j', (name) => {
     const machine = machineOf();
     const [holder, next] = clientsOf(machine, 2, name) as [LockClient, LockClient];

@@ -43,6 +43,33 @@ describe.each(WAYS)('a transaction over %s', (way) => {
     expect(await bucket.setOf('seats').size()).toBe(3);
   });
 
+  test('does not see a collection that is created and deleted again during its run', async () => {
+    const add = AsyncResource.bind(() => bucket.setOf('s').add('a'));
+    const remove = AsyncResource.bind(() => bucket.delete('s'));
+    const sizes = await bucket.transaction(async (tx) => {
+      const before = await tx.setOf('s').size();
+      await add();
+      const after = await tx.setOf('s').size();
+      await remove();
+      return [before, after];
+    });
+    expect(sizes).toEqual([0, 0]);
+  });
+
+  test('runs again if a range has listed a key that it read as absent, and that is absent again', async () => {
+    const add = AsyncResource.bind(() => bucket.set('r:a', ''));
+    const replace = AsyncResource.bind(() => Promise.all([bucket.delete('r:a'), bucket.set('r:b', '')]));
+    let runs = 0;
+    const keys = await bucket.transaction(async (tx) => {
+      await tx.get('r:a');
+      if (++runs === 1) await add();
+      const entries = await collect(tx.entries({ prefix: 'r:' }));
+      if (runs === 1) await replace();
+      return entries.map(({ key }) => key);
+    });
+    expect(keys).toEqual(['r:b']);
+  });
+
   test('reads missing and existing collections as the bucket does', async () => {
     const readAll = (from: Bucket | Transaction) => {
       const [hash, list, set, sorted, stream] = [

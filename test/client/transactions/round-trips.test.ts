@@ -230,20 +230,20 @@ describe.each(['HTTP', 'the Redis protocol', 'an embedded node'] as const)('over
     expect(await hanging).toEqual({ id: 1, email: 'slow', visits: 4 });
   });
 
-  test('an unknown outcome reaches each update of its commit, and none runs again', async () => {
-    const users = await createUsers(1);
-    const { transport } = bucket as BucketHandle;
-    const commit = transport.commit.bind(transport);
-    let later: Promise<unknown> | undefined;
-    vi.spyOn(transport, 'commit').mockImplementationOnce(async (steps) => {
-      await commit(steps);
-      later = users.update(1, visit);
-      throw new QuoinError('OUTCOME_UNKNOWN', 'the reply is lost');
-    });
-    expect(await settle([users.update(1, visit), users.update(1, visit)])).toEqual([
-      'OUTCOME_UNKNOWN',
-      'OUTCOME_UNKNOWN',
-    ]);
-    expect(await later).toMatchObject({ visits: 3 });
-  });
+  test.each(['OUTCOME_UNKNOWN', 'INTERNAL'] as const)(
+    '%s reaches each update of its commit, and none runs again',
+    async (code) => {
+      const users = await createUsers(1);
+      const { transport } = bucket as BucketHandle;
+      const commit = transport.commit.bind(transport);
+      let later: Promise<unknown> | undefined;
+      vi.spyOn(transport, 'commit').mockImplementationOnce(async (steps) => {
+        await commit(steps);
+        later = users.update(1, visit);
+        throw new QuoinError(code, 'the reply is lost');
+      });
+      expect(await settle([users.update(1, visit), users.update(1, visit)])).toEqual([code, code]);
+      expect(await later).toMatchObject({ visits: 3 });
+    },
+  );
 });
