@@ -17,7 +17,6 @@ import { DAMAGE_NOTE, DamageTracker } from '../../src/engine/repair/damage.js';
 import { PartWriter } from '../../src/engine/sequential/part.js';
 import { SequentialStore } from '../../src/engine/sequential/sequential-store.js';
 import type { DiskBatch, DiskWrite } from '../../src/engine/types.js';
-import type { Disk } from '../../src/env/env.js';
 import { commit, contents, writeOf } from './support/disk-writes.js';
 import { clock, memoryDisk } from './support/machine.js';
 
@@ -36,7 +35,7 @@ const batchOf = (value: string): Partial<DiskBatch> => ({
 
 describe('a large checkpoint', () => {
   let home: SimulatedDiskContents;
-  let files: Disk;
+  let files: ReturnType<typeof memoryDisk>;
   beforeEach(() => {
     home = new SimulatedDiskContents();
     files = memoryDisk();
@@ -63,7 +62,7 @@ describe('a large checkpoint', () => {
     return { stores, died };
   }
 
-  test('is there as a whole or not at all, wherever the process dies', async () => {
+  test('is there as a whole or not at all, wherever the power fails', async () => {
     const { stores } = await open();
     await commit(stores, batchOf('old'));
     const old = contents(stores.openTable(TABLE));
@@ -75,12 +74,14 @@ describe('a large checkpoint', () => {
       const { stores: dying, died } = await open(commits);
       const ended = commit(dying, batchOf('new')).then(() => 'ended');
       const outcome = await Promise.race([ended, died.then(() => 'died')]);
+      files.machine.crash('lose');
       const { stores: next } = await open();
       const value = next.note('value')!.toString();
       expect(contents(next.openTable(TABLE))).toEqual(
         old.map(([key, stored]) => [key, stored.replace('old', value)]),
       );
       expect(files.list('/redo')).toEqual([]);
+      files.syncDirectory('/redo');
       found.push(outcome === 'ended' ? outcome : value);
     }
     // The note decides; then come the portions, and the note that all is there.

@@ -14,10 +14,12 @@ import {
   type GroupNote,
   groupNoteName,
 } from '../../src/replication/group-note.js';
+import type { WriteAheadLog } from '../../src/wal/types.js';
 import { openLog } from '../../src/wal/write-ahead-log.js';
 import { writeOf } from '../engine/support/disk-writes.js';
 import { manualEnv } from '../support/fakes/manual-env.js';
 import { bucketOf } from '../support/nodes/test-machine.js';
+import { entry, LogHarness } from '../wal/log-harness.js';
 
 const INTERVAL_MS = 1000;
 const COMMIT_MS = 50;
@@ -31,7 +33,7 @@ class Fixture {
     commitLatencyMs: () => COMMIT_MS,
   });
   readonly engines = new EngineHost({ openDiskStore: () => this.store, clock: this.env.clock });
-  readonly log = openLog(this.env.disk, this.env.clock, '/log', { syncStrategy: 'blocking' });
+  readonly log: WriteAheadLog;
   readonly engine = this.engines.open(bucketOf(0));
   readonly merged = this.engines.open({ id: 1, name: 'merged', engine: 'memory', mergesRecords: true });
   mergedAreDue = true;
@@ -43,7 +45,8 @@ class Fixture {
   readonly failures: Error[] = [];
   readonly checkpointer: Checkpointer;
 
-  constructor(phase = 0) {
+  constructor(phase = 0, log?: WriteAheadLog) {
+    this.log = log ?? openLog(this.env.disk, this.env.clock, '/log', { syncStrategy: 'blocking' });
     this.checkpointer = new Checkpointer({
       clock: this.env.clock,
       engines: this.engines,
@@ -346,6 +349,31 @@ describe('checkpoints', () => {
     expect(told).toEqual(['first']);
     fixture.pass(COMMIT_MS + 20);
     expect(told).toEqual(['first', 'second as of 2']);
+  });
+
+  test('wait for the sync of a log that acknowledges entries before they are durable', () => {
+    const harness = new LogHarness({ sync: 'never' });
+    const fixture = new Fixture(0, harness.log);
+    harness.log.append(1, [entry(1, 1)]);
+    harness.commit();
+    fixture.write(10);
+    fixture.pass(2 * INTERVAL_MS);
+    expect(fixture.contents.notes.has(groupNoteName(1))).toBe(false);
+    harness.settle();
+    fixture.pass(COMMIT_MS);
+    harness.disk.crash(() => 0);
+    expect([fixture.durable, harness.reopen().group(1).lastIndex()]).toEqual([[1], 1]);
+  });
+
+  test('write nothing while the log is held', () => {
+    const fixture = new Fixture();
+    const release = fixture.log.hold();
+    fixture.write(10);
+    fixture.pass(2 * INTERVAL_MS);
+    expect(fixture.contents.notes.has(groupNoteName(1))).toBe(false);
+    release();
+    fixture.pass(2 * COMMIT_MS);
+    expect(fixture.durable).toEqual([1]);
   });
 
   test('drop the log as far as the replica says, and no further', () => {

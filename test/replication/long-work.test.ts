@@ -141,7 +141,8 @@ test.each(['leader', 'follower'] as const)(
     world.submit(node, evalWords("return redis.call('incr', KEYS[1])", 'quick'), { client });
     expect(await world.run(node, evalWords(SLOW, 'awaited'), { client: { hasLeft: false } })).toBe(1);
     expect(await world.run(node, ['MGET', 'runs', 'quick'])).toEqual(['3', '1']);
-    expect(plain(replies.at(-1)![0]!)).toMatch(/no answer in time/);
+    // An earlier attempt of a dropped script may have run.
+    expect(replies.at(-1)).toMatchObject([{ code: 'OUTCOME_UNKNOWN' }]);
   },
 );
 

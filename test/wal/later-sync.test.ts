@@ -185,3 +185,28 @@ test('a log that is synced always again takes a hole for damage', () => {
     expect.objectContaining({ code: 'LOG_DAMAGED' }),
   );
 });
+
+test('a log that was always synced before opens after a power failure has left a hole', () => {
+  const harness = logOf('always');
+  commit(harness, 1);
+  harness.disk.kill();
+  harness.disk.mayWriteDuringSync = true;
+  harness.reopen({ ...harness.options, sync: 'never' });
+  for (let index = 2; index <= 4; index++) commit(harness, index, Buffer.alloc(4 * SECTOR_BYTES, index));
+  harness.disk.tamper(ONE, (bytes) => bytes.fill(0, 6 * SECTOR_BYTES, 7 * SECTOR_BYTES));
+  losePower(harness);
+  expect(harness.reopen().group(1).lastIndex()).toBe(2);
+});
+
+test('a segment is deleted only when the copy of its vote is durable', () => {
+  const harness = logOf('never', { segmentBytes: SECTOR_BYTES });
+  const vote = { term: 1, votedFor: 'n2' };
+  harness.log.saveHardState(2, vote);
+  harness.log.append(1, [entry(1, 1, Buffer.alloc(SECTOR_BYTES))]);
+  harness.commit();
+  harness.log.compact(1, 1);
+  harness.commit();
+  expect(harness.disk.exists(ONE)).toBe(false);
+  losePower(harness);
+  expect(harness.reopen().group(2).recovered.hardState).toEqual(vote);
+});

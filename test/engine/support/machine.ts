@@ -1,16 +1,16 @@
 /** A machine for tests of engines: one disk with two stores, and one process at a time with a host on it. */
+import type { DiskView } from '../../../sim/env/disk.js';
 import { SimulatedDiskContents, SimulatedDiskStore } from '../../../sim/env/disk-store.js';
 import { SimulatedSideStore } from '../../../sim/env/side-store.js';
 import { DiskStores } from '../../../src/engine/disk/disk-stores.js';
 import { RedoFiles } from '../../../src/engine/disk/redo-files.js';
 import { EngineHost } from '../../../src/engine/engine-host.js';
-import type { Disk } from '../../../src/env/env.js';
 import { RealClock } from '../../../src/env/real/clock.js';
 import { quietDisk } from '../../support/fakes/manual-env.js';
 
 export const clock = new RealClock();
 /** A disk in memory for the real clock: its syncs end without a simulation that advances the time. */
-export function memoryDisk(): Disk {
+export function memoryDisk(): DiskView {
   const disk = quietDisk();
   const open = disk.open.bind(disk);
   disk.open = (path, options) => {

@@ -4,7 +4,7 @@ import { expect, test, vi } from 'vitest';
 import { RealDisk } from '../../../src/env/real/disk.js';
 import { RealRandom } from '../../../src/env/real/random.js';
 import { Starts } from '../../../src/node/directory/starts.js';
-import { manualEnv } from '../../support/fakes/manual-env.js';
+import { manualEnv, quietDisk } from '../../support/fakes/manual-env.js';
 import { createTestDirectory } from '../../support/test-directory.js';
 
 function startIn(directory: string): boolean {
@@ -53,4 +53,18 @@ test('the starts of other nodes are recorded with one write, and known after a c
   const restarted = new Starts(options);
   for (const node of nodes)
     expect(restarted.seen(node, 'incarnation')).toEqual({ number: 2, id: '0000000b' });
+});
+
+test('a node that has lost unsynced writes stays in doubt through restarts, until it has caught up', () => {
+  const disk = quietDisk();
+  const start = (): Starts => {
+    const starts = new Starts({ disk, random: new RealRandom(), directory: '', mayBeMissing: true });
+    starts.begin({ syncsLater: true });
+    return starts;
+  };
+  expect([start().isInDoubt, start().isInDoubt]).toEqual([false, false]);
+  disk.machine.crash('lose');
+  expect([start().isInDoubt, start().isInDoubt]).toEqual([true, true]);
+  start().settle();
+  expect(start().isInDoubt).toBe(false);
 });

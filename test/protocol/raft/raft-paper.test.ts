@@ -49,6 +49,13 @@ describe('section 5.2, leader election', () => {
     expect(bench.answer('n3', voteRequest(4, 0, 0))).toMatchObject({ granted: true });
   });
 
+  it('a vote in a term that the voter already knows is saved too', () => {
+    const bench = new Bench({ hardState: { term: 4, votedFor: '' } });
+    expect(bench.answer('n2', voteRequest(4, 0, 0))).toMatchObject({ granted: true });
+    bench.restart();
+    expect(bench.answer('n3', voteRequest(4, 0, 0))).toMatchObject({ granted: false });
+  });
+
   it('a granted vote is handed out only with what must be durable before it', () => {
     const bench = new Bench();
     bench.core.step('n2', voteRequest(1, 0, 0), 0);
@@ -268,6 +275,33 @@ describe('section 7, log compaction', () => {
 });
 
 describe('section 8 and thesis 6.4, client interaction', () => {
+  it('a read index does not serve a read that the follower forwarded later', () => {
+    const bench = new Bench();
+    bench.step('n2', append(1, [0, 0], [entry(1, 1)], 1));
+    for (const id of [1, 2]) bench.core.requestRead(id, 0);
+    const [first] = bench.take().messages.flatMap(({ message }) => ('id' in message ? message.id : []));
+    bench.core.step('n2', { kind: 'read-index-response', term: 1, id: first!, index: 1 }, 0);
+    expect(bench.take().readsReady).toEqual([{ id: 1, index: 1 }]);
+  });
+
+  it("a follower's term confirms a read only if it is the leader's term", () => {
+    const bench = new Bench({ hardState: { term: 4, votedFor: '' } });
+    bench.lead();
+    bench.step('n2', accepted(5, 1));
+    const confirm = (term: number) => bench.core.pairReads.confirm('n2', term);
+    expect([4, 5, 6].map(confirm)).toEqual([undefined, 1, undefined]);
+  });
+
+  it('a read index of a new leader commits no entry that only the former leader has sent', () => {
+    const bench = new Bench();
+    bench.step('n2', append(1, [0, 0], [entry(1, 1)]));
+    bench.step('n3', { kind: 'heartbeat', term: 2, commitIndex: 0, readRound: 0 });
+    bench.core.requestRead(1, 0);
+    const [id] = bench.take().messages.flatMap(({ message }) => ('id' in message ? message.id : []));
+    bench.step('n3', { kind: 'read-index-response', term: 2, id: id!, index: 1 });
+    expect(bench.core.status().commitIndex).toBe(0);
+  });
+
   it('a follower takes no proposals', () => {
     expect(new Bench().core.propose(Buffer.from('a'), 0)).toEqual({ accepted: false, reason: 'not-leader' });
   });
@@ -333,6 +367,19 @@ describe('thesis 3.10, leadership transfer', () => {
 });
 
 describe('thesis 6.4.1, leases', () => {
+  it.each([
+    [true, undefined],
+    [false, expect.objectContaining({ granted: true }) as unknown],
+  ])(
+    'a follower that loses its connection to the leader votes at once, except with leases (%s)',
+    (leaseReads, response) => {
+      const bench = new Bench({ options: { leaseReads } });
+      bench.step('n2', append(1, [0, 0], []));
+      bench.core.peerConnectionLost('n2', 0);
+      expect(bench.answer('n3', voteRequest(2, 0, 0))).toEqual(response);
+    },
+  );
+
   it('a node that keeps leases gives no vote for an election time-out after its start, unless the leader hands over', () => {
     const bench = new Bench({ options: { leaseReads: true } });
     expect(bench.answer('n2', voteRequest(1, 0, 0))).toBeUndefined();

@@ -286,6 +286,27 @@ describe('a replica that leads', () => {
   });
 });
 
+test('a write that arrives during the sync of an earlier one is acknowledged only after its own', () => {
+  const world = new ReplicaWorld({ seed: 'two-syncs', syncStrategy: 'background' });
+  world.run('SET', 'k', 'x');
+  world.agree();
+  const disks = world.members.map(({ machine }) => machine.disk);
+  for (const disk of disks) disk.hang();
+  const requests = ['a', 'b'].map((key) => world.request(['SET', key, 'v']));
+  for (const request of requests) {
+    world.leader().replica.enqueue(request);
+    world.pass(10);
+  }
+  for (const disk of disks) {
+    disk.resume();
+    disk.stallUntil(world.scheduler.nowMs + 50);
+  }
+  world.until('both are answered', () => requests.every(({ outcomes }) => outcomes.length > 0));
+  for (const member of world.members) member.crash();
+  for (const member of world.members) member.start();
+  expect(world.run('MGET', 'a', 'b')).toEqual(['v', 'v']);
+});
+
 describe('a replica that follows', () => {
   test('refuses what only a leader may answer', () => {
     const world = new ReplicaWorld({ seed: 'follower' });

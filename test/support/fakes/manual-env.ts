@@ -3,7 +3,7 @@
  * deliver and close on request. It is for tests of single components; whole replicas are tested on the simulator's machines.
  */
 
-import { SimulatedDisk } from '../../../sim/env/disk.js';
+import { type DiskView, SimulatedDisk } from '../../../sim/env/disk.js';
 import { SeededRandom } from '../../../sim/env/random.js';
 import { Scheduler, SimulatedProcess } from '../../../sim/env/scheduler.js';
 import { Trace } from '../../../sim/trace.js';
@@ -214,7 +214,7 @@ export class ManualNetwork implements Network {
 }
 
 /** A simulated disk for single parts: it works at once, and nothing of it fails. */
-export function quietDisk(seed = 'quiet'): Disk {
+export function quietDisk(seed = 'quiet'): DiskView {
   const disk = new SimulatedDisk(new Scheduler(new Trace()), new SeededRandom(seed), {
     syncFailureRate: 0,
     syncMeanMs: 0,

@@ -48,7 +48,7 @@ import { ScriptWatch } from '../../../src/replication/script-watch.js';
 import { SetAsideDirectory } from '../../../src/services/backup/set-aside-directory.js';
 import { createStateMachine } from '../../../src/store/machine/state-machine.js';
 import type { SlotRange } from '../../../src/store/slots/slot-ranges.js';
-import type { SyncMode, WriteAheadLog } from '../../../src/wal/types.js';
+import type { SyncMode, SyncStrategy, WriteAheadLog } from '../../../src/wal/types.js';
 import { openLog } from '../../../src/wal/write-ahead-log.js';
 import { lonelyTime } from '../fakes/cluster-time.js';
 import { describeNode } from '../fakes/fake-node.js';
@@ -119,7 +119,10 @@ class Life {
   constructor(world: ReplicaWorld, member: Member, env: Env) {
     this.env = env;
     this.contents = member.contents;
-    this.log = openLog(env.disk, env.clock, '/data/log', { syncStrategy: 'blocking', sync: world.sync });
+    this.log = openLog(env.disk, env.clock, '/data/log', {
+      syncStrategy: world.syncStrategy,
+      sync: world.sync,
+    });
     this.store = new SimulatedDiskStore(member.contents, {
       clock: env.clock,
       commitLatencyMs: () => world.commitLatencyMs,
@@ -372,6 +375,8 @@ export interface WorldOptions {
   /** The level in use. Default: that of a new cluster. */
   readonly level?: number;
   readonly sync?: SyncMode;
+  /** Default: `blocking`. A node with peers syncs in the background. */
+  readonly syncStrategy?: SyncStrategy;
   /** The group owns only the slots of these keys, since a snapshot has work for each slot, even an empty one. Default: all slots. */
   readonly keys?: readonly string[];
 }
@@ -386,6 +391,7 @@ export class ReplicaWorld {
   readonly protocol: LogProtocol;
   readonly level: number;
   readonly sync: SyncMode;
+  readonly syncStrategy: SyncStrategy;
   readonly slots: readonly SlotRange[];
   readonly compareIntervalMs: number;
   /** What comparisons of slots have found. */
@@ -417,6 +423,7 @@ export class ReplicaWorld {
     this.checkpointIntervalMs = options.checkpointIntervalMs ?? 1000;
     this.level = options.level ?? THIS_RELEASE.highestLevel;
     this.sync = options.sync ?? 'always';
+    this.syncStrategy = options.syncStrategy ?? 'blocking';
     const slots = options.keys?.map((key) => computeSlot(bytes(key)));
     this.slots = slots?.map((slot) => ({ first: slot, last: slot })) ?? ALL_SLOTS;
     this.protocol = options.protocol ?? RAFT;
