@@ -32,7 +32,7 @@ const LAYERS = [
 const PUBLIC_FILES = {
   env: `
     background-syncs state-file
-    env running-clock system-errors real/(clock directory-lock disk disk-errors exit-guard grpc-network index memory open-files
+    env system-errors real/(clock directory-lock disk disk-errors exit-guard grpc-network index memory open-files
     permissions quiet-collection random sync-directory watchdog) real/background/(file-threads peer-lookup) real/sharing/local-socket`,
   protocol: `
     * anti-entropy/(anti-entropy filling refill repair-groups types) chord/(core types) hints/* mencius/(codec core

@@ -6,7 +6,7 @@
  */
 
 import type { Clock, Timer } from '../../src/env/env.js';
-import { RunningClock } from '../../src/env/running-clock.js';
+import { RunningClock } from '../../src/base/running-clock.js';
 import type { SeededRandom } from './random.js';
 import type { Scheduler, SimulatedProcess } from './scheduler.js';
 

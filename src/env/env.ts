@@ -10,7 +10,7 @@
  * - data that a `DiskFile` has synced without error survives a crash; other data may survive whole, in part, or not at all;
  * - frames on one link arrive whole, in order and at most once, until the link closes.
  */
-import type { RunningClock } from './running-clock.js';
+import type { RunningClock } from '../base/running-clock.js';
 
 /** A pending timer. */
 export interface Timer {

@@ -6,7 +6,7 @@
 
 import type { Clock, Timer } from '../../env/env.js';
 import { RealClock } from '../../env/real/clock.js';
-import { RunningClock } from '../../env/running-clock.js';
+import { RunningClock } from '../../base/running-clock.js';
 import type { MovableClock } from '../movable-clock.js';
 
 export class ProcessClock implements Clock {

@@ -7,7 +7,7 @@ import { patchMethod } from '../../../sim/patch.js';
 import { listShards } from '../../../sim/shards.js';
 import { ClientConnection } from '../../../src/api/resp/session/connection.js';
 import { defaultConfiguration } from '../../../src/config/types.js';
-import { RunningClock } from '../../../src/env/running-clock.js';
+import { RunningClock } from '../../../src/base/running-clock.js';
 import { RoutedRequest } from '../../../src/replication/log/routing/routed-request.js';
 import { SilentSenders } from '../../../src/replication/log/routing/silent-senders.js';
 import { effort } from '../../support/effort.js';

@@ -19,7 +19,7 @@ import type {
   Timer,
   Watchdog,
 } from '../../../src/env/env.js';
-import { RunningClock } from '../../../src/env/running-clock.js';
+import { RunningClock } from '../../../src/base/running-clock.js';
 
 interface ManualTimer extends Timer {
   readonly dueMs: number;
