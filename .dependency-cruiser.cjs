@@ -107,7 +107,7 @@ const PUBLIC_FILES = {
     command-call stream-types types) discovery/(node-identity node-selector node-urls reachability seeds tunnels url-credentials)
     inspection/* json/(invalid-value-error options standard-schema) locks/(lock-queue options schedule) near-cache/(changed-keys
     near-caches options) queues/(producer types) tables/types transactions/(run step types) transport/(attempts
-    call-dispatcher http-errors http-exchange local-socket login network-transport resp-client resp-errors resp-reader
+    call-dispatcher caller-clock http-errors http-exchange local-socket login network-transport resp-client resp-errors resp-reader
     resp-transport single-request tls)`,
 };
 

@@ -5,8 +5,8 @@
  * The clock outlives the process, like that of a real machine.
  */
 
-import type { Clock, Timer } from '../../src/env/env.js';
 import { RunningClock } from '../../src/base/running-clock.js';
+import type { Clock, Timer } from '../../src/env/env.js';
 import type { SeededRandom } from './random.js';
 import type { Scheduler, SimulatedProcess } from './scheduler.js';
 

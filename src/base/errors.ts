@@ -8,6 +8,8 @@
  * Invariant: codes are append-only; `docs/reference/errors.md` is generated from this table and a test keeps them equal.
  */
 
+import { nameLocalSocket } from './network/socket-address.js';
+
 interface ErrorDefinition {
   readonly resp: string;
   readonly http: number;
@@ -552,7 +554,7 @@ export class QuoinError extends Error {
       issues?: readonly SchemaIssue[] | undefined;
     },
   ) {
-    super(message, options);
+    super(nameLocalSocket(message), options);
     this.code = code;
     if (options?.hasTakenEffect === true) Object.defineProperty(this, 'definite', { value: false });
     this.remedy = options?.remedy ?? ERRORS[code].remedy;

@@ -13,6 +13,7 @@ import { type Command, InvalidArgumentError, Option } from 'commander';
 import { asList, asObject } from '../base/encoding/json-values.js';
 import { asError, QuoinError } from '../base/errors.js';
 import { formatAddress, splitAddress } from '../base/network/address.js';
+import { SOCKET_ADDRESS } from '../base/network/socket-address.js';
 import { readNodeUrls, type TypedNode } from '../client/discovery/node-urls.js';
 import {
   findHttpServer,
@@ -23,7 +24,7 @@ import {
 } from '../client/discovery/seeds.js';
 import { detectTunnelQuickly } from '../client/discovery/tunnels.js';
 import { builtinModule } from '../client/platform.js';
-import { type LocateSocket, SOCKET_ADDRESS } from '../client/transport/local-socket.js';
+import type { LocateSocket } from '../client/transport/local-socket.js';
 import type { TlsOptions } from '../client/transport/tls.js';
 import { formatDuration, parseDurationMs } from '../config/units.js';
 import type { ClusterClient } from './clients/cluster-client.js';

@@ -12,6 +12,7 @@
 
 import { QuoinError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
+import { SOCKET_ADDRESS } from '../base/network/socket-address.js';
 import { checkBucketName } from './bucket/arguments.js';
 import type { Bucket } from './bucket/bucket.js';
 import { BucketHandle } from './bucket/bucket-handle.js';
@@ -27,7 +28,7 @@ import type { HandleOptions } from './near-cache/options.js';
 import { builtinModule } from './platform.js';
 import type { Store } from './store.js';
 import { CallDispatcher, MAX_INFLIGHT } from './transport/call-dispatcher.js';
-import { type LocateSocket, SOCKET_ADDRESS } from './transport/local-socket.js';
+import type { LocateSocket } from './transport/local-socket.js';
 import { ANONYMOUS_LOGIN, type Login } from './transport/login.js';
 import { NetworkTransport } from './transport/network-transport.js';
 import type { TlsOptions } from './transport/tls.js';
@@ -177,7 +178,7 @@ function createClient(options: ConnectOptions, locateSocket?: LocateSocket): Cli
     exactlyOnce: options.session !== false,
   });
   const connector = new ClusterChannelConnector(caller.nodes, login, caller.attemptTimeoutMs);
-  const channels = new ClientChannels(connector, timeoutMs);
+  const channels = new ClientChannels(connector, timeoutMs, locateSocket !== undefined);
   const nearCaches = new NearCaches();
   const computations = new Computations();
   const openBucket = (name: string) => new BucketHandle(new NetworkTransport(name, caller), computations);

@@ -9,6 +9,7 @@ import { LOCAL_ADMINISTRATOR, readLocalAccess } from '../api/auth/local-login.js
 import { QuoinError } from '../base/errors.js';
 import { splitAddress } from '../base/network/address.js';
 import type { ChannelConnector } from '../client/channels/connector.js';
+import { CALLER_CLOCK } from '../client/transport/caller-clock.js';
 import { authenticateConnection } from '../client/transport/login.js';
 import { type MessageListener, RespClient } from '../client/transport/resp-client.js';
 import type { NodeConfiguration } from '../config/types.js';
@@ -40,6 +41,7 @@ export class EmbeddedChannelConnector implements ChannelConnector {
       ...splitAddress(address),
       tls: isEncrypted ? this.#tls() : undefined,
       timeoutMs: TIMEOUT_MS,
+      clock: CALLER_CLOCK,
       holdsProcess: false,
       listener,
     };

@@ -1,7 +1,7 @@
 /** Fake nodes and a manual clock for proxy tests. Neither does anything until the test drives it. */
 
-import type { Clock, Timer } from '../../src/env/env.js';
 import { RunningClock } from '../../src/base/running-clock.js';
+import type { Clock, Timer } from '../../src/env/env.js';
 import type { CoordinatorList, ProxyNetwork } from '../../src/proxy/heartbeats.js';
 import type { HeartbeatOutcome } from '../../src/proxy/rotation.js';
 

@@ -10,6 +10,8 @@ import { asError, QuoinError } from '../../base/errors.js';
 import { type Bytes, type CallOptions, toBuffer } from '../bucket/bucket.js';
 import { KnownOptions } from '../known-options.js';
 import { abortableDelay, unlessAborted } from '../signals.js';
+import { defer, SYSTEM_CLOCK } from '../timers.js';
+import { CALLER_CLOCK } from '../transport/caller-clock.js';
 import type { MessageListener, RespClient } from '../transport/resp-client.js';
 import { parseErrorReply } from '../transport/resp-errors.js';
 import { RespError, type RespValue } from '../transport/resp-reader.js';
@@ -40,6 +42,7 @@ function checkedChannel(channel: unknown): string {
 export class ClientChannels implements Messaging, MessageListener {
   readonly #connector: ChannelConnector;
   readonly #timeoutMs: number;
+  readonly #isAttached: boolean;
   readonly #subscriptions = new Map<string, Set<ChannelSubscription>>();
   readonly #ending = new AbortController();
   /** The connection, or the attempts to make one. */
@@ -52,9 +55,12 @@ export class ClientChannels implements Messaging, MessageListener {
   #waiting = 0;
   /** The ping timer. It detects a hung node and keeps the process alive. */
   #pinging: NodeJS.Timeout | undefined;
+  /** The result of `#reachOwner` that the calls of this loop iteration share. */
+  #reaching: Promise<RespClient> | undefined;
 
-  /** `timeoutMs`: how long a call may wait for a connection. */
-  constructor(connector: ChannelConnector, timeoutMs: number) {
+  /** `timeoutMs`: how long a call may wait for a connection. `isAttached`: the node is the owner of a shared directory. */
+  constructor(connector: ChannelConnector, timeoutMs: number, isAttached = false) {
+    this.#isAttached = isAttached;
     this.#connector = connector;
     this.#timeoutMs = timeoutMs;
   }
@@ -66,12 +72,29 @@ export class ClientChannels implements Messaging, MessageListener {
     // Copied, since it may wait for a connection.
     const payload = Buffer.from(toBuffer(message));
     const name = checkedChannel(channel);
-    const client = await unlessAborted(this.#connected(), signal);
+    const client = await unlessAborted(this.#isAttached ? this.#reachOwner() : this.#connected(), signal);
     try {
       return Number(await unlessAborted(client.command('PUBLISH', name, payload), signal));
     } catch (error) {
-      throw error instanceof RespError ? parseErrorReply(error) : error;
+      if (error instanceof RespError) throw parseErrorReply(error);
+      if (!this.#isAttached || client.usable) throw error;
+      // The owner may have delivered the message before it ended, so it is not sent again. Subscribers learn of the gap.
+      await unlessAborted(this.#reachOwner(), signal).catch(() => Promise.reject(asError(error)));
+      return 0;
     }
+  }
+
+  /** Resolves to a connection that has answered since this call, so that no message is sent to an owner that had already ended. */
+  #reachOwner(): Promise<RespClient> {
+    if (this.#reaching !== undefined) return this.#reaching;
+    defer(() => (this.#reaching = undefined));
+    this.#reaching = this.#connected().then(async (client) => {
+      await client.command('PING').catch(() => undefined);
+      if (client.usable) return client;
+      await client.ended;
+      return await this.#connected();
+    });
+    return this.#reaching;
   }
 
   subscribe(channel: string, options: SubscribeOptions = {}): Subscription {
@@ -149,16 +172,16 @@ export class ClientChannels implements Messaging, MessageListener {
   /** Rejects when there is no connection in time. */
   async #connected(): Promise<RespClient> {
     const late = new AbortController();
-    const timer = setTimeout(() => {
+    const cancelTimer = (this.#isAttached ? CALLER_CLOCK : SYSTEM_CLOCK).startTimer(this.#timeoutMs, () => {
       const timeout = new QuoinError('TIMEOUT', `no connection within ${this.#timeoutMs} ms`);
       late.abort(this.#problem ?? timeout);
-    }, this.#timeoutMs);
+    });
     this.#waiting++;
     try {
       return await unlessAborted(this.#connect(), late.signal);
     } finally {
       this.#waiting--;
-      clearTimeout(timer);
+      cancelTimer();
     }
   }
 

@@ -21,6 +21,7 @@ import { LockPresence } from '../locks/presence.js';
 import { builtinModule } from '../platform.js';
 import { onAbort, unlessAborted } from '../signals.js';
 import { Attempts } from './attempts.js';
+import { chooseTimeoutClock, type TimeoutClock } from './caller-clock.js';
 import { NoResponseError, unreachable } from './http-exchange.js';
 import { HttpTransport, type HttpTransportOptions } from './http-transport.js';
 import { LeaderLinks } from './leader-links.js';
@@ -100,7 +101,7 @@ class CallInFlight<Result> implements PendingRespRequest {
     return this.#call.sizeBytes;
   }
 
-  /** Sends the call once an in-flight slot is free. */
+  /** Sends the call once an in-flight slot is free. The time is that of the dispatcher's `clock`. */
   start(nowMs: number): void {
     this.#hasStarted = true;
     if (this.#signal?.aborted === true) {
@@ -114,14 +115,14 @@ class CallInFlight<Result> implements PendingRespRequest {
     }
     const { isWrite, bucket } = this.#call;
     if (isWrite && bucket !== undefined) this.#attempts.requestId = this.#caller.newRequestId();
-    this.#send(nowMs);
+    this.#send();
   }
 
   /** Sends the call to the leader of its key, or tries the nodes one by one if there is no connection for that. */
-  #send(nowMs: number): void {
+  #send(): void {
     const call = this.#call;
     if (call instanceof KeyCall && call.isPipelined && this.#pipelinedAttempts++ < MAX_PIPELINED_ATTEMPTS) {
-      const connection = this.#caller.links?.choose(call, nowMs);
+      const connection = this.#caller.links?.choose(call, performance.now());
       if (connection !== undefined && (connection.takesCommits || !(call instanceof CommitCall))) {
         call.write(connection.begin(this), this.#attempts.requestId);
         return;
@@ -138,7 +139,7 @@ class CallInFlight<Result> implements PendingRespRequest {
       const mayFitHttp = this.#call instanceof CommitCall && failure.code === 'VALUE_TOO_LARGE';
       const final = mayFitHttp ? undefined : this.#attempts.recordRejection(failure);
       if (final !== undefined) this.#fail(final);
-      else if (failure.code === 'OVERTAKEN') this.#send(performance.now());
+      else if (failure.code === 'OVERTAKEN') this.#send();
       else this.#tryNodes();
       return;
     }
@@ -165,7 +166,7 @@ class CallInFlight<Result> implements PendingRespRequest {
       links?.scheduleRefresh();
       // Whether a write without a version may be retried depends on the bucket, which is looked up over HTTP.
       if (isWrite && this.#attempts.requestId?.hasVersion !== true) this.#tryNodes();
-      else this.#send(performance.now());
+      else this.#send();
     }
   }
 
@@ -214,6 +215,9 @@ export class CallDispatcher implements Transports {
   /** Undefined if the runtime has no TCP connections, or `connectsToLeaders` is false. */
   readonly presence: LockPresence | undefined;
   isClosed = false;
+  /** The clock of all deadlines. */
+  readonly #clock: TimeoutClock;
+  readonly #maxQueued: number;
   readonly #options: CallDispatcherOptions;
   readonly attemptTimeoutMs: number;
   readonly #maxInflight: number;
@@ -237,6 +241,12 @@ export class CallDispatcher implements Transports {
     this.#options = options;
     this.attemptTimeoutMs = options.attemptTimeoutMs ?? Math.min(DEFAULT_ATTEMPT_TIMEOUT_MS, timeoutMs);
     this.#maxInflight = maxInflight ?? MAX_INFLIGHT;
+    this.#clock = chooseTimeoutClock(login.locateSocket);
+    // An attached process may have as many open calls as the owner of the directory.
+    this.#maxQueued =
+      login.locateSocket === undefined
+        ? LIMITS.maxClientQueue
+        : LIMITS.maxInflightRequestsPerGroup - this.#maxInflight;
     const idleTimeoutMs = this.attemptTimeoutMs;
     this.http = new HttpTransport({
       nodes,
@@ -276,10 +286,9 @@ export class CallDispatcher implements Transports {
       else if (this.isClosed) reject(new QuoinError('CLOSED', 'the client is closed'));
       else if (this.#heldBytes + sizeBytes > LIMITS.maxClientBytes)
         reject(new QuoinError('OVERLOADED', 'the calls in flight hold too many bytes'));
-      else if (waiting >= LIMITS.maxClientQueue)
-        reject(new QuoinError('OVERLOADED', 'too many calls are queued'));
+      else if (waiting >= this.#maxQueued) reject(new QuoinError('OVERLOADED', 'too many calls are queued'));
       else {
-        const nowMs = performance.now();
+        const nowMs = this.#clock.monotonicMs();
         const deadlineMs = nowMs + this.#options.timeoutMs;
         const inFlight = new CallInFlight(this, call, deadlineMs, resolve, reject, signal);
         this.#heldBytes += sizeBytes;
@@ -314,7 +323,7 @@ export class CallDispatcher implements Transports {
     if (this.isClosed) throw new QuoinError('CLOSED', 'the client is closed');
     const { timeoutMs } = this.#options;
     const call = callFor(Math.min(MAX_LONG_POLL_MS, Math.floor(timeoutMs / 2)));
-    const pending = this.tryNodes(call, new Attempts(call), performance.now() + timeoutMs, signal);
+    const pending = this.tryNodes(call, new Attempts(call), this.#clock.monotonicMs() + timeoutMs, signal);
     return await unlessAborted(pending, signal);
   }
 
@@ -352,8 +361,8 @@ export class CallDispatcher implements Transports {
     const ending = new AbortController();
     const abort = (): void => ending.abort(new QuoinError('CLOSED', 'the application has ended the call'));
     const forgetSignal = signal && onAbort(signal, abort);
-    const leftMs = Math.max(0, deadlineMs - performance.now());
-    const deadline = setTimeout(() => ending.abort(this.timeout()), leftMs);
+    const leftMs = Math.max(0, deadlineMs - this.#clock.monotonicMs());
+    const cancelDeadline = this.#clock.startTimer(leftMs, () => ending.abort(this.timeout()));
     this.#abortControllers.add(ending);
     try {
       return await new RetryLoop(call, attempts, {
@@ -368,7 +377,7 @@ export class CallDispatcher implements Transports {
       }).run();
     } finally {
       if (call.isHedged && attempts.last !== undefined) abort();
-      clearTimeout(deadline);
+      cancelDeadline();
       forgetSignal?.();
       this.#abortControllers.delete(ending);
     }
@@ -387,7 +396,7 @@ export class CallDispatcher implements Transports {
     // A call that has already timed out settles inside the loop below and re-enters this method.
     if (this.#first === this.#queue.length || this.#isStarting) return;
     this.#isStarting = true;
-    const nowMs = performance.now();
+    const nowMs = this.#clock.monotonicMs();
     while (this.#first < this.#queue.length && this.#inFlight < this.#maxInflight) {
       const next = this.#queue[this.#first++]!;
       this.#inFlight++;

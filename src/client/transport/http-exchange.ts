@@ -11,6 +11,7 @@ import type { NodeAddress } from '../discovery/node-selector.js';
 import { builtinModule } from '../platform.js';
 import { linkSignals, unlessAborted } from '../signals.js';
 import { startRealTimer } from '../timers.js';
+import { CALLER_CLOCK } from './caller-clock.js';
 import type { LocateSocket } from './local-socket.js';
 import { connectionProblem, type TlsOptions, tlsRemedy } from './tls.js';
 
@@ -170,9 +171,16 @@ function sendWithNodeHttp(
       if (!socket.connecting) mayHaveArrived = true;
       else socket.once(connected, () => (mayHaveArrived = true));
     });
-    outgoing.on('timeout', () => {
+    const expire = (): void => {
       if (mayHaveArrived && call.onSilence !== undefined) call.onSilence();
       else outgoing.destroy(new Error(`silent for ${idleTimeoutMs} ms`));
+    };
+    const dueMs = route.socketPath === undefined ? undefined : CALLER_CLOCK.monotonicMs() + idleTimeoutMs;
+    outgoing.on('timeout', () => {
+      // The socket's timer has also counted the time in which the caller did not run.
+      const leftMs = dueMs === undefined ? 0 : dueMs - CALLER_CLOCK.monotonicMs();
+      if (leftMs > 0) outgoing.once('close', CALLER_CLOCK.startTimer(leftMs, expire));
+      else expire();
     });
     outgoing.on('error', fail);
     outgoing.on('response', (response) => {

@@ -2,6 +2,3 @@
 
 /** Resolves to the path of the socket once a node listens there. Rejects with UNREACHABLE. */
 export type LocateSocket = () => Promise<string>;
-
-/** Stands for the socket wherever an address is needed. No name in `.invalid` resolves (RFC 6761). */
-export const SOCKET_ADDRESS = 'data-directory.invalid:1';

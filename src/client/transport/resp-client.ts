@@ -11,6 +11,7 @@ import { formatAddress } from '../../base/network/address.js';
 import { builtinModule } from '../platform.js';
 import { onAbort } from '../signals.js';
 import { defer } from '../timers.js';
+import { chooseTimeoutClock, type TimeoutClock } from './caller-clock.js';
 import type { LocateSocket } from './local-socket.js';
 import { RespError, RespPush, RespReader, type RespValue } from './resp-reader.js';
 import { RequestWriter } from './resp-writer.js';
@@ -25,6 +26,8 @@ export interface RespClientOptions {
   readonly locateSocket?: LocateSocket | undefined;
   /** The timeout for connecting, and for each reply. */
   readonly timeoutMs: number;
+  /** The clock of the timeout for replies. Default: `chooseTimeoutClock`. */
+  readonly clock?: TimeoutClock;
   /** Whether the connection keeps the process alive while it is idle. Default: true. */
   readonly holdsProcess?: boolean;
   /** If true, a late reply does not close the connection. Default: false. */
@@ -42,7 +45,7 @@ export interface MessageListener {
 
 /** A request that was sent and waits for its reply. */
 export interface PendingRespRequest {
-  /** Set when it is sent, by the clock of `performance.now`. */
+  /** Set when it is sent, by the connection's clock. */
   sentAtMs: number;
   onReply(value: RespValue): void;
   /** The connection has ended; the request may have been carried out. */
@@ -91,6 +94,7 @@ export class RespClient {
   #end: () => void = () => undefined;
   readonly #socket: Socket;
   readonly #timeoutMs: number;
+  readonly #clock: TimeoutClock;
   readonly #address: string;
   readonly #holdsProcess: boolean;
   readonly #listener: MessageListener | undefined;
@@ -111,6 +115,7 @@ export class RespClient {
     });
     this.#socket = socket;
     this.#timeoutMs = options.timeoutMs;
+    this.#clock = options.clock ?? chooseTimeoutClock(options.locateSocket);
     this.#address = `${options.host}:${options.port}`;
     this.#holdsProcess = options.holdsProcess !== false;
     this.#listener = options.listener;
@@ -219,7 +224,7 @@ export class RespClient {
    * of one loop iteration are sent in one write.
    */
   begin(request: PendingRespRequest): RequestWriter {
-    request.sentAtMs = performance.now();
+    request.sentAtMs = this.#clock.monotonicMs();
     if (this.#waiting.length === 0 && !this.#holdsProcess) this.#socket.ref();
     this.#waiting.push(request);
     if (this.#writer.sizeBytes === 0) defer(this.#flush);
@@ -293,9 +298,9 @@ export class RespClient {
   }
 
   #checkTimeouts(): void {
-    const nowMs = performance.now();
     const oldest = this.#waiting[this.#first];
     if (oldest === undefined) return;
+    const nowMs = this.#clock.monotonicMs();
     if (nowMs - oldest.sentAtMs >= this.#timeoutMs)
       this.#fail(this.#lost(`no answer within ${this.#timeoutMs} ms`));
     else for (let at = this.#first; this.#waiting[at]?.isOver(nowMs) === true; at++);

@@ -11,6 +11,7 @@ import { asError, QuoinError } from '../../base/errors.js';
 import { hasErrorCode } from '../../client/bucket/key-errors.js';
 import { warn } from '../../client/known-options.js';
 import { abortableDelay, onAbort, unlessAborted } from '../../client/signals.js';
+import { CALLER_CLOCK } from '../../client/transport/caller-clock.js';
 import type { LocateSocket } from '../../client/transport/local-socket.js';
 import type { DirectoryLock } from '../../env/env.js';
 import { inspectLock, type LockState, lockDirectory } from '../../env/real/directory-lock.js';
@@ -148,7 +149,7 @@ export class Attachment {
   async #findOwner(yieldMs: number): Promise<void> {
     const { directory, timeoutMs, isTool } = this.#options;
     const { signal } = this.#closing;
-    const startedAtMs = performance.now();
+    const startedAtMs = CALLER_CLOCK.monotonicMs();
     let lock = inspectLock(directory);
     let changedAtMs = startedAtMs;
     let triedAtMs = Number.NEGATIVE_INFINITY;
@@ -158,7 +159,7 @@ export class Attachment {
       if (failure === undefined || signal.aborted) return;
       const before = lock;
       lock = inspectLock(directory);
-      const nowMs = performance.now();
+      const nowMs = CALLER_CLOCK.monotonicMs();
       // Many short-lived processes may own the directory in turn, and each gets the whole timeout.
       if (lock.text !== before.text) changedAtMs = nowMs;
       // The socket of a root process denies access for a moment, until it has inherited its owner.

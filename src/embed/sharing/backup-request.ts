@@ -4,6 +4,7 @@ import { get, type IncomingMessage } from 'node:http';
 import { get as getSecure } from 'node:https';
 import { asError, QuoinError } from '../../base/errors.js';
 import { SHARED_PORT_HEADER } from '../../base/network/shared-port.js';
+import { chooseTimeoutClock } from '../../client/transport/caller-clock.js';
 import { parseProblemResponse } from '../../client/transport/http-errors.js';
 import { type Login, loginHeaders } from '../../client/transport/login.js';
 import { httpScheme } from '../../client/transport/tls.js';
@@ -40,18 +41,25 @@ export async function* requestBackup({
   const headers = { [SHARED_PORT_HEADER]: '1', ...loginHeaders(login) };
   const socketPath = await login.locateSocket?.();
   const request = tls === undefined ? get(url, { headers, socketPath }) : getSecure(url, { headers, ...tls });
-  request.setTimeout(IDLE_TIMEOUT_MS, () =>
-    request.destroy(new Error(`no answer within ${IDLE_TIMEOUT_MS} ms`)),
-  );
+  const startIdleTimer = (): (() => void) =>
+    chooseTimeoutClock(login.locateSocket).startTimer(IDLE_TIMEOUT_MS, () =>
+      request.destroy(new Error(`no answer within ${IDLE_TIMEOUT_MS} ms`)),
+    );
+  let cancelIdleTimer = startIdleTimer();
   try {
     const [response] = (await once(request, 'response')) as [IncomingMessage];
     const { statusCode: status = 0, headers } = response;
     if (status !== 200) throw parseProblemResponse({ status, headers, body: await readBody(response) }, url);
-    for await (const chunk of response) yield chunk as Buffer;
+    for await (const chunk of response) {
+      cancelIdleTimer();
+      yield chunk as Buffer;
+      cancelIdleTimer = startIdleTimer();
+    }
   } catch (error) {
     if (error instanceof QuoinError) throw error;
     throw new QuoinError('UNREACHABLE', `${url}: ${asError(error).message}`, { cause: error });
   } finally {
+    cancelIdleTimer();
     request.destroy();
   }
 }

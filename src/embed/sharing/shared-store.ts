@@ -3,10 +3,10 @@
  * a client of the socket, and stays one when it takes over: its sessions are in the log, so its open writes apply once.
  */
 import { QuoinError } from '../../base/errors.js';
+import { SOCKET_ADDRESS } from '../../base/network/socket-address.js';
 import { connectThroughSocket, resolveTimeout } from '../../client/client.js';
 import { warn } from '../../client/known-options.js';
 import { toStore } from '../../client/open-url.js';
-import { SOCKET_ADDRESS } from '../../client/transport/local-socket.js';
 import { ANONYMOUS_LOGIN } from '../../client/transport/login.js';
 import type { NodeConfiguration } from '../../config/types.js';
 import { writeBackupFile } from '../backup-file.js';

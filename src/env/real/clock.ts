@@ -7,8 +7,8 @@
  */
 
 import { performance as realPerformance } from 'node:perf_hooks';
-import type { Clock, Timer } from '../env.js';
 import { RunningClock } from '../../base/running-clock.js';
+import type { Clock, Timer } from '../env.js';
 import { holdLoop } from './exit-guard.js';
 
 const LONGEST_TIMEOUT_MS = 2 ** 31 - 1;

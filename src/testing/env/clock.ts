@@ -4,9 +4,9 @@
  * Invariant: no callback runs after `kill`, so the node stops wherever it is, as a killed process does.
  */
 
+import { RunningClock } from '../../base/running-clock.js';
 import type { Clock, Timer } from '../../env/env.js';
 import { RealClock } from '../../env/real/clock.js';
-import { RunningClock } from '../../base/running-clock.js';
 import type { MovableClock } from '../movable-clock.js';
 
 export class ProcessClock implements Clock {

@@ -7,6 +7,7 @@ import { type DiskView, SimulatedDisk } from '../../../sim/env/disk.js';
 import { SeededRandom } from '../../../sim/env/random.js';
 import { Scheduler, SimulatedProcess } from '../../../sim/env/scheduler.js';
 import { Trace } from '../../../sim/trace.js';
+import { RunningClock } from '../../../src/base/running-clock.js';
 import type {
   Clock,
   Disk,
@@ -19,7 +20,6 @@ import type {
   Timer,
   Watchdog,
 } from '../../../src/env/env.js';
-import { RunningClock } from '../../../src/base/running-clock.js';
 
 interface ManualTimer extends Timer {
   readonly dueMs: number;

@@ -1,7 +1,7 @@
 /** A router over routes to linearizable buckets, without the rest of a node. */
 import { SeededRandom } from '../../../sim/env/random.js';
-import type { Clock } from '../../../src/env/env.js';
 import { RunningClock } from '../../../src/base/running-clock.js';
+import type { Clock } from '../../../src/env/env.js';
 import { Router } from '../../../src/node/routing/router.js';
 import type { Route } from '../../../src/replication/request.js';
 
