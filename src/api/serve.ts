@@ -18,6 +18,7 @@ import { rebuildStores } from '../engine/repair/rebuild-stores.js';
 import type { Network } from '../env/env.js';
 import type { ClientServices } from '../env/real/grpc-network.js';
 import { type OffPool, realEnv } from '../env/real/index.js';
+import type { HeldLock } from '../env/real/locking/held-lock.js';
 import { computeOwnBudget, createMemoryProbe } from '../env/real/memory.js';
 import { countFreeClientDescriptors, descriptorBounds } from '../env/real/open-files.js';
 import { collectWhenQuiet } from '../env/real/quiet-collection.js';
@@ -138,8 +139,8 @@ export interface ServeOptions
   readonly waitsForFreeSpace?: boolean;
   /** If false, the node listens nowhere, and serves only its own process. Default: true. */
   readonly opensPorts?: boolean;
-  /** If true, a node without ports listens on the socket of its directory, whose lock the caller holds. */
-  readonly isShared?: boolean;
+  /** The lock of a shared directory, which the caller holds. A node without ports then listens on the directory's socket. */
+  readonly sharedLock?: HeldLock | undefined;
   /** An embedded node does not share the thread pool with its application. */
   readonly offPool?: OffPool | undefined;
 }
@@ -151,7 +152,7 @@ export async function serveNode(
     acceptsCopy = false,
     waitsForFreeSpace = false,
     opensPorts = true,
-    isShared = false,
+    sharedLock,
     skippedCommands,
     createdBuckets,
     offPool,
@@ -205,6 +206,7 @@ export async function serveNode(
     },
   };
   const env = realEnv(offer, security, offPool);
+  const isShared = sharedLock !== undefined;
   let waiting: WaitingClients | undefined;
   const users = await configuredUsers(configuration);
   const create = waitsForFreeSpace ? createNodeOrWait : createNodeUnlessFull;
@@ -221,7 +223,7 @@ export async function serveNode(
     acceptsCopy,
     skippedCommands,
     createdBuckets,
-    heldLock: isShared ? { release: () => {} } : undefined,
+    heldLock: sharedLock && env.disk.borrowLock(sharedLock),
     beforeWriting: async () => {
       if (opensPorts) await checkListenAddresses(configuration);
       if (configuration.slack !== undefined) await checkSlackServer(configuration.slack);
@@ -235,7 +237,7 @@ export async function serveNode(
     security?.close();
     throw error;
   });
-  const localLogin = new LocalLogin(configuration.node.dataDir);
+  const localLogin = new LocalLogin(configuration.node.dataDir, env.disk);
   const access = new AccessControl(() => node.status.users(), audit, localLogin);
   created.node = node;
   if (security !== undefined) security.nodes = () => node.status.map()?.nodes;
@@ -278,7 +280,8 @@ export async function serveNode(
   try {
     const { listen } = configuration;
     const { dataDir } = configuration.node;
-    removeLocalSocket(dataDir);
+    const isLost = (): boolean => env.disk.findLoss(dataDir) !== undefined;
+    if (!isLost()) removeLocalSocket(dataDir);
     if (serverModule === undefined) {
       const options = { node, limits, access, logger, onShutdown: () => end(undefined) };
       const shared = isShared
@@ -288,7 +291,7 @@ export async function serveNode(
       servers.push(local);
       if (isShared) {
         access.trustAllClients();
-        servers.unshift(await listenOnLocalSocket(dataDir, local.accept));
+        servers.unshift(await listenOnLocalSocket(dataDir, local.accept, isLost));
       }
       localLogin.open(listen.resp, false, logger);
       const acceptResp = local.accept;

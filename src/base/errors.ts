@@ -424,6 +424,14 @@ export const ERRORS = {
     remedy:
       'Another process uses this data directory; stop it or choose another directory. Programs can share a store if each calls open(directory, { shared: true }).',
   },
+  DIRECTORY_LOST: {
+    resp: 'ERR',
+    http: 500,
+    definite: false,
+    retriable: false,
+    remedy:
+      'Open the store or start the node again, to use what is at that path now. Stop it before you remove, move or replace its directory.',
+  },
   DIRECTORY_DAMAGED: {
     resp: 'ERR',
     http: 500,

@@ -17,6 +17,7 @@ import type { NodeConfiguration } from '../config/types.js';
 interface LocalNode {
   readonly running: boolean;
   readonly dataDir: string;
+  readonly loss?: QuoinError | undefined;
   connectToThread(): Socket | undefined;
 }
 
@@ -35,7 +36,7 @@ export class EmbeddedChannelConnector implements ChannelConnector {
 
   async connect(listener: MessageListener): Promise<RespClient> {
     const node = this.#nodes.find(({ running }) => running);
-    if (node === undefined) throw new QuoinError('CLOSED', 'no node runs');
+    if (node === undefined) throw this.#nodes[0]?.loss ?? new QuoinError('CLOSED', 'no node runs');
     const { address, isEncrypted, password } = readLocalAccess(node.dataDir);
     const options = {
       ...splitAddress(address),

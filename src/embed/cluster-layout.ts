@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import type { NodeAddresses } from '../api/serve.js';
 import { QuoinError } from '../base/errors.js';
 import type { DirectoryLock } from '../env/env.js';
+import { lockDirectoryInBackground } from '../env/real/directory-lock.js';
 import { RealDisk } from '../env/real/disk.js';
 import { diskError } from '../env/real/disk-errors.js';
 import { replaceWithDraft } from '../env/real/permissions.js';
@@ -65,10 +66,9 @@ export function readLayout(directory: string): ClusterLayout | undefined {
 }
 
 /** Creates and locks the directory. Otherwise a second start could replace the layout of a cluster that is still forming. */
-export function lockLayout(directory: string): DirectoryLock {
-  const disk = new RealDisk();
-  disk.makeDirectory(directory);
-  return disk.lock(directory);
+export async function lockLayout(directory: string): Promise<DirectoryLock> {
+  new RealDisk().makeDirectory(directory);
+  return await lockDirectoryInBackground(directory, 'tool');
 }
 
 /** Writes the layout so that the file is complete or missing, never partial. */

@@ -110,7 +110,7 @@ export class EmbeddedCluster implements Store {
   bucket(name = 'default', options?: HandleOptions): Bucket {
     const caller: CallSender = (...call) => {
       const node = this.nodes.find(({ running }) => running);
-      if (node === undefined) return Promise.reject(new QuoinError('CLOSED', 'no node of the cluster runs'));
+      if (node === undefined) return Promise.reject(this.#explainNoNode());
       return node.call(...call);
     };
     const bucket = new BucketHandle(
@@ -122,9 +122,13 @@ export class EmbeddedCluster implements Store {
 
   async createBucket(policy: BucketOptions, options?: CallOptions): Promise<Bucket> {
     const node = this.nodes.find(({ running }) => running);
-    if (node === undefined) throw new QuoinError('CLOSED', 'no node of the cluster runs');
+    if (node === undefined) throw this.#explainNoNode();
     await node.createBucket(policy, options);
     return this.bucket(policy.name);
+  }
+
+  #explainNoNode(): QuoinError {
+    return this.nodes[0]?.loss ?? new QuoinError('CLOSED', 'no node of the cluster runs');
   }
 
   publish(channel: string, message: Bytes, options?: CallOptions): Promise<number> {
@@ -268,7 +272,7 @@ async function startOnce(options: StartClusterOptions, layout: ClusterLayout): P
   const [first] = await configurations(dir ?? tmpdir());
   const temporary = dir === undefined ? new TemporaryDirectory('quoin-') : undefined;
   const directory = dir ?? temporary?.path ?? '';
-  const lock = dir === undefined ? undefined : lockLayout(dir);
+  const lock = dir === undefined ? undefined : await lockLayout(dir);
   const nodes: EmbeddedNode[] = [];
   const cluster = new EmbeddedCluster(nodes, temporary, first?.security);
   try {

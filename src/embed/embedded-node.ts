@@ -73,7 +73,8 @@ export interface EmbeddedNodeOptions {
   readonly logger?: Logger | undefined;
   readonly wantedBuckets?: WorkerStart['wantedBuckets'];
   readonly opensPorts?: boolean;
-  readonly isShared?: boolean;
+  /** @internal */
+  readonly sharedLock?: WorkerStart['sharedLock'];
   /** The data directory of an ephemeral node, which is removed when the node ends. */
   readonly temporary?: TemporaryDirectory;
   readonly startThread?: (start: WorkerStart) => NodeThread;
@@ -146,7 +147,7 @@ export class EmbeddedNode implements Store {
       logLevel,
       wantedBuckets,
       opensPorts,
-      isShared: options.isShared,
+      sharedLock: options.sharedLock,
     });
     this.#thread = thread;
     thread.on('message', (message) => this.#receive(message));
@@ -180,6 +181,11 @@ export class EmbeddedNode implements Store {
   /** False once the node has ended or is stopping. */
   get running(): boolean {
     return this.#failure === undefined && !this.#stopping;
+  }
+
+  /** DIRECTORY_LOST, if the node has ended for that reason. @internal */
+  get loss(): QuoinError | undefined {
+    return this.#failure?.code === 'DIRECTORY_LOST' ? this.#failure : undefined;
   }
 
   /** A human-readable reason why `ready()` or `leave()` has not resolved, or undefined if nothing blocks them. */
@@ -455,7 +461,7 @@ export class EmbeddedNode implements Store {
   #closed(): QuoinError {
     const cause = this.#failure;
     if (cause === undefined) return new QuoinError('CLOSED', 'the node is stopping');
-    return new QuoinError('CLOSED', `the node has ended: ${cause.message}`, { cause });
+    return this.loss ?? new QuoinError('CLOSED', `the node has ended: ${cause.message}`, { cause });
   }
 
   #notify(): void {

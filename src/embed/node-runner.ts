@@ -58,7 +58,7 @@ export class NodeRunner {
   readonly #configuration: NodeConfiguration;
   readonly #isEphemeral: boolean;
   readonly #opensPorts: boolean;
-  readonly #isShared: boolean;
+  readonly #sharedLock: WorkerStart['sharedLock'];
   readonly #offPool: OffPool | undefined;
   #admitAttached: ServedNode['admitAttached'];
   #acceptResp: ServedNode['acceptResp'];
@@ -88,14 +88,14 @@ export class NodeRunner {
   };
 
   constructor(
-    { configuration, logLevel, wantedBuckets = [], opensPorts = true, isShared = false }: WorkerStart,
+    { configuration, logLevel, wantedBuckets = [], opensPorts = true, sharedLock }: WorkerStart,
     post: Post,
     offPool?: OffPool,
   ) {
     this.#offPool = offPool;
     this.#post = post;
     this.#opensPorts = opensPorts;
-    this.#isShared = isShared;
+    this.#sharedLock = sharedLock;
     this.#logger = workerLogger(logLevel, (level, fields, message) =>
       post({ kind: 'log', level, fields, message }),
     );
@@ -156,7 +156,7 @@ export class NodeRunner {
     const served = await serveNode(configuration, this.#logger, {
       createdBuckets,
       opensPorts: this.#opensPorts,
-      isShared: this.#isShared,
+      sharedLock: this.#sharedLock,
       offPool: this.#offPool,
     });
     this.#admitAttached = served.admitAttached;
@@ -180,6 +180,9 @@ export class NodeRunner {
     // Send the responses to requests that the stop has ended before the final message.
     host.flush();
     if (failure !== undefined) throw failure;
+    // The stop itself may find the directory lost.
+    const late = await Promise.race([served.ended, Promise.resolve(undefined)]);
+    if (late instanceof QuoinError && late.code === 'DIRECTORY_LOST') throw late;
   }
 
   async #handleRequest(id: number, request: EmbeddedNodeRequest, node: Node): Promise<void> {

@@ -14,6 +14,7 @@ import { withKeysTogether } from '../client/store.js';
 import { defaultConfiguration, type NodeConfiguration } from '../config/types.js';
 import { RealDisk } from '../env/real/disk.js';
 import { diskError } from '../env/real/disk-errors.js';
+import type { HeldLock } from '../env/real/locking/held-lock.js';
 import { readLayout } from './cluster-layout.js';
 import { parseDirectoryPath } from './directory-path.js';
 import { createDirectoryStore, type OpenedStore } from './directory-store.js';
@@ -121,11 +122,11 @@ async function openDirectory(
   const dataDir = resolveDirectory(path);
   const configuration = { ...checked, node: { ...checked.node, dataDir } };
   const settings = JSON.stringify(shared ? { ...rest, shared } : rest);
-  const start = async () =>
+  const start = async (sharedLock?: HeldLock) =>
     await startReadyNode(opensPorts ? await withPorts(configuration) : configuration, {
       logger,
       opensPorts,
-      isShared: shared,
+      sharedLock,
     });
   const sharing = shared ? await import('./sharing/shared-store.js') : undefined;
   const store =

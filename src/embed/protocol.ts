@@ -8,6 +8,7 @@ import type { NodeAddresses } from '../api/serve.js';
 import type { LogFields } from '../base/logger.js';
 import type { BucketSpecification } from '../cluster/map.js';
 import type { LogLevel, NodeConfiguration } from '../config/types.js';
+import type { HeldLock } from '../env/real/locking/held-lock.js';
 import type { Packet, WorkerFailure } from './packet.js';
 
 /** The first message to the node's thread. A thread that gets null instead ends without a node. */
@@ -19,8 +20,8 @@ export interface WorkerStart {
   readonly wantedBuckets?: readonly string[] | undefined;
   /** If false, the node listens nowhere. Default: true. */
   readonly opensPorts?: boolean;
-  /** If true, the application's thread holds the directory's lock, and the node serves other processes. */
-  readonly isShared?: boolean | undefined;
+  /** The directory's lock, if the application's thread holds it. The node then serves other processes. */
+  readonly sharedLock?: HeldLock | undefined;
 }
 
 /** A request about the cluster. The reply to `leave` comes when the removal is decided. */

@@ -6,6 +6,7 @@
  */
 import { warn } from '../client/known-options.js';
 import type { NodeConfiguration } from '../config/types.js';
+import { findLockLoss, type LockIdentity, readLockIdentity } from '../env/real/locking/held-lock.js';
 import { EmbeddedNode, type EmbeddedNodeOptions } from './embedded-node.js';
 
 const TABLE = Symbol.for('quoin.shared-nodes');
@@ -15,6 +16,8 @@ interface SharedNode {
   /** The options with which the node was started, as text. */
   readonly settings: string;
   references: number;
+  /** What the path led to when the node had started. */
+  lock?: LockIdentity | undefined;
 }
 
 export interface NodeReference {
@@ -37,6 +40,15 @@ export function hasSharedNode(directory: string): boolean {
   return getTable().has(directory);
 }
 
+/** Returns undefined if the lock cannot be read. The node then notices a loss by itself. */
+function tryReadLockIdentity(directory: string): LockIdentity | undefined {
+  try {
+    return readLockIdentity(directory);
+  } catch {
+    return undefined;
+  }
+}
+
 /** Returns the running node of a directory, which must be given by its real path, or starts one. */
 export async function referenceNode(
   directory: string,
@@ -45,7 +57,7 @@ export async function referenceNode(
 ): Promise<NodeReference> {
   const table = getTable();
   const isNew = !table.has(directory);
-  const shared = table.get(directory) ?? { starting: start(), settings, references: 0 };
+  const shared: SharedNode = table.get(directory) ?? { starting: start(), settings, references: 0 };
   if (isNew) {
     table.set(directory, shared);
     const forget = (): unknown => table.delete(directory);
@@ -53,6 +65,9 @@ export async function referenceNode(
   }
   shared.references++;
   const node = await shared.starting;
+  if (isNew) shared.lock = tryReadLockIdentity(directory);
+  // The node may not have noticed yet that its directory was reset.
+  else if (shared.lock !== undefined && findLockLoss(shared.lock) !== undefined) await node.stop();
   if (!node.running && !isNew) {
     await node.ended;
     return await referenceNode(directory, settings, start);

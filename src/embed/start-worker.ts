@@ -86,6 +86,6 @@ export function startNodeWorker(start: WorkerStart, nodeCount = 1): Worker {
   const worker = early ?? startIdleWorker(memoryBytes, isDefaultBudget);
   const configuration = { ...start.configuration, limits: { ...limits, memoryBytes } };
   worker.postMessage({ ...start, configuration } satisfies WorkerStart);
-  if (start.opensPorts !== false || start.isShared === true) parkWorkerAtExit(worker);
+  if (start.opensPorts !== false || start.sharedLock !== undefined) parkWorkerAtExit(worker);
   return worker;
 }

@@ -298,7 +298,7 @@ export class WorkerTransport implements BucketTransport {
   #wait(command: CommandName, args: readonly Buffer[], signal: AbortSignal): Promise<CallResult> {
     const result = this.#caller(this.name, command, args, undefined, signal).catch((error: unknown) => {
       // In an embedded cluster, the retry goes to another node.
-      if (error instanceof QuoinError && error.code === 'CLOSED' && !signal.aborted)
+      if (error instanceof QuoinError && ['CLOSED', 'DIRECTORY_LOST'].includes(error.code) && !signal.aborted)
         return this.#caller(this.name, command, args, undefined, signal);
       throw error;
     });

@@ -10,6 +10,7 @@
  * - data that a `DiskFile` has synced without error survives a crash; other data may survive whole, in part, or not at all;
  * - frames on one link arrive whole, in order and at most once, until the link closes.
  */
+import type { QuoinError } from '../base/errors.js';
 import type { RunningClock } from '../base/running-clock.js';
 
 /** A pending timer. */
@@ -164,15 +165,30 @@ export interface Disk {
   measureSpace(path: string, callback: (space: DiskSpace | undefined) => void): void;
   /**
    * Locks an existing directory for this process, until `release` or the end of the process. Throws DIRECTORY_IN_USE when a live
-   * process holds it; the lock of a dead process is taken over.
+   * process holds it; a stale lock is taken over, which may block for seconds.
    */
-  lock(path: string): DirectoryLock;
+  lock(path: string, use?: LockUse): DirectoryLock;
+  /** Throws DIRECTORY_LOST like a write would. It is for libraries that write their files themselves. */
+  checkLock?(): void;
+}
+
+/** `shared`: the holder serves other processes. `tool`: it is not a node. */
+export type LockUse = 'shared' | 'tool';
+
+/** Both methods return DIRECTORY_LOST once the path no longer leads to what was locked. The disk then changes no file. */
+export interface LockGuard {
+  /** Looks the path up now. */
+  findLoss(): QuoinError | undefined;
+  /** Is cheap, and may learn of a loss a quarter of a second late. After a stall it looks the path up. */
+  pollLoss(): QuoinError | undefined;
 }
 
 /** Exclusive use of a directory. */
 export interface DirectoryLock {
   /** Why the lock does not protect against processes in other containers on this machine; undefined when it does. */
   readonly weakness?: string;
+  /** It is absent if the directory cannot be lost. */
+  readonly guard?: LockGuard;
   release(): void;
 }
 

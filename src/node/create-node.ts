@@ -98,7 +98,7 @@ async function openNode(
   if (lock.weakness !== undefined)
     dependencies.logger.warn(
       { directory, reason: lock.weakness },
-      'the data directory is guarded by a process id alone: a node in another container could open it too',
+      'the data directory is guarded by its file LOCK alone: a node in another container could take it over while this one is suspended',
     );
   let log: WriteAheadLog | undefined;
   let engines: EngineHost | undefined;
@@ -269,13 +269,15 @@ async function openNode(
         users: dependencies.users ?? [],
         skippedCommands: dependencies.skippedCommands,
         releaseDirectory: release,
+        lockGuard: lock.guard,
         logProtocols,
       },
     );
     await node.open();
     engines.forgetLoaded();
     return node;
-  } catch (error) {
+  } catch (cause) {
+    const error = lock.guard?.findLoss() ?? cause;
     if (node === undefined) {
       diskSpaceMonitor.stop();
       await log?.close();

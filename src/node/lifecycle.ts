@@ -192,6 +192,11 @@ export class NodeLifecycle implements Ticked, LifecycleControl {
   // Ticks
 
   tick(lateMs: number, isResting: boolean): void {
+    const loss = this.#resources.lockGuard?.pollLoss();
+    if (loss !== undefined) {
+      this.fail(loss);
+      return;
+    }
     this.#reportWaiting();
     try {
       this.parts.tick(lateMs, isResting);
@@ -346,6 +351,8 @@ export class NodeLifecycle implements Ticked, LifecycleControl {
 
   async stop(): Promise<void> {
     if (this.phase === 'stopping') return;
+    const loss = this.#resources.lockGuard?.findLoss();
+    if (loss !== undefined) this.fail(loss);
     const clean = this.phase === 'serving';
     this.phase = 'stopping';
     this.#reason = 'stopping';
@@ -375,13 +382,18 @@ export class NodeLifecycle implements Ticked, LifecycleControl {
     await histories.close();
     spools.close();
     this.parts.setAside.close();
-    await engines.close();
+    await engines.close().catch((error: unknown) => {
+      // A library may miss its files.
+      if (this.#resources.lockGuard?.findLoss() === undefined) throw error;
+    });
     releaseDirectory();
   }
 
   /** Fails the node because of an error. */
-  fail(error: Error): void {
+  fail(cause: Error): void {
     if (this.phase === 'failed' || this.phase === 'stopping') return;
+    // A missing file must not pass for damage, which a server would repair in the directory of another store.
+    const error = this.#resources.lockGuard?.findLoss() ?? cause;
     this.phase = 'failed';
     this.#reason = error.message;
     this.failure = error;

@@ -14,7 +14,7 @@ import type { ClusterMap, NodeDescription } from '../cluster/map.js';
 import type { NodeConfiguration } from '../config/types.js';
 import { parseBucketId } from '../engine/disk/table-names.js';
 import type { EngineHost } from '../engine/engine-host.js';
-import type { Clock, Env } from '../env/env.js';
+import type { Clock, Env, LockGuard } from '../env/env.js';
 import { Membership } from '../peers/membership.js';
 import { PeerHub } from '../peers/peer-hub.js';
 import { HeartbeatSchedule, IDLE_FACTOR } from '../protocol/heartbeat-schedule.js';
@@ -96,6 +96,7 @@ export interface NodeResources {
   readonly users: readonly UserDescription[];
   readonly skippedCommands: ReadonlySet<string> | undefined;
   readonly releaseDirectory: () => void;
+  readonly lockGuard: LockGuard | undefined;
   readonly logProtocols: readonly LogProtocol[];
 }
 

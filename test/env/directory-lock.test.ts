@@ -1,10 +1,26 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import fs, { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import fs, {
+  chmodSync,
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import { Worker } from 'node:worker_threads';
 import { afterEach, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
-import { freeLockOfDeadThread, lockDirectory } from '../../src/env/real/directory-lock.js';
+import { readBootId } from '../../src/env/real/boot-id.js';
+import {
+  findNodeProcess,
+  freeLockOfDeadThread,
+  lockDirectory,
+  lockDirectoryInBackground,
+} from '../../src/env/real/directory-lock.js';
 import { buildProgram } from '../support/processes/program.js';
 import { createTestDirectory } from '../support/test-directory.js';
 import { requireTools } from '../support/tools.js';
@@ -152,15 +168,91 @@ describe('The lock of a data directory', () => {
   });
 
   it('is stale when another process has got the id of its holder', () => {
-    writeFileSync(`${directory}/LOCK`, `${process.pid}\nanother-boot/123\nfirst\n`);
+    writeFileSync(`${directory}/LOCK`, `${process.pid}\n${readBootId()}/123\nfirst\n`);
     lockDirectory(directory).release();
     expect(readdirSync(directory)).toEqual([]);
   });
 
-  it.each(['', 'garbage', '-1\n', '999999999999\n'])('is stale when it reads %j', (text) => {
+  it.each(['garbage', '-1\n', '999999999999\n'])('is stale when it reads %j', (text) => {
     writeFileSync(`${directory}/LOCK`, text);
     lockDirectory(directory).release();
     expect(readdirSync(directory)).toEqual([]);
+  });
+});
+
+describe('Behind a mount that does not share the lock of the kernel', () => {
+  const FOREIGN = '1\nanother-boot/123\nfirst\nkernel\n\nrenewed\npid:[1]\n';
+
+  function grantEveryKernelLock(): void {
+    const commands = createTestDirectory();
+    writeFileSync(`${commands}/flock`, '#!/bin/sh\nexit 0\n', { mode: 0o755 });
+    process.env.PATH = `${commands}:${path}`;
+  }
+
+  /** Rewrites the file in place as 0.7 writes it. */
+  function dropRenewalLines(): void {
+    const lines = readFileSync(`${directory}/LOCK`, 'utf8').split('\n');
+    writeFileSync(`${directory}/LOCK`, `${lines.slice(0, 4).join('\n')}\n`);
+  }
+
+  it.each([
+    ['on this machine', []],
+    ['in a container', CONTAINER],
+    ['on a full disk', ['prlimit', '--fsize=0:unlimited']],
+  ])('a holder %s keeps the lock while its thread is blocked', async (_, wrapper) => {
+    await lockElsewhere(...wrapper);
+    const { mtimeMs } = statSync(`${directory}/LOCK`);
+    grantEveryKernelLock();
+    await expect(lockDirectoryInBackground(directory)).rejects.toEqual(IN_USE);
+    // A new modification time would wake file watchers.
+    expect(statSync(`${directory}/LOCK`).mtimeMs).toBe(mtimeMs);
+  });
+
+  it('a holder of 0.7 that can be seen keeps the lock without renewing it', async () => {
+    const { child } = await lockElsewhere();
+    child.kill('SIGSTOP');
+    await until(() => readFileSync(`/proc/${child.pid}/stat`, 'utf8').includes(') T '));
+    dropRenewalLines();
+    grantEveryKernelLock();
+    await expect(lockDirectoryInBackground(directory)).rejects.toEqual(IN_USE);
+  });
+
+  it('a holder of 0.7 that cannot be seen keeps the lock while it writes its log', async () => {
+    writeFileSync(`${directory}/LOCK`, FOREIGN);
+    dropRenewalLines();
+    const locking = lockDirectoryInBackground(directory);
+    writeFileSync(`${directory}/log.end`, 'next');
+    await expect(locking).rejects.toEqual(IN_USE);
+  });
+
+  it('the watch leaves the event loop running, and an abort ends it and frees the lock of the kernel', async () => {
+    writeFileSync(`${directory}/LOCK`, FOREIGN);
+    await expect(lockDirectoryInBackground(directory, undefined, AbortSignal.timeout(100))).rejects.toEqual(
+      IN_USE,
+    );
+    rmSync(`${directory}/LOCK`);
+    lockDirectory(directory).release();
+  });
+
+  it.each(['this version', '0.7'])(
+    'a copy of a directory that %s holds is taken without a watch',
+    async (holder) => {
+      const { child } = await lockElsewhere();
+      if (holder === '0.7') dropRenewalLines();
+      const copy = createTestDirectory();
+      cpSync(directory, copy, { recursive: true });
+      expect([directory, copy].map(findNodeProcess)).toEqual([child.pid, undefined]);
+      (await lockDirectoryInBackground(copy, undefined, AbortSignal.abort())).release();
+    },
+  );
+
+  it('the file of a killed holder on this machine is replaced without a watch', async () => {
+    const { child } = await lockElsewhere();
+    child.kill('SIGKILL');
+    await once(child, 'exit');
+    const lock = await lockDirectoryInBackground(directory, 'tool', AbortSignal.abort());
+    expect(findNodeProcess(directory)).toBeUndefined();
+    lock.release();
   });
 });
 

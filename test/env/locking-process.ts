@@ -5,7 +5,8 @@ import { lockDirectory } from '../../src/env/real/directory-lock.js';
 try {
   lockDirectory(process.argv[2]!);
   console.log('locked by', process.pid);
-  setInterval(() => {}, 1000);
+  // The lock must not depend on this thread's event loop.
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0);
 } catch (error) {
   console.log(error instanceof QuoinError ? error.code : error);
 }

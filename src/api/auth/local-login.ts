@@ -12,6 +12,7 @@ import { join } from 'node:path';
 import { asError, QuoinError } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import { formatAddress, isLoopbackHost, isWildcardHost, splitAddress } from '../../base/network/address.js';
+import type { RealDisk } from '../../env/real/disk.js';
 import { writeSecret } from '../../security/authority.js';
 
 /** The user name of this login. A cluster user of the same name keeps its own passwords. */
@@ -33,14 +34,17 @@ function isLocalHost(host: string): boolean {
 
 export class LocalLogin {
   readonly #file: string;
+  readonly #disk: RealDisk | undefined;
   readonly #password = randomBytes(32);
 
-  constructor(directory: string) {
+  constructor(directory: string, disk?: RealDisk) {
+    this.#disk = disk;
     this.#file = join(directory, FILE);
   }
 
   /** Called when the node listens. If the file cannot be written, the node runs without it. */
   open(bound: string, isEncrypted: boolean, logger: Logger): void {
+    if (this.#isLost()) return;
     const { host, port } = splitAddress(bound);
     const reached = isWildcardHost(host) ? (host === '::' ? '::1' : '127.0.0.1') : host;
     const access: LocalAccess = {
@@ -69,7 +73,11 @@ export class LocalLogin {
   }
 
   close(): void {
-    rmSync(this.#file, { force: true });
+    if (!this.#isLost()) rmSync(this.#file, { force: true });
+  }
+
+  #isLost(): boolean {
+    return this.#disk?.findLoss(this.#file) !== undefined;
   }
 }
 

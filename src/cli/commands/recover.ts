@@ -208,7 +208,7 @@ export function addRecoverCommand(program: Command, { io }: CliContext): void {
       const env = realEnv();
       checkDirectory(directory);
       requireReadable(env.disk, directory);
-      const lock = env.disk.lock(directory);
+      const lock = env.disk.lock(directory, 'tool');
       // The timers of the stores do not keep the process alive.
       const keepAlive = setInterval(() => {}, 60_000);
       try {

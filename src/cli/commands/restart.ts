@@ -40,7 +40,7 @@ function selectNodes(nodes: readonly NodeLayout[], ids: readonly string[]): read
 /** Takes a lock, because two concurrent restarts could stop two nodes at once. */
 function lockCluster(dir: string): DirectoryLock {
   try {
-    return lockDirectory(dir);
+    return lockDirectory(dir, 'tool');
   } catch (cause) {
     if (!(cause instanceof QuoinError) || cause.code !== 'DIRECTORY_IN_USE') throw cause;
     throw new QuoinError(cause.code, `another quoin restart runs in ${shortPath(dir)}`, {

@@ -62,7 +62,7 @@ export function addVerifyCommand(program: Command, context: CliContext): void {
         throw new QuoinError('FOREIGN_DIRECTORY', `${directory} is not the data directory of a node`);
       const disk = new RealDisk();
       requireReadable(disk, directory);
-      const lock = disk.lock(directory);
+      const lock = disk.lock(directory, 'tool');
       try {
         const damage = await verifyDirectory(disk, directory);
         if (damage.length > 0) context.exitCode = 1;

@@ -39,7 +39,7 @@ export async function compactDirectory(directory: string): Promise<CompactionRes
   const disk = new RealDisk();
   requireReadable(disk, directory);
   checkNoRecovery(disk, directory);
-  const lock = disk.lock(directory);
+  const lock = disk.lock(directory, 'tool');
   // The timers of the stores do not keep the process alive.
   const keepAlive = setInterval(() => {}, 60_000);
   try {

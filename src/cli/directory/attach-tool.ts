@@ -13,6 +13,7 @@ import { parseDirectoryPath } from '../../embed/directory-path.js';
 import { startReadyNode } from '../../embed/shared-nodes.js';
 import { Attachment } from '../../embed/sharing/attachment.js';
 import { RealDisk } from '../../env/real/disk.js';
+import type { HeldLock } from '../../env/real/locking/held-lock.js';
 import { checkPathAccess } from '../../env/real/permissions.js';
 import { requireReadable } from '../../node/directory/identity.js';
 
@@ -67,6 +68,7 @@ export async function attachTool(location: string, timeoutMs: number): Promise<A
   if (!['node.json', FIRST_MAP_FILE].every((file) => existsSync(join(path, file))))
     throw createNoStoreError(path);
   const directory = realpathSync(path);
-  const start = () => startReadyNode(readConfiguration(directory), { opensPorts: false, isShared: true });
+  const start = (sharedLock: HeldLock) =>
+    startReadyNode(readConfiguration(directory), { opensPorts: false, sharedLock });
   return await Attachment.open({ directory, settings: '', timeoutMs, isTool: true, start });
 }

@@ -110,7 +110,7 @@ export class NearCacheFollower {
     const { code, message, remedy } = cause;
     const isRefused = FATAL_CODES.has(code);
     // Another node may respond soon. If none does, the cache stops serving reads once it is too stale.
-    if (!isRefused && code !== 'CLOSED') return 'failed';
+    if (!isRefused && code !== 'CLOSED' && code !== 'DIRECTORY_LOST') return 'failed';
     if (isRefused)
       this.#rejection = new QuoinError(code, `there can be no near cache: ${message}`, { cause, remedy });
     return 'over';

@@ -18,6 +18,7 @@ const NODE_FAULT_CODES: ReadonlySet<ErrorCode> = new Set([
   'DISK_FULL',
   'DISK_FAILED',
   'LOST_DISK',
+  'DIRECTORY_LOST',
 ]);
 
 /** These errors arise before a node looks for the reply of an earlier attempt, so they say nothing about that attempt. */

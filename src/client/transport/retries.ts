@@ -20,6 +20,7 @@ import { abortableDelay, unlessAborted } from '../signals.js';
 import { type Attempts, isNodeFault } from './attempts.js';
 import { parseJsonObject, parseProblemResponse } from './http-errors.js';
 import { NoResponseError, unreachable } from './http-exchange.js';
+import { SOCKET_ADDRESS } from './local-socket.js';
 
 const INITIAL_BACKOFF_MS = 20;
 const MAX_BACKOFF_MS = 500;
@@ -89,10 +90,20 @@ export class RetryLoop<Result> {
             const final = this.#failed(node, error);
             if (final !== undefined) throw final;
           }
+        this.#checkDirectory(node);
         if (this.#attempts.last?.code === 'OVERLOADED') await this.#pause();
       }
       if (signal.aborted) throw this.#givenUp(false);
     }
+  }
+
+  /** Throws if the socket of a shared directory will never be served again. A node of a cluster has others that may answer. */
+  #checkDirectory(node: NodeAddress): void {
+    if (!node.url.includes(SOCKET_ADDRESS)) return;
+    const { last, ambiguousFailure } = this.#attempts;
+    for (let cause: unknown = last; cause instanceof Error; cause = cause.cause)
+      if (cause instanceof QuoinError && cause.code === 'DIRECTORY_LOST')
+        throw ambiguousFailure === undefined || ambiguousFailure === cause ? cause : unrepeatable(ambiguousFailure, cause.message);
   }
 
   /** The first writes of a client begin before it knows the time. A write that may have been applied must stay as it is. */

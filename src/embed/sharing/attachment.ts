@@ -13,10 +13,16 @@ import { warn } from '../../client/known-options.js';
 import { abortableDelay, onAbort, unlessAborted } from '../../client/signals.js';
 import { CALLER_CLOCK } from '../../client/transport/caller-clock.js';
 import type { LocateSocket } from '../../client/transport/local-socket.js';
-import type { DirectoryLock } from '../../env/env.js';
-import { inspectLock, type LockState, lockDirectory } from '../../env/real/directory-lock.js';
+import {
+  inspectLock,
+  type LockState,
+  lockDirectoryInBackground,
+  type TakenLock,
+} from '../../env/real/directory-lock.js';
 import { diskError, systemCode } from '../../env/real/disk-errors.js';
+import type { HeldLock } from '../../env/real/locking/held-lock.js';
 import { openSocketPath, type SocketPath } from '../../env/real/sharing/local-socket.js';
+import { PinnedStore } from '../../env/real/sharing/pinned-store.js';
 import type { EmbeddedNode } from '../embedded-node.js';
 import { hasSharedNode, type NodeReference, referenceNode } from '../shared-nodes.js';
 
@@ -39,7 +45,7 @@ export interface AttachmentOptions {
   /** A tool lacks the application's options, so it takes over last. It does not wait for an owner that does not share. */
   readonly isTool: boolean;
   /** Resolves to a ready node, or rejects after its thread has ended. The lock is held during the call. */
-  start(): Promise<EmbeddedNode>;
+  start(lock: HeldLock): Promise<EmbeddedNode>;
 }
 
 /** Resolves to a connection on which the node has responded, or to the reason why there is none. */
@@ -70,6 +76,7 @@ export class Attachment {
   #reference: NodeReference | undefined;
   /** Resolves once the socket is served. It is undefined after a failure, so that the next call tries again. */
   #served: Promise<void> | undefined = Promise.resolve();
+  #store: PinnedStore | undefined;
   #lastFailure: string | undefined;
   #closed: Promise<void> | undefined;
 
@@ -84,6 +91,7 @@ export class Attachment {
     const attachment = new Attachment(options);
     try {
       await attachment.#findOwner(0);
+      attachment.#store = new PinnedStore(options.directory);
       return attachment;
     } catch (error) {
       await attachment.close();
@@ -113,6 +121,7 @@ export class Attachment {
     await this.#served?.catch(() => undefined);
     await this.#reference?.release();
     this.#socketPath.release();
+    this.#store?.release();
     clearInterval(this.#keepAlive);
   }
 
@@ -124,6 +133,8 @@ export class Attachment {
         void this.node?.ended.then(() => this.#forgetNode());
       },
       (cause: unknown) => {
+        // No other process can bring this store back.
+        this.#store?.check();
         const { code, remedy } =
           cause instanceof QuoinError ? cause : { code: 'INTERNAL', remedy: undefined };
         const message = `this process cannot take ${directory} over: ${code}: ${asError(cause).message}`;
@@ -154,6 +165,7 @@ export class Attachment {
     let changedAtMs = startedAtMs;
     let triedAtMs = Number.NEGATIVE_INFINITY;
     while (!signal.aborted) {
+      this.#store?.check();
       if (hasSharedNode(directory) && (await this.#tryOwning())) return;
       const failure = await this.#tryAttaching();
       if (failure === undefined || signal.aborted) return;
@@ -190,12 +202,12 @@ export class Attachment {
 
   async #tryOwning(): Promise<boolean> {
     const { directory, settings } = this.#options;
-    let lock: DirectoryLock | undefined;
+    let lock: TakenLock | undefined;
     try {
-      if (!hasSharedNode(directory)) lock = lockDirectory(directory, 'shared');
-      this.#reference = await referenceNode(directory, settings, () =>
-        this.#startNode(lock ?? lockDirectory(directory, 'shared')),
-      );
+      this.#reference = await referenceNode(directory, settings, async () => {
+        lock = await lockDirectoryInBackground(directory, 'shared', this.#closing.signal);
+        return await this.#startNode(lock);
+      });
       return true;
     } catch (error) {
       // With the lock held, this error is about the mirror.
@@ -204,13 +216,13 @@ export class Attachment {
     }
   }
 
-  async #startNode(lock: DirectoryLock): Promise<EmbeddedNode> {
+  async #startNode(lock: TakenLock): Promise<EmbeddedNode> {
     if (lock.weakness !== undefined)
       warn(
-        `${this.#options.directory} is guarded by a process id alone, so a process in another container could corrupt it: ${lock.weakness}`,
+        `${this.#options.directory} is guarded by its file LOCK alone, so a process in another container could take it over while this one is suspended: ${lock.weakness}`,
       );
     try {
-      const node = await this.#options.start();
+      const node = await this.#options.start(lock.held);
       node.ended.then(() => lock.release()).catch((error: unknown) => warn(asError(error).message));
       return node;
     } catch (error) {

@@ -247,13 +247,15 @@ export class LmdbDiskStore implements DiskStore {
     const opened = new Map<string, Binary>();
     // A commit that rests would hold up a compaction.
     const transact = (isExiting: () => boolean): Promise<unknown> =>
-      this.#root.childTransaction(() =>
-        this.#write(
+      this.#root.childTransaction(async () => {
+        await this.#write(
           hurryWhen(() => isExiting() || this.#compaction !== undefined, batch),
           pendingDrops,
           opened,
-        ),
-      );
+        );
+        // A node that was suspended meanwhile may have been replaced.
+        this.#disk.checkLock?.();
+      });
     try {
       await (this.#clock.holdLoop?.(transact) ?? transact(() => false));
     } catch (error) {

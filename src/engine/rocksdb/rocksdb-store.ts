@@ -198,6 +198,8 @@ export class RocksDbStore implements SideStore {
     invariant(!this.#isClosed && isNext, 'a batch is applied out of order');
     await this.opened;
     const database = this.#database ?? (await this.#open());
+    // RocksDB creates its files by path, and not through the disk.
+    this.#disk.checkLock?.();
     for (const table of dropped) await clearRange(database, tableRange(table));
     for (const [table, ranges] of cleared)
       for (const range of ranges) await clearRange(database, keyHashRange(table, range));
@@ -214,6 +216,7 @@ export class RocksDbStore implements SideStore {
       writeOut(batch);
       await avoidWriteStall(database, this.#clock);
       await slices.pause(written);
+      this.#disk.checkLock?.();
       batch = database._chainedBatch();
     }
     writeOut(batch);

@@ -2,91 +2,49 @@
  * Exclusive use of a data directory, guarded twice:
  *
  * - by a lock of the kernel on the directory (`kernel-lock.ts`), which ends with its holder and covers the whole machine;
- * - by a file `LOCK` that names the holder. Versions without the kernel's lock check only this file, and it is the only guard
- *   where the system has no such lock.
+ * - by a file `LOCK` that names the holder, which renews it (`locking/held-lock.ts`). It is the only guard where the system has no
+ *   such lock, or where a mount does not share it, as between Docker Desktop and its host.
  *
  * The file is written under another name and then linked into place, so that it appears whole or not at all, and only one of two
- * processes succeeds. Its lines: process id; boot id and start time of the process; a unique name; `kernel` when its holder had
- * the kernel's lock too; `shared` when its holder serves other processes.
+ * processes succeeds.
  *
- * A file with the mark `kernel` is stale for a process that has got the kernel's lock. Any other file is stale when its process
- * has ended, or when the process with that id is another one (ids are reused, in containers even at once): boot id and start time
- * tell them apart. A process that has ended but was not yet reaped by its parent counts as ended too: in containers that can take
- * long. Where `/proc` is missing only the id counts.
- *
- * Neither guard reaches beyond one machine: a directory shared over a network is not protected from other machines.
+ * Invariant: a file is replaced only if its holder is proved dead (`locking/lock-file.ts`), or has not renewed it during a watch.
+ * The watch compares the file with itself, because the holder's clock may differ.
  */
 import { randomBytes } from 'node:crypto';
-import { linkSync, readdirSync, readFileSync, renameSync, rmSync, truncateSync } from 'node:fs';
+import { closeSync, fstatSync, linkSync, openSync, renameSync, rmSync, truncateSync } from 'node:fs';
+import { setTimeout as delay } from 'node:timers/promises';
 import { QuoinError } from '../../base/errors.js';
-import type { DirectoryLock } from '../env.js';
+import type { DirectoryLock, LockUse } from '../env.js';
 import { isDiskFull } from '../system-errors.js';
-import { readBootId } from './boot-id.js';
 import { diskError, systemCode } from './disk-errors.js';
-import { lockByKernel } from './kernel-lock.js';
+import { isLockedByKernel, lockByKernel } from './kernel-lock.js';
+import { findLockLoss, type HeldLock, RENEWAL_INTERVAL_MS, startRenewing } from './locking/held-lock.js';
+import {
+  findHeldFile,
+  findLiveHolder,
+  formatLock,
+  isMissingPath,
+  judgeLock,
+  LOCK_FILE,
+  type LockRecord,
+  readLock,
+} from './locking/lock-file.js';
+import { readProcessStart } from './locking/processes.js';
 import { writeOwnedFile } from './permissions.js';
 
-const LOCK_FILE = 'LOCK';
 const ATTEMPTS = 16;
-/** The fourth line of a file whose holder had the kernel's lock. */
-const KERNEL_MARK = 'kernel';
-/** The fifth line of a file whose holder serves other processes. */
-const SHARED_MARK = 'shared';
+const WATCH_POLL_MS = 50;
+/** The watch counts polls, so that a time in which the whole machine was suspended does not shorten it. */
+const WATCH_POLLS = (16 * RENEWAL_INTERVAL_MS) / WATCH_POLL_MS;
+/** A node writes this file after each sync of its log. It is the only sign of life of a holder that does not renew. */
+const LOG_END_FILE = 'log.end';
 
-/** Positions of fields in `/proc/PID/stat`, counted after the command name: state (field 3) and start time (field 22). */
-const STATE = 0;
-const START = 19;
+/** Work that yields whenever it has to wait for `WATCH_POLL_MS`. */
+type Waiting<T> = Generator<undefined, T>;
 
-function readProcessStat(pid: number): readonly string[] {
-  const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
-  // The command's name stands in parentheses and may contain spaces.
-  return stat.slice(stat.lastIndexOf(')') + 2).split(' ');
-}
-
-/** Returns the boot id and the start time of a process, or '' if the system does not report them. */
-function readProcessStart(pid: number): string {
-  try {
-    return `${readBootId()}/${readProcessStat(pid)[START] ?? ''}`;
-  } catch {
-    return '';
-  }
-}
-
-/** Returns whether the process is a zombie: it has exited, but its parent has not reaped it yet. */
-function hasEnded(pid: number): boolean {
-  try {
-    // The first thread may end before the others, which may still be writing.
-    return readProcessStat(pid)[STATE] === 'Z' && readdirSync(`/proc/${pid}/task`).length === 1;
-  } catch {
-    return false;
-  }
-}
-
-function exists(pid: number): boolean {
-  try {
-    process.kill(pid, 0);
-    return true;
-  } catch (error) {
-    return systemCode(error) === 'EPERM';
-  }
-}
-
-/** The live process that a lock file's text names, or undefined when the lock is stale. */
-function liveHolder(text: string): number | undefined {
-  const [first = '', start = ''] = text.split('\n');
-  const pid = Number(first);
-  if (!Number.isSafeInteger(pid) || pid <= 0 || !exists(pid) || hasEnded(pid)) return undefined;
-  const actual = readProcessStart(pid);
-  return start !== '' && actual !== '' && start !== actual ? undefined : pid;
-}
-
-function readIfExists(path: string): string | undefined {
-  try {
-    return readFileSync(path, 'utf8');
-  } catch (error) {
-    if (systemCode(error) === 'ENOENT') return undefined;
-    throw diskError(error, 'read', path);
-  }
+export interface TakenLock extends DirectoryLock {
+  readonly held: HeldLock;
 }
 
 /** True when the link was made, false when the name is already used. */
@@ -108,38 +66,70 @@ function removeStale(path: string, text: string, aside: string): void {
     if (systemCode(error) === 'ENOENT') return;
     throw diskError(error, 'lock', path);
   }
-  if (readIfExists(aside) !== text) tryLink(aside, path); // another process had just put a fresh lock there: put it back
+  if (readLock(aside)?.text !== text) tryLink(aside, path); // another process had just put a fresh lock there: put it back
   rmSync(aside, { force: true });
 }
 
 /**
- * Removes a stale lock under a second lock file. Without the kernel's lock, all processes of a shared directory get here at once,
- * and a third could take the name while `removeStale` has a fresh lock aside.
+ * Removes a stale lock under a second lock file. Unless they share the kernel's lock, several processes get here at once, and a
+ * third could take the name while `removeStale` has a fresh lock aside.
  */
 function removeStaleExclusively(directory: string, text: string, own: string): void {
   const path = `${directory}/${LOCK_FILE}`;
   const guard = `${path}.takeover`;
   if (tryLink(own, guard)) {
     try {
-      if (readIfExists(path) === text) removeStale(path, text, `${own}.stale`);
+      if (readLock(path)?.text === text) removeStale(path, text, `${own}.stale`);
     } finally {
       rmSync(guard, { force: true });
     }
     return;
   }
-  const found = readIfExists(guard);
+  const found = readLock(guard);
   if (found === undefined) return;
-  const holder = liveHolder(found);
+  const holder = findLiveHolder(found);
   if (holder !== undefined) throw createInUseError(directory, holder);
-  removeStale(guard, found, `${own}.stale`);
+  removeStale(guard, found.text, `${own}.stale`);
 }
 
-/** Puts the file that names this process into place. Throws DIRECTORY_IN_USE when a live process is named there. */
-function takeLockFile(directory: string, hasKernelLock: boolean, mark?: typeof SHARED_MARK): DirectoryLock {
+/** Returns '' for a missing file. Opening it makes a network file system ask its server instead of its cache. */
+function readChangeTimes(path: string): string {
+  let descriptor: number | undefined;
+  try {
+    descriptor = openSync(path, 'r');
+    const { ctimeNs, mtimeNs } = fstatSync(descriptor, { bigint: true });
+    return `${ctimeNs} ${mtimeNs}`;
+  } catch (error) {
+    if (isMissingPath(error)) return '';
+    throw diskError(error, 'look at', path);
+  } finally {
+    if (descriptor !== undefined) closeSync(descriptor);
+  }
+}
+
+function* watchLock(directory: string, record: LockRecord): Waiting<'stale' | 'held' | 'replaced'> {
   const path = `${directory}/${LOCK_FILE}`;
-  const own = `${path}.${randomBytes(8).toString('hex')}`;
-  const lines = [process.pid, readProcessStart(process.pid), own, hasKernelLock ? KERNEL_MARK : '', mark];
-  let text = `${lines.join('\n').trimEnd()}\n`;
+  const paths = record.isRenewed ? [path] : [path, `${directory}/${LOG_END_FILE}`];
+  const before = paths.map(readChangeTimes).join();
+  for (let poll = 0; poll < WATCH_POLLS; poll++) {
+    yield;
+    const isChanged = paths.map(readChangeTimes).join() !== before;
+    if (readLock(path)?.text !== record.text) return 'replaced';
+    if (isChanged) return 'held';
+  }
+  return 'stale';
+}
+
+/** Puts the file that names this process into place, instead of a stale one. Returns its text, or undefined if the name is used. */
+function placeLockFile(
+  directory: string,
+  hasKernelLock: boolean,
+  use: LockUse | undefined,
+  stale: LockRecord | undefined,
+): string | undefined {
+  const name = `${LOCK_FILE}.${randomBytes(8).toString('hex')}`;
+  const own = `${directory}/${name}`;
+  let text = formatLock(name, hasKernelLock, use);
   try {
     try {
       writeOwnedFile(own, text, { flag: 'wx' });
@@ -150,37 +140,102 @@ function takeLockFile(directory: string, hasKernelLock: boolean, mark?: typeof S
       text = '';
       truncateSync(own);
     }
-    for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
-      if (tryLink(own, path)) {
-        return {
-          release: () => {
-            if (readIfExists(path) === text) rmSync(path, { force: true });
-          },
-        };
-      }
-      const found = readIfExists(path);
-      if (found === undefined) continue;
-      const isStale = hasKernelLock && found.split('\n')[3] === KERNEL_MARK;
-      const holder = isStale ? undefined : liveHolder(found);
-      if (holder !== undefined) throw createInUseError(directory, holder);
-      if (hasKernelLock) removeStale(path, found, `${own}.stale`);
-      else removeStaleExclusively(directory, found, own);
-    }
-    throw new QuoinError(
-      'DIRECTORY_IN_USE',
-      `cannot lock ${directory}: other processes keep taking the lock`,
-    );
+    if (stale !== undefined) removeStaleExclusively(directory, stale.text, own);
+    return tryLink(own, `${directory}/${LOCK_FILE}`) ? text : undefined;
   } finally {
     rmSync(own, { force: true });
   }
 }
 
+/** Returns the text of the new file. Throws DIRECTORY_IN_USE. */
+function* takeLockFile(directory: string, hasKernelLock: boolean, use: LockUse | undefined): Waiting<string> {
+  for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
+    const found = readLock(`${directory}/${LOCK_FILE}`);
+    if (found !== undefined) {
+      const judged = judgeLock(directory, found, hasKernelLock);
+      const verdict = judged === 'doubtful' ? yield* watchLock(directory, found) : judged;
+      if (verdict === 'held') throw createInUseError(directory, findLiveHolder(found));
+      if (verdict === 'replaced') continue;
+    }
+    const text = placeLockFile(directory, hasKernelLock, use, found);
+    if (text !== undefined) return text;
+  }
+  throw new QuoinError('DIRECTORY_IN_USE', `cannot lock ${directory}: other processes keep taking the lock`);
+}
+
+function* takeLock(directory: string, use: LockUse | undefined): Waiting<TakenLock> {
+  const kernelLock = lockByKernel(directory);
+  if (kernelLock.state === 'taken') throw createInUseError(directory, findLockHolder(directory));
+  const releaseKernelLock = (): void => {
+    if (kernelLock.state === 'held') kernelLock.release();
+  };
+  try {
+    const text = yield* takeLockFile(directory, kernelLock.state === 'held', use);
+    const { held, stop } = startRenewing(directory, text);
+    let isReleased = false;
+    const release = (): void => {
+      if (isReleased) return;
+      isReleased = true;
+      try {
+        if (findLockLoss(held) === undefined) rmSync(`${directory}/${LOCK_FILE}`, { force: true });
+      } finally {
+        stop();
+        releaseKernelLock();
+      }
+    };
+    return { held, release, ...(kernelLock.state === 'held' ? {} : { weakness: kernelLock.reason }) };
+  } catch (error) {
+    releaseKernelLock();
+    throw diskError(error, 'lock', directory);
+  }
+}
+
 /**
- * The live process that uses a data directory. Undefined when there is none, or when it cannot be identified: process ids of
- * another PID namespace mean nothing here.
+ * Locks `directory`: no other process, and no other thread of this one, gets it before `release`. It blocks for seconds if it has
+ * to watch the file, so an application's thread calls `lockDirectoryInBackground`.
+ */
+export function lockDirectory(directory: string, use?: LockUse): TakenLock {
+  const taking = takeLock(directory, use);
+  for (let step = taking.next(); ; step = taking.next()) {
+    if (step.done === true) return step.value;
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT)), 0, 0, WATCH_POLL_MS);
+  }
+}
+
+/** Like `lockDirectory`. An abort ends the watch with DIRECTORY_IN_USE. */
+export async function lockDirectoryInBackground(
+  directory: string,
+  use?: LockUse,
+  signal?: AbortSignal,
+): Promise<TakenLock> {
+  const taking = takeLock(directory, use);
+  let step = taking.next();
+  while (step.done !== true) {
+    await delay(WATCH_POLL_MS);
+    step = signal?.aborted === true ? taking.throw(createInUseError(directory, undefined)) : taking.next();
+  }
+  return step.value;
+}
+
+/**
+ * The live process that `LOCK` names. Undefined when there is none, or when it cannot be identified: process ids of another PID
+ * namespace mean nothing here.
  */
 export function findLockHolder(directory: string): number | undefined {
   return inspectLock(directory).holder;
+}
+
+/**
+ * Returns the process of a node that keeps the directory to itself. Unlike `findLockHolder`, it is safe to signal: the file may be
+ * a copy, or its id may have been reused, so the process must have the kernel's lock too.
+ */
+export function findNodeProcess(directory: string): number | undefined {
+  const record = readLock(`${directory}/${LOCK_FILE}`);
+  if (record?.use !== '' || findLiveHolder(record) === undefined) return undefined;
+  if (!record.hasKernelLock) return record.pid;
+  // Trying the lock could make a start fail, so it comes last.
+  if (record.start !== '') return findHeldFile(directory, record) === 'none' ? undefined : record.pid;
+  return isLockedByKernel(directory) ? record.pid : undefined;
 }
 
 export interface LockState {
@@ -192,9 +247,9 @@ export interface LockState {
 }
 
 export function inspectLock(directory: string): LockState {
-  const text = readIfExists(`${directory}/${LOCK_FILE}`) ?? '';
-  const holder = liveHolder(text);
-  return { text, holder, isUnshared: holder !== undefined && text.split('\n')[4] !== SHARED_MARK };
+  const record = readLock(`${directory}/${LOCK_FILE}`);
+  const holder = record && findLiveHolder(record);
+  return { text: record?.text ?? '', holder, isUnshared: holder !== undefined && record?.use !== 'shared' };
 }
 
 /** `holder` is undefined if the process that holds the lock cannot be identified. */
@@ -211,36 +266,13 @@ function createInUseError(directory: string, holder: number | undefined): QuoinE
   return new QuoinError('DIRECTORY_IN_USE', `${directory} is in use by ${name}`);
 }
 
-/** Locks `directory`: no other process, and no other thread of this one, gets it before `release`. */
-export function lockDirectory(directory: string, mark?: typeof SHARED_MARK): DirectoryLock {
-  const kernelLock = lockByKernel(directory);
-  if (kernelLock.state === 'taken') throw createInUseError(directory, findLockHolder(directory));
-  if (kernelLock.state === 'unavailable')
-    return { ...takeLockFile(directory, false, mark), weakness: kernelLock.reason };
-  try {
-    const file = takeLockFile(directory, true, mark);
-    return {
-      release: () => {
-        try {
-          file.release();
-        } finally {
-          kernelLock.release();
-        }
-      },
-    };
-  } catch (error) {
-    kernelLock.release();
-    throw error;
-  }
-}
-
 /**
  * Frees the lock of a thread of this process that has died. To be called by the thread's starter after it has seen the thread
- * end; the lock of another process stays.
+ * end. A file that comes with the kernel's lock stays: it keeps nobody out, and may be that of another thread.
  */
 export function freeLockOfDeadThread(directory: string): void {
   const path = `${directory}/${LOCK_FILE}`;
-  const text = readIfExists(path);
-  if (text?.startsWith(`${process.pid}\n${readProcessStart(process.pid)}\n`) === true)
+  const record = readLock(path);
+  if (record?.pid === process.pid && record.start === readProcessStart(process.pid) && !record.hasKernelLock)
     rmSync(path, { force: true });
 }

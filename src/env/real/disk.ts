@@ -3,7 +3,8 @@
  *
  * Invariants: a write is whole or throws; a file written by `replace` is there, whole, after a crash; new directories are durable
  * when `makeDirectory` returns. A file closed during background work is really closed when that work has ended, so that a reused
- * descriptor is never written to or synced by mistake.
+ * descriptor is never written to or synced by mistake. Once the locked directory is lost, removals do nothing, so that a node can
+ * stop, and other changes fail with DIRECTORY_LOST.
  */
 import {
   close,
@@ -30,12 +31,14 @@ import {
 } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { invariant, QuoinError } from '../../base/errors.js';
-import type { DirectoryLock, Disk, DiskFile, DiskSpace, NameChangeOptions } from '../env.js';
+import type { DirectoryLock, Disk, DiskFile, DiskSpace, LockUse, NameChangeOptions } from '../env.js';
 import { type BackgroundFiles, POOL_FILES } from './background/background-files.js';
 import { readBootId } from './boot-id.js';
 import { lockDirectory } from './directory-lock.js';
 import { diskError, systemCode } from './disk-errors.js';
 import { DiskSpaceMeter } from './disk-space.js';
+import { GuardedPaths } from './locking/guarded-paths.js';
+import type { HeldLock } from './locking/held-lock.js';
 import { DATA_FILE_MODE, inheritOwner, protectFiles } from './permissions.js';
 import { syncDirectory, syncDirectoryBlocking } from './sync-directory.js';
 
@@ -46,9 +49,11 @@ class RealFile implements DiskFile {
   /** Number of reads, writes and syncs in the background. */
   #inFlight = 0;
   #closed = false;
+  readonly #paths: GuardedPaths;
 
-  constructor(path: string, descriptor: number, files: BackgroundFiles) {
+  constructor(path: string, descriptor: number, files: BackgroundFiles, paths: GuardedPaths) {
     this.#files = files;
+    this.#paths = paths;
     this.path = path;
     this.#descriptor = descriptor;
   }
@@ -94,6 +99,7 @@ class RealFile implements DiskFile {
 
   writeAt(position: number, bytes: Uint8Array): void {
     this.#checkOpen();
+    this.#paths.checkOpenFiles();
     let done = 0;
     try {
       while (done < bytes.length)
@@ -124,6 +130,12 @@ class RealFile implements DiskFile {
         callback(undefined);
         return;
       }
+      const loss = this.#paths.pollLoss();
+      if (loss !== undefined) {
+        this.#ended();
+        setImmediate(callback, loss);
+        return;
+      }
       this.#files.write(this.#descriptor, bytes.subarray(done), at, (error, count) => {
         if (error !== null) {
           this.#ended();
@@ -145,6 +157,7 @@ class RealFile implements DiskFile {
     } catch (error) {
       throw diskError(error, 'sync', this.path);
     }
+    this.#paths.checkOpenFiles();
   }
 
   sync(callback: (error: Error | undefined) => void): void {
@@ -152,12 +165,13 @@ class RealFile implements DiskFile {
     this.#inFlight++;
     this.#files.fdatasync(this.#descriptor, (error) => {
       this.#ended();
-      callback(error === null ? undefined : diskError(error, 'sync', this.path));
+      callback(error === null ? this.#paths.pollLoss() : diskError(error, 'sync', this.path));
     });
   }
 
   truncate(sizeBytes: number): void {
     this.#checkOpen();
+    this.#paths.checkOpenFiles();
     try {
       ftruncateSync(this.#descriptor, sizeBytes);
     } catch (error) {
@@ -217,6 +231,7 @@ export class RealDisk implements Disk {
   readonly #files: BackgroundFiles;
   readonly #space: DiskSpaceMeter;
   #replacements = 0;
+  readonly #paths = new GuardedPaths();
 
   constructor(files = POOL_FILES) {
     this.#files = files;
@@ -224,6 +239,7 @@ export class RealDisk implements Disk {
   }
 
   makeDirectory(path: string, options?: NameChangeOptions): void {
+    this.#paths.check(path);
     const missing: string[] = [];
     for (let wanted = resolve(path); !existsSync(wanted); wanted = dirname(wanted)) missing.push(wanted);
     // Node.js's own recursive mkdir loops forever if the parent does not allow new directories (as in `/proc`).
@@ -262,10 +278,11 @@ export class RealDisk implements Disk {
   }
 
   open(path: string, options: { create: boolean }): DiskFile {
+    this.#paths.check(path);
     const flags = fileConstants.O_RDWR | (options.create ? fileConstants.O_CREAT : 0);
     let file: RealFile | undefined;
     try {
-      file = new RealFile(path, openSync(path, flags, DATA_FILE_MODE), this.#files);
+      file = new RealFile(path, openSync(path, flags, DATA_FILE_MODE), this.#files, this.#paths);
       if (options.create) inheritOwner(path);
       return file;
     } catch (error) {
@@ -283,6 +300,7 @@ export class RealDisk implements Disk {
   }
 
   replace(path: string, bytes: Uint8Array): void {
+    this.#paths.check(path);
     const temporary = `${path}.${process.pid}.${this.#replacements++}.tmp`;
     try {
       const descriptor = openSync(temporary, 'w', DATA_FILE_MODE);
@@ -294,6 +312,7 @@ export class RealDisk implements Disk {
       } finally {
         closeSync(descriptor);
       }
+      this.#paths.check(path);
       renameSync(temporary, path);
     } catch (error) {
       rmSync(temporary, { force: true });
@@ -306,6 +325,7 @@ export class RealDisk implements Disk {
     // The temporary name is always the same for a path, so that the next write replaces a file left behind by a crash.
     const temporary = `${path}.new`;
     const work = async (): Promise<void> => {
+      this.#paths.check(path);
       const file = await this.#files.open(temporary, 'w', DATA_FILE_MODE);
       try {
         inheritOwner(temporary, path);
@@ -318,6 +338,7 @@ export class RealDisk implements Disk {
       } finally {
         await file.close();
       }
+      this.#paths.check(path);
       await this.#files.rename(temporary, path);
       await syncDirectory(dirname(path), this.#files);
     };
@@ -326,6 +347,7 @@ export class RealDisk implements Disk {
 
   /** Removes a file. A missing file is not an error, so that an interrupted removal can be repeated. */
   remove(path: string): void {
+    if (this.#paths.findLoss(path) !== undefined) return;
     try {
       rmSync(path, { force: true });
     } catch (error) {
@@ -334,6 +356,7 @@ export class RealDisk implements Disk {
   }
 
   move(from: string, to: string, options?: NameChangeOptions): void {
+    this.#paths.check(from);
     try {
       renameSync(from, to);
     } catch (error) {
@@ -356,6 +379,7 @@ export class RealDisk implements Disk {
   }
 
   createLinkedDraft(link: string, draft: string, replaced: string): void {
+    this.#paths.check(link);
     try {
       closeSync(openSync(draft, 'wx', DATA_FILE_MODE));
       inheritOwner(draft, replaced);
@@ -367,6 +391,7 @@ export class RealDisk implements Disk {
 
   removeInBackground(path: string, callback: (error: Error | undefined) => void): void {
     const work = async (): Promise<void> => {
+      if (this.#paths.findLoss(path) !== undefined) return;
       await this.#files.rm(path, { force: true });
       await syncDirectory(dirname(path), this.#files);
     };
@@ -389,7 +414,7 @@ export class RealDisk implements Disk {
   }
 
   protectFiles(directory: string): readonly Error[] {
-    return protectFiles(directory);
+    return this.#paths.findLoss(directory) === undefined ? protectFiles(directory) : [];
   }
 
   countMajorFaults(): number {
@@ -406,6 +431,7 @@ export class RealDisk implements Disk {
 
   /** Removes a directory with its content. */
   removeDirectory(path: string): void {
+    if (this.#paths.findLoss(path) !== undefined) return;
     try {
       rmSync(path, { force: true, recursive: true });
     } catch (error) {
@@ -429,7 +455,22 @@ export class RealDisk implements Disk {
     this.#space.measure(path, callback);
   }
 
-  lock(path: string): DirectoryLock {
-    return lockDirectory(path);
+  lock(path: string, use?: LockUse): DirectoryLock {
+    const lock = lockDirectory(path, use);
+    return this.#paths.add(lock.held, lock);
+  }
+
+  /** Guards a directory like `lock`, for which another thread holds the lock and releases it. */
+  borrowLock(held: HeldLock): DirectoryLock {
+    return this.#paths.add(held, { release: () => {} });
+  }
+
+  /** For files that are not written through this disk. Returns DIRECTORY_LOST if `path` must be left alone. */
+  findLoss(path: string): QuoinError | undefined {
+    return this.#paths.findLoss(path);
+  }
+
+  checkLock(): void {
+    this.#paths.checkOpenFiles();
   }
 }

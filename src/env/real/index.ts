@@ -21,7 +21,7 @@ export function realEnv(
   offer?: ClientServices,
   security?: PeerSecurity,
   offPool?: OffPool,
-): Env & { readonly network: GrpcNetwork } {
+): Env & { readonly network: GrpcNetwork; readonly disk: RealDisk } {
   return {
     clock: new RealClock(),
     random: new RealRandom(),

@@ -101,3 +101,10 @@ export function lockByKernel(directory: string): KernelLock {
     ? lockWhileOpening(directory)
     : lockByCommand(directory);
 }
+
+/** Returns whether somebody has the lock of a directory or file. If nobody has, this call holds it for a moment. */
+export function isLockedByKernel(path: string): boolean {
+  const lock = lockByKernel(path);
+  if (lock.state === 'held') lock.release();
+  return lock.state === 'taken';
+}

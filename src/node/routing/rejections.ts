@@ -1,11 +1,13 @@
 /** Error replies to requests that a node does not execute, temporarily or permanently. Rejected requests have had no effect. */
+import { QuoinError } from '../../base/errors.js';
 import { isLogNode } from '../../cluster/log-replicas.js';
 import type { NodeDescription } from '../../cluster/map.js';
 import { ErrorReply } from '../../keyspace/reply.js';
 import type { NodeLifecycle } from '../lifecycle.js';
 
 export function unavailable({ phase, reason, failure }: NodeLifecycle): ErrorReply {
-  if (phase === 'failed') return ErrorReply.from(failure);
+  const isLost = failure instanceof QuoinError && failure.code === 'DIRECTORY_LOST';
+  if (phase === 'failed' || isLost) return ErrorReply.from(failure);
   if (phase === 'stopping') return ErrorReply.of('SHUTTING_DOWN', 'the node is stopping');
   return ErrorReply.of('STARTING', reason);
 }

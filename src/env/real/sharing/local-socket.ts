@@ -11,19 +11,22 @@ import {
   mkdirSync,
   mkdtempSync,
   openSync,
+  renameSync,
   rmdirSync,
   rmSync,
   symlinkSync,
 } from 'node:fs';
 import { createServer, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { asError, QuoinError } from '../../../base/errors.js';
 import { LIMITS } from '../../../base/limits.js';
 import { inheritOwner } from '../permissions.js';
 
 const FOLDER = 'local';
 const SOCKET = `${FOLDER}/socket`;
+/** Node.js removes the path that a server was bound to when it closes, even if that is another node's socket by then. */
+const DRAFT_NAME = 'draft';
 const FOLDER_MODE = 0o700;
 const GROUP_AND_OTHERS = 0o077;
 /** This is the limit of macOS, and Linux allows 107. Node.js 20 truncates a longer path in silence. */
@@ -61,6 +64,7 @@ export function removeLocalSocket(directory: string): void {
   if (lstatSync(folder, { throwIfNoEntry: false })?.isDirectory() !== true) return;
   try {
     rmSync(join(directory, SOCKET), { force: true });
+    rmSync(join(folder, DRAFT_NAME), { force: true });
     rmdirSync(folder);
   } catch {
     // A leftover matters only to the next process that shares the directory, which reports it.
@@ -77,23 +81,27 @@ function createPrivateFolder(directory: string): void {
     throw new Error('its file system cannot keep other users out of a folder');
 }
 
-/** `accept` gets paused sockets. Closing the listener leaves the connections open. */
+/** `accept` gets paused sockets. Closing the listener leaves the connections open, and also the socket if the directory `isLost`. */
 export async function listenOnLocalSocket(
   directory: string,
   accept: (socket: Socket) => void,
+  isLost: () => boolean = () => false,
 ): Promise<{ close(): Promise<void> }> {
   const socketPath = openSocketPath(directory);
   const server = createServer({ allowHalfOpen: true, pauseOnConnect: true }, accept);
   const close = (): void => {
     server.close();
-    removeLocalSocket(directory);
+    if (!isLost()) removeLocalSocket(directory);
     socketPath.release();
   };
   try {
+    if (isLost()) throw new Error('it was removed or taken over');
     createPrivateFolder(directory);
+    const draft = join(dirname(socketPath.path), DRAFT_NAME);
     // Without `exclusive`, the primary of `node:cluster` would own the socket.
-    server.listen({ path: socketPath.path, exclusive: true, backlog: LIMITS.maxAcceptBacklog });
+    server.listen({ path: draft, exclusive: true, backlog: LIMITS.maxAcceptBacklog });
     await once(server, 'listening');
+    renameSync(draft, socketPath.path);
     inheritOwner(join(directory, SOCKET));
   } catch (cause) {
     close();

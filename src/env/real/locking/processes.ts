@@ -1,0 +1,55 @@
+/** What the system says about the process that a file names. Without `/proc` it says only whether the id is in use. */
+import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
+import { readBootId } from '../boot-id.js';
+import { systemCode } from '../disk-errors.js';
+
+/** Positions of fields in `/proc/PID/stat`, counted after the command name: state (field 3) and start time (field 22). */
+const STATE = 0;
+const START = 19;
+
+function readProcessStat(pid: number): readonly string[] {
+  const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
+  // The command's name stands in parentheses and may contain spaces.
+  return stat.slice(stat.lastIndexOf(')') + 2).split(' ');
+}
+
+/** Returns the boot id and the start time of a process, or '' if the system does not report them. */
+export function readProcessStart(pid: number): string {
+  try {
+    return `${readBootId()}/${readProcessStat(pid)[START] ?? ''}`;
+  } catch {
+    return '';
+  }
+}
+
+/** Returns the name of this process's PID namespace, or '' if the system has none. */
+export function readPidNamespace(): string {
+  try {
+    return readlinkSync('/proc/self/ns/pid');
+  } catch {
+    return '';
+  }
+}
+
+/** A zombie has exited, but its parent has not reaped it yet. In containers that can take long. */
+function isZombie(pid: number): boolean {
+  try {
+    // The first thread may end before the others, which may still be writing.
+    return readProcessStat(pid)[STATE] === 'Z' && readdirSync(`/proc/${pid}/task`).length === 1;
+  } catch {
+    return false;
+  }
+}
+
+/** Ids are reused, in containers even at once. So a process with another `start` (`readProcessStart`) does not count. */
+export function isProcessAlive(pid: number, start = ''): boolean {
+  if (!Number.isSafeInteger(pid) || pid <= 0) return false;
+  try {
+    process.kill(pid, 0);
+  } catch (error) {
+    if (systemCode(error) !== 'EPERM') return false;
+  }
+  if (isZombie(pid)) return false;
+  const actual = readProcessStart(pid);
+  return start === '' || actual === '' || start === actual;
+}
