@@ -3,9 +3,8 @@ import type { Command } from 'commander';
 import { type CliContext, printJson, printLine, shortPath } from '../io.js';
 import { formatTable } from '../table.js';
 import { readLocalLayout } from '../up/layout.js';
-import { runningNodes } from '../up/listeners.js';
 import { isServing } from '../up/probe.js';
-import { checkProcessControl, findSupervisor } from '../up/state.js';
+import { checkProcessControl, findSupervisor, runningNodes } from '../up/state.js';
 
 const PROBE_TIMEOUT_MS = 2000;
 

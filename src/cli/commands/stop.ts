@@ -4,8 +4,7 @@ import type { Command } from 'commander';
 import { QuoinError } from '../../base/errors.js';
 import { type CliContext, printJson, printLine, shortPath } from '../io.js';
 import { readLocalLayout } from '../up/layout.js';
-import { runningNodes } from '../up/listeners.js';
-import { checkProcessControl, findSupervisor, terminate } from '../up/state.js';
+import { checkProcessControl, findSupervisor, runningNodes, terminate } from '../up/state.js';
 
 const POLL_MS = 50;
 /** Longer than the time after which `quoin up` kills its nodes. */

@@ -8,9 +8,7 @@ import { existsSync, readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { basename, dirname, resolve } from 'node:path';
 import { QuoinError } from '../../base/errors.js';
 import { splitAddress } from '../../base/network/address.js';
-import { findLockHolder } from '../../env/real/directory-lock.js';
 import { shortPath } from '../io.js';
-import type { LocalLayout } from './layout.js';
 import { rosterPath } from './roster.js';
 
 export interface PortOwner {
@@ -128,38 +126,6 @@ export function findClusterDirectory(listener: PortOwner): string | undefined {
 export function localClusterAt(http: string): string | undefined {
   const [listener] = findListeners([splitAddress(http).port]).values();
   return listener === undefined ? undefined : findClusterDirectory(listener);
-}
-
-/** Returns the process that uses a data directory, or undefined if there is none or this user may not inspect it. */
-function findDirectoryUser(directory: string): PortOwner | undefined {
-  const pid = findLockHolder(directory);
-  if (pid === undefined) return undefined;
-  try {
-    return { pid, command: process.platform === 'linux' ? readCommandLine(pid) : commandByPs(pid) };
-  } catch {
-    // The process has ended.
-    return undefined;
-  }
-}
-
-/**
- * Returns the process ids of a local cluster's running nodes by node id. A stopping node no longer listens but still writes to
- * its directory, so the processes that use the directories count too.
- */
-export function runningNodes({ nodes }: LocalLayout): ReadonlyMap<string, number> {
-  const ports = new Map(nodes.map((node) => [splitAddress(node.resp).port, node]));
-  const pids = new Map<string, number>();
-  for (const [port, listener] of findListeners([...ports.keys()])) {
-    const node = ports.get(port);
-    if (node !== undefined && findConfigurationPath(listener) === node.configurationPath)
-      pids.set(node.id, listener.pid);
-  }
-  for (const node of nodes) {
-    const user = pids.has(node.id) ? undefined : findDirectoryUser(node.dir);
-    if (user !== undefined && findConfigurationPath(user) === node.configurationPath)
-      pids.set(node.id, user.pid);
-  }
-  return pids;
 }
 
 /** Describes a process: `redis-server`, or `node server.js` for a program that an interpreter runs, or `node n1 of .quoin` for a node. */

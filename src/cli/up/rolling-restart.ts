@@ -7,14 +7,15 @@
 import { describeState } from '../../api/status/phrases.js';
 import { QuoinError } from '../../base/errors.js';
 import { formatDuration } from '../../config/units.js';
-import { findLockHolder } from '../../env/real/directory-lock.js';
+import { findLockHolder, findNodeProcess } from '../../env/real/directory-lock.js';
+import { isProcessAlive } from '../../env/real/locking/processes.js';
 import type { LocalLayout, NodeLayout } from './layout.js';
 import { findLoggedError, readLogTail } from './node-process.js';
 import { fetchReadinessReason } from './probe.js';
 import type { ProgressLine } from './progress.js';
 import { RestartRequest } from './restart-request.js';
 import { handOverShard } from './shard-handover.js';
-import { checkSupervisor, isRunning, terminate } from './state.js';
+import { checkSupervisor, terminate } from './state.js';
 
 const POLL_MS = 100;
 const PROBE_TIMEOUT_MS = 2000;
@@ -86,7 +87,7 @@ export class RollingRestart {
     let stopped: number | undefined;
     await this.#pollUntilClear(`${node.id} has not started`, async () => {
       // The directory's holder is read before the response of `quoin up`, so that this is never the new process.
-      const pid = findLockHolder(node.dir);
+      const pid = findNodeProcess(node.dir);
       if (request.pid !== undefined) return undefined;
       if (pid === undefined) return 'it waits for quoin up';
       // A second signal would end the node at once.
@@ -101,7 +102,7 @@ export class RollingRestart {
 
   async #waitUntilReady(node: NodeLayout, pid: number): Promise<Restarted> {
     await this.#pollUntilClear(`${node.id} is not ready`, async () => {
-      if (!isRunning(pid)) throw readFailure(node);
+      if (!isProcessAlive(pid)) throw readFailure(node);
       return await fetchReadinessReason(node, PROBE_TIMEOUT_MS);
     });
     return { id: node.id, pid };

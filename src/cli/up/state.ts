@@ -1,32 +1,24 @@
 /**
- * `DIR/up.json`: identifies the `quoin up` that runs the cluster in a directory, for `quoin ps`, `restart` and `stop`. The system may
- * reuse a process id, so the start time of the process is recorded too.
+ * Finds the processes of a local cluster, for `quoin ps`, `restart` and `stop`. A node is named by the lock of its directory, and the
+ * `quoin up` that runs it by `DIR/up.json`.
+ *
+ * Invariant: a process id alone proves nothing, because the system may reuse it. The process must have the recorded start time or,
+ * where the system reports none, hold the kernel's lock on `up.json`.
  */
-import { execFileSync } from 'node:child_process';
-import { readFileSync, rmSync } from 'node:fs';
+import { readFileSync, rmSync, statSync } from 'node:fs';
+import { uptime } from 'node:os';
 import { join } from 'node:path';
 import { QuoinError } from '../../base/errors.js';
+import { findNodeProcess } from '../../env/real/directory-lock.js';
+import { isLockedByKernel, lockByKernel } from '../../env/real/kernel-lock.js';
+import { isProcessAlive, readProcessStart } from '../../env/real/locking/processes.js';
 import { writeOwnedFile } from '../../env/real/permissions.js';
 import { shortPath } from '../io.js';
+import type { LocalLayout } from './layout.js';
 
 const getStatePath = (dir: string): string => join(dir, 'up.json');
 
-/** Returns the start time of a process in the notation of the system, or undefined when the process does not exist. */
-function readStartTime(pid: number): string | undefined {
-  try {
-    if (process.platform !== 'linux')
-      return execFileSync('ps', ['-o', 'lstart=', '-p', String(pid)], { encoding: 'utf8' }).trim();
-    const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
-    // After the name, which may contain spaces, the first field is the state, and the twentieth the start time.
-    const [state, ...fields] = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
-    if (state === 'Z') return undefined;
-    return `${readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim()}/${fields[18]}`;
-  } catch {
-    return undefined;
-  }
-}
-
-/** Windows has neither `ps` nor a signal that stops a node cleanly, so a running cluster would look as if it were stopped. */
+/** Windows has neither the kernel's lock nor a signal that stops a node cleanly. */
 export function checkProcessControl(): void {
   if (process.platform !== 'win32') return;
   throw new QuoinError('NOT_SUPPORTED', 'this command cannot find or stop processes on Windows', {
@@ -35,16 +27,24 @@ export function checkProcessControl(): void {
   });
 }
 
-export function isRunning(pid: number): boolean {
-  return readStartTime(pid) !== undefined;
+/** Returns the process ids of the running nodes by node id. A node counts until it has closed its files. */
+export function runningNodes({ nodes }: LocalLayout): ReadonlyMap<string, number> {
+  const pids = new Map<string, number>();
+  for (const { id, dir } of nodes) {
+    const pid = findNodeProcess(dir);
+    if (pid !== undefined) pids.set(id, pid);
+  }
+  return pids;
 }
 
-/** Records that this process runs the cluster in `dir`. */
+/** Records that this process runs the cluster in `dir`. Its lock on the file ends with the process. */
 export function recordSupervisor(dir: string): void {
-  writeOwnedFile(
-    getStatePath(dir),
-    `${JSON.stringify({ pid: process.pid, began: readStartTime(process.pid) })}\n`,
-  );
+  const path = getStatePath(dir);
+  const began = readProcessStart(process.pid);
+  // Readers try the lock only if the file names a live process, so it is free now.
+  writeOwnedFile(path, '');
+  const isLocked = began === '' && lockByKernel(path).state === 'held';
+  writeOwnedFile(path, `${JSON.stringify({ pid: process.pid, began, isLocked })}\n`);
 }
 
 export function forgetSupervisor(dir: string): void {
@@ -60,13 +60,15 @@ export interface UpProcess {
 /** Returns the `quoin up` that runs the cluster in `dir`, or undefined when there is none. */
 export function findSupervisor(dir: string): UpProcess | undefined {
   try {
-    const { pid, began } = JSON.parse(readFileSync(getStatePath(dir), 'utf8')) as {
-      pid?: unknown;
-      began?: unknown;
-    };
-    if (typeof pid !== 'number' || began === undefined) return undefined;
-    const isAlive = (): boolean => readStartTime(pid) === began;
-    return isAlive() ? { pid, isAlive } : undefined;
+    const path = getStatePath(dir);
+    const { pid, began, isLocked } = JSON.parse(readFileSync(path, 'utf8')) as Record<string, unknown>;
+    if (typeof pid !== 'number' || typeof began !== 'string') return undefined;
+    const isAlive = (): boolean => isProcessAlive(pid, began);
+    if (!isAlive()) return undefined;
+    if (isLocked === true) return isLockedByKernel(path) ? { pid, isAlive } : undefined;
+    // Version 0.7 takes no lock. Without start times, its file must at least be of this boot.
+    const isProved = readProcessStart(pid) === began && began !== '';
+    return isProved || statSync(path).mtimeMs > Date.now() - 1000 * uptime() ? { pid, isAlive } : undefined;
   } catch {
     return undefined;
   }
