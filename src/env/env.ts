@@ -170,6 +170,13 @@ export interface Disk {
   lock(path: string, use?: LockUse): DirectoryLock;
   /** Throws DIRECTORY_LOST like a write would. It is for libraries that write their files themselves. */
   checkLock?(): void;
+  /** Returns a path that leads to this directory until `release`, even if it is moved. It is undefined where the system has none. */
+  pinDirectory?(path: string): PinnedDirectory | undefined;
+}
+
+export interface PinnedDirectory {
+  readonly path: string;
+  release(): void;
 }
 
 /** `shared`: the holder serves other processes. `tool`: it is not a node. */

@@ -103,7 +103,9 @@ export class RetryLoop<Result> {
     const { last, ambiguousFailure } = this.#attempts;
     for (let cause: unknown = last; cause instanceof Error; cause = cause.cause)
       if (cause instanceof QuoinError && cause.code === 'DIRECTORY_LOST')
-        throw ambiguousFailure === undefined || ambiguousFailure === cause ? cause : unrepeatable(ambiguousFailure, cause.message);
+        throw ambiguousFailure === undefined || ambiguousFailure === cause
+          ? cause
+          : unrepeatable(ambiguousFailure, cause.message);
   }
 
   /** The first writes of a client begin before it knows the time. A write that may have been applied must stay as it is. */

@@ -16,7 +16,7 @@ import { invariant } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { KEY_HASH_END } from '../../base/slots.js';
 import { makeDurableDirectory, syncFile, syncNames } from '../../env/background-syncs.js';
-import type { Clock, Disk, DiskFile } from '../../env/env.js';
+import type { Clock, Disk, DiskFile, PinnedDirectory } from '../../env/env.js';
 import { isDiskFull } from '../../env/system-errors.js';
 import { diskKey, encodeKeyHash, encodeRecord } from '../disk/record-codec.js';
 import type { SideBatch, SideStore } from '../disk/side-store.js';
@@ -83,6 +83,8 @@ export class RocksDbStore implements SideStore {
   readonly kind: EngineKind = 'rocksdb';
   readonly opened: Promise<void>;
   readonly #directory: string;
+  /** RocksDB creates and removes files by path, even while it closes. By then `#directory` may be that of another store. */
+  #pinned: PinnedDirectory | undefined;
   readonly #clock: Clock;
   readonly #disk: Disk;
   readonly #createDatabase: () => RocksDatabase;
@@ -99,7 +101,7 @@ export class RocksDbStore implements SideStore {
     this.#directory = directory;
     this.#clock = clock;
     this.#disk = disk;
-    this.#createDatabase = () => new RocksLevel(directory, OPTIONS);
+    this.#createDatabase = () => new RocksLevel(this.#pinned?.path ?? directory, OPTIONS);
     const isNew = !disk.exists(`${directory}/${CURRENT_FILE}`);
     this.opened = this.#open().then(
       () => {},
@@ -117,6 +119,7 @@ export class RocksDbStore implements SideStore {
 
   async #open(): Promise<RocksDatabase> {
     await makeDurableDirectory(this.#disk, this.#directory);
+    this.#pinned ??= this.#disk.pinDirectory?.(this.#directory);
     const database = this.#createDatabase();
     await database.open(OPTIONS);
     this.#database = database;
@@ -198,7 +201,7 @@ export class RocksDbStore implements SideStore {
     invariant(!this.#isClosed && isNext, 'a batch is applied out of order');
     await this.opened;
     const database = this.#database ?? (await this.#open());
-    // RocksDB creates its files by path, and not through the disk.
+    // RocksDB does not write through the disk.
     this.#disk.checkLock?.();
     for (const table of dropped) await clearRange(database, tableRange(table));
     for (const [table, ranges] of cleared)
@@ -257,9 +260,14 @@ export class RocksDbStore implements SideStore {
     const database = this.#database;
     this.#database = undefined;
     this.#isClosed = true;
-    if (database === undefined) return;
-    await database.close();
-    this.#disk.protectFiles?.(this.#directory);
+    const pinned = this.#pinned;
+    this.#pinned = undefined;
+    try {
+      await database?.close();
+    } finally {
+      pinned?.release();
+    }
+    if (database !== undefined) this.#disk.protectFiles?.(this.#directory);
   }
 }
 

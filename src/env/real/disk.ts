@@ -31,7 +31,15 @@ import {
 } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { invariant, QuoinError } from '../../base/errors.js';
-import type { DirectoryLock, Disk, DiskFile, DiskSpace, LockUse, NameChangeOptions } from '../env.js';
+import type {
+  DirectoryLock,
+  Disk,
+  DiskFile,
+  DiskSpace,
+  LockUse,
+  NameChangeOptions,
+  PinnedDirectory,
+} from '../env.js';
 import { type BackgroundFiles, POOL_FILES } from './background/background-files.js';
 import { readBootId } from './boot-id.js';
 import { lockDirectory } from './directory-lock.js';
@@ -468,6 +476,17 @@ export class RealDisk implements Disk {
   /** For files that are not written through this disk. Returns DIRECTORY_LOST if `path` must be left alone. */
   findLoss(path: string): QuoinError | undefined {
     return this.#paths.findLoss(path);
+  }
+
+  pinDirectory(path: string): PinnedDirectory | undefined {
+    if (!existsSync('/proc/self/fd')) return undefined;
+    this.#paths.check(path);
+    try {
+      const descriptor = openSync(path, 'r');
+      return { path: `/proc/self/fd/${descriptor}`, release: () => closeSync(descriptor) };
+    } catch (error) {
+      throw diskError(error, 'open', path);
+    }
   }
 
   checkLock(): void {

@@ -1,5 +1,5 @@
 /** A directory is opened from behind a mount, or is removed or replaced, while real processes write to it. */
-import { cpSync, existsSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterEach, expect, test } from 'vitest';
@@ -174,4 +174,21 @@ test('an idle store rejects calls a second after its directory is renamed', asyn
   await store.close();
   await using moved = await quoin.open(`${directory}.old`);
   expect(await moved.bucket().getText('key')).toBe('value');
+});
+
+test('RocksDB removes no file of the store that has replaced its own when it closes', async () => {
+  const directory = join(newDirectory(), 'data');
+  const store = await quoin.open(directory, { buckets: [{ name: 'rocks', engine: 'rocksdb' }] });
+  await store.bucket('rocks').set('key', 'value');
+  const folder = join(directory, 'store/rocksdb');
+  await waitFor(
+    'RocksDB to open',
+    TIMEOUT_MS,
+    () => (existsSync(folder) && readdirSync(folder).some((name) => name.startsWith('OPTIONS'))) || undefined,
+  );
+  renameSync(directory, `${directory}.old`);
+  mkdirSync(folder, { recursive: true });
+  writeFileSync(join(folder, '000001.sst'), 'of another store');
+  await store.close();
+  expect(readdirSync(folder)).toEqual(['000001.sst']);
 });
