@@ -82,7 +82,7 @@ export class NodeEndpoint {
     const random = new SeededRandom(`calls/${this.node.index}/${this.#scheduler.nowMs}`);
     const clock = new SimulatedClock(this.#scheduler, this.node.machine.clock, this.#process, random);
     const reply = (id: number, result: CallReply): void => {
-      // The rest of the event in which a node is killed must not reach anybody.
+      // The rest of the event in which a node is killed must not reach an instance.
       if (this.isAlive) this.#waiting.get(id)!(result);
       this.#waiting.delete(id);
     };

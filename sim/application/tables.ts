@@ -251,7 +251,7 @@ export class TableApplication implements Application {
     );
   }
 
-  /** A loop is no snapshot, but it has all rows that do not move. */
+  /** A loop is not a snapshot, but it has all rows that do not move. */
   async #readPages({ instance, users }: TableUser, team: number): Promise<void> {
     const check = this.#model.expectRows(
       instance,
