@@ -89,6 +89,10 @@ export class ScheduleApplication implements Application {
     const { crashedAtMs = startedAtMs } = runs.at(-1) ?? {};
     const isOverdue = startedAtMs - crashedAtMs > REPEATED_WITHIN_MS;
     if (mode === 'at-least-once' && isOverdue && world.isCalmSince(crashedAtMs + DYING_MS, TTL_MS))
-      instance.require(false, 'schedules', `no instance has repeated the run that crashed at ${crashedAtMs} ms`);
+      instance.require(
+        false,
+        'schedules',
+        `no instance has repeated the run that crashed at ${crashedAtMs} ms`,
+      );
   }
 }

@@ -144,7 +144,7 @@ export const TABLE_MUTATIONS: readonly Mutation[] = [
       name: 'migration-skips-rows',
       sentence: 'A migration records its version without rewriting the rows.',
       checker: 'migrations',
-      apply: () => patchMethod(TableWriter.prototype, 'rewrite', () => async () => []),
+      apply: () => patchMethod(TableWriter.prototype, 'rewrite', () => async () => new Map()),
     },
   ]),
 ];
