@@ -9,6 +9,8 @@ import type { StructureBucket } from '../../../src/client/transactions/structure
 import { openWay } from '../../support/bucket-ways.js';
 import { FakeStore } from '../../support/fake-store.js';
 
+const CLAIM_FIRST = { mustClaim: true, isNewFirst: false };
+
 const LEASE_MS = 60_000;
 const { signal: NEVER } = new AbortController();
 
@@ -24,7 +26,8 @@ async function openQueue() {
   await queue.add(1, { id: 'a' });
   const jobs = new JobStore(bucket, 'q', parseJobPolicy({ leaseMs: LEASE_MS }));
   const deliveries = new JobDeliveries(jobs, undefined);
-  const take = async (): Promise<JobAttempt> => (await jobs.start((await deliveries.fetch(1, true))[0]!))!;
+  const take = async (): Promise<JobAttempt> =>
+    (await jobs.start((await deliveries.fetch(1, CLAIM_FIRST))[0]!))!;
   const passLease = (): void => {
     nowMs += LEASE_MS;
   };
@@ -41,7 +44,7 @@ test('a lease that is renewed just before its claim stays with its worker', asyn
     if (args[0].name === 'XPENDING') await deliveries.renew([entryId], NEVER);
     return reply;
   });
-  expect(await deliveries.fetch(1, true)).toEqual([]);
+  expect(await deliveries.fetch(1, CLAIM_FIRST)).toEqual([]);
   expect(commands.mock.calls.filter(([{ name }]) => name === 'XCLAIM')).toHaveLength(2);
 });
 
