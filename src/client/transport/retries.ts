@@ -13,6 +13,7 @@
  * where the retry is recognized.
  */
 import { asError, QuoinError } from '../../base/errors.js';
+import { SOCKET_ADDRESS } from '../../base/network/socket-address.js';
 import type { ClientCall, Transports } from '../calls/call.js';
 import type { KnownNodes } from '../discovery/known-nodes.js';
 import type { NodeAddress, NodeSelector } from '../discovery/node-selector.js';
@@ -20,7 +21,6 @@ import { abortableDelay, unlessAborted } from '../signals.js';
 import { type Attempts, isNodeFault } from './attempts.js';
 import { parseJsonObject, parseProblemResponse } from './http-errors.js';
 import { NoResponseError, unreachable } from './http-exchange.js';
-import { SOCKET_ADDRESS } from './local-socket.js';
 
 const INITIAL_BACKOFF_MS = 20;
 const MAX_BACKOFF_MS = 500;
