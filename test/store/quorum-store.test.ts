@@ -579,3 +579,20 @@ testCaughtBugs({
   'purge-without-agreement': 'when the digest is the expected one',
   'filled-is-noted-too-soon': 'was filled: false',
 });
+
+test('a tombstone that arrives after a newer record was evicted does not let a replaced value in', () => {
+  const retention = { maxIdleMs: HOUR_MS, maxMemoryBytes: 0, eviction: 'noeviction' } as const;
+  const machine = opened({ ...quorumBucket(1), retention });
+  const { store } = machine;
+  const key = bytes('k');
+  const [deleted, replaced, evicted] = [versionAgo(300), versionAgo(200), versionAgo(100)];
+  store.bounded.get(1)!.noteTime(1000, NOW_MS);
+  machine.put(1, 'k', 'new', evicted);
+  store.evict(1, key, evicted);
+  expect(machine.put(1, 'k', '', deleted, DELETED_MS)).toBe('applied');
+  expect([store.read(1, key), store.readVersion(1, key)]).toEqual([undefined, 0]);
+  expect(store.hiddenBelow(1, key)).toBe(evicted);
+  expect(machine.put(1, 'k', 'old', replaced)).toBe('refused');
+  expect(store.contents.mergeRepaired(1, key, bytes('old'), replaced, 0, NOW_MS, 0)).toBe('replaced');
+  expect(machine.put(1, 'k', 'newest', versionAgo(50))).toBe('applied');
+});

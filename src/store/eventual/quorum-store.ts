@@ -266,7 +266,7 @@ export class QuorumStore implements VersionedRecords {
   }
 
   readVersion(bucketId: number, key: Buffer, keyHash = computeKeyHash(key)): number {
-    return this.#bucket(bucketId)?.getVersion(keyHash, key) ?? 0;
+    return this.#bucket(bucketId)?.readVersion(key, keyHash) ?? 0;
   }
 
   isSuperseded(bucketId: number, key: Buffer, version: number, keyHash?: number): boolean {

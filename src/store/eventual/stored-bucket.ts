@@ -157,8 +157,28 @@ export class StoredBucket {
     const record = this.engine.get(keyHash, key);
     if (record === undefined || this.flushed.covers(record.version)) return undefined;
     const bounds = this.#bounds;
-    if (bounds === undefined || isDead(record, bounds.clusterTimeMs)) return record;
-    return bounds.use(keyHash, key) ? record : undefined;
+    if (bounds === undefined) return record;
+    if (!isDead(record, bounds.clusterTimeMs)) return bounds.use(keyHash, key) ? record : undefined;
+    return record.version < (this.#removals?.hiddenBelow(keyHashToSlot(keyHash)) ?? 0) ? undefined : record;
+  }
+
+  /** Returns the stored version, or 0 for a dead record that `read` hides. */
+  readVersion(key: Buffer, keyHash: number): number {
+    const hiddenBelow = this.#removals?.hiddenBelow(keyHashToSlot(keyHash)) ?? 0;
+    return hiddenBelow > 0 && this.#mayHaveRemoved(keyHash, key, hiddenBelow)
+      ? 0
+      : this.getVersion(keyHash, key);
+  }
+
+  /**
+   * Returns whether the key may have had a record of this version or a newer one, which was removed. Dead records are accepted however
+   * old they are, so an older one does not prove the opposite.
+   */
+  #mayHaveRemoved(keyHash: number, key: Buffer, version: number): boolean {
+    const storedVersion = this.getVersion(keyHash, key);
+    if (storedVersion === 0 || storedVersion >= version) return storedVersion === 0;
+    const stored = getIntactRecord(this.engine, keyHash, key);
+    return stored !== undefined && isDead(stored, this.#bounds?.clusterTimeMs ?? 0);
   }
 
   /** Returns a live record without counting it as used, for callers that read many. */
@@ -197,7 +217,7 @@ export class StoredBucket {
     if (removals === undefined || isDead({ expiresAtMs }, nowMs))
       return this.#mergeWithin(this.#bounds, keyHash, key, value, version, expiresAtMs, nowMs);
     const refusedBelow = removals.refusedBelow(keyHashToSlot(keyHash));
-    if (version < refusedBelow && this.engine.getVersion(keyHash, key) === 0) {
+    if (version < refusedBelow && this.#mayHaveRemoved(keyHash, key, version)) {
       this.#forgetPrevious();
       return this.#rejectThrough(refusedBelow);
     }
@@ -222,7 +242,7 @@ export class StoredBucket {
   /** See `VersionedRecords.isSuperseded` in the contract of the quorum core. */
   isSuperseded(key: Buffer, version: number, keyHash = computeKeyHash(key)): boolean {
     const learnedVersion = this.#removals?.knowledge.learnedVersion ?? 0;
-    return version < learnedVersion && this.getVersion(keyHash, key) === 0;
+    return version < learnedVersion && this.#mayHaveRemoved(keyHash, key, version);
   }
 
   #noteTaken(version: number): void {
@@ -279,7 +299,8 @@ export class StoredBucket {
       const throughMs = this.#purgedThroughMs[slot]!;
       if (deadSinceMs(version, expiresAtMs) <= throughMs) return 'purged';
     }
-    if (isAbsent && !dead && this.#removals?.mayReplace(slot, version, seenMs) === true) return 'replaced';
+    const mayBeReplaced = !dead && this.#removals?.mayReplace(slot, version, seenMs) === true;
+    if (mayBeReplaced && this.#mayHaveRemoved(keyHash, key, version)) return 'replaced';
     const bounds = this.#bounds;
     if (
       isAbsent &&
