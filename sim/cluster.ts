@@ -248,6 +248,7 @@ export class SimulatedCluster implements ClusterGateway {
     this.damage.record(node, 'log');
     if (cuts) node.misplaced.cutLog();
     else node.misplaced.copyOrPutBack();
+    if (!cuts && node.misplaced.isPending) this.checkers.logs.rolledBack(node.id);
     node.awayUntilMs = this.nowMs + MISPLACING_MS;
     this.startLater(node, MISPLACING_MS);
   }

@@ -17,8 +17,9 @@ import { QuorumReplica } from '../src/replication/quorum/quorum-replica.js';
 import { LocalSlots } from '../src/store/slots/local-slots.js';
 import { isSlotEntry, readSlotEntry, SLOT_ENTRY } from '../src/store/slots/slot-entries.js';
 import type { Checkers } from './checkers/checkers.js';
+import type { DamageLedger } from './checkers/copies/damage-ledger.js';
 import { SimulationViolation } from './checkers/violation.js';
-import type { SimulatedCluster } from './cluster.js';
+import type { ClusterNode } from './cluster-node.js';
 import { patchHidden, patchMethod, undoAll } from './patch.js';
 
 /** A replica of any kind. */
@@ -118,7 +119,7 @@ const MIGRATION_STEPS: readonly number[] = [SLOT_ENTRY.freeze, SLOT_ENTRY.import
 
 /** Reports imported slots to the checkers, and calls `onPrimaryStep` when a primary has frozen or imported slots. */
 export function observeMigrations(
-  { checkers, damage, nodes }: Pick<SimulatedCluster, 'checkers' | 'damage' | 'nodes'>,
+  { checkers, damage, nodes }: { checkers: Checkers; damage: DamageLedger; nodes: readonly ClusterNode[] },
   onPrimaryStep: (node: string) => void,
 ): () => void {
   return patchHidden(DataReplica.prototype, 'applyEntry', (replica, args, next) => {

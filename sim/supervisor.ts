@@ -32,9 +32,10 @@ function describeError(error: unknown): string {
   return error instanceof Error ? (error.stack ?? error.message) : String(error);
 }
 
-/** Returns whether the node ended because it has left the cluster. */
-export function hasLeft({ failure }: Pick<ClusterNode, 'failure'>): boolean {
-  return failure instanceof QuoinError && failure.code === 'NODE_REMOVED';
+/** Returns whether the node ended because it has left the cluster. One that has lost its disk only finds that it is no member. */
+export function hasLeft({ failure, wiped }: Pick<ClusterNode, 'failure' | 'wiped'>): boolean {
+  if (!(failure instanceof QuoinError)) return false;
+  return failure.code === 'NODE_REMOVED' || (wiped && failure.code === 'WRONG_CLUSTER');
 }
 
 export interface ClusterCounters {

@@ -4,7 +4,7 @@
  *
  * A primary commits alone, and a later primary may have another entry at the same index. But there is only one entry for each
  * index and term, so the log of a follower is a prefix of its primary's. The exception is an entry whose only copy was damaged: the
- * repair of the log puts another one in its place.
+ * repair of the log puts another one in its place, and so does a primary whose disk was rolled back.
  */
 import type { LogEntry } from '../../src/protocol/log-core.js';
 import { SimulationViolation } from './violation.js';
@@ -49,6 +49,13 @@ export class LogAgreement {
     const entries = this.#groups.get(group);
     for (const [position, known] of entries ?? [])
       if (known.index === index && !known.isReplicated) entries?.delete(position);
+  }
+
+  /** A node's disk was replaced by an older copy. No other node can notice that it lacks entries which it had committed alone. */
+  rolledBack(node: string): void {
+    for (const entries of this.#groups.values())
+      for (const [position, { by, isReplicated }] of entries)
+        if (typeof position === 'string' && by === node && !isReplicated) entries.delete(position);
   }
 
   /** Records an entry that a replica has committed. `isAlone`: its primary committed it without waiting for other members. */

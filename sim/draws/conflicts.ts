@@ -181,7 +181,7 @@ const CONFLICTS: readonly Conflict[] = [
   ],
   [
     ['replaced nodes'],
-    [...DISK_LOSSES, 'member changes', 'replica changes', 'lost slots', 'lasting fault', 'node stays dead'],
+    ['member changes', 'replica changes', 'lasting fault', 'node stays dead'],
     'the simulated operator waits for groups that have all their members',
   ],
   [

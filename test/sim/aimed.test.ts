@@ -105,6 +105,22 @@ const AIMED: readonly (readonly [name: string, mark: Mark, focus: Focus])[] = [
     DAMAGED_STORES,
   ],
   [
+    'when damaged stores meet migrations and full disks',
+    markSequence(
+      markState(({ nodes, damage }) => nodes.some((node) => damage.hasStoreDamage(node))),
+      SLOT_IMPORT,
+    ),
+    {
+      ...DAMAGED_STORES,
+      ...WITHOUT_EVENTUAL,
+      engine: 'lmdb',
+      keysTogether: false,
+      lostStoreRate: 0,
+      moveSlotsEveryMs: 300,
+      fullDiskEveryMs: 3000,
+    },
+  ],
+  [
     'when most members of a group lose their stores at once',
     markState(
       ({ nodes, faults, nowMs }) => nodes.filter(({ id }) => faults.has(id, ['damage'], nowMs)).length > 1,

@@ -69,6 +69,31 @@ it('entries are damaged that only the primary has', async () => {
   expect(violation).toBeUndefined();
 });
 
+it('the disk of a primary is rolled back while its only replica is away', async () => {
+  const focus: Focus = { topology: 'static', awaitsReplica: true };
+  const { violation, faults } = await play(
+    focus,
+    async (cluster, until) => {
+      const primary = findLeader(cluster, 'key');
+      const replica = cluster.nodes.find((node) => node !== primary)!;
+      const exchangeDiskAndWrite = async (key: string): Promise<void> => {
+        cluster.misplace(primary, false);
+        await reach(until, 'a start', () => primary.state === 'running');
+        if (key === 'later') cluster.start(replica);
+        await reach(until, 'a primary', () => primary.server?.status.ready() === true);
+        sendProbe(cluster, { node: primary, bucket: 'default', key }, 'set', () => {});
+        await wait(until, 500);
+      };
+      cluster.kill(replica, 'keep');
+      await exchangeDiskAndWrite('unreplicated');
+      await exchangeDiskAndWrite('later');
+    },
+    2,
+  );
+  expect(violation).toBeUndefined();
+  expect(faults.refusedMisplacements).toBe(0);
+});
+
 it('one of two data nodes loses its disk while engines lose slots', async () => {
   const focus = {
     logNodes: 1,

@@ -1,5 +1,5 @@
 /** A sharded store from one file, as real processes: started as people type it. */
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -126,7 +126,7 @@ test('a refused bucket says which file takes it, and the store has it with that 
   expect(await (await ask('127.0.0.22', '/get?key=key1')).text()).toBe('of-key1');
 });
 
-test('a replaced primary that starts first leads only by force, and its successor counts what it discards', async () => {
+test('a replaced primary that starts first leads only by force, and its successor sets aside what it discards', async () => {
   const failover = (...words: readonly string[]) =>
     quoin(['cluster', 'failover', 'shard0', '--http', `127.0.0.3:${port}`, ...words]);
   const restart = (name: string, ...words: readonly string[]): QuoinProcess =>
@@ -155,4 +155,25 @@ test('a replaced primary that starts first leads only by force, and its successo
   await expect
     .poll(() => fetchMetric(`127.0.0.22:${port}`, 'quoin_discarded_writes_total'), { timeout: TIMEOUT_MS })
     .toBe(1);
+  const http = ['--http', `127.0.0.3:${port}`];
+  const aside = await waitFor(
+    'the status to name the file',
+    TIMEOUT_MS,
+    async () => /set aside in (\S+):/.exec((await quoin(['cluster', 'status', ...http])).out)?.[1],
+  );
+  expect(statSync(aside).mode & 0o007).toBe(0);
+  const url = ['--url', `redis://127.0.0.3:${port - 1000}`];
+  const restore = new QuoinProcess([
+    'restore',
+    aside,
+    '--bucket',
+    'default=orders',
+    '--replace',
+    ...url,
+    ...http,
+  ]);
+  expect((await restore.end()).code, restore.stderr).toBe(0);
+  expect(await (await ask('127.0.0.3', `/v1/kv/orders/${key}`)).text()).toBe('lost');
+  rmSync(aside);
+  expect((await quoin(['cluster', 'status', ...http])).out).not.toContain('set aside');
 });
