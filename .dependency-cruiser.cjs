@@ -33,7 +33,7 @@ const PUBLIC_FILES = {
   env: `
     background-syncs state-file
     env system-errors real/(clock directory-lock disk disk-errors exit-guard grpc-network index memory open-files
-    permissions quiet-collection random sync-directory watchdog) real/background/(file-threads peer-lookup) real/sharing/local-socket`,
+    permissions quiet-collection random sync-directory watchdog) real/background/(file-threads peer-lookup) real/sharing/kept-socket real/sharing/local-socket`,
   protocol: `
     * anti-entropy/(anti-entropy filling refill repair-groups types) chord/(core types) hints/* mencius/(codec core
     durable-state types) primary/(appointment core state) quorum/(codec core replica-parts types) raft/(codec core

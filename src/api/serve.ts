@@ -22,6 +22,7 @@ import type { HeldLock } from '../env/real/locking/held-lock.js';
 import { computeOwnBudget, createMemoryProbe } from '../env/real/memory.js';
 import { countFreeClientDescriptors, descriptorBounds } from '../env/real/open-files.js';
 import { collectWhenQuiet } from '../env/real/quiet-collection.js';
+import { keepLocalSocket } from '../env/real/sharing/kept-socket.js';
 import { listenOnLocalSocket, removeLocalSocket } from '../env/real/sharing/local-socket.js';
 import type { NodeDependencies } from '../node/lifecycle.js';
 import type { Node } from '../node/node.js';
@@ -291,7 +292,8 @@ export async function serveNode(
       servers.push(local);
       if (isShared) {
         access.trustAllClients();
-        servers.unshift(await listenOnLocalSocket(dataDir, local.accept, isLost));
+        const listenLocally = () => listenOnLocalSocket(dataDir, local.accept, isLost);
+        servers.unshift(await keepLocalSocket(dataDir, listenLocally));
       }
       localLogin.open(listen.resp, false, logger);
       const acceptResp = local.accept;

@@ -1,5 +1,9 @@
 /** An attached process gets the results that the owner of the directory would get. */
+import { existsSync, readdirSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
 import { afterEach, expect, test } from 'vitest';
+import { waitFor } from '../../../bench/support/wait.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import { cleanUp, end, newDirectory, quoin, run, TIMEOUT_MS } from '../../support/processes/applications.js';
 
@@ -81,6 +85,26 @@ test('publish waits through a takeover, and no message arrives twice', async () 
     if (received.endsWith('end')) break;
   }
   expect(received).toBe('abend');
+});
+
+test('a removed socket comes back, but not into a directory that the owner has lost', async () => {
+  const directory = join(newDirectory(), 'data');
+  const socket = join(directory, 'local/socket');
+  const owner = await startProgram(directory, 'setInterval(() => {}, 1000);');
+  for (const [index, path] of [socket, join(directory, 'local')].entries()) {
+    rmSync(path, { recursive: true });
+    await using store = await quoin.open(directory, { shared: true, timeoutMs: TIMEOUT_MS });
+    expect(await store.bucket().increment('n')).toBe(index + 1);
+  }
+  owner.kill('SIGSTOP');
+  await waitFor('the directory to be empty', TIMEOUT_MS, () => {
+    for (const name of readdirSync(directory))
+      rmSync(join(directory, name), { recursive: true, force: true });
+    return readdirSync(directory).length === 0 || undefined;
+  });
+  owner.kill('SIGCONT');
+  await delay(2000);
+  expect(existsSync(join(directory, 'local'))).toBe(false);
 });
 
 test('errors about a suspended owner name the socket, and no address', async () => {
