@@ -5,7 +5,7 @@
  */
 import { hasManualFailover } from '../../src/cluster/map.js';
 import type { Clock } from '../../src/env/env.js';
-import { TakeoverResponder } from '../../src/replication/log/failover/takeover-responder.js';
+import { TakeoverResponder } from '../../src/replication/log/primary/failover/takeover-responder.js';
 import type { SimulatedCluster } from '../cluster.js';
 import type { SeededRandom } from '../env/random.js';
 import { patchMethod } from '../patch.js';

@@ -1,9 +1,9 @@
 /** Planted bugs that give up a copy too early. The random faults of `--snapshots` find most of them. */
 import { ImportWait } from '../../src/replication/log/migration/import-wait.js';
 import { SlotExporter } from '../../src/replication/log/migration/slot-exporter.js';
+import { SnapshotEntries } from '../../src/replication/log/primary/snapshot-entries.js';
 import { ReplicaState } from '../../src/replication/log/replica/state/replica-state.js';
 import { LastCopy } from '../../src/replication/log/set-aside/last-copy.js';
-import { SnapshotEntries } from '../../src/replication/log/transfer/snapshot-entries.js';
 import { SpoolDirectory } from '../../src/replication/log/transfer/spool-directory.js';
 import { CopyTotals } from '../../src/store/machine/copy-totals.js';
 import { GroupCopy } from '../../src/store/machine/record-copies.js';

@@ -6,7 +6,7 @@ import { QuorumCore } from '../../src/protocol/quorum/core.js';
 import { RaftCore } from '../../src/protocol/raft/core.js';
 import { VoterSet } from '../../src/protocol/raft/quorum.js';
 import { ClusterTime } from '../../src/protocol/time/cluster-time.js';
-import { ReplyGate } from '../../src/replication/log/replica/reply-gate.js';
+import { ReplyGate } from '../../src/replication/log/primary/reply-gate.js';
 import { ChangeFeed } from '../../src/store/feed/change-feed.js';
 import { patchMethod } from '../patch.js';
 import { COUNTER_KEYS } from '../workloads/counters.js';

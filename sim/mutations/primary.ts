@@ -2,9 +2,9 @@
 import type { LogEntry } from '../../src/protocol/log-core.js';
 import { PrimaryCore } from '../../src/protocol/primary/core.js';
 import { PrimaryState } from '../../src/protocol/primary/state.js';
+import { ReplyGate } from '../../src/replication/log/primary/reply-gate.js';
 import { DataReplica } from '../../src/replication/log/replica/data-replica.js';
 import { LocalReads } from '../../src/replication/log/replica/reads/local-reads.js';
-import { ReplyGate } from '../../src/replication/log/replica/reply-gate.js';
 import { readSlotImport } from '../../src/store/slots/slot-entries.js';
 import { patchHidden, patchMethod } from '../patch.js';
 import type { Focus } from '../swarm.js';

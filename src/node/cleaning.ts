@@ -6,7 +6,7 @@ import type { PeerHub } from '../peers/peer-hub.js';
 import type { NodeId } from '../protocol/log-core.js';
 import type { ConditionWaiter } from '../replication/condition-waiter.js';
 import { toLogNumber } from '../replication/log/log-protocol.js';
-import { PRIMARY } from '../replication/log/primary-protocol.js';
+import { PRIMARY } from '../replication/log/primary/primary-protocol.js';
 import type { ReplicatedLogs } from '../replication/log/replicated-logs.js';
 
 /** A node that has been silent for longer counts as down, and is not waited for. */

@@ -12,8 +12,8 @@ import type { Membership } from '../peers/membership.js';
 import type { PeerHandlers } from '../peers/peer-hub.js';
 import type { NodeId } from '../protocol/log-core.js';
 import type { Driver } from '../replication/driver.js';
-import type { ShardEpochs } from '../replication/log/failover/shard-epochs.js';
 import type { Leaders } from '../replication/log/leadership/leaders.js';
+import type { ShardEpochs } from '../replication/log/primary/failover/shard-epochs.js';
 import type { ReplicationRuntime } from '../replication/runtime.js';
 import type { Backups } from '../services/backup/index.js';
 import {

@@ -1,7 +1,7 @@
 /** Reads and entries that wait for a cold store, in virtual time. */
 import { describe, expect, test } from 'vitest';
 import { MENCIUS } from '../../src/replication/log/mencius-protocol.js';
-import { PRIMARY } from '../../src/replication/log/primary-protocol.js';
+import { PRIMARY } from '../../src/replication/log/primary/primary-protocol.js';
 import { RAFT } from '../../src/replication/log/raft-protocol.js';
 import { ReplicaWorld, type TestRequest } from '../support/nodes/replica-world.js';
 import { bucketOf } from '../support/nodes/test-machine.js';

@@ -13,7 +13,7 @@ import type { Focus } from '../../sim/swarm.js';
 import { Relays } from '../../src/peers/relays.js';
 import { HintHandoff } from '../../src/protocol/hints/hint-handoff.js';
 import { Proposer } from '../../src/protocol/mencius/proposer.js';
-import { Takeovers } from '../../src/replication/log/failover/takeovers.js';
+import { Takeovers } from '../../src/replication/log/primary/failover/takeovers.js';
 import { Replica } from '../../src/replication/log/replica/replica.js';
 import { Journal } from '../../src/replication/quorum/journal.js';
 import { StoredBucket } from '../../src/store/eventual/stored-bucket.js';

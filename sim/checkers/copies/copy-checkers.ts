@@ -1,10 +1,10 @@
 /** Passes what replicas do to `RecoverableWrites` and `WholeCopies`. */
 
 import type { LogEntry } from '../../../src/protocol/log-core.js';
+import { ReplyGate } from '../../../src/replication/log/primary/reply-gate.js';
 import { DataReplica } from '../../../src/replication/log/replica/data-replica.js';
 import type { PendingRequest } from '../../../src/replication/log/replica/pending.js';
 import { DirectReplies } from '../../../src/replication/log/replica/replies.js';
-import { ReplyGate } from '../../../src/replication/log/replica/reply-gate.js';
 import { isSlotEntry, readSlotEntry, SLOT_ENTRY } from '../../../src/store/slots/slot-entries.js';
 import type { SimulatedCluster } from '../../cluster.js';
 import { type HiddenMethod, patchHidden, undoAll } from '../../patch.js';

@@ -1,8 +1,8 @@
 /** Planted bugs in the manual failover of shards (see `index.ts`). Of five nodes, three form the first shard and two the second. */
 import { Appointment } from '../../../src/protocol/primary/appointment.js';
 import { ShardDoubt } from '../../../src/protocol/primary/shard-doubt.js';
-import { Survey } from '../../../src/replication/log/failover/survey.js';
-import { TakeoverResponder } from '../../../src/replication/log/failover/takeover-responder.js';
+import { Survey } from '../../../src/replication/log/primary/failover/survey.js';
+import { TakeoverResponder } from '../../../src/replication/log/primary/failover/takeover-responder.js';
 import type { SimulatedCluster } from '../../cluster.js';
 import type { ClusterNode } from '../../cluster-node.js';
 import { interceptOrders } from '../../faults/failovers.js';

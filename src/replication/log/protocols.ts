@@ -6,7 +6,7 @@ import { getMapReplication, keepsLogsFor } from '../../cluster/logs.js';
 import type { ClusterMap } from '../../cluster/map.js';
 import { type LogProtocol, toLogNumber } from './log-protocol.js';
 import { MENCIUS } from './mencius-protocol.js';
-import { PRIMARY } from './primary-protocol.js';
+import { PRIMARY } from './primary/primary-protocol.js';
 import { RAFT } from './raft-protocol.js';
 
 export const LOG_PROTOCOLS: readonly LogProtocol[] = [RAFT, PRIMARY, MENCIUS];

@@ -2,7 +2,7 @@
 import { afterAll, expect, test } from 'vitest';
 import { changeLimits } from '../../../sim/limits.js';
 import { MENCIUS } from '../../../src/replication/log/mencius-protocol.js';
-import { PRIMARY } from '../../../src/replication/log/primary-protocol.js';
+import { PRIMARY } from '../../../src/replication/log/primary/primary-protocol.js';
 import { RAFT } from '../../../src/replication/log/raft-protocol.js';
 import { type Member, ReplicaWorld, type WorldOptions } from '../../support/nodes/replica-world.js';
 

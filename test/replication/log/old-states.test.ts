@@ -5,7 +5,7 @@ import { computeKeyHash, computeSlot } from '../../../src/base/slots.js';
 import { MESSAGE } from '../../../src/peers/frame.js';
 import { decodeRaftMessage } from '../../../src/protocol/raft/codec.js';
 import { decodeGroupNote, encodeGroupNote, groupNoteName } from '../../../src/replication/group-note.js';
-import { PRIMARY } from '../../../src/replication/log/primary-protocol.js';
+import { PRIMARY } from '../../../src/replication/log/primary/primary-protocol.js';
 import { RAFT } from '../../../src/replication/log/raft-protocol.js';
 import { openLog } from '../../../src/wal/write-ahead-log.js';
 import { type Member, ReplicaWorld, type WorldOptions } from '../../support/nodes/replica-world.js';

@@ -2,7 +2,7 @@ import { afterAll, expect, test } from 'vitest';
 import { changeLimits } from '../../../sim/limits.js';
 import type { PrimaryPolicy } from '../../../src/keyspace/types.js';
 import { MESSAGE } from '../../../src/peers/frame.js';
-import { PRIMARY } from '../../../src/replication/log/primary-protocol.js';
+import { PRIMARY } from '../../../src/replication/log/primary/primary-protocol.js';
 import { RAFT } from '../../../src/replication/log/raft-protocol.js';
 import { testCaughtBugs } from '../../support/caught-bugs.js';
 import {

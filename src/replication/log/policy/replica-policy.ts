@@ -7,9 +7,9 @@ import type { Clock } from '../../../env/env.js';
 import type { LogEntry, PairReads, PrimaryLog, ToleratedLosses } from '../../../protocol/log-core.js';
 import type { MemberId } from '../leadership/member-ids.js';
 import type { SlotWitnesses } from '../migration/slot-witnesses.js';
+import type { ReplyGateOptions } from '../primary/reply-gate.js';
 import type { OpenCuts } from '../replica/open-cuts.js';
 import type { Replies } from '../replica/replies.js';
-import type { ReplyGateOptions } from '../replica/reply-gate.js';
 import type { SlotRules } from './slot-rules.js';
 
 export interface PolicyOptions {
@@ -46,7 +46,7 @@ export interface ReplicaPolicy {
   /** Whether the entries that `restoreEntries` has appended are durable. */
   readonly areRestoredEntriesDurable: boolean;
   readonly slotRules: SlotRules;
-  /** The log, if an election can cost the group a copy of imported slots (`../migration/slot-copies.ts`). */
+  /** The log, if an election can cost the group a copy of imported slots (`../primary/slot-copies.ts`). */
   readonly revocableLog: Pick<PrimaryLog, 'settledIndex'> | undefined;
 
   /** Returns whether this member may propose requests. */

@@ -14,7 +14,7 @@ import { isCut, isSlotEntry } from '../../../store/slots/slot-entries.js';
 import type { GroupNote } from '../../group-note.js';
 import type { Starvation } from '../../starvation.js';
 import type { DataReplicaHost } from '../data-replica-host.js';
-import { DiscardTracker } from '../failover/discard-tracker.js';
+import { DiscardTracker } from '../primary/failover/discard-tracker.js';
 import { describeReplacedState } from '../set-aside/replaced-state.js';
 import type { SnapshotTarget } from '../transfer/snapshot-download.js';
 import { Cuts } from './cuts.js';

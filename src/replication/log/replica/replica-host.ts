@@ -12,9 +12,9 @@ import type { DiskWatch } from '../../disk-watch.js';
 import type { Driver } from '../../driver.js';
 import type { DecidedSpool } from '../../group-note.js';
 import type { Starvation } from '../../starvation.js';
-import type { ShardEpochs } from '../failover/shard-epochs.js';
 import type { MemberId, MemberIds } from '../leadership/member-ids.js';
 import type { LogProtocol } from '../log-protocol.js';
+import type { ShardEpochs } from '../primary/failover/shard-epochs.js';
 
 /** State that all replicas of a node share. */
 export interface ReplicaHost {

@@ -1,7 +1,7 @@
 /**
  * Tells the other members of a group how far this node's state is. From level 5 on, leaders choose their successors by it
  * (`../leadership/member-lag.ts`). Below that, two kinds of groups need it: those with log replicas
- * (`kept-log.ts`), and those whose elected primary has imported slots (`../migration/slot-copies.ts`).
+ * (`kept-log.ts`), and those whose elected primary has imported slots (`../primary/slot-copies.ts`).
  */
 import { type Codec, encode, fromLevel, record, varint } from '../../../base/encoding/codec.js';
 import { MESSAGE } from '../../../peers/frame.js';
@@ -9,7 +9,7 @@ import type { LogStatus } from '../../../protocol/log-core.js';
 import type { DataReplicaHost } from '../data-replica-host.js';
 import type { MemberId } from '../leadership/member-ids.js';
 import { APPLIED_INDEX_LEVEL, STATE_REPORT_MS } from '../leadership/member-lag.js';
-import type { SlotCopies } from '../migration/slot-copies.js';
+import type { SlotCopies } from '../primary/slot-copies.js';
 import { hasLogReplica } from './kept-log.js';
 
 interface StateReport {

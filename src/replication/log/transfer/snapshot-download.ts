@@ -17,11 +17,11 @@ import type { TransferMachine } from '../../../store/machine/roles.js';
 import { LARGE_WRITE_BYTES } from '../../disk-space-status.js';
 import type { DecidedSpool } from '../../group-note.js';
 import type { DataReplicaHost } from '../data-replica-host.js';
+import { SnapshotEntries } from '../primary/snapshot-entries.js';
 import { LastCopy, type ReplacedState } from '../set-aside/last-copy.js';
 import type { SlotFetcher } from './slot-fetcher.js';
 import type { WantedSlot } from './slot-transfer-codec.js';
 import type { SnapshotMetadata, SnapshotProgress } from './snapshot-codec.js';
-import { SnapshotEntries } from './snapshot-entries.js';
 import {
   declareLacked,
   installSlotChange,

@@ -5,7 +5,7 @@ import { computeSlot } from '../../../../src/base/slots.js';
 import { MESSAGE } from '../../../../src/peers/frame.js';
 import type { LogProtocol } from '../../../../src/replication/log/log-protocol.js';
 import { MENCIUS } from '../../../../src/replication/log/mencius-protocol.js';
-import { PRIMARY } from '../../../../src/replication/log/primary-protocol.js';
+import { PRIMARY } from '../../../../src/replication/log/primary/primary-protocol.js';
 import { RAFT } from '../../../../src/replication/log/raft-protocol.js';
 import { type Member, ReplicaWorld } from '../../../support/nodes/replica-world.js';
 import { bytes } from '../../../support/nodes/test-machine.js';

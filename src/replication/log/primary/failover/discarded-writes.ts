@@ -3,13 +3,13 @@
  * includes writes from before a restart. The log does not say which replies were sent. A write that waits for replicas therefore
  * counts unless an election or a failover without force has dropped it, which proves that it was never acknowledged.
  */
-import { DecodeError } from '../../../base/encoding/bytes.js';
-import { LIMITS } from '../../../base/limits.js';
-import { commandById } from '../../../commands/registry.js';
-import type { ShardEpoch } from '../../../peers/hello.js';
-import type { LastEntry, LogReader } from '../../../protocol/log-core.js';
-import { isLaterAppointment } from '../../../protocol/primary/appointment.js';
-import { BatchCursor } from '../../../store/machine/batch.js';
+import { DecodeError } from '../../../../base/encoding/bytes.js';
+import { LIMITS } from '../../../../base/limits.js';
+import { commandById } from '../../../../commands/registry.js';
+import type { ShardEpoch } from '../../../../peers/hello.js';
+import type { LastEntry, LogReader } from '../../../../protocol/log-core.js';
+import { isLaterAppointment } from '../../../../protocol/primary/appointment.js';
+import { BatchCursor } from '../../../../store/machine/batch.js';
 
 /** A replica that keeps up is not further behind, and no failover is quicker. */
 const MAX_REPLICATION_LAG_MS = 1000;

@@ -12,16 +12,16 @@
  * - without an order, the change waits until every member with the log has reported its end. So nothing that a replica has is
  *   lost, and all members choose the same successor, because logs do not grow while the group has no leader.
  */
-import { type Codec, decode, text, variants, varint } from '../../../base/encoding/codec.js';
-import { QuoinError } from '../../../base/errors.js';
-import { keepsLogsFor } from '../../../cluster/logs.js';
-import { type GroupDescription, hasManualFailover } from '../../../cluster/map.js';
-import { MESSAGE, type MessageKind } from '../../../peers/frame.js';
-import type { LastEntry, NodeId } from '../../../protocol/log-core.js';
-import type { MessageReceiver } from '../../runtime.js';
-import { toLogNumber } from '../log-protocol.js';
+import { type Codec, decode, text, variants, varint } from '../../../../base/encoding/codec.js';
+import { QuoinError } from '../../../../base/errors.js';
+import { keepsLogsFor } from '../../../../cluster/logs.js';
+import { type GroupDescription, hasManualFailover } from '../../../../cluster/map.js';
+import { MESSAGE, type MessageKind } from '../../../../peers/frame.js';
+import type { LastEntry, NodeId } from '../../../../protocol/log-core.js';
+import type { MessageReceiver } from '../../../runtime.js';
+import { toLogNumber } from '../../log-protocol.js';
+import type { DataReplica } from '../../replica/data-replica.js';
 import { PRIMARY } from '../primary-protocol.js';
-import type { DataReplica } from '../replica/data-replica.js';
 import { resignWhenCaughtUp } from './hand-over.js';
 import {
   type FailoverOptions,

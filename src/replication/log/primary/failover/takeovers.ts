@@ -14,16 +14,16 @@
  * - an order never passes over a member that has responded to it, as long as that member may be the primary;
  * - without an order or a hand-over, a primary is appointed only if every member that can have the log has reported.
  */
-import { decode } from '../../../base/encoding/codec.js';
-import { invariant } from '../../../base/errors.js';
-import { type GroupDescription, hasManualFailover } from '../../../cluster/map.js';
-import { MESSAGE } from '../../../peers/frame.js';
-import type { ShardEpoch } from '../../../peers/hello.js';
-import { PeerPolls } from '../../../peers/peer-polls.js';
-import type { NodeId } from '../../../protocol/log-core.js';
-import { toGroupId, toLogNumber } from '../log-protocol.js';
+import { decode } from '../../../../base/encoding/codec.js';
+import { invariant } from '../../../../base/errors.js';
+import { type GroupDescription, hasManualFailover } from '../../../../cluster/map.js';
+import { MESSAGE } from '../../../../peers/frame.js';
+import type { ShardEpoch } from '../../../../peers/hello.js';
+import { PeerPolls } from '../../../../peers/peer-polls.js';
+import type { NodeId } from '../../../../protocol/log-core.js';
+import { toGroupId, toLogNumber } from '../../log-protocol.js';
+import type { DataReplica } from '../../replica/data-replica.js';
 import { PRIMARY } from '../primary-protocol.js';
-import type { DataReplica } from '../replica/data-replica.js';
 import {
   type FailoverOptions,
   type FailoversHost,

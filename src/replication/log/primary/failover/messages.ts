@@ -9,9 +9,9 @@ import {
   text,
   variants,
   varint,
-} from '../../../base/encoding/codec.js';
-import type { ShardEpoch } from '../../../peers/hello.js';
-import type { AppointmentStatus, LastEntry, NodeId } from '../../../protocol/log-core.js';
+} from '../../../../base/encoding/codec.js';
+import type { ShardEpoch } from '../../../../peers/hello.js';
+import type { AppointmentStatus, LastEntry, NodeId } from '../../../../protocol/log-core.js';
 
 /** The state of a member at one moment. An order returns it to that member, which obeys only while it still holds. */
 export interface ShardMemberReport extends AppointmentStatus {

@@ -1,6 +1,6 @@
 /** Reports the acknowledged writes that a member of a `primary` log gives up, and decides whether they must be set aside. */
-import type { LastEntry, LogCore, LogReader } from '../../../protocol/log-core.js';
-import type { DataReplicaHost } from '../data-replica-host.js';
+import type { LastEntry, LogCore, LogReader } from '../../../../protocol/log-core.js';
+import type { DataReplicaHost } from '../../data-replica-host.js';
 import { countDiscardedWrites, type DiscardedWrites } from './discarded-writes.js';
 
 interface DiscardingReplica {

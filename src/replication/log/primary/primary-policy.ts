@@ -3,10 +3,10 @@
 import { invariant } from '../../../base/errors.js';
 import type { LogCore, LogEntry, PrimaryLog } from '../../../protocol/log-core.js';
 import type { MemberId } from '../leadership/member-ids.js';
+import { RaftReplicaPolicy } from '../policy/raft-policy.js';
+import type { PolicyOptions, ReplySources } from '../policy/replica-policy.js';
 import type { Replies } from '../replica/replies.js';
-import { ReplyGate } from '../replica/reply-gate.js';
-import { RaftReplicaPolicy } from './raft-policy.js';
-import type { PolicyOptions, ReplySources } from './replica-policy.js';
+import { ReplyGate } from './reply-gate.js';
 
 export class PrimaryReplicaPolicy extends RaftReplicaPolicy {
   override readonly mayDiverge = true;

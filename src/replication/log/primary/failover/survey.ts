@@ -5,10 +5,10 @@
  * A write with `acks: k` is on k + 1 members. If at most k members fail to report an intact log, one of the others has the write,
  * and so has the most up-to-date log among them (Raft section 5.4.1).
  */
-import type { ClusterMap, GroupDescription } from '../../../cluster/map.js';
-import { replicasAwaited } from '../../../keyspace/replication-kinds/primary.js';
-import type { LastEntry, NodeId } from '../../../protocol/log-core.js';
-import { chooseEpoch, isLaterAppointment } from '../../../protocol/primary/appointment.js';
+import type { ClusterMap, GroupDescription } from '../../../../cluster/map.js';
+import { replicasAwaited } from '../../../../keyspace/replication-kinds/primary.js';
+import type { LastEntry, NodeId } from '../../../../protocol/log-core.js';
+import { chooseEpoch, isLaterAppointment } from '../../../../protocol/primary/appointment.js';
 import type { ShardMemberReport, ShardReports } from './messages.js';
 
 /** A member that can lead. */

@@ -7,16 +7,16 @@
  * - a shard's epoch never goes back. A shard that is removed and added again is another shard, whose epochs begin at 0;
  * - nothing is stored or sent below `TAKEOVER_LEVEL`.
  */
-import { sealJson, unsealJson } from '../../../base/encoding/sealed-json.js';
-import { QuoinError } from '../../../base/errors.js';
-import type { Logger } from '../../../base/logger.js';
-import type { NodeLevel } from '../../../base/node-level.js';
-import type { KnownMap } from '../../../cluster/known-map.js';
-import { getShardCounts } from '../../../cluster/map.js';
-import type { Disk } from '../../../env/env.js';
-import { StateFile } from '../../../env/state-file.js';
-import { isShardEpochList, type ShardEpoch } from '../../../peers/hello.js';
-import { isLaterAppointment } from '../../../protocol/primary/appointment.js';
+import { sealJson, unsealJson } from '../../../../base/encoding/sealed-json.js';
+import { QuoinError } from '../../../../base/errors.js';
+import type { Logger } from '../../../../base/logger.js';
+import type { NodeLevel } from '../../../../base/node-level.js';
+import type { KnownMap } from '../../../../cluster/known-map.js';
+import { getShardCounts } from '../../../../cluster/map.js';
+import type { Disk } from '../../../../env/env.js';
+import { StateFile } from '../../../../env/state-file.js';
+import { isShardEpochList, type ShardEpoch } from '../../../../peers/hello.js';
+import { isLaterAppointment } from '../../../../protocol/primary/appointment.js';
 
 const TAKEOVER_LEVEL = 5;
 const REMEMBERED_RESTARTS = 16;

@@ -16,8 +16,8 @@ import type { Reply } from '../../../keyspace/reply.js';
 import type { LogStatus, PrimaryLog } from '../../../protocol/log-core.js';
 import { countWitnesses } from '../../../protocol/primary/state.js';
 import type { ReadPosition } from '../../read-position.js';
-import type { PendingRequest } from './pending.js';
-import type { Replies } from './replies.js';
+import type { PendingRequest } from '../replica/pending.js';
+import type { Replies } from '../replica/replies.js';
 
 export interface ReplyGateOptions {
   readonly log: Pick<PrimaryLog, 'storedIndex' | 'isFollowerExcused'>;

@@ -4,10 +4,10 @@
  * Invariant: a member obeys an order only if that rests on a recent report of the same process, and its term, primary and log are
  * still as reported. The age is measured on the member's own clock, so clocks need not agree.
  */
-import type { NodeId } from '../../../protocol/log-core.js';
-import { toLogNumber } from '../log-protocol.js';
+import type { NodeId } from '../../../../protocol/log-core.js';
+import { toLogNumber } from '../../log-protocol.js';
+import type { DataReplica } from '../../replica/data-replica.js';
 import { PRIMARY } from '../primary-protocol.js';
-import type { DataReplica } from '../replica/data-replica.js';
 import { resignWhenCaughtUp } from './hand-over.js';
 import { type FailoversHost, REPORT_TIMEOUT_MS } from './host.js';
 import type { ShardMemberReport, ShardReport, TakeoverRequest } from './messages.js';

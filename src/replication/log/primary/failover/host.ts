@@ -1,13 +1,13 @@
 /** What failovers need from their node. */
-import type { Logger } from '../../../base/logger.js';
-import type { KnownMap } from '../../../cluster/known-map.js';
-import type { Clock } from '../../../env/env.js';
-import type { PeerHub } from '../../../peers/peer-hub.js';
-import type { NodeId } from '../../../protocol/log-core.js';
-import type { ConditionWaiter } from '../../condition-waiter.js';
-import type { Driver } from '../../driver.js';
-import type { Leaders } from '../leadership/leaders.js';
-import type { ReplicatedLogs } from '../replicated-logs.js';
+import type { Logger } from '../../../../base/logger.js';
+import type { KnownMap } from '../../../../cluster/known-map.js';
+import type { Clock } from '../../../../env/env.js';
+import type { PeerHub } from '../../../../peers/peer-hub.js';
+import type { NodeId } from '../../../../protocol/log-core.js';
+import type { ConditionWaiter } from '../../../condition-waiter.js';
+import type { Driver } from '../../../driver.js';
+import type { Leaders } from '../../leadership/leaders.js';
+import type { ReplicatedLogs } from '../../replicated-logs.js';
 import type { ShardEpochs } from './shard-epochs.js';
 
 export interface FailoversHost {

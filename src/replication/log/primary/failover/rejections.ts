@@ -1,7 +1,7 @@
 /** The errors of an ordered failover. */
-import { QuoinError } from '../../../base/errors.js';
-import type { GroupDescription } from '../../../cluster/map.js';
-import type { NodeId } from '../../../protocol/log-core.js';
+import { QuoinError } from '../../../../base/errors.js';
+import type { GroupDescription } from '../../../../cluster/map.js';
+import type { NodeId } from '../../../../protocol/log-core.js';
 
 export function reachablePrimaryError(group: number, primary: NodeId): QuoinError {
   return new QuoinError(

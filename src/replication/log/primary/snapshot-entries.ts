@@ -9,7 +9,7 @@ import type { Clock } from '../../../env/env.js';
 import { PeerRequests } from '../../../peers/peer-requests.js';
 import type { LogEntry } from '../../../protocol/log-core.js';
 import type { TermSpan } from '../../../protocol/raft/log-summary.js';
-import { logReply, logRequest } from './log-exchange.js';
+import { logReply, logRequest } from '../transfer/log-exchange.js';
 
 /** The timeout doubles, so that repeated responses do not fill a slow link. */
 const FIRST_TIMEOUT_MS = 500;

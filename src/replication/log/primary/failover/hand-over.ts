@@ -1,6 +1,6 @@
 /** The first half of a hand-over: the primary lets its successor catch up, and resigns. */
-import type { NodeId } from '../../../protocol/log-core.js';
-import type { DataReplica } from '../replica/data-replica.js';
+import type { NodeId } from '../../../../protocol/log-core.js';
+import type { DataReplica } from '../../replica/data-replica.js';
 import { type FailoversHost, isLinked } from './host.js';
 
 /**
