@@ -16,6 +16,7 @@ import type { NodeConfiguration } from '../config/types.js';
 import { checkEngine, openCheckedStores } from '../engine/disk/open-stores.js';
 import { rebuildStores } from '../engine/repair/rebuild-stores.js';
 import type { Network } from '../env/env.js';
+import { ignoreInGit } from '../env/real/git-ignore.js';
 import type { ClientServices } from '../env/real/grpc-network.js';
 import { type OffPool, realEnv } from '../env/real/index.js';
 import type { HeldLock } from '../env/real/locking/held-lock.js';
@@ -221,6 +222,7 @@ export async function serveNode(
     checkEngine: (kind) => checkEngine(kind, env.disk),
     users,
     onFailed: end,
+    onDirectoryCreated: ignoreInGit,
     acceptsCopy,
     skippedCommands,
     createdBuckets,

@@ -12,6 +12,7 @@ import type { DirectoryLock } from '../env/env.js';
 import { lockDirectoryInBackground } from '../env/real/directory-lock.js';
 import { RealDisk } from '../env/real/disk.js';
 import { diskError } from '../env/real/disk-errors.js';
+import { makeIgnoredDirectory } from '../env/real/git-ignore.js';
 import { replaceWithDraft } from '../env/real/permissions.js';
 
 export interface ClusterLayout {
@@ -67,7 +68,7 @@ export function readLayout(directory: string): ClusterLayout | undefined {
 
 /** Creates and locks the directory. Otherwise a second start could replace the layout of a cluster that is still forming. */
 export async function lockLayout(directory: string): Promise<DirectoryLock> {
-  new RealDisk().makeDirectory(directory);
+  makeIgnoredDirectory(directory);
   return await lockDirectoryInBackground(directory, 'tool');
 }
 

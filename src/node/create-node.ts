@@ -25,7 +25,7 @@ import { ClockFile } from './directory/clock-file.js';
 import { takeCopy } from './directory/copied-directory.js';
 import { DirectoryFiles } from './directory/directory-files.js';
 import { emptyDirectory } from './directory/empty-directory.js';
-import { type Identity, openIdentity, openLevel, readLevel, requireReadable } from './directory/identity.js';
+import { IDENTITY_FILE, type Identity, openIdentity, openLevel, readLevel, requireReadable } from './directory/identity.js';
 import { checkNoRecovery } from './directory/new-cluster/marker.js';
 import { Starts } from './directory/starts.js';
 import type { NodeDependencies } from './lifecycle.js';
@@ -157,6 +157,7 @@ async function openNode(
       syncsLater: configuration.storage.sync !== 'always',
       note: (name) => host.note(name),
     });
+    const isNew = !env.disk.exists(`${directory}/${IDENTITY_FILE}`);
     const identity = openIdentity(
       env,
       directory,
@@ -164,6 +165,7 @@ async function openNode(
       configuration.cluster.name,
       ownRelease,
     );
+    if (isNew) dependencies.onDirectoryCreated?.(directory);
     // A new node stores its first map when it is admitted, and cannot wait for space then.
     if (!env.disk.exists(`${directory}/${FIRST_MAP_FILE}`)) diskSpaceMonitor.requireSmallReserve();
     const files = new DirectoryFiles(env.disk);

@@ -61,6 +61,8 @@ export interface NodeDependencies {
    * clients in the meantime.
    */
   readonly beforeLoading?: (isAlone: boolean) => Promise<void>;
+  /** Called when an empty directory has got its `node.json`. */
+  readonly onDirectoryCreated?: (directory: string) => void;
 }
 
 /** The nodes of a new cluster do not start at the same moment, so waiting for them is logged only after this delay. */

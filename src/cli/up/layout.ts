@@ -23,7 +23,7 @@ import { stringify } from 'yaml';
 import { QuoinError } from '../../base/errors.js';
 import type { NodeRole } from '../../cluster/map.js';
 import { parseConfiguration } from '../../config/index.js';
-import { RealDisk } from '../../env/real/disk.js';
+import { makeIgnoredDirectory } from '../../env/real/git-ignore.js';
 import { writeDurableFile } from '../../env/real/permissions.js';
 import { findSystemError } from '../../env/system-errors.js';
 import { listShardNodes, type ShardDescription } from '../../topology/static/shards.js';
@@ -437,7 +437,7 @@ export async function prepareCluster(
 ): Promise<LocalLayout> {
   try {
     const dir = options.ephemeral === true ? mkdtempSync(join(tmpdir(), 'quoin-')) : resolve(options.dir);
-    new RealDisk().makeDirectory(dir);
+    makeIgnoredDirectory(dir);
     const roster = await checkRoster(dir, buildRoster({ ...options, dir }), options.set ?? []);
     const layout = toLayout(dir, roster);
     writeCertificates(layout.nodes, roster);

@@ -231,9 +231,9 @@ function isDirectory(path: string): boolean {
   }
 }
 
-/** File managers, file systems and network shares leave these names in any directory. */
+/** File managers, file systems, network shares and users of Git leave these names in any directory. */
 const SYSTEM_FILE =
-  /^(\.DS_Store|\._.*|\.Spotlight-V100|\.fseventsd|\.Trash(es|-\d+)?|\.directory|\.nfs[\da-f]+|\.fuse_hidden[\da-f]+|\.snapshots?|\.zfs|\.(git)?keep|lost\+found|@eaDir|Thumbs\.db|desktop\.ini|\$RECYCLE\.BIN|System Volume Information)$/i;
+  /^(\.DS_Store|\._.*|\.Spotlight-V100|\.fseventsd|\.Trash(es|-\d+)?|\.directory|\.nfs[\da-f]+|\.fuse_hidden[\da-f]+|\.snapshots?|\.zfs|\.(git)?keep|\.gitignore|lost\+found|@eaDir|Thumbs\.db|desktop\.ini|\$RECYCLE\.BIN|System Volume Information)$/i;
 
 export class RealDisk implements Disk {
   readonly #files: BackgroundFiles;

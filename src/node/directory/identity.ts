@@ -31,7 +31,7 @@ export interface Identity {
   readonly isOld?: boolean;
 }
 
-const IDENTITY_FILE = 'node.json';
+export const IDENTITY_FILE = 'node.json';
 /** Format 1 has no level. Quoin 0.1 and 0.2 reject format 2. */
 const IDENTITY_FORMAT = 2;
 
