@@ -11,7 +11,8 @@ import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
-import { buildDashboard } from './dashboard.mjs';
+import { buildDashboard, DASHBOARD } from './dashboard.mjs';
+import { TRACED_FILES, writeTracedFiles } from './traced-files.mjs';
 
 const ROOT = join(dirname(fileURLToPath(import.meta.url)), '..');
 const OUTPUT = join(ROOT, 'dist');
@@ -261,12 +262,20 @@ function writeCommonJsDeclarations() {
 
 const dashboard = await buildDashboard(ROOT);
 
+/** Matches the scripts that the threads of an embedded node run. */
+const THREAD_SCRIPT = /^dist\/src\/(embed|env)\/.*\.js$/;
+writeTracedFiles(ROOT, {
+  scripts: metafiles.flatMap(({ outputs }) => Object.keys(outputs)).filter((path) => THREAD_SCRIPT.test(path)),
+  assets: [DASHBOARD],
+});
+
 /** Removes what earlier builds have left. */
 function removeStaleFiles() {
   const written = new Set(
     [
       ...metafiles.flatMap(({ outputs }) => Object.keys(outputs)),
       COMMAND_LINE,
+      TRACED_FILES,
       ...CLIENTS.map(({ outfile }) => outfile),
     ].map((path) => join(ROOT, path)),
   );

@@ -122,6 +122,7 @@ function sourceListing() {
     'tsconfig.build.json',
     'scripts/bundle.mjs',
     'scripts/dashboard.mjs',
+    'scripts/traced-files.mjs',
     ...SOURCE_FOLDERS.flatMap((folder) =>
       [...filesBelow(join(ROOT, folder))]
         .filter((path) => /\.(tsx?|css)$/.test(path))
