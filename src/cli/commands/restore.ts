@@ -1,4 +1,4 @@
-/** `quoin restore FILE`: writes the keys of a backup into a running cluster. */
+/** `quoin restore FILE`: writes the keys of a backup into a running cluster or a directory. */
 import type { Command } from 'commander';
 import { QuoinError } from '../../base/errors.js';
 import { splitAddress } from '../../base/network/address.js';
@@ -42,7 +42,7 @@ function commandsFor(client: ClusterClient, response: SeedResponse, timeoutMs: n
 
 export function addRestoreCommand(program: Command, { io }: CliContext): void {
   withHttp(program.command('restore'))
-    .description('write the keys of a backup into a running cluster')
+    .description('write the keys of a backup into a running cluster or a directory')
     .argument('<file>', 'a backup, or the folder of an archive; - is standard input')
     .option(
       '--bucket <name>',
@@ -59,7 +59,7 @@ export function addRestoreCommand(program: Command, { io }: CliContext): void {
     .option('--json', 'print a JSON object')
     .addHelpText(
       'after',
-      '\nBuckets that are missing are created. Keys whose time to live has passed since the backup are left out.\nRun an interrupted restore again to resume it.\n\nExamples:\n  $ quoin restore monday.quoin\n  $ quoin restore monday.quoin --bucket orders=orders-monday\n  $ quoin restore monday.quoin --bucket orders --replace\n  $ quoin restore /backups/archive --at "2026-12-20 14:03:07"',
+      '\nMissing buckets are created, and so is the store of a directory.\nKeys whose time to live has passed since the backup are left out.\nRun an interrupted restore again to resume it.\n\nExamples:\n  $ quoin restore monday.quoin\n  $ quoin restore monday.quoin --url ./data\n  $ quoin restore monday.quoin --bucket orders=orders-monday\n  $ quoin restore monday.quoin --bucket orders --replace\n  $ quoin restore /backups/archive --at "2026-12-20 14:03:07"',
     )
     .action(async (file: string, options: RestoreOptions) => {
       const { json = false, replace: replaces = false, nearest: takesNearest = false } = options;

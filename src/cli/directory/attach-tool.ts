@@ -1,7 +1,8 @@
 /**
  * Attaches a command to a data directory. On an idle directory the command runs the node itself, and shares it meanwhile.
  *
- * Invariant: that node neither creates a store nor raises its level by itself, and keeps the arrangement in the stored map.
+ * Invariant: that node creates a store only for `quoin restore`, never raises its level by itself, and keeps the arrangement in the
+ * stored map.
  */
 import { existsSync, realpathSync } from 'node:fs';
 import { join } from 'node:path';
@@ -18,10 +19,11 @@ import { checkPathAccess } from '../../env/real/permissions.js';
 import { requireReadable } from '../../node/directory/identity.js';
 
 const NO_PORT = '127.0.0.1:0';
+const NO_PORTS = { resp: NO_PORT, http: NO_PORT, grpc: NO_PORT };
 
 function createNoStoreError(path: string): QuoinError {
   return new QuoinError('FOREIGN_DIRECTORY', `${path} holds no store`, {
-    remedy: 'Name the directory that has node.json. A program creates a store with open(directory).',
+    remedy: 'Name the directory that has node.json. A store is created by open(directory), or by quoin restore.',
   });
 }
 
@@ -49,7 +51,7 @@ function readConfiguration(dataDir: string): NodeConfiguration {
       ...(virtualNodes === undefined ? {} : { virtualNodes }),
       ...(positions === undefined ? {} : { positions }),
     },
-    listen: { resp: NO_PORT, http: NO_PORT, grpc: NO_PORT },
+    listen: NO_PORTS,
     cluster: {
       ...defaultConfiguration().cluster,
       name: map.clusterName,
@@ -60,15 +62,37 @@ function readConfiguration(dataDir: string): NodeConfiguration {
   });
 }
 
-export async function attachTool(location: string, timeoutMs: number): Promise<Attachment> {
+/** Returns the configuration that `open` uses without options, so that the application finds a store of its own. */
+function configureNewStore(dataDir: string): NodeConfiguration {
+  const defaults = defaultConfiguration({ listen: NO_PORTS });
+  const cluster = { ...defaults.cluster, raiseLevelAfterMs: Number.POSITIVE_INFINITY };
+  return { ...defaults, cluster, node: { ...defaults.node, dataDir } };
+}
+
+const hasStore = (path: string): boolean =>
+  ['node.json', FIRST_MAP_FILE].every((file) => existsSync(join(path, file)));
+
+/** `backupFile` is given if the command restores it. A missing store is then created, unless that file is missing too. */
+export async function attachTool(
+  location: string,
+  timeoutMs: number,
+  backupFile: string | undefined,
+): Promise<Attachment> {
   if (process.platform === 'win32')
     throw new QuoinError('NOT_SUPPORTED', '--url cannot name a directory on Windows');
   const path = /^file:/i.test(location) ? parseDirectoryPath(location) : location;
   checkPathAccess(join(path, 'node.json'));
-  if (!['node.json', FIRST_MAP_FILE].every((file) => existsSync(join(path, file))))
-    throw createNoStoreError(path);
+  if (!hasStore(path)) {
+    if (backupFile === undefined) throw createNoStoreError(path);
+    if (backupFile !== '-' && !existsSync(backupFile))
+      throw new QuoinError('NOT_FOUND', `there is no file ${backupFile}`);
+    new RealDisk().makeDirectory(path);
+  }
   const directory = realpathSync(path);
-  const start = (sharedLock: HeldLock) =>
-    startReadyNode(readConfiguration(directory), { opensPorts: false, sharedLock });
+  const start = (sharedLock: HeldLock) => {
+    const isNew = backupFile !== undefined && !hasStore(directory);
+    const configuration = isNew ? configureNewStore(directory) : readConfiguration(directory);
+    return startReadyNode(configuration, { opensPorts: false, sharedLock });
+  };
   return await Attachment.open({ directory, settings: '', timeoutMs, isTool: true, start });
 }

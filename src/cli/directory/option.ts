@@ -23,7 +23,8 @@ export async function attachCommand(
   const { url = environment.QUOIN_URL, timeout } = command.opts<{ url?: string; timeout: number }>();
   if (url === undefined || !isDirectory(url)) return undefined;
   const { attachTool } = await import('./attach-tool.js');
-  const attachment = await attachTool(url, timeout);
+  const backupFile = command.name() === 'restore' ? command.args[0] : undefined;
+  const attachment = await attachTool(url, timeout, backupFile);
   command.setOptionValue('locateSocket', attachment.locateSocket);
   return attachment;
 }

@@ -5,6 +5,8 @@ import { get, type IncomingMessage } from 'node:http';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { waitFor } from '../../../bench/support/wait.js';
+import { RealDisk } from '../../../src/env/real/disk.js';
+import { readLevel as readStoredLevel } from '../../../src/node/directory/identity.js';
 import {
   cleanUp,
   end,
@@ -46,6 +48,22 @@ test('a backup of a shared directory is restored into an idle one that had ports
   expect(await runTool(parent, 'restore file --url ./target')).toMatch(/^0 .*restored 1 key/s);
   expect(await runTool(parent, 'get greeting --url ./target')).toBe('0 hello');
   expect(readdirSync(join(parent, 'target'))).not.toContain('local');
+});
+
+test('a restore creates a missing store, which the application then opens', async () => {
+  const parent = newDirectory();
+  await using source = await quoin.open(join(parent, 'source'), { buckets: [{ name: 'shop' }] });
+  await source.bucket('shop').hash('ada').set('city', 'London');
+  await source.backup(join(parent, 'file'));
+  expect(await runTool(parent, 'restore typo --url ./new/data')).toMatch(/^1 .*NOT_FOUND.*no file typo/);
+  expect(await runTool(parent, 'restore file --url .')).toMatch(/^1 .*FOREIGN_DIRECTORY/);
+  expect(readdirSync(parent).sort()).toEqual(['file', 'source']);
+
+  expect(await runTool(parent, 'restore file --url ./new/data')).toMatch(/^0 .*restored 1 key/s);
+  const readLevel = (name: string): number => readStoredLevel(new RealDisk(), join(parent, name));
+  expect(readLevel('new/data')).toBe(readLevel('source'));
+  await using restored = await quoin.open(join(parent, 'new/data'));
+  expect(String(await restored.bucket('shop').hash('ada').get('city'))).toBe('London');
 });
 
 test('a path without a store is refused, and nothing is created', async () => {
