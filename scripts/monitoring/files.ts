@@ -142,7 +142,7 @@ Each node serves these metrics for Prometheus at \`GET /metrics\` on its HTTP po
 This page is generated from \`src/api/http/metrics\` by \`npm run docs:monitoring\`.
 
 - Every metric has the label \`node\`.
-- The label \`server\` is \`resp\` (Redis clients), \`http\` or \`grpc\`. The label \`log\` names a replication other than \`raft\`.
+- The label \`server\` is \`resp\` (Redis clients), \`http\`, \`grpc\` or \`embedded\` (calls of the program that runs the node). The label \`log\` names a replication other than \`raft\`.
 - A node also has the metrics of every Node.js process, such as \`process_cpu_seconds_total\`,
   \`process_resident_memory_bytes\` and \`nodejs_eventloop_lag_seconds\`.
 - Resident memory includes recently used pages of LMDB's files, which the kernel reclaims when memory is short.

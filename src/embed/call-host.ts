@@ -265,8 +265,11 @@ export class CallHost {
       caller,
       fencingToken: isCommit || command.definition === quoinExec ? undefined : fencingToken,
     };
+    const { reads, writes } = this.#node.status.traffic.embedded;
+    const startedAtMs = performance.now();
     startCommand(this.#node, bucket, command, options, {
       complete: (reply) => {
+        (isWrite ? writes : reads).add(performance.now() - startedAtMs);
         if (caller !== undefined) this.#readers.delete(call.id);
         if (isCommit) this.#complete(call.id, toCommitOutcome(reply));
         else this.#complete(call.id, call.command === INCREMENT_WITH_TTL ? unwrapSum(reply) : reply);
@@ -301,8 +304,11 @@ export class CallHost {
     // Most responses are flushed at the end of the node's loop iteration, before this callback runs.
     if (this.#responses.empty) this.#clock.defer(() => this.flush());
     const result = toCallResult(reply);
-    if (result instanceof ErrorReply) this.#responses.error(id, toQuoinError(result));
-    else this.#responses.value(id, result);
+    if (result instanceof ErrorReply) {
+      const error = toQuoinError(result);
+      this.#node.status.traffic.embedded.fail(error.code);
+      this.#responses.error(id, error);
+    } else this.#responses.value(id, result);
   }
 
   #fail(id: number, error: unknown): void {

@@ -57,6 +57,14 @@ describe('calls of an application', () => {
     expect(outcomes.get(3)).toBeNull();
   });
 
+  test('count as reads, writes and errors of the node', async () => {
+    const get = { id: 3, bucket: 'default', command: 'quoin.get', args: ['c'] } as const;
+    send(put(1, 'a'), put(2, 'b'), get, put(4, 'a', 'v', 'any', 'missing'));
+    await turn();
+    const { reads, writes, errors } = node.status.traffic.embedded;
+    expect([reads.count, writes.count, [...errors]]).toEqual([1, 2, [['UNKNOWN_BUCKET', 1]]]);
+  });
+
   test('that are cancelled count as left by their client', () => {
     node.holding = true;
     send(

@@ -12,6 +12,9 @@ import { KeySampler } from './key-sampler.js';
 /** The servers for clients, named as in `listen`. */
 export const SERVER_NAMES = ['resp', 'http', 'grpc'] as const;
 
+/** The ways in which requests reach a node. The program that embeds it has no connection. */
+export const REQUEST_SOURCES = [...SERVER_NAMES, 'embedded'] as const;
+
 /** The part of a connection's interface that is needed to count it. */
 interface Closing {
   once(event: 'close', listener: () => void): unknown;
@@ -26,7 +29,7 @@ export function isClusterFault(code: ErrorCode): boolean {
   return http >= 500 && http !== 501 && code !== 'NOT_LEADER';
 }
 
-/** The traffic of one server. */
+/** The traffic of one server, or of the program that embeds the node. */
 export class ServerTraffic {
   /** Requests that read or write keys. Others, such as PING and those of administrators, are not timed. */
   readonly reads = new Durations();
@@ -83,6 +86,7 @@ export class ClientTraffic {
   readonly resp = new ServerTraffic();
   readonly http = new ServerTraffic();
   readonly grpc = new ServerTraffic();
+  readonly embedded = new ServerTraffic();
   readonly keys = new KeySampler();
   readonly #buckets = new Map<number, BucketTraffic>();
   /** Caches the last lookup, since most requests are for the same bucket as the one before. */

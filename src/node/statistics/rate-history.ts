@@ -5,7 +5,7 @@
  * The history takes about 100 kB regardless of the load, and does no work within a step.
  */
 import type { ClusterMap } from '../../cluster/map.js';
-import type { ClientTraffic } from './client-traffic.js';
+import { type ClientTraffic, REQUEST_SOURCES } from './client-traffic.js';
 import { DURATION_BOUNDS_MS } from './durations.js';
 
 export const STEP_MS = 5000;
@@ -108,8 +108,7 @@ export class RateHistory {
   }
 
   #read(): readonly number[] {
-    const { resp, http, grpc } = this.#node.traffic;
-    const servers = [resp, http, grpc];
+    const servers = REQUEST_SOURCES.map((source) => this.#node.traffic[source]);
     const sumCounts = (kind: 'reads' | 'writes'): number[] =>
       Array.from({ length: CLASSES }, (_, index) =>
         servers.reduce((sum, server) => sum + server[kind].counts[index]!, 0),

@@ -3,6 +3,7 @@ import { MEMORY_GUARD } from '../../../base/memory/guard.js';
 import {
   type ClientTraffic,
   isClusterFault,
+  REQUEST_SOURCES,
   SERVER_NAMES,
   type ServerTraffic,
 } from '../../../node/statistics/client-traffic.js';
@@ -13,9 +14,10 @@ const DURATIONS = 'quoin_client_request_duration_seconds';
 
 function collectServerSamples(
   traffic: ClientTraffic,
+  servers: readonly (typeof REQUEST_SOURCES)[number][],
   getSamples: (server: ServerTraffic, labels: Sample['labels']) => readonly Sample[],
 ): readonly Sample[] {
-  return SERVER_NAMES.flatMap((server) => getSamples(traffic[server], { server }));
+  return servers.flatMap((server) => getSamples(traffic[server], { server }));
 }
 
 /** Returns the series of a Prometheus histogram, whose buckets are cumulative. */
@@ -41,7 +43,7 @@ export const TRAFFIC_METRICS: readonly Metric[] = [
     help: 'Duration of requests that read or write keys, from their arrival to the response',
     labels: ['server', 'kind'],
     read: ({ node }) =>
-      collectServerSamples(node.status.traffic, ({ reads, writes }, labels) => [
+      collectServerSamples(node.status.traffic, REQUEST_SOURCES, ({ reads, writes }, labels) => [
         ...histogram(DURATIONS, reads, { ...labels, kind: 'read' }),
         ...histogram(DURATIONS, writes, { ...labels, kind: 'write' }),
       ]),
@@ -63,7 +65,7 @@ export const TRAFFIC_METRICS: readonly Metric[] = [
     help: 'Errors returned to clients, by code; the cause is the cluster or the request',
     labels: ['server', 'code', 'cause'],
     read: ({ node }) =>
-      collectServerSamples(node.status.traffic, ({ errors }, labels) =>
+      collectServerSamples(node.status.traffic, REQUEST_SOURCES, ({ errors }, labels) =>
         [...errors].map(([code, value]) => ({
           labels: { ...labels, code, cause: isClusterFault(code) ? 'cluster' : 'request' },
           value,
@@ -76,7 +78,7 @@ export const TRAFFIC_METRICS: readonly Metric[] = [
     help: 'Open connections of clients',
     labels: ['server'],
     read: ({ node }) =>
-      collectServerSamples(node.status.traffic, ({ openConnections: value }, labels) => [{ labels, value }]),
+      collectServerSamples(node.status.traffic, SERVER_NAMES, ({ openConnections: value }, labels) => [{ labels, value }]),
   },
   {
     name: 'quoin_client_connections_accepted_total',
@@ -84,7 +86,7 @@ export const TRAFFIC_METRICS: readonly Metric[] = [
     help: 'Connections of clients that were accepted',
     labels: ['server'],
     read: ({ node }) =>
-      collectServerSamples(node.status.traffic, ({ acceptedConnections: value }, labels) => [
+      collectServerSamples(node.status.traffic, SERVER_NAMES, ({ acceptedConnections: value }, labels) => [
         { labels, value },
       ]),
   },
@@ -94,7 +96,7 @@ export const TRAFFIC_METRICS: readonly Metric[] = [
     help: 'Connections of clients that were refused because there were too many',
     labels: ['server'],
     read: ({ node }) =>
-      collectServerSamples(node.status.traffic, ({ refusedConnections: value }, labels) => [
+      collectServerSamples(node.status.traffic, SERVER_NAMES, ({ refusedConnections: value }, labels) => [
         { labels, value },
       ]),
   },
