@@ -8,10 +8,7 @@ import { Notice } from '../parts/notice.js';
 import { useLoaded } from '../polling.js';
 import { linkTo } from '../route.js';
 import { openPageBucket } from './page-client.js';
-import { formatAmount } from './parts.js';
-
-/** These reads count in the rates beside the notice, so they are rare. */
-const POLL_MS = 15_000;
+import { formatAmount, OVERVIEW_POLL_MS } from './parts.js';
 
 const RISKS = {
   table:
@@ -23,7 +20,7 @@ const RISKS = {
 export function DeadJobsNotice({ bucket }: { readonly bucket: string }) {
   const counter = useMemo(() => new DeadJobCounter(), []);
   const { items = [], next } =
-    useLoaded(() => counter.count(openPageBucket(bucket)), [], POLL_MS).value ?? {};
+    useLoaded(() => counter.count(openPageBucket(bucket)), [], OVERVIEW_POLL_MS).value ?? {};
   const total = items.reduce((sum, { dead }) => sum + dead, 0);
   if (total === 0)
     return next === undefined ? null : (

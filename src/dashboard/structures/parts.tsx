@@ -14,6 +14,8 @@ import { linkTo, route } from '../route.js';
 import { openPageBucket } from './page-client.js';
 
 export const GRID_ROWS = 50;
+/** The overview's reads count in the rates beside them, so they are rare. */
+export const OVERVIEW_POLL_MS = 15_000;
 /** Longer text would be slow to lay out. */
 const MAX_DETAIL_LENGTH = 64 * 1024;
 
@@ -115,26 +117,73 @@ export function PageButtons({ positions, page }: PagerProps) {
   );
 }
 
-interface ViewProps<Item> {
+export interface Named {
+  readonly name: string;
+}
+
+/** How tables or queues are listed. */
+export interface Listing<Item> {
   readonly kind: StructureKind;
   readonly title: string;
   /** The columns after the name, which `Cells` renders. */
   readonly columns: readonly string[];
   readonly list: (bucket: Bucket, after: string | undefined) => Promise<StructurePage<Item>>;
-  readonly pollMs?: number;
   readonly Cells: FunctionComponent<{ readonly item: Item }>;
+}
+
+interface ViewProps<Item> extends Listing<Item> {
+  readonly pollMs?: number;
   readonly Details: FunctionComponent<StructureProps>;
 }
 
-function NameList<Item extends { readonly name: string }>({
-  bucket,
+export interface NameRow<Item> {
+  readonly bucket: string;
+  readonly item: Item;
+}
+
+interface NameTableProps<Item> extends Listing<Item> {
+  readonly rows: readonly NameRow<Item>[];
+  readonly showsBuckets?: boolean;
+}
+
+export function NameTable<Item extends Named>({
   kind,
-  title,
   columns,
-  list,
-  pollMs,
   Cells,
-}: ViewProps<Item> & { readonly bucket: string }) {
+  rows,
+  showsBuckets = false,
+}: NameTableProps<Item>) {
+  if (rows.length === 0) return null;
+  return (
+    <div class={`names ${kind}`}>
+      <table>
+        <thead>
+          <tr>
+            {['Name', ...columns].map((column) => (
+              <th key={column} scope="col">
+                {column}
+              </th>
+            ))}
+          </tr>
+        </thead>
+        <tbody>
+          {rows.map(({ bucket, item }) => (
+            <tr key={`${bucket}:${item.name}`}>
+              <th scope="row">
+                <a href={linkTo(`${kind}s`, bucket, { name: item.name })}>{item.name}</a>
+                {showsBuckets && <span class="muted"> in {bucket}</span>}
+              </th>
+              <Cells item={item} />
+            </tr>
+          ))}
+        </tbody>
+      </table>
+    </div>
+  );
+}
+
+function NameList<Item extends Named>(props: ViewProps<Item> & { readonly bucket: string }) {
+  const { bucket, kind, title, list, pollMs } = props;
   const positions = useSignal<readonly string[]>([]);
   const after = positions.value.at(-1);
   const page = useLoaded(() => list(openPageBucket(bucket), after), [after], pollMs);
@@ -143,31 +192,7 @@ function NameList<Item extends { readonly name: string }>({
     <section class="card stack">
       <h2>{title}</h2>
       <LoadState {...page} />
-      {items.length > 0 && (
-        <div class={`names ${kind}`}>
-          <table>
-            <thead>
-              <tr>
-                {['Name', ...columns].map((column) => (
-                  <th key={column} scope="col">
-                    {column}
-                  </th>
-                ))}
-              </tr>
-            </thead>
-            <tbody>
-              {items.map((item) => (
-                <tr key={item.name}>
-                  <th scope="row">
-                    <a href={linkTo(`${kind}s`, bucket, { name: item.name })}>{item.name}</a>
-                  </th>
-                  <Cells item={item} />
-                </tr>
-              ))}
-            </tbody>
-          </table>
-        </div>
-      )}
+      <NameTable {...props} rows={items.map((item) => ({ bucket, item }))} />
       {page.value !== undefined && items.length + deniedCount === 0 && (
         <p class="empty">
           This {(after ?? next) === undefined ? 'bucket' : 'page'} has no {kind}s.
@@ -182,7 +207,7 @@ function NameList<Item extends { readonly name: string }>({
 }
 
 /** Shows the tables or queues of the chosen bucket, or the one that the address names. */
-export function StructureView<Item extends { readonly name: string }>(props: ViewProps<Item>) {
+export function StructureView<Item extends Named>(props: ViewProps<Item>) {
   const { kind, title, Details } = props;
   const { name } = route.value;
   return (

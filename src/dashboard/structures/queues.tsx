@@ -18,6 +18,7 @@ import {
   ExpandableRow,
   formatAmount,
   GRID_ROWS,
+  type Listing,
   LoadState,
   PageButtons,
   type StructureProps,
@@ -195,16 +196,14 @@ function QueueCells({ item }: { readonly item: InspectedQueue }) {
   );
 }
 
+export const QUEUE_LISTING: Listing<InspectedQueue> = {
+  kind: 'queue',
+  title: 'Queues',
+  columns: STATES.map(([, title]) => title),
+  list: listQueues,
+  Cells: QueueCells,
+};
+
 export function QueuesView() {
-  return (
-    <StructureView
-      kind="queue"
-      title="Queues"
-      columns={STATES.map(([, title]) => title)}
-      list={listQueues}
-      pollMs={POLL_MS}
-      Cells={QueueCells}
-      Details={QueueDetails}
-    />
-  );
+  return <StructureView {...QUEUE_LISTING} pollMs={POLL_MS} Details={QueueDetails} />;
 }

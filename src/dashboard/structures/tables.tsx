@@ -21,6 +21,7 @@ import {
   ExpandableRow,
   formatAmount,
   GRID_ROWS,
+  type Listing,
   LoadState,
   PageButtons,
   type StructureProps,
@@ -174,15 +175,14 @@ function TableCells({ item: { key, indexes, version } }: { readonly item: Inspec
   );
 }
 
+export const TABLE_LISTING: Listing<InspectedTable> = {
+  kind: 'table',
+  title: 'Tables',
+  columns: ['Primary key', 'Indexes', 'Version'],
+  list: listTables,
+  Cells: TableCells,
+};
+
 export function TablesView() {
-  return (
-    <StructureView
-      kind="table"
-      title="Tables"
-      columns={['Primary key', 'Indexes', 'Version']}
-      list={listTables}
-      Cells={TableCells}
-      Details={TableDetails}
-    />
-  );
+  return <StructureView {...TABLE_LISTING} Details={TableDetails} />;
 }

@@ -1,4 +1,4 @@
-/** The cluster at a glance: problems and their remedies, request rates and latencies, slot ownership, and operations in progress. */
+/** The cluster at a glance: problems and their remedies, request rates and latencies, slots or tables and queues, and operations in progress. */
 import { useSignal } from '@preact/signals';
 import { describeAvailability } from '../../api/status/availability.js';
 import { formatBytes, formatCount, formatMs, plural } from '../../api/status/figures.js';
@@ -13,6 +13,7 @@ import { Notice, WithCommands } from '../parts/notice.js';
 import { ProgressBar } from '../parts/progress.js';
 import { chooseHue, Ring } from '../parts/ring.js';
 import { DeadJobsNotice } from '../structures/notices.js';
+import { StructureSummaries } from '../structures/summaries.js';
 
 function Problems({ verdict, remarks: warnings }: Overview) {
   return (
@@ -247,16 +248,19 @@ function Changes({ verdict, moves, backups }: Overview) {
 export function OverviewView() {
   const { value } = overview;
   if (value === undefined) return null;
+  const orderedBuckets = value.buckets.filter(isOrdered).map(({ name }) => name);
+  // The ring of a directory would always show the same: one node leads the only group.
+  const isSingle = value.nodes.length === 1 && value.groups.filter(({ slots }) => slots > 0).length === 1;
   return (
     <>
       <Problems {...value} />
-      {value.buckets.filter(isOrdered).map(({ name }) => (
+      {orderedBuckets.map((name) => (
         <DeadJobsNotice key={name} bucket={name} />
       ))}
       <Stats {...value} />
       <Charts />
       <div class="columns">
-        <Groups {...value} />
+        {isSingle ? <StructureSummaries buckets={orderedBuckets} /> : <Groups {...value} />}
         <Changes {...value} />
       </div>
     </>
