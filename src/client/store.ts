@@ -8,6 +8,11 @@ import type { HandleOptions } from './near-cache/options.js';
 export interface Store extends Messaging, BucketCreator, AsyncDisposable {
   /** The address for Redis clients, or undefined if the store has no Redis port or was given only HTTP addresses. */
   readonly url?: string | undefined;
+  /**
+   * The Unix socket for Redis clients, if the store is a shared directory. The path stays the same across a takeover. It holds in
+   * this process, until `close()`.
+   */
+  readonly socketPath?: string | undefined;
   /** Returns a handle on a bucket. A missing bucket is reported by the first call. */
   bucket(name?: string, options?: HandleOptions): Bucket;
   /** Ends the store's connections or nodes, and with them its watches and subscriptions. Later calls reject with CLOSED. */

@@ -9,6 +9,7 @@ import { warn } from '../../client/known-options.js';
 import { toStore } from '../../client/open-url.js';
 import { ANONYMOUS_LOGIN } from '../../client/transport/login.js';
 import type { NodeConfiguration } from '../../config/types.js';
+import { openSocketPath } from '../../env/real/sharing/local-socket.js';
 import { writeBackupFile } from '../backup-file.js';
 import { createDirectoryStore, type OpenedStore, RunningBackups } from '../directory-store.js';
 import { Attachment, type AttachmentOptions } from './attachment.js';
@@ -37,9 +38,13 @@ function createAttachedStore(attachment: Attachment, timeoutMs: number): OpenedS
   return { ...store, url: undefined, backup: backups.start, close, [Symbol.asyncDispose]: close };
 }
 
-export async function openSharedStore(
+type SharedStoreOptions = Pick<AttachmentOptions, 'settings' | 'start'> & {
+  readonly timeoutMs: number | undefined;
+};
+
+async function joinDirectory(
   { node: { dataDir: directory }, security }: NodeConfiguration,
-  options: Pick<AttachmentOptions, 'settings' | 'start'> & { readonly timeoutMs: number | undefined },
+  options: SharedStoreOptions,
 ): Promise<OpenedStore> {
   const timeoutMs = resolveTimeout(options.timeoutMs);
   const attachment = await Attachment.open({ ...options, directory, timeoutMs, isTool: false });
@@ -48,4 +53,22 @@ export async function openSharedStore(
   // This store ends with its node, and must not keep the process alive after a failure.
   void node.ended.then(() => attachment.close());
   return createDirectoryStore({ node, release: () => attachment.close() }, security);
+}
+
+export async function openSharedStore(
+  configuration: NodeConfiguration,
+  options: SharedStoreOptions,
+): Promise<OpenedStore> {
+  // The attachment's own path ends with a failed node. A descriptor that is closed early could come to lead to another store.
+  const socketPath = openSocketPath(configuration.node.dataDir);
+  const store = await joinDirectory(configuration, options).catch((error: unknown) => {
+    socketPath.release();
+    throw error;
+  });
+  let closed: Promise<void> | undefined;
+  const close = (): Promise<void> => {
+    closed ??= Promise.resolve(store.close()).finally(() => socketPath.release());
+    return closed;
+  };
+  return { ...store, socketPath: socketPath.path, close, [Symbol.asyncDispose]: close };
 }
