@@ -270,8 +270,8 @@ module.exports = {
   ],
   options: {
     doNotFollow: { path: 'node_modules' },
-    // Programs in test/packages, the toolchain's fixture and two examples have packages of their own.
-    exclude: { path: '^(dist|test/packages|test/process/fixtures/toolchain|examples/(bank|service))/' },
+    // Programs in test/packages, the toolchain's fixture and three examples have packages of their own.
+    exclude: { path: '^(dist|test/packages|test/process/fixtures/toolchain|examples/(bank|next|service))/' },
     tsPreCompilationDeps: true,
     tsConfig: { fileName: 'tsconfig.json' },
     enhancedResolveOptions: {
