@@ -2,7 +2,7 @@
 import { open } from 'quoin';
 import { openBank } from './bank.js';
 
-await using store = await open(process.env.QUOIN_URL ?? './data');
+await using store = await open(process.env.QUOIN_URL ?? './.data');
 const bank = await openBank(store);
 await using worker = bank.deliverNotices();
 const ensureAccount = async (email: string) =>
