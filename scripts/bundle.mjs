@@ -12,7 +12,7 @@ import { basename, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 import { buildDashboard, DASHBOARD } from './dashboard.mjs';
-import { TRACED_FILES, writeTracedFiles } from './traced-files.mjs';
+import { writeTracedFiles } from './traced-files.mjs';
 
 const ROOT = join(dirname(fileURLToPath(import.meta.url)), '..');
 const OUTPUT = join(ROOT, 'dist');
@@ -265,7 +265,9 @@ const dashboard = await buildDashboard(ROOT);
 /** Matches the scripts that the threads of an embedded node run. */
 const THREAD_SCRIPT = /^dist\/src\/(embed|env)\/.*\.js$/;
 writeTracedFiles(ROOT, {
-  scripts: metafiles.flatMap(({ outputs }) => Object.keys(outputs)).filter((path) => THREAD_SCRIPT.test(path)),
+  scripts: metafiles
+    .flatMap(({ outputs }) => Object.keys(outputs))
+    .filter((path) => THREAD_SCRIPT.test(path)),
   assets: [DASHBOARD],
 });
 
@@ -275,7 +277,6 @@ function removeStaleFiles() {
     [
       ...metafiles.flatMap(({ outputs }) => Object.keys(outputs)),
       COMMAND_LINE,
-      TRACED_FILES,
       ...CLIENTS.map(({ outfile }) => outfile),
     ].map((path) => join(ROOT, path)),
   );

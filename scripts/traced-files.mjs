@@ -2,15 +2,15 @@
  * Names the files that Quoin finds by computed paths: the scripts of its threads, the dashboard's page and the binary of `lmdb`.
  * A file tracer, as behind `output: 'standalone'` of Next.js, copies only what it finds in the text of the modules.
  *
- * Invariant: none of this code runs. The entries name the list as an asset, which tracers follow and bundlers do not.
+ * Invariant: none of this code runs. The entries do not import the list, because a bundler would then fail on the binaries.
  */
 import { appendFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join, posix } from 'node:path';
 
 const FOLDER = 'dist/src';
-const NAME = 'traced-files.js';
-export const TRACED_FILES = `${FOLDER}/${NAME}`;
+/** The list is CommonJS, so that tracers resolve its packages as the node's thread does. */
+const NAME = 'traced-files.cjs';
 
 /** The package of each platform has some of these. They serve every version of Node.js. */
 const BINARIES = ['node.napi.glibc.node', 'node.napi.musl.node', 'node.napi.node'];
@@ -30,21 +30,24 @@ export function writeTracedFiles(root, { scripts, assets }) {
   const quote = (path) => `'./${posix.relative(FOLDER, path)}'`;
   const lines = [
     '// File tracers read this list. It is never run.',
-    "import { readFileSync } from 'node:fs';",
-    "import { createRequire } from 'node:module';",
-    ...scripts.map((path) => `import ${quote(path)};`),
-    'const require = createRequire(import.meta.url);',
-    ...assets.map((path) => `readFileSync(new URL(${quote(path)}, import.meta.url));`),
+    ...scripts.map((path) => `import(${quote(path)});`),
+    ...assets.map((path) => `require('node:fs').readFileSync(require('node:path').join(__dirname, ${quote(path)}));`),
     // Tracers do not recognize the `require` that the banner of the chunks creates.
     "require('lmdb');",
     // Within `try`, the files of other platforms are optional.
     ...listLmdbFiles().map((name) => `try { require('${name}'); } catch {}`),
   ];
-  writeFileSync(join(root, TRACED_FILES), `${lines.join('\n')}\n`);
+  writeFileSync(join(root, FOLDER, NAME), `${lines.join('\n')}\n`);
+  // `@vercel/nft` follows the path, and Turbopack the argument of `fork`.
   const references = {
-    'index.js': `new URL('./${NAME}', import.meta.url)`,
-    'index.cjs': `require('node:path').join(__dirname, '${NAME}')`,
+    'index.js': [
+      "import { fork as forkForTracers } from 'node:child_process';",
+      `function nameTracedFiles() { return [new URL('./${NAME}', import.meta.url), forkForTracers('./${NAME}')]; }`,
+    ],
+    'index.cjs': [
+      `function nameTracedFiles() { return [require('node:path').join(__dirname, '${NAME}'), require('node:child_process').fork('./${NAME}')]; }`,
+    ],
   };
-  for (const [entry, reference] of Object.entries(references))
-    appendFileSync(join(root, FOLDER, entry), `function locateTracedFiles() { return ${reference}; }\n`);
+  for (const [entry, added] of Object.entries(references))
+    appendFileSync(join(root, FOLDER, entry), `${added.join('\n')}\n`);
 }

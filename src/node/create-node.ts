@@ -25,7 +25,14 @@ import { ClockFile } from './directory/clock-file.js';
 import { takeCopy } from './directory/copied-directory.js';
 import { DirectoryFiles } from './directory/directory-files.js';
 import { emptyDirectory } from './directory/empty-directory.js';
-import { IDENTITY_FILE, type Identity, openIdentity, openLevel, readLevel, requireReadable } from './directory/identity.js';
+import {
+  IDENTITY_FILE,
+  type Identity,
+  openIdentity,
+  openLevel,
+  readLevel,
+  requireReadable,
+} from './directory/identity.js';
 import { checkNoRecovery } from './directory/new-cluster/marker.js';
 import { Starts } from './directory/starts.js';
 import type { NodeDependencies } from './lifecycle.js';

@@ -23,7 +23,8 @@ const NO_PORTS = { resp: NO_PORT, http: NO_PORT, grpc: NO_PORT };
 
 function createNoStoreError(path: string): QuoinError {
   return new QuoinError('FOREIGN_DIRECTORY', `${path} holds no store`, {
-    remedy: 'Name the directory that has node.json. A store is created by open(directory), or by quoin restore.',
+    remedy:
+      'Name the directory that has node.json. A store is created by open(directory), or by quoin restore.',
   });
 }
 

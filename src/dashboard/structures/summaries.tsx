@@ -41,7 +41,7 @@ function Summary<Item extends Named>({ buckets, ...listing }: Listing<Item> & Bu
     <section class="card stack" aria-label={title}>
       <h2>{title}</h2>
       <LoadState {...loaded} />
-      <NameTable {...listing} rows={rows} showsBuckets={buckets.length > 1} />
+      <NameTable {...listing} rows={rows} showsBuckets={rows.some(({ bucket }) => bucket !== 'default')} />
       {continuedIn !== undefined ? (
         <p class="facts">
           <a href={linkTo(`${kind}s`, continuedIn)}>More {kind}s</a>

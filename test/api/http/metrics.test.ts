@@ -45,6 +45,8 @@ test('requests, errors and connections of all servers are counted alike', async 
   await expect(grpcCall(kv, 'Get', { bucket: 'no-such-bucket' })).rejects.toThrow();
 
   expect(await samplesOf('quoin_client_request_duration_seconds_count')).toEqual({
+    'server="embedded",kind="read"': 0,
+    'server="embedded",kind="write"': 0,
     'server="resp",kind="read"': 2,
     'server="resp",kind="write"': 1,
     'server="http",kind="read"': 2,

@@ -3,7 +3,14 @@ import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { waitFor } from '../../../bench/support/wait.js';
 import { fillHelpDesk } from '../../cli/structures/help-desk.js';
-import { cleanUp, newDirectory, quoin, ROOT, runNode, TIMEOUT_MS } from '../../support/processes/applications.js';
+import {
+  cleanUp,
+  newDirectory,
+  quoin,
+  ROOT,
+  runNode,
+  TIMEOUT_MS,
+} from '../../support/processes/applications.js';
 import { launchBrowser } from '../../support/processes/browser.js';
 import { requireTools } from '../../support/tools.js';
 
@@ -30,10 +37,14 @@ test("the overview of a directory shows its program's writes, its tables and its
   const page = await browser.newPage();
   page.setDefaultTimeout(TIMEOUT_MS);
   await page.goto(url);
-  await page.getByRole('region', { name: 'Queues' }).getByRole('row', { name: /^mails in desk/ }).waitFor();
-  const tickets = page.getByRole('region', { name: 'Tables' }).getByRole('link', { name: 'tickets', exact: true });
+  await page
+    .getByRole('region', { name: 'Queues' })
+    .getByRole('row', { name: /^mails in desk/ })
+    .waitFor();
+  const tickets = page
+    .getByRole('region', { name: 'Tables' })
+    .getByRole('link', { name: 'tickets', exact: true });
   await tickets.waitFor();
-  await page.screenshot({ path: '/tmp/project-shot.png', fullPage: true });
   expect(await page.getByRole('heading', { name: 'Slots' }).count()).toBe(0);
   await tickets.click();
   await page.getByLabel('Order by').waitFor();

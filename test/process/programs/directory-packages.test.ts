@@ -71,7 +71,10 @@ test('sessions, Keyv, BullMQ and Better Auth go on after the owner is killed', a
   const [opening, ...setups] = [...section.matchAll(/^```js\n(.*?)^```/gms)].map(([, code]) => code);
   writeFileSync(join(directory, 'owner.mjs'), `${opening}console.log('open');`);
   // Without a path the clients would dial the default port of Redis.
-  writeFileSync(join(directory, 'app.mjs'), [APPLICATION, opening, 'assert.ok(path);', ...setups, USE].join('\n'));
+  writeFileSync(
+    join(directory, 'app.mjs'),
+    [APPLICATION, opening, 'assert.ok(path);', ...setups, USE].join('\n'),
+  );
 
   const owner = await runNode(['owner.mjs'], { directory });
   await owner.line((text) => text === 'open', TIMEOUT_MS);

@@ -8,7 +8,14 @@ import { afterAll, beforeAll, expect, test, vi } from 'vitest';
 import type { RunningProcess } from '../../../bench/support/processes.js';
 import { waitFor } from '../../../bench/support/wait.js';
 import { freePorts } from '../../../src/embed/ports.js';
-import { cleanUp, end, newDirectory, ROOT, runNode, TIMEOUT_MS } from '../../support/processes/applications.js';
+import {
+  cleanUp,
+  end,
+  newDirectory,
+  ROOT,
+  runNode,
+  TIMEOUT_MS,
+} from '../../support/processes/applications.js';
 import { INSTALL, INSTALL_TIMEOUT_MS, runIn } from '../../support/processes/installation.js';
 import { requireTools } from '../../support/tools.js';
 

@@ -37,7 +37,7 @@ test('Git ignores the directories of a new store and a new cluster', async () =>
   expect(await runIn(project, 'git', 'status', '--porcelain')).toBe('?? app.js\n');
 });
 
-test("a folder with only a .gitignore opens and keeps it, and an existing store gets none", async () => {
+test('a folder with only a .gitignore opens and keeps it, and an existing store gets none', async () => {
   const directory = newDirectory();
   const path = join(directory, '.gitignore');
   writeFileSync(path, '*\n!.gitignore\n');
@@ -77,18 +77,23 @@ test("nodemon starts the README's program once, and once more for a change", asy
 });
 
 test('a copy of the traced files serves a shared directory and its dashboard', async () => {
-  const { nodeFileTrace } = createRequire(`${PACKAGES_FOLDER}/`)('@vercel/nft') as Tracer;
+  const tracer = createRequire(`${PACKAGES_FOLDER}/`)('@vercel/nft') as Tracer;
   const entries = ['dist/src/index.cjs', 'dist/src/index.js'];
-  const { fileList, reasons } = await nodeFileTrace(
+  const { fileList, reasons } = await tracer.nodeFileTrace(
     entries.map((entry) => join(ROOT, entry)),
     { base: ROOT },
   );
-  expect([...(reasons.get('dist/src/traced-files.js')?.parents ?? [])]).toEqual(expect.arrayContaining(entries));
+  expect([...(reasons.get('dist/src/traced-files.cjs')?.parents ?? [])]).toEqual(
+    expect.arrayContaining(entries),
+  );
   // Only a node with peers starts this thread.
   expect(fileList).toContain('dist/src/env/real/pulse-worker.js');
   const directory = newDirectory();
   for (const path of fileList)
-    cpSync(join(ROOT, path), join(directory, path.startsWith('node_modules/') ? '' : 'node_modules/quoin', path));
+    cpSync(
+      join(ROOT, path),
+      join(directory, path.startsWith('node_modules/') ? '' : 'node_modules/quoin', path),
+    );
   const code = `import { open } from 'quoin';
     const store = await open('./.data', { shared: true });
     console.log('visits:', await store.bucket().increment('visits'));`;
@@ -96,7 +101,9 @@ test('a copy of the traced files serves a shared directory and its dashboard', a
   const server = await runNode(['server.mjs'], { directory, environment: { NODE_PATH: '' } });
   await server.line((text) => text === 'visits: 1', TIMEOUT_MS);
   // The command only relays the page of the server's node.
-  const tool = await runNode([join(ROOT, 'dist/src/cli/main.js'), 'dashboard', '--url', './.data'], { directory });
+  const tool = await runNode([join(ROOT, 'dist/src/cli/main.js'), 'dashboard', '--url', './.data'], {
+    directory,
+  });
   const url = await waitFor('the address', TIMEOUT_MS, () => /(http\S+)\n/.exec(tool.output())?.[1]);
   expect(await (await fetch(url)).text()).toContain('<title>Quoin</title>');
 });

@@ -78,7 +78,9 @@ export const TRAFFIC_METRICS: readonly Metric[] = [
     help: 'Open connections of clients',
     labels: ['server'],
     read: ({ node }) =>
-      collectServerSamples(node.status.traffic, SERVER_NAMES, ({ openConnections: value }, labels) => [{ labels, value }]),
+      collectServerSamples(node.status.traffic, SERVER_NAMES, ({ openConnections: value }, labels) => [
+        { labels, value },
+      ]),
   },
   {
     name: 'quoin_client_connections_accepted_total',
