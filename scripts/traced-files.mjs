@@ -31,7 +31,9 @@ export function writeTracedFiles(root, { scripts, assets }) {
   const lines = [
     '// File tracers read this list. It is never run.',
     ...scripts.map((path) => `import(${quote(path)});`),
-    ...assets.map((path) => `require('node:fs').readFileSync(require('node:path').join(__dirname, ${quote(path)}));`),
+    ...assets.map(
+      (path) => `require('node:fs').readFileSync(require('node:path').join(__dirname, ${quote(path)}));`,
+    ),
     // Tracers do not recognize the `require` that the banner of the chunks creates.
     "require('lmdb');",
     // Within `try`, the files of other platforms are optional.
