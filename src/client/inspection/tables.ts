@@ -35,7 +35,7 @@ export interface RowQuery extends RowRangeQuery {
   readonly limit: number;
 }
 
-export interface RowPage extends InspectedPage<StoredFields> {
+export interface InspectedRows extends InspectedPage<StoredFields> {
   /** The fields of the key come first, then those of the index. */
   readonly columns: readonly string[];
   readonly omittedColumnCount: number;
@@ -132,7 +132,11 @@ export async function countRows(
   return count;
 }
 
-export async function readRowPage(bucket: Bucket, table: InspectedTable, query: RowQuery): Promise<RowPage> {
+export async function readRowPage(
+  bucket: Bucket,
+  table: InspectedTable,
+  query: RowQuery,
+): Promise<InspectedRows> {
   const { limit, after, reverse = false } = query;
   const index = query.index === undefined ? undefined : findIndex(table, query.index);
   const found: { readonly position: string; readonly value?: StoredFields; readonly key?: string }[] = [];

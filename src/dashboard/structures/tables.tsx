@@ -3,10 +3,10 @@ import { useSignal } from '@preact/signals';
 import {
   formatRowCell,
   formatTableIndex,
+  type InspectedRows,
   type InspectedTable,
   inspectTable,
   listTables,
-  type RowPage,
   type RowQuery,
   readRowPage,
 } from '../../client/inspection/tables.js';
@@ -35,7 +35,7 @@ interface TableProps {
   readonly table: InspectedTable;
 }
 
-function Grid({ items, columns }: RowPage) {
+function Grid({ items, columns }: InspectedRows) {
   const [first = '', ...others] = columns;
   if (items.length === 0) return <p class="empty">No rows here.</p>;
   return (

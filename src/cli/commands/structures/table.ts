@@ -6,9 +6,9 @@ import {
   countRows,
   formatRowCell,
   formatTableIndex,
+  type InspectedRows,
   inspectTable,
   listTables,
-  type RowPage,
   type RowQuery,
   type RowRangeQuery,
   readRowPage,
@@ -25,7 +25,7 @@ import {
   withPages,
 } from './common.js';
 
-function printGrid(io: CliIo, { items, columns, omittedColumnCount, invalid, next }: RowPage): void {
+function printGrid(io: CliIo, { items, columns, omittedColumnCount, invalid, next }: InspectedRows): void {
   const header = columns.map((field) => visibleLine(truncateCell(field)));
   const cells = items.map((row) => columns.map((field) => truncateCell(formatRowCell(row, field))));
   printLine(io.stdout, items.length === 0 ? 'No rows.' : formatTable(header, cells));

@@ -1,8 +1,8 @@
 /** A built-in bucket has no logs until it is used. */
 import { expect, test } from 'vitest';
-import { defaultConfiguration } from '../../src/config/types.js';
-import { FIRST_BUILT_IN_ID } from '../../src/keyspace/types.js';
-import { NodeWorld, SPREAD_BUCKET } from '../support/nodes/nodes.js';
+import { defaultConfiguration } from '../../../src/config/types.js';
+import { FIRST_BUILT_IN_ID } from '../../../src/keyspace/types.js';
+import { NodeWorld, SPREAD_BUCKET } from '../../support/nodes/nodes.js';
 
 const bucket = 'mencius';
 
