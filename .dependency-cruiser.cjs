@@ -32,8 +32,9 @@ const LAYERS = [
 const PUBLIC_FILES = {
   env: `
     background-syncs state-file
-    env system-errors real/(clock directory-lock disk disk-errors exit-guard grpc-network index memory open-files
-    permissions quiet-collection random sync-directory watchdog) real/background/(file-threads peer-lookup) real/sharing/kept-socket real/sharing/local-socket`,
+    env system-errors real/(clock directory-lock disk disk-errors exit-guard grpc-network index kernel-lock memory open-files
+    permissions quiet-collection random sync-directory watchdog) real/background/(file-threads peer-lookup)
+    real/locking/(held-lock processes) real/sharing/(kept-socket local-socket pinned-store)`,
   protocol: `
     * anti-entropy/(anti-entropy filling refill repair-groups types) chord/(core types) hints/* mencius/(codec core
     durable-state types) primary/(appointment core state) quorum/(codec core replica-parts types) raft/(codec core
@@ -73,7 +74,7 @@ const PUBLIC_FILES = {
   peers: 'frame hello membership peer-hub peer-polls peer-requests pulses',
   replication: `
     busy-notices checkpointer client-clock condition-waiter disk-space-status disk-watch driver group-note
-    read-position readiness-reason reply-collector request runtime script-watch log/(data-replica-host group-status
+    read-position readiness-reason reply-collector request runtime script-watch starvation log/(data-replica-host group-status
     log-groups log-protocol protocols replicated-logs) log/primary/primary-protocol log/primary/failover/(failovers host
     shard-epochs) log/leadership/(leaders member-ids) log/migration/(migration-rounds migration-throttle) log/replica/(data-replica pending replica
     replica-host) log/replica/writes/log-buckets log/set-aside/types log/transfer/(log-exchange snapshot-records spool spool-directory)
@@ -94,7 +95,7 @@ const PUBLIC_FILES = {
   api: `
     dashboard-page quoted-bytes serve auth/(access-control configured-users local-login passwords) grpc/(admission errors schema)
     http/(host-header index listener problem raw-responses server url without-schemas) operations/(blocking
-    changed-keys client-commit collection-call consistency counters element-pages gateway keys locks watch) resp/(server
+    changed-keys client-commit collection-call consistency counters element-pages gateway keys locks wait-clock watch) resp/(server
     server-state) resp/session/(session subscriptions) status/(availability figures key-details member-states
     migration node-state overview phrases progress rate-series summary top-keys verdict warnings)`,
   embed: `

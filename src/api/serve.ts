@@ -19,7 +19,7 @@ import type { Network } from '../env/env.js';
 import { ignoreInGit } from '../env/real/git-ignore.js';
 import type { ClientServices } from '../env/real/grpc-network.js';
 import { type OffPool, realEnv } from '../env/real/index.js';
-import type { HeldLock } from '../env/real/locking/held-lock.js';
+import type { HeldLockFile } from '../env/real/locking/held-lock.js';
 import { computeOwnBudget, createMemoryProbe } from '../env/real/memory.js';
 import { countFreeClientDescriptors, descriptorBounds } from '../env/real/open-files.js';
 import { collectWhenQuiet } from '../env/real/quiet-collection.js';
@@ -142,7 +142,7 @@ export interface ServeOptions
   /** If false, the node listens nowhere, and serves only its own process. Default: true. */
   readonly opensPorts?: boolean;
   /** The lock of a shared directory, which the caller holds. A node without ports then listens on the directory's socket. */
-  readonly sharedLock?: HeldLock | undefined;
+  readonly sharedLock?: HeldLockFile | undefined;
   /** An embedded node does not share the thread pool with its application. */
   readonly offPool?: OffPool | undefined;
 }

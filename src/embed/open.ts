@@ -14,7 +14,7 @@ import { withKeysTogether } from '../client/store.js';
 import { defaultConfiguration, type NodeConfiguration } from '../config/types.js';
 import { RealDisk } from '../env/real/disk.js';
 import { diskError } from '../env/real/disk-errors.js';
-import type { HeldLock } from '../env/real/locking/held-lock.js';
+import type { HeldLockFile } from '../env/real/locking/held-lock.js';
 import { readLayout } from './cluster-layout.js';
 import { parseDirectoryPath } from './directory-path.js';
 import { createDirectoryStore, type OpenedStore } from './directory-store.js';
@@ -122,7 +122,7 @@ async function openDirectory(
   const dataDir = resolveDirectory(path);
   const configuration = { ...checked, node: { ...checked.node, dataDir } };
   const settings = JSON.stringify(shared ? { ...rest, shared } : rest);
-  const start = async (sharedLock?: HeldLock) =>
+  const start = async (sharedLock?: HeldLockFile) =>
     await startReadyNode(opensPorts ? await withPorts(configuration) : configuration, {
       logger,
       opensPorts,

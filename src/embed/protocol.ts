@@ -8,7 +8,7 @@ import type { NodeAddresses } from '../api/serve.js';
 import type { LogFields } from '../base/logger.js';
 import type { BucketSpecification } from '../cluster/map.js';
 import type { LogLevel, NodeConfiguration } from '../config/types.js';
-import type { HeldLock } from '../env/real/locking/held-lock.js';
+import type { HeldLockFile } from '../env/real/locking/held-lock.js';
 import type { Packet, WorkerFailure } from './packet.js';
 
 /** The first message to the node's thread. A thread that gets null instead ends without a node. */
@@ -21,7 +21,7 @@ export interface WorkerStart {
   /** If false, the node listens nowhere. Default: true. */
   readonly opensPorts?: boolean;
   /** The directory's lock, if the application's thread holds it. The node then serves other processes. */
-  readonly sharedLock?: HeldLock | undefined;
+  readonly sharedLock?: HeldLockFile | undefined;
 }
 
 /** A request about the cluster. The reply to `leave` comes when the removal is decided. */

@@ -12,7 +12,6 @@ import { join } from 'node:path';
 import { asError, QuoinError } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
 import { formatAddress, isLoopbackHost, isWildcardHost, splitAddress } from '../../base/network/address.js';
-import type { RealDisk } from '../../env/real/disk.js';
 import { writeSecret } from '../../security/authority.js';
 
 /** The user name of this login. A cluster user of the same name keeps its own passwords. */
@@ -32,12 +31,17 @@ function isLocalHost(host: string): boolean {
   return isLoopbackHost(address) || own.some((one) => one.address === address);
 }
 
+/** Tells whether a path no longer leads into the directory that the node has locked. */
+interface GuardedDisk {
+  findLoss(path: string): unknown;
+}
+
 export class LocalLogin {
   readonly #file: string;
-  readonly #disk: RealDisk | undefined;
+  readonly #disk: GuardedDisk | undefined;
   readonly #password = randomBytes(32);
 
-  constructor(directory: string, disk?: RealDisk) {
+  constructor(directory: string, disk?: GuardedDisk) {
     this.#disk = disk;
     this.#file = join(directory, FILE);
   }

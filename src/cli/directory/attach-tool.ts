@@ -14,7 +14,7 @@ import { parseDirectoryPath } from '../../embed/directory-path.js';
 import { startReadyNode } from '../../embed/shared-nodes.js';
 import { Attachment } from '../../embed/sharing/attachment.js';
 import { RealDisk } from '../../env/real/disk.js';
-import type { HeldLock } from '../../env/real/locking/held-lock.js';
+import type { HeldLockFile } from '../../env/real/locking/held-lock.js';
 import { checkPathAccess } from '../../env/real/permissions.js';
 import { requireReadable } from '../../node/directory/identity.js';
 
@@ -90,7 +90,7 @@ export async function attachTool(
     new RealDisk().makeDirectory(path);
   }
   const directory = realpathSync(path);
-  const start = (sharedLock: HeldLock) => {
+  const start = (sharedLock: HeldLockFile) => {
     const isNew = backupFile !== undefined && !hasStore(directory);
     const configuration = isNew ? configureNewStore(directory) : readConfiguration(directory);
     return startReadyNode(configuration, { opensPorts: false, sharedLock });

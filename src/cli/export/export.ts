@@ -134,7 +134,7 @@ export async function copyBuckets(
   };
   try {
     for (const bucket of buckets.filter(({ isImplied }) => !isImplied)) {
-      // The scan of an empty bucket could start logs that nobody needs.
+      // The scan of an empty bucket could start logs that the cluster does not need.
       const doubt =
         bucket.keys === 0
           ? undefined

@@ -20,7 +20,7 @@ import {
   type TakenLock,
 } from '../../env/real/directory-lock.js';
 import { diskError, systemCode } from '../../env/real/disk-errors.js';
-import type { HeldLock } from '../../env/real/locking/held-lock.js';
+import type { HeldLockFile } from '../../env/real/locking/held-lock.js';
 import { openSocketPath, type SocketPath } from '../../env/real/sharing/local-socket.js';
 import { PinnedStore } from '../../env/real/sharing/pinned-store.js';
 import type { EmbeddedNode } from '../embedded-node.js';
@@ -45,7 +45,7 @@ export interface AttachmentOptions {
   /** A tool lacks the application's options, so it takes over last. It does not wait for an owner that does not share. */
   readonly isTool: boolean;
   /** Resolves to a ready node, or rejects after its thread has ended. The lock is held during the call. */
-  start(lock: HeldLock): Promise<EmbeddedNode>;
+  start(lock: HeldLockFile): Promise<EmbeddedNode>;
 }
 
 /** Resolves to a connection on which the node has responded, or to the reason why there is none. */

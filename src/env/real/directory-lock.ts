@@ -19,7 +19,7 @@ import type { DirectoryLock, LockUse } from '../env.js';
 import { isDiskFull } from '../system-errors.js';
 import { diskError, systemCode } from './disk-errors.js';
 import { isLockedByKernel, lockByKernel } from './kernel-lock.js';
-import { findLockLoss, type HeldLock, RENEWAL_INTERVAL_MS, startRenewing } from './locking/held-lock.js';
+import { findLockLoss, type HeldLockFile, RENEWAL_INTERVAL_MS, startRenewing } from './locking/held-lock.js';
 import {
   findHeldFile,
   findLiveHolder,
@@ -44,7 +44,7 @@ const LOG_END_FILE = 'log.end';
 type Waiting<T> = Generator<undefined, T>;
 
 export interface TakenLock extends DirectoryLock {
-  readonly held: HeldLock;
+  readonly held: HeldLockFile;
 }
 
 /** True when the link was made, false when the name is already used. */
@@ -268,7 +268,7 @@ function createInUseError(directory: string, holder: number | undefined): QuoinE
 
 /**
  * Frees the lock of a thread of this process that has died. To be called by the thread's starter after it has seen the thread
- * end. A file that comes with the kernel's lock stays: it keeps nobody out, and may be that of another thread.
+ * end. A file that comes with the kernel's lock stays: it keeps no process out, and may be that of another thread.
  */
 export function freeLockOfDeadThread(directory: string): void {
   const path = `${directory}/${LOCK_FILE}`;

@@ -46,7 +46,7 @@ import { lockDirectory } from './directory-lock.js';
 import { diskError, systemCode } from './disk-errors.js';
 import { DiskSpaceMeter } from './disk-space.js';
 import { GuardedPaths } from './locking/guarded-paths.js';
-import type { HeldLock } from './locking/held-lock.js';
+import type { HeldLockFile } from './locking/held-lock.js';
 import { DATA_FILE_MODE, inheritOwner, protectFiles } from './permissions.js';
 import { syncDirectory, syncDirectoryBlocking } from './sync-directory.js';
 
@@ -469,7 +469,7 @@ export class RealDisk implements Disk {
   }
 
   /** Guards a directory like `lock`, for which another thread holds the lock and releases it. */
-  borrowLock(held: HeldLock): DirectoryLock {
+  borrowLock(held: HeldLockFile): DirectoryLock {
     return this.#paths.add(held, { release: () => {} });
   }
 

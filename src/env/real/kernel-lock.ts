@@ -102,7 +102,7 @@ export function lockByKernel(directory: string): KernelLock {
     : lockByCommand(directory);
 }
 
-/** Returns whether somebody has the lock of a directory or file. If nobody has, this call holds it for a moment. */
+/** Returns whether a process has the lock of a directory or file. If none has, this call holds it for a moment. */
 export function isLockedByKernel(path: string): boolean {
   const lock = lockByKernel(path);
   if (lock.state === 'held') lock.release();

@@ -7,7 +7,7 @@
 import { performance as realPerformance } from 'node:perf_hooks';
 import type { QuoinError } from '../../../base/errors.js';
 import type { LockGuard } from '../../env.js';
-import { findLockLoss, type HeldLock, renewLock } from './held-lock.js';
+import { findLockLoss, type HeldLockFile, renewLock } from './held-lock.js';
 
 /** An idle node polls twice as often, and a newcomer waits four times as long before it takes over. */
 const STALL_MS = 1000;
@@ -15,14 +15,14 @@ const STALL_MS = 1000;
 const UNCONFIRMED_MS = 100;
 
 export class DirectoryGuard implements LockGuard {
-  readonly #lock: HeldLock;
+  readonly #lock: HeldLockFile;
   #loss: QuoinError | undefined;
   #isReleased = false;
   #lookedAtMs = Number.NEGATIVE_INFINITY;
   #polledAtMs = Number.NEGATIVE_INFINITY;
   #polledAtWallMs = 0;
 
-  constructor(lock: HeldLock) {
+  constructor(lock: HeldLockFile) {
     this.#lock = lock;
   }
 

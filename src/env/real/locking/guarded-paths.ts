@@ -3,13 +3,13 @@ import { resolve, sep } from 'node:path';
 import type { QuoinError } from '../../../base/errors.js';
 import type { DirectoryLock } from '../../env.js';
 import { DirectoryGuard } from './directory-guard.js';
-import type { HeldLock } from './held-lock.js';
+import type { HeldLockFile } from './held-lock.js';
 
 export class GuardedPaths {
   #guard: DirectoryGuard | undefined;
 
   /** Only the first lock is guarded. A second one is that of a mirror, which the node can do without. */
-  add(held: HeldLock, lock: DirectoryLock): DirectoryLock {
+  add(held: HeldLockFile, lock: DirectoryLock): DirectoryLock {
     if (this.#guard?.isReleased === false) return lock;
     const guard = new DirectoryGuard(held);
     this.#guard = guard;

@@ -28,7 +28,7 @@ export interface LockIdentity {
 }
 
 /** Any thread of the holder's process can use this until the lock is released. */
-export interface HeldLock extends LockIdentity {
+export interface HeldLockFile extends LockIdentity {
   /** The open file also keeps its inode from being reused. */
   readonly descriptor: number;
   readonly modifiedSeconds: number;
@@ -75,7 +75,7 @@ export function findLockLoss(identity: LockIdentity): QuoinError | undefined {
   return new QuoinError('DIRECTORY_LOST', `${identity.directory} ${change} while it was open`);
 }
 
-export function renewLock({ descriptor, modifiedSeconds, text }: HeldLock): void {
+export function renewLock({ descriptor, modifiedSeconds, text }: HeldLockFile): void {
   try {
     try {
       futimesSync(descriptor, Math.max(Date.now() / 1000, modifiedSeconds + 1), modifiedSeconds);
@@ -114,7 +114,7 @@ setInterval(() => {
 }, ${RENEWAL_INTERVAL_MS});`;
 
 /** Returns undefined if no thread can start. The holder's `DirectoryGuard` then renews the lock between commands. */
-function startRenewingThread(lock: HeldLock): Worker | undefined {
+function startRenewingThread(lock: HeldLockFile): Worker | undefined {
   if (probeDescriptors(MIN_FREE_DESCRIPTORS) === undefined) return undefined;
   try {
     // Without flags and variables, the thread loads none of the modules that an application preloads.
@@ -137,9 +137,9 @@ function startRenewingThread(lock: HeldLock): Worker | undefined {
 }
 
 /** Renews the lock file that this process has just put into `directory`, until `stop`. */
-export function startRenewing(directory: string, text: string): { held: HeldLock; stop: () => void } {
+export function startRenewing(directory: string, text: string): { held: HeldLockFile; stop: () => void } {
   const identity = { ...readLockIdentity(directory), text };
-  const held: HeldLock = {
+  const held: HeldLockFile = {
     ...identity,
     descriptor: openSync(`${directory}/${LOCK_FILE}`, 'r+'),
     modifiedSeconds: Math.floor(Date.now() / 1000),

@@ -86,7 +86,7 @@ export class MemberLag {
   /** Returns whether a running member reports no applied entry at all, as it does without a state or while it starves. */
   declinesLead(member: MemberId): boolean {
     const report = this.#reports.get(member);
-    // In a new group nobody has applied anything.
+    // In a new group no member has applied anything.
     if (report?.appliedIndex !== 0 || report.waitMs <= REPORTED_LAG * this.#electionTimeoutMs) return false;
     return Number.isFinite(report.waitMs);
   }

@@ -1,13 +1,13 @@
 /** A forwarded pipeline keeps its order when the leader misses one of its requests. */
 
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import { patchMethod } from '../../../sim/patch.js';
-import { computeSlot } from '../../../src/base/slots.js';
-import { MESSAGE } from '../../../src/peers/frame.js';
-import { LogGroups } from '../../../src/replication/log/log-groups.js';
-import { WritePath } from '../../../src/replication/log/replica/writes/write-path.js';
-import { ExpectedRequests, Predecessors } from '../../../src/replication/log/routing/predecessors.js';
-import { NodeWorld, SPREAD_BUCKET } from '../../support/nodes/nodes.js';
+import { patchMethod } from '../../../../sim/patch.js';
+import { computeSlot } from '../../../../src/base/slots.js';
+import { MESSAGE } from '../../../../src/peers/frame.js';
+import { LogGroups } from '../../../../src/replication/log/log-groups.js';
+import { WritePath } from '../../../../src/replication/log/replica/writes/write-path.js';
+import { ExpectedRequests, Predecessors } from '../../../../src/replication/log/routing/predecessors.js';
+import { NodeWorld, SPREAD_BUCKET } from '../../../support/nodes/nodes.js';
 
 function loseFirstRequest(): () => void {
   let count = 0;

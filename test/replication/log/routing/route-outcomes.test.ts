@@ -1,14 +1,14 @@
 /** A route reports a write as not run only if none of its attempts may have run: each history meets each way in which a write ends. */
 import { describe, expect, test } from 'vitest';
-import { LIMITS } from '../../../src/base/limits.js';
-import { ErrorReply, type Reply } from '../../../src/keyspace/reply.js';
-import type { Rejection } from '../../../src/replication/log/replica/pending.js';
-import { LogRoute } from '../../../src/replication/log/routing/log-route.js';
-import type { Request, SendVerdict } from '../../../src/replication/request.js';
-import { quietHub } from '../../support/fakes/hub.js';
-import { manualEnv } from '../../support/fakes/manual-env.js';
-import { routeGroups } from '../../support/fakes/route-groups.js';
-import { bucketOf, bytes, command } from '../../support/nodes/test-machine.js';
+import { LIMITS } from '../../../../src/base/limits.js';
+import { ErrorReply, type Reply } from '../../../../src/keyspace/reply.js';
+import type { Rejection } from '../../../../src/replication/log/replica/pending.js';
+import { LogRoute } from '../../../../src/replication/log/routing/log-route.js';
+import type { Request, SendVerdict } from '../../../../src/replication/request.js';
+import { quietHub } from '../../../support/fakes/hub.js';
+import { manualEnv } from '../../../support/fakes/manual-env.js';
+import { routeGroups } from '../../../support/fakes/route-groups.js';
+import { bucketOf, bytes, command } from '../../../support/nodes/test-machine.js';
 
 const OWN_SESSION = { session: '0123456789abcdef', sequence: 1, acknowledgedBelow: 1 };
 

@@ -1,20 +1,20 @@
 import fc from 'fast-check';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { changeLimits } from '../../../sim/limits.js';
-import { ByteReader } from '../../../src/base/encoding/bytes.js';
-import { LIMITS } from '../../../src/base/limits.js';
-import { computeSlot } from '../../../src/base/slots.js';
-import { ErrorReply, OK, type Reply } from '../../../src/keyspace/reply.js';
-import { decodeFrameHeader, decodeMessages, MESSAGE } from '../../../src/peers/frame.js';
-import type { PeerHub } from '../../../src/peers/peer-hub.js';
-import { LogRoute } from '../../../src/replication/log/routing/log-route.js';
-import { routeSession } from '../../../src/replication/log/routing/route-session.js';
-import type { ReadConsistency, Request } from '../../../src/replication/request.js';
-import { quietHub } from '../../support/fakes/hub.js';
-import { type ManualEnv, manualEnv } from '../../support/fakes/manual-env.js';
-import { routeGroups } from '../../support/fakes/route-groups.js';
-import { ReplicaWorld } from '../../support/nodes/replica-world.js';
-import { bucketOf, bytes, command, plain, type Word } from '../../support/nodes/test-machine.js';
+import { changeLimits } from '../../../../sim/limits.js';
+import { ByteReader } from '../../../../src/base/encoding/bytes.js';
+import { LIMITS } from '../../../../src/base/limits.js';
+import { computeSlot } from '../../../../src/base/slots.js';
+import { ErrorReply, OK, type Reply } from '../../../../src/keyspace/reply.js';
+import { decodeFrameHeader, decodeMessages, MESSAGE } from '../../../../src/peers/frame.js';
+import type { PeerHub } from '../../../../src/peers/peer-hub.js';
+import { LogRoute } from '../../../../src/replication/log/routing/log-route.js';
+import { routeSession } from '../../../../src/replication/log/routing/route-session.js';
+import type { ReadConsistency, Request } from '../../../../src/replication/request.js';
+import { quietHub } from '../../../support/fakes/hub.js';
+import { type ManualEnv, manualEnv } from '../../../support/fakes/manual-env.js';
+import { routeGroups } from '../../../support/fakes/route-groups.js';
+import { ReplicaWorld } from '../../../support/nodes/replica-world.js';
+import { bucketOf, bytes, command, plain, type Word } from '../../../support/nodes/test-machine.js';
 
 interface Sent {
   readonly to: string;

@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { checkHistory } from '../../sim/checkers/linearizability.js';
-import { isResultValid, nextState, type RegisterState } from '../../sim/checkers/register-model.js';
-import type { Operation, OperationKind, OperationResult, Outcome } from '../../sim/history.js';
+import { checkHistory } from '../../../sim/checkers/linearizability.js';
+import { isResultValid, nextState, type RegisterState } from '../../../sim/checkers/register-model.js';
+import type { Operation, OperationKind, OperationResult, Outcome } from '../../../sim/history.js';
 
 function operation(
   kind: OperationKind,

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { ForwardGate } from '../../../src/replication/log/routing/forward-gate.js';
+import { ForwardGate } from '../../../../src/replication/log/routing/forward-gate.js';
 
 const admits = (gate: ForwardGate, sequence: number, acknowledgedBelow = 0, boot = 'boot'): boolean =>
   gate.admits('n2', boot, 1, sequence, acknowledgedBelow);

@@ -1,10 +1,10 @@
 /** The requests of the last hour, in steps that are the same on all nodes. */
 import { expect, test } from 'vitest';
-import { quantileMs, RateSum } from '../../src/api/http/rates.js';
-import { joinRates } from '../../src/api/status/rate-series.js';
-import { ClientTraffic } from '../../src/node/statistics/client-traffic.js';
-import { DURATION_BOUNDS_MS } from '../../src/node/statistics/durations.js';
-import { KEPT_STEPS, RateHistory, STEP_MS } from '../../src/node/statistics/rate-history.js';
+import { quantileMs, RateSum } from '../../../src/api/http/rates.js';
+import { joinRates } from '../../../src/api/status/rate-series.js';
+import { ClientTraffic } from '../../../src/node/statistics/client-traffic.js';
+import { DURATION_BOUNDS_MS } from '../../../src/node/statistics/durations.js';
+import { KEPT_STEPS, RateHistory, STEP_MS } from '../../../src/node/statistics/rate-history.js';
 
 class MeteredNode {
   readonly traffic = new ClientTraffic();

@@ -1,8 +1,8 @@
 /** A whole cluster sleeps beside TTLs, and its nodes then crash one by one or all at once. */
 import { expect, test } from 'vitest';
-import { IDLE } from '../../sim/mutations/focus.js';
-import { wait } from '../../sim/mutations/scenarios.js';
-import { runSimulation } from '../../sim/run.js';
+import { IDLE } from '../../../sim/mutations/focus.js';
+import { wait } from '../../../sim/mutations/scenarios.js';
+import { runSimulation } from '../../../sim/run.js';
 
 test('keys live as long as they were given', async () => {
   const { violation, faults } = await runSimulation({

@@ -1,6 +1,6 @@
 /** The checker of log agreement accepts the replacement of a damaged entry only where no second node had committed it. */
 import { expect, test } from 'vitest';
-import { LogAgreement } from '../../sim/checkers/log-agreement.js';
+import { LogAgreement } from '../../../sim/checkers/log-agreement.js';
 
 const GROUP = 1;
 const WRITE = { index: 7, term: 2, payload: Buffer.from('write') };
