@@ -113,6 +113,13 @@ describe('the caller', () => {
     },
   );
 
+  test('leaves the outcome of a write unknown if its retry is rejected before it is looked up', async () => {
+    const outcomes = [new QuoinError('OUTCOME_UNKNOWN', ''), new QuoinError('NOT_PERMITTED', '')];
+    const call = new ScriptedCall(outcomes, { isWrite: true, isRepeatable: true });
+    await expect(open().run(call)).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' });
+    expect(call.attempts).toBe(2);
+  });
+
   test('says of a call without an answer in time whether it may have been done', async () => {
     const caller = open(undefined, 50);
     await expect(caller.run(new ScriptedCall([]))).rejects.toMatchObject({ code: 'TIMEOUT' });

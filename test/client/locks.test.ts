@@ -220,6 +220,21 @@ describe('a job', () => {
     },
   );
 
+  test('that runs at most once leaves a time to the process that has recorded it first', async () => {
+    await bucket.set('tick:last', new Date(Date.now() - 400 * 86_400_000).toISOString());
+    vi.spyOn(bucket, 'compareAndSet').mockImplementationOnce(async (...args) => {
+      await former.compareAndSet(...args);
+      return await former.compareAndSet(...args);
+    });
+    const work = vi.fn();
+    await using job = bucket.once('tick', '0 0 1 1 *', work, { runs: 'at-most-once' });
+    await waitFor('the time is settled', WAIT_MS, async () => {
+      return ((await last()) > Date.now() - 367 * 86_400_000 && keys().keyCount() === 1) || undefined;
+    });
+    await job.stop();
+    expect(work).not.toHaveBeenCalled();
+  });
+
   test('reports what it throws, and goes on', async () => {
     const errors: unknown[] = [];
     const job = bucket.once(

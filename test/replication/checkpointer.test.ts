@@ -365,6 +365,23 @@ describe('checkpoints', () => {
     expect([fixture.durable, harness.reopen().group(1).lastIndex()]).toEqual([[1], 1]);
   });
 
+  test('wait for a hold of the log that begins during its sync', () => {
+    const harness = new LogHarness({ sync: 'never' });
+    const fixture = new Fixture(0, harness.log);
+    harness.log.append(1, [entry(1, 1)]);
+    harness.commit();
+    fixture.pass(INTERVAL_MS);
+    harness.clock.run();
+    const release = harness.log.hold();
+    harness.settle();
+    fixture.pass(COMMIT_MS);
+    expect(fixture.durable).toEqual([]);
+    release();
+    harness.settle();
+    fixture.pass(COMMIT_MS);
+    expect(fixture.durable).toEqual([0]);
+  });
+
   test('write nothing while the log is held', () => {
     const fixture = new Fixture();
     const release = fixture.log.hold();

@@ -17,6 +17,21 @@ describe.each(['blocking', 'background'] as const)('A commit (%s)', (syncStrateg
     expect(outcomes).toEqual([undefined]);
   });
 
+  it('writes nothing while the log is held', () => {
+    const harness = new LogHarness({ syncStrategy });
+    const { disk, log } = harness;
+    const { writes } = disk;
+    const outcomes: (Error | undefined)[] = [];
+    log.append(1, entries(1, 3, 1));
+    const release = log.hold();
+    log.commit((error) => outcomes.push(error));
+    harness.settle();
+    expect([disk.writes, outcomes]).toEqual([writes, []]);
+    release();
+    harness.settle();
+    expect(outcomes).toEqual([undefined]);
+  });
+
   it('writes one batch with one write and one sync, however many groups have part in it', () => {
     const harness = new LogHarness({ syncStrategy });
     const { disk, log } = harness;

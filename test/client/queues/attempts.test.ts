@@ -1,10 +1,12 @@
 /** Workers that compete for one job, step by step. */
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { z } from 'zod';
+import { QuoinError } from '../../../src/base/errors.js';
 import { JobDeliveries } from '../../../src/client/queues/deliveries.js';
 import { JobExecution } from '../../../src/client/queues/execution.js';
 import { type JobAttempt, JobStore } from '../../../src/client/queues/job-store.js';
 import { parseJobPolicy } from '../../../src/client/queues/options.js';
+import { unlessAborted } from '../../../src/client/signals.js';
 import type { StructureBucket } from '../../../src/client/transactions/structures.js';
 import { openWay } from '../../support/bucket-ways.js';
 import { FakeStore } from '../../support/fake-store.js';
@@ -79,4 +81,35 @@ test('a handler that returns because its signal is aborted does not complete its
   await execution.ended;
   expect(complete).not.toHaveBeenCalled();
   expect(await queue.get('a')).toMatchObject({ state: 'ready', attempts: 0 });
+});
+
+test('a long job survives a failed renewal, and is aborted once none has succeeded for a lease', async () => {
+  const { bucket } = await openQueue();
+  // Fake nodes cannot wait.
+  vi.spyOn(bucket, 'waitUntilReady').mockImplementation((_command, _waitMs, signal) =>
+    unlessAborted(new Promise<never>(() => {}), signal),
+  );
+  const renew = vi.spyOn(JobDeliveries.prototype, 'renew').mockResolvedValue();
+  vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] });
+  onTestFinished(() => {
+    vi.useRealTimers();
+    renew.mockRestore();
+  });
+  const signal = await new Promise<AbortSignal>((onStart) => {
+    const worker = bucket
+      .queue('q', z.number(), { leaseMs: LEASE_MS })
+      .work((job) => new Promise(() => onStart(job.signal)), { onError: () => {} });
+    onTestFinished(async () => {
+      vi.useRealTimers();
+      await worker.stop({ waitMs: 0 });
+    });
+  });
+  const failure = new QuoinError('NO_LEADER', 'an election');
+  await vi.advanceTimersByTimeAsync(2 * LEASE_MS);
+  renew.mockRejectedValueOnce(failure);
+  await vi.advanceTimersByTimeAsync(LEASE_MS);
+  expect(signal.aborted).toBe(false);
+  renew.mockRejectedValue(failure);
+  await vi.advanceTimersByTimeAsync(1.1 * LEASE_MS);
+  expect(signal.reason).toMatchObject({ code: 'LOCK_LOST' });
 });

@@ -367,6 +367,25 @@ describe('thesis 3.10, leadership transfer', () => {
 });
 
 describe('thesis 6.4.1, leases', () => {
+  it('a leader that is elected again does not use the lease of its earlier term', () => {
+    const bench = new Bench({ options: { leaseReads: true } });
+    const readsAtOnce = (id: number): boolean => {
+      bench.core.requestRead(id, bench.nowMs);
+      return bench.take().readsReady.length > 0;
+    };
+    bench.lead();
+    bench.step('n2', accepted(1, 1));
+    expect(readsAtOnce(1)).toBe(false);
+    bench.step('n2', { kind: 'heartbeat-response', term: 1, readRound: 1 });
+    expect(readsAtOnce(2)).toBe(true);
+    bench.step('n3', append(2, [1, 1], [entry(2, 2)]));
+    bench.step('n3', { kind: 'timeout-now', term: 2 });
+    bench.step('n2', { kind: 'vote-response', term: 3, granted: true });
+    bench.step('n2', accepted(3, 3));
+    expect(bench.core.status()).toMatchObject({ role: 'leader', commitIndex: 3 });
+    expect(readsAtOnce(3)).toBe(false);
+  });
+
   it.each([
     [true, undefined],
     [false, expect.objectContaining({ granted: true }) as unknown],
