@@ -64,6 +64,18 @@ test('an attempt whose job was claimed can neither complete, fail nor release it
   expect(await queue.get('a')).toBeUndefined();
 });
 
+test('a worker that was paused after its claim does not end the attempt of its successor', async () => {
+  const { queue, jobs, deliveries, take, passLease } = await openQueue();
+  await take();
+  passLease();
+  const [claimed] = await deliveries.fetch(1, CLAIM_FIRST);
+  passLease();
+  const successor = await take();
+  expect(await jobs.start(claimed!)).toBeUndefined();
+  expect(await queue.get('a')).toMatchObject({ state: 'running', attempts: 2 });
+  expect(await jobs.isCurrent(successor)).toBe(true);
+});
+
 test('the delivery of a deleted job does not start a new job with its id', async () => {
   const { queue, jobs, take } = await openQueue();
   const { entryId, id, ticket } = await take();
