@@ -70,15 +70,19 @@ describe.each(['the Redis protocol', 'a proxy'] as const)('over %s', (way) => {
   });
 });
 
-test('a pipelined write that times out on a connection which stays open has an unknown outcome', async () => {
-  const open = await openWay('the Redis protocol', { timeoutMs: 1000, attemptTimeoutMs: 120_000 });
-  onTestFinished(() => {
-    for (const node of open.nodes) node.release();
-    return open.close();
-  });
-  for (const node of open.nodes) node.holding = true;
-  await expect(open.bucket().set('a', 'v')).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' });
-});
+test(
+  'a pipelined write ends at its deadline with an unknown outcome, however long an attempt may take',
+  DEADLINE,
+  async () => {
+    const open = await openWay('the Redis protocol', { timeoutMs: 1000, attemptTimeoutMs: 3_600_000 });
+    onTestFinished(() => {
+      for (const node of open.nodes) node.release();
+      return open.close();
+    });
+    for (const node of open.nodes) node.holding = true;
+    await expect(open.bucket().set('a', 'v')).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' });
+  },
+);
 
 test('a proxy is asked for another node while the request to a silent one is still open', async () => {
   const proxy = parseNodeUrl('http://127.0.0.1:1');

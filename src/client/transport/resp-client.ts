@@ -81,6 +81,8 @@ export type RespArgument = string | Buffer;
 
 /** How often replies are checked for timeouts. There is one timer per connection instead of one per request. */
 const CHECKS_PER_TIMEOUT = 8;
+/** The same check ends calls at their own deadlines, which may be much nearer than the connection's timeout. */
+const MAX_CHECK_INTERVAL_MS = 500;
 /** As much as Node.js reads at once into buffers of its own. */
 const READ_BYTES = 64 * 1024;
 /** All connections read through one buffer: the reader copies what it gives out. */
@@ -128,7 +130,7 @@ export class RespClient {
     }
     this.#timeoutCheck = setInterval(
       () => this.#checkTimeouts(),
-      Math.max(1, options.timeoutMs / CHECKS_PER_TIMEOUT),
+      Math.min(MAX_CHECK_INTERVAL_MS, Math.max(1, options.timeoutMs / CHECKS_PER_TIMEOUT)),
     );
     this.#timeoutCheck.unref();
   }
