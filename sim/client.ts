@@ -30,6 +30,8 @@ export interface Attempt {
   readonly session: RequestId | undefined;
   /** The preferred node, used if it is running; undefined: any node. */
   readonly home: number | undefined;
+  /** Replaces the timeout that the seed has drawn for clients. */
+  readonly timeoutMs?: number;
   /** For eventual buckets. */
   readonly quorum?: QuorumChoice | undefined;
 }

@@ -207,7 +207,7 @@ export class SimulatedCluster implements ClusterGateway {
         env,
         process,
         addresses: listAddresses(this.nodes),
-        firstAddresses: listAddresses(this.#firstNodes),
+        firstAddresses: listAddresses(this.#listContacts(node)),
         joins: node.joins,
         weight: node.weight,
         release: node.release,
@@ -231,9 +231,13 @@ export class SimulatedCluster implements ClusterGateway {
     });
   }
 
-  /** The nodes that form the cluster. On a ring these are all nodes, because those that join later are found in the same way. */
-  get #firstNodes(): readonly ClusterNode[] {
-    return this.#swarm.topology === 'chord' ? this.nodes : this.nodes.filter(({ joins }) => !joins);
+  /**
+   * Returns the nodes in a founder's `cluster.join`. A new cluster is formed by those that do not join later, except on a ring, where
+   * all are found in the same way. After that the operator lists all nodes, or one that has moved too could not be found.
+   */
+  #listContacts({ wiped }: ClusterNode): readonly ClusterNode[] {
+    const listsAll = this.#swarm.topology === 'chord' || (this.hasFormed && !wiped);
+    return listsAll ? this.nodes : this.nodes.filter(({ joins }) => !joins);
   }
 
   startLater(node: ClusterNode, delayMs: number): void {

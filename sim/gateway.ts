@@ -65,7 +65,7 @@ export class Gateway implements BucketAdministration {
   attemptAt(node: ClusterNode, attempt: Attempt, done: (result: AttemptResult) => void): void {
     const { server } = node;
     const process: SimulatedProcess | undefined = node.machine.process;
-    const inFlight = new InFlightAttempt(this.#cluster, node, done);
+    const inFlight = new InFlightAttempt(this.#cluster, node, done, attempt.timeoutMs);
     if (server === undefined || process === undefined) {
       inFlight.end({ kind: 'failed', reply: undefined });
       return;

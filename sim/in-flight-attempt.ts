@@ -25,11 +25,12 @@ export class InFlightAttempt implements Completion {
     timers: AttemptTimers,
     node: { readonly underWay: Set<InFlightAttempt> },
     done: (result: AttemptResult) => void,
+    timeoutMs = timers.clientTimeoutMs,
   ) {
     this.#timers = timers;
     this.#node = node;
     this.#done = done;
-    this.#timeout = timers.later(timers.clientTimeoutMs, () => this.end({ kind: 'maybe' }));
+    this.#timeout = timers.later(timeoutMs, () => this.end({ kind: 'maybe' }));
     node.underWay.add(this);
   }
 

@@ -21,7 +21,7 @@ export interface NodeStart {
   readonly process: SimulatedProcess;
   /** Peer addresses of all nodes. */
   readonly addresses: readonly string[];
-  /** Peer addresses of the nodes that form the cluster. */
+  /** The `cluster.join` of a node that has founded the cluster. */
   readonly firstAddresses: readonly string[];
   /** Whether the node joins later instead of forming the cluster. */
   readonly joins: boolean;

@@ -54,6 +54,8 @@ export async function sendOversizedSnapshot(
           consistency: 'linearizable',
           session: undefined,
           home: undefined,
+          // With small chunks and slow syncs such a value takes longer than the seed's clients wait.
+          timeoutMs: WITHIN_MS,
         },
         ({ kind }) => {
           if (kind === 'reply') isDone = true;

@@ -1,5 +1,6 @@
 /** Scripted runs of faults that seeds have found, in the nodes or in the checkers. */
 import { expect, it, onTestFinished } from 'vitest';
+import { DISK_STAYS_FULL } from '../../sim/draws/faults.js';
 import { IDLE } from '../../sim/mutations/focus.js';
 import { findLeader, isolate, pickThree, reach, restartAll, wait } from '../../sim/mutations/scenarios.js';
 import { observeTime } from '../../sim/observe.js';
@@ -172,4 +173,28 @@ it('different times do not excuse a minority that has known cluster time', async
     await wait(until, 8000);
   };
   expect((await play(focus, scenario, 5)).violation?.message).toContain('has not served eventual/');
+});
+
+it('a large write may outlast the timeout of clients while a disk stays full', async () => {
+  const focus: Focus = {
+    ...DISK_STAYS_FULL,
+    keysTogether: true,
+    hasEventualBuckets: false,
+    clientTimeoutMs: 5,
+  };
+  const { violation, faults } = await play(focus, (_cluster, until) => wait(until, 100));
+  expect(violation).toBeUndefined();
+  expect(faults.oversizedSnapshots).toBe(1);
+});
+
+it('the founders start at new addresses after a node that has joined has done so', async () => {
+  const scenario: Scenario = async (cluster, until) => {
+    await restartAll('keep', 300)(cluster, until);
+    for (const node of cluster.nodes.toReversed()) {
+      cluster.start(node);
+      await wait(until, 100);
+    }
+  };
+  const focus = { replaceNodesEveryMs: 1e9, moveRate: 1, hasEventualBuckets: false };
+  expect((await play(focus, scenario, 4)).violation).toBeUndefined();
 });
