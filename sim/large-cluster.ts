@@ -101,6 +101,7 @@ class LargeClusterRun {
   readonly #checkers = new Checkers(this.#scheduler);
   readonly #cluster: SimulatedCluster;
   readonly #workloads: readonly Workload[];
+  readonly #clients: SimulatedClient[] = [];
   #busyClients = 0;
 
   constructor(options: LargeClusterOptions) {
@@ -167,6 +168,7 @@ class LargeClusterRun {
       for (let number = 0; number < CLIENTS_PER_WORKLOAD; number++) {
         const id = `${workload.name}-${number}`;
         const client = new SimulatedClient(id, this.#random.fork(id), cluster, true);
+        this.#clients.push(client);
         const operate = (): void => {
           if (cluster.closing) return;
           this.#busyClients++;
@@ -294,7 +296,7 @@ class LargeClusterRun {
     const times = servers.map(({ status }) => status.clusterTimeMs());
     const nodeSeconds = (servers.length * MEASURED_MS) / 1000;
     return {
-      operations: this.#workloads.reduce((sum, { operations }) => sum + operations, 0),
+      operations: this.#clients.reduce((sum, { acknowledged }) => sum + acknowledged, 0),
       mapBytes: encodeMap(this.#map).length,
       meanLinks: connections.length / servers.length,
       maxLinks: Math.max(...links),

@@ -73,10 +73,12 @@ export class TableApplication implements Application {
   async audit(instance: ApplicationInstance): Promise<void> {
     const user = { instance, users: declareUsers(instance, true), isNew: true };
     if (!(await this.#prepare(user, instance.random))) throw new DeliberateError('the lock was lost');
-    await this.#verifySnapshot(user);
-    await user.users.rewrite();
+    // The old code is gone, so that call has migrated whatever it has written, and has left no mark.
     for (const row of this.#model.rows) row.mustBeMigrated = true;
     const rows = await this.#verifySnapshot(user);
+    const marks = await collectValues(instance.bucket.entries({ prefix: 'table:users:old:' }));
+    const left = marks.length + (await user.users.rewrite());
+    instance.require(left === 0, 'migrations', `prepare() has left ${left} marks or stale rows`);
     this.#model.verifyWrites(instance, rows);
     // Readers skip an entry without its row, so the keys are counted too.
     const entries = await collectValues(instance.bucket.entries({ prefix: 'table:users:index:' }));

@@ -49,7 +49,6 @@ interface ShortLivedKey {
 
 export class EventualWorkload implements Workload {
   readonly name: string;
-  operations = 0;
   readonly #options: EventualWorkloadOptions;
   readonly #hot: { key: string; uses: number }[] = [];
   readonly #living: ShortLivedKey[] = [];
@@ -73,7 +72,6 @@ export class EventualWorkload implements Workload {
   }
 
   operate(client: SimulatedClient, done: () => void): void {
-    this.operations++;
     const draw = client.random.float();
     const changing = 1 - this.#options.pastReadRate;
     if (draw < changing * HOT_SHARE) this.#onHot(client, done);

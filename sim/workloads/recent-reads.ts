@@ -18,12 +18,10 @@ interface Acknowledged {
 
 export class RecentReadsWorkload implements Workload {
   readonly name = 'recent-reads';
-  operations = 0;
   /** Acknowledged counts by key, in the order of time and therefore also of their values. */
   readonly #acknowledged = new Map<string, Acknowledged[]>(KEYS.map((key) => [key, []]));
 
   operate(client: SimulatedClient, done: () => void): void {
-    this.operations++;
     const key = client.random.pick(KEYS);
     const known = this.#acknowledged.get(key)!;
     if (client.random.chance(0.3)) {

@@ -36,10 +36,6 @@ export class RegisterWorkload implements Workload {
     return this.#live;
   }
 
-  get operations(): number {
-    return this.history.operations.length;
-  }
-
   #newKey(): string {
     const key = `${this.#random.chance(0.3) ? 'number' : 'text'}-${this.#keys++}`;
     this.#uses.set(key, 0);

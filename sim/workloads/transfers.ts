@@ -28,7 +28,6 @@ const isList = (reply: Reply | undefined): reply is readonly Reply[] => Array.is
 
 export class TransferWorkload implements Workload {
   readonly name = 'transfers';
-  operations = 0;
   transferred = 0;
   readonly #accounts: readonly string[];
   readonly #watches: boolean;
@@ -40,7 +39,6 @@ export class TransferWorkload implements Workload {
   }
 
   operate(client: SimulatedClient, done: () => void): void {
-    this.operations++;
     const draw = client.random.float();
     if (draw < 0.4) this.#audit(client, () => done());
     else if (draw < 0.8 || !this.#watches) this.#transfer(client, done);

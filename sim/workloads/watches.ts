@@ -140,7 +140,6 @@ class Watcher {
 
 export class WatchWorkload implements Workload {
   readonly name = 'watches';
-  operations = 0;
   readonly #cluster: SimulatedCluster;
   readonly #counters: CounterWorkload;
   readonly #swarm: Swarm;
@@ -153,7 +152,6 @@ export class WatchWorkload implements Workload {
   }
 
   operate(client: SimulatedClient, done: () => void): void {
-    this.operations++;
     let watcher = this.#watchers.get(client.id);
     if (watcher === undefined) {
       watcher = new Watcher(this.#cluster, this.#counters, this.#swarm);

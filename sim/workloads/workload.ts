@@ -6,8 +6,6 @@ import type { SimulatedClient } from '../client.js';
 
 export interface Workload {
   readonly name: string;
-  /** Operations begun so far. */
-  readonly operations: number;
   /** Counts what was checked, for the result of the run. */
   readonly counters?: Readonly<Record<string, number>>;
   /** Runs one operation of one client. `done` is called once. */

@@ -146,5 +146,11 @@ export const TABLE_MUTATIONS: readonly Mutation[] = [
       checker: 'migrations',
       apply: () => patchMethod(TableWriter.prototype, 'rewrite', () => async () => new Map()),
     },
+    {
+      name: 'old-code-leaves-no-marks',
+      sentence: 'Older code does not mark the rows that it writes after a migration.',
+      checker: 'migrations',
+      apply: () => patchMethod(TransactionBuffer.prototype, 'addLastWrite', () => () => {}),
+    },
   ]),
 ];
