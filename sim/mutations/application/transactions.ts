@@ -157,12 +157,13 @@ export const TRANSACTION_MUTATIONS: readonly Mutation[] = [
           RangeQueue.prototype,
           'reserve',
           (original) =>
-            function (this: RangeQueue, bucketName, ranges, writes) {
+            function (this: RangeQueue, bucketName, ranges, writes, hasRead) {
               return original.call(
                 this,
                 bucketName,
                 ranges.map(({ from }) => ({ from, to: undefined })),
                 writes,
+                hasRead,
               );
             },
         ),

@@ -11,15 +11,15 @@ import { type KeyReservation, startReservation } from './conflict-queue.js';
 
 interface RangeAccess {
   readonly bucketName: string;
+  /** The ranges that the run has read, or will likely read. */
   readonly ranges: readonly KeyRange[];
   readonly writes: readonly Buffer[];
   /** The writes are sorted only when they meet a range. */
   sortedWrites?: readonly Buffer[];
 }
 
-function writesInto(writer: RangeAccess, reader: RangeAccess): boolean {
-  if (writer.bucketName !== reader.bucketName) return false;
-  return reader.ranges.some((range) => {
+function writesInto(writer: RangeAccess, ranges: readonly KeyRange[]): boolean {
+  return ranges.some((range) => {
     writer.sortedWrites ??= writer.writes.toSorted((one, other) => one.compare(other));
     const keys = writer.sortedWrites;
     let [low, high] = [0, keys.length];
@@ -32,6 +32,17 @@ function writesInto(writer: RangeAccess, reader: RangeAccess): boolean {
   });
 }
 
+function shareAnEnd(one: KeyRange, other: KeyRange): boolean {
+  return one.from.equals(other.from) || (other.to !== undefined && one.to?.equals(other.to) === true);
+}
+
+/** Runs that read from the same end of a range compete for its first keys, also for those that follow what the reader has read. */
+function disturbs(writer: RangeAccess, reader: RangeAccess): boolean {
+  if (writer.bucketName !== reader.bucketName) return false;
+  const contested = writer.ranges.filter((own) => reader.ranges.some((range) => shareAnEnd(own, range)));
+  return writesInto(writer, reader.ranges) || writesInto(writer, contested);
+}
+
 export class RangeQueue {
   /** Both maps hold the end of each reservation. */
   readonly #readers = new Map<RangeAccess, Promise<boolean>>();
@@ -42,13 +53,19 @@ export class RangeQueue {
     this.#startTimer = startTimer;
   }
 
-  reserve(bucketName: string, ranges: readonly KeyRange[], writes: readonly Buffer[]): KeyReservation {
+  /** With `hasRead`, the run is about to commit, so its ranges hold up no others. */
+  reserve(
+    bucketName: string,
+    ranges: readonly KeyRange[],
+    writes: readonly Buffer[],
+    hasRead = false,
+  ): KeyReservation {
     const access = { bucketName, ranges, writes };
-    const isReader = ranges.length > 0 && this.#readers.size < LIMITS.maxRangeReservations;
+    const isReader = !hasRead && ranges.length > 0 && this.#readers.size < LIMITS.maxRangeReservations;
     const earlier: Promise<boolean>[] = [];
-    for (const [reader, ended] of this.#readers) if (writesInto(access, reader)) earlier.push(ended);
+    for (const [reader, ended] of this.#readers) if (disturbs(access, reader)) earlier.push(ended);
     if (isReader)
-      for (const [writer, ended] of this.#writers) if (writesInto(writer, access)) earlier.push(ended);
+      for (const [writer, ended] of this.#writers) if (disturbs(writer, access)) earlier.push(ended);
     const reservation = startReservation(earlier, this.#startTimer, () => {
       this.#readers.delete(access);
       this.#writers.delete(access);

@@ -132,15 +132,20 @@ class TransactionRunner<Result> {
       await sleepOn(runtime, Math.min(MAX_BACKOFF_MS, 2 ** conflicts) * runtime.random(), this.#signal);
     this.#reservation = this.#process.keyQueue.reserve(this.#toQueueKeys(this.#reads));
     await this.#unlessAborted(this.#reservation.granted);
-    if (this.#ranges.length > 0) await this.#reserveRanges(this.#ranges);
+    if (this.#ranges.length > 0) await this.#reserveRanges(false);
   }
 
-  /** Waits for the commits into `ranges`, and for the reruns into whose ranges this transaction writes. */
-  async #reserveRanges(ranges: readonly KeyRange[]): Promise<void> {
+  /** Waits for the commits into the ranges that the run will read, and for the reruns into whose ranges this transaction writes. */
+  async #reserveRanges(hasRead: boolean): Promise<void> {
     invariant(this.#rangeReservation === undefined, 'a run reserves ranges once');
     // A nested transaction must not queue behind the run that waits for it.
     if (hasEnclosingRun()) return;
-    this.#rangeReservation = this.#process.rangeQueue.reserve(this.#bucket.name, ranges, this.#writes);
+    this.#rangeReservation = this.#process.rangeQueue.reserve(
+      this.#bucket.name,
+      this.#ranges,
+      this.#writes,
+      hasRead,
+    );
     await this.#unlessAborted(this.#rangeReservation.granted);
   }
 
@@ -220,7 +225,7 @@ class TransactionRunner<Result> {
       if (this.#process.keyQueue.isReserved(modified)) return false;
       if (modified.length > 0) this.#reservation = this.#process.keyQueue.reserve(modified);
     }
-    if (this.#rangeReservation === undefined && this.#writes.length > 0) await this.#reserveRanges([]);
+    if (this.#rangeReservation === undefined && this.#writes.length > 0) await this.#reserveRanges(true);
     try {
       return await this.#bucket.commit(steps, this.#options);
     } catch (error) {
