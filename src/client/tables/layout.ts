@@ -36,8 +36,8 @@ export interface TableCatalog {
   readonly version?: number | undefined;
   /** The version for which the rows are being rewritten. Clients of 0.7 keep this and the next field, but ignore them. */
   readonly targetVersion?: number | undefined;
-  /** Set if older code may have written any row. Each such commit stores another value. */
-  readonly markOfAll?: string | undefined;
+  /** Set if code of this version, or a later one, may have written any row. Each such commit stores another `unique`. */
+  readonly markOfAll?: { readonly version: number; readonly unique: string } | undefined;
 }
 
 const OPTIONS = new KnownOptions<TableDeclaration>('table', {

@@ -9,6 +9,7 @@ import type { ChangeOptions } from '../bucket/inputs.js';
 import { hasErrorCode } from '../bucket/key-errors.js';
 import { transactOnBuffer } from '../transactions/structures.js';
 import { BATCH_ROWS, listRowIds, visitRows } from './batches.js';
+import type { TableCatalog } from './layout.js';
 import { parseMark, toMarkBytes } from './marks.js';
 import { groupIntoBatches } from './reader.js';
 import { isUnindexable, type TableParts, TableWriter } from './writer.js';
@@ -32,14 +33,14 @@ export class MarkRepair {
   }
 
   /** With `hasRewritten`, the caller has just rewritten all rows. `markOfAll` is that of the catalog before. */
-  async run(markOfAll: string | undefined, hasRewritten = false): Promise<void> {
+  async run(markOfAll: TableCatalog['markOfAll'], hasRewritten = false): Promise<void> {
     const { bucket, layout } = this.#table;
     const { signal } = this.#options;
-    if (markOfAll !== undefined) {
+    if (markOfAll !== undefined && markOfAll.version < (layout.version ?? -1)) {
       if (!hasRewritten)
         for await (const ids of groupIntoBatches(listRowIds(this.#table, signal), BATCH_ROWS))
           await this.#migrate(ids);
-      if (this.failedRows === 0) await this.#removeMarkOfAll(markOfAll);
+      if (this.failedRows === 0) await this.#removeMarkOfAll(markOfAll.unique);
     }
     for await (const marks of groupIntoBatches(
       bucket.entries({ prefix: layout.markPrefix, signal }),
@@ -114,7 +115,8 @@ export class MarkRepair {
       async (buffer) => {
         const writer = new TableWriter(this.#table, buffer);
         const { markOfAll, ...catalog } = await writer.readCatalog();
-        if (markOfAll === seen && !this.#table.layout.isOutdated(catalog)) writer.saveCatalog(catalog);
+        if (markOfAll?.unique === seen && !this.#table.layout.isOutdated(catalog))
+          writer.saveCatalog(catalog);
       },
       this.#options,
     );

@@ -172,8 +172,9 @@ export class TableWriter {
       const key = layout.toEntryKey(index, id, stored);
       if (key !== undefined) writes.push({ key: Buffer.from(key), value, mustBeAbsent: index.isUnique });
     }
-    const isWritten = this.#buffer.setUnread(writes, ttlMs === 'keep' ? undefined : ttlMs);
-    if (isWritten && layout.isOutdated(catalog)) markRow(this.#buffer, layout, catalog, id);
+    const newTtlMs = ttlMs === 'keep' ? undefined : ttlMs;
+    const isWritten = this.#buffer.setUnread(writes, newTtlMs);
+    if (isWritten && layout.isOutdated(catalog)) markRow(this.#buffer, layout, catalog, id, newTtlMs);
     return isWritten;
   }
 
@@ -312,8 +313,10 @@ export class TableWriter {
     for (const [key, { entry, ttlMs }] of staged) {
       if (entry === undefined) this.#buffer.delete(key);
       else this.#buffer.set(key, entry.value, ttlMs);
-      if (isOutdated && entry !== undefined && key.startsWith(layout.rowPrefix))
-        markRow(this.#buffer, layout, catalog, key.slice(layout.rowPrefix.length));
+      if (isOutdated && entry !== undefined && key.startsWith(layout.rowPrefix)) {
+        const markTtlMs = ttlMs === 'keep' ? this.#computeEntryTtl(entry) : ttlMs;
+        markRow(this.#buffer, layout, catalog, key.slice(layout.rowPrefix.length), markTtlMs);
+      }
     }
   }
 

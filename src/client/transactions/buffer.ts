@@ -33,7 +33,11 @@ interface UnreadWrite {
 }
 
 /** Returns a write that sums up a run. Without a free key, it must be to one that the run has used. */
-type CreateLastWrite = (hasFreeKey: boolean) => { readonly key: string; readonly value: Buffer };
+type CreateLastWrite = (hasFreeKey: boolean) => {
+  readonly key: string;
+  readonly value: Buffer;
+  readonly ttlMs: number | undefined;
+};
 
 interface BufferedKey extends TransactionStep {
   fetched?: Promise<Entry | undefined>;
@@ -129,17 +133,17 @@ export class TransactionBuffer {
     return true;
   }
 
-  /** Adds a write whose content is known only when the callback has ended. The key does not expire. */
+  /** Adds a write whose content is known only when the callback has ended. */
   addLastWrite(create: CreateLastWrite): void {
     this.#lastWrites.push(create);
   }
 
   #applyLastWrites(): void {
     for (const create of this.#lastWrites) {
-      const { key: text, value } = create(this.#operations < LIMITS.maxPostedOperations);
+      const { key: text, value, ttlMs } = create(this.#operations < LIMITS.maxPostedOperations);
       const key = Buffer.from(text);
       const step = this.#keys.get(key.toString('latin1')) ?? this.#addStep(key, key.toString('latin1'));
-      step.write = { value, ttlMs: 0 };
+      step.write = { value, ttlMs };
       step.skipsQueue = true;
     }
   }

@@ -3,6 +3,7 @@ import { beforeEach, describe, expect, test, vi } from 'vitest';
 import { z } from 'zod';
 import { LIMITS } from '../../../src/base/limits.js';
 import { type Bucket, QuoinError } from '../../../src/client/index.js';
+import { parseMark } from '../../../src/client/tables/marks.js';
 import { TableWriter } from '../../../src/client/tables/writer.js';
 import { beforeEachWithBucket, collect } from './setup.js';
 
@@ -117,6 +118,43 @@ describe('after a rollback', () => {
     await openSecond().prepare();
     expect(await countOpen()).toBe(121);
     expect(String(await bucket.get('table:orders:catalog'))).not.toContain('markOfAll');
+  });
+
+  test('older code that has marked all rows does not rewrite those of newer code when it starts', async () => {
+    await openSecond().set({ id: 1, state: 'paid' });
+    const upgrade = ({ id, mail }: Record<string, unknown>) => ({ id, mail });
+    const old = bucket.table('orders', Order, { key: ['id'], upgrade, version: 1 });
+    await bucket.transaction(async (tx) => {
+      await tx.table(old).set({ id: 2 });
+      for (let key = 2; key < LIMITS.maxPostedOperations; key++) tx.delete(`other:${key}`);
+    });
+    await old.prepare();
+    expect((await openSecond().get(1))?.state).toBe('paid');
+  });
+
+  test('a mark expires if all its rows do, and not before them', async () => {
+    const old = await deployAndRollBack();
+    await old.insert({ id: 200 }, { ttlMs: 60_000 });
+    await old.set({ id: 201 }, { ttlMs: 60_000 });
+    await old.update(201, { mail: 'ada' });
+    for (const [id, ttlMs] of [
+      [202, 600_000],
+      [204, 0],
+    ] as const)
+      await bucket.transaction(async (tx) => {
+        await tx.table(old).set({ id }, { ttlMs });
+        await tx.table(old).set({ id: id + 1 }, { ttlMs: 60_000 });
+      });
+    const readExpiry = async (key: string) =>
+      (await bucket.getEntry(key))?.expiresAt?.getTime() ?? Number.POSITIVE_INFINITY;
+    const expiring: boolean[] = [];
+    for (const key of await listKeys('old:')) {
+      const markAtMs = await readExpiry(key);
+      expiring.push(Number.isFinite(markAtMs));
+      for (const id of parseMark((await bucket.get(key))!).ids)
+        expect(markAtMs).toBeGreaterThanOrEqual(await readExpiry(`table:orders:row:${id}`));
+    }
+    expect(expiring.sort()).toEqual([false, true, true, true]);
   });
 });
 
