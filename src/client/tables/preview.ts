@@ -1,9 +1,11 @@
 /** Finds out what `prepare` would do to the rows of a table, with the walk of `check.ts`. It writes nothing. */
+import { LIMITS } from '../../base/limits.js';
 import { findDifferingPath, getOwnField, hasFields } from '../json/values.js';
 import { inspectRows, RowTally } from './check.js';
 import { parseStoredFields } from './layout.js';
+import type { EncodedRow } from './row-format.js';
 import type { MigrationPreview } from './types.js';
-import type { TableParts } from './writer.js';
+import { ignoreUnindexable, type TableParts } from './writer.js';
 
 /** Rows that use their fields as a map would otherwise make the report as large as the table. */
 const MAX_LOST_FIELDS = 100;
@@ -29,6 +31,17 @@ function findLostFields(before: object, after: object): Set<string> {
   return lost;
 }
 
+function fitsIndexes({ layout }: TableParts, { id, stored }: EncodedRow): boolean {
+  try {
+    return layout.indexes.every(
+      (index) => Buffer.from(layout.toEntryKey(index, id, stored) ?? '').length <= LIMITS.maxKeyBytes,
+    );
+  } catch (error) {
+    ignoreUnindexable(error);
+    return false;
+  }
+}
+
 export async function previewMigration(
   table: TableParts,
   signal: AbortSignal | undefined,
@@ -40,7 +53,7 @@ export async function previewMigration(
     signal,
     async (id, bytes) => {
       const row = await table.format.encodeAgain(id, bytes, true).catch(() => undefined);
-      if (row?.id !== id) return undefined;
+      if (row?.id !== id || !fitsIndexes(table, row)) return undefined;
       const before = parseStoredFields(bytes);
       // Dates are compared as the text that is stored.
       const after = JSON.parse(JSON.stringify(row.stored)) as object;

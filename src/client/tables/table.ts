@@ -77,6 +77,13 @@ function checkClearOptions(options: unknown): void {
   }
 }
 
+/** A caller who asks for a preview must not get the change itself, with only a warning. */
+function checkChangeOptions(options: PrepareOptions | undefined): void {
+  if (parseFlag('dryRun', options?.dryRun))
+    throw new QuoinError('WRONG_ARGUMENTS', 'only prepare has the option dryRun');
+  checkBucketOptions('a table', options);
+}
+
 /** A row is captured at once, so its encoding may fail before its write awaits it. */
 function markHandled<Result>(encoding: Promise<Result>): Promise<Result> {
   encoding.catch(() => undefined);
@@ -250,7 +257,7 @@ export class BucketTable<Shape extends TableShape> extends TableRows<Shape> impl
   }
 
   async rewrite(options?: CallOptions): Promise<number> {
-    checkBucketOptions('a table', options);
+    checkChangeOptions(options);
     return await rewriteTable(this.parts, options?.signal);
   }
 
@@ -270,12 +277,12 @@ export class BucketTable<Shape extends TableShape> extends TableRows<Shape> impl
   }
 
   async drop(options?: CallOptions): Promise<boolean> {
-    checkBucketOptions('a table', options);
+    checkChangeOptions(options);
     return await dropTable(this.parts, options?.signal);
   }
 
   async dropIndex(name: string, options?: CallOptions): Promise<boolean> {
-    checkBucketOptions('a table', options);
+    checkChangeOptions(options);
     return await dropTableIndex(this.parts, checkStructureName('an index', name), options?.signal);
   }
 }

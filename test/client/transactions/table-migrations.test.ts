@@ -237,6 +237,21 @@ describe('a dry run', () => {
     },
   );
 
+  test('counts a row whose value does not fit into the key of a new index, as prepare rejects it', async () => {
+    await openFirst().set({ id: 1, mail: 'x'.repeat(LIMITS.maxKeyBytes) });
+    expect((await openSecond().prepare({ dryRun: true })).samples.invalid).toEqual([1]);
+    await expect(openSecond().prepare()).rejects.toMatchObject({ code: 'KEY_TOO_LARGE' });
+  });
+
+  test('of drop, dropIndex or rewrite is rejected, and changes nothing', async () => {
+    const orders = openSecond();
+    await orders.set({ id: 1 });
+    const options = { dryRun: true } as object;
+    const calls = [orders.drop(options), orders.dropIndex('byState', options), orders.rewrite(options)];
+    await Promise.all(calls.map((call) => expect(call).rejects.toMatchObject({ code: 'WRONG_ARGUMENTS' })));
+    expect(await countOpen()).toBe(1);
+  });
+
   test.each([
     ['throws', () => JSON.parse('{') as unknown],
     ['drops a required field', ({ id }: Record<string, unknown>) => ({ id })],
