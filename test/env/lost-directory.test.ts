@@ -11,6 +11,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { lockDirectory } from '../../src/env/real/directory-lock.js';
 import { RealDisk } from '../../src/env/real/disk.js';
 import { createTestDirectory } from '../support/test-directory.js';
 import { until } from './until.js';
@@ -105,4 +106,16 @@ test('a mirror that was removed is created again', () => {
   disk.makeDirectory(`${mirror}/log`);
   lock.release();
   expect(guard.findLoss()).toBeUndefined();
+});
+
+test('a borrowed lock still guards the directory after a start that is repeated to repair it', () => {
+  const data = createTestDirectory();
+  const owned = lockDirectory(data, 'shared');
+  onTestFinished(() => owned.release());
+  const disk = new RealDisk();
+  const lock = disk.borrowLock(owned.held);
+  lock.release();
+  rmSync(`${data}/LOCK`);
+  expect(lock.guard?.findLoss()).toEqual(LOST);
+  expect(() => disk.replace(`${data}/new`, BYTES)).toThrow(LOST);
 });

@@ -470,7 +470,9 @@ export class RealDisk implements Disk {
 
   /** Guards a directory like `lock`, for which another thread holds the lock and releases it. */
   borrowLock(held: HeldLockFile): DirectoryLock {
-    return this.#paths.add(held, { release: () => {} });
+    const release = (): void => {};
+    // The guard outlasts a release too, because a start that repairs the directory uses the lock again.
+    return { ...this.#paths.add(held, { release }), release };
   }
 
   /** For files that are not written through this disk. Returns DIRECTORY_LOST if `path` must be left alone. */
