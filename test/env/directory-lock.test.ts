@@ -208,6 +208,16 @@ describe('Behind a mount that does not share the lock of the kernel', () => {
     expect(statSync(`${directory}/LOCK`).mtimeMs).toBe(mtimeMs);
   });
 
+  it('a holder in this process keeps the lock, and a copy of its directory is taken without a watch', async () => {
+    grantEveryKernelLock();
+    const lock = lockDirectory(directory);
+    onTestFinished(() => lock.release());
+    await expect(lockDirectoryInBackground(directory)).rejects.toEqual(IN_USE);
+    const copy = createTestDirectory();
+    cpSync(directory, copy, { recursive: true });
+    (await lockDirectoryInBackground(copy, undefined, AbortSignal.abort())).release();
+  });
+
   it('a holder of 0.7 that can be seen keeps the lock without renewing it', async () => {
     const { child } = await lockElsewhere();
     child.kill('SIGSTOP');

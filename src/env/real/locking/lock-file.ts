@@ -3,7 +3,7 @@
  *
  * Invariant: a holder is called dead only if this process can see it, which takes the same boot and PID namespace.
  */
-import { readdirSync, readFileSync, type Stats, statSync } from 'node:fs';
+import { fstatSync, readdirSync, readFileSync, type Stats, statSync } from 'node:fs';
 import type { LockUse } from '../../env.js';
 import { diskError, systemCode } from '../disk-errors.js';
 import { isProcessAlive, readPidNamespace, readProcessStart } from './processes.js';
@@ -90,6 +90,24 @@ export function findHeldFile(directory: string, { pid, text }: LockRecord): Stat
   }
 }
 
+/** A holder keeps its file open, and Node.js closes the files of a thread that ends. */
+function mayBeOpenHere(path: string): boolean {
+  try {
+    const file = statSync(path, { bigint: true });
+    return readdirSync('/dev/fd').some((descriptor) => {
+      try {
+        const { dev, ino } = fstatSync(Number(descriptor), { bigint: true });
+        return dev === file.dev && ino === file.ino;
+      } catch {
+        // The descriptor has been closed since it was listed.
+        return false;
+      }
+    });
+  } catch {
+    return true;
+  }
+}
+
 /** Judges a lock file for a newcomer. Only the renewals can decide a `doubtful` one. */
 export function judgeLock(
   directory: string,
@@ -100,7 +118,7 @@ export function judgeLock(
   if (!isProcessAlive(record.pid, record.start)) return 'stale';
   if (!hasKernelLock || !record.hasKernelLock) return 'held';
   // Both have got the kernel's lock. Either the holder's thread has ended, or a mount does not share that lock.
-  if (record.pid === process.pid) return 'stale';
+  if (record.pid === process.pid) return mayBeOpenHere(`${directory}/${LOCK_FILE}`) ? 'doubtful' : 'stale';
   const held = findHeldFile(directory, record);
   if (held === 'none') return 'stale';
   if (held === 'unknown' || record.isRenewed) return 'doubtful';
