@@ -9,6 +9,7 @@ import { basename, dirname, resolve } from 'node:path';
 import { QuoinError } from '../../base/errors.js';
 import { splitAddress } from '../../base/network/address.js';
 import { shortPath } from '../io.js';
+import type { NodeLayout } from './layout.js';
 import { rosterPath } from './roster.js';
 
 export interface PortOwner {
@@ -126,6 +127,12 @@ export function findClusterDirectory(listener: PortOwner): string | undefined {
 export function localClusterAt(http: string): string | undefined {
   const [listener] = findListeners([splitAddress(http).port]).values();
   return listener === undefined ? undefined : findClusterDirectory(listener);
+}
+
+/** Returns the process that listens on the address of a local cluster's node, if it runs with that node's configuration. */
+export function findListeningNode({ resp, configurationPath }: NodeLayout): number | undefined {
+  const [listener] = findListeners([splitAddress(resp).port]).values();
+  return listener && findConfigurationPath(listener) === configurationPath ? listener.pid : undefined;
 }
 
 /** Describes a process: `redis-server`, or `node server.js` for a program that an interpreter runs, or `node n1 of .quoin` for a node. */

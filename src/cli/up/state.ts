@@ -11,10 +11,12 @@ import { join } from 'node:path';
 import { QuoinError } from '../../base/errors.js';
 import { findNodeProcess } from '../../env/real/directory-lock.js';
 import { isLockedByKernel, lockByKernel } from '../../env/real/kernel-lock.js';
+import { LOCK_FILE } from '../../env/real/locking/lock-file.js';
 import { isProcessAlive, readProcessStart } from '../../env/real/locking/processes.js';
 import { writeOwnedFile } from '../../env/real/permissions.js';
 import { shortPath } from '../io.js';
 import type { LocalLayout } from './layout.js';
+import { findListeningNode } from './listeners.js';
 
 const getStatePath = (dir: string): string => join(dir, 'up.json');
 
@@ -30,9 +32,11 @@ export function checkProcessControl(): void {
 /** Returns the process ids of the running nodes by node id. A node counts until it has closed its files. */
 export function runningNodes({ nodes }: LocalLayout): ReadonlyMap<string, number> {
   const pids = new Map<string, number>();
-  for (const { id, dir } of nodes) {
-    const pid = findNodeProcess(dir);
-    if (pid !== undefined) pids.set(id, pid);
+  for (const node of nodes) {
+    // The lock file of a node that started on a full disk is empty.
+    const isUnnamed = statSync(join(node.dir, LOCK_FILE), { throwIfNoEntry: false })?.size === 0;
+    const pid = isUnnamed ? findListeningNode(node) : findNodeProcess(node.dir);
+    if (pid !== undefined) pids.set(node.id, pid);
   }
   return pids;
 }
