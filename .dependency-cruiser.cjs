@@ -149,6 +149,13 @@ module.exports = {
       to: { path: '^src/store/machine/(group-state-machine|state-machine)\\.ts$' },
     },
     {
+      name: 'primary-is-a-plug-in',
+      comment: 'Replicas know the parts of a primary log only through policy/revocable-log.ts.',
+      severity: 'error',
+      from: { path: '^src/', pathNot: '^src/(node/|replication/log/(primary/|protocols\\.ts$))' },
+      to: { path: '^src/replication/log/primary/' },
+    },
+    {
       name: 'wal-and-engine-are-independent',
       comment:
         'The log knows nothing of stored values, and engines know nothing of entries. Replicas use both.',

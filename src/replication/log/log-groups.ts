@@ -439,7 +439,7 @@ export class LogGroups implements ReplicationRuntime {
     if (appliedIndex !== undefined)
       this.replicas.get(group)?.lag.reported(this.host.memberIds.getMemberId(from), appliedIndex);
     this.replicas.get(group)?.keptLog.reported(from, durableIndex);
-    this.data(group)?.slots.copies.reported(from, completeIndex);
+    this.data(group)?.slots.copies?.reported(from, completeIndex);
   }
 
   /** Handles a request that a peer forwards. */

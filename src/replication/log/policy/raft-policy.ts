@@ -1,11 +1,10 @@
 /** The policy for Raft: only the leader proposes, and every committed entry survives. */
 
 import type { Clock } from '../../../env/env.js';
-import type { LogCore, LogEntry, PairReads, ToleratedLosses } from '../../../protocol/log-core.js';
+import type { LogCore, PairReads, ToleratedLosses } from '../../../protocol/log-core.js';
 import type { MemberId } from '../leadership/member-ids.js';
 import { SlotWitnesses, type WitnessedLog } from '../migration/slot-witnesses.js';
-import { DirectReplies, type Replies } from '../replica/replies.js';
-import type { PolicyOptions, ReplicaPolicy, ReplySources } from './replica-policy.js';
+import type { PolicyOptions, ReplicaPolicy } from './replica-policy.js';
 import { chooseSlotRules, type SlotRules } from './slot-rules.js';
 
 const NO_LOSSES: ToleratedLosses = {
@@ -30,7 +29,6 @@ export class RaftReplicaPolicy implements ReplicaPolicy {
   readonly handsOverOnStop: boolean = true;
   readonly hasSingleProposer: boolean = true;
   readonly keepsProposals: boolean = false;
-  readonly revocableLog: ReplicaPolicy['revocableLog'] = undefined;
   readonly hasUniqueEntries: boolean = false;
   readonly toleratesLosses: boolean;
   readonly losses: ToleratedLosses;
@@ -52,23 +50,11 @@ export class RaftReplicaPolicy implements ReplicaPolicy {
     return Number.MAX_SAFE_INTEGER;
   }
 
-  get waitsForMajority(): boolean {
-    return false;
-  }
-
-  get areRestoredEntriesDurable(): boolean {
-    return true;
-  }
-
   accepts(isLeading: boolean): boolean {
     return isLeading;
   }
 
   confirmMembers(_nowMs: number): boolean {
-    return false;
-  }
-
-  appoint(_member: MemberId, _nowMs: number): boolean {
     return false;
   }
 
@@ -81,10 +67,6 @@ export class RaftReplicaPolicy implements ReplicaPolicy {
     return !this.#core.isVoter;
   }
 
-  maySendState(_appliedIndex: number, _inheritedIndex: number): boolean {
-    return true;
-  }
-
   /** The core must follow the sender before it can continue from the sender's entries. */
   mayRestore(term: number): boolean {
     return this.#core.status().term >= term;
@@ -94,24 +76,12 @@ export class RaftReplicaPolicy implements ReplicaPolicy {
     this.#core.setRestoring?.(isRestoring);
   }
 
-  restoreEntries(_entries: readonly LogEntry[]): void {}
-
-  clearContradiction(): void {}
-
-  setReflectedIndex(_index: number): void {}
-
-  requireMajority(_isRequired: boolean): void {}
-
   isLogApplied(appliedIndex: number, _hasBacklog: boolean): boolean {
     return this.#core.status().lastIndex <= appliedIndex;
   }
 
   needsSingleProposer(_payload: Buffer): boolean {
     return false;
-  }
-
-  createReplies({ openCuts }: ReplySources): Replies {
-    return new DirectReplies(openCuts);
   }
 
   createSlotWitnesses(clock: Pick<Clock, 'monotonicMs'>): SlotWitnesses {

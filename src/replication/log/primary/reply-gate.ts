@@ -19,7 +19,7 @@ import type { ReadPosition } from '../../read-position.js';
 import type { PendingRequest } from '../replica/pending.js';
 import type { Replies } from '../replica/replies.js';
 
-export interface ReplyGateOptions {
+interface ReplyGateOptions {
   readonly log: Pick<PrimaryLog, 'storedIndex' | 'isFollowerExcused'>;
   /** Returns the number of replicas for which a write to this bucket waits. */
   readonly replicasAwaited: (bucketId: number) => number;

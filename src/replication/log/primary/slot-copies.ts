@@ -6,43 +6,38 @@
  *
  * Invariant: until every member has reported the imported slots, the primary commits only what a majority has.
  */
-import type { NodeId } from '../../../protocol/log-core.js';
-import type { MigrationMachine } from '../../../store/machine/roles.js';
+import type { NodeId, PrimaryLog } from '../../../protocol/log-core.js';
 import type { MemberId } from '../leadership/member-ids.js';
-import type { SlotReplica } from '../transfer/slot-replica.js';
+import type { CopyingReplica, ImportedCopies } from '../policy/revocable-log.js';
 
 /** Below this level members do not report their slots. */
 const REPORTS_LEVEL = 2;
 
-type ReportingReplica = Pick<
-  SlotReplica<MigrationMachine>,
-  'host' | 'machine' | 'appliedIndex' | 'isReady' | 'otherMembers'
->;
-
-export class SlotCopies {
-  readonly #replica: ReportingReplica;
-  /** The log of the group. Undefined unless its members elect a primary. */
-  readonly #primary: { readonly settledIndex: number } | undefined;
+export class SlotCopies implements ImportedCopies {
+  readonly #replica: CopyingReplica;
+  readonly #log: PrimaryLog;
   readonly #completeIndexes = new Map<MemberId, number>();
   /** The state reflects no import after this index. Undefined until an entry follows a checkpoint or a snapshot. */
   #importIndex: number | undefined;
 
-  constructor(replica: ReportingReplica, primary: { readonly settledIndex: number } | undefined) {
+  constructor(replica: CopyingReplica, log: PrimaryLog) {
     this.#replica = replica;
-    this.#primary = primary;
+    this.#log = log;
   }
 
   get needsReports(): boolean {
     const { host, machine } = this.#replica;
-    return this.#primary !== undefined && machine.slotTable.hasImported && host.level.inUse >= REPORTS_LEVEL;
+    return machine.slotTable.hasImported && host.level.inUse >= REPORTS_LEVEL;
   }
 
-  /** This replica has all slots that the group has imported up to this index. */
-  get completeIndex(): number {
-    const { isReady, machine, appliedIndex } = this.#replica;
-    if (!isReady || machine.missingSlots.size > 0) return 0;
-    // An entry that is not settled may be replaced by an import.
-    return Math.min(appliedIndex, this.#primary?.settledIndex ?? appliedIndex);
+  get settledIndex(): number {
+    return this.#log.settledIndex;
+  }
+
+  /** A member that waits for the state may be needed for the majority, so the primary does not wait for that majority then. */
+  protect(): void {
+    const { leading, isStateAwaited } = this.#replica;
+    this.#log.waitsForMajority = leading && !isStateAwaited && this.areIncomplete;
   }
 
   /** Whether a member may lack imported slots. */
@@ -59,7 +54,6 @@ export class SlotCopies {
     this.#completeIndexes.set(this.#replica.host.memberIds.getMemberId(node), completeIndex);
   }
 
-  /** Called before an entry is applied. */
   note(index: number, isImport: boolean): void {
     this.#importIndex = isImport ? index : (this.#importIndex ?? index - 1);
   }

@@ -9,13 +9,14 @@ import type { Clock } from '../../../env/env.js';
 import { PeerRequests } from '../../../peers/peer-requests.js';
 import type { LogEntry } from '../../../protocol/log-core.js';
 import type { TermSpan } from '../../../protocol/raft/log-summary.js';
+import type { EntryFetch } from '../policy/revocable-log.js';
 import { logReply, logRequest } from '../transfer/log-exchange.js';
 
 /** The timeout doubles, so that repeated responses do not fill a slow link. */
 const FIRST_TIMEOUT_MS = 500;
 const LONGEST_TIMEOUT_MS = 8000;
 
-export class SnapshotEntries {
+export class SnapshotEntries implements EntryFetch {
   readonly #requests: PeerRequests<TermSpan>;
   #wanted: TermSpan;
   #timeoutMs = FIRST_TIMEOUT_MS;
@@ -40,13 +41,11 @@ export class SnapshotEntries {
     return this.#wanted.first > this.#wanted.last;
   }
 
-  /** Requests the next entries, unless a request is in flight. */
   request(nowMs: number): void {
     this.#requests.tick(nowMs);
     if (this.#requests.size === 0) this.#requests.start(this.#wanted, this.#timeoutMs);
   }
 
-  /** Returns the entries of a response if they are the next ones. */
   receive(body: Buffer): readonly LogEntry[] | undefined {
     const reply = decode(logReply, body);
     if (reply.kind !== 'entries' || reply.entries.length === 0) return undefined;

@@ -14,7 +14,6 @@ import { isCut, isSlotEntry } from '../../../store/slots/slot-entries.js';
 import type { GroupNote } from '../../group-note.js';
 import type { Starvation } from '../../starvation.js';
 import type { DataReplicaHost } from '../data-replica-host.js';
-import { DiscardTracker } from '../primary/failover/discard-tracker.js';
 import { describeReplacedState } from '../set-aside/replaced-state.js';
 import type { SnapshotTarget } from '../transfer/snapshot-download.js';
 import { Cuts } from './cuts.js';
@@ -28,7 +27,7 @@ import { Replica } from './replica.js';
 import type { ReplicaStart } from './replica-host.js';
 import { ReplicaSlots } from './replica-slots.js';
 import type { ReplicaView } from './replica-view.js';
-import type { Replies } from './replies.js';
+import { DirectReplies, type Replies } from './replies.js';
 import { RequestSizeLimits } from './size-limits.js';
 import { ClientTimes } from './time/client-times.js';
 import { LogTime } from './time/log-time.js';
@@ -53,7 +52,7 @@ export class DataReplica extends Replica<PendingRequest> implements ReplicaView 
   readonly #sizeLimits = new RequestSizeLimits(this);
   readonly #slowReads = new SlowReads(this, this.#sizeLimits);
   readonly #diskWaits: DiskWaits;
-  readonly #discards = new DiscardTracker(this);
+  readonly #discards = this.policy.revocable?.createDiscards(this);
   entriesApplied = 0;
   #lastScriptMs = Number.NEGATIVE_INFINITY;
 
@@ -67,15 +66,14 @@ export class DataReplica extends Replica<PendingRequest> implements ReplicaView 
     const hold = new WriteHold();
     const openCuts = new OpenCuts(clock);
     const slowReads = this.#slowReads;
-    const replies = this.policy.createReplies({
-      openCuts,
-      replicasAwaited: (bucketId) =>
+    const replies =
+      this.policy.revocable?.createReplies((bucketId) =>
         replicasAwaited(
           host.known.bucketsByReplication(host.protocol.replication).get(bucketId) ??
             machine.buckets.get(bucketId) ??
             {},
         ),
-    });
+      ) ?? new DirectReplies(openCuts);
     const flush = (): void => this.proposeBuffered(clock.monotonicMs());
     const writes = new WritePath(this, { time, hold, sizeLimits: this.#sizeLimits, replies, flush });
     this.#time = time;
@@ -235,7 +233,7 @@ export class DataReplica extends Replica<PendingRequest> implements ReplicaView 
   }
 
   override synced(): void {
-    this.slots.protectCopies();
+    this.slots.copies?.protect();
     super.synced();
   }
 
@@ -247,7 +245,7 @@ export class DataReplica extends Replica<PendingRequest> implements ReplicaView 
   override tick(nowMs: number): void {
     this.#slowReads.tick(nowMs);
     this.#time.follow(this.machine.logTimeMs, nowMs);
-    this.slots.protectCopies();
+    this.slots.copies?.protect();
     super.tick(nowMs);
     if (this.isReady) this.guard(() => this.#writes.compact());
     if (this.failed) return;
@@ -265,7 +263,7 @@ export class DataReplica extends Replica<PendingRequest> implements ReplicaView 
   }
 
   protected override beginLeading(lastIndex: number): void {
-    this.#discards.ledTerm = this.status().term;
+    this.#discards?.beginLeading();
     this.slots.beginLeading(lastIndex);
     this.#replies.begin(lastIndex);
   }
@@ -310,7 +308,7 @@ export class DataReplica extends Replica<PendingRequest> implements ReplicaView 
   protected override get snapshotTarget(): SnapshotTarget {
     const { logNumber, host, machine, slots, policy } = this;
     const replaced = describeReplacedState(this, this.#time);
-    return { logNumber, host, machine, replaced, fetcher: slots.fetcher, mayDiverge: policy.mayDiverge };
+    return { logNumber, host, machine, replaced, fetcher: slots.fetcher, revocable: policy.revocable };
   }
 
   override onStateDiscarded(): void {
@@ -320,11 +318,11 @@ export class DataReplica extends Replica<PendingRequest> implements ReplicaView 
   }
 
   override reportDiscardedWrites(cutIndex?: number): void {
-    this.#discards.report(cutIndex);
+    this.#discards?.report(cutIndex);
   }
 
   override get hasLastWrites(): boolean {
-    return this.#discards.hasLastWrites;
+    return this.#discards?.hasLastWrites === true;
   }
 
   protected override leave(): void {

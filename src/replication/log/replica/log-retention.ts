@@ -4,9 +4,6 @@
  * A long log costs memory, disk space and time at each start, so it is short while all members keep up. While one is away, all others
  * keep their logs, since any of them may lead when it returns. Once a bound forces them to drop an entry that the member may need,
  * the rest is of no use to it, and the logs are short again.
- *
- * A primary also checkpoints entries that no other member has. Without them no replica could catch up and repair the primary's store:
- * snapshots would replace all intact copies with the damaged one. So these entries are kept even when disk space is short.
  */
 
 import { LIMITS } from '../../../base/limits.js';
@@ -28,13 +25,6 @@ interface CheckpointedLog {
   readonly isComplete: boolean;
 }
 
-/** Returns what one log keeps on a full disk. The logs share one limit, because all their kept entries must fit into a new segment. */
-function computeFullDiskBounds(host: ReplicaHost): [maxEntries: number, maxBytes: number] {
-  const { retainedLogEntries, recentLogEntries, retainedUnreplicatedBytes } = LIMITS;
-  const logs = Math.max(1, host.countLogs());
-  return [Math.min(retainedLogEntries, Math.ceil(recentLogEntries / logs)), retainedUnreplicatedBytes / logs];
-}
-
 export class LogRetention {
   readonly #host: ReplicaHost;
   readonly #logNumber: number;
@@ -43,8 +33,6 @@ export class LogRetention {
   #away: readonly MemberId[] = [];
   /** The members that are behind, and for which the log is no longer kept. */
   #abandoned: readonly MemberId[] = [];
-  /** This is remembered because a primary that steps down forgets how far its replicas are. */
-  #highestReplicatedIndex = 0;
 
   constructor(host: ReplicaHost, logNumber: number, member: MemberId) {
     this.#host = host;
@@ -55,7 +43,7 @@ export class LogRetention {
   /** Called after each checkpoint. Returns the last entry that may be dropped. */
   checkpointed({ status, durableIndex, durableBefore, staleIndex, isComplete }: CheckpointedLog): number {
     const { log, diskSpace } = this.#host;
-    const others = this.#listOthers(status);
+    const others = this.listOthers(status);
     const isAlone = others.length === 0;
     const maxEntries = diskSpace.isLowHere ? 0 : LIMITS.retainedLogEntries;
     const recentEntries = Math.min(maxEntries, LIMITS.recentLogEntries);
@@ -72,29 +60,8 @@ export class LogRetention {
     return this.#keepForMembers(others, status, minIndex, usualIndex);
   }
 
-  /**
-   * Returns the last entry that may be dropped if replicas are known to have the log only up to `replicatedIndex`. That is undefined in
-   * protocols that apply only replicated entries. The kept entries are bounded, because deletions must be able to end a full disk.
-   */
-  keepUnreplicated(status: LogStatus, durableIndex: number, replicatedIndex: number | undefined): number {
-    const others = this.#listOthers(status);
-    if (replicatedIndex === undefined || others.length === 0) return durableIndex;
-    this.#highestReplicatedIndex = Math.max(this.#highestReplicatedIndex, replicatedIndex);
-    if (replicatedIndex >= durableIndex) return durableIndex;
-    const { self, log, memberIds, diskSpace } = this.#host;
-    const fits = (member: MemberId): boolean => {
-      const node = memberIds.getNodeId(member);
-      return node !== undefined && log.statistics().sizeBytes <= diskSpace.getMaxCatchUpBytes(node);
-    };
-    const reachesReplica = this.#highestReplicatedIndex >= log.group(this.#logNumber).firstIndex() - 1;
-    const keepsLongLog = reachesReplica && diskSpace.hasFreeSpace(self) && others.some(fits);
-    const [maxEntries, maxBytes] = keepsLongLog
-      ? [LIMITS.retainedLogEntries, Number.POSITIVE_INFINITY]
-      : computeFullDiskBounds(this.#host);
-    return Math.max(replicatedIndex, log.startOfLast(this.#logNumber, durableIndex, maxEntries, maxBytes));
-  }
-
-  #listOthers({ configuration: { voters, outgoing, learners } }: LogStatus): MemberId[] {
+  /** Returns the other members of the group. */
+  listOthers({ configuration: { voters, outgoing, learners } }: LogStatus): MemberId[] {
     return [...voters, ...outgoing, ...learners].filter((member) => member !== this.#member);
   }
 

@@ -1,6 +1,7 @@
 /** The parameters with which replicas are created. */
 
 import type { Env } from '../../../env/env.js';
+import type { ShardEpoch } from '../../../peers/hello.js';
 import type { PeerHub } from '../../../peers/peer-hub.js';
 import type { HeartbeatSchedule } from '../../../protocol/heartbeat-schedule.js';
 import type { ConfigurationAt, LastEntry, NodeId } from '../../../protocol/log-core.js';
@@ -14,7 +15,6 @@ import type { DecidedSpool } from '../../group-note.js';
 import type { Starvation } from '../../starvation.js';
 import type { MemberId, MemberIds } from '../leadership/member-ids.js';
 import type { LogProtocol } from '../log-protocol.js';
-import type { ShardEpochs } from '../primary/failover/shard-epochs.js';
 
 /** State that all replicas of a node share. */
 export interface ReplicaHost {
@@ -33,7 +33,7 @@ export interface ReplicaHost {
   readonly checkpointer: Pick<Checkpointer, 'mayApplyNext' | 'noteApplied' | 'request'>;
   readonly diskSpace: DiskSpaceStatus;
   /** Absent where replicas run without a whole node. */
-  readonly epochs?: Pick<ShardEpochs, 'isEnabled' | 'find'>;
+  readonly epochs?: { readonly isEnabled: boolean; find(group: number): ShardEpoch | undefined };
   /** Absent where replicas run without a whole node. */
   readonly starvation?: Starvation;
   /** While the disk hangs, other nodes should lead. */

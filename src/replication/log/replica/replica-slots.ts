@@ -15,7 +15,7 @@ import { SLOT_FETCH_ORDER } from '../migration/slot-import-codec.js';
 import { SlotImporter } from '../migration/slot-importer.js';
 import { SLOT_MIGRATION_KINDS, SlotMigrator } from '../migration/slot-migrator.js';
 import type { SlotWitnesses } from '../migration/slot-witnesses.js';
-import { SlotCopies } from '../primary/slot-copies.js';
+import type { ImportedCopies } from '../policy/revocable-log.js';
 import { RecordRepair } from '../transfer/record-repair.js';
 import { SlotComparison } from '../transfer/slot-comparison.js';
 import { SlotFetcher } from '../transfer/slot-fetcher.js';
@@ -39,7 +39,7 @@ export class ReplicaSlots {
   readonly fetcher: SlotFetcher;
   readonly comparison: SlotComparison;
   readonly recordRepair: RecordRepair;
-  readonly copies: SlotCopies;
+  readonly copies: ImportedCopies | undefined;
   readonly #replica: ReplicaView<TransferMachine & MigrationMachine>;
   readonly #machine: TransferMachine & MigrationMachine;
   readonly #clock: Clock;
@@ -60,7 +60,7 @@ export class ReplicaSlots {
     this.#witnesses = replica.policy.createSlotWitnesses(this.#clock);
     const view = new SlotView(replica, this.#witnesses, entries);
     this.view = view;
-    this.copies = new SlotCopies(view, replica.policy.revocableLog);
+    this.copies = replica.policy.revocable?.createImportedCopies(replica);
     this.#migrator = new SlotMigrator(view, this.#witnesses);
     this.#importer = new SlotImporter(view);
     this.importWait = new ImportWait(view, this.#importer, replica.policy.slotRules.importWaitsForData);
@@ -72,6 +72,13 @@ export class ReplicaSlots {
 
   get isComplete(): boolean {
     return this.#machine.missingSlots.size === 0;
+  }
+
+  /** This replica has all slots that the group has imported up to this index. */
+  get completeIndex(): number {
+    const { isReady, appliedIndex } = this.#replica;
+    if (!isReady || !this.isComplete) return 0;
+    return Math.min(appliedIndex, this.copies?.settledIndex ?? appliedIndex);
   }
 
   /** Whether no other member has more of the state. */
@@ -144,7 +151,7 @@ export class ReplicaSlots {
   /** Called before any entry is applied. */
   beforeEntry({ index, payload }: LogEntry): void {
     invariant(this.#importer.awaitedCount === 0, 'no entry is applied while an import waits for its slots');
-    this.copies.note(index, readSlotImport(payload) !== undefined);
+    this.copies?.note(index, readSlotImport(payload) !== undefined);
   }
 
   /** Called when the state machine has applied an entry about slots. */
@@ -194,13 +201,7 @@ export class ReplicaSlots {
     this.#server.endAll();
     this.importWait.end();
     this.#witnesses.onStateDiscarded();
-    this.copies.onStateDiscarded();
-  }
-
-  /** A member that waits for the state may be needed for the majority, so the primary does not wait for that majority then. */
-  protectCopies(): void {
-    const { policy, leading, isStateAwaited } = this.#replica;
-    policy.requireMajority(leading && !isStateAwaited && this.copies.areIncomplete);
+    this.copies?.onStateDiscarded();
   }
 
   /** Returns whether this leader lacks slots, and another member should lead. */

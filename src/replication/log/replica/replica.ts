@@ -410,7 +410,7 @@ export abstract class Replica<Read>
     this.guard(() => {
       const nowMs = this.host.env.clock.monotonicMs();
       if (node === this.host.self) this.#resumeState();
-      isAppointed = this.policy.appoint(this.host.memberIds.getMemberId(node), nowMs);
+      isAppointed = this.policy.revocable?.appoint(this.host.memberIds.getMemberId(node), nowMs) === true;
     });
     this.markDirty();
     return isAppointed;
@@ -557,12 +557,14 @@ export abstract class Replica<Read>
   }
 
   #reportReflected(): void {
+    const { revocable } = this.policy;
+    if (revocable === undefined) return;
     const { checkpoint, snapshot } = this.state.rules;
     const isWhole = checkpoint === 'whole';
     // The primary must not cut entries that are to be set aside. As committed ones they make it send a snapshot instead.
     if (isWhole && snapshot !== 'decided' && this.hasLastWrites)
-      this.policy.setReflectedIndex(this.groupLog.lastIndex());
-    this.policy.setReflectedIndex(isWhole ? this.reflectedIndex : 0);
+      revocable.setReflectedIndex(this.groupLog.lastIndex());
+    revocable.setReflectedIndex(isWhole ? this.reflectedIndex : 0);
   }
 
   /** Handles a message of one of the `SNAPSHOT_KINDS`. */
@@ -615,13 +617,14 @@ export abstract class Replica<Read>
     if (!this.state.checkpointed(note)) return 0;
     invariant(this.durableIndex <= this.appliedIndex, 'a checkpoint reflects only applied entries');
     this.#durableIndexTracker.reaches(this.durableIndex);
-    const { logNumber, durableIndex, isComplete } = this;
-    const staleIndex = Math.min(durableIndex, this.host.log.findLastStale(logNumber));
+    const { host, logNumber, durableIndex, isComplete } = this;
+    const staleIndex = Math.min(durableIndex, host.log.findLastStale(logNumber));
     this.#staleIndex = staleIndex;
     const status = this.core.status();
+    const others = this.#retention.listOthers(status);
     return Math.min(
       this.#retention.checkpointed({ status, durableIndex, durableBefore, staleIndex, isComplete }),
-      this.#retention.keepUnreplicated(status, durableIndex, this.core.primary?.storedIndex(1)),
+      this.policy.revocable?.keepUnreplicated({ host, logNumber, others, durableIndex }) ?? durableIndex,
       this.#outgoing.compactableIndex,
       Math.max(durableBefore, this.#findLaggingIndex()),
       this.#durableIndexTracker.index,

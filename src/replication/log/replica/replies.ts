@@ -1,4 +1,4 @@
-/** Decides when a replica may send a reply that it has computed. Its policy chooses between `DirectReplies` and `ReplyGate`. */
+/** Decides when a replica may send a reply that it has computed. A `RevocableLog` has its own rule, and other logs use `DirectReplies`. */
 
 import type { Reply } from '../../../keyspace/reply.js';
 import type { LogStatus } from '../../../protocol/log-core.js';

@@ -6,7 +6,7 @@ import type { ReplicaPolicy } from '../policy/replica-policy.js';
 
 interface SnapshotSource {
   readonly core: Pick<LogCore, 'status'>;
-  readonly policy: Pick<ReplicaPolicy, 'maySendState'>;
+  readonly policy: Pick<ReplicaPolicy, 'revocable'>;
   readonly state: { readonly appliedIndex: number };
   readonly memberIds: MemberIds;
   isComplete(): boolean;
@@ -48,7 +48,7 @@ export class SnapshotAdmission {
     const { core, policy, state, memberIds } = this.#source;
     const { matchIndexes, configuration, configurationIndex } = core.status();
     if (!matchIndexes.has(member)) return false;
-    if (!policy.maySendState(state.appliedIndex, this.#inheritedIndex)) {
+    if (policy.revocable?.maySendState(state.appliedIndex, this.#inheritedIndex) === false) {
       this.noteTooOld();
       return false;
     }

@@ -9,7 +9,7 @@ import type { LogStatus } from '../../../protocol/log-core.js';
 import type { DataReplicaHost } from '../data-replica-host.js';
 import type { MemberId } from '../leadership/member-ids.js';
 import { APPLIED_INDEX_LEVEL, STATE_REPORT_MS } from '../leadership/member-lag.js';
-import type { SlotCopies } from '../primary/slot-copies.js';
+import type { ImportedCopies } from '../policy/revocable-log.js';
 import { hasLogReplica } from './kept-log.js';
 
 interface StateReport {
@@ -36,7 +36,10 @@ interface StateHolder {
   readonly stateMissing: boolean;
   readonly durableIndex: number;
   readonly appliedIndex: number;
-  readonly slots: { readonly copies: Pick<SlotCopies, 'needsReports' | 'completeIndex'> };
+  readonly slots: {
+    readonly completeIndex: number;
+    readonly copies: Pick<ImportedCopies, 'needsReports'> | undefined;
+  };
   status(): LogStatus;
 }
 
@@ -61,12 +64,12 @@ export class StateReports {
     if (
       level.inUse < APPLIED_INDEX_LEVEL &&
       !hasLogReplica(configuration, memberIds) &&
-      !slots.copies.needsReports
+      slots.copies?.needsReports !== true
     )
       return;
     const report = {
       durableIndex: stateMissing ? 0 : replica.durableIndex,
-      completeIndex: slots.copies.completeIndex,
+      completeIndex: slots.completeIndex,
       appliedIndex: stateMissing || starvation?.declinesLead === true ? 0 : replica.appliedIndex,
     };
     const body = encode(STATE_REPORT, report, level.inUse);

@@ -14,7 +14,7 @@ interface ReplacedReplica {
   readonly host: Pick<DataReplicaHost, 'env' | 'protocol' | 'setAside'>;
   readonly machine: TransferMachine & Pick<ReadMachine, 'logTimeMs'>;
   readonly core: Pick<LogCore, 'hasEffects'>;
-  readonly policy: Pick<ReplicaPolicy, 'mayDiverge' | 'setReflectedIndex'>;
+  readonly policy: Pick<ReplicaPolicy, 'revocable'>;
   readonly state: Pick<ReplicaState, 'appliedIndex' | 'committed'>;
   readonly groupLog: Pick<GroupLog, 'lastIndex'>;
   readonly hasLastWrites: boolean;
@@ -31,13 +31,13 @@ export function describeReplacedState(
     hasLastWrites: () => replica.hasLastWrites,
     listHeldSlots: () => machine.slotTable.heldSlots(),
     commitLog() {
-      if (!policy.mayDiverge || state.appliedIndex >= groupLog.lastIndex()) return false;
+      if (policy.revocable === undefined || state.appliedIndex >= groupLog.lastIndex()) return false;
       const { next } = state.committed;
       // An import needs the records of another group, which a suspended state does not fetch.
       const isImport =
         next !== undefined && isSlotEntry(next.payload) && readSlotImport(next.payload) !== undefined;
       if (isImport && next.index > state.appliedIndex) return false;
-      policy.setReflectedIndex(groupLog.lastIndex());
+      policy.revocable.setReflectedIndex(groupLog.lastIndex());
       if (replica.core.hasEffects()) replica.markDirty();
       return true;
     },

@@ -20,7 +20,7 @@ import { type SendingReplica, SnapshotSender } from './snapshot-sender.js';
 export interface OutgoingSnapshotsOptions extends SendingReplica {
   readonly core: Pick<LogCore, 'configurationAt' | 'status' | 'snapshotFinished'>;
   readonly groupLog: Pick<GroupLog, 'firstIndex' | 'term'>;
-  readonly policy: Pick<ReplicaPolicy, 'maySendState' | 'waitsForMajority'>;
+  readonly policy: Pick<ReplicaPolicy, 'revocable'>;
   readonly state: Pick<ReplicaState, 'appliedIndex' | 'rules' | 'hasBacklog'>;
   /** Returns whether the member only keeps the log. */
   readonly isReserve: (member: MemberId) => boolean;
@@ -75,7 +75,7 @@ export class OutgoingSnapshots {
     // A member does not accept a state as of an entry that it has already applied.
     if (state.appliedIndex > knownIndex) this.#send(from, term, knownIndex);
     else {
-      if (state.hasBacklog || policy.waitsForMajority) this.admission.noteTooOld();
+      if (state.hasBacklog || policy.revocable?.waitsForMajority === true) this.admission.noteTooOld();
       if (!state.hasBacklog) moveOn();
     }
     wake();

@@ -17,7 +17,7 @@ import type { TransferMachine } from '../../../store/machine/roles.js';
 import { LARGE_WRITE_BYTES } from '../../disk-space-status.js';
 import type { DecidedSpool } from '../../group-note.js';
 import type { DataReplicaHost } from '../data-replica-host.js';
-import { SnapshotEntries } from '../primary/snapshot-entries.js';
+import type { EntryFetch, RevocableLog } from '../policy/revocable-log.js';
 import { LastCopy, type ReplacedState } from '../set-aside/last-copy.js';
 import type { SlotFetcher } from './slot-fetcher.js';
 import type { WantedSlot } from './slot-transfer-codec.js';
@@ -33,6 +33,8 @@ import { SnapshotSlots } from './snapshot-slots.js';
 import type { SpaceShortage } from './space-wait.js';
 import type { Spool } from './spool.js';
 
+const NO_ENTRIES: EntryFetch = { areComplete: true, request: () => {}, receive: () => undefined };
+
 /** The parts of a replica with data that a snapshot replaces or uses. */
 export interface SnapshotTarget {
   readonly logNumber: number;
@@ -40,8 +42,8 @@ export interface SnapshotTarget {
   readonly machine: TransferMachine;
   readonly replaced: ReplacedState;
   readonly fetcher: Pick<SlotFetcher, 'fetchSnapshot' | 'hasFetchedSnapshot'>;
-  /** Whether applied entries can be lost. */
-  readonly mayDiverge: boolean;
+  /** Present if applied entries can be lost. */
+  readonly revocable: Pick<RevocableLog, 'fetchEntries'> | undefined;
 }
 
 export interface SnapshotDownloadOptions {
@@ -68,7 +70,7 @@ export class SnapshotDownload {
   readonly #spool: Spool | undefined;
   readonly #lastCopy: LastCopy;
   /** Is set when the last slot is in the spool. */
-  #entries: SnapshotEntries | undefined;
+  #entries: EntryFetch | undefined;
   #entriesPosition = 0;
   #verifiedBytes = 0;
   /** Is set when the spool has run out of disk space. */
@@ -77,7 +79,8 @@ export class SnapshotDownload {
   constructor(target: SnapshotTarget, options: SnapshotDownloadOptions) {
     this.#target = target;
     this.#options = options;
-    const { host, machine, mayDiverge } = target;
+    const { host, machine } = target;
+    const mayDiverge = target.revocable !== undefined;
     const { from, snapshot, keepsState } = options;
     if (!keepsState) options.replaceState(snapshot.metadata);
     if (keepsState || (mayDiverge && host.spools.isEnabled))
@@ -178,13 +181,14 @@ export class SnapshotDownload {
     }
   }
 
-  #beginEntries({ sizeBytes }: Spool): SnapshotEntries {
-    const { fetcher, host, logNumber } = this.#target;
+  #beginEntries({ sizeBytes }: Spool): EntryFetch {
+    const { fetcher, host, logNumber, revocable } = this.#target;
     const { from, snapshot } = this.#options;
     fetcher.fetchSnapshot(undefined);
     this.#entriesPosition = sizeBytes;
+    if (revocable === undefined) return NO_ENTRIES;
     const span = { first: snapshot.baseIndex + 1, last: this.#lastIndex, term: snapshot.baseTerm };
-    return new SnapshotEntries(span, host.env.clock, (request) => {
+    return revocable.fetchEntries(span, host.env.clock, (request) => {
       host.peers.sendMessage(from, MESSAGE.logRequest, logNumber, request);
       host.driver.schedule();
     });
@@ -192,7 +196,7 @@ export class SnapshotDownload {
 
   /** In other logs every later leader has the entries that the slots reflect. */
   get #lastIndex(): number {
-    return this.#target.mayDiverge ? this.#slots.reflectsIndex : this.#slots.baseIndex;
+    return this.#target.revocable === undefined ? this.#slots.baseIndex : this.#slots.reflectsIndex;
   }
 
   /** The members that are away and may have a slot that is whole here, but that no other member could send. */

@@ -20,7 +20,7 @@ import type { Spool } from './spool.js';
 export interface SpoolReplayOptions {
   readonly host: Pick<DataReplicaHost, 'log' | 'checkpointer' | 'spools'>;
   readonly core: Pick<LogCore, 'status'>;
-  readonly policy: Pick<ReplicaPolicy, 'areRestoredEntriesDurable' | 'restoreEntries' | 'setRestoring'>;
+  readonly policy: Pick<ReplicaPolicy, 'revocable' | 'setRestoring'>;
   readonly machine: TransferMachine;
   /** Makes the next loop iteration call `advance`. */
   readonly wake: () => void;
@@ -60,10 +60,10 @@ export class SpoolReplay {
   #appendEntries(): void {
     const { core, policy, wake } = this.#options;
     const { sizeBytes, lastIndex } = this.#decided;
-    if (!policy.areRestoredEntriesDurable) return;
+    if (policy.revocable?.areRestoredEntriesDurable === false) return;
     if (this.#position < sizeBytes && this.spool.failure === undefined) {
       this.#position = this.spool.readStep(this.#position, sizeBytes, (payload) =>
-        policy.restoreEntries(decode(LOG_ENTRIES, payload)),
+        policy.revocable?.restoreEntries(decode(LOG_ENTRIES, payload)),
       );
       wake();
       return;

@@ -1,38 +1,31 @@
 /** Reports the acknowledged writes that a member of a `primary` log gives up, and decides whether they must be set aside. */
-import type { LastEntry, LogCore, LogReader } from '../../../../protocol/log-core.js';
-import type { DataReplicaHost } from '../../data-replica-host.js';
+import type { PrimaryLog } from '../../../../protocol/log-core.js';
+import type { DiscardingReplica, Discards } from '../../policy/revocable-log.js';
 import { countDiscardedWrites, type DiscardedWrites } from './discarded-writes.js';
 
-interface DiscardingReplica {
-  readonly group: number;
-  readonly host: Pick<DataReplicaHost, 'known' | 'protocol' | 'epochs' | 'divergence'>;
-  readonly core: Pick<LogCore, 'primary' | 'status'>;
-  readonly groupLog: LogReader;
-  readonly logEnd: LastEntry;
-  readonly term: number;
-}
-
-export class DiscardTracker {
+export class DiscardTracker implements Discards {
   readonly #replica: DiscardingReplica;
+  readonly #log: PrimaryLog;
   /** The last term of the log whose discarded writes were reported. A dropped state keeps its log until a snapshot arrives. */
   #reportedTerm = 0;
   /** The last term in which this process was the primary. */
-  ledTerm = 0;
+  #ledTerm = 0;
   /** The last result of `hasLastWrites` with its inputs, because each message asks for it, and a count reads the log. */
   #last = { inputs: '', hasLastWrites: false };
 
-  constructor(replica: DiscardingReplica) {
+  constructor(replica: DiscardingReplica, log: PrimaryLog) {
     this.#replica = replica;
+    this.#log = log;
   }
 
-  /** Called before the log is given up, or cut from `cutIndex` on. */
+  beginLeading(): void {
+    this.#ledTerm = this.#replica.core.status().term;
+  }
+
   report(cutIndex?: number): void {
     const { core, host, group, logEnd } = this.#replica;
-    if (core.primary === undefined || logEnd.term === this.#reportedTerm) return;
-    const { writes, isEstimate } = this.#count(
-      core.status().term,
-      cutIndex ?? core.primary.contradictedIndex,
-    );
+    if (logEnd.term === this.#reportedTerm) return;
+    const { writes, isEstimate } = this.#count(core.status().term, cutIndex ?? this.#log.contradictedIndex);
     if (writes === 0) return;
     this.#reportedTerm = logEnd.term;
     host.divergence.writesDiscarded(group, writes, isEstimate);
@@ -43,30 +36,30 @@ export class DiscardTracker {
    * election loses no other writes. A primary that was replaced while it ran may have acknowledged writes after the failover.
    */
   get hasLastWrites(): boolean {
-    const { core, host, group } = this.#replica;
-    if (core.primary?.appointment === undefined) return false;
+    const { host, group } = this.#replica;
+    if (this.#log.appointment === undefined) return false;
     const { logEnd } = this.#replica;
     const known = host.epochs?.find(group);
     // The first message of a new primary may both raise the term and cut the log.
     const term = Math.max(this.#replica.term, known?.restarts.at(-1)?.epoch ?? known?.epoch ?? 0);
     if (logEnd.term >= term) return false;
-    const { contradictedIndex } = core.primary;
+    const { contradictedIndex } = this.#log;
     const inputs = JSON.stringify([logEnd, term, contradictedIndex, known]);
     if (inputs !== this.#last.inputs) {
       const { writes, isReplicationLag } = this.#count(term, contradictedIndex);
-      const hasLastWrites = writes > 0 && (!isReplicationLag || this.ledTerm === logEnd.term);
+      const hasLastWrites = writes > 0 && (!isReplicationLag || this.#ledTerm === logEnd.term);
       this.#last = { inputs, hasLastWrites };
     }
     return this.#last.hasLastWrites;
   }
 
   #count(term: number, contradictedIndex: number): DiscardedWrites {
-    const { core, host, group, groupLog } = this.#replica;
-    const buckets = host.known.bucketsByReplication(host.protocol.replication);
+    const { host, group, groupLog } = this.#replica;
+    const buckets = host.known.bucketsByReplication('primary');
     return countDiscardedWrites(groupLog, {
       term,
       contradictedIndex,
-      hasManualFailover: core.primary?.appointment !== undefined,
+      hasManualFailover: this.#log.appointment !== undefined,
       appointment: host.epochs?.find(group),
       acknowledgesAlone: (bucketId) => buckets.get(bucketId)?.primary?.acks === 0,
     });

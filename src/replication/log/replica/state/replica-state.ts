@@ -212,7 +212,7 @@ export class ReplicaState {
     if (!this.hasDiverged) return;
     const { incoming } = this;
     this.#transition('resume', incoming ? { name: 'spooling', incoming } : { name: 'whole' });
-    this.#replica.policy.clearContradiction();
+    this.#replica.policy.revocable?.clearContradiction();
     this.#replica.host.driver.markDirty(this.#replica);
   }
 
