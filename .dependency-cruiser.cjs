@@ -32,7 +32,7 @@ const LAYERS = [
 const PUBLIC_FILES = {
   env: `
     background-syncs state-file
-    env system-errors real/(clock directory-lock disk disk-errors exit-guard grpc-network index kernel-lock memory open-files
+    env system-errors real/(clock directory-lock disk disk-errors exit-guard git-ignore grpc-network index kernel-lock memory open-files
     permissions quiet-collection random sync-directory watchdog) real/background/(file-threads peer-lookup)
     real/locking/(held-lock processes) real/sharing/(kept-socket local-socket pinned-store)`,
   protocol: `
