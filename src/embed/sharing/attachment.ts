@@ -34,6 +34,8 @@ const POLL_MS = 20;
 const LOCK_RETRY_MS = 400;
 /** A tool, or a process whose node has failed to start, leaves the lock to the others for this long. */
 const YIELD_MS = 1000;
+/** Redis clients of the socket make no call of the store, so a failed takeover is also tried again at this interval. */
+const TAKEOVER_RETRY_MS = 5000;
 
 export interface AttachmentOptions {
   /** The real path of the directory. */
@@ -83,7 +85,9 @@ export class Attachment {
   private constructor(options: AttachmentOptions) {
     this.#options = options;
     this.#socketPath = openSocketPath(options.directory);
-    this.#keepAlive = setInterval(() => {}, 60_000);
+    this.#keepAlive = setInterval(() => {
+      if (this.#served === undefined) void this.#replaceOwner();
+    }, TAKEOVER_RETRY_MS);
   }
 
   /** Attaches to the owner or becomes it. Rejects with DIRECTORY_IN_USE, or with the reason why the node cannot start. */
@@ -150,7 +154,7 @@ export class Attachment {
     return served;
   }
 
-  /** A node that has failed may fail again at once, so only a call starts the next one. */
+  /** A node that has failed may fail again at once, so the next one waits for a call or for `TAKEOVER_RETRY_MS`. */
   #forgetNode(): void {
     this.#reference = undefined;
     this.#served = undefined;

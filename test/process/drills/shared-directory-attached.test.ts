@@ -107,6 +107,20 @@ test('a removed socket comes back, but not into a directory that the owner has l
   expect(existsSync(join(directory, 'local'))).toBe(false);
 });
 
+test('after a takeover has failed, the socket comes back for Redis clients without a call of the store', async () => {
+  const directory = newDirectory();
+  const owner = await startProgram(directory);
+  const attached = await startProgram(directory, '', 3000);
+  attached.kill('SIGSTOP');
+  await owner.stop('SIGKILL');
+  {
+    await using _unshared = await quoin.open(directory);
+    attached.kill('SIGCONT');
+    await waitFor('the warning', TIMEOUT_MS, () => attached.output().includes('cannot take') || undefined);
+  }
+  await waitFor('the socket', 60_000, () => existsSync(join(directory, 'local/socket')) || undefined);
+});
+
 test('errors about a suspended owner name the socket, and no address', async () => {
   const directory = newDirectory();
   const owner = await startProgram(directory);
