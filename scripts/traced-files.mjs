@@ -2,15 +2,18 @@
  * Names the files that Quoin finds by computed paths: the scripts of its threads, the dashboard's page and the binary of `lmdb`.
  * A file tracer, as behind `output: 'standalone'` of Next.js, copies only what it finds in the text of the modules.
  *
- * Invariant: none of this code runs. The entries do not import the list, because a bundler would then fail on the binaries.
+ * Invariant: none of this code runs, and no bundler reaches the list, because it would fail on the binaries. Turbopack follows the
+ * same references when it bundles as when it traces. Only bundlers set the condition `module`, for which `imports` in `package.json`
+ * leads back to the file that asks for the list.
  */
 import { appendFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join, posix } from 'node:path';
 
 const FOLDER = 'dist/src';
-/** The list is CommonJS, so that tracers resolve its packages as the node's thread does. */
 const NAME = 'traced-files.cjs';
+/** The list is CommonJS, so that tracers resolve its packages as the node's thread does. */
+const LIST_NAME = 'traced-list.cjs';
 
 /** The package of each platform has some of these. They serve every version of Node.js. */
 const BINARIES = ['node.napi.glibc.node', 'node.napi.musl.node', 'node.napi.node'];
@@ -39,7 +42,8 @@ export function writeTracedFiles(root, { scripts, assets }) {
     // Within `try`, the files of other platforms are optional.
     ...listLmdbFiles().map((name) => `try { require('${name}'); } catch {}`),
   ];
-  writeFileSync(join(root, FOLDER, NAME), `${lines.join('\n')}\n`);
+  writeFileSync(join(root, FOLDER, LIST_NAME), `${lines.join('\n')}\n`);
+  writeFileSync(join(root, FOLDER, NAME), "require('#traced-list');\n");
   // `@vercel/nft` follows the path, and Turbopack the argument of `fork`.
   const references = {
     'index.js': [

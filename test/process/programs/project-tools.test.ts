@@ -2,6 +2,7 @@
 import { cpSync, existsSync, mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
+import { build } from 'esbuild';
 import { afterEach, beforeAll, expect, test } from 'vitest';
 import { installPackages, PACKAGES_FOLDER } from '../../../bench/support/redis-packages.js';
 import { waitFor } from '../../../bench/support/wait.js';
@@ -106,4 +107,18 @@ test('a copy of the traced files serves a shared directory and its dashboard', a
   });
   const url = await waitFor('the address', TIMEOUT_MS, () => /(http\S+)\n/.exec(tool.output())?.[1]);
   expect(await (await fetch(url)).text()).toContain('<title>Quoin</title>');
+});
+
+test('a bundler that follows the reference for tracers, as Turbopack does, takes in no other file', async () => {
+  const entry = 'dist/src/traced-files.cjs';
+  const { metafile } = await build({
+    absWorkingDir: ROOT,
+    entryPoints: [entry],
+    bundle: true,
+    platform: 'node',
+    write: false,
+    metafile: true,
+    logLevel: 'silent',
+  });
+  expect(Object.keys(metafile.inputs)).toEqual([entry]);
 });
