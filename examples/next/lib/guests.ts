@@ -1,4 +1,4 @@
-/** The guest list and its queue of invitations. The server and the worker both import this module. */
+/** The list of people and its queue of invitations. The server and the worker both import this module. */
 import { open } from 'quoin';
 import { z } from 'zod';
 
@@ -12,7 +12,7 @@ export const guests = bucket.table('guests', Guest, { key: ['email'], version: 1
 export const invitations = bucket.queue('invitations', Email, { whenInvalid: 'wait' });
 await guests.prepare();
 
-/** The row and its job commit together. A guest who is on the list gets no second invitation. */
+/** The row and its job commit together. A person who is on the list gets no second invitation. */
 export function addGuest(email: string): Promise<void> {
   return bucket.transaction(async (tx) => {
     if ((await tx.table(guests).get(email)) !== undefined) return;
