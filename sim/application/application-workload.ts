@@ -6,6 +6,7 @@ import type { SeededRandom } from '../env/random.js';
 import type { FinalRead, Workload } from '../workloads/workload.js';
 import type { Application, ApplicationOperation } from './application.js';
 import { ApplicationInstance } from './instance.js';
+import { Tour } from './tours/tour.js';
 import type { ApplicationWorld } from './world.js';
 import { DeliberateError } from './write-outcomes.js';
 
@@ -125,6 +126,7 @@ export class ApplicationWorkload implements Workload {
       // A call that was given up may still take effect.
       while (world.disturbances.hasOpenCalls) await instance.sleep(20);
       await this.#application.audit(instance);
+      await new Tour(instance).run(this.#application.tour);
     };
     void this.#run(instance, audit).then((succeeded) => {
       deadline.cancel();

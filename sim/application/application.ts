@@ -2,6 +2,7 @@
 import type { StandardSchema } from '../../src/client/json/standard-schema.js';
 import type { SeededRandom } from '../env/random.js';
 import type { ApplicationInstance } from './instance.js';
+import type { TourScript } from './tours/tour.js';
 
 /** One operation of one caller. Each instance has two callers. */
 export type ApplicationOperation = (random: SeededRandom) => Promise<unknown>;
@@ -11,6 +12,8 @@ export interface Application {
   start(instance: ApplicationInstance): ApplicationOperation;
   /** Checks the healed cluster, after all other instances have ended. It is repeated if it rejects. */
   audit(instance: ApplicationInstance): Promise<void>;
+  /** Runs after the audit. */
+  readonly tour: TourScript;
 }
 
 /** Returns a schema that rejects a value for which `parse` returns undefined. */

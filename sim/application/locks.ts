@@ -5,6 +5,7 @@ import type { SeededRandom } from '../env/random.js';
 import type { Application, ApplicationOperation } from './application.js';
 import { SLOW_CALL_MS } from './disturbances.js';
 import type { ApplicationInstance } from './instance.js';
+import { tourLocks } from './tours/locks.js';
 import type { ApplicationWorld } from './world.js';
 import { WriteOutcomes } from './write-outcomes.js';
 
@@ -35,6 +36,7 @@ interface LockHolder extends HeldLock {
 }
 
 export class LockApplication implements Application {
+  readonly tour = tourLocks;
   readonly #world: ApplicationWorld;
   readonly #outcomes = new WriteOutcomes('fencing tokens');
   readonly #tokens = new Map<string, number>();

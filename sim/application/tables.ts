@@ -5,6 +5,7 @@ import type { SeededRandom } from '../env/random.js';
 import { type Application, type ApplicationOperation, collectValues, createSchema } from './application.js';
 import type { ApplicationInstance } from './instance.js';
 import { type ModelRow, TableModel, type UserRow } from './table-model.js';
+import { tourTables } from './tours/tables.js';
 import type { ApplicationWorld } from './world.js';
 import { DeliberateError } from './write-outcomes.js';
 
@@ -44,6 +45,7 @@ interface TableUser {
 }
 
 export class TableApplication implements Application {
+  readonly tour = tourTables;
   readonly #world: ApplicationWorld;
   readonly #model = new TableModel();
   #operations = 0;

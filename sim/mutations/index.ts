@@ -45,6 +45,7 @@ import type { Focus } from '../swarm.js';
 import { JOB_MUTATIONS } from './application/jobs.js';
 import { HELD_LOCK_MUTATIONS } from './application/locks.js';
 import { TABLE_MUTATIONS } from './application/tables.js';
+import { TOUR_MUTATIONS } from './application/tours.js';
 import { TRANSACTION_MUTATIONS } from './application/transactions.js';
 import { MEMBER_MUTATIONS } from './chord-members.js';
 import { COLLECTION_MUTATIONS } from './collections.js';
@@ -767,6 +768,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...CHUNK_MUTATIONS,
   ...TRANSACTION_MUTATIONS,
   ...TABLE_MUTATIONS,
+  ...TOUR_MUTATIONS,
   ...JOB_MUTATIONS,
   ...HELD_LOCK_MUTATIONS,
   MIXED_UP_LOGS,
