@@ -33,6 +33,8 @@ interface HeldRequest {
   readonly proceed: () => void;
 }
 
+const isCount = ({ request }: HeldRequest): boolean => request.definition === dbsize;
+
 export class LogsWait {
   readonly #parts: LogsWaitParts;
   readonly #router: RouteSource;
@@ -60,7 +62,7 @@ export class LogsWait {
   async #begin(bucket: BucketDescription, held: HeldRequest[]): Promise<void> {
     this.#held.set(bucket.replication, held);
     try {
-      await this.#answerCounts(bucket, held);
+      if (held.every(isCount)) await this.#answerCounts(bucket, held);
       if (held.length > 0) await this.#beginLogs(bucket);
     } catch (error) {
       this.#held.delete(bucket.replication);
@@ -73,7 +75,7 @@ export class LogsWait {
 
   /** Replies to the held requests for as long as they are all counts, and this node's map without the logs is the newest. */
   async #answerCounts(bucket: BucketDescription, held: HeldRequest[]): Promise<void> {
-    while (held.length > 0 && held.every(({ request }) => request.definition === dbsize)) {
+    while (held.length > 0 && held.every(isCount)) {
       // A confirmation says nothing about writes that precede a later request.
       const { length } = held;
       if (!(await this.#confirmsNoLogs(bucket))) return;

@@ -186,7 +186,8 @@ describe('members that lack slots', () => {
     world.until('the slot is whole', () => areWhole(world));
     for (const key of keys.slice(0, 3)) expect(world.run('GET', key)).toBe(`value of ${key}`);
     expect(world.run('GET', keys[3]!)).toContain('damaged on every replica');
-    expect(world.run('DEL', keys[3]!)).toBe(1);
+    // No replica knows whether the lost range had this key.
+    expect(world.run('DEL', keys[3]!)).toBe(0);
     world.agree();
     for (const { life } of world.members) expect(life.engines.open(bucketOf(0)).damage.size).toBe(0);
   });
