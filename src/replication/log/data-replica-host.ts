@@ -27,7 +27,7 @@ export interface DivergenceListener {
 
 export interface DataReplicaHost extends ReplicaHost {
   readonly slots: SlotMigratorHost;
-  readonly engines: Pick<EngineHost, 'note' | 'withoutDoubts'>;
+  readonly engines: Pick<EngineHost, 'note' | 'withoutDoubts' | 'dataBytes'>;
   readonly spools: SpoolDirectory;
   readonly setAside: SetAsideFiles;
   readonly time: ClusterTime;

@@ -119,11 +119,14 @@ export class SetAsideDirectory implements SetAsideFiles {
         { group, file: `${this.#directory}/${name}` },
         `keys are set aside in a backup file, because ${CAUSES[cause]}: restore it into another bucket, and take what you need`,
       );
-    else
-      logger.error(
-        { group, reason: failure.message },
-        `keys cannot be set aside, and are erased although ${CAUSES[cause]}: restore them from a backup`,
-      );
+    else this.reportErased(group, cause, failure.message);
+  }
+
+  reportErased(group: number, cause: SetAsideCause, reason: string): void {
+    this.#options.logger.error(
+      { group, reason },
+      `keys cannot be set aside, and are erased although ${CAUSES[cause]}: restore them from a backup`,
+    );
   }
 
   close(): void {

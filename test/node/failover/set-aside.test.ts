@@ -189,6 +189,31 @@ describe('a replaced primary', () => {
     await expectAside(cluster, SORTED_KEYS);
   });
 
+  test('without space for a snapshot gives up its writes with an error, and serves again', async () => {
+    const { world, node, errors, start, write, failOver } = await startCluster(2, {
+      ...PAIR,
+      checkpointIntervalMs: 60_000,
+    });
+    await write(0, 'v'.repeat(100_000));
+    await world.pass(500);
+    world.separate([0], [1]);
+    for (const key of KEYS) {
+      await write(0, 'discarded', [`{${key}}late`]);
+      await world.pass(100);
+    }
+    world.crash(0, 'keep');
+    world.fabric.healAll();
+    await world.pass(2000);
+    await failOver(1);
+    await write(1, 'new', ['new']);
+    world.machines[0]!.disk.freeBytes = LIMITS.minFreeDiskBytes + 1024 * 1024;
+    await start(0);
+    await world.until('it is ready', () => node(0).status.ready(), 20_000);
+    expect(errors.map(({ message }) => message)).toContainEqual(
+      expect.stringContaining('cannot be set aside'),
+    );
+  });
+
   test('that was only cut off sets aside its writes', async () => {
     const cluster = await startPair();
     cluster.world.separate([0], [1]);

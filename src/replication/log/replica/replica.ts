@@ -442,6 +442,11 @@ export abstract class Replica<Read>
     return false;
   }
 
+  /** Returns whether the disk has space for a snapshot that only the setting aside of those writes makes necessary. */
+  protected canAffordSnapshot(): boolean {
+    return true;
+  }
+
   /**
    * Returns the other nodes with data that belong to the group in this configuration. Default: the current configuration, as far
    * as this node knows.
@@ -504,6 +509,7 @@ export abstract class Replica<Read>
       !this.host.protocol.isHeartbeat(message)
     )
       return;
+    this.#protectLastWrites();
     this.#reportReflected();
     this.core.step(from, message, this.host.env.clock.monotonicMs());
     this.#receiver.followContradiction();
@@ -557,14 +563,21 @@ export abstract class Replica<Read>
   }
 
   #reportReflected(): void {
+    this.policy.revocable?.setReflectedIndex(
+      this.state.rules.checkpoint === 'whole' ? this.reflectedIndex : 0,
+    );
+  }
+
+  /**
+   * The primary must not cut entries that are to be set aside. As committed ones they make it send a snapshot instead. Only a message
+   * can cut the log, and by then a node that has just started has measured its free space.
+   */
+  #protectLastWrites(): void {
     const { revocable } = this.policy;
     if (revocable === undefined) return;
     const { checkpoint, snapshot } = this.state.rules;
-    const isWhole = checkpoint === 'whole';
-    // The primary must not cut entries that are to be set aside. As committed ones they make it send a snapshot instead.
-    if (isWhole && snapshot !== 'decided' && this.hasLastWrites)
+    if (checkpoint === 'whole' && snapshot !== 'decided' && this.hasLastWrites && this.canAffordSnapshot())
       revocable.setReflectedIndex(this.groupLog.lastIndex());
-    revocable.setReflectedIndex(isWhole ? this.reflectedIndex : 0);
   }
 
   /** Handles a message of one of the `SNAPSHOT_KINDS`. */
