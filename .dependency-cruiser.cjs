@@ -33,7 +33,7 @@ const PUBLIC_FILES = {
   env: `
     background-syncs state-file
     env system-errors real/(clock directory-lock disk disk-errors exit-guard git-ignore grpc-network index kernel-lock memory open-files
-    permissions quiet-collection random sync-directory watchdog) real/background/(file-threads peer-lookup)
+    permissions quiet-collection random sync-directory watchdog) real/background/(file-threads off-pool peer-lookup)
     real/locking/(held-lock processes) real/sharing/(kept-socket local-socket pinned-store)`,
   protocol: `
     * anti-entropy/(anti-entropy filling refill repair-groups types) chord/(core types) hints/* mencius/(codec core

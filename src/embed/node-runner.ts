@@ -17,7 +17,7 @@ import { type ErrorCode, QuoinError } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
 import type { BucketSpecification } from '../cluster/map.js';
 import type { NodeConfiguration } from '../config/types.js';
-import type { OffPool } from '../env/real/index.js';
+import type { OffPool } from '../env/real/background/off-pool.js';
 import { ensureBucket } from '../node/ensure-bucket.js';
 import type { Node } from '../node/node.js';
 import { writeBackupFile } from './backup-file.js';

@@ -1,20 +1,13 @@
 /** The real environment: the machine's clock, randomness and disk, and gRPC between nodes. */
-import type { LookupFunction } from 'node:net';
 import type { PeerSecurity } from '../../base/network/connection-security.js';
 import type { Env } from '../env.js';
-import type { BackgroundFiles } from './background/background-files.js';
+import type { OffPool } from './background/off-pool.js';
 import { RealClock } from './clock.js';
 import { RealDisk } from './disk.js';
 import { type ClientServices, GrpcNetwork } from './grpc-network.js';
 import { startPulseThread } from './pulse/pulse-thread.js';
 import { RealRandom } from './random.js';
 import { RealWatchdog } from './watchdog.js';
-
-/** Replacements for the calls that would run in the thread pool of Node.js. */
-export interface OffPool {
-  readonly files: BackgroundFiles;
-  readonly lookup: LookupFunction;
-}
 
 /** `offer`: services for gRPC clients on the port that nodes use among themselves. `security`: TLS between nodes. */
 export function realEnv(
