@@ -9,9 +9,8 @@ import { readFileSync, rmSync, statSync } from 'node:fs';
 import { uptime } from 'node:os';
 import { join } from 'node:path';
 import { QuoinError } from '../../base/errors.js';
-import { findNodeProcess } from '../../env/real/directory-lock.js';
+import { findNodeProcess, isLockFileEmpty } from '../../env/real/directory-lock.js';
 import { isLockedByKernel, lockByKernel } from '../../env/real/kernel-lock.js';
-import { LOCK_FILE } from '../../env/real/locking/lock-file.js';
 import { isProcessAlive, readProcessStart } from '../../env/real/locking/processes.js';
 import { writeOwnedFile } from '../../env/real/permissions.js';
 import { shortPath } from '../io.js';
@@ -33,9 +32,7 @@ export function checkProcessControl(): void {
 export function runningNodes({ nodes }: LocalLayout): ReadonlyMap<string, number> {
   const pids = new Map<string, number>();
   for (const node of nodes) {
-    // The lock file of a node that started on a full disk is empty.
-    const isUnnamed = statSync(join(node.dir, LOCK_FILE), { throwIfNoEntry: false })?.size === 0;
-    const pid = isUnnamed ? findListeningNode(node) : findNodeProcess(node.dir);
+    const pid = isLockFileEmpty(node.dir) ? findListeningNode(node) : findNodeProcess(node.dir);
     if (pid !== undefined) pids.set(node.id, pid);
   }
   return pids;

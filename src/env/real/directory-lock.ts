@@ -12,7 +12,16 @@
  * The watch compares the file with itself, because the holder's clock may differ.
  */
 import { randomBytes } from 'node:crypto';
-import { closeSync, fstatSync, linkSync, openSync, renameSync, rmSync, truncateSync } from 'node:fs';
+import {
+  closeSync,
+  fstatSync,
+  linkSync,
+  openSync,
+  renameSync,
+  rmSync,
+  statSync,
+  truncateSync,
+} from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import { QuoinError } from '../../base/errors.js';
 import type { DirectoryLock, LockUse } from '../env.js';
@@ -236,6 +245,11 @@ export function findNodeProcess(directory: string): number | undefined {
   // Trying the lock could make a start fail, so it comes last.
   if (record.start !== '') return findHeldFile(directory, record) === 'none' ? undefined : record.pid;
   return isLockedByKernel(directory) ? record.pid : undefined;
+}
+
+/** Returns whether the lock file names nobody, as that of a node that started on a full disk does. */
+export function isLockFileEmpty(directory: string): boolean {
+  return statSync(`${directory}/${LOCK_FILE}`, { throwIfNoEntry: false })?.size === 0;
 }
 
 export interface LockState {
