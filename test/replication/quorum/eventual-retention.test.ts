@@ -322,10 +322,12 @@ describe('a bound of memory', () => {
       world.write(`k${i}`, Buffer.alloc(1000));
       world.turn();
     }
-    for (const { store } of world.all) {
-      for (let i = 0; i < 200; i++) expect(store.readVersion(BUCKET, bytes(`deleted${i}`))).not.toBe(0);
-      expect(store.readVersion(BUCKET, bytes('session0'))).toBe(0);
-      expect(store.readVersion(BUCKET, bytes('session399'))).toBe(0);
+    for (const [at, { store }] of world.all.entries()) {
+      // Reads hide a dead record that is older than an eviction, so only a scan shows what is stored.
+      const stored = world.keysOf(at);
+      for (let i = 0; i < 200; i++) expect(stored.has(`deleted${i}`)).toBe(true);
+      expect(stored.has('session0')).toBe(false);
+      expect(stored.has('session399')).toBe(false);
       expect(store.read(BUCKET, bytes('k1499'))).toBeDefined();
     }
   });
