@@ -1,7 +1,6 @@
 import { cpSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import type { DiskView } from '../../sim/env/disk.js';
 import { SimulatedDiskContents, SimulatedDiskStore } from '../../sim/env/disk-store.js';
 import { KEY_HASH_END, SLOT_COUNT } from '../../src/base/slots.js';
 import { DiskStores } from '../../src/engine/disk/disk-stores.js';
@@ -73,7 +72,7 @@ test('a part whose checkpoint fails gives back the room of what was synced alrea
 });
 
 test('a file that is created by a later checkpoint than its part survives a power loss', async () => {
-  const files = memoryDisk() as DiskView;
+  const files = memoryDisk();
   const home = new SimulatedDiskStore(new SimulatedDiskContents(), { clock });
   const open = (): DiskStore => new SequentialStore(home, { directory: '/memory', clock, disk: files });
   const store = open();

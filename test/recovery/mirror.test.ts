@@ -118,7 +118,7 @@ const IDENTITY = sealJson({ incarnation: 'one' });
 
 /** Reconciles these files until the disk is full, and once more with free space. Then the machine loses power. */
 function reconcileTwice(files: Record<string, Uint8Array>, freeBytes: number): DiskView {
-  const disk = quietDisk() as DiskView;
+  const disk = quietDisk();
   for (const [path, bytes] of Object.entries(files)) {
     disk.makeDirectory(path.slice(0, path.lastIndexOf('/')));
     disk.replace(path, bytes);
