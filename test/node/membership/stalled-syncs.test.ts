@@ -66,8 +66,22 @@ test('a node that has not stored a flush returns no flushed record', async () =>
   expect(await world.run(last, ['GET', 'other'], options)).toBe('new');
   world.crash(1, 'keep');
   expect(await world.run(first, ['GET', 'k'], options)).toBeNull();
+  // By now the disk counts as hung, so a scan does not wait for it.
+  expect(JSON.stringify(await world.run(last, ['KEYS', 'k'], options))).toContain(
+    'waits for its disk to store a flush',
+  );
+  disk.resume();
+  await world.pass(100);
+  expect(await world.run(last, ['KEYS', 'k'], options)).toEqual([]);
+});
+
+test('a scan waits for a flush that the disk stores late', async () => {
+  const { world, first, last, disk, options } = await hangWithRecord();
+  world.submit(first, ['FLUSHDB'], options);
+  await world.pass(200);
   const replies = world.submit(last, ['KEYS', 'k'], options);
   await world.pass(100);
+  expect(replies).toEqual([]);
   disk.resume();
   await world.until('the scan is answered', () => replies.length > 0);
   expect(replies).toEqual([[]]);
