@@ -35,6 +35,8 @@ const FOLDERS = [
   'topology',
   'access',
 ];
+/** These files write what belongs to no level: it stays on one node, earlier releases ignore it, and a node starts without it. */
+const OUTSIDE_LEVELS = new Set(['src/node/directory/clock-file.ts']);
 /** Types that are stored and sent as JSON: the map, its parts and its changes. */
 const JSON_TYPES: Readonly<Record<string, RegExp>> = {
   'src/cluster/map.ts': /./,
@@ -54,7 +56,8 @@ export function readSources(): Map<string, string> {
       .filter(({ name }) => name.endsWith('.ts'))
       .map(({ parentPath, name }) => join(parentPath, name)),
   );
-  return new Map(files.map((file) => [relative(ROOT, file), readFileSync(file, 'utf8')]));
+  const paths = files.map((file) => relative(ROOT, file)).filter((path) => !OUTSIDE_LEVELS.has(path));
+  return new Map(paths.map((path) => [path, readFileSync(join(ROOT, path), 'utf8')]));
 }
 
 function isInList(node: ts.Node): boolean {
