@@ -247,7 +247,7 @@ export function findNodeProcess(directory: string): number | undefined {
   return isLockedByKernel(directory) ? record.pid : undefined;
 }
 
-/** Returns whether the lock file names nobody, as that of a node that started on a full disk does. */
+/** Returns whether the lock file is empty, as it is for a node that started on a full disk. */
 export function isLockFileEmpty(directory: string): boolean {
   return statSync(`${directory}/${LOCK_FILE}`, { throwIfNoEntry: false })?.size === 0;
 }
