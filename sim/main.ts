@@ -48,7 +48,7 @@ interface Settings {
   readonly seeds: number;
   readonly minutes: number;
   readonly design: DesignName | undefined;
-  /** Undefined if each seed draws them. */
+  /** It is undefined if each seed draws them. */
   readonly steps: number | undefined;
   readonly nodes: number | undefined;
   readonly topology: Swarm['topology'];

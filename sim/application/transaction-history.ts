@@ -11,7 +11,7 @@ export const MEMBERS = 'app:members:';
 
 export interface RecordedRun {
   readonly reads: ObservedReads;
-  /** Undefined deletes the key. */
+  /** The key is deleted if this is undefined. */
   readonly writes: ReadonlyMap<string, string | undefined>;
 }
 

@@ -19,7 +19,7 @@ export interface LockRecord {
   readonly hasKernelLock: boolean;
   /** A `LockUse`, or '' for a node that keeps the directory to itself. */
   readonly use: string;
-  /** False for holders up to 0.7, which name no namespace either. */
+  /** It is false for holders up to 0.7, which name no namespace either. */
   readonly isRenewed: boolean;
   readonly namespace: string;
 }

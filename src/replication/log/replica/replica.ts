@@ -316,7 +316,7 @@ export abstract class Replica<Read>
       this.leadershipTransfer.toPreferred(this.members, nowMs);
   }
 
-  /** Undefined in a log whose members send no reports, since its lead would return to a preferred member that starves. */
+  /** It is undefined in a log whose members send no reports, since its lead would return to a preferred member that starves. */
   protected get starvation(): Starvation | undefined {
     return undefined;
   }
