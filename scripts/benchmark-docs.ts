@@ -91,7 +91,7 @@ function renderManual(directory: string): string {
     [
       'Even the ratios depend on the processor, so [measure your own machine](../bench/README.md).',
       'Each store is warm, and [pays for its background work](../bench/README.md#short-runs-and-totals). *CPU µs* is the time of all its servers for one request.',
-      "See also [further measurements](internals/measurements.md) and [the papers' experiments](start/experiments.md).",
+      "See also [further measurements](internals/measurements.md) and [the papers' experiments](designs/experiments.md).",
     ].join('\n'),
     ...MANUAL_SECTIONS.flatMap((section) => renderSection(section, directory)),
     ...renderSources(MANUAL_SECTIONS, directory),
@@ -120,7 +120,7 @@ export function renderBenchmarks(directory = RESULTS_DIRECTORY) {
   return {
     'README.md': readme.replace(README_FIGURES, () => `\n${renderReadmeFigures(directory)}\n\n`),
     'docs/benchmarks.md': renderManual(directory),
-    'docs/start/experiments.md': joinParagraphs([
+    'docs/designs/experiments.md': joinParagraphs([
       EXPERIMENTS_INTRODUCTION.join('\n'),
       ...EXPERIMENT_SECTIONS.flatMap((section) => renderSection(section, directory)),
       ...renderSources(EXPERIMENT_SECTIONS, directory),

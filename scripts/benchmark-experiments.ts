@@ -1,4 +1,4 @@
-/** The sections of `docs/start/experiments.md`: the experiments of the papers, in the order of their designs. */
+/** The sections of `docs/designs/experiments.md`: the experiments of the papers, in the order of their designs. */
 import type { Part } from '../bench/compare/part.js';
 import { repair, ringLoad } from '../bench/compare/parts.js';
 import { disk, latency, shards } from '../bench/evaluation/evaluation.js';

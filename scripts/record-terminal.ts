@@ -1,5 +1,5 @@
 /**
- * Records the terminal session of `docs/operate/shards.md` as a picture, `docs/images/shards.svg`: `npm run build && npx tsx
+ * Records the terminal session of `docs/designs/shards.md` as a picture, `docs/images/shards.svg`: `npm run build && npx tsx
  * scripts/record-terminal.ts`. The commands are those of the page, run on a store of its own, and the picture has what they print.
  * It needs the ports 7001 to 7008, 8001 to 8008 and 9001 to 9008.
  */
@@ -38,7 +38,7 @@ async function record(): Promise<Step[]> {
   const shell = new ConsoleShell(directory, { PATH: `${directory}${delimiter}${process.env.PATH ?? ''}` });
   const steps: Step[] = [];
   try {
-    const page = consoleExamples(readFileSync(join(ROOT, 'docs/operate/shards.md'), 'utf8'));
+    const page = consoleExamples(readFileSync(join(ROOT, 'docs/designs/shards.md'), 'utf8'));
     const examples = [example(`quoin up --preset simple --dir ${FOLDER} --detach`), ...page];
     for (const one of examples) {
       const printed = await shell.runExample(one, TIMEOUT_MS);

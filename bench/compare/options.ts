@@ -69,7 +69,7 @@ docs/benchmarks.md is written: see bench/README.md.
   --only LIST         of: ${MEASURE_NAMES.join(',')};
                       evaluation: ${MEASURE_SETS.evaluation!.join(',')}
                       scripts: ${MEASURE_SETS.scripts!.join(',')}
-                      experiments: all that docs/start/experiments.md shows; on its own it has shorter loads
+                      experiments: all that docs/designs/experiments.md shows; on its own it has shorter loads
                       manual: all that docs/benchmarks.md shows; on its own it has fewer rounds and seconds
   --systems LIST      of: ${SYSTEM_NAMES.join(',')}
   --rows LIST         rows of release, of: ${RELEASE_ROW_NAMES.join(',')}

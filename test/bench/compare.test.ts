@@ -290,7 +290,7 @@ describe('results', () => {
     expect(parseCompareOptions(['--only', 'manual'])?.only).toEqual(new Set(shown));
   });
 
-  test.each(['docs/benchmarks.md', 'docs/start/experiments.md', 'docs/internals/measurements.md'] as const)(
+  test.each(['docs/benchmarks.md', 'docs/designs/experiments.md', 'docs/internals/measurements.md'] as const)(
     'have distinct titles and no glued lines in %s',
     (path) => {
       const lines = renderBenchmarks()[path].split('\n');

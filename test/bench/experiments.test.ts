@@ -16,7 +16,7 @@ const SHOWN = EXPERIMENT_SECTIONS.flatMap(({ results }) => results);
 function renderPage(figures: Readonly<Record<string, unknown>>): string {
   const directory = createTestDirectory();
   storeResults({ version: '1.2.3', machine: 'a machine', command: 'bench', figures, missing: [] }, directory);
-  return renderBenchmarks(directory)['docs/start/experiments.md'];
+  return renderBenchmarks(directory)['docs/designs/experiments.md'];
 }
 
 const createRun = (failures: string[]): Run => ({
@@ -30,7 +30,7 @@ test('`--only experiments` measures all that the page shows', () => {
 });
 
 test('the page has at most 1,900 words, and names its run once', () => {
-  expect(renderBenchmarks()['docs/start/experiments.md'].split(/\s+/).length).toBeLessThanOrEqual(1900);
+  expect(renderBenchmarks()['docs/designs/experiments.md'].split(/\s+/).length).toBeLessThanOrEqual(1900);
   const page = renderPage(Object.fromEntries(SHOWN.map((name) => [name, storedResult(name)?.figures ?? []])));
   expect(page.match(/a machine|1\.2\.3|NaN|undefined/g)).toEqual(['a machine', '1.2.3']);
 });

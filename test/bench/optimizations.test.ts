@@ -11,7 +11,7 @@ function renderSections(optimizations: readonly ComparisonFigures[]): string[] {
     { version: '1.2.3', machine: 'a machine', command: 'bench', figures: { optimizations }, missing: [] },
     directory,
   );
-  return renderBenchmarks(directory)['docs/start/experiments.md'].split('\n## ').slice(1);
+  return renderBenchmarks(directory)['docs/designs/experiments.md'].split('\n## ').slice(1);
 }
 
 test.each([

@@ -1,4 +1,4 @@
-/** The sessions of `docs/start/designs.md`, each on the cluster that its section starts. */
+/** The sessions of `docs/designs/designs.md`, each on the cluster that its section starts. */
 
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,7 +13,7 @@ import { requireTools } from '../../support/tools.js';
 
 requireTools('bash', 'curl', 'redis-cli');
 
-const SECTIONS = readFileSync(join(ROOT, 'docs/start/designs.md'), 'utf8').split(/^## /m).slice(1);
+const SECTIONS = readFileSync(join(ROOT, 'docs/designs/designs.md'), 'utf8').split(/^## /m).slice(1);
 
 /** The other sessions repeat what the kill drill proves, so only a campaign runs them. */
 const CHOSEN = SECTIONS.filter((text) => IS_CAMPAIGN || /--preset (simple|memory)/.test(text));

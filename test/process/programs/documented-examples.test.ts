@@ -41,7 +41,7 @@ const SESSIONS = [
   { pages: ['internals/eventual-examples', 'develop/consistency', 'develop/watches'] },
   { pages: ['operate/operating'] },
   { pages: ['operate/disaster-recovery'] },
-  { pages: ['operate/shards'], nodes: 4, words: ['--preset', 'simple'], folder: '.quoin-simple' },
+  { pages: ['designs/shards'], nodes: 4, words: ['--preset', 'simple'], folder: '.quoin-simple' },
 ];
 const TIMERS = IS_CAMPAIGN ? [] : ['--set', `cluster.electionTimeout=${ELECTION_TIMEOUT_MS}ms`];
 /** Without `CAMPAIGN_SECTIONS` the first session leaves a cluster on which the second can follow. */

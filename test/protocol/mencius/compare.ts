@@ -140,7 +140,7 @@ writeFileSync(
   'docs/internals/mencius.md',
   `# Mencius compared
 
-What [\`mencius\` replication](../develop/primary-and-mencius.md#buckets-that-every-replica-writes) costs beside Raft and plain Paxos.
+What [\`mencius\` replication](../designs/primary-and-mencius.md#buckets-that-every-replica-writes) costs beside Raft and plain Paxos.
 The figures are message counts and virtual time of the protocol cores, so every machine gets the same.
 \`npm run docs:mencius\` generates this page.
 
