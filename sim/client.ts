@@ -123,7 +123,7 @@ export class SimulatedClient {
 
   /**
    * Like `once`, but the client repeats the attempt at other nodes with the same version until it knows the outcome, so that the
-   * write happens only once. `inDoubt` is called when an attempt with this version may have succeeded. From then on the write
+   * write happens only once. `onIndeterminate` is called when an attempt with this version may have succeeded. From then on the write
    * keeps this version.
    */
   repeated(
@@ -131,7 +131,7 @@ export class SimulatedClient {
     args: readonly string[],
     bucket: string,
     quorum: QuorumChoice,
-    inDoubt: (version: number) => void,
+    onIndeterminate: (version: number) => void,
     done: (result: AttemptResult) => void,
   ): void {
     const timeMs = this.#gateway.clusterTimeMs(this.random);
@@ -140,7 +140,7 @@ export class SimulatedClient {
       return;
     }
     let version = this.#versions.next(timeMs);
-    let isDoubtful = false;
+    let isIndeterminate = false;
     let isOvertaken = false;
     let attemptsLeft = MAX_ATTEMPTS;
     const encodedArgs = args.map((arg) => Buffer.from(arg));
@@ -152,16 +152,16 @@ export class SimulatedClient {
         (result) => {
           const newer = result.kind === 'maybe' ? parseNewerVersion(result.reply) : undefined;
           if (result.kind === 'reply') done(result);
-          else if (newer !== undefined && isDoubtful) done({ kind: 'maybe' });
+          else if (newer !== undefined && isIndeterminate) done({ kind: 'maybe' });
           else if (this.#gateway.closing || attemptsLeft === 0)
-            done(isDoubtful || isOvertaken || result.kind === 'maybe' ? { kind: 'maybe' } : result);
+            done(isIndeterminate || isOvertaken || result.kind === 'maybe' ? { kind: 'maybe' } : result);
           else {
             if (newer !== undefined) {
               version = this.#versions.next(timeMs, newer);
               isOvertaken = true;
-            } else if (result.kind === 'maybe' && !isDoubtful) {
-              isDoubtful = true;
-              inDoubt(version);
+            } else if (result.kind === 'maybe' && !isIndeterminate) {
+              isIndeterminate = true;
+              onIndeterminate(version);
             }
             this.later(this.random.exponential(RETRY_MEAN_MS), attemptOnce);
           }
@@ -215,17 +215,19 @@ export class SimulatedClient {
       // A repeated operation tries another node.
       home: this.persistent ? undefined : this.home,
     };
-    let doubtful = false;
+    let indeterminate = false;
     let attemptsLeft = MAX_ATTEMPTS;
     const attemptOnce = (): void => {
       attemptsLeft--;
       this.#attempt(attempt, (result) => {
-        if (result.kind === 'maybe') doubtful = true;
+        if (result.kind === 'maybe') indeterminate = true;
         const repeat =
           this.persistent &&
-          (result.kind === 'maybe' || (result.kind === 'failed' && (doubtful || isRetriable(result.reply))));
+          (result.kind === 'maybe' ||
+            (result.kind === 'failed' && (indeterminate || isRetriable(result.reply))));
         if (!repeat) done(result);
-        else if (this.#gateway.closing || attemptsLeft === 0) done(doubtful ? { kind: 'maybe' } : result);
+        else if (this.#gateway.closing || attemptsLeft === 0)
+          done(indeterminate ? { kind: 'maybe' } : result);
         else this.later(this.random.exponential(RETRY_MEAN_MS), attemptOnce);
       });
     };

@@ -159,7 +159,7 @@ export class EventualKeys {
   }
 
   /** Records that an attempt with this version may have succeeded. The write will be retried. */
-  inDoubt(write: EventualWrite, version: number): void {
+  noteIndeterminate(write: EventualWrite, version: number): void {
     write.keptVersion = version;
   }
 

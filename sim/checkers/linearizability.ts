@@ -125,7 +125,7 @@ function unlift(call: ListNode): void {
 }
 
 /**
- * Decides one key. The first search leaves out doubtful operations without a trace in any answer. They may not have happened, so
+ * Decides one key. The first search leaves out indeterminate operations without a trace in any answer. They may not have happened, so
  * an order without them is valid. Only if there is none, the second search considers all operations.
  */
 function search(operations: readonly Operation[], maxStates: number): Verdict {
@@ -138,9 +138,9 @@ function search(operations: readonly Operation[], maxStates: number): Verdict {
 
 type Verdict = 'ok' | 'violation' | 'undecided';
 
-/** Returns whether an answer may show the effect of a doubtful operation. */
-function mayBeObserved(doubtful: Operation, operations: readonly Operation[]): boolean {
-  switch (doubtful.kind) {
+/** Returns whether an answer may show the effect of an indeterminate operation. */
+function mayBeObserved(indeterminate: Operation, operations: readonly Operation[]): boolean {
+  switch (indeterminate.kind) {
     case 'get':
       return false;
     case 'delete':
@@ -149,13 +149,13 @@ function mayBeObserved(doubtful: Operation, operations: readonly Operation[]): b
     default:
       return operations.some(
         ({ outcome, result, expected }) =>
-          (outcome === 'ok' && typeof result === 'string' && result.includes(doubtful.argument)) ||
-          (expected?.includes(doubtful.argument) ?? false),
+          (outcome === 'ok' && typeof result === 'string' && result.includes(indeterminate.argument)) ||
+          (expected?.includes(indeterminate.argument) ?? false),
       );
   }
 }
 
-/** Returns for each doubtful operation the last earlier one with the same effect, or -1. */
+/** Returns for each indeterminate operation the last earlier one with the same effect, or -1. */
 function findTwins(operations: readonly Operation[]): Int32Array {
   const twins = new Int32Array(operations.length).fill(-1);
   const last = new Map<string, number>();
@@ -174,24 +174,24 @@ function isPlaced(guesses: bigint, position: number): boolean {
   return position < 0 || ((guesses >> BigInt(position)) & 1n) === 1n;
 }
 
-/** The points that a search has reached. One is no better than an equal point that has used only some of its doubtful operations. */
+/** The points that a search has reached. One is no better than an equal point that has used only some of its indeterminate operations. */
 class VisitedStates {
   size = 0;
   readonly #guessesByState = new Map<string, bigint[]>();
 
-  /** Returns whether the point is worth a visit. `guesses` has a bit for each doubtful operation that is placed. */
+  /** Returns whether the point is worth a visit. `guesses` has a bit for each indeterminate operation that is placed. */
   add(linearized: Uint16Array, guesses: bigint, state: RegisterState): boolean {
     const name = `${String.fromCharCode(...linearized)}${state === null ? '' : `=${state}`}`;
     const earlier = this.#guessesByState.get(name) ?? [];
     if (earlier.some((other) => (other & guesses) === other)) return false;
     this.#guessesByState.set(name, [...earlier.filter((other) => (other & guesses) !== guesses), guesses]);
-    // Comparisons count too, because they dominate the time when many operations are doubtful.
+    // Comparisons count too, because they dominate the time when many operations are indeterminate.
     this.size += 1 + (earlier.length >> 4);
     return true;
   }
 }
 
-/** Returns whether a doubtful operation would erase the one before it, which then need not have been placed. */
+/** Returns whether an indeterminate operation would erase the one before it, which then need not have been placed. */
 function erasesGuess({ kind }: Operation, previous: Operation | undefined): boolean {
   const overwrites = kind === 'set' || kind === 'get-and-set' || kind === 'delete';
   return overwrites && previous !== undefined && previous.outcome !== 'ok';
@@ -214,7 +214,7 @@ function searchAll(operations: readonly Operation[], maxStates: number): Verdict
   const states: RegisterState[] = [];
   let state: RegisterState = null;
   let node = head.next;
-  // Operations with a known answer are tried first, because placing a doubtful one is a guess.
+  // Operations with a known answer are tried first, because placing an indeterminate one is a guess.
   let guessing = false;
   while (unexplained > 0) {
     if (node?.isCall) {
@@ -246,7 +246,7 @@ function searchAll(operations: readonly Operation[], maxStates: number): Verdict
       node = node.next;
       continue;
     }
-    // No operation explains this return, or answers are unexplained at the end. The search then tries a doubtful operation, or
+    // No operation explains this return, or answers are unexplained at the end. The search then tries an indeterminate operation, or
     // reverts the last choice.
     if (!guessing) {
       guessing = true;

@@ -15,9 +15,9 @@ import { RollbackCheck } from '../../src/node/directory/rollback-check.js';
 import { Relays } from '../../src/peers/relays.js';
 import type { LogEntry } from '../../src/protocol/log-core.js';
 import { RaftCore } from '../../src/protocol/raft/core.js';
-import { Doubt } from '../../src/protocol/raft/doubt.js';
 import { Election } from '../../src/protocol/raft/election.js';
 import { MembershipChanger } from '../../src/protocol/raft/members.js';
+import { PowerLossRecovery } from '../../src/protocol/raft/power-loss-recovery.js';
 import { VoterSet } from '../../src/protocol/raft/quorum.js';
 import { LeaderReads } from '../../src/protocol/raft/reads.js';
 import { Replication } from '../../src/protocol/raft/replication.js';
@@ -314,13 +314,13 @@ export const RAFT_MUTATIONS: readonly Mutation[] = [
       ),
   },
   {
-    name: 'votes-in-doubt',
+    name: 'votes-after-power-loss',
     sentence:
       'A node that has lost acknowledged entries with its power votes at once, as if it had lost nothing.',
     checker: 'log agreement',
     focus: UNSYNCED,
     firstSeed: 28,
-    apply: () => patchMethod(Doubt.prototype, 'isOver', () => () => true),
+    apply: () => patchMethod(PowerLossRecovery.prototype, 'isOver', () => () => true),
   },
   {
     name: 'leader-counts-itself-unsynced',

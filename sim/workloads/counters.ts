@@ -1,6 +1,6 @@
 /**
  * Counters: every increment happens once. Each acknowledged INCR must return a unique number, and the final value must be between
- * the number of acknowledged increments and that number plus the doubtful ones.
+ * the number of acknowledged increments and that number plus the indeterminate ones.
  *
  * Scripts can do the increments. Each also draws a random time to live, far beyond the run: replicas that draw different ones have
  * different digests.
@@ -45,7 +45,7 @@ export const COUNTER_KEYS = ['counter-0', 'counter-1', 'counter-2', 'counter-3']
 interface Counter {
   readonly key: string;
   acknowledged: number;
-  doubtful: number;
+  indeterminate: number;
   readonly numbers: Set<number>;
   /** The highest of `numbers`. */
   latest: number;
@@ -57,7 +57,7 @@ export class CounterWorkload implements Workload {
   readonly #counters: readonly Counter[] = COUNTER_KEYS.map((key) => ({
     key,
     acknowledged: 0,
-    doubtful: 0,
+    indeterminate: 0,
     numbers: new Set<number>(),
     latest: 0,
   }));
@@ -77,11 +77,11 @@ export class CounterWorkload implements Workload {
   operate(client: SimulatedClient, done: () => void): void {
     const counter = client.random.pick(this.#counters);
     this.operations++;
-    // The increment is doubtful until it is answered, because the run may end first.
-    counter.doubtful++;
+    // The increment is indeterminate until it is answered, because the run may end first.
+    counter.indeterminate++;
     const [command, args] = this.#increments[this.operations % this.#increments.length]!(counter.key);
     client.write(command, args, (result) => {
-      if (result.kind !== 'maybe') counter.doubtful--;
+      if (result.kind !== 'maybe') counter.indeterminate--;
       if (result.kind === 'reply') {
         const number = expectInteger(result.reply);
         if (counter.numbers.has(number))
@@ -109,11 +109,11 @@ export class CounterWorkload implements Workload {
   }
 
   #verifyRead(counter: Counter, value: number): void {
-    const { key, acknowledged, doubtful } = counter;
-    if (value < acknowledged || value > acknowledged + doubtful)
+    const { key, acknowledged, indeterminate } = counter;
+    if (value < acknowledged || value > acknowledged + indeterminate)
       throw new SimulationViolation(
         'exactly once',
-        `${key} is ${value} after ${acknowledged} acknowledged and ${doubtful} doubtful increments`,
+        `${key} is ${value} after ${acknowledged} acknowledged and ${indeterminate} indeterminate increments`,
       );
   }
 

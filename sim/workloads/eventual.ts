@@ -153,7 +153,15 @@ export class EventualWorkload implements Workload {
     const { bucket, keys, repeatsWrites } = this.#options;
     const quorum = { w: write.w };
     if (!repeatsWrites || !client.persistent) client.once(command, args, bucket, quorum, done);
-    else client.repeated(command, args, bucket, quorum, (version) => keys.inDoubt(write, version), done);
+    else
+      client.repeated(
+        command,
+        args,
+        bucket,
+        quorum,
+        (version) => keys.noteIndeterminate(write, version),
+        done,
+      );
   }
 
   #settle(

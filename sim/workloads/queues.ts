@@ -32,7 +32,7 @@ interface Queue {
   /** Elements whose push was acknowledged and that are not known to be taken. */
   readonly inside: Set<string>;
   /** Elements whose push has an unknown outcome. */
-  readonly doubtful: Set<string>;
+  readonly indeterminate: Set<string>;
   readonly taken: Set<string>;
   /** Number of pops without a reply. Each may have removed one element. */
   unknownTakings: number;
@@ -45,7 +45,7 @@ export class QueueWorkload implements Workload {
   readonly #queues: readonly Queue[] = QUEUE_KINDS.map((kind) => ({
     kind,
     inside: new Set(),
-    doubtful: new Set(),
+    indeterminate: new Set(),
     taken: new Set(),
     unknownTakings: 0,
   }));
@@ -69,13 +69,13 @@ export class QueueWorkload implements Workload {
     else this.#take(client, queue, done);
   }
 
-  #put(client: SimulatedClient, { kind, inside, doubtful }: Queue, done: () => void): void {
+  #put(client: SimulatedClient, { kind, inside, indeterminate }: Queue, done: () => void): void {
     const element = `element-${this.operations}`;
     const [command, ...args] = kind.put(element, this.operations);
-    doubtful.add(element);
+    indeterminate.add(element);
     client.write(command, args, (result) => {
       if (result.kind === 'maybe') return done();
-      if (doubtful.delete(element) && result.kind === 'reply') inside.add(element);
+      if (indeterminate.delete(element) && result.kind === 'reply') inside.add(element);
       client.write('sadd', [ORDERS, element], (noted) => {
         if (noted.kind === 'reply') this.#orders.add(element);
         done();
@@ -99,7 +99,7 @@ export class QueueWorkload implements Workload {
   }
 
   #taken(client: SimulatedClient, queue: Queue, element: string, done: () => void): void {
-    const isKnown = queue.inside.delete(element) || queue.doubtful.delete(element);
+    const isKnown = queue.inside.delete(element) || queue.indeterminate.delete(element);
     if (!isKnown) this.#fail(`${element} was taken from ${queue.kind.key}, where it could not be`);
     queue.taken.add(element);
     client.write('hincrby', [RECEIPTS, element, '1'], (result) => {
@@ -167,7 +167,7 @@ export class QueueWorkload implements Workload {
     const back = [...taken].filter((element) => rest.has(element));
     if (lost.length > unknownPops || back.length > 0)
       this.#fail(
-        `${kind.key} lacks ${lost.length} elements after ${unknownPops} doubtful takings, and has ${back.length} that were taken`,
+        `${kind.key} lacks ${lost.length} elements after ${unknownPops} indeterminate pops, and has ${back.length} that were taken`,
       );
   }
 

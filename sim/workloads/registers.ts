@@ -13,14 +13,14 @@ import type { FinalRead, Workload } from './workload.js';
 const LIVE_KEYS = 5;
 const OPERATIONS_PER_KEY = 80;
 /** A key with more operations of unknown outcome is retired, because each doubles the number of possible orders. */
-const DOUBTS_PER_KEY = 6;
+const INDETERMINATE_WRITES_PER_KEY = 6;
 
 export class RegisterWorkload implements Workload {
   readonly name: string;
   readonly history = new History();
   readonly #random: SeededRandom;
   readonly #uses = new Map<string, number>();
-  readonly #doubts = new Map<string, number>();
+  readonly #indeterminateWrites = new Map<string, number>();
   readonly #live: string[] = [];
   #keys = 0;
   #values = 0;
@@ -42,11 +42,11 @@ export class RegisterWorkload implements Workload {
     return key;
   }
 
-  #doubt(key: string): void {
-    const doubts = (this.#doubts.get(key) ?? 0) + 1;
-    this.#doubts.set(key, doubts);
+  #noteIndeterminate(key: string): void {
+    const count = (this.#indeterminateWrites.get(key) ?? 0) + 1;
+    this.#indeterminateWrites.set(key, count);
     const at = this.#live.indexOf(key);
-    if (doubts >= DOUBTS_PER_KEY && at >= 0) this.#live[at] = this.#newKey();
+    if (count >= INDETERMINATE_WRITES_PER_KEY && at >= 0) this.#live[at] = this.#newKey();
   }
 
   #pickKey(): string {
@@ -155,7 +155,7 @@ export class RegisterWorkload implements Workload {
     result: AttemptResult,
     parseResult: (reply: Reply) => OperationResult,
   ): boolean {
-    if (result.kind === 'maybe' && operation.kind !== 'get') this.#doubt(operation.key);
+    if (result.kind === 'maybe' && operation.kind !== 'get') this.#noteIndeterminate(operation.key);
     if (result.kind === 'reply') this.history.ok(operation, parseResult(result.reply));
     else if (result.kind === 'failed') {
       if (

@@ -15,7 +15,7 @@ interface Box {
   /** Tickets whose SADD was acknowledged and that are not known to be taken. */
   readonly inside: Set<string>;
   /** Tickets whose SADD or SPOP has an unknown outcome. */
-  readonly doubtful: Set<string>;
+  readonly indeterminate: Set<string>;
   readonly taken: Set<string>;
   /** Number of SPOP calls without a reply. Each may have removed one ticket. */
   unknownTakings: number;
@@ -32,7 +32,7 @@ export class TicketWorkload implements Workload {
   readonly #boxes: readonly Box[] = TICKET_KEYS.map((key) => ({
     key,
     inside: new Set(),
-    doubtful: new Set(),
+    indeterminate: new Set(),
     taken: new Set(),
     unknownTakings: 0,
   }));
@@ -50,16 +50,16 @@ export class TicketWorkload implements Workload {
     else this.#take(client, box, done);
   }
 
-  #put(client: SimulatedClient, { key, inside, doubtful }: Box, done: () => void): void {
+  #put(client: SimulatedClient, { key, inside, indeterminate }: Box, done: () => void): void {
     const count = client.random.pick([1, TICKETS_TOGETHER]);
     const tickets = Array.from({ length: count }, (_, number) =>
       `${this.operations}/${number}`.padEnd(this.#minTicketBytes, '.'),
     );
-    for (const ticket of tickets) doubtful.add(ticket);
+    for (const ticket of tickets) indeterminate.add(ticket);
     client.write('sadd', [key, ...tickets], (result: AttemptResult) => {
       if (result.kind === 'maybe') return done();
       for (const ticket of tickets)
-        if (doubtful.delete(ticket) && result.kind === 'reply') inside.add(ticket);
+        if (indeterminate.delete(ticket) && result.kind === 'reply') inside.add(ticket);
       done();
     });
   }
@@ -74,8 +74,8 @@ export class TicketWorkload implements Workload {
     });
   }
 
-  #taken({ key, inside, doubtful, taken }: Box, ticket: string): void {
-    const isKnown = inside.delete(ticket) || doubtful.delete(ticket);
+  #taken({ key, inside, indeterminate, taken }: Box, ticket: string): void {
+    const isKnown = inside.delete(ticket) || indeterminate.delete(ticket);
     if (taken.has(ticket) || !isKnown)
       throw new SimulationViolation('tickets', `${ticket} was taken from ${key}, where it could not be`);
     taken.add(ticket);
@@ -98,7 +98,7 @@ export class TicketWorkload implements Workload {
     if (lost.length > unknownPops || back.length > 0)
       throw new SimulationViolation(
         'tickets',
-        `${key} lacks ${lost.length} tickets after ${unknownPops} doubtful takings, and has ${back.length} that were taken`,
+        `${key} lacks ${lost.length} tickets after ${unknownPops} indeterminate pops, and has ${back.length} that were taken`,
       );
   }
 

@@ -2,7 +2,7 @@
  * Decides which of two records with the same key and version is kept, so that all engines choose alike.
  *
  * A key gets each version only once, so this matters only for duplicates of one record, and for a case that must never happen (two
- * nodes that used the same ordinal). A deleted key wins, so that in doubt nothing comes back; then checksum and expiry serve as
+ * nodes that used the same ordinal). A deleted key wins, so that a tie resurrects nothing; then checksum and expiry serve as
  * arbitrary tie-breakers.
  *
  * Invariant: a total order over (deleted, checksum, expiry), the same on every node and never changed.

@@ -236,7 +236,7 @@ async function openNode(
       start: starts.line.number + 1,
     });
     starts.begin({ syncsLater: log.syncsLater });
-    if (starts.isInDoubt)
+    if (starts.mayLackWrites)
       dependencies.logger.warn(
         {},
         'the machine has restarted, and the latest writes may not have been synced: fetching them from the other nodes; start any that are down',

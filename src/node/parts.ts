@@ -333,7 +333,7 @@ export class NodeParts {
       diskSpace: this.diskSpace,
       topology: this.topology,
       leaders: this.leaders,
-      isInDoubt: starts.isInDoubt,
+      mayLackWrites: starts.mayLackWrites,
       onRecordLost: (bucketId: number, key: string) => damageLog.recordLost(bucketId, key),
     };
     this.logs = new ReplicatedLogs(
@@ -364,7 +364,7 @@ export class NodeParts {
       ...replicated,
       settings: configuration.quorum,
       // A wait for records that cannot exist would keep the node from recording that its logs have caught up.
-      isInDoubt: starts.isInDoubt && holdsReplication(cluster.topology, 'quorum'),
+      mayLackWrites: starts.mayLackWrites && holdsReplication(cluster.topology, 'quorum'),
       lacksRecords: starts.lacksRecords,
     });
     this.runtimes = [...this.logs.runtimes, this.eventual];

@@ -7,8 +7,8 @@ import { keyCount, keyIndex, resolveKeyShape } from '../commands/command-keys.js
 import { quoinEffects } from '../commands/internal/scripts/quoin-effects.js';
 import { commandById } from '../commands/registry.js';
 import { isConfigurationPayload } from '../protocol/configuration-codec.js';
-import { isDoubtful, isUnreadable } from '../protocol/doubtful-entry.js';
 import type { LastEntry, LogEntry } from '../protocol/log-core.js';
+import { isUnconfirmed, isUnreadable } from '../protocol/unconfirmed-entry.js';
 import type { DataReplica } from '../replication/log/replica/data-replica.js';
 import { BatchCursor } from '../store/machine/batch.js';
 import { applyEffects, type Effect } from '../store/scripts/trial/effects.js';
@@ -52,7 +52,7 @@ export function keysWrittenSince(
       known.index < appliedIndex ? groupLog.entries(known.index + 1, appliedIndex + 1, MAX_BYTES) : [];
     for (const { payload } of entries) {
       // Keys have arrived from another group, or the written keys are unknown.
-      if (isSlotEntry(payload) || isDoubtful(payload) || isUnreadable(payload)) return undefined;
+      if (isSlotEntry(payload) || isUnconfirmed(payload) || isUnreadable(payload)) return undefined;
       collectKeys(payload, bucketId, keys);
     }
     positions.set(logNumber, toLogPosition(entries.at(-1)) ?? known);

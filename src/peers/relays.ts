@@ -67,7 +67,7 @@ interface LinkState {
   /** When the `reach` report arrived. */
   reportedAtMs: number;
   /** When the link was last seen to work, noted at the moment when it looked broken. */
-  doubtedSinceMs: number | undefined;
+  suspectedSinceMs: number | undefined;
   detour: Detour | undefined;
 }
 
@@ -143,7 +143,7 @@ export class Relays {
       movedAtMs: Number.NEGATIVE_INFINITY,
       reach: NO_REACH,
       reportedAtMs: Number.NEGATIVE_INFINITY,
-      doubtedSinceMs: undefined,
+      suspectedSinceMs: undefined,
       detour: undefined,
     });
   }
@@ -270,8 +270,8 @@ export class Relays {
     const workedAtMs = Math.max(state.healthyAtMs, state.movedAtMs, heardAtMs);
     const isSilent = nowMs - workedAtMs >= DETOUR_AFTER_MS;
     // Two observations are needed: when this node itself was blocked, messages from the others are still unread.
-    const isBroken = isSilent && state.doubtedSinceMs === workedAtMs;
-    state.doubtedSinceMs = isSilent ? workedAtMs : undefined;
+    const isBroken = isSilent && state.suspectedSinceMs === workedAtMs;
+    state.suspectedSinceMs = isSilent ? workedAtMs : undefined;
     const relay = isBroken ? this.#relayTo(state, nowMs) : undefined;
     if (relay === detour?.relay) return;
     state.detour = relay === undefined ? undefined : new Detour(peer.id, relay);

@@ -75,10 +75,10 @@ export interface LogCoreOptions {
    */
   readonly mayForget?: boolean;
   /**
-   * Set if this member may have lost entries when it stopped (`raft/doubt.ts`): the maximum time that it waits to hear from all
+   * Set if this member may have lost entries when it stopped (`raft/power-loss-recovery.ts`): the maximum time that it waits to hear from all
    * others.
    */
-  readonly doubtTimeoutMs?: number | undefined;
+  readonly recoveryTimeoutMs?: number | undefined;
   /**
    * There are no elections: the first voter leads, alone if necessary, until an operator names another member. Only for logs with
    * a primary.

@@ -181,13 +181,13 @@ export interface LastEntry {
 /** The end of another member's log, as it has reported since this member started. */
 export interface OtherLog extends LastEntry {
   /** The other member may have lost entries too. */
-  readonly isInDoubt: boolean;
+  readonly mayLackEntries: boolean;
 }
 
 /** For a core that tolerates members which lose entries in a power failure, because they acknowledge before they sync. */
 export interface ToleratedLosses {
   /** Whether this member may have lost entries that it has acknowledged. */
-  readonly isInDoubt: boolean;
+  readonly mayLackEntries: boolean;
   /** Another member has reported the end of its log since this one started. */
   heardOfLog(member: NodeId, log: OtherLog, nowMs: number): void;
   /**

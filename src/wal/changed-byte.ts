@@ -5,7 +5,7 @@
  * When several bytes have changed, the checksum may still seem to point to one of them. That is unlikely enough for the result to
  * be trusted to identify the record. It is never trusted for data: no content is read from here.
  */
-import { isDoubtful } from '../protocol/doubtful-entry.js';
+import { isUnconfirmed } from '../protocol/unconfirmed-entry.js';
 import {
   checksum,
   ENTRY_OVERHEAD_BYTES,
@@ -40,8 +40,8 @@ export interface ChangedRecord {
 export interface ChangedEntry {
   readonly index: number;
   readonly term: number;
-  /** Whether the payload is the placeholder for a doubtful entry (`doubtful-entry.ts`). */
-  readonly isDoubtful: boolean;
+  /** Whether the payload is the placeholder for an unconfirmed entry (`unconfirmed-entry.ts`). */
+  readonly isUnconfirmed: boolean;
 }
 
 /**
@@ -69,7 +69,7 @@ export function identifyCorruptedRecord(
   const entry = {
     index: readU64(record, 5),
     term: readU64(record, 13),
-    isDoubtful: isDoubtful(record.subarray(ENTRY_OVERHEAD_BYTES - RECORD_PREFIX_BYTES)),
+    isUnconfirmed: isUnconfirmed(record.subarray(ENTRY_OVERHEAD_BYTES - RECORD_PREFIX_BYTES)),
   };
   return { end, group, entry };
 }

@@ -145,7 +145,7 @@ interface Scan {
   /** Position for the next batch. */
   tail: number;
   /** Position of the first batch that may have been read from a cache that never reached the disk; -1: there is none. */
-  inDoubt: number;
+  unsyncedFrom: number;
   nextSequence: number;
   torn: boolean;
 }
@@ -166,7 +166,7 @@ function scanSegment(
   const { salt } = segment.header;
   let sequence = segment.header.firstSequence;
   let position = SEGMENT_HEADER_BYTES;
-  let inDoubt = -1;
+  let unsyncedFrom = -1;
   while (sequence !== endSequence) {
     const header = readBatchHeader(bytes, position, salt);
     const end = header?.sequence === sequence ? batchEnd(bytes, position, header.lengthBytes) : -1;
@@ -177,8 +177,9 @@ function scanSegment(
         if (problem !== undefined) throw damaged(path, at, problem);
         at = next;
       }
-      // If syncs are deferred, the first batch that was never synced is in doubt; otherwise only the last batch is.
-      if (inDoubt === -1 || syncedUpTo === undefined || sequence <= syncedUpTo + 1) inDoubt = position;
+      // If syncs are deferred, the first batch that was never synced may be only in the cache; otherwise only the last batch may.
+      if (unsyncedFrom === -1 || syncedUpTo === undefined || sequence <= syncedUpTo + 1)
+        unsyncedFrom = position;
       position = end;
       sequence++;
       continue;
@@ -192,7 +193,7 @@ function scanSegment(
     if (firstNonZero(bytes, position) === -1) break;
     if (!isLast) throw damaged(path, position, `batch ${sequence} is bad in a closed segment`);
     if (syncedUpTo !== undefined && sequence > syncedUpTo)
-      return { tail: position, inDoubt, nextSequence: sequence, torn: true };
+      return { tail: position, unsyncedFrom, nextSequence: sequence, torn: true };
     if (header !== undefined && header.sequence !== sequence)
       throw damaged(path, position, `batch ${header.sequence} stands where ${sequence} should`);
     // Where the batch's end is known, anything after it was written later; otherwise a later batch must be searched for.
@@ -202,9 +203,9 @@ function scanSegment(
         : firstNonZero(bytes, position + BATCH_HEADER_BYTES + header.lengthBytes);
     if (later !== -1)
       throw damaged(path, position, `batch ${sequence} is bad, and a later one follows at offset ${later}`);
-    return { tail: position, inDoubt, nextSequence: sequence, torn: true };
+    return { tail: position, unsyncedFrom, nextSequence: sequence, torn: true };
   }
-  return { tail: position, inDoubt, nextSequence: sequence, torn: false };
+  return { tail: position, unsyncedFrom, nextSequence: sequence, torn: false };
 }
 
 export interface RecoveryOptions {
@@ -260,8 +261,8 @@ export function recover(options: RecoveryOptions): Recovered {
   if (last !== undefined) {
     const { segment, scan, bytes } = last;
     if (scan.torn) segment.zeroFrom(scan.tail);
-    const inDoubt = scan.inDoubt === -1 ? 0 : scan.inDoubt;
-    segment.file.writeAt(inDoubt, bytes.subarray(inDoubt, scan.tail));
+    const unsyncedFrom = scan.unsyncedFrom === -1 ? 0 : scan.unsyncedFrom;
+    segment.file.writeAt(unsyncedFrom, bytes.subarray(unsyncedFrom, scan.tail));
   }
   return { segments, groups, nextSequence };
 }

@@ -45,8 +45,8 @@ export interface SalvagedEntry {
   readonly payloadBytes: number;
   /** False if the record is damaged and had a non-empty payload. */
   readonly isReadable: boolean;
-  /** Whether the damaged payload is the placeholder for a doubtful entry (`doubtful-entry.ts`). */
-  readonly isDoubtful?: boolean;
+  /** Whether the damaged payload is the placeholder for an unconfirmed entry (`unconfirmed-entry.ts`). */
+  readonly isUnconfirmed?: boolean;
 }
 
 /** Consecutive entries that were written one after the other. */
@@ -64,7 +64,7 @@ interface Run {
   readonly offsets: number[];
   readonly payloadBytes: number[];
   readonly areReadable: boolean[];
-  readonly doubtful: Set<number>;
+  readonly unconfirmed: Set<number>;
 }
 
 const getLastIndex = (run: Run): number => run.first + run.terms.length - 1;
@@ -86,7 +86,7 @@ export class SalvagedGroup {
     this.#seenByHardState = 0;
   }
 
-  entry({ index, term, segment, offset, payloadBytes, isReadable, isDoubtful }: SalvagedEntry): void {
+  entry({ index, term, segment, offset, payloadBytes, isReadable, isUnconfirmed }: SalvagedEntry): void {
     const losses = this.#losses;
     let run = this.#runs.at(-1);
     const lossesFrom = this.#seen;
@@ -107,7 +107,7 @@ export class SalvagedGroup {
         offsets: [],
         payloadBytes: [],
         areReadable: [],
-        doubtful: new Set(),
+        unconfirmed: new Set(),
       };
       this.#runs.push(run);
     }
@@ -116,7 +116,7 @@ export class SalvagedGroup {
     run.offsets.push(offset);
     run.payloadBytes.push(payloadBytes);
     run.areReadable.push(isReadable);
-    if (isDoubtful === true) run.doubtful.add(index);
+    if (isUnconfirmed === true) run.unconfirmed.add(index);
   }
 
   /** Attributes to this group the losses that must have been its entries. Returns whether it found new ones. */
@@ -253,18 +253,18 @@ export class SalvagedGroup {
    * For a log whose entries are rewritten when they change, returns the indexes whose latest record may be lost. Returns
    * undefined if any entry may be affected.
    */
-  doubtful(): ReadonlySet<number> | undefined {
+  unconfirmed(): ReadonlySet<number> | undefined {
     const lossesBefore = new Map<number, number>();
     for (const { first, terms, lossesTo } of this.#runs)
       for (const at of terms.keys()) lossesBefore.set(first + at, lossesTo);
-    const doubtful = new Set<number>();
+    const unconfirmed = new Set<number>();
     for (const [number, loss] of this.#losses.entries()) {
       if (!this.#mayBeEntryHere(loss)) continue;
       const { entry, explainedBy } = loss;
       if (explainedBy === undefined || entry?.group !== this.number) return undefined;
-      if (number >= (lossesBefore.get(entry.index) ?? 0)) doubtful.add(entry.index);
+      if (number >= (lossesBefore.get(entry.index) ?? 0)) unconfirmed.add(entry.index);
     }
-    return doubtful;
+    return unconfirmed;
   }
 
   /** Finds the newest readable record of this entry anywhere in the log. Earlier terms down to `leastTerm` are accepted too. */
@@ -288,7 +288,7 @@ function toSalvagedEntry(run: Run, index: number, term: number): SalvagedEntry {
     offset: offsets[at]!,
     payloadBytes: payloadBytes[at]!,
     isReadable: run.areReadable[at]!,
-    isDoubtful: run.doubtful.has(index),
+    isUnconfirmed: run.unconfirmed.has(index),
   };
 }
 

@@ -179,7 +179,7 @@ describe('where only the Redis ports can be reached', () => {
     expect((await call('scan')).out.trimEnd().split('\n')).toHaveLength(30);
   });
 
-  test('goes on to another node when one refuses, and sends a write in doubt only once', async () => {
+  test('tries the next node after a rejection, and never resends a write with an unknown outcome', async () => {
     useLoopTime();
     nodes[0]!.phase = { phase: 'stopping', reason: 'the node is stopping' };
     expect((await call('put', 'a', '1')).out).toBe('OK\n');

@@ -44,7 +44,7 @@ async function outcomeOf(method: string, path: string): Promise<string> {
   return Buffer.concat(chunks).toString();
 }
 
-test('a write that has reached the node is in doubt, and a read did nothing', async () => {
+test('a write that has reached the node has an unknown outcome, and a read did nothing', async () => {
   expect(await outcomeOf('PUT', '/v1/kv/default/a')).toBe('OUTCOME_UNKNOWN');
   expect(await outcomeOf('GET', '/put?key=a&value=b')).toBe('OUTCOME_UNKNOWN');
   expect(await outcomeOf('GET', '/v1/kv/default/a')).toBe('UNREACHABLE');

@@ -216,7 +216,7 @@ describe('a client', () => {
     expect(error).toMatchObject({ code: 'OUTCOME_UNKNOWN', definite: false });
   });
 
-  test('stays in doubt about a write although the last node was certain', async () => {
+  test('reports an unknown outcome for a write although the last node rejected it definitely', async () => {
     useLoopTime();
     let asked = 0;
     const url = await fakeHttp((request, response) => {

@@ -18,7 +18,7 @@ afterEach(() => open.close());
 
 describe.each(['HTTP', 'the Redis protocol'] as const)('over %s', (way) => {
   /** The nodes execute the call, but its first reply reports an unknown outcome, as after a failover. */
-  async function inDoubt<Result>(call: () => Promise<Result>): Promise<Result> {
+  async function withLostReply<Result>(call: () => Promise<Result>): Promise<Result> {
     for (const node of open.nodes) node.holding = true;
     const outcome = call();
     const { request } = await waitFor('a node has the call', 10_000, () =>
@@ -32,11 +32,11 @@ describe.each(['HTTP', 'the Redis protocol'] as const)('over %s', (way) => {
   test('a write that is sent again happens once, and gets its first answer', async () => {
     open = await openWay(way, {}, new MachineStore());
     const [list, sorted] = [open.bucket().list('list'), open.bucket().sortedSet('sorted')];
-    expect(await inDoubt(() => list.pushMany(['a', 'b']))).toBe(2);
-    expect(await inDoubt(() => list.shift())).toBe('a');
+    expect(await withLostReply(() => list.pushMany(['a', 'b']))).toBe(2);
+    expect(await withLostReply(() => list.shift())).toBe('a');
     expect(await list.slice()).toEqual(['b']);
-    expect(await inDoubt(() => sorted.increment('a', 1.5))).toBe(1.5);
-    expect(await inDoubt(() => sorted.pop())).toEqual({ member: 'a', score: 1.5 });
+    expect(await withLostReply(() => sorted.increment('a', 1.5))).toBe(1.5);
+    expect(await withLostReply(() => sorted.pop())).toEqual({ member: 'a', score: 1.5 });
   });
 
   test('each method needs the right to its command, its key and its bucket', async () => {

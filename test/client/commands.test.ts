@@ -46,7 +46,7 @@ async function withCommands<T>(
   }
 }
 
-const DOUBTFUL: readonly (readonly [string, Answer])[] = [
+const INDETERMINATE: readonly (readonly [string, Answer])[] = [
   ['hangs up', () => CLOSE],
   ['answers something other than RESP', () => 'HTTP/1.1 400\r\n\r\n'],
   ['stays silent', () => undefined],
@@ -62,7 +62,7 @@ describe('commands over Redis ports', () => {
     });
   });
 
-  test.each(DOUBTFUL)('never send a write twice when a node %s', async (_what, answer) => {
+  test.each(INDETERMINATE)('never send a write twice when a node %s', async (_what, answer) => {
     let writes = 0;
     const counted: Answer = (words) => {
       writes++;
@@ -79,7 +79,7 @@ describe('commands over Redis ports', () => {
     expect(await withCommands(seeds, (commands) => commands.write('SET', 'a', 'b'))).toBe('OK');
   });
 
-  test('that bring a key to a state are sent again when their outcome is in doubt', async () => {
+  test('that bring a key to a state are sent again when their outcome is unknown', async () => {
     const written: string[] = [];
     const store: Answer = ([, key = '', value = '']) => {
       written.push(`${key}=${value}`);

@@ -136,7 +136,7 @@ describe('calls to an embedded node', () => {
     await next;
   });
 
-  test('all settle when the thread dies: in doubt only where a write was on its way', async () => {
+  test('all settle when the thread dies: the outcome is unknown only for writes in flight', async () => {
     const node = newNode();
     const bucket = node.bucket();
     const reading = outcome(bucket.get('a'));
@@ -159,7 +159,7 @@ describe('calls to an embedded node', () => {
     expect(await outcome(bucket.get('a'))).toMatchObject({ code: 'CLOSED' });
   });
 
-  test('are in doubt after a message that cannot be read, rather than without an answer for ever', async () => {
+  test('fail with an unknown outcome, and do not hang, after an unreadable message', async () => {
     const node = newNode();
     const writing = outcome(node.bucket().set('a', '1'));
     await turn();

@@ -30,7 +30,7 @@ test('a record is known whichever of its bytes has changed, and however', () => 
       expect(identifyCorruptedRecord(bytes, LEAD, bytes.length)).toEqual({
         end,
         group: 65538,
-        entry: { index: 36, term: 7, isDoubtful: false },
+        entry: { index: 36, term: 7, isUnconfirmed: false },
       });
     }
   }

@@ -1,6 +1,6 @@
 /** Planted bugs in the manual failover of shards (see `index.ts`). Of five nodes, three form the first shard and two the second. */
 import { Appointment } from '../../../src/protocol/primary/appointment.js';
-import { ShardDoubt } from '../../../src/protocol/primary/shard-doubt.js';
+import { ShardRecovery } from '../../../src/protocol/primary/shard-recovery.js';
 import { Survey } from '../../../src/replication/log/primary/failover/survey.js';
 import { TakeoverResponder } from '../../../src/replication/log/primary/failover/takeover-responder.js';
 import type { SimulatedCluster } from '../../cluster.js';
@@ -133,7 +133,7 @@ export const TAKEOVER_MUTATIONS: readonly Mutation[] = [
       checker: 'acknowledged writes',
       focus: UNSYNCED,
       scenario: restartWithoutTail(role),
-      apply: () => patchMethod(ShardDoubt.prototype, 'isOver', () => () => true),
+      apply: () => patchMethod(ShardRecovery.prototype, 'isOver', () => () => true),
     }),
   ),
 ];

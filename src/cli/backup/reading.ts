@@ -56,7 +56,7 @@ const UNVERIFIED_REASONS: Readonly<Record<UnverifiedBucket['reason'], string>> =
 };
 
 /** Returns the unverified buckets that deserve a warning. Most clusters have unused buckets, which do not. */
-export function listDoubtfulBuckets({ metadata, keys, unverified }: BackupSummary): UnverifiedBucket[] {
+export function listUnverifiedInUse({ metadata, keys, unverified }: BackupSummary): UnverifiedBucket[] {
   const unused = metadata.buckets.filter(({ id }) => !keys.has(id)).map(({ name }) => name);
   return unverified.filter(
     ({ name, reason }) =>

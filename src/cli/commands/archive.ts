@@ -4,7 +4,7 @@ import type { Command } from 'commander';
 import { asError, type ErrorCode, QuoinError } from '../../base/errors.js';
 import { DEFAULT_EVERY_MS, removeExpiredFiles, writeArchiveFile } from '../backup/archive.js';
 import { formatUtcTime } from '../backup/progress.js';
-import { describeUnverified, listDoubtfulBuckets } from '../backup/reading.js';
+import { describeUnverified, listUnverifiedInUse } from '../backup/reading.js';
 import { durationWithDefault, type NodeOptions, withCluster, withHttp } from '../connection.js';
 import { type CliContext, type CliIo, printJson, printLine } from '../io.js';
 import { collect } from './backup.js';
@@ -46,7 +46,7 @@ async function startFile(folder: string, options: ArchiveOptions, io: CliIo): Pr
           query: { address, login, buckets, everyMs },
           signal: stop.signal,
           onFirstMoment: (atMs, summary) => {
-            for (const bucket of listDoubtfulBuckets(summary))
+            for (const bucket of listUnverifiedInUse(summary))
               printLine(io.stderr, `warning: ${describeUnverified(bucket)}`);
             if (json) printJson(io, { whole: new Date(atMs).toISOString(), unverified: summary.unverified });
             else printLine(io.stdout, `can be restored as of any moment from ${formatUtcTime(atMs)} on`);

@@ -8,7 +8,7 @@ import {
   type BackupSummary,
   checkBackup,
   describeUnverified,
-  listDoubtfulBuckets,
+  listUnverifiedInUse,
 } from '../backup/reading.js';
 import { writeBackup } from '../backup/writing.js';
 import { type NodeOptions, withCluster, withHttp } from '../connection.js';
@@ -89,16 +89,16 @@ export function addBackupCommand(program: Command, { io }: CliContext): void {
       const target = options.check === true ? undefined : new OutputFile(file, io);
       const summary = await (target ? runBackup(target, options, io) : checkBackup({ file }, io));
       const output = target?.summaryOutput ?? io.stdout;
-      const doubtful = listDoubtfulBuckets(summary);
-      for (const bucket of doubtful) printLine(io.stderr, `warning: ${describeUnverified(bucket)}`);
+      const unverified = listUnverifiedInUse(summary);
+      for (const bucket of unverified) printLine(io.stderr, `warning: ${describeUnverified(bucket)}`);
       if (options.json === true) {
         printLine(output, JSON.stringify(toSummaryJson(file, summary)));
         return;
       }
       const { metadata, totalKeys, dataBytes } = summary;
-      const doubts =
-        doubtful.length === 0 ? '' : `; not verified: ${doubtful.map(({ name }) => name).join(', ')}`;
-      const holds = `${formatKeyCount(totalKeys)}, ${formatByteCount(dataBytes)}, as of ${formatUtcTime(metadata.atMs)}${doubts}`;
+      const caveat =
+        unverified.length === 0 ? '' : `; not verified: ${unverified.map(({ name }) => name).join(', ')}`;
+      const holds = `${formatKeyCount(totalKeys)}, ${formatByteCount(dataBytes)}, as of ${formatUtcTime(metadata.atMs)}${caveat}`;
       if (options.check === true) printLine(output, formatSummaryTable(summary));
       printLine(output, options.check === true ? `${file} is whole: ${holds}` : `wrote ${file}: ${holds}`);
     });

@@ -135,12 +135,12 @@ export async function copyBuckets(
   try {
     for (const bucket of buckets.filter(({ isImplied }) => !isImplied)) {
       // The scan of an empty bucket could start logs that the cluster does not need.
-      const doubt =
+      const reason =
         bucket.keys === 0
           ? undefined
           : await verifyExport(reader.connection, bucket.name, () => copyBucket(bucket));
-      bucket.isVerified = doubt === undefined;
-      if (doubt !== undefined) job.warn(`the copy of bucket '${bucket.name}' is not verified: ${doubt}`);
+      bucket.isVerified = reason === undefined;
+      if (reason !== undefined) job.warn(`the copy of bucket '${bucket.name}' is not verified: ${reason}`);
     }
   } finally {
     amounts.end();

@@ -107,7 +107,7 @@ export class SourceHistory {
    * Returns a test for the keys of which the source may have lost writes since the `earlier` positions, or undefined if there are
    * none. For an empty source, the same process is not enough: it may have been the replica of an empty server in between.
    */
-  findDoubtfulKeys(
+  findStaleCandidates(
     earlier: readonly MasterPosition[],
     isEmpty: boolean,
   ): ((key: Buffer) => boolean) | undefined {

@@ -248,11 +248,11 @@ export class ImportTargets {
   async #checkSourceLoss({ database, destination, record }: TargetBucket): Promise<void> {
     const { job, copy, history, connection } = this.#round;
     const isEmpty = [...copy.databases.values()].every(({ keyCount }) => keyCount === 0);
-    const isDoubtful = history?.findDoubtfulKeys(record.header?.positions ?? [], isEmpty);
-    if (isDoubtful === undefined) return;
+    const mayBeStale = history?.findStaleCandidates(record.header?.positions ?? [], isEmpty);
+    if (mayBeStale === undefined) return;
     const names = await this.#readNames(database);
     for await (const page of new KeyReader(connection).scan(destination.name)) {
-      const keys = page.filter((key) => isDoubtful(key) && !isStagingKey(key));
+      const keys = page.filter((key) => mayBeStale(key) && !isStagingKey(key));
       const missing = job.follows ? keys.find((key) => !names.has(key)) : undefined;
       const key = missing ?? (await this.#findAffectedKey(database, keys));
       if (key === undefined) continue;

@@ -22,7 +22,7 @@ import { NearEntries, type NearEntry } from './entries.js';
  * How long a key is not cached after a write with an unknown outcome. Nodes abandon a request much sooner; a write that is
  * applied even later is noticed like those of other clients.
  */
-const DOUBT_MS = 3 * LIMITS.requestTimeoutMs;
+const INDETERMINATE_MS = 3 * LIMITS.requestTimeoutMs;
 const NEVER = Number.POSITIVE_INFINITY;
 
 /** A read that is in flight. */
@@ -44,8 +44,8 @@ export class NearCache {
   readonly #reading = new Map<string, Set<PendingRead>>();
   /** Number of writes in flight, by key. */
   readonly #writing = new Map<string, number>();
-  /** Keys whose last write may still be applied, mapped to the time when that doubt ends; oldest first. */
-  readonly #doubtful = new Map<string, number>();
+  /** Keys whose last write may still be applied, mapped to the time from which they may be cached again; oldest first. */
+  readonly #indeterminate = new Map<string, number>();
 
   constructor(maxBytes: number) {
     this.#entries = new NearEntries(maxBytes);
@@ -69,7 +69,7 @@ export class NearCache {
 
   /** Reads from the cluster, and caches the result if that is safe. */
   async read(name: string, fetchEntry: () => Promise<Entry | undefined>): Promise<Entry | undefined> {
-    const mayCache = this.#isFollowing && !this.#writing.has(name) && !this.#doubtful.has(name);
+    const mayCache = this.#isFollowing && !this.#writing.has(name) && !this.#indeterminate.has(name);
     const reading: PendingRead = { minVersion: mayCache ? 0 : NEVER, wasSeenAbsent: false };
     const all = this.#reading.get(name) ?? new Set();
     this.#reading.set(name, all.add(reading));
@@ -125,24 +125,24 @@ export class NearCache {
       this.#writing.set(name, (this.#writing.get(name) ?? 0) + 1);
       this.#drop(name, NEVER);
     }
-    let isDoubtful = false;
+    let isIndeterminate = false;
     try {
       return await work();
     } catch (error) {
-      isDoubtful = !(error instanceof QuoinError && error.definite);
+      isIndeterminate = !(error instanceof QuoinError && error.definite);
       throw error;
     } finally {
-      for (const name of names) this.#written(name, isDoubtful);
+      for (const name of names) this.#written(name, isIndeterminate);
     }
   }
 
-  #written(name: string, isDoubtful: boolean): void {
+  #written(name: string, isIndeterminate: boolean): void {
     const left = this.#writing.get(name)! - 1;
     if (left === 0) this.#writing.delete(name);
     else this.#writing.set(name, left);
-    if (!isDoubtful) return;
-    this.#doubtful.delete(name);
-    this.#doubtful.set(name, performance.now() + DOUBT_MS);
+    if (!isIndeterminate) return;
+    this.#indeterminate.delete(name);
+    this.#indeterminate.set(name, performance.now() + INDETERMINATE_MS);
   }
 
   /** Applies the response to a changed-keys request that was sent at `sentAtMs`. */
@@ -154,9 +154,9 @@ export class NearCache {
     for (const { key, version } of keys) this.#drop(key.toString('latin1'), version);
     this.#isFollowing = true;
     if (isComplete) this.#validAsOfMs = sentAtMs;
-    for (const [name, untilMs] of this.#doubtful) {
+    for (const [name, untilMs] of this.#indeterminate) {
       if (untilMs > sentAtMs) break;
-      this.#doubtful.delete(name);
+      this.#indeterminate.delete(name);
     }
   }
 

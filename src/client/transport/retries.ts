@@ -229,7 +229,7 @@ export class RetryLoop<Result> {
   }
 }
 
-function unrepeatable(doubt: QuoinError, reason: string): QuoinError {
-  const text = `${doubt.message}; it is not sent again: ${reason}`;
-  return new QuoinError('OUTCOME_UNKNOWN', text, { cause: doubt });
+function unrepeatable(cause: QuoinError, reason: string): QuoinError {
+  const text = `${cause.message}; it is not sent again: ${reason}`;
+  return new QuoinError('OUTCOME_UNKNOWN', text, { cause });
 }

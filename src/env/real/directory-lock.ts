@@ -162,7 +162,7 @@ function* takeLockFile(directory: string, hasKernelLock: boolean, use: LockUse |
     const found = readLock(`${directory}/${LOCK_FILE}`);
     if (found !== undefined) {
       const judged = judgeLock(directory, found, hasKernelLock);
-      const verdict = judged === 'doubtful' ? yield* watchLock(directory, found) : judged;
+      const verdict = judged === 'undecided' ? yield* watchLock(directory, found) : judged;
       if (verdict === 'held') throw createInUseError(directory, findLiveHolder(found));
       if (verdict === 'replaced') continue;
     }

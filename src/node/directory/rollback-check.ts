@@ -14,9 +14,9 @@
  * because it knows nothing.
  *
  * If a node acknowledges writes before they are synced (`storage.sync`), a power failure of its machine can lose acknowledged
- * writes. This is no reason to stop: the node is in doubt (`protocol/raft/doubt.ts`, `protocol/anti-entropy/filling.ts`), and
- * learns from the others' hellos what they hold. Terms and votes, and everything in group 0, are synced in any case, so if some
- * of these are missing the disk has been replaced.
+ * writes. This is no reason to stop: the node recovers (`protocol/raft/power-loss-recovery.ts`,
+ * `protocol/anti-entropy/filling.ts`), and learns from the others' hellos what they hold. Terms and votes, and everything in
+ * group 0, are synced in any case, so if some of these are missing the disk has been replaced.
  *
  * Invariant: while a node is held, it accepts only the hellos of its peers, and its replicas are not ticked.
  */
@@ -37,7 +37,7 @@ import { isKnownStart, type Starts } from './starts.js';
 const WAIT_ELECTION_TIMEOUTS = 2;
 
 /** The log of a member that has come back without its disk, and no longer takes part in the group. */
-const NO_LOG: OtherLog = { term: 0, index: 0, isInDoubt: true };
+const NO_LOG = { term: 0, index: 0, isInDoubt: true };
 
 /** The properties of a replica that concern its promises. */
 export interface PromisingReplica {
@@ -48,7 +48,7 @@ export interface PromisingReplica {
   readonly seenPromises: { of(member: MemberId): SeenPromise | undefined };
   /** Whether a power failure may lose entries that this replica has acknowledged. */
   readonly mayForget: boolean;
-  readonly isInDoubt: boolean;
+  readonly mayLackEntries: boolean;
   readonly logEnd: LastEntry;
   heardOfLog(member: NodeId, log: OtherLog): void;
 }
@@ -138,11 +138,11 @@ export class RollbackCheck {
     hold.proceed();
   }
 
-  /** Records when a node that was in doubt has caught up. Call it regularly. */
+  /** Records when a node that lost power has caught up. Call it regularly. */
   settle(): void {
     const { starts, logs, eventual } = this.#options;
     if (!starts.isUnsettled || eventual.isFilling) return;
-    for (const { isInDoubt } of logs.replicas()) if (isInDoubt) return;
+    for (const { mayLackEntries } of logs.replicas()) if (mayLackEntries) return;
     starts.settle();
   }
 
@@ -167,10 +167,10 @@ export class RollbackCheck {
     });
     const { incarnation } = known;
     const { starts, eventual } = this.#options;
-    const logs = replicas.map(({ logNumber, logEnd, isInDoubt }) => ({
+    const logs = replicas.map(({ logNumber, logEnd, mayLackEntries }) => ({
       group: logNumber,
       ...logEnd,
-      isInDoubt,
+      isInDoubt: mayLackEntries,
     }));
     const { highestVersion } = eventual;
     return { incarnation, start: starts.seen(node, incarnation), promises, logs, highestVersion };
@@ -200,12 +200,13 @@ export class RollbackCheck {
     return undefined;
   }
 
-  /** Compares the records that another node reports with this node's. A node in doubt uses the result. */
+  /** Compares the records that another node reports with this node's. A recovering node uses the result. */
   #compare(node: NodeId, { logs = [], highestVersion = 0 }: PeerHistory): void {
     const { starts, eventual } = this.#options;
-    if (!starts.isInDoubt && !starts.lacksRecords) return;
+    if (!starts.mayLackWrites && !starts.lacksRecords) return;
     for (const replica of this.#options.logs.replicas()) {
-      replica.heardOfLog(node, logs.find(({ group }) => group === replica.logNumber) ?? NO_LOG);
+      const { term, index, isInDoubt } = logs.find(({ group }) => group === replica.logNumber) ?? NO_LOG;
+      replica.heardOfLog(node, { term, index, mayLackEntries: isInDoubt });
     }
     if (highestVersion > 0) eventual.observe(highestVersion);
   }
@@ -229,10 +230,10 @@ export class RollbackCheck {
       const promised = promises.find(({ group }) => group === replica.logNumber);
       if (promised === undefined || !replica.hasPromised) continue;
       const { term, lastIndex } = replica.status();
-      const mayLackEntries = starts.isInDoubt && !starts.isCopy && replica.mayForget;
+      const isLossTolerated = starts.mayLackWrites && !starts.isCopy && replica.mayForget;
       // A leader may consider entries committed that are not on its own disk yet. For a copy this cannot be distinguished from a loss.
       const index = starts.isCopy ? Math.max(promised.index, promised.committedIndex) : promised.index;
-      if (promised.term > term || (promised.term === term && index > lastIndex && !mayLackEntries))
+      if (promised.term > term || (promised.term === term && index > lastIndex && !isLossTolerated))
         return `in group ${toGroupId(replica.logNumber)} this node has acknowledged entry ${index} of term ${promised.term}; its data directory ends with entry ${lastIndex} of term ${term}`;
     }
     return undefined;

@@ -9,7 +9,7 @@
  * copy of the directory does not share. A copy is allowed, but its age is still unknown (`rollback-check.ts`).
  *
  * If writes are acknowledged before they are synced (`storage.sync`), a restarted machine may have lost some. So the file also
- * remembers in which mode and in which boot of the machine the node ran, and that it is *in doubt* until it has caught up.
+ * remembers in which mode and in which boot of the machine the node ran, and that it may lack writes until it has caught up.
  */
 
 import { sealJson, unsealJson } from '../../base/encoding/sealed-json.js';
@@ -68,7 +68,7 @@ export class Starts {
   /** Whether this directory is a copy of the one that the node last ran in, and no other node has confirmed yet that it is the newest. */
   #isCopy: boolean;
   /** Whether the node may have held less at its start than it had acknowledged, because the machine had lost power. */
-  readonly isInDoubt: boolean;
+  readonly mayLackWrites: boolean;
   /** Whether acknowledged records of eventual buckets were missing at the start. */
   readonly lacksRecords: boolean;
 
@@ -83,7 +83,7 @@ export class Starts {
     const { boot, syncsLater = false, isInDoubt = false, lacksRecords = false } = this.#stored;
     this.lacksRecords = lacksRecords;
     const bootId = disk.bootId();
-    this.isInDoubt = isInDoubt || (syncsLater && (bootId === '' || boot !== bootId));
+    this.mayLackWrites = isInDoubt || (syncsLater && (bootId === '' || boot !== bootId));
   }
 
   /** Records a new start durably. `syncsLater`: writes are acknowledged before they are synced. */
@@ -95,12 +95,12 @@ export class Starts {
       ids: `${ids}${id}`.slice(-ID_DIGITS * REMEMBERED_STARTS),
       boot: this.#options.disk.bootId(),
       syncsLater,
-      isInDoubt: this.isInDoubt,
+      isInDoubt: this.mayLackWrites,
       ...(this.#isCopy ? {} : { marks: this.#marks() }),
     });
   }
 
-  /** Records that the log is synced and closed, so that a reboot raises no doubt. A failure only leaves that doubt. */
+  /** Records that the log is synced and closed, so that a reboot needs no recovery. A failure only costs that recovery. */
   async end(): Promise<void> {
     if (this.#stored.syncsLater !== true) return;
     const bytes = sealJson({ format: FORMAT, ...this.#stored, syncsLater: false });
@@ -108,8 +108,8 @@ export class Starts {
   }
 
   /**
-   * Forgets the other nodes, and all doubts that only they could settle. The number jumps, so that a mirror of the old cluster counts
-   * as outdated even if it had seen later starts.
+   * Forgets the other nodes, and any missing writes that only they could send. The number jumps, so that a mirror of the old cluster
+   * counts as outdated even if it had seen later starts.
    */
   beginNewCluster(): void {
     const number = this.#stored.number + REMEMBERED_STARTS;

@@ -97,7 +97,7 @@ export class LateWrites {
     const hungMs = stalledMs - (workedMs - this.#workedMs);
     this.#workedMs = workedMs;
     if (this.#isAlone || env.clock.isSharedByCluster === true) return nowMs;
-    this.#master.doubt(nowMs);
+    this.#master.requireConfirmation(nowMs);
     if (hungMs >= this.#maxStallMs)
       this.noteAbsence(`stalled for ${Math.round(stalledMs)} ms`, nowMs - stalledMs);
     if (stalledMs >= LONG_STALL_MS) {

@@ -22,7 +22,7 @@ export class MasterRole {
   #isUnheard = false;
   /** Whether the links to a majority have been closed during this lead. */
   #wasDisconnected = false;
-  #doubtUntilMs = -Infinity;
+  #confirmsUntilMs = -Infinity;
   /** A majority has confirmed that this node still led at this time. */
   #confirmedAtMs = -Infinity;
   #isConfirming = false;
@@ -38,14 +38,14 @@ export class MasterRole {
   tick(nowMs: number): void {
     this.#follow(nowMs);
     const isUnheard = this.#lead !== undefined && this.#isMajoritySilent(this.#lead.logNumber);
-    if (isUnheard && !this.#isUnheard) this.doubt(nowMs);
+    if (isUnheard && !this.#isUnheard) this.requireConfirmation(nowMs);
     this.#isUnheard = isUnheard;
     if (isUnheard) this.#wasDisconnected ||= this.#isMajoritySilent(this.#lead!.logNumber, Infinity);
   }
 
   /** Records that the other nodes have had the time to elect another master. */
-  doubt(nowMs: number): void {
-    this.#doubtUntilMs = nowMs + computeMaxAbsenceMs();
+  requireConfirmation(nowMs: number): void {
+    this.#confirmsUntilMs = nowMs + computeMaxAbsenceMs();
   }
 
   /**
@@ -54,7 +54,7 @@ export class MasterRole {
    */
   holdsWrite(logNumber: number, submittedAtMs: number, nowMs: number): boolean {
     const lead = this.#lead;
-    if (nowMs >= this.#doubtUntilMs || lead === undefined || logNumber === lead.logNumber) return false;
+    if (nowMs >= this.#confirmsUntilMs || lead === undefined || logNumber === lead.logNumber) return false;
     if (submittedAtMs <= this.#confirmedAtMs) return false;
     if (!this.#isConfirming) this.#confirm(lead.logNumber, nowMs);
     return true;
@@ -63,13 +63,13 @@ export class MasterRole {
   #confirm(logNumber: number, nowMs: number): void {
     const replica = this.#parts.logs.data(logNumber);
     if (replica?.leading !== true) return;
-    const untilMs = this.#doubtUntilMs;
+    const untilMs = this.#confirmsUntilMs;
     this.#isConfirming = true;
     replica.awaitUpToDate({
       passed: () => {
         this.#isConfirming = false;
         this.#confirmedAtMs = nowMs;
-        if (this.#doubtUntilMs === untilMs) this.#doubtUntilMs = -Infinity;
+        if (this.#confirmsUntilMs === untilMs) this.#confirmsUntilMs = -Infinity;
       },
       refused: () => {
         this.#isConfirming = false;
@@ -107,6 +107,6 @@ export class MasterRole {
     this.#lead = isMaster ? { logNumber, term: replica.term, sinceMs: nowMs } : undefined;
     this.#wasDisconnected = false;
     this.#isConfirming = false;
-    this.#doubtUntilMs = -Infinity;
+    this.#confirmsUntilMs = -Infinity;
   }
 }

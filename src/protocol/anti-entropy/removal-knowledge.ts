@@ -46,7 +46,7 @@ interface Known {
    * The last time that a record could not be reconciled with the other replica: it may have been replaced, or was too far ahead
    * of this node's clock.
    */
-  doubtedMs: number;
+  mismatchMs: number;
 }
 
 /** The latest comparison, begun by either side. */
@@ -117,7 +117,7 @@ export class RemovalKnowledge {
   #getKnown(pair: Pair, bucketId: number): Known {
     let known = pair.known.get(bucketId);
     if (known === undefined) {
-      known = { seenMs: NEVER_MS, learnedMs: NEVER_MS, learnedVersion: 0, doubtedMs: NEVER_MS };
+      known = { seenMs: NEVER_MS, learnedMs: NEVER_MS, learnedVersion: 0, mismatchMs: NEVER_MS };
       pair.known.set(bucketId, known);
     }
     return known;
@@ -191,7 +191,7 @@ export class RemovalKnowledge {
     for (const [bucketId, version] of comparisonStarted.versions) {
       if (!bucketIds.has(bucketId)) continue;
       const sinceMs = Math.max(
-        this.#getKnown(pair, bucketId).doubtedMs,
+        this.#getKnown(pair, bucketId).mismatchMs,
         this.#options.contents.takenLateMs(bucketId),
       );
       states.push({ bucketId, hasLearned: sinceMs < comparisonStarted.atMs, version });
@@ -201,12 +201,12 @@ export class RemovalKnowledge {
 
   /** Records that a newer record from the peer was rejected because it is too far ahead of this node's clock. */
   missed(peer: NodeId, bucketId: number): void {
-    this.#doubt(peer, bucketId);
+    this.#noteMismatch(peer, bucketId);
   }
 
-  #doubt(peer: NodeId, bucketId: number): void {
+  #noteMismatch(peer: NodeId, bucketId: number): void {
     for (const pair of this.#pairs)
-      if (pair.peer === peer) this.#getKnown(pair, bucketId).doubtedMs = this.#nowMs;
+      if (pair.peer === peer) this.#getKnown(pair, bucketId).mismatchMs = this.#nowMs;
   }
 
   #applyAll(): void {
@@ -285,7 +285,7 @@ export class RemovalKnowledge {
     const { contents, intervalMs, responseTimeoutMs } = this.#options;
     const learnedMs = this.#learnedFromOthersMs(bucket, peer);
     if (learnedMs > this.#nowMs - unusedMs + responseTimeoutMs) return;
-    if (learnedMs > this.#nowMs - REGULAR_INTERVALS * intervalMs) this.#doubt(peer, bucketId);
+    if (learnedMs > this.#nowMs - REGULAR_INTERVALS * intervalMs) this.#noteMismatch(peer, bucketId);
     else for (const { key, version } of records) contents.dropRecord(bucketId, key, version);
   }
 

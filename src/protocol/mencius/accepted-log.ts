@@ -8,8 +8,8 @@
  */
 import { invariant } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import { isDoubtful, isUnreadable, withoutDoubt } from '../doubtful-entry.js';
 import type { LogEntry, LogReader } from '../log-core.js';
+import { isUnconfirmed, isUnreadable, stripPlaceholder } from '../unconfirmed-entry.js';
 import type { DurableState } from './durable-state.js';
 import { TERM } from './durable-state.js';
 import type { ArchivedValue, Instances } from './instances.js';
@@ -30,7 +30,7 @@ export interface Sync {
 export class AcceptedLog {
   readonly #log: LogReader;
   readonly #syncs: Sync[] = [];
-  readonly #doubtfulThrough: number;
+  readonly #unconfirmedThrough: number;
   /** The last entry that has been handed out for writing. */
   last: number;
   /** Entries up to here have been handed out for applying. */
@@ -45,13 +45,13 @@ export class AcceptedLog {
   constructor(
     log: LogReader,
     appliedIndex: number,
-    { wholeFrom, doubtfulThrough = 0 }: Pick<DurableState, 'wholeFrom' | 'doubtfulThrough'>,
+    { wholeFrom, unconfirmedThrough = 0 }: Pick<DurableState, 'wholeFrom' | 'unconfirmedThrough'>,
   ) {
     this.#log = log;
     this.last = Math.max(log.lastIndex(), appliedIndex);
     this.handed = appliedIndex;
     this.wholeFrom = wholeFrom;
-    this.#doubtfulThrough = doubtfulThrough;
+    this.#unconfirmedThrough = unconfirmedThrough;
   }
 
   #read(index: number): Buffer {
@@ -61,18 +61,18 @@ export class AcceptedLog {
   }
 
   readPayload(index: number): Buffer {
-    return withoutDoubt(this.#read(index));
+    return stripPlaceholder(this.#read(index));
   }
 
   isCertain(index: number): boolean {
-    if (index > this.#doubtfulThrough) return true;
+    if (index > this.#unconfirmedThrough) return true;
     const payload = this.#read(index);
-    return !isDoubtful(payload) && !isUnreadable(payload);
+    return !isUnconfirmed(payload) && !isUnreadable(payload);
   }
 
-  /** There are no doubtful entries after this index; 0: there are none at all. */
-  get doubtfulThrough(): number {
-    return this.#doubtfulThrough < this.#log.firstIndex() ? 0 : this.#doubtfulThrough;
+  /** There are no unconfirmed entries after this index; 0: there are none at all. */
+  get unconfirmedThrough(): number {
+    return this.#unconfirmedThrough < this.#log.firstIndex() ? 0 : this.#unconfirmedThrough;
   }
 
   /** The decided value. */
@@ -80,7 +80,7 @@ export class AcceptedLog {
     if (index <= this.wholeFrom || index < this.#log.firstIndex()) return 'gone';
     const payload = this.#read(index);
     if (isUnreadable(payload)) return 'unreadable';
-    return isDoubtful(payload) ? 'lost' : payload;
+    return isUnconfirmed(payload) ? 'lost' : payload;
   }
 
   get firstIndex(): number {

@@ -553,7 +553,7 @@ export class MenciusCore implements LogCore, SharedLog {
     return encodeState({
       reserved: this.#own.takeReserve(),
       wholeFrom: this.#log.wholeFrom,
-      doubtfulThrough: this.#log.doubtfulThrough,
+      unconfirmedThrough: this.#log.unconfirmedThrough,
       decided: this.#notedDecided,
       changes: this.#changes,
       highestBallot,

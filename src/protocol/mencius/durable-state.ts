@@ -15,7 +15,7 @@ export const TERM = 1;
 
 export interface DurableState {
   readonly reserved: number;
-  /** All log entries after `wholeFrom` and up to `decided` are decided, and the only ones missing are marked as doubtful. */
+  /** All log entries after `wholeFrom` and up to `decided` are decided, and the only ones missing are marked as unconfirmed. */
   readonly wholeFrom: number;
   readonly decided: number;
   /** The indexes, up to `decided`, of the entries that change the members, for as long as they are needed. */
@@ -24,8 +24,8 @@ export interface DurableState {
   readonly promises: readonly PromisedRange[];
   /** Absent if no promise was ever lost, or the affected instances are decided. */
   readonly forgotten?: Forgotten | undefined;
-  /** The log may have doubtful entries up to here (`doubtful-entry.ts`). Default: 0. */
-  readonly doubtfulThrough?: number | undefined;
+  /** The log may have unconfirmed entries up to here (`unconfirmed-entry.ts`). Default: 0. */
+  readonly unconfirmedThrough?: number | undefined;
 }
 
 const NOTHING: DurableState = {
@@ -46,7 +46,7 @@ export function encodeState(state: DurableState): HardState {
     highestBallot,
     promises,
     forgotten,
-    doubtfulThrough = 0,
+    unconfirmedThrough = 0,
   } = state;
   const ranges = promises.map(({ range: { from, through, step }, promised, accepted }) => [
     from,
@@ -56,10 +56,10 @@ export function encodeState(state: DurableState): HardState {
     accepted,
   ]);
   const parts: unknown[] = [reserved, wholeFrom, decided, highestBallot, changes, ranges];
-  const isDoubtful = doubtfulThrough > 0;
-  if (forgotten !== undefined || isDoubtful)
+  const isUnconfirmed = unconfirmedThrough > 0;
+  if (forgotten !== undefined || isUnconfirmed)
     parts.push(forgotten === undefined ? [] : [forgotten.through, forgotten.ballot]);
-  if (isDoubtful) parts.push([doubtfulThrough]);
+  if (isUnconfirmed) parts.push([unconfirmedThrough]);
   return { term: TERM, votedFor: JSON.stringify(parts) };
 }
 
@@ -76,13 +76,13 @@ export function decodeState({ votedFor }: HardState): DurableState {
   );
   const all: readonly unknown[] = parts;
   const numbers = all.slice(0, 4);
-  const [changes, ranges, lost = [], doubtful = []] = all.slice(4);
+  const [changes, ranges, lost = [], unconfirmed = []] = all.slice(4);
   invariant(
     areNumbers(numbers) && areNumbers(changes),
     'the state of a Mencius log has a part that is not a number',
   );
   invariant(Array.isArray(ranges) && ranges.every(areNumbers), 'a promise is not a range of instances');
-  invariant(areNumbers(lost) && areNumbers(doubtful), 'the range of forgotten promises has no end');
+  invariant(areNumbers(lost) && areNumbers(unconfirmed), 'the range of forgotten promises has no end');
   const [reserved = 0, wholeFrom = 0, decided = 0, highestBallot = 0] = numbers;
   const promises = ranges.map(([from = 0, through = 0, step = 1, promised = 0, accepted = 0]) => ({
     range: { from, through, step },
@@ -91,13 +91,13 @@ export function decodeState({ votedFor }: HardState): DurableState {
   }));
   const [through, ballot = 0] = lost;
   const forgotten = through === undefined ? undefined : { through, ballot };
-  const [doubtfulThrough = 0] = doubtful;
-  return { reserved, wholeFrom, decided, changes, highestBallot, promises, forgotten, doubtfulThrough };
+  const [unconfirmedThrough = 0] = unconfirmed;
+  return { reserved, wholeFrom, decided, changes, highestBallot, promises, forgotten, unconfirmedThrough };
 }
 
 /**
  * Returns the state with which a damaged log continues after `appliedIndex`, given the last surviving state (`promise-recovery.ts`). Lost
- * entries are replaced by doubtful ones up to that index, and by empty ones after it.
+ * entries are replaced by unconfirmed ones up to that index, and by empty ones after it.
  */
 export function toDamagedLogState(left: HardState, appliedIndex: number): HardState {
   const { highestBallot, changes, wholeFrom } = decodeState(left);
@@ -108,7 +108,7 @@ export function toDamagedLogState(left: HardState, appliedIndex: number): HardSt
     changes: changes.filter((index) => index <= appliedIndex),
     highestBallot,
     forgotten: ALL_FORGOTTEN,
-    doubtfulThrough: appliedIndex,
+    unconfirmedThrough: appliedIndex,
   });
 }
 
@@ -117,8 +117,8 @@ export function toDamagedLogState(left: HardState, appliedIndex: number): HardSt
  * Decided values are requested from other members, and promises before the complete part of the log count as forgotten.
  */
 export function withFormerState(state: DurableState, appliedIndex: number): DurableState {
-  const { wholeFrom, doubtfulThrough = 0, decided, changes, highestBallot, forgotten } = state;
-  const through = Math.max(wholeFrom, doubtfulThrough);
+  const { wholeFrom, unconfirmedThrough = 0, decided, changes, highestBallot, forgotten } = state;
+  const through = Math.max(wholeFrom, unconfirmedThrough);
   if (appliedIndex >= through) return state;
   return {
     ...state,

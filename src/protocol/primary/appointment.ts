@@ -15,9 +15,9 @@
  * that time.
  */
 import type { AppointmentStatus, HardState, LastEntry, LossyRestart, NodeId } from '../log-core.js';
-import { isLogAhead } from '../raft/doubt.js';
+import { isLogAhead } from '../raft/power-loss-recovery.js';
 import type { Roles } from '../raft/roles.js';
-import { ShardDoubt } from './shard-doubt.js';
+import { ShardRecovery } from './shard-recovery.js';
 import type { PrimaryState } from './state.js';
 
 const EPOCHS_OF_GENERATION = 2 ** 24;
@@ -65,7 +65,7 @@ function getEpochOwner(epoch: number, voters: readonly NodeId[]): NodeId | undef
 
 export class Appointment {
   lossyRestart: LossyRestart | undefined;
-  readonly #doubt: ShardDoubt | undefined;
+  readonly #recovery: ShardRecovery | undefined;
   readonly #state: PrimaryState;
   readonly #roles: Roles;
   /** When this member resumes leading, if it was the primary before it stopped. */
@@ -74,8 +74,8 @@ export class Appointment {
   /** The member to which this one has handed over, and the term that records it. */
   #resignation: { readonly successor: NodeId; readonly term: number } | undefined;
 
-  constructor(state: PrimaryState, roles: Roles, doubtTimeoutMs: number | undefined) {
-    if (doubtTimeoutMs !== undefined) this.#doubt = new ShardDoubt(state, doubtTimeoutMs);
+  constructor(state: PrimaryState, roles: Roles, recoveryTimeoutMs: number | undefined) {
+    if (recoveryTimeoutMs !== undefined) this.#recovery = new ShardRecovery(state, recoveryTimeoutMs);
     this.#state = state;
     this.#roles = roles;
     const { id, term, votedFor, options, configurations, nowMs } = state;
@@ -88,8 +88,8 @@ export class Appointment {
     else if (wasPrimary && voters.includes(id)) this.#resumesAtMs = nowMs + options.electionTimeoutMs;
   }
 
-  get isInDoubt(): boolean {
-    return this.#doubt?.isOver() === false;
+  get mayLackEntries(): boolean {
+    return this.#recovery?.isOver() === false;
   }
 
   get #logEnd(): LastEntry {
@@ -136,7 +136,7 @@ export class Appointment {
 
   /** After a power failure a replica may have more than its primary. The members then appoint the one with the longest log. */
   heardOfLog(member: NodeId, end: LastEntry): void {
-    this.#doubt?.heard(member, end);
+    this.#recovery?.heard(member, end);
     if (isLogAhead(end, this.#logEnd) && this.usesFences) this.#resumesAtMs = Number.POSITIVE_INFINITY;
   }
 
@@ -154,9 +154,9 @@ export class Appointment {
     if (toEpochRange(state.term) !== this.#range || this.isSuperseded()) this.#stepDown();
     if (state.leader !== undefined) this.#resumesAtMs = Number.POSITIVE_INFINITY;
     if (state.nowMs < this.#resumesAtMs) return;
-    if (this.#doubt?.isOver() === false && this.usesFences) {
+    if (this.#recovery?.isOver() === false && this.usesFences) {
       // A replica that has not reported yet may have the only copy of a write that has waited for it.
-      if (state.options.awaitsReplicas === true && state.nowMs < this.#doubt.waitsUntilMs) return;
+      if (state.options.awaitsReplicas === true && state.nowMs < this.#recovery.waitsUntilMs) return;
       this.lossyRestart = { epoch: state.term + 1, base: this.#logEnd };
     }
     this.#resumesAtMs = Number.POSITIVE_INFINITY;
@@ -168,7 +168,7 @@ export class Appointment {
     const state = this.#state;
     if (state.role === 'leader') return true;
     const seat = state.configurations.latest.voters.indexOf(state.id);
-    // This member may have fewer entries than it has acknowledged (`ShardDoubt`). That does not matter here: the log was compared with
+    // This member may have fewer entries than it has acknowledged (`ShardRecovery`). That does not matter here: the log was compared with
     // all reachable members before the appointment.
     if (seat < 0 || state.diskHangs || state.isContradicted || state.isRestoring) return false;
     if (!this.usesFences) this.#roles.becomeFollower(toNextGeneration(state.term, seat), undefined);

@@ -33,12 +33,12 @@ export class PrimaryCore extends RaftCore implements PrimaryLog {
   #restoringTerm = 0;
 
   constructor(options: LogCoreOptions) {
-    const { hasManualFailover = false, doubtTimeoutMs } = options;
+    const { hasManualFailover = false, recoveryTimeoutMs } = options;
     super(
-      { ...options, mayForget: true, doubtTimeoutMs: hasManualFailover ? undefined : doubtTimeoutMs },
+      { ...options, mayForget: true, recoveryTimeoutMs: hasManualFailover ? undefined : recoveryTimeoutMs },
       PARTS,
     );
-    if (hasManualFailover) this.appointment = new Appointment(this.state, this.roles, doubtTimeoutMs);
+    if (hasManualFailover) this.appointment = new Appointment(this.state, this.roles, recoveryTimeoutMs);
   }
 
   override step(from: NodeId, message: RaftMessage, nowMs: number): void {
@@ -57,8 +57,8 @@ export class PrimaryCore extends RaftCore implements PrimaryLog {
     super.tick(nowMs);
   }
 
-  override get isInDoubt(): boolean {
-    return this.appointment?.isInDoubt ?? super.isInDoubt;
+  override get mayLackEntries(): boolean {
+    return this.appointment?.mayLackEntries ?? super.mayLackEntries;
   }
 
   override heardOfLog(member: NodeId, log: OtherLog, nowMs: number): void {

@@ -291,13 +291,13 @@ export class RaftCore implements LogCore {
     return this;
   }
 
-  get isInDoubt(): boolean {
-    return this.state.doubt !== undefined;
+  get mayLackEntries(): boolean {
+    return this.state.recovery !== undefined;
   }
 
   heardOfLog(member: NodeId, log: OtherLog, nowMs: number): void {
     this.#advanceTime(nowMs);
-    this.state.doubt?.heard(member, log, this.state.nowMs);
+    this.state.recovery?.heard(member, log, this.state.nowMs);
   }
 
   get isContradicted(): boolean {

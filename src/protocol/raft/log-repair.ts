@@ -12,7 +12,7 @@
  *   them: then they were never committed, and never will be.
  *
  * When most members have lost their ends, and all are reachable, the most up-to-date log counts, as after a common power failure
- * (`doubt.ts`). Only entries that were lost everywhere are gone then. Such a plan is marked as weak.
+ * (`power-loss-recovery.ts`). Only entries that were lost everywhere are gone then. Such a plan is marked as weak.
  *
  * Where a leader commits alone (`RepairInput.keepsAll`), its log may have the only copy of acknowledged writes. Then no remaining
  * entry is given up: entries that no member has are replaced, unless the state of another member reflects them.

@@ -13,9 +13,9 @@ import type { Configuration, ConfigurationAt, LogEntry, NodeId, Role } from '../
 import type { LogCoreOptions } from '../log-core-options.js';
 import { AdaptiveTimeout } from './adaptive-timeout.js';
 import { ConfigurationHistory, isJoint, listAllMembers } from './configuration.js';
-import { Doubt } from './doubt.js';
 import { RaftLogView } from './log-view.js';
 import { RaftOutbox } from './outbox.js';
+import { PowerLossRecovery } from './power-loss-recovery.js';
 import { Progress } from './progress.js';
 import { VoterSet } from './quorum.js';
 import { UncommittedBytes } from './uncommitted.js';
@@ -92,7 +92,7 @@ export class RaftState {
   #hardStateDirty = false;
   #commitIndex: number;
   #termLeader: NodeId | undefined = undefined;
-  #doubt: Doubt | undefined = undefined;
+  #recovery: PowerLossRecovery | undefined = undefined;
 
   constructor(options: LogCoreOptions) {
     this.options = options;
@@ -121,12 +121,12 @@ export class RaftState {
     // A log that was started after a snapshot may be ahead of the term on disk. No vote was given in that term: it would have
     // become durable before it was sent.
     if (this.log.lastTerm > this.#term) this.advanceTerm(this.log.lastTerm);
-    if (options.doubtTimeoutMs !== undefined)
-      this.#doubt = new Doubt({
+    if (options.recoveryTimeoutMs !== undefined)
+      this.#recovery = new PowerLossRecovery({
         self: options.id,
         voters: () => this.voters,
         term: this.#term,
-        timeoutMs: options.doubtTimeoutMs,
+        timeoutMs: options.recoveryTimeoutMs,
         electionTimeoutMs: options.electionTimeoutMs,
         nowMs: options.nowMs,
       });
@@ -150,15 +150,15 @@ export class RaftState {
   }
 
   /** Set while this member may hold less than it has acknowledged. */
-  get doubt(): Doubt | undefined {
+  get recovery(): PowerLossRecovery | undefined {
     const { lastTerm, lastIndex } = this.log;
-    if (this.#doubt?.isOver({ term: lastTerm, index: lastIndex }, this.nowMs)) this.#doubt = undefined;
-    return this.#doubt;
+    if (this.#recovery?.isOver({ term: lastTerm, index: lastIndex }, this.nowMs)) this.#recovery = undefined;
+    return this.#recovery;
   }
 
   /** Whether this member can lead, considering its disk, its log and its state. */
   get isFitToLead(): boolean {
-    return !this.diskHangs && !this.isContradicted && this.doubt === undefined;
+    return !this.diskHangs && !this.isContradicted && this.recovery === undefined;
   }
 
   /** The index up to which this log is known to equal the current leader's. Committed entries agree with every later leader. */
@@ -352,7 +352,7 @@ export class RaftState {
    * this node is in doubt, it must be as up to date as every member's.
    */
   isUpToDate(lastIndex: number, lastTerm: number): boolean {
-    if (this.doubt?.admits({ term: lastTerm, index: lastIndex }) === false) return false;
+    if (this.recovery?.admits({ term: lastTerm, index: lastIndex }) === false) return false;
     const ownTerm = this.log.lastTerm;
     return lastTerm > ownTerm || (lastTerm === ownTerm && lastIndex >= this.log.lastIndex);
   }

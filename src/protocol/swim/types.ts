@@ -2,7 +2,7 @@
  * The contract of the membership core: which members of the cluster are alive, as far as this node can tell.
  *
  * Source: Das, Gupta and Motivala, "SWIM" (DSN 2002): random probes, indirect probes, suspicion with incarnations, updates
- * piggybacked on probes. Dadgar, Phillips and Currey, "Lifeguard" (2018): a node doubts itself before others.
+ * piggybacked on probes. Dadgar, Phillips and Currey, "Lifeguard" (2018): a node suspects itself before others.
  *
  * Gossip does not determine the members: the cluster map names them (`setMembers`). Gossip spreads their states, and a small load
  * digest of each.

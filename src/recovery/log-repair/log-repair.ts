@@ -23,7 +23,6 @@ import { LIMITS } from '../../base/limits.js';
 import type { Logger } from '../../base/logger.js';
 import { type ClusterMap, getVoters, hasManualFailover, type NodeDescription } from '../../cluster/map.js';
 import type { Env } from '../../env/env.js';
-import { isDoubtful, markDoubtful, UNREADABLE_ENTRY } from '../../protocol/doubtful-entry.js';
 import type { HardState, LastEntry, LogEntry, NodeId } from '../../protocol/log-core.js';
 import { toRecoveredHardState } from '../../protocol/primary/appointment.js';
 import {
@@ -39,6 +38,7 @@ import {
   termAt,
   withGapTo,
 } from '../../protocol/raft/log-summary.js';
+import { isUnconfirmed, markUnconfirmed, UNREADABLE_ENTRY } from '../../protocol/unconfirmed-entry.js';
 import { decodeGroupNote, groupNoteName } from '../../replication/group-note.js';
 import { type LogProtocol, toGroupId, toProtocolNumber } from '../../replication/log/log-protocol.js';
 import { listGroupLogs } from '../../replication/log/protocols.js';
@@ -265,11 +265,11 @@ class LogRepair implements LogSource {
       throw this.#createLossError(`promises in group ${toGroupId(logNumber)} are missing`);
     const held = salvaged.heldAfter(Math.min(salvaged.markIndex, state.index));
     const baseIndex = Math.min(state.index, (held[0]?.index ?? Number.POSITIVE_INFINITY) - 1);
-    const doubtful = salvaged.isHardStateKnown ? salvaged.doubtful() : undefined;
+    const unconfirmed = salvaged.isHardStateKnown ? salvaged.unconfirmed() : undefined;
     const entries: LogEntry[] = [];
     const add = ({ index, term, payload }: LogEntry, isCertain: boolean): void => {
       const isMarked = index <= state.index && !isCertain;
-      entries.push({ index, term, payload: isMarked ? markDoubtful(payload) : payload });
+      entries.push({ index, term, payload: isMarked ? markUnconfirmed(payload) : payload });
     };
     const fillTo = (end: number, term: number): void => {
       for (let index = baseIndex + entries.length + 1; index < end; index++)
@@ -283,9 +283,9 @@ class LogRepair implements LogSource {
     for (const found of held) {
       const { index, term } = found;
       const payload = payloads.get(index);
-      const isCertain = doubtful?.has(index) === false && found.isDoubtful !== true;
+      const isCertain = unconfirmed?.has(index) === false && found.isUnconfirmed !== true;
       fillTo(index, term);
-      if (payload !== undefined) add({ index, term, payload }, isCertain || isDoubtful(payload));
+      if (payload !== undefined) add({ index, term, payload }, isCertain || isUnconfirmed(payload));
       else {
         const isKnown = isCertain && index <= state.index;
         add({ index, term, payload: isKnown ? UNREADABLE_ENTRY : NOTHING }, isKnown);

@@ -52,7 +52,7 @@ export function getLocalStatus(
     lastIndex,
     durableIndex: replica.durableIndex,
     pendingRequests: replica instanceof DataReplica ? replica.pendingRequests : 0,
-    isInDoubt: replica.isInDoubt,
+    isInDoubt: replica.mayLackEntries,
     voters: [...new Set([...voters, ...outgoing])],
     learners,
     matchIndexes: Object.fromEntries(

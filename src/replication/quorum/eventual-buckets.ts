@@ -117,7 +117,7 @@ export interface EventualBucketsOptions {
   };
   readonly diskSpace: DiskSpaceStatus;
   /** Whether the machine has lost power, and with it possibly records that this node has acknowledged (`src/node/directory/starts.ts`). */
-  readonly isInDoubt: boolean;
+  readonly mayLackWrites: boolean;
   /** Whether records were lost together with part of the log (`src/recovery/log-repair/log-repair.ts`). */
   readonly lacksRecords: boolean;
   /** Called when a record is damaged on every replica. */
@@ -343,11 +343,11 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
 
   /** Returns the task that fills this node before it may answer reads, or undefined when no records are known to be missing. */
   #filling(map: ClusterMap, store: QuorumStore, journal: Journal): Filling | undefined {
-    const { self, settings, isInDoubt, lacksRecords } = this.#options;
+    const { self, settings, mayLackWrites, lacksRecords } = this.#options;
     const forgot = map.nodes.some((node) => node.id === self && node.forgot === true);
     const lacksAll = forgot && !store.filled;
     const gaps = store.listGaps();
-    if (!lacksAll && !isInDoubt && !lacksRecords && gaps.length === 0) return undefined;
+    if (!lacksAll && !mayLackWrites && !lacksRecords && gaps.length === 0) return undefined;
     const lacksOld = lacksAll || lacksRecords || gaps.some(({ part }) => part.isDoubt);
     const buckets = map.buckets.flatMap(({ id, quorum, retention }) => {
       if (quorum === undefined) return [];

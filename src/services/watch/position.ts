@@ -59,7 +59,7 @@ export function findUnreachedGroups(
 }
 
 /** Returns whether a group is in another term than in `floor`, so that the changes before it may differ. */
-export function isInDoubt(floor: WatchPosition, position: WatchPosition): boolean {
+export function mayHaveDiverged(floor: WatchPosition, position: WatchPosition): boolean {
   return floor.groups.some(({ group, term }) => (findGroup(position, group)?.term ?? term) !== term);
 }
 

@@ -19,7 +19,7 @@ import {
   furthest,
   getGroupVersion,
   hasReached,
-  isInDoubt,
+  mayHaveDiverged,
   type PositionCodec,
   positionBefore,
   type WatchPosition,
@@ -266,7 +266,7 @@ export class Watch implements FeedReader {
     const { position } = this.#bucket;
     const floor = this.#floor;
     if (floor === undefined || position === undefined) return floor === undefined;
-    if (isInDoubt(floor, position)) this.#leaveAt(furthest(position, floor));
+    if (mayHaveDiverged(floor, position)) this.#leaveAt(furthest(position, floor));
     else this.#floor = findUnreachedGroups(floor, position);
     return this.#floor === undefined;
   }
@@ -291,7 +291,7 @@ export class Watch implements FeedReader {
 
   #take(event: GroupEvent): void {
     const floor = this.#floor;
-    if (floor !== undefined && isInDoubt(floor, event.position)) {
+    if (floor !== undefined && mayHaveDiverged(floor, event.position)) {
       this.#leaveAt(positionBefore(event, floor));
       return;
     }
@@ -313,7 +313,7 @@ export class Watch implements FeedReader {
   #above(position: WatchPosition | undefined): WatchPosition | undefined {
     const floor = this.#floor;
     if (floor === undefined || position === undefined) return position;
-    const left = isInDoubt(floor, position) ? floor : findUnreachedGroups(floor, position);
+    const left = mayHaveDiverged(floor, position) ? floor : findUnreachedGroups(floor, position);
     return left === undefined ? position : furthest(position, left);
   }
 

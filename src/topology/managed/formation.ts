@@ -139,9 +139,9 @@ export class Formation {
   get outlook(): string {
     if (!this.#mayVote)
       return `a new cluster begins only with all ${this.#join.length} first nodes (cluster.founding), because a missing one may have the data of an existing cluster`;
-    const { majority, doubted } = this.#votes;
-    if (doubted.length > 0)
-      return `${doubted.join(', ')} may have begun the cluster already: start it, or start all others with empty data directories if it never ran`;
+    const { majority, possibleFounders } = this.#votes;
+    if (possibleFounders.length > 0)
+      return `${possibleFounders.join(', ')} may have begun the cluster already: start it, or start all others with empty data directories if it never ran`;
     return this.#heard.size < majority
       ? `the cluster begins with ${majority} of its ${this.#join.length} first nodes`
       : 'a majority is up, and forms the cluster without the others soon';

@@ -97,7 +97,7 @@ export class FoundingVotes {
    * First nodes that have not joined this node's ballot, and may have computed a map without one: every node in the ballot may
    * have contacted them.
    */
-  get doubted(): readonly string[] {
+  get possibleFounders(): readonly string[] {
     const joined = this.#joined(this.own?.ballot ?? 0);
     if (joined.length < this.majority) return [];
     return this.#join.filter(
@@ -123,7 +123,7 @@ export class FoundingVotes {
     if (own === undefined || own.accepted?.ballot === own.ballot) return;
     if (this.#join[own.ballot % this.#join.length] !== this.#self.grpc) return;
     const joined = this.#joined(own.ballot);
-    if (joined.length < this.majority || this.doubted.length > 0) return;
+    if (joined.length < this.majority || this.possibleFounders.length > 0) return;
     let newest = joined[0]!.vote.accepted;
     for (const { vote } of joined)
       if ((vote.accepted?.ballot ?? 0) > (newest?.ballot ?? 0)) newest = vote.accepted;

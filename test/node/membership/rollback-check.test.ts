@@ -214,7 +214,7 @@ describe('what others say of a node', () => {
       seenPromises: new SeenRaftPromises(),
       hasPromised: true,
       mayForget: true,
-      isInDoubt: false,
+      mayLackEntries: false,
       logEnd: { term: 3, index: lastIndex },
       heardOfLog: (node: string, log: OtherLog) => heard.push({ node, ...log }),
     };
@@ -295,7 +295,7 @@ describe('what others say of a node', () => {
     const log = { term: 3, index: 7, isInDoubt: false };
     const testimony = { ...hello().testimony!, logs: [{ group: 1, ...log }], highestVersion: 12 };
     expect(continuity.receive(hello({ testimony }), true)).toBeUndefined();
-    expect(heard).toEqual([expect.objectContaining({ node: 'n2', ...log }), { version: 12 }]);
+    expect(heard).toEqual([{ node: 'n2', term: 3, index: 7, mayLackEntries: false }, { version: 12 }]);
     expect(starts.isUnsettled).toBe(true);
     continuity.settle();
     expect(starts.isUnsettled).toBe(false);

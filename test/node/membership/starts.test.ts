@@ -55,16 +55,16 @@ test('the starts of other nodes are recorded with one write, and known after a c
     expect(restarted.seen(node, 'incarnation')).toEqual({ number: 2, id: '0000000b' });
 });
 
-test('a node that has lost unsynced writes stays in doubt through restarts, until it has caught up', () => {
+test('a node remembers across restarts that it may lack unsynced writes, until it has caught up', () => {
   const disk = quietDisk();
   const start = (): Starts => {
     const starts = new Starts({ disk, random: new RealRandom(), directory: '', mayBeMissing: true });
     starts.begin({ syncsLater: true });
     return starts;
   };
-  expect([start().isInDoubt, start().isInDoubt]).toEqual([false, false]);
+  expect([start().mayLackWrites, start().mayLackWrites]).toEqual([false, false]);
   disk.machine.crash('lose');
-  expect([start().isInDoubt, start().isInDoubt]).toEqual([true, true]);
+  expect([start().mayLackWrites, start().mayLackWrites]).toEqual([true, true]);
   start().settle();
-  expect(start().isInDoubt).toBe(false);
+  expect(start().mayLackWrites).toBe(false);
 });

@@ -49,14 +49,14 @@ interface Key {
   readonly name: string;
   value: string;
   /** Values being written, and those of attempts without a response, which may still take effect. */
-  readonly doubtful: Set<string>;
+  readonly indeterminate: Set<string>;
 }
 
 class Clients {
   readonly keys = BUCKETS.flatMap(({ name: bucket }) =>
     Array.from(
       { length: KEYS },
-      (_, i): Key => ({ bucket, name: `key${i}`, value: '', doubtful: new Set() }),
+      (_, i): Key => ({ bucket, name: `key${i}`, value: '', indeterminate: new Set() }),
     ),
   );
   readonly #fleet: Fleet;
@@ -110,18 +110,18 @@ class Clients {
       if (i % nth !== round % nth) return;
       const value = `${round} ${i} ${'v'.repeat(i * 4)}`;
       const before = this.unanswered;
-      key.doubtful.add(value);
+      key.indeterminate.add(value);
       await this.#ask(key, value);
       key.value = value;
-      if (this.unanswered === before) key.doubtful.delete(value);
+      if (this.unanswered === before) key.indeterminate.delete(value);
     });
   }
 
   async read(): Promise<void> {
     await this.#each(async (key) => {
-      const before = [key.value, ...key.doubtful];
+      const before = [key.value, ...key.indeterminate];
       const found = await this.#ask(key);
-      const right = new Set([...before, key.value, ...key.doubtful]);
+      const right = new Set([...before, key.value, ...key.indeterminate]);
       if (found === null || !right.has(found))
         expect.fail(`${key.bucket}/${key.name} is ${found?.slice(0, 20)}, not ${key.value.slice(0, 20)}`);
     });

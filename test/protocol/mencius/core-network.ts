@@ -5,12 +5,12 @@
  */
 import { ByteReader, ByteWriter } from '../../../src/base/encoding/bytes.js';
 import { EMPTY_CONFIGURATION, isConfigurationPayload } from '../../../src/protocol/configuration-codec.js';
-import { markDoubtful, UNREADABLE_ENTRY } from '../../../src/protocol/doubtful-entry.js';
 import type { Configuration, LogEntry, NodeId } from '../../../src/protocol/log-core.js';
 import { decodeMenciusMessage, encodeMenciusMessage } from '../../../src/protocol/mencius/codec.js';
 import { MenciusCore } from '../../../src/protocol/mencius/core.js';
 import { decodeState, toDamagedLogState } from '../../../src/protocol/mencius/durable-state.js';
 import type { MenciusMessage, OutgoingMenciusMessage } from '../../../src/protocol/mencius/types.js';
+import { markUnconfirmed, UNREADABLE_ENTRY } from '../../../src/protocol/unconfirmed-entry.js';
 import { nextMemberStep } from '../../../src/replication/log/leadership/member-steps.js';
 import { seededRandom } from '../../support/seeded-random.js';
 import { MemoryLog } from '../raft/memory-log.js';
@@ -178,7 +178,7 @@ export class CoreNetwork {
     const keptShare = isLost === undefined ? this.random() : 1;
     const baseIndex = log.firstIndex() - 1;
     const entries = log.entries(baseIndex + 1, log.lastIndex() + 1, Number.POSITIVE_INFINITY).map((entry) => {
-      if (entry.index <= appliedIndex && !isStateLeft) return { ...entry, payload: markDoubtful(NOTHING) };
+      if (entry.index <= appliedIndex && !isStateLeft) return { ...entry, payload: markUnconfirmed(NOTHING) };
       if (!isLostHere(entry.index) || entry.payload.length === 0) return entry;
       return { ...entry, payload: entry.index > appliedIndex ? NOTHING : UNREADABLE_ENTRY };
     });

@@ -65,7 +65,7 @@ function named(id: string, options: Partial<LogCoreOptions> = {}): PrimaryCore {
 }
 
 it('has a person name even a replica that may have lost something, when its primary is gone', () => {
-  const core = named('n2', { doubtTimeoutMs: 3_600_000 });
+  const core = named('n2', { recoveryTimeoutMs: 3_600_000 });
   expect(core.appoint('n2', 10)).toBe(true);
   core.tick(20);
   expect(core.status().role).toBe('leader');

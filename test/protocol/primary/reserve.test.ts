@@ -85,10 +85,10 @@ it('a log replica hands over to another data node when its first choice has lost
     configuration: { index: 1, configuration: { voters, outgoing: [], learners: [] } },
   };
   // The former primary n3 is down, so n1 cannot learn whether it has lost entries, and does not campaign.
-  const inDoubt = startMember('n1', [2], 0, { ...options, doubtTimeoutMs: 60_000 });
+  const recovering = startMember('n1', [2], 0, { ...options, recoveryTimeoutMs: 60_000 });
   const healthy = startMember('n2', [2], 0, options);
   const reserve = startMember('l1', [2, 2], 0, options);
-  const members = [inDoubt, healthy, reserve, startMember('l2', [2], 0, options)];
+  const members = [recovering, healthy, reserve, startMember('l2', [2], 0, options)];
   const transfer = new LeadershipTransfer({
     host: { memberIds: { getNodeId: (member: string) => member } } as LeadingReplica['host'],
     core: reserve.core,
@@ -101,5 +101,5 @@ it('a log replica hands over to another data node when its first choice has lost
     tick(members, nowMs);
     transfer.toBest(nowMs);
   }
-  expect([inDoubt, healthy].map(({ core }) => core.status().role)).toContain('leader');
+  expect([recovering, healthy].map(({ core }) => core.status().role)).toContain('leader');
 });

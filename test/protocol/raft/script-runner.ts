@@ -16,7 +16,7 @@
  *   hold NODE, sync NODE    what NODE writes is not durable; now it is, and NODE goes on syncing at once
  *   hang NODE               the same as hold, and NODE knows that its disk hangs until `sync`
  *   crash NODE, restart NODE, compact NODE INDEX
- *   forget NODE INDEX       NODE, which is down, has lost its entries from INDEX on, and restarts in doubt
+ *   forget NODE INDEX       NODE, which is down, has lost its entries from INDEX on, and restarts as after a power loss
  *   tell NODE OTHER         OTHER says to NODE where its log ends
  *   drop-state NODE         NODE has dropped the state that its leader contradicts
  *   lack-state NODE         NODE keeps its log, but has no state
@@ -39,7 +39,7 @@ import type { OutgoingRaftMessage, RaftMessage } from '../../../src/protocol/raf
 import { MemoryLog } from './memory-log.js';
 
 const TICK_MS = 10;
-const DOUBT_TIMEOUT_MS = 1000;
+const RECOVERY_TIMEOUT_MS = 1000;
 
 interface ScriptNode {
   readonly id: NodeId;
@@ -134,7 +134,7 @@ class ScriptedGroup {
     log: MemoryLog,
     random: () => number,
     applied: ConfigurationAt,
-    isInDoubt: boolean,
+    mayLackEntries: boolean,
   ): RaftCore {
     const options: LogCoreOptions = {
       id,
@@ -152,7 +152,7 @@ class ScriptedGroup {
       maxClockDrift: 0.1,
       mayForget: this.#options.get('mayForget') === 1,
       isReserve: (member) => member === `n${this.#options.get('reserve')}`,
-      doubtTimeoutMs: isInDoubt ? DOUBT_TIMEOUT_MS : undefined,
+      recoveryTimeoutMs: mayLackEntries ? RECOVERY_TIMEOUT_MS : undefined,
       random,
       nowMs: this.#nowMs,
     };
@@ -253,7 +253,7 @@ class ScriptedGroup {
       case 'tell': {
         const other = this.#node(argument);
         const index = other.log.lastIndex();
-        const log = { index, term: other.log.term(index), isInDoubt: other.core.isInDoubt };
+        const log = { index, term: other.log.term(index), mayLackEntries: other.core.mayLackEntries };
         node.core.heardOfLog(other.id, log, this.#nowMs);
         break;
       }
@@ -398,11 +398,11 @@ class ScriptedGroup {
       return;
     }
     const { role, term, leader, commitIndex, lastIndex } = node.core.status();
-    const doubt = node.core.isInDoubt ? ', in doubt' : '';
+    const recovering = node.core.mayLackEntries ? ', recovering' : '';
     const isVoid = node.core.isLogVoid ? ' from the first entry on' : '';
     const contradicted = node.core.isContradicted ? `, contradicted${isVoid}` : '';
     this.#output.push(
-      `${node.id} is ${role} in term ${term}, leader ${leader ?? 'unknown'}, commit ${commitIndex} of ${lastIndex}${doubt}${contradicted}`,
+      `${node.id} is ${role} in term ${term}, leader ${leader ?? 'unknown'}, commit ${commitIndex} of ${lastIndex}${recovering}${contradicted}`,
     );
   }
 }

@@ -26,7 +26,7 @@ describe('scripted interactions', () => {
 testCaughtBugs({
   'promises-before-sync': 'promises wait for the disk',
   'leader-counts-itself-unsynced': 'promises wait for the disk',
-  'votes-in-doubt': 'power loss of most',
+  'votes-after-power-loss': 'power loss of most',
   'members-without-joint-phase': 'members change undone',
   'reads-without-barrier': 'linearizable reads',
   'leader-never-beats': 'lost appends',

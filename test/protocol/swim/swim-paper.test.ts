@@ -446,7 +446,7 @@ describe('Lifeguard: local health', () => {
     expect(node.core.statistics().localHealth).toBe(score);
   });
 
-  test('hearing bad news of itself makes a node doubt itself', () => {
+  test('a node that hears that it is suspected raises its local health multiplier', () => {
     const node = new Single(OTHERS);
     node.hear('b', 'ping', { updates: [update('a', 'suspect', 1, 'd')] });
     expect(node.core.statistics().localHealth).toBe(1);

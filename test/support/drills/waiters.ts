@@ -1,4 +1,4 @@
-/** Workloads of Redis clients that wait for their node. Each command must run once, except where `WaitingClient` has a doubt. */
+/** Workloads of Redis clients that wait for their node. Each command must run once, except where `WaitingClient` has lost a reply. */
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect } from 'vitest';
 import { TIMEOUT_MS } from '../processes/fleet.js';
@@ -34,7 +34,7 @@ export const WAITERS: Readonly<Record<string, Workload>> = {
       return async () => {
         const excess = Number(await client.call('GET', key)) - counts.size;
         expect(excess, `the excess at ${node.id}`).toBeGreaterThanOrEqual(0);
-        expect(excess, `the excess at ${node.id}`).toBeLessThanOrEqual(client.countDoubts());
+        expect(excess, `the excess at ${node.id}`).toBeLessThanOrEqual(client.countIndeterminate());
       };
     });
     return async () => void (await Promise.all(checks.map((check) => check())));
@@ -74,7 +74,8 @@ export const WAITERS: Readonly<Record<string, Workload>> = {
       (async () => {
         for (;;) taken.push(await consumer.call('BLMOVE', jobs, done, 'LEFT', 'RIGHT', 0));
       })().catch((error: unknown) => loops.fail('queue', error));
-    const countTaken = (): number => consumers.reduce((sum, each) => sum + each.countDoubts(), taken.length);
+    const countTaken = (): number =>
+      consumers.reduce((sum, each) => sum + each.countIndeterminate(), taken.length);
     const producer = new WaitingClient(context, nodes[0]!, linearizable);
     loops.repeat('queue', async (round) => {
       pushed.push(`${round}a`, `${round}b`);
@@ -85,7 +86,9 @@ export const WAITERS: Readonly<Record<string, Workload>> = {
       await expect.poll(() => producer.call('LLEN', jobs), POLLING).toBe(0);
       const moved = (await producer.call('LRANGE', done, 0, -1)) as unknown[];
       expect([...new Set(moved)]).toEqual(pushed);
-      expect(moved.length - pushed.length, 'repeated jobs').toBeLessThanOrEqual(2 * producer.countDoubts());
+      expect(moved.length - pushed.length, 'repeated jobs').toBeLessThanOrEqual(
+        2 * producer.countIndeterminate(),
+      );
       await expect.poll(countTaken, POLLING).toBeGreaterThanOrEqual(moved.length);
       for (const job of taken) {
         expect(moved).toContain(job);
@@ -113,7 +116,7 @@ export const WAITERS: Readonly<Record<string, Workload>> = {
         subscriber.incidentCount > 0 ? [] : counted.filter((number) => !received.includes(number));
       await expect.poll(listMissing, POLLING).toEqual([]);
       expect(received).toEqual(received.toSorted((one, other) => one - other));
-      expect(received.length - new Set(received).size).toBeLessThanOrEqual(publisher.countDoubts());
+      expect(received.length - new Set(received).size).toBeLessThanOrEqual(publisher.countIndeterminate());
     };
   },
 };

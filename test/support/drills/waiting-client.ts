@@ -51,8 +51,8 @@ export class WaitingClient {
     });
   }
 
-  /** Returns how many executions may have gone unanswered. Without such doubts, each call has run exactly once. */
-  countDoubts(): number {
+  /** Returns how many executions may have gone unanswered. If there are none, each call has run exactly once. */
+  countIndeterminate(): number {
     const blind = this.#closes.filter(({ incident }) => isBlind(incident));
     return blind.reduce((sum, { unansweredCount }) => sum + unansweredCount, this.#unknownCount);
   }

@@ -263,7 +263,7 @@ class Life {
           noteApplied: (tookMs) => this.checkpointer.noteApplied(tookMs),
           request: (onDurable) => this.checkpointer.request(onDurable),
         },
-        isInDoubt: false,
+        mayLackWrites: false,
         disk: { hangs: false },
         diskSpace,
         countLogs: () => 1,

@@ -89,7 +89,7 @@ export function renewLock({ descriptor, modifiedSeconds, text }: HeldLockFile): 
 }
 
 /**
- * The thread's short forms of `findLockLoss` and `renewLock`. It only raises a doubt, which `DirectoryGuard` then decides. As
+ * The thread's short forms of `findLockLoss` and `renewLock`. It only reports a suspicion, which `DirectoryGuard` then checks. As
  * text it needs no file, so no bundler can leave it out.
  */
 const THREAD_SOURCE = `

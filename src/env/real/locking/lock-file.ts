@@ -108,21 +108,21 @@ function mayBeOpenHere(path: string): boolean {
   }
 }
 
-/** Judges a lock file for a newcomer. Only the renewals can decide a `doubtful` one. */
+/** Judges a lock file for a newcomer. Only the renewals can decide an `undecided` one. */
 export function judgeLock(
   directory: string,
   record: LockRecord,
   hasKernelLock: boolean,
-): 'stale' | 'held' | 'doubtful' {
-  if (!isVisible(record)) return 'doubtful';
+): 'stale' | 'held' | 'undecided' {
+  if (!isVisible(record)) return 'undecided';
   if (!isProcessAlive(record.pid, record.start)) return 'stale';
   if (!hasKernelLock || !record.hasKernelLock) return 'held';
   // Both have got the kernel's lock. Either the holder's thread has ended, or a mount does not share that lock.
-  if (record.pid === process.pid) return mayBeOpenHere(`${directory}/${LOCK_FILE}`) ? 'doubtful' : 'stale';
+  if (record.pid === process.pid) return mayBeOpenHere(`${directory}/${LOCK_FILE}`) ? 'undecided' : 'stale';
   const held = findHeldFile(directory, record);
   if (held === 'none') return 'stale';
-  if (held === 'unknown' || record.isRenewed) return 'doubtful';
+  if (held === 'unknown' || record.isRenewed) return 'undecided';
   // This holder never renews. A copy on another file system has a later change time.
   const own = statSync(`${directory}/${LOCK_FILE}`, { throwIfNoEntry: false });
-  return own?.ctimeMs === held.ctimeMs ? 'held' : 'doubtful';
+  return own?.ctimeMs === held.ctimeMs ? 'held' : 'undecided';
 }

@@ -146,7 +146,7 @@ export class ClusterRecovery {
       warnings.push(`The log is damaged (${damage.path}: ${damage.held}). Writes from there on may be lost.`);
     if (this.#options.rebuildDiskStore !== undefined)
       warnings.push('The store is damaged. The records that `quoin verify` names are lost.');
-    if (this.#starts.isInDoubt)
+    if (this.#starts.mayLackWrites)
       warnings.push(
         'Writes were acknowledged before they were synced (storage.sync). The last ones may be lost.',
       );

@@ -9,9 +9,9 @@ import {
 } from '../../../cluster/map.js';
 import { LOST_NOTES_NOTE } from '../../../engine/repair/note-loss.js';
 import { isConfigurationPayload } from '../../../protocol/configuration-codec.js';
-import { withoutDoubt } from '../../../protocol/doubtful-entry.js';
 import type { LastEntry, LogEntry } from '../../../protocol/log-core.js';
 import { termAt } from '../../../protocol/raft/log-summary.js';
+import { stripPlaceholder } from '../../../protocol/unconfirmed-entry.js';
 import { decodeGroupNote, type GroupNote, groupNoteName } from '../../../replication/group-note.js';
 import { type LogProtocol, toLogNumber } from '../../../replication/log/log-protocol.js';
 import { LOG_ENTRIES } from '../../../replication/log/transfer/snapshot-records.js';
@@ -140,6 +140,6 @@ export class StoredLogs {
 
 /** Returns what a state machine applies of an entry. That is nothing for a change of members. */
 export function extractStatePayload(entry: LogEntry): Buffer {
-  const payload = withoutDoubt(entry.payload);
+  const payload = stripPlaceholder(entry.payload);
   return isConfigurationPayload(payload) ? NO_DATA : payload;
 }

@@ -8,7 +8,7 @@ import type { PolicyOptions, ReplicaPolicy } from './replica-policy.js';
 import { chooseSlotRules, type SlotRules } from './slot-rules.js';
 
 const NO_LOSSES: ToleratedLosses = {
-  isInDoubt: false,
+  mayLackEntries: false,
   isContradicted: false,
   isLogVoid: false,
   heardOfLog: () => {},

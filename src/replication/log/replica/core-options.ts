@@ -18,11 +18,11 @@ function foundingConfiguration(founders: readonly MemberId[]): Configuration {
 type CoreOptions = LogCoreOptions & Required<Pick<LogCoreOptions, 'isReserve' | 'mayForget'>>;
 
 export function buildCoreOptions(host: ReplicaHost, start: ReplicaStart, groupLog: GroupLog): CoreOptions {
-  const { env, log, memberIds, timing, isInDoubt } = host;
+  const { env, log, memberIds, timing, mayLackWrites } = host;
   const { group, appliedIndex, snapshotIndex = 0, founders, isNewcomer, hasManualFailover = false } = start;
   const member = memberIds.getMemberId(host.self);
   const isReserve = (candidate: MemberId): boolean => group !== MAP_GROUP && memberIds.isLogMember(candidate);
-  const mayForget = (log.syncsLater || isInDoubt) && group !== MAP_GROUP;
+  const mayForget = (log.syncsLater || mayLackWrites) && group !== MAP_GROUP;
   return {
     id: member,
     configuration: start.configuration ?? {
@@ -65,7 +65,7 @@ export function buildCoreOptions(host: ReplicaHost, start: ReplicaStart, groupLo
     awaitsReplicas: start.awaitsReplicas ?? false,
     findLatestEpoch: () =>
       host.epochs?.isEnabled === true ? (host.epochs.find(group)?.epoch ?? 0) : undefined,
-    doubtTimeoutMs: mayForget && isInDoubt && !isNewcomer ? LIMITS.powerLossTimeoutMs : undefined,
+    recoveryTimeoutMs: mayForget && mayLackWrites && !isNewcomer ? LIMITS.powerLossTimeoutMs : undefined,
     random: () => env.random.float(),
     nowMs: env.clock.monotonicMs(),
   };

@@ -29,7 +29,7 @@ export interface ReplicaHost {
   readonly timing: LogTiming;
   readonly heartbeats: HeartbeatSchedule;
   /** Whether the machine has lost power, and with it possibly entries that this node has acknowledged (`src/node/directory/starts.ts`). */
-  readonly isInDoubt: boolean;
+  readonly mayLackWrites: boolean;
   readonly checkpointer: Pick<Checkpointer, 'mayApplyNext' | 'noteApplied' | 'request'>;
   readonly diskSpace: DiskSpaceStatus;
   /** Absent where replicas run without a whole node. */

@@ -537,8 +537,8 @@ export abstract class Replica<Read>
   }
 
   /** Whether this node may lack entries of this group that it has acknowledged. */
-  get isInDoubt(): boolean {
-    return this.policy.losses.isInDoubt;
+  get mayLackEntries(): boolean {
+    return this.policy.losses.mayLackEntries;
   }
 
   /** Called when another member has reported the end of its log. */

@@ -1,8 +1,8 @@
 /** Tells the components that fetch, send, migrate and repair slots about their replica's log and members (`SlotReplica`). */
 
 import { QuoinError } from '../../../base/errors.js';
-import { withoutDoubt } from '../../../protocol/doubtful-entry.js';
 import type { Configuration, NodeId } from '../../../protocol/log-core.js';
+import { stripPlaceholder } from '../../../protocol/unconfirmed-entry.js';
 import type { MigrationMachine, TransferMachine } from '../../../store/machine/roles.js';
 import type { DataReplicaHost } from '../data-replica-host.js';
 import type { SlotWitnesses } from '../migration/slot-witnesses.js';
@@ -78,7 +78,7 @@ export class SlotView implements SlotReplica<TransferMachine & MigrationMachine>
     if (index < groupLog.firstIndex() || index > groupLog.lastIndex()) return undefined;
     try {
       const [entry] = groupLog.entries(index, index + 1, Number.MAX_SAFE_INTEGER);
-      return entry && withoutDoubt(entry.payload);
+      return entry && stripPlaceholder(entry.payload);
     } catch (error) {
       if (error instanceof QuoinError && error.code === 'LOG_DAMAGED') return undefined;
       throw error;

@@ -23,6 +23,7 @@ export interface ShardMemberReport extends AppointmentStatus {
   readonly leader: NodeId | undefined;
   /** The end of its log. Undefined if it cannot lead, because it has no state or no working disk. */
   readonly end: LastEntry | undefined;
+  /** Whether it has lost power, and may lack entries that it has acknowledged. */
   readonly isInDoubt: boolean;
   readonly diskHangs: boolean;
   /** Whether its term and its log are on disk. */

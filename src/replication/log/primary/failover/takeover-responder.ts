@@ -50,7 +50,7 @@ export class TakeoverResponder {
       term,
       leader: leader === undefined ? undefined : memberIds.getNodeId(leader),
       end: disk.hangs ? undefined : replica.state.copyEnd,
-      isInDoubt: replica.isInDoubt,
+      isInDoubt: replica.mayLackEntries,
       diskHangs: disk.hangs,
       isSynced: replica.isSynced,
     };

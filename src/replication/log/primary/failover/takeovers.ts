@@ -155,7 +155,7 @@ export class Takeovers {
     const epoch = survey.chooseEpochFor(chosen);
     if (!(await this.fence(survey, epoch)) || isCancelled()) return;
     const described = this.#host.epochs.describe(shard.id, epoch);
-    // A doubt that remains although all have reported means that the longest log belongs to a member that cannot lead.
+    // If the chosen member may lack entries although all have reported, the longest log belongs to a member that cannot lead.
     const isLossy = isForced || (chosen.isInDoubt && survey.silent.length === 0);
     const appointment = { ...described, base: chosen.end, isLossy };
     const witnesses = [...reports.keys()];

@@ -1,6 +1,7 @@
 /**
- * The doubt of a member that has lost power, in a shard with manual failover. A failover takes a log without doubt as proof that
- * no write is lost. So unlike a voter's doubt (`raft/doubt.ts`) this one never expires; the operator can use force instead.
+ * The recovery of a member that has lost power, in a shard with manual failover. A failover takes a recovered log as proof that
+ * no write is lost. So unlike a voter's recovery (`raft/power-loss-recovery.ts`) this one never times out; the operator can use
+ * force instead.
  *
  * It ends when the stored log
  * - has an entry of a later term than that in which the member stopped;
@@ -8,11 +9,11 @@
  * - or has caught up with all other members.
  */
 import type { LastEntry, NodeId } from '../log-core.js';
-import { isLogAhead } from '../raft/doubt.js';
+import { isLogAhead } from '../raft/power-loss-recovery.js';
 import type { PrimaryState } from './state.js';
 
-export class ShardDoubt {
-  /** When a primary stops waiting for its replicas, and resumes in doubt. */
+export class ShardRecovery {
+  /** When a primary stops waiting for its replicas, and resumes with a log that may lack entries. */
   readonly waitsUntilMs: number;
   readonly #state: PrimaryState;
   readonly #stoppedTerm: number;
