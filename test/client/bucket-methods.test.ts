@@ -19,7 +19,7 @@ describe.each(WAYS)('a bucket over %s', (way) => {
   afterAll(() => open.close());
   beforeEach(() => open.nodes[0]!.store.keyspace().clear());
 
-  test('counts, from 0 on, and loses no increment', async () => {
+  test('increment starts at 0, loses no concurrent update, and rejects non-integers', async () => {
     expect(await bucket.increment('visits')).toBe(1);
     expect(await bucket.increment('visits', -5)).toBe(-4);
     const sums = await Promise.all(Array.from({ length: 50 }, () => bucket.increment('visits', 2)));
@@ -29,7 +29,7 @@ describe.each(WAYS)('a bucket over %s', (way) => {
     await expect(bucket.increment('visits', 0.5)).rejects.toMatchObject({ code: 'WRONG_ARGUMENTS' });
   });
 
-  test('reads and writes many keys, in their order', async () => {
+  test('setMany and getMany handle 1,500 keys and keep their order', async () => {
     const keys = Array.from({ length: 1500 }, (_, index) => `key:${index}`);
     const versions = await bucket.setMany(keys.map((key) => [key, `value of ${key}`]));
     expect([versions.length, new Set(versions).size]).toEqual([1500, 1500]);
@@ -41,12 +41,12 @@ describe.each(WAYS)('a bucket over %s', (way) => {
     expect(await bucket.getMany([])).toEqual([]);
   });
 
-  test('tells whether there is a key', async () => {
+  test('has returns whether a key exists', async () => {
     await eventual.set('key', '');
     expect([await eventual.has('key', { r: 2 }), await bucket.has('key')]).toEqual([true, false]);
   });
 
-  test('gives a key another time to live, or none', async () => {
+  test('touch sets or removes the TTL of a key', async () => {
     await bucket.set('key', 'value');
     expect([await bucket.touch('key', 60_000), await bucket.touch('absent', 60_000)]).toEqual([true, false]);
     expect((await bucket.getEntry('key'))?.expiresAt).toBeInstanceOf(Date);
@@ -58,13 +58,13 @@ describe.each(WAYS)('a bucket over %s', (way) => {
     expect((await bucket.getEntry('key'))?.expiresAt).toBeUndefined();
   });
 
-  test('removes a key and returns its value', async () => {
+  test('getAndDelete deletes a key and returns its value', async () => {
     const value = Buffer.from([0xff, 0, 1]);
     await bucket.set('key', value);
     expect([await bucket.getAndDelete('key'), await bucket.getAndDelete('key')]).toEqual([value, undefined]);
   });
 
-  test('refuses in an eventual bucket what reads before it writes', async () => {
+  test('rejects read-modify-write calls in an eventual bucket', async () => {
     for (const call of [
       () => eventual.increment('key'),
       () => eventual.touch('key', 5),
@@ -74,7 +74,7 @@ describe.each(WAYS)('a bucket over %s', (way) => {
       await expect(call()).rejects.toMatchObject({ code: 'READ_MODIFY_WRITE' });
   });
 
-  test('computes a missing value once', async () => {
+  test('concurrent getOrSet calls compute a missing value once', async () => {
     for (const one of [bucket, eventual]) {
       let computed = 0;
       const compute = async (): Promise<string> => {
@@ -94,7 +94,7 @@ describe.each(WAYS)('a bucket over %s', (way) => {
     expect(await bucket.has('page:computing')).toBe(false);
   });
 
-  test('lets the next caller compute when the first one has failed', async () => {
+  test('getOrSet computes the value again after a computation has thrown', async () => {
     const fail = (): never => {
       throw new Error('no database');
     };
@@ -103,7 +103,7 @@ describe.each(WAYS)('a bucket over %s', (way) => {
     expect((await bucket.getEntry('page'))?.expiresAt).toBeInstanceOf(Date);
   });
 
-  test('keeps a value that was written while another one was computed', async () => {
+  test('getOrSet keeps a value that was written during its computation', async () => {
     const value = await bucket.getOrSet('page', async () => {
       await bucket.set('page', 'written');
       return 'computed';
@@ -111,7 +111,7 @@ describe.each(WAYS)('a bucket over %s', (way) => {
     expect([String(value), await bucket.getText('page')]).toEqual(['written', 'written']);
   });
 
-  test('writes all of a transaction, or runs it again', async () => {
+  test('concurrent transactions on the same keys are atomic and lose no update', async () => {
     await bucket.setMany([
       ['{a}from', '100'],
       ['{a}to', '0'],
@@ -144,7 +144,7 @@ describe.each(WAYS)('a bucket over %s', (way) => {
     expect([runs, await bucket.getText('{a}price')]).toEqual([2, '3 true']);
   });
 
-  test('shows a transaction its own writes, and one state of each key', async () => {
+  test('a transaction reads its own writes and deletions', async () => {
     await bucket.set('key', 'before');
     const seen = await bucket.transaction(async (tx) => {
       const first = await tx.getText('key');
@@ -158,7 +158,7 @@ describe.each(WAYS)('a bucket over %s', (way) => {
     expect((await bucket.getEntry('key'))?.expiresAt).toBeInstanceOf(Date);
   });
 
-  test('writes nothing when a transaction throws, or its keys live apart', async () => {
+  test('a transaction writes nothing if it throws or its keys are in different slots', async () => {
     const failing = bucket.transaction((tx) => {
       tx.set('key', 'value');
       return Promise.reject(new Error('changed my mind'));
@@ -169,7 +169,7 @@ describe.each(WAYS)('a bucket over %s', (way) => {
     expect(await bucket.getMany(['key', 'a', 'b'])).toEqual([undefined, undefined, undefined]);
   });
 
-  test('checks JSON by a schema, when it is written and when it is read', async () => {
+  test('validates JSON against its schema on write and on read', async () => {
     const visits = bucket.json(z.object({ name: z.string(), at: z.coerce.date<Date | string>() }));
     const at = new Date(1_800_000_000_000);
     await visits.set('ada', { name: 'Ada', at });
@@ -187,7 +187,7 @@ describe.each(WAYS)('a bucket over %s', (way) => {
     await expect(bucket.json().set('ada', undefined)).rejects.toMatchObject({ code: 'WRONG_ARGUMENTS' });
   });
 
-  test('ends calls whose signal is aborted', async () => {
+  test('rejects a call with the reason of its aborted signal', async () => {
     const reason = new Error('the user has left');
     const aborted = AbortSignal.abort(reason);
     for (const call of [

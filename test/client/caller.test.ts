@@ -70,7 +70,7 @@ class ScriptedCall extends ClientCall<string> {
 const LOST = new NoResponseError('the connection was closed', true, undefined);
 
 describe('the caller', () => {
-  test('refuses more bytes than calls may hold, and takes them once there is room', async () => {
+  test('rejects with OVERLOADED at the byte limit, and accepts calls once bytes are freed', async () => {
     const caller = open();
     const large = caller.run(new ScriptedCall(['done'], { sizeBytes: LIMITS.maxClientBytes }));
     await expect(caller.run(new ScriptedCall(['done']))).rejects.toMatchObject({ code: 'OVERLOADED' });
@@ -78,7 +78,7 @@ describe('the caller', () => {
     expect(await caller.run(new ScriptedCall(['room']))).toBe('room');
   });
 
-  test('refuses a call that would wait behind too many', async () => {
+  test('rejects with OVERLOADED when its wait queue is full', async () => {
     const caller = open(1);
     const calls = Array.from({ length: LIMITS.maxClientQueue + 1 }, () =>
       caller.run(new ScriptedCall([])).catch(({ code }: QuoinError) => code),
@@ -89,7 +89,7 @@ describe('the caller', () => {
   });
 
   test.each([{}, { isWrite: true, isRepeatable: true }])(
-    'tries a call %o again when an answer is lost',
+    'retries a call %o after a lost reply',
     async (properties) => {
       const call = new ScriptedCall([LOST, LOST, 'done'], properties);
       expect(await open().run(call)).toBe('done');
@@ -97,7 +97,7 @@ describe('the caller', () => {
   );
 
   test.each<Error>([LOST, new QuoinError('DISK_FAILED', 'no room'), new QuoinError('OUTCOME_UNKNOWN', '')])(
-    'does not repeat a write after "%s" where nodes recognize no repeat',
+    'does not retry a write after "%s" if nodes cannot deduplicate it',
     async (outcome) => {
       const call = new ScriptedCall([outcome, 'done'], { isWrite: true });
       await expect(open().run(call)).rejects.toMatchObject({ definite: false });
@@ -106,21 +106,21 @@ describe('the caller', () => {
   );
 
   test.each<ErrorCode>(['NO_LEADER', 'STARTING', 'OVERLOADED'])(
-    'gives a write that was refused with %s to another node',
+    'retries a write that was rejected with %s',
     async (code) => {
       const call = new ScriptedCall([new QuoinError(code, ''), 'done'], { isWrite: true });
       expect(await open().run(call)).toBe('done');
     },
   );
 
-  test('leaves the outcome of a write unknown if its retry is rejected before it is looked up', async () => {
+  test('reports an unknown outcome if the retry of a write is rejected before deduplication', async () => {
     const outcomes = [new QuoinError('OUTCOME_UNKNOWN', ''), new QuoinError('NOT_PERMITTED', '')];
     const call = new ScriptedCall(outcomes, { isWrite: true, isRepeatable: true });
     await expect(open().run(call)).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' });
     expect(call.attempts).toBe(2);
   });
 
-  test('says of a call without an answer in time whether it may have been done', async () => {
+  test('times out a read with TIMEOUT and a write with OUTCOME_UNKNOWN', async () => {
     const caller = open(undefined, 50);
     await expect(caller.run(new ScriptedCall([]))).rejects.toMatchObject({ code: 'TIMEOUT' });
     await expect(caller.run(new ScriptedCall([], { isWrite: true }))).rejects.toMatchObject({

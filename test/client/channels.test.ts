@@ -24,7 +24,7 @@ async function openNode(options: Partial<ConnectOptions> = {}): Promise<[Client,
   return [client, other];
 }
 
-test('a loop gets the messages of a channel in their order, until it is left', async () => {
+test('a subscription yields messages in order, and unsubscribes when its loop is left', async () => {
   const [client, other] = await openNode();
   const subscription = client.subscribe('news');
   await subscription.ready();
@@ -40,7 +40,7 @@ test('a loop gets the messages of a channel in their order, until it is left', a
   expect(await other.command('PUBSUB', 'CHANNELS')).toEqual([]);
 });
 
-test('several subscriptions to a channel end one by one, by a signal or with the client', async () => {
+test('subscriptions to one channel end independently, on abort or when the client closes', async () => {
   const [client, other] = await openNode();
   const ending = new AbortController();
   const [first, second] = [client.subscribe('news', { signal: ending.signal }), client.subscribe('news')];
@@ -59,7 +59,7 @@ test('several subscriptions to a channel end one by one, by a signal or with the
   await expect(client.subscribe('news').next()).rejects.toMatchObject({ code: 'CLOSED' });
 });
 
-test('a subscription goes on after its connection was lost, and says that messages may be missing', async () => {
+test('a subscription reconnects after a lost connection, and yields a "missed" event', async () => {
   const [client, other] = await openNode();
   const subscription = client.subscribe('news');
   await subscription.ready();
@@ -71,7 +71,7 @@ test('a subscription goes on after its connection was lost, and says that messag
   expect((await subscription.next()).value).toEqual({ type: 'message', message: Buffer.from('after') });
 });
 
-test('a refused channel and a cluster that cannot be reached end the loop with the reason', async () => {
+test('a subscription fails with NOT_PERMITTED for a denied channel, UNREACHABLE without nodes', async () => {
   useLoopTime();
   const [client, other] = await openNode();
   expect(await other.command('ACL', 'SETUSER', 'default', 'resetchannels')).toBe('OK');
@@ -87,7 +87,7 @@ test('a refused channel and a cluster that cannot be reached end the loop with t
   lost.close();
 });
 
-test('an application that does not keep up loses what waits, and is told so', async () => {
+test('a slow subscriber loses its backlog at the limit, and gets a "missed" event', async () => {
   const subscription = new ChannelSubscription('news', {}, () => {});
   subscription.began();
   const large = Buffer.alloc(LIMITS.maxSubscriberBacklogBytes / 4);

@@ -79,7 +79,7 @@ async function collect<T>(keys: AsyncIterable<T>): Promise<T[]> {
 }
 
 describe('a client', () => {
-  test.each(['', '..', 'a/b', 'x'.repeat(65)])('there is no bucket named %j', (name) => {
+  test.each(['', '..', 'a/b', 'x'.repeat(65)])('rejects the bucket name %j', (name) => {
     expect(() => client([doorUrl()]).bucket(name)).toThrow(
       expect.objectContaining({ code: 'WRONG_ARGUMENTS' }),
     );
@@ -91,11 +91,11 @@ describe('a client', () => {
     ['no time at all', { nodes: ['http://h:1'], timeoutMs: 0 }],
     ['a time that is no number', { nodes: ['http://h:1'], attemptTimeoutMs: Number.NaN }],
     ['no call at one time', { nodes: ['http://h:1'], maxInflight: 0 }],
-  ])('is not made with %s', (_what, options) => {
+  ])('connect throws WRONG_ARGUMENTS for %s', (_what, options) => {
     expect(() => connect(options)).toThrow(expect.objectContaining({ code: 'WRONG_ARGUMENTS' }));
   });
 
-  test('goes on with another node when one is not there', async () => {
+  test('fails over to another node when one refuses connections', async () => {
     const bucket = client([NOWHERE, doorUrl()]).bucket();
     for (let round = 0; round < 4; round++) {
       await bucket.set('key', String(round));
@@ -103,7 +103,7 @@ describe('a client', () => {
     }
   });
 
-  test('goes on with another node when one is silent', async () => {
+  test('fails over to another node when one does not respond', async () => {
     let asked = 0;
     const silent = await fakeHttp(() => {
       asked++;
@@ -124,7 +124,7 @@ describe('a client', () => {
     'SYNC_FAILED',
     'DISK_FULL',
     'LOST_DISK',
-  ])('asks another node when one answers %s', async (code) => {
+  ])('retries on another node when one responds with %s', async (code) => {
     const troubled = await fakeHttp((_request, response) => problem(response, 503, code));
     const bucket = client([troubled, doorUrl()]).bucket();
     await bucket.set('key', 'value');
@@ -132,7 +132,7 @@ describe('a client', () => {
   });
 
   test.each<ErrorCode>(['KEY_TOO_LARGE', 'WRONG_TYPE', 'UNKNOWN_BUCKET', 'NOT_SUPPORTED', 'INTERNAL'])(
-    'takes %s for an answer',
+    'does not retry after %s',
     async (code) => {
       let asked = 0;
       const refusing = await fakeHttp((_request, response) => {
@@ -149,7 +149,7 @@ describe('a client', () => {
     },
   );
 
-  test('comes back to a node that is overloaded', async () => {
+  test('retries on an overloaded node until it accepts the write', async () => {
     let asked = 0;
     const busy = await fakeHttp((_request, response) => {
       if (++asked < 4) problem(response, 503, 'OVERLOADED');
@@ -159,14 +159,14 @@ describe('a client', () => {
     expect(asked).toBe(4);
   });
 
-  test('says what it met where no node listens, once time is up', async () => {
+  test('fails with UNREACHABLE and the address if no node listens before the timeout', async () => {
     useLoopTime();
     const error = await rejection(client([NOWHERE], { timeoutMs: 150 }).bucket().set('key', 'value'));
     expect(error).toMatchObject({ code: 'UNREACHABLE', definite: true });
     expect(String(error)).toContain(NOWHERE);
   });
 
-  test('does not take another server for a node', async () => {
+  test('fails with PROTOCOL_ERROR when the server is not a Quoin node', async () => {
     const stranger = await fakeHttp((_request, response) => response.writeHead(404).end('<html>'));
     const error = await rejection(client([stranger]).bucket().get('key'));
     expect(error).toMatchObject({ code: 'PROTOCOL_ERROR' });
@@ -174,7 +174,7 @@ describe('a client', () => {
   });
 
   test.each(['{"keys":7,"cursor":null}', '{"keys":[7],"cursor":null}', '{"keys":[],"cursor":7}', 'keys'])(
-    'refuses %j as a page of keys',
+    'rejects the scan response %j with PROTOCOL_ERROR',
     async (body) => {
       const odd = await fakeHttp((_request, response) => response.end(body));
       const error = await rejection(collect(client([odd]).bucket().scan()));
@@ -182,7 +182,7 @@ describe('a client', () => {
     },
   );
 
-  test('has no more requests in flight than it may', async () => {
+  test('keeps at most maxInflight requests in flight', async () => {
     const waiting: ServerResponse[] = [];
     let most = 0;
     const slow = await fakeHttp((_request, response) => {
@@ -202,14 +202,14 @@ describe('a client', () => {
     expect(most).toBe(3);
   });
 
-  test('gives up a read that no node answers, certain that it did nothing', async () => {
+  test('fails a read that gets no response with a definite TIMEOUT', async () => {
     useLoopTime();
     const silent = await fakeHttp(() => undefined);
     const error = await rejection(client([silent], CALL_TIMEOUT).bucket().get('key'));
     expect(error).toMatchObject({ code: 'TIMEOUT', definite: true });
   });
 
-  test('gives up a write that no node answers, not knowing whether it happened', async () => {
+  test('fails a write that gets no response with OUTCOME_UNKNOWN', async () => {
     useLoopTime();
     const silent = await fakeHttp(() => undefined);
     const error = await rejection(client([silent], CALL_TIMEOUT).bucket().set('key', 'value'));
@@ -228,7 +228,7 @@ describe('a client', () => {
     expect(String(error)).toContain('because of NO_LEADER');
   });
 
-  test('rejects what is in flight when it is closed, and everything after', async () => {
+  test('rejects in-flight, queued and later calls when it is closed', async () => {
     const silent = await fakeHttp(() => undefined);
     const made = client([silent], { maxInflight: 2 });
     const bucket = made.bucket();
@@ -249,7 +249,7 @@ describe('a client', () => {
   });
 });
 
-describe('a write whose answer is lost', () => {
+describe('a write whose reply is lost', () => {
   /** Passes requests on to the server and cuts the connection instead of returning the first `lost` answers. */
   async function lossy(lost: number): Promise<{ readonly url: string; readonly passed: string[] }> {
     const passed: string[] = [];
@@ -278,7 +278,7 @@ describe('a write whose answer is lost', () => {
     return { url, passed };
   }
 
-  test('is sent again under the same session and sequence', async () => {
+  test('is retried with the same session and sequence number', async () => {
     const { url, passed } = await lossy(2);
     await client([url]).bucket().set('key', 'value');
     expect(passed).toHaveLength(3);
@@ -288,14 +288,14 @@ describe('a write whose answer is lost', () => {
     expect(stamps[0]).toMatchObject({ sequence: 1, acknowledgedBelow: 1 });
   });
 
-  test('without a session is not sent again, and its outcome is unknown', async () => {
+  test('is not retried without a session, and fails with OUTCOME_UNKNOWN', async () => {
     const { url, passed } = await lossy(1);
     const error = await rejection(client([url], { session: false }).bucket().set('key', 'value'));
     expect(error).toMatchObject({ code: 'OUTCOME_UNKNOWN', definite: false });
     expect(passed).toEqual(['undefined/undefined']);
   });
 
-  test('without a session is sent again when it cannot have arrived', async () => {
+  test('is retried without a session if the connection was refused', async () => {
     const { url, passed } = await lossy(0);
     const bucket = client([NOWHERE, url], { session: false }).bucket();
     await bucket.set('one', '');
@@ -303,7 +303,7 @@ describe('a write whose answer is lost', () => {
     expect(passed).toHaveLength(2);
   });
 
-  test('leaves the next write with a sequence of its own and the answer acknowledged', async () => {
+  test('is acknowledged by the next write, which has the next sequence number', async () => {
     const { url } = await lossy(1);
     const bucket = client([url]).bucket();
     await bucket.set('one', '');
@@ -312,7 +312,7 @@ describe('a write whose answer is lost', () => {
   });
 
   test.each(['set', 'delete'] as const)(
-    'by the first %s of a client in an eventual bucket is sent again with its version',
+    "is retried with the same version if it is a client's first %s in an eventual bucket",
     async (method) => {
       node.store.create({ name: 'eventual', replication: 'quorum', engine: 'memory', ttlMs: 0 });
       const versions: number[] = [];
@@ -329,26 +329,29 @@ describe('a write whose answer is lost', () => {
   test.each([
     [200, 'added'],
     [403, 'OUTCOME_UNKNOWN'],
-  ])('at a load balancer keeps its sequence in a commit, whose retry gets %i', async (status, outcome) => {
-    const sequences: unknown[] = [];
-    const balancer = await fakeHttp(({ method, headers }, response) => {
-      if (method === 'GET') response.end('{"keys":"together","ttlMs":0,"linearizable":true}');
-      else if (sequences.push(headers['quoin-sequence']) === 2) response.writeHead(502).end('<html>');
-      else if (sequences.length === 3 && status === 403) problem(response, status, 'NOT_PERMITTED');
-      else response.end('{"results":[{}]}');
-    });
-    const queue = client([balancer], { attemptTimeoutMs: 120_000 }).bucket().queue('q', z.int());
-    await queue.add(0);
-    const adding = queue.add(1).then(
-      () => 'added',
-      ({ code }: QuoinError) => code,
-    );
-    expect(await adding).toBe(outcome);
-    expect(sequences).toEqual(['1', '2', '2']);
-  });
+  ])(
+    'keeps its sequence number behind a load balancer when the retried commit gets %i',
+    async (status, outcome) => {
+      const sequences: unknown[] = [];
+      const balancer = await fakeHttp(({ method, headers }, response) => {
+        if (method === 'GET') response.end('{"keys":"together","ttlMs":0,"linearizable":true}');
+        else if (sequences.push(headers['quoin-sequence']) === 2) response.writeHead(502).end('<html>');
+        else if (sequences.length === 3 && status === 403) problem(response, status, 'NOT_PERMITTED');
+        else response.end('{"results":[{}]}');
+      });
+      const queue = client([balancer], { attemptTimeoutMs: 120_000 }).bucket().queue('q', z.int());
+      await queue.add(0);
+      const adding = queue.add(1).then(
+        () => 'added',
+        ({ code }: QuoinError) => code,
+      );
+      expect(await adding).toBe(outcome);
+      expect(sequences).toEqual(['1', '2', '2']);
+    },
+  );
 
   test.each(['set', 'delete'] as const)(
-    'by a %s in an eventual bucket is not sent again if no node reports the time',
+    'is not retried if it is a %s in an eventual bucket and no node reports the time',
     async (method) => {
       node.store.create({ name: 'eventual', replication: 'quorum', engine: 'memory', ttlMs: 0 });
       const { url, passed } = await lossy(1);
@@ -361,7 +364,7 @@ describe('a write whose answer is lost', () => {
     },
   );
 
-  test('without a version does not overwrite what another client has written since', async () => {
+  test('does not overwrite a newer value from another client if it has no version', async () => {
     node.store.create({ name: 'eventual', replication: 'quorum', engine: 'memory', ttlMs: 0 });
     const other = client([doorUrl()]).bucket('eventual');
     const losing = await fakeHttp((request, _response) => {
@@ -380,7 +383,7 @@ describe('a write whose answer is lost', () => {
   });
 
   test.each<ErrorCode>(['SYNC_FAILED', 'DISK_FULL', 'OUTCOME_UNKNOWN', 'INTERNAL'])(
-    'or answered by %s in an eventual bucket is not sent again without a version',
+    'or that gets %s is not retried in an eventual bucket without a version',
     async (code) => {
       node.store.create({ name: 'eventual', replication: 'quorum', engine: 'memory', ttlMs: 0 });
       const troubled = await fakeHttp((_request, response) => problem(response, 500, code));
@@ -398,7 +401,7 @@ describe('a write whose answer is lost', () => {
   );
 
   test.each<ErrorCode>(['STARTING', 'QUORUM_UNREACHABLE', 'CLOCK_DRIFT', 'NOT_COORDINATOR', 'OVERLOADED'])(
-    'or refused for certain with %s in an eventual bucket: the refused one is sent again',
+    'differs from one rejected with %s, which is retried in an eventual bucket',
     async (code) => {
       node.store.create({ name: 'eventual', replication: 'quorum', engine: 'memory', ttlMs: 0 });
       const troubled = await fakeHttp((_request, response) => problem(response, 503, code));
@@ -408,7 +411,7 @@ describe('a write whose answer is lost', () => {
     },
   );
 
-  test('that creates a bucket is sent again, and says when the node is too old for it', async () => {
+  test('is retried for createBucket, which fails with NOT_SUPPORTED on an old node', async () => {
     let requests = 0;
     const flaky = await fakeHttp((request, response) => {
       if (request.url === '/v1/buckets/old') problem(response, 405, 'METHOD_NOT_ALLOWED');
@@ -422,7 +425,7 @@ describe('a write whose answer is lost', () => {
     });
   });
 
-  test('to a bucket that has gone since, or of a replication that this version does not know, is not sent again', async () => {
+  test('is not retried if its bucket was dropped or has an unknown replication', async () => {
     let writes = 0;
     const odd = await fakeHttp((request, response) => {
       if (request.method === 'PUT') {
@@ -438,7 +441,7 @@ describe('a write whose answer is lost', () => {
     expect(writes).toBe(2);
   });
 
-  test('is not sent again while no node can tell what kind of bucket it is for', async () => {
+  test('is not retried while no node reports the replication of its bucket', async () => {
     useLoopTime();
     let writes = 0;
     let asked = 0;
@@ -455,7 +458,7 @@ describe('a write whose answer is lost', () => {
     expect(asked).toBeGreaterThan(1);
   });
 
-  test('is told from a read, which is simply asked again and carries no session', async () => {
+  test('differs from a read, which is retried without a session', async () => {
     node.store.execute = () => ErrorReply.of('NOT_LEADER', 'leadership is moving');
     const answering = await fakeHttp((request, response) => {
       expect(request.headers['quoin-session']).toBeUndefined();

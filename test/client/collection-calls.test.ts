@@ -29,7 +29,7 @@ describe.each(['HTTP', 'the Redis protocol'] as const)('over %s', (way) => {
     return await outcome;
   }
 
-  test('a write that is sent again happens once, and gets its first answer', async () => {
+  test('a retried write is applied once, and returns its first reply', async () => {
     open = await openWay(way, {}, new MachineStore());
     const [list, sorted] = [open.bucket().list('list'), open.bucket().sortedSet('sorted')];
     expect(await withLostReply(() => list.pushMany(['a', 'b']))).toBe(2);
@@ -39,7 +39,7 @@ describe.each(['HTTP', 'the Redis protocol'] as const)('over %s', (way) => {
     expect(await withLostReply(() => sorted.pop())).toEqual({ member: 'a', score: 1.5 });
   });
 
-  test('each method needs the right to its command, its key and its bucket', async () => {
+  test('each method needs ACL permission for its command, key and bucket', async () => {
     const store = new MachineStore();
     store.create({ name: 'other', replication: 'raft', engine: 'memory', ttlMs: 0 });
     store.users = [
@@ -83,7 +83,7 @@ describe.each(['HTTP', 'the Redis protocol'] as const)('over %s', (way) => {
   });
 });
 
-test('a loop over a sorted set sees once each member that stays, whatever comes and goes', async () => {
+test('iterating a sorted set yields each stable member once despite concurrent changes', async () => {
   open = await openWay('an embedded node', {}, new MachineStore());
   const sorted = open.bucket().sortedSet('key');
   const member = fc.integer({ min: 10, max: 49 });
@@ -116,7 +116,7 @@ test('a loop over a sorted set sees once each member that stays, whatever comes 
   );
 });
 
-describe('other clients', () => {
+describe('collection commands from other clients', () => {
   const REFUSED = [
     [['GET', 'key'], 'UNKNOWN_COMMAND'],
     [['quoin.put', 'key', 'value', '0', 'any'], 'UNKNOWN_COMMAND'],
@@ -125,7 +125,7 @@ describe('other clients', () => {
     [['LPUSH', 'hash', 'a'], 'WRONG_TYPE'],
   ] as const;
 
-  test('post the words of a command as JSON', async () => {
+  test('are accepted as a JSON array over HTTP, and invalid ones are rejected', async () => {
     open = await openWay('HTTP', {}, new MachineStore());
     const post = async (words: unknown, query = ''): Promise<unknown> => {
       const url = `http://${open.nodes[0]!.status.self().http}/v1/commands/default${query}`;
@@ -140,7 +140,7 @@ describe('other clients', () => {
     expect(await post(['HLEN', 'hash'], '?token=5')).toMatchObject({ code: 'WRONG_ARGUMENTS' });
   });
 
-  test('send them behind QUOIN.CALL', async () => {
+  test('are accepted through QUOIN.CALL, and invalid ones are rejected', async () => {
     open = await openWay('the Redis protocol', {}, new MachineStore());
     const client = await RespClient.open(Number(open.nodes[0]!.status.self().resp.split(':')[1]));
     await client.call('CLIENT', 'ERRORS', 'CODES');

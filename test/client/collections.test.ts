@@ -77,7 +77,7 @@ describe.each(WAYS)('collections over %s', (way) => {
     forgetRequests();
   });
 
-  test('a hash keeps fields as a Map does', async () => {
+  test('a hash sets, reads and deletes fields like a Map', async () => {
     const hash = bucket.hash('key');
     expect([await hash.size(), await hash.get('name'), await hash.toObject()]).toEqual([0, undefined, {}]);
     expect([await hash.set('name', 'Ada'), await hash.set('name', 'Adä')]).toEqual([true, false]);
@@ -104,7 +104,7 @@ describe.each(WAYS)('collections over %s', (way) => {
     expect([Object.keys(fields), fields.admin]).toEqual([['__proto__'], undefined]);
   });
 
-  test('fields expire one by one, and a collection as a whole', async () => {
+  test('hash fields expire individually, and a collection expires as a whole', async () => {
     const hash = bucket.hash('key');
     await hash.setMany({ brief: '1', kept: '2' });
     const touched = [hash.touch('brief', 1000), hash.touch('kept', 1000), hash.touch('none', 1000)];
@@ -116,7 +116,7 @@ describe.each(WAYS)('collections over %s', (way) => {
     expect(await hash.size()).toBe(0);
   });
 
-  test('a list keeps values as an Array does', async () => {
+  test('a list pushes, pops and indexes values like an Array', async () => {
     const list = bucket.list('key');
     expect([await list.pop(), await list.shift(), await list.at(0)]).toEqual([
       undefined,
@@ -135,7 +135,7 @@ describe.each(WAYS)('collections over %s', (way) => {
     expect(await list.slice()).toEqual(['c', 'e']);
   });
 
-  test('slices are those of an Array', async () => {
+  test('slices of lists and sorted sets match Array.slice', async () => {
     const values = ['a', 'b', 'c'];
     await bucket.list('key').pushMany(values);
     const sorted = bucket.sortedSet('slices');
@@ -153,7 +153,7 @@ describe.each(WAYS)('collections over %s', (way) => {
       );
   });
 
-  test('a set keeps members as a Set does', async () => {
+  test('a set adds, tests and deletes members like a Set', async () => {
     const set = bucket.setOf('key');
     expect([await set.add('a'), await set.add('a'), await set.addMany(new Set('abcd'))]).toEqual([
       true,
@@ -166,7 +166,7 @@ describe.each(WAYS)('collections over %s', (way) => {
     expect([await set.pop(), await set.pop(), await set.pop()].sort()).toEqual(['c', 'd', undefined]);
   });
 
-  test('a sorted set keeps members by their scores', async () => {
+  test('a sorted set orders members by score', async () => {
     const sorted = bucket.sortedSet('key');
     expect([await sorted.add('b', 5), await sorted.add('b', 0.1)]).toEqual([true, false]);
     const more = { low: -Infinity, high: Infinity, c: 1e21, d: 7 };
@@ -205,7 +205,7 @@ describe.each(WAYS)('collections over %s', (way) => {
     expect(await bucket.has('key')).toBe(false);
   });
 
-  test('a consumer group gives each entry to one consumer, and to another when it stays pending', async () => {
+  test('a consumer group delivers each entry to one consumer, and another can claim it', async () => {
     const stream = bucket.stream('key');
     const group = stream.group('mailers');
     await expect(group.read('a')).rejects.toMatchObject({ message: expect.stringContaining('mailers') });
@@ -226,7 +226,7 @@ describe.each(WAYS)('collections over %s', (way) => {
     expect([await group.destroy(), await group.destroy()]).toEqual([true, false]);
   });
 
-  test('loops read page by page, and stop asking when they are left', async () => {
+  test('iterators fetch page by page, and stop fetching after a break', async () => {
     disableInlineCollections();
     const all = names(25);
     const [hash, list, set] = [bucket.hash('hash'), bucket.list('list'), bucket.setOf('set')];
@@ -261,7 +261,7 @@ describe.each(WAYS)('collections over %s', (way) => {
     }
   });
 
-  test.each([0, 7, 100_000])('values of %i bytes of any kind arrive as they were', async (size) => {
+  test.each([0, 7, 100_000])('binary values of %i bytes round-trip unchanged', async (size) => {
     const value = Buffer.alloc(size, ANY_BYTES);
     const given = Buffer.from(value);
     const list = bucket.list(ANY_BYTES).bytes();
@@ -272,7 +272,7 @@ describe.each(WAYS)('collections over %s', (way) => {
     expect(found.map((bytes) => bytes?.equals(value))).toEqual([true, true]);
   });
 
-  test('members and the values of fields may be any bytes, too', async () => {
+  test('set members and hash fields may be binary', async () => {
     await bucket.hash('key').bytes().set(ANY_BYTES, ANY_BYTES);
     await bucket.setOf('bytes').bytes().add(ANY_BYTES);
     await bucket.sortedSet('scored').bytes().add(ANY_BYTES, 1);
@@ -281,7 +281,7 @@ describe.each(WAYS)('collections over %s', (way) => {
     expect(await collect(bucket.sortedSet('scored').bytes())).toEqual([{ member: ANY_BYTES, score: 1 }]);
   });
 
-  test('JSON values are checked when they are written and when they are read', async () => {
+  test('JSON values are validated on write and on read', async () => {
     const jobs = bucket.list('key').json(z.object({ at: z.string().transform((text) => new Date(text)) }));
     await jobs.push({ at: '2027-01-06' });
     const refused = jobs.pushMany([{ at: '2027-01-07' }, { at: 5 as never }, undefined as never]);
@@ -292,7 +292,7 @@ describe.each(WAYS)('collections over %s', (way) => {
     await expect(jobs.at(1)).rejects.toMatchObject({ code: 'WRONG_TYPE' });
   });
 
-  test('a key of another type is refused, and stays', async () => {
+  test('a key of another type is rejected with WRONG_TYPE, and keeps its value', async () => {
     await bucket.set('key', 'text');
     for (const use of Object.values(usesOf(bucket, 'key')).flat())
       await expect(use()).rejects.toMatchObject({ code: 'WRONG_TYPE', definite: true });
@@ -302,12 +302,12 @@ describe.each(WAYS)('collections over %s', (way) => {
   test.each([
     ['eventual', 'NOT_SUPPORTED', "bucket 'eventual' with quorum replication holds strings alone"],
     ['nowhere', 'UNKNOWN_BUCKET', "no bucket 'nowhere'"],
-  ])('the bucket %s is refused with %s', async (name, code, text) => {
+  ])('collections in the bucket %s are rejected with %s', async (name, code, text) => {
     for (const use of Object.values(usesOf(open.bucket(name), 'key')).flat())
       await expect(use()).rejects.toMatchObject({ code, message: expect.stringContaining(text) });
   });
 
-  test('writes under a token happen only while its lock is held', async () => {
+  test('a write with a fencing token succeeds only while its lock is held', async () => {
     const together = open.bucket('together');
     const token = await together.lock('lock', async ({ token }) => {
       expect(await together.list('held').pushMany(['a', 'b'], { token })).toBe(2);
@@ -325,7 +325,7 @@ describe.each(WAYS)('collections over %s', (way) => {
     await expect(bucket.list('key').push('a', { token })).rejects.toMatchObject({ code: 'NOT_SUPPORTED' });
   });
 
-  test('an increment gives its time to live to a new counter only', async () => {
+  test('increment sets its TTL only on a new counter', async () => {
     const expiry = async (key: string) => (await bucket.getEntry(key))?.expiresAt?.getTime();
     const hour = { ttlMs: 3_600_000 };
     expect(await bucket.increment('key', 2, hour)).toBe(2);
@@ -347,34 +347,34 @@ describe.each(WAYS)('collections over %s', (way) => {
     expect(await together.getText('counter')).toBe('1');
   });
 
-  test('an aborted signal ends a call before anything is sent', async () => {
+  test('an aborted signal rejects a call before anything is sent', async () => {
     const reason = new Error('enough');
     for (const use of Object.values(usesOf(bucket, 'key', { signal: AbortSignal.abort(reason) })).flat())
       await expect(use()).rejects.toBe(reason);
     expect(requests()).toEqual([]);
   });
 
-  test('a near cache sees at once that a write has created the key', async () => {
+  test('a write that creates a collection invalidates its key in the near cache', async () => {
     const near = open.bucket('default', { nearCache: { maxStalenessMs: 60_000 } });
     expect([await near.get('key'), await near.has('key')]).toEqual([undefined, false]);
     await near.list('key').push('a');
     expect([await near.has('key'), await near.list('key').slice()]).toEqual([true, ['a']]);
   });
 
-  test('small calls are pipelined where that is possible', async () => {
+  test('small calls are pipelined over the Redis protocol and through a proxy', async () => {
     await bucket.list('key').push('a');
     await bucket.list('key').at(0);
     const isPipelined = way === 'the Redis protocol' || way === 'a proxy';
     expect(requests().map((request) => request instanceof StoreRequest)).toEqual([isPipelined, isPipelined]);
   });
 
-  test('names that are too long are refused', async () => {
+  test('an oversized key or member is rejected with KEY_TOO_LARGE', async () => {
     const long = 'k'.repeat(65_537);
     for (const call of [() => bucket.list(long).push('a'), () => bucket.setOf('key').add(long)])
       await expect(call()).rejects.toMatchObject({ code: 'KEY_TOO_LARGE' });
   });
 
-  test('wrong arguments are refused before anything is sent', async () => {
+  test('invalid arguments are rejected before anything is sent', async () => {
     const [hash, list, sorted] = [bucket.hash('key'), bucket.list('key'), bucket.sortedSet('key')];
     for (const call of [
       () => list.push('a', 'b' as never),

@@ -54,7 +54,7 @@ const INDETERMINATE: readonly (readonly [string, Answer])[] = [
 ];
 
 describe('commands over Redis ports', () => {
-  test('read from the next node when one hangs up', async () => {
+  test('retry a read on the next node when one closes the connection', async () => {
     const seeds = [await serve(() => CLOSE), await serve(() => '$1\r\nx\r\n')] as const;
     await withCommands(seeds, async (commands) => {
       expect(await commands.read('GET', 'a')).toEqual(Buffer.from('x'));
@@ -74,12 +74,12 @@ describe('commands over Redis ports', () => {
     expect(writes).toBe(1);
   });
 
-  test('send a write on when a node has certainly not carried it out', async () => {
+  test('retry a write on the next node after LOADING', async () => {
     const seeds = [await serve(() => '-LOADING starting\r\n'), await serve(() => '+OK\r\n')] as const;
     expect(await withCommands(seeds, (commands) => commands.write('SET', 'a', 'b'))).toBe('OK');
   });
 
-  test('that bring a key to a state are sent again when their outcome is unknown', async () => {
+  test('retry an idempotent write whose outcome is unknown', async () => {
     const written: string[] = [];
     const store: Answer = ([, key = '', value = '']) => {
       written.push(`${key}=${value}`);
@@ -92,7 +92,7 @@ describe('commands over Redis ports', () => {
     expect(written).toEqual(['a=1', 'a=2']);
   });
 
-  test('end at the deadline when nodes send them round in circles', async () => {
+  test('fail with NOT_LEADER at the deadline when MOVED redirects form a loop', async () => {
     const ports: number[] = [];
     const next =
       (index: number): Answer =>

@@ -41,7 +41,7 @@ describe.each(WAYS)('a bucket over %s', (way) => {
     }
   });
 
-  test('keeps what is set, and its version, until it is deleted', async () => {
+  test('returns the value and version of a key until it is deleted', async () => {
     expect(await bucket.get('greeting')).toBeUndefined();
     const version = await bucket.set('greeting', 'hëllo');
     expect(await bucket.getText('greeting')).toBe('hëllo');
@@ -52,7 +52,7 @@ describe.each(WAYS)('a bucket over %s', (way) => {
     expect(await bucket.getEntry('greeting')).toBeUndefined();
   });
 
-  test('compares and sets', async () => {
+  test('compareAndSet writes only if the version matches', async () => {
     const first = await bucket.compareAndSet('key', 'absent', 'one');
     expect(first).toBeTypeOf('number');
     expect(await bucket.compareAndSet('key', 'absent', 'two')).toBeUndefined();
@@ -62,7 +62,7 @@ describe.each(WAYS)('a bucket over %s', (way) => {
     expect(await bucket.getText('key')).toBe('two');
   });
 
-  test('gives a time to live to the millisecond', async () => {
+  test('sets a TTL with millisecond precision', async () => {
     const now = 1_800_000_000_123;
     const { store } = open.nodes[0]!;
     store.nowMs = () => now;
@@ -73,7 +73,7 @@ describe.each(WAYS)('a bucket over %s', (way) => {
     store.nowMs = () => Date.now();
   });
 
-  test('asks for as many replicas as a call says, and only then', async () => {
+  test('sends r and w only if the call sets them, and rejects values above n', async () => {
     const eventual = open.bucket('eventual');
     for (const [call, quorum] of [
       [() => eventual.set('key', 'value', { w: 3, ttlMs: 60_000 }), { r: undefined, w: 3 }],
@@ -94,7 +94,7 @@ describe.each(WAYS)('a bucket over %s', (way) => {
       });
   });
 
-  test('has no replicas to choose where reads are linearizable', async () => {
+  test('rejects r and w in a linearizable bucket', async () => {
     for (const call of [
       () => bucket.get('key', { r: 1 }),
       () => bucket.set('key', 'x', { w: 1 }),
@@ -108,7 +108,7 @@ describe.each(WAYS)('a bucket over %s', (way) => {
     expect(requests()).toEqual([]);
   });
 
-  test('takes any bytes as key and value', async () => {
+  test('round-trips binary keys and values', async () => {
     await fc.assert(
       fc.asyncProperty(
         fc.uint8Array({ minLength: 1, maxLength: 40 }),
@@ -125,7 +125,7 @@ describe.each(WAYS)('a bucket over %s', (way) => {
   });
 
   test.each(['', '.', '..', 'a/../b', '/', '%2e', '?', '#', ' ', 'ключ'])(
-    'takes the key %j as it is',
+    'round-trips the key %j',
     async (key) => {
       await bucket.set(key, 'here');
       expect(await collect(bucket.scan())).toEqual([key]);
@@ -134,7 +134,7 @@ describe.each(WAYS)('a bucket over %s', (way) => {
     },
   );
 
-  test.each([65_535, 65_536, 65_537, 1_000_000])('carries a value of %i bytes both ways', async (size) => {
+  test.each([65_535, 65_536, 65_537, 1_000_000])('round-trips a value of %i bytes', async (size) => {
     const value = Buffer.alloc(size, 'quoin');
     const version = await bucket.set('large', value);
     expect((await bucket.get('large'))?.equals(value)).toBe(true);
@@ -142,7 +142,7 @@ describe.each(WAYS)('a bucket over %s', (way) => {
     expect([entry?.version, entry?.value.equals(value)]).toEqual([version, true]);
   });
 
-  test('takes the bytes when it is called: what becomes of them later does no harm', async () => {
+  test('copies key and value at the call, so the caller may reuse its buffers', async () => {
     const key = Buffer.from('key');
     const value = Buffer.from('before');
     const writing = bucket.set(key, value);
@@ -152,7 +152,7 @@ describe.each(WAYS)('a bucket over %s', (way) => {
     expect(await bucket.getText('key')).toBe('before');
   });
 
-  test('scans page by page, with a prefix, text or bytes', async () => {
+  test('scans page by page with a text or binary prefix', async () => {
     const keys = Array.from({ length: 25 }, (_, index) => `user:${index}`);
     await Promise.all([...keys, 'other'].map((key) => bucket.set(key, '')));
     const found = await collect(bucket.scan({ prefix: 'user:', pageSize: 4 }));
@@ -160,7 +160,7 @@ describe.each(WAYS)('a bucket over %s', (way) => {
     expect(await collect(bucket.scan({ prefix: Buffer.from('other') }))).toEqual(['other']);
   });
 
-  test('stops asking when the scan is left', async () => {
+  test('fetches no further page after a break from a scan', async () => {
     await Promise.all(Array.from({ length: 30 }, (_, index) => bucket.set(`key:${index}`, '')));
     for (const node of open.nodes) node.requests.length = 0;
     for await (const key of bucket.scan({ pageSize: 1 })) {
@@ -170,7 +170,7 @@ describe.each(WAYS)('a bucket over %s', (way) => {
     expect(requests()).toHaveLength(1);
   });
 
-  test('gives entries in the order of their keys, from one key to before another', async () => {
+  test('entries yields a half-open key range in order', async () => {
     const keys = Array.from({ length: 40 }, (_, index) => `key:${index}`).sort();
     await Promise.all([...keys, 'other'].map((key) => bucket.set(key, `value of ${key}`)));
     const version = await bucket.set('key:7', 'new');
@@ -192,7 +192,7 @@ describe.each(WAYS)('a bucket over %s', (way) => {
     expect(first).toMatchObject({ key: 'key:0', value: Buffer.alloc(0), version: expect.any(Number) });
   });
 
-  test('gives entries of any bytes, and of the longest keys, in order', async () => {
+  test('entries yields binary and maximum-length keys in order, also in reverse', async () => {
     const long = (last: string): Buffer => Buffer.from(`m${'x'.repeat(65_534)}${last}`);
     const keys = [Buffer.from([0]), Buffer.from([0, 255]), long('a'), long('b'), Buffer.from([255, 255])];
     await Promise.all(keys.map((key) => bucket.set(key, key.subarray(0, 3))));
@@ -205,7 +205,7 @@ describe.each(WAYS)('a bucket over %s', (way) => {
     }
   });
 
-  test('tells a bucket that is not there from a key that is not there', async () => {
+  test('fails with UNKNOWN_BUCKET if the bucket does not exist', async () => {
     const nowhere = open.bucket('nowhere');
     for (const call of [() => nowhere.get('key'), () => nowhere.set('key', ''), () => nowhere.delete('key')])
       expect(await rejection(call())).toMatchObject({
@@ -216,7 +216,7 @@ describe.each(WAYS)('a bucket over %s', (way) => {
       });
   });
 
-  test('is another one when it was dropped and created again', async () => {
+  test('is empty after it is dropped and created again', async () => {
     const { store } = open.nodes[0]!;
     const specification = { name: 'passing', replication: 'raft', engine: 'memory', ttlMs: 0 } as const;
     store.create(specification);
@@ -229,12 +229,12 @@ describe.each(WAYS)('a bucket over %s', (way) => {
     store.drop('passing');
   });
 
-  test('refuses a key that is too long, here or at the node', async () => {
+  test('accepts a key of 65,536 bytes, and rejects a longer one', async () => {
     expect(await rejection(bucket.get('k'.repeat(65_537)))).toMatchObject({ code: 'KEY_TOO_LARGE' });
     await bucket.set('k'.repeat(65_536), 'v');
   });
 
-  test('has many calls in flight, each with its own answer', async () => {
+  test('matches the replies of 300 concurrent calls to their requests', async () => {
     const keys = Array.from({ length: 300 }, (_, index) => `key:${index}`);
     await Promise.all(keys.map((key) => bucket.set(key, key)));
     expect(await Promise.all(keys.map((key) => bucket.getText(key)))).toEqual(keys);
@@ -253,7 +253,7 @@ describe.each(WAYS)('a bucket over %s', (way) => {
     ['a page of nothing', () => collect(bucket.scan({ pageSize: 0 }))],
     ['a limit of nothing', () => collect(bucket.entries({ limit: 0 }))],
     ['a page without end', () => collect(bucket.scan({ pageSize: 1e9 }))],
-  ])('refuses %s before anything is sent', async (_what, call) => {
+  ])('rejects %s before anything is sent', async (_what, call) => {
     expect(await rejection(call())).toMatchObject({ code: 'WRONG_ARGUMENTS' });
     expect(requests()).toEqual([]);
   });

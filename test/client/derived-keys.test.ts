@@ -27,26 +27,32 @@ describe('a job', () => {
     ['at-least-once', '{"rows":5}'],
     ['at-least-once', '2001-01-01T00:00:00.000Z'],
     ['at-most-once', '42'],
-  ] as const)('that runs %s and writes %s to NAME:last says so, and goes on', async (runs, value) => {
-    const times: number[] = [];
-    const jobs = [1, 2].map(() =>
-      bucket.once(
-        'report',
-        '* * * * * *',
-        async ({ time }) => {
-          await bucket.set('report:last', value);
-          times.push(time.getTime());
-        },
-        { runs },
-      ),
-    );
-    await expect.poll(() => times.length, POLL).toBeGreaterThan(2);
-    await Promise.all(jobs.map((job) => job.stop()));
-    expect(times).toEqual([...new Set(times)]);
-    expect([await bucket.getText('report:last'), warnings]).toMatchObject([value, [{ key: 'report:last' }]]);
-  });
+  ] as const)(
+    'that runs %s and overwrites NAME:last with %s logs a warning, and keeps running',
+    async (runs, value) => {
+      const times: number[] = [];
+      const jobs = [1, 2].map(() =>
+        bucket.once(
+          'report',
+          '* * * * * *',
+          async ({ time }) => {
+            await bucket.set('report:last', value);
+            times.push(time.getTime());
+          },
+          { runs },
+        ),
+      );
+      await expect.poll(() => times.length, POLL).toBeGreaterThan(2);
+      await Promise.all(jobs.map((job) => job.stop()));
+      expect(times).toEqual([...new Set(times)]);
+      expect([await bucket.getText('report:last'), warnings]).toMatchObject([
+        value,
+        [{ key: 'report:last' }],
+      ]);
+    },
+  );
 
-  test('runs although a collection has its key', async () => {
+  test('runs although NAME:last holds a collection', async () => {
     await bucket.list('report:last').push('a');
     const run = vi.fn();
     await using _job = bucket.once('report', '* * * * * *', run);

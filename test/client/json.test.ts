@@ -40,7 +40,7 @@ test.each<readonly [string, StandardSchema | undefined, unknown]>([
   ['infinity', z.unknown(), [Number.POSITIVE_INFINITY]],
   ['undefined in a list', z.array(z.string().nullish()), [undefined]],
   ['bytes', z.instanceof(Uint8Array), new Uint8Array([1])],
-])('%s is refused as JSON, and comes back with a codec', async (_, schema, value) => {
+])('%s is rejected as plain JSON, and round-trips with a codec', async (_, schema, value) => {
   const refused = { code: 'WRONG_ARGUMENTS', key: 'key', remedy: expect.stringContaining('codec') };
   await expect(bucket.json(schema!).set('key', value)).rejects.toMatchObject(refused);
   await expect(bucket.list('key').json(schema!).push(value)).rejects.toMatchObject(refused);
@@ -72,7 +72,7 @@ test('a schema may rename fields, and without a schema toJSON applies', async ()
   expect(await bucket.json().get('key')).toBe('1970-01-01T00:00:00.000Z');
 });
 
-test('entries and watches skip collections, but no value that resembles one or a derived key', async () => {
+test('entries and watch skip collections, but not values or keys that only look internal', async () => {
   const json = bucket.json();
   const lookalike = { type: 'hash', size: 1 };
   using changes = json.watch();
@@ -117,13 +117,13 @@ test.each<readonly [string, unknown]>([
   ['an iterator', [1].values()],
   ['an invalid date', new Date(Number.NaN)],
   ['a function in an array', [() => 1]],
-])('JSON would lose %s, so the write is refused', async (_, value) => {
+])('a write is rejected if JSON would lose %s', async (_, value) => {
   for (const json of [bucket.json(), bucket.json(z.unknown())])
     await expect(json.set('key', { value })).rejects.toMatchObject({ code: 'WRONG_ARGUMENTS' });
   expect(await bucket.has('key')).toBe(false);
 });
 
-test('a codec that loses private fields does not get to store them', async () => {
+test('a write is rejected if its codec would lose private fields', async () => {
   await expect(bucket.json(undefined, { codec }).set('key', new Money())).rejects.toThrow('would change');
 });
 
@@ -140,7 +140,7 @@ test.each<readonly [string, unknown, unknown]>([
   expect(await bucket.json().get('key')).toEqual(stored);
 });
 
-describe('a value that misses its schema', () => {
+describe('a stored value that fails its schema', () => {
   const OLD = '"old"';
   const STORED = Object.entries({ a: OLD, b: '1', c: OLD, d: '2' });
   const Count = z.number();
@@ -180,7 +180,7 @@ describe('a value that misses its schema', () => {
     }
   });
 
-  test('is on the error of a pop, which admits its effect, even if the schema throws', async () => {
+  test('is attached to the non-definite error of a pop, even if the schema throws', async () => {
     const list = data.list('list').json(Count, { onInvalid });
     await expect(list.at(0)).rejects.toMatchObject({ ...invalid, index: 0, definite: true });
     await expect(list.slice()).rejects.toBeInstanceOf(InvalidValueError);
@@ -209,13 +209,13 @@ describe('a value that misses its schema', () => {
         { id: '1-0', field: 'n' },
       ],
     ],
-  )('holds back no other value of %s', async (_, loop, location) => {
+  )('does not hide the valid values of %s', async (_, loop, location) => {
     const valid = await drain(loop({ onInvalid }));
     expect([valid.length, reported]).toMatchObject([2, [{ ...invalid, ...location }, invalid]]);
     expect(await drain(loop({}))).toMatchObject([...valid, { ...invalid, ...location, others: [invalid] }]);
   });
 
-  test('is reported when a loop is left, but hides no other failure', async () => {
+  test('is reported on a break from a loop, but does not mask an abort', async () => {
     const list = data.list('list').json(Count);
     expect(await drain(list, 1)).toMatchObject([1, invalid]);
     const stopping = new AbortController();
@@ -237,7 +237,7 @@ describe('a value that misses its schema', () => {
     expect(reported).toHaveLength(2);
   });
 
-  test('stays pending in a group, whose reads and claims get the entries behind it', async () => {
+  test('stays pending in a consumer group, and does not block later entries', async () => {
     const strict = data.stream('stream').json(Count).group('workers');
     const lenient = data.stream('stream').json(Count, { onInvalid }).group('workers');
     await strict.create();
@@ -255,7 +255,7 @@ describe('a value that misses its schema', () => {
     expect(reported.map(({ id }) => id)).toEqual(['3-0', '1-0']);
   });
 
-  test('lets follow resume or go on', async () => {
+  test('fails follow with a position to resume from, or is skipped with onInvalid', async () => {
     const stream = data.stream('stream').json(Count);
     expect(await drain(stream.follow({ after: '1-0' }))).toMatchObject([
       { id: '2-0' },
@@ -267,7 +267,7 @@ describe('a value that misses its schema', () => {
     ]);
   });
 
-  test('is converted by upgrade, which must leave new values alone', async () => {
+  test('is converted by upgrade, which must not change current values', async () => {
     const counts = bucket.json(Count, {
       upgrade: async (stored: unknown) => (stored === 'old' ? 0 : stored),
     });

@@ -13,7 +13,7 @@ afterEach(() => warning.mockRestore());
 
 const warnings = (): readonly unknown[] => warning.mock.calls.map(([message]) => message);
 
-test('connect names what was meant', () => {
+test('connect warns once about an unknown option, and suggests the right name', () => {
   const options = { nodes: ['http://127.0.0.1:1'], timeout: 5 };
   for (let time = 0; time < 2; time++) connect(options).close();
   expect(warnings()).toEqual([
@@ -21,7 +21,7 @@ test('connect names what was meant', () => {
   ]);
 });
 
-test('an option that only other methods have is reported, but a held lock and quorums may go to every call', async () => {
+test('an option of another method causes a warning, except for a held lock and quorums', async () => {
   const bucket = new BucketHandle(
     new WorkerTransport('default', () => Promise.reject(new Error('not sent'))),
   );
@@ -54,7 +54,7 @@ test('an option that only other methods have is reported, but a held lock and qu
   ]);
 });
 
-test('a bucket does so for each of its methods', async () => {
+test('bucket methods warn about unknown options, and suggest the right name', async () => {
   const bucket = new BucketHandle(new WorkerTransport('default', () => Promise.resolve(1)));
   const { set, keys } = { set: { ttl: 5000, ttlMs: 1 }, keys: { page: 7, prefix: 'a' } };
   await bucket.set('key', 'value', set);

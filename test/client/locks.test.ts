@@ -32,7 +32,7 @@ describe.each(['HTTP', 'the Redis protocol', 'an embedded node'] as const)('a bu
     return () => open.close();
   });
 
-  test('gives a lock to one caller at a time, in their order, and takes it back however the work ends', async () => {
+  test('grants a lock to one caller at a time in token order, and releases it after a throw', async () => {
     const order: number[] = [];
     let holders = 0;
     const calls = Array.from({ length: 4 }, (_, call) =>
@@ -66,7 +66,7 @@ describe.each(['HTTP', 'the Redis protocol', 'an embedded node'] as const)('a bu
     expect([await bucket.lock('door', () => 1), (await changes.next()).done]).toEqual([1, true]);
   });
 
-  test('waits for a lock only for the given time, or until its signal ends that', async () => {
+  test('stops waiting for a lock after waitMs or on abort, and leaves the queue', async () => {
     await bucket.lock('door', async () => {
       await expect(bucket.lock('door', () => 1, { waitMs: 0 })).rejects.toMatchObject({ code: 'TIMEOUT' });
       const ending = new AbortController();
@@ -77,7 +77,7 @@ describe.each(['HTTP', 'the Redis protocol', 'an embedded node'] as const)('a bu
     await waitFor('nobody is left in the queue', WAIT_MS, () => isFree() || undefined);
   });
 
-  test('tells the holder that the lock was taken away, and rejects', async () => {
+  test('aborts the holder and rejects with LOCK_LOST when the lock key is deleted', async () => {
     const call = bucket.lock(
       'door',
       async (held) => {
@@ -89,7 +89,7 @@ describe.each(['HTTP', 'the Redis protocol', 'an embedded node'] as const)('a bu
     await expect(call).rejects.toMatchObject({ code: 'LOCK_LOST' });
   });
 
-  test('elects a leader again when the first one has lost its place', async () => {
+  test('elect campaigns again after the leader has lost its lock', async () => {
     const tokens: number[] = [];
     const result = await bucket.elect(
       'leader',
@@ -105,14 +105,14 @@ describe.each(['HTTP', 'the Redis protocol', 'an embedded node'] as const)('a bu
   });
 });
 
-describe('a holder that cannot reach the cluster', () => {
+describe('a lock holder that cannot reach the cluster', () => {
   beforeEach(async () => {
     open = await openWay('an embedded node');
     bucket = open.bucket();
     return () => open.close();
   });
 
-  test('is told before its lease has ended', async () => {
+  test('gets LOCK_LOST before its lease expires', async () => {
     useLoopTime();
     const node = open.nodes[0]!;
     const leaseEndsMs = () => keys().get(Buffer.from(`{lock:door}${token}`))?.expiresAtMs ?? 0;
@@ -132,7 +132,7 @@ describe('a holder that cannot reach the cluster', () => {
   });
 });
 
-describe('a job', () => {
+describe('a scheduled job', () => {
   let former: Bucket;
 
   beforeEach(async () => {
@@ -144,7 +144,7 @@ describe('a job', () => {
 
   const last = async (): Promise<number> => Date.parse((await bucket.getText('tick:last')) ?? '');
 
-  test('runs once at each time, in one of all that schedule it', async () => {
+  test('runs once per scheduled time across all clients', async () => {
     const times: number[] = [];
     const jobs = [bucket, former].map((one) =>
       one.once('tick', EACH_SECOND, ({ time }) => void times.push(time.getTime())),
@@ -155,7 +155,7 @@ describe('a job', () => {
     expect(times.every((time) => time % 1000 === 0)).toBe(true);
   });
 
-  test('makes up for the latest missed time, unless that is too long ago', async () => {
+  test('catches up on the latest missed run, unless it is older than maxDelayMs', async () => {
     const yearly = '0 0 1 1 *';
     const newYear = Date.UTC(new Date().getUTCFullYear(), 0, 1);
     await bucket.set('tick:last', new Date(newYear - 3 * 366 * 86_400_000).toISOString());
@@ -173,7 +173,7 @@ describe('a job', () => {
   test.each([
     ['at-least-once', 2],
     ['at-most-once', 1],
-  ] as const)('that is interrupted runs again or not, as was chosen (%s)', async (runs, begun) => {
+  ] as const)('is repeated after an interruption according to its runs option (%s)', async (runs, begun) => {
     await bucket.set('tick:last', new Date(Date.now() - 10 * 86_400_000).toISOString());
     const weekly = '0 0 * * 1';
     let runsBegun = 0;
@@ -220,7 +220,7 @@ describe('a job', () => {
     },
   );
 
-  test('that runs at most once leaves a time to the process that has recorded it first', async () => {
+  test('with at-most-once skips a run that another process has recorded first', async () => {
     await bucket.set('tick:last', new Date(Date.now() - 400 * 86_400_000).toISOString());
     vi.spyOn(bucket, 'compareAndSet').mockImplementationOnce(async (...args) => {
       await former.compareAndSet(...args);
@@ -235,7 +235,7 @@ describe('a job', () => {
     expect(work).not.toHaveBeenCalled();
   });
 
-  test('reports what it throws, and goes on', async () => {
+  test('reports errors to onError, and keeps running', async () => {
     const errors: unknown[] = [];
     const job = bucket.once(
       'tick',
@@ -249,7 +249,7 @@ describe('a job', () => {
     await job.stop();
   });
 
-  test('needs an expression and a time zone that exist', () => {
+  test('rejects an invalid cron expression or time zone', () => {
     for (const call of [
       () => bucket.once('tick', 'now and then', () => 1),
       () => bucket.once('tick', '0 3 * * *', () => 1, { timeZone: 'Middle/Earth' }),
@@ -258,7 +258,7 @@ describe('a job', () => {
   });
 });
 
-test('times follow the clocks of their zone', () => {
+test('cron times follow daylight saving time in their zone', () => {
   const times = new CronTimes('0 3 * * *', 'Europe/Berlin');
   const next = (iso: string) => new Date(times.nextAfter(Date.parse(iso)) ?? Number.NaN).toISOString();
   expect(next('2026-03-28T00:00:00Z')).toBe('2026-03-28T02:00:00.000Z');

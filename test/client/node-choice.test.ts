@@ -8,20 +8,20 @@ const B = parseNodeUrl('http://127.0.0.1:2');
 const C = parseNodeUrl('http://127.0.0.1:3');
 const NONE: ReadonlySet<NodeAddress> = new Set();
 
-describe('the choice of a node', () => {
-  test('goes round', () => {
+describe('the node selector', () => {
+  test('selects nodes round-robin', () => {
     const choice = new NodeSelector([A, B, C]);
     expect([1, 2, 3, 4].map(() => choice.next(NONE, 0))).toEqual([A, B, C, A]);
   });
 
-  test('leaves a node that failed alone for a while', () => {
+  test('skips a failed node during its backoff', () => {
     const choice = new NodeSelector([A, B, C]);
     choice.markFailed(B, 0);
     expect([1, 2, 3].map(() => choice.next(NONE, 500))).toEqual([A, C, A]);
     expect([1, 2, 3].map(() => choice.next(NONE, 5000))).toEqual([B, C, A]);
   });
 
-  test('avoids a node for longer if it was silent for long, even a preferred one', () => {
+  test('backs off longer after a long timeout, even from a preferred node', () => {
     const choice = new NodeSelector([A, B]);
     choice.markFailed(B, 0, 4000);
     expect([39_000, 39_000, 40_000, 40_000].map((nowMs) => choice.next(NONE, nowMs, B))).toEqual([
@@ -33,21 +33,21 @@ describe('the choice of a node', () => {
     expect(choice.next(new Set([B]), 40_000, B)).toBe(A);
   });
 
-  test('stays with a node until it fails, when it does not go round', () => {
+  test('without round-robin keeps one node until it fails', () => {
     const choice = new NodeSelector([A, B, C], false);
     expect([1, 2].map(() => choice.next(NONE, 0))).toEqual([A, A]);
     choice.markFailed(A, 0);
     expect([1, 5000].map((nowMs) => choice.next(NONE, nowMs))).toEqual([B, B]);
   });
 
-  test('welcomes a node that answers again', () => {
+  test('selects a node again once it is marked healthy', () => {
     const choice = new NodeSelector([A, B]);
     choice.markFailed(A, 0);
     choice.markHealthy(A);
     expect(choice.next(NONE, 0)).toBe(A);
   });
 
-  test('asks a node that failed when no other is left, and none twice in a round', () => {
+  test('falls back to a failed node when no other is left, and tries each once per round', () => {
     const choice = new NodeSelector([A, B]);
     choice.markFailed(A, 0);
     expect(choice.next(new Set([B]), 0)).toBe(A);
@@ -55,7 +55,7 @@ describe('the choice of a node', () => {
   });
 });
 
-test('a password may have a percent sign, with its code or without', () => {
+test('a percent sign in a password is accepted, encoded or not', () => {
   for (const typed of ['50%off', '50%25off'])
     expect(parseUrlLogin(new URL(`http://app:${typed}@db-1:8001`))).toEqual({
       username: 'app',
@@ -63,8 +63,8 @@ test('a password may have a percent sign, with its code or without', () => {
     });
 });
 
-describe('an address of a node', () => {
-  test('is taken apart, IPv6 without its brackets', () => {
+describe('a node URL', () => {
+  test('is parsed into host and port, without the brackets of IPv6', () => {
     expect(parseNodeUrl('http://db-1.example:8001/')).toEqual({
       url: 'http://db-1.example:8001',
       host: 'db-1.example',
@@ -82,16 +82,16 @@ describe('an address of a node', () => {
     'http://127.0.0.1:8001/v1',
     'http://127.0.0.1:8001/?a=b',
     'http://127.0.0.1:99999',
-  ])('is not %j', (text) => {
+  ])('is rejected if it is %j', (text) => {
     expect(() => parseNodeUrl(text)).toThrow(expect.objectContaining({ code: 'WRONG_ARGUMENTS' }));
   });
 
-  test('leaves out its user, whose password no message repeats', () => {
+  test('omits its credentials, and no error shows the password', () => {
     expect(parseNodeUrl('http://me:secret@127.0.0.1:8001').url).toBe('http://127.0.0.1:8001');
     expect(() => parseNodeUrl('ftp://me:secret@127.0.0.1:8001')).toThrow(/^(?!.*secret)/);
   });
 
-  test.each(['#', '?', '/', '\\'])('is not read from a URL whose password has a bare %s', (character) => {
+  test.each(['#', '?', '/', '\\'])('is rejected if its password has an unencoded %s', (character) => {
     const read = (start: string) => () => parseNodeUrl(`http://me:${start}${character}56@127.0.0.1:8001`);
     // If the password begins with digits only, that part looks like a port.
     for (const start of ['xyz', '34']) expect(read(start)).toThrow(/^(?!.*(xyz|34|56)).*%23/);

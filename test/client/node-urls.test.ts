@@ -22,15 +22,15 @@ describe('an address', () => {
     ['https://db-1', { url: 'https://db-1', port: 443, isSecure: true }],
     ['redis://app:s%2Cecret@db-1', { username: 'app', password: 's,ecret' }],
     ['http://app:s,ecret@db-1:8001', { password: 's,ecret', port: 8001 }],
-  ])('%s is read', (text, expected) => {
+  ])('%s is parsed', (text, expected) => {
     expect(readNodeUrls(text, false)).toEqual([expect.objectContaining(expected)]);
   });
 
-  test('without a scheme speaks TLS where certificates are named', () => {
+  test('without a scheme uses TLS if certificates are configured', () => {
     expect(readNodeUrls('db-1:7001', true)).toMatchObject([{ url: 'rediss://db-1:7001' }]);
   });
 
-  test('stands beside others, separated by commas', () => {
+  test('may be one of a comma-separated list', () => {
     const urls = readNodeUrls('redis://u:p@a:7001, http://b:8001,c:7003', false).map(({ url }) => url);
     expect(urls).toEqual(['redis://a:7001', 'http://b:8001', 'redis://c:7003']);
   });
@@ -47,7 +47,7 @@ describe('an address', () => {
     'redis://a:99999',
     'redis://me:secret/1@a',
     'redis://me:secret,1@a',
-  ])('%s is refused, and no password is repeated', (text) => {
+  ])('%s is rejected, and the error shows no password', (text) => {
     const rejection = expect.objectContaining({ code: 'WRONG_ARGUMENTS' });
     expect(() => readNodeUrls(text, false)).toThrow(rejection);
     expect(() => readNodeUrls(text, false)).toThrow(/^(?!.*secret)/);
@@ -76,7 +76,7 @@ describe('one QUOIN_URL', () => {
     ['an address without a scheme', () => resp.address],
     ['an HTTP address', () => `http://${http.address}`],
     ['several addresses', () => `redis://${NOWHERE},http://${NOWHERE},redis://${resp.address}`],
-  ])('with %s serves a program and the command line', async (_what, urlOf) => {
+  ])('with %s works for both connect and the CLI', async (_what, urlOf) => {
     const url = urlOf();
     const client = connect({ nodes: [url] });
     clients.push(client);
@@ -89,7 +89,7 @@ describe('one QUOIN_URL', () => {
     expect(await client.bucket().getText('greeting')).toBe('goodbye');
   });
 
-  test('names the bucket for both', () => {
+  test('selects the bucket by its path', () => {
     const bucketIn = (path: string): string => {
       const client = connect({ nodes: [`redis://${resp.address}${path}`] });
       clients.push(client);

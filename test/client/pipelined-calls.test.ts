@@ -65,7 +65,7 @@ async function losingAnswer<T>(call: () => Promise<T>): Promise<T> {
 
 describe('a call whose connection breaks', () => {
   test.each(['default', 'eventual'])(
-    'is sent again to another node: a write to the bucket %s with the same stamp',
+    'is retried on another node with the same request id (write to the bucket %s)',
     async (name) => {
       await start();
       const bucket = open.bucket(name);
@@ -78,14 +78,14 @@ describe('a call whose connection breaks', () => {
     },
   );
 
-  test('ends with OUTCOME_UNKNOWN when it is a write without a session', async () => {
+  test('fails with OUTCOME_UNKNOWN if it is a write without a session', async () => {
     const bucket = await start({ session: false });
     const error = await losingAnswer(() => rejection(bucket.set('a', 'value')));
     expect(error).toMatchObject({ code: 'OUTCOME_UNKNOWN', definite: false });
     expect(requests()).toHaveLength(1);
   });
 
-  test('is simply asked again when it is a read', async () => {
+  test('is retried if it is a read', async () => {
     const bucket = await start();
     await bucket.set('a', 'value');
     expect(await losingAnswer(() => bucket.getText('a'))).toBe('value');
@@ -95,7 +95,7 @@ describe('a call whose connection breaks', () => {
 describe('a write to an eventual bucket that meets a newer version', () => {
   const OVERTAKEN = ErrorReply.of('OVERTAKEN', 'version 9000000000000000 of the key is newer');
 
-  test('goes above it when no attempt was done before', async () => {
+  test('is retried with a higher version if no earlier attempt was applied', async () => {
     await start();
     const { store } = open.nodes[0]!;
     const execute = store.execute.bind(store);
@@ -108,7 +108,7 @@ describe('a write to an eventual bucket that meets a newer version', () => {
     expect(second?.version).toBeGreaterThan(9_000_000_000_000_000);
   });
 
-  test('leaves it alone when an earlier attempt may have been done', async () => {
+  test('fails with OUTCOME_UNKNOWN if an earlier attempt may have been applied', async () => {
     await start();
     const { store } = open.nodes[0]!;
     const execute = store.execute.bind(store);
@@ -123,7 +123,7 @@ describe('a write to an eventual bucket that meets a newer version', () => {
 });
 
 describe('a client', () => {
-  test('gives up at the deadline what no node answers', async () => {
+  test('fails unanswered calls at the deadline: reads definitely, writes with OUTCOME_UNKNOWN', async () => {
     useLoopTime();
     const bucket = await start({ timeoutMs: 400, attemptTimeoutMs: 400 });
     for (const node of open.nodes) node.holding = true;
@@ -132,7 +132,7 @@ describe('a client', () => {
     expect(write).toMatchObject({ code: 'OUTCOME_UNKNOWN', definite: false });
   });
 
-  test('ends all that wait behind a call that no node answers', async () => {
+  test('times out all calls that are queued behind an unanswered one', async () => {
     const bucket = await start({ timeoutMs: 300, attemptTimeoutMs: 300, maxInflight: 1 });
     for (const node of open.nodes) node.holding = true;
     const calls = Array.from({ length: 9000 }, () => rejection(bucket.get('a')));
@@ -141,14 +141,14 @@ describe('a client', () => {
     );
   });
 
-  test('asks another node when one is silent', async () => {
+  test('retries on another node when the leader does not respond', async () => {
     const bucket = await start({ attemptTimeoutMs: 200 });
     await bucket.set('a', 'value');
     leader().holding = true;
     expect(await bucket.getText('a')).toBe('value');
   });
 
-  test('rejects what is in flight when it is closed', async () => {
+  test('rejects in-flight calls when it is closed', async () => {
     const bucket = await start();
     for (const node of open.nodes) node.holding = true;
     const outcomes = Promise.all([rejection(bucket.get('a')), rejection(bucket.set('a', 'value'))]);
@@ -164,7 +164,7 @@ describe('a client', () => {
     expect(open.nodes.map((node) => node.requests.length)).toEqual([0, 0, 3]);
   });
 
-  test('goes to the new leader after the old one has gone', async () => {
+  test('routes to the new leader after the old one has disconnected', async () => {
     const bucket = await start();
     await bucket.set('a', 'value');
     const [next] = open.nodes;

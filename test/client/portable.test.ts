@@ -12,7 +12,7 @@ const GLOBALS = {
   ...{ clearInterval, clearTimeout, setInterval, setTimeout },
 };
 
-test('the client loads without modules of Node.js, and works over fetch', async () => {
+test('the client loads without Node.js modules, and works over fetch', async () => {
   const { outputFiles, metafile } = await build({
     entryPoints: ['src/client/index.ts'],
     bundle: true,

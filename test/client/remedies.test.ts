@@ -40,7 +40,7 @@ async function failureOfCommand(url: string): Promise<string> {
 }
 
 test.each(['redis://127.0.0.1:1', 'http://127.0.0.1:1'])(
-  'where nothing listens, at %s, the command line hears of its options and a program does not',
+  'when nothing listens at %s, only the remedy of the CLI mentions its flags',
   async (url) => {
     const { code, remedy } = await failureOfProgram(url);
     expect([code, remedy]).toEqual(['UNREACHABLE', 'Check that a node runs at that address, then retry.']);
@@ -49,7 +49,7 @@ test.each(['redis://127.0.0.1:1', 'http://127.0.0.1:1'])(
 );
 
 test.each(['', 'app:secret@'])(
-  'a port that needs TLS asks %s for rediss://, not for a password',
+  'on a TLS port, the remedy for %s suggests rediss://, not a password',
   async (login) => {
     const url = `redis://${login}${await portThatAnswers('-ERR this port needs TLS: connect with rediss://')}`;
     const { code, remedy } = await failureOfProgram(url);
@@ -60,14 +60,14 @@ test.each(['', 'app:secret@'])(
   },
 );
 
-test('an HTTP port that is taken for a Redis port asks for http://', async () => {
+test('with redis:// on an HTTP port, the remedy suggests http://', async () => {
   const url = `redis://${await portThatAnswers('HTTP/1.1 400 Bad Request')}`;
   const { code, remedy } = await failureOfProgram(url);
   expect([code, remedy]).toEqual(['PROTOCOL_ERROR', expect.stringContaining('http://')]);
   expect(await failureOfCommand(url)).toMatch(/^quoin: PROTOCOL_ERROR: .*http:/);
 });
 
-test('a timeout, whose code is a number, is UNREACHABLE', () => {
+test('a DOMException timeout, whose code is a number, maps to UNREACHABLE', () => {
   const [node] = readNodeUrls('http://127.0.0.1:1', false);
   const timeout = new NoResponseError('timed out', false, new DOMException('timed out', 'TimeoutError'));
   expect(unreachable(node!, timeout)).toMatchObject({

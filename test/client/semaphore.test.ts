@@ -19,8 +19,8 @@ class Work {
 
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
-describe('the gate', () => {
-  test('begins as much work as it may, and the rest in the order in which it came', async () => {
+describe('a semaphore', () => {
+  test('runs work up to its limit, and the rest in FIFO order', async () => {
     const gate = new Semaphore(2);
     const works = Array.from({ length: 4 }, () => new Work());
     const runs = works.map((work) => gate.run(never, work.run));
@@ -37,7 +37,7 @@ describe('the gate', () => {
     await Promise.all(runs);
   });
 
-  test('gives the place of work that fails to the next', async () => {
+  test('releases the permit of failed work to the next waiter', async () => {
     const gate = new Semaphore(1);
     const failing = gate.run(never, () => Promise.reject(new Error('no')));
     const next = gate.run(never, () => Promise.resolve('next'));
@@ -45,7 +45,7 @@ describe('the gate', () => {
     expect(await next).toBe('next');
   });
 
-  test('forgets work that is given up before its turn, and says why', async () => {
+  test('dequeues an aborted waiter, and rejects with the abort reason', async () => {
     const gate = new Semaphore(1);
     const inside = new Work();
     const first = gate.run(never, inside.run);
@@ -63,7 +63,7 @@ describe('the gate', () => {
     expect(await retrying).toBe('patient');
   });
 
-  test('does not begin work whose time is up when it comes', async () => {
+  test('does not start work whose signal is already aborted', async () => {
     const reason = new QuoinError('TIMEOUT', 'no time left');
     const work = new Work();
     await expect(new Semaphore(1).run(AbortSignal.abort(reason), work.run)).rejects.toBe(reason);

@@ -116,7 +116,7 @@ describe.each(['HTTP', 'the Redis protocol', 'an embedded node'] as const)('a si
   });
   afterAll(() => open.close());
 
-  test('that is aborted rejects every call, also with a near cache or without elements', async () => {
+  test('that is already aborted rejects every call, also cached reads and empty batches', async () => {
     const options = { signal: AbortSignal.abort(REASON) };
     expect(await callAll(bucket, options.signal)).toEqual([]);
     expect(await callAll(open.bucket('default', { nearCache: {} }), options.signal)).toEqual([]);
@@ -131,7 +131,7 @@ describe.each(['HTTP', 'the Redis protocol', 'an embedded node'] as const)('a si
     expect(bucket.once('job', '* * * * *', () => undefined, options).next).toBeUndefined();
   });
 
-  test('ends a loop within its page', async () => {
+  test('aborts an iterator in the middle of a page', async () => {
     await bucket.setMany([
       ['{page}1', '1'],
       ['{page}2', '2'],
@@ -177,7 +177,7 @@ describe.each(['HTTP', 'the Redis protocol', 'an embedded node'] as const)('a si
     await bucket.lock('held', work, { ttlMs: 600_000 });
   });
 
-  test('rejects every call that the nodes have not answered', async () => {
+  test('rejects every call that is still waiting for its reply', async () => {
     const controller = new AbortController();
     for (const node of open.nodes) node.holding = true;
     const wrong = callAll(bucket, controller.signal);
@@ -195,7 +195,7 @@ describe.each(['HTTP', 'the Redis protocol', 'an embedded node'] as const)('a si
   });
 });
 
-test('a linked timeout fires although nothing else refers to it', async () => {
+test('a linked timeout signal survives garbage collection, and fires', async () => {
   setFlagsFromString('--expose-gc');
   const collect = runInNewContext('gc') as () => void;
   const controller = new AbortController();

@@ -84,7 +84,7 @@ test(
   },
 );
 
-test('a proxy is asked for another node while the request to a silent one is still open', async () => {
+test('a proxy is asked for another node while a request to an unresponsive one is pending', async () => {
   const proxy = parseNodeUrl('http://127.0.0.1:1');
   const coordinators = new Coordinators();
   const ports: number[] = [];
@@ -165,7 +165,7 @@ describe('the holder of a lease of 10 s', () => {
   }
 
   test.each([0, 1, 2])(
-    'gives it up 8 s after sending the last confirmed request (%i renewals)',
+    'gives up the lock 8 s after sending the last confirmed request (%i renewals)',
     async (count) => {
       const { renewals, heldForMs } = await acquire(...Array<'held'>(1 + count).fill('held'));
       expect(renewals).toBe(count);
@@ -181,7 +181,7 @@ describe('the holder of a lease of 10 s', () => {
     expect(await acquire('held', new QuoinError(code, 'failed'), 'held')).toMatchObject({ renewals });
   });
 
-  test('learns from release that it has lost the lock', async () => {
+  test('gets LOCK_LOST from release if it has lost the lock', async () => {
     const { lock } = await acquire('held');
     await expect(lock.release()).rejects.toMatchObject({ code: 'LOCK_LOST' });
   });

@@ -29,7 +29,7 @@ afterEach(async () => {
   await server.close();
 });
 
-test('each call is a span with the names of the semantic conventions', async () => {
+test('each call creates a span that follows the OpenTelemetry semantic conventions', async () => {
   const bucket = client.bucket();
   await bucket.set('a', '1');
   await bucket.get('a');
@@ -51,7 +51,7 @@ test('each call is a span with the names of the semantic conventions', async () 
   });
 });
 
-test('a failed call has the code of its error', async () => {
+test('the span of a failed call has its error code', async () => {
   await expect(client.bucket('no-such-bucket').get('a')).rejects.toThrow();
   const [span] = spans.getFinishedSpans();
   expect(span?.status.code).toBe(SpanStatusCode.ERROR);
@@ -61,7 +61,7 @@ test('a failed call has the code of its error', async () => {
   });
 });
 
-test('that another client was faster is no failure', async () => {
+test('a compareAndSet that does not match is not an error span', async () => {
   expect(await client.bucket().compareAndSet('a', 5, 'x')).toBe(undefined);
   expect(spans.getFinishedSpans().map(({ status }) => status.code)).toEqual([SpanStatusCode.UNSET]);
 });

@@ -30,7 +30,7 @@ describe.each(WAYS)('a transaction over %s', (way) => {
     ['a write', () => bucket.increment('count')],
     ['a write of a JSON handle', () => bucket.json().set('count', 1)],
     ['a nested transaction', () => bucket.transaction((inner) => inner.increment('count'))],
-  ])('ends early when %s outside tx changes what it has read', async (_, write) => {
+  ])('fails early when its own %s outside tx changes a key that it has read', async (_, write) => {
     let runs = 0;
     const outcome = bucket.transaction(async (tx) => {
       runs++;
@@ -48,7 +48,7 @@ describe.each(WAYS)('a transaction over %s', (way) => {
     expect(await bucket.has('result')).toBe(false);
   });
 
-  test('is not blamed for concurrent writes, nor for outer writes that cannot conflict', async () => {
+  test('is not failed by concurrent writes, or by its own outer writes that cannot conflict', async () => {
     const writeConcurrently = AsyncResource.bind(() => bucket.increment('count'));
     let runs = 0;
     await bucket.transaction(async (tx) => {
@@ -63,7 +63,7 @@ describe.each(WAYS)('a transaction over %s', (way) => {
     expect([runs, await bucket.getText('result')]).toEqual([6, '1']);
   });
 
-  test('runs again when it throws on a state that never existed, and only then', async () => {
+  test('is retried after a throw only if its reads were inconsistent', async () => {
     await bucket.setMany([
       ['index', 'a'],
       ['a', 'Ada'],
@@ -106,7 +106,7 @@ describe.each(WAYS)('a transaction over %s', (way) => {
     await expect(tx.get('k')).rejects.toMatchObject({ code: 'CLOSED' });
   });
 
-  test('needs at most three runs among many on the same keys', async () => {
+  test('needs at most three runs under contention on the same keys', async () => {
     const runs = new Array<number>(way === 'an embedded node' ? 300 : 20).fill(0);
     await Promise.all(
       runs.map((_, index) =>
@@ -121,7 +121,7 @@ describe.each(WAYS)('a transaction over %s', (way) => {
     expect(Math.max(...runs)).toBeLessThanOrEqual(3);
   });
 
-  test('reads and keeps an expiry, and counts in the order of its calls', async () => {
+  test('reads and keeps TTLs, and applies increments in call order', async () => {
     await bucket.setMany(
       [
         ['read', '1'],
@@ -185,7 +185,7 @@ describe.each(WAYS)('a transaction over %s', (way) => {
     expect([await bucket.has('debit'), await bucket.stream('log').length()]).toEqual([false, 1]);
   });
 
-  test('names the keys of an error, as other calls do', async () => {
+  test('names the affected keys in its errors, as other calls do', async () => {
     await expect(open.bucket().transaction((tx) => tx.getMany(['a', 'b']))).rejects.toThrow("'a' and 'b'");
     await bucket.list('list').push('a');
     for (const call of [
@@ -201,7 +201,7 @@ describe.each(WAYS)('a transaction over %s', (way) => {
   });
 });
 
-test('a callback that hangs does not block the queue, and an outage empties it', async () => {
+test('a hung callback does not block the conflict queue, and an outage empties it', async () => {
   const queue = new ConflictQueue(startRealTimer);
   const [, second, , last] = Array.from({ length: 4 }, () => queue.reserve(['key']));
   await second!.granted;

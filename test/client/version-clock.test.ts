@@ -16,12 +16,12 @@ function knowing(): { readonly clock: VersionClock; readonly at: (nowMs: number)
   return { clock, at: (nowMs) => void now.mockReturnValue(nowMs) };
 }
 
-describe('versions that a client gives', () => {
-  test('are none before a node has reported the time', () => {
+describe('client-assigned versions', () => {
+  test('are undefined until a node has reported the time', () => {
     expect(new VersionClock().next()).toBeUndefined();
   });
 
-  test('are of cluster time, grow, and lie above what they are to replace', () => {
+  test('follow cluster time, increase, and exceed the version that they replace', () => {
     const { clock, at } = knowing();
     at(5000);
     const versions = Array.from({ length: 300 }, () => clock.next() ?? 0);
@@ -32,7 +32,7 @@ describe('versions that a client gives', () => {
     expect(clock.next()).toBeGreaterThan(far);
   });
 
-  test('go by the closest report, until a later one proves it wrong', () => {
+  test('use the most precise time report, until a later one contradicts it', () => {
     const { clock, at } = knowing();
     // This report took 400 ms and agrees with the first.
     clock.learn(TIME_MS + 1100, 800, 1200);

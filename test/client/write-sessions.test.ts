@@ -21,7 +21,7 @@ function sent(stamp: WriteRequestId): Sent {
 }
 
 describe('write sessions', () => {
-  test('a session is 16 hex digits and counts from 1', () => {
+  test('a session id has 16 hex digits, and sequence numbers start at 1', () => {
     const stamp = new WriteSessions().begin();
     const { session, sequence, acknowledgedBelow } = sent(stamp);
     expect(session).toMatch(/^(?!0{16})[0-9a-f]{16}$/);
@@ -36,7 +36,7 @@ describe('write sessions', () => {
     expect(sent(stamp)).toEqual(first);
   });
 
-  test('a write over the Redis protocol does not acknowledge an earlier one that is open', () => {
+  test('a write over the Redis protocol does not acknowledge an earlier pending write', () => {
     const sessions = new WriteSessions();
     sessions.begin().end();
     sessions.begin();
@@ -50,7 +50,7 @@ describe('write sessions', () => {
     expect(sent(new WriteSessions().begin()).session).not.toBe(sent(new WriteSessions().begin()).session);
   });
 
-  test('a write that is stuck makes the client go on under a new session, and does not end its own', () => {
+  test('a stuck write keeps its session, and later writes use a new one once the window is full', () => {
     const sessions = new WriteSessions();
     const stuck = sessions.begin();
     const before = sent(stuck);
@@ -66,7 +66,7 @@ describe('write sessions', () => {
     expect(sent(stuck)).toEqual(before);
   });
 
-  test('what is acknowledged is never open, never sent again, and within the window of the state machine', () => {
+  test('acknowledgedBelow is the lowest pending sequence number, and stays within the window', () => {
     fc.assert(
       fc.property(fc.array(fc.nat({ max: 9 }), { maxLength: 3000 }), (script) => {
         const sessions = new WriteSessions();

@@ -84,7 +84,7 @@ describe.each(WAYS)('over %s', (way) => {
   });
 
   test.each(TABLE)(
-    'a wrong %s is refused without effect, and a right one is not',
+    'an invalid %s is rejected without effect, and a valid one is accepted',
     async (_, call, wrong, right) => {
       await bucket.set('key', '1', { ttlMs: 3_600_000 });
       const before = await bucket.getEntry('key');
@@ -99,7 +99,7 @@ describe.each(WAYS)('over %s', (way) => {
     },
   );
 
-  test('a lock has the limit of a key, and waits for a time that is given as text', async () => {
+  test('a lock name has the length limit of a key, and waitMs may be a numeric string', async () => {
     await expect(bucket.lock('x'.repeat(LIMITS.maxKeyBytes + 1))).rejects.toMatchObject({
       code: 'KEY_TOO_LARGE',
     });
@@ -110,7 +110,7 @@ describe.each(WAYS)('over %s', (way) => {
   });
 
   test.each([1, -1])(
-    'an increment by %i returns exact sums only, and says whether it has written',
+    'an increment by %i past the safe integers fails, and reports whether it was applied',
     async (by) => {
       const [key, hash] = [`counter${by}`, bucket.hash(`counters${by}`)];
       const written = { code: 'WRONG_ARGUMENTS', definite: false };

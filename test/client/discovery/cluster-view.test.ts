@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { parseClusterView } from '../../../src/client/discovery/cluster-view.js';
 import { parseNodeUrl } from '../../../src/client/discovery/node-selector.js';
 
-test('the slots of buckets whose keys live together are known by their names', () => {
+test('the cluster view maps each bucket with keys together to its slot', () => {
   const buckets = [
     { name: 'default', keys: 'spread' },
     { name: 'ledger', keys: 'together', slot: 77 },

@@ -58,7 +58,7 @@ async function startHidden(isShared = true) {
   return { node, servers, silent, tunnel: await forward(servers.resp) };
 }
 
-test('silent advertised addresses hold up no call, no reconnect and no close', async () => {
+test('unresponsive advertised addresses block no call, reconnect or close', async () => {
   const { node, tunnel, silent } = await startHidden();
   const client = open(tunnel.address);
   await client.bucket().set('k', 'v');
@@ -75,7 +75,7 @@ test('silent advertised addresses hold up no call, no reconnect and no close', a
 });
 
 test.each([true, false])(
-  'a node that takes the port gets no call (it serves HTTP there: %s)',
+  'a node of another cluster that takes over the port gets no call (with HTTP: %s)',
   async (isShared) => {
     useLoopTime();
     const { tunnel } = await startHidden();
@@ -121,7 +121,7 @@ test('without a password, a bucket is created through the tunnel, but dropped on
   expect(node.data.bucketByName('b')).toBeUndefined();
 });
 
-test.each(['silent', 'closed'])('the error names an HTTP port that is needed and %s', async (state) => {
+test.each(['silent', 'closed'])('the error names the HTTP port when it is needed and %s', async (state) => {
   useLoopTime();
   const { silent, tunnel } = await startHidden(false);
   if (state === 'closed') silent.close();
@@ -130,7 +130,7 @@ test.each(['silent', 'closed'])('the error names an HTTP port that is needed and
   );
 });
 
-test('during an update, the HTTP ports serve the clients of a load balancer', async () => {
+test('during a rolling upgrade, clients of a load balancer use an HTTP port', async () => {
   const nodes = createFakeCluster(2);
   nodes[0]!.store.level = 4;
   const [updated, old] = [await serve(nodes[0]!), await serve(nodes[1]!, false)];
@@ -143,7 +143,7 @@ test('during an update, the HTTP ports serve the clients of a load balancer', as
   }
 });
 
-test('during an update, a load balancer that keeps the addresses of its clients is avoided too', async () => {
+test('during a rolling upgrade, a load balancer that preserves client addresses is bypassed too', async () => {
   const nodes = createFakeCluster(2);
   nodes[0]!.store.level = 4;
   const [updated, old] = [await serve(nodes[0]!), await serve(nodes[1]!, false)];
@@ -160,7 +160,7 @@ test('during an update, a load balancer that keeps the addresses of its clients 
   }
 });
 
-test('without a password, a node compacts at its forwarded HTTP port or not at all', async () => {
+test('without a password, compaction needs the forwarded HTTP port of the node', async () => {
   const { node, servers, silent, tunnel } = await startHidden();
   silent.close();
   const { compactor } = node.admin;
@@ -175,7 +175,7 @@ test('without a password, a node compacts at its forwarded HTTP port or not at a
   expect(await compact()).toMatchObject({ afterBytes: 7 });
 });
 
-test('a command leaves a load balancer that has stopped', async () => {
+test('a CLI command fails over to an advertised address when its load balancer stops', async () => {
   const { node, servers, tunnel } = await startHidden();
   setAddresses([node], [servers.resp], [servers.http]);
   await withCluster({ url: tunnel.address, timeout: 15_000 }, new MemoryIo(), async (cluster) => {
@@ -185,7 +185,7 @@ test('a command leaves a load balancer that has stopped', async () => {
   });
 });
 
-test('a command goes on through a second Redis port that the cluster advertises too', async () => {
+test('a CLI command fails over to a second Redis address that the cluster advertises', async () => {
   const nodes = createFakeCluster(2);
   const tunnels = await Promise.all(nodes.map(async (node) => forward((await serve(node)).resp)));
   const addresses = tunnels.map(({ address }) => address);

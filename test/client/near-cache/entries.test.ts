@@ -13,7 +13,7 @@ function entry(name: string, sizeBytes = 700): NearEntry {
   };
 }
 
-test('what was not read makes room', () => {
+test('a full near cache evicts the entries that were not read', () => {
   const entries = new NearEntries(10_100);
   for (let n = 0; n < 10; n++) entries.set(entry(String(n)));
   const kept = (): string[] =>
@@ -25,7 +25,7 @@ test('what was not read makes room', () => {
   expect(entries.sizeBytes).toBeLessThanOrEqual(10_100);
 });
 
-test('nothing is kept that is larger than the room for all', () => {
+test('an entry larger than the whole cache is not stored, and evicts nothing', () => {
   const entries = new NearEntries(10_000);
   entries.set(entry('small'));
   entries.set(entry('large', 10_000));

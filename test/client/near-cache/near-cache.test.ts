@@ -21,18 +21,18 @@ async function versionAfter(...answers: readonly (Entry | undefined)[]): Promise
   return cache.find('key', 60_000)?.version;
 }
 
-test('of two reads that overtake each other the newer one is kept', async () => {
+test('of two concurrent reads, the one with the higher version is cached', async () => {
   expect(await versionAfter(entry(1), entry(2))).toBe(2);
   expect(await versionAfter(entry(2), entry(1))).toBe(2);
   expect(await versionAfter(undefined)).toBe(0);
 });
 
-test('nothing is kept where it cannot be told which read is newer', async () => {
+test('nothing is cached if the order of concurrent reads is unknown', async () => {
   expect(await versionAfter(entry(1), undefined)).toBeUndefined();
   expect(await versionAfter(undefined, entry(1), entry(1))).toBeUndefined();
 });
 
-test('a key is gone when its time to live is over', async () => {
+test('a cached key is not returned after its TTL', async () => {
   const cache = new NearCache(10_000);
   cache.take(UP_TO_DATE, performance.now());
   const now = Date.now();

@@ -95,7 +95,7 @@ async function run(seed: number): Promise<{ reader: Reader; cluster: SlowCluster
 }
 
 describe('a reader with a near cache', () => {
-  test('sees nothing older than the bound, and never goes back behind its own writes or what it has seen', async () => {
+  test('stays within the staleness bound, reads its own writes, and reads monotonically', async () => {
     let [reads, asked] = [0, 0];
     const seeds = Array.from({ length: effort(10, 1) }, (_, index) => index + 1);
     for (const seed of new Set([...seeds, OVERTAKEN_READ_SEED])) {

@@ -43,7 +43,7 @@ describe.each(WAYS)('a near cache over %s', (way) => {
     });
   };
 
-  test('answers from memory until another client changes the key', async () => {
+  test('serves reads from memory until another client changes the key', async () => {
     await far.set(key, 'one');
     await untilKept();
     expect([await near.getText(key), await near.has(key)]).toEqual(['one', true]);
@@ -53,7 +53,7 @@ describe.each(WAYS)('a near cache over %s', (way) => {
     await waitFor('the end of the key', TIMEOUT_MS, async () => !(await near.has(key)) || undefined);
   });
 
-  test('remembers that there is no such key', async () => {
+  test('caches the absence of a key until it is created', async () => {
     await untilKept();
     expect([await near.get(key), await near.getEntry(key), await near.has(key)]).toEqual([
       undefined,
@@ -64,7 +64,7 @@ describe.each(WAYS)('a near cache over %s', (way) => {
     await waitFor('the key', TIMEOUT_MS, () => near.getText(key));
   });
 
-  test('shows own writes at once', async () => {
+  test('reads its own writes immediately', async () => {
     await untilKept();
     await near.set(key, '1');
     expect(await near.getText(key)).toBe('1');
@@ -80,7 +80,7 @@ describe.each(WAYS)('a near cache over %s', (way) => {
     expect(await near.getText(key)).toBe('computed');
   });
 
-  test('gives out copies', async () => {
+  test('returns copies that the caller may modify', async () => {
     await far.set(key, 'value');
     await untilKept();
     (await near.get(key))!.fill(0);
@@ -91,7 +91,7 @@ describe.each(WAYS)('a near cache over %s', (way) => {
     ]);
   });
 
-  test('asks the nodes when the call wants the newest value', async () => {
+  test('is bypassed with maxStalenessMs 0', async () => {
     await far.set(key, 'one');
     await untilKept();
     await far.set(key, 'two');
@@ -100,7 +100,7 @@ describe.each(WAYS)('a near cache over %s', (way) => {
     await expect(near.get(key, { signal: AbortSignal.abort(new Error('enough')) })).rejects.toThrow('enough');
   });
 
-  test('is silent while the feed of changes is cut, and goes on behind it', async () => {
+  test('serves no stale value while the change feed is down, and resumes afterwards', async () => {
     const { changes } = open.nodes[0]!.store;
     await far.set(key, 'one');
     await untilKept();
@@ -112,7 +112,7 @@ describe.each(WAYS)('a near cache over %s', (way) => {
     expect(await near.getText(key)).toBe('two');
   });
 
-  test('forgets everything when changes may have been missed', async () => {
+  test('is cleared when changes may have been missed', async () => {
     await far.set(key, 'one');
     await untilKept();
     const before = asked();
@@ -124,7 +124,7 @@ describe.each(WAYS)('a near cache over %s', (way) => {
     await untilKept();
   });
 
-  test('is refused in eventual buckets, with the reason', async () => {
+  test('is rejected in an eventual bucket with NOT_SUPPORTED', async () => {
     const eventual = open.bucket('eventual', { nearCache: {} });
     await eventual.set(key, 'value');
     await expect(eventual.get(key)).rejects.toMatchObject({
@@ -133,7 +133,7 @@ describe.each(WAYS)('a near cache over %s', (way) => {
     });
   });
 
-  test('has the same options for all handles on a bucket', () => {
+  test('rejects invalid options, and options that differ between handles of a bucket', () => {
     expect(() => open.bucket('default', { nearCache: { maxStalenessMs: 3000 } })).toThrow('has one already');
     for (const nearCache of [{ maxStalenessMs: 5 }, { maxBytes: 0.5 }, true as never])
       expect(() => open.bucket('another', { nearCache })).toThrow('nearCache');

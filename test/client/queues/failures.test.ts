@@ -22,11 +22,11 @@ test.each<[string, unknown, string | undefined]>([
     new TypeError('fetch failed', { cause: refused }),
     `TypeError: fetch failed; caused by ${REFUSED}`,
   ],
-])('a failure is described as "%s"', (error, thrown, details) => {
+])('a job failure is described as "%s"', (error, thrown, details) => {
   expect(describeJobFailure(thrown)).toEqual({ error, details });
 });
 
-test('any value has a bounded description', () => {
+test('the description of any thrown value is non-empty and bounded in length', () => {
   const cycle = new Error('x'.repeat(100_000));
   cycle.cause = cycle;
   const { proxy, revoke } = Proxy.revocable({}, {});

@@ -65,7 +65,7 @@ describe.each(['HTTP', 'the Redis protocol', 'an embedded node'] as const)('over
   test.each([
     [1, 30],
     [50, 200],
-  ])('with a concurrency of %i, one write serves that many jobs', async (concurrency, jobs) => {
+  ])('with a concurrency of %i, one write fetches that many jobs', async (concurrency, jobs) => {
     const { runJobs } = await openQueue(way);
     const { commands, errors } = await runJobs(listNumbers(jobs), concurrency);
     // The worker also creates its group, completes its last jobs, and looks once for delayed and lost ones.
@@ -74,21 +74,21 @@ describe.each(['HTTP', 'the Redis protocol', 'an embedded node'] as const)('over
     expect(errors).toEqual([]);
   });
 
-  test('the separate commands serve many jobs at once', async () => {
+  test('a worker that falls back to separate commands runs many jobs concurrently', async () => {
     const { bucket, runJobs } = await openQueue(way);
     rejectTakes(bucket, 'UNKNOWN_COMMAND', () => true);
     expect((await runJobs(listNumbers(100), 50)).errors).toEqual([]);
   });
 });
 
-test('jobs that do not fit into one reply run all the same', async () => {
+test('jobs that exceed the size of one reply all run', async () => {
   const { runJobs } = await openQueue('an embedded node');
   const values = ['x'.repeat(100_000), ...listNumbers(300).map((value) => value.padEnd(500, 'é'))];
   expect((await runJobs(values, 1000)).errors).toEqual([]);
 });
 
 test.each(['UNKNOWN_COMMAND', 'LEVEL_TOO_LOW'] as const)(
-  'after %s a worker uses the separate commands, and tries again later',
+  'after %s a worker falls back to separate commands, and later retries QUOIN.TAKE-JOBS',
   async (code) => {
     const { bucket, runJobs } = await openQueue('an embedded node');
     const clock = vi.spyOn(bucket.clock, 'monotonicMs').mockReturnValue(0);
@@ -131,7 +131,7 @@ test.each(['NO_DISK_SPACE', 'VALUE_DAMAGED'] as const)(
   },
 );
 
-describe('rights', () => {
+describe('ACL rules', () => {
   test.each([
     '~queue:q:ready',
     '~queue:q:job:*',
@@ -139,7 +139,7 @@ describe('rights', () => {
     '~queue:q:ready %W~queue:q:job:*',
     '%R~queue:q:ready ~queue:q:job:*',
     ...['get', 'set', 'del', 'xreadgroup', 'xack', 'xdel'].map((name) => `~* -${name}`),
-  ])('%s does not allow the command', async (rules) => {
+  ])('%s denies QUOIN.TAKE-JOBS', async (rules) => {
     const { bucket } = await openQueue('HTTP', `+@all ${rules}`);
     const args = ['queue:q:ready', '1', '5'].map((arg) => Buffer.from(arg));
     await expect(

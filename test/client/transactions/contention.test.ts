@@ -30,7 +30,7 @@ async function createSeats(count: number) {
 }
 
 test.each(['rows', 'an index'])(
-  'a reader of %s runs twice beside endless inserts, which run once',
+  'a transaction that reads %s runs twice under constant inserts, which run once',
   async (kind) => {
     const seats = await createSeats(20);
     let [nextId, insertRuns, runs, isDone] = [20, 0, 0, false];
@@ -54,7 +54,7 @@ test.each(['rows', 'an index'])(
   },
 );
 
-test('transactions that write into the ranges of each other run twice at most', async () => {
+test("transactions that write into each other's ranges run at most twice", async () => {
   const seats = await createSeats(1);
   const buyers = Array.from({ length: 20 }, async (_, buyer) => {
     const [read, show] = buyer % 2 === 0 ? ['a', 'b'] : ['b', 'a'];
@@ -74,7 +74,7 @@ test('transactions that write into the ranges of each other run twice at most', 
   expect(Math.max(...(await Promise.all(buyers)))).toBe(2);
 });
 
-test('a nested transaction does not wait for the rerun around it', async () => {
+test('a nested transaction does not wait for the reservation of the outer one', async () => {
   const seats = await createSeats(1);
   let runs = 0;
   const rows = await bucket.transaction(async (tx) => {
@@ -92,7 +92,7 @@ test.each([
   [HIGHEST_LEVEL, 5, 1],
   [HIGHEST_LEVEL, 1, 2],
 ])(
-  'at level %i a loop fetches ahead, shows its own writes, and after a change of row %i has %i runs',
+  'at level %i a loop prefetches, reads its own writes, and after a change of row %i has %i runs',
   async (level, changed, expected) => {
     store.machine.level = level;
     onTestFinished(() => void Object.assign(store.machine, { level: HIGHEST_LEVEL }));
@@ -115,7 +115,7 @@ test.each([
   },
 );
 
-test('a reader that hangs holds up only writes into its range, and not forever', async () => {
+test('a hung reader blocks only writes into its range, and only for a limited time', async () => {
   const queue = new RangeQueue(startRealTimer);
   queue.reserve('shop', [toKeyRange({ prefix: Buffer.from('b') })], []);
   const order: string[] = [];

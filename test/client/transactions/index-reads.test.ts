@@ -61,7 +61,7 @@ describe.each(['HTTP', 'the Redis protocol', 'an embedded node'] as const)('an i
     }
   });
 
-  test('passes many entries without rows in few requests', async () => {
+  test('skips many dangling entries in few requests', async () => {
     const ids = createIds(120);
     await users.setMany(ids.map((id) => toUser(id)));
     await bucket.transaction((tx) => {
@@ -74,7 +74,7 @@ describe.each(['HTTP', 'the Redis protocol', 'an embedded node'] as const)('an i
     expect(await listCommands(() => users.index('byEmail').get('1000@x'), undefined)).toEqual([READ_INDEX]);
   });
 
-  test('bounds a reply, and leaves long rows to reads of their own', async () => {
+  test('bounds the size of a reply, and fetches large rows separately', async () => {
     const ids = createIds(25);
     const long = { ...toUser('long', 2), note: 'x'.repeat(LIMITS.maxPipelinedValueBytes) };
     await users.setMany([long, ...ids.map((id) => ({ ...toUser(id, 2), note: long.note.slice(100) }))]);
@@ -136,7 +136,7 @@ describe.each(['HTTP', 'the Redis protocol', 'an embedded node'] as const)('an i
     expect(await listCommands(read, toUser('a'))).toEqual([READ_INDEX]);
   });
 
-  test('is followed only within its prefix, and not where keys are spread or malformed', async () => {
+  test('is read by the server only within its prefix, and not for spread or malformed keys', async () => {
     await bucket.set('a secret', '"sa#"');
     const [page] = (await readIndex(bucket, BY_TEAM, '', '', 'up', '99')) as [Buffer];
     expect(page.toString()).toContain('a@x');
@@ -149,7 +149,7 @@ describe.each(['HTTP', 'the Redis protocol', 'an embedded node'] as const)('an i
   });
 
   if (way === 'the Redis protocol')
-    test('shows a user only what the rights to each key allow', async () => {
+    test('enforces the ACL of the user on each entry and row', async () => {
       const rules = {
         reader: '+get +scan %R~table:users:*',
         someRows: '+get +scan ~table:users:catalog ~table:users:index:* ~table:users:row:sa*',

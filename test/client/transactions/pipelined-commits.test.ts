@@ -48,7 +48,7 @@ async function useEachOperation(tx: Transaction): Promise<void> {
   tx.touch('list', 3_600_000);
 }
 
-test('a commit whose reply is lost is repeated over HTTP with the same commands, and applied once', async () => {
+test('a commit whose reply is lost is retried over HTTP with the same commands, and applied once', async () => {
   open = await openWay('the Redis protocol', {}, new MachineStore());
   const committing = open.bucket().transaction(async (tx) => {
     await useEachOperation(tx);
@@ -67,7 +67,7 @@ test('a commit whose reply is lost is repeated over HTTP with the same commands,
   expect(await open.bucket().list('list').slice()).toEqual(['once']);
 });
 
-test('HTTP takes a large commit, one above the limit of a single value, and one to an eventual bucket', async () => {
+test('a commit uses HTTP if it is large, exceeds the value limit, or is for an eventual bucket', async () => {
   const store = new MachineStore();
   store.create({ name: 'eventual', replication: 'quorum', engine: 'memory', ttlMs: 0 });
   const { maxValueBytes } = LIMITS;
@@ -91,7 +91,7 @@ test('HTTP takes a large commit, one above the limit of a single value, and one 
   }
 });
 
-test('each operation needs the right to its command, its key and its bucket', async () => {
+test('each operation needs ACL permission for its command, key and bucket', async () => {
   const store = new MachineStore();
   store.createTogether('other');
   const rights = Object.keys(BY_RIGHT);
@@ -122,7 +122,7 @@ test('each operation needs the right to its command, its key and its bucket', as
     if (operation.op !== 'checkRange') expect(await isDenied('default', operation)).toBe(true);
 });
 
-test('operations keep their format, and a node rejects malformed ones without a write', async () => {
+test('commit operations keep their wire format, and malformed ones are rejected without a write', async () => {
   const store = new MachineStore();
   open = await openWay('the Redis protocol', {}, store);
   const encoded = encodeCommitOperations(Object.values(BY_RIGHT));

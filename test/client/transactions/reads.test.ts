@@ -28,20 +28,23 @@ describe.each(WAYS)('a transaction over %s', (way) => {
     return runs;
   }
 
-  test.each(['set', 'range'])('sells three seats of a %s to twelve buyers', async (kind) => {
-    const buy = (buyer: number) =>
-      bucket.transaction(async (tx) => {
-        const sold =
-          kind === 'set'
-            ? await tx.setOf('seats').size()
-            : (await collect(tx.entries({ prefix: 'seat:' }))).length;
-        if (sold >= 3) return;
-        tx.setOf('seats').add(String(buyer));
-        tx.set(`seat:${buyer}`, '');
-      });
-    await Promise.all(Array.from({ length: 12 }, (_, buyer) => buy(buyer)));
-    expect(await bucket.setOf('seats').size()).toBe(3);
-  });
+  test.each(['set', 'range'])(
+    'sells only three seats to twelve concurrent buyers who count a %s',
+    async (kind) => {
+      const buy = (buyer: number) =>
+        bucket.transaction(async (tx) => {
+          const sold =
+            kind === 'set'
+              ? await tx.setOf('seats').size()
+              : (await collect(tx.entries({ prefix: 'seat:' }))).length;
+          if (sold >= 3) return;
+          tx.setOf('seats').add(String(buyer));
+          tx.set(`seat:${buyer}`, '');
+        });
+      await Promise.all(Array.from({ length: 12 }, (_, buyer) => buy(buyer)));
+      expect(await bucket.setOf('seats').size()).toBe(3);
+    },
+  );
 
   test('does not see a collection that is created and deleted again during its run', async () => {
     const add = AsyncResource.bind(() => bucket.setOf('s').add('a'));
@@ -109,7 +112,7 @@ describe.each(WAYS)('a transaction over %s', (way) => {
     expect(typed).toBe(1);
   });
 
-  test('notices a changed element of a large collection', async () => {
+  test('is retried when an element that it read from a large collection changes', async () => {
     const names = Array.from({ length: 600 }, (_, index) => `n${index}`);
     await bucket.hash('h').setMany(names.map((name) => [name, '1'] as const));
     await bucket.sortedSet('z').addMany(names.map((name) => [name, 1] as const));
@@ -134,7 +137,7 @@ describe.each(WAYS)('a transaction over %s', (way) => {
     ).toBe(2);
   });
 
-  test('lets a loop write its collection, but refuses a new read afterwards', async () => {
+  test('lets a loop write to its collection, but rejects a new read afterwards', async () => {
     await bucket.list('l').pushMany(['a', 'b']);
     await bucket.transaction(async (tx) => {
       for await (const value of tx.list('l').values({ pageSize: 1 })) tx.list('l').push(value);
@@ -195,20 +198,20 @@ describe.each(WAYS)('a transaction over %s', (way) => {
     expect((await bucket.getEntry('a'))?.expiresAt).toBeDefined();
   });
 
-  test('refuses a range of spread keys', async () => {
+  test('rejects a range read in a bucket with spread keys', async () => {
     await expect(spread.transaction((tx) => collect(tx.entries()))).rejects.toMatchObject({
       code: 'NOT_SUPPORTED',
     });
   });
 });
 
-describe('a replica that has lost its key order', () => {
+describe('a replica that has lost its ordered key index', () => {
   let bucket: Bucket;
   beforeEachWithBucket('an embedded node', (created) => {
     bucket = created;
   });
 
-  test('builds all of it for the check of a range', async () => {
+  test('rebuilds all of it to validate a range', async () => {
     await bucket.setMany(Array.from({ length: 4100 }, (_, index) => [`k${index}`, ''] as const));
     const walk = vi.spyOn(KeyOrder.prototype, 'walk');
     onTestFinished(() => walk.mockRestore());

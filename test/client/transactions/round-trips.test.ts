@@ -90,7 +90,7 @@ describe.each(['HTTP', 'the Redis protocol', 'an embedded node'] as const)('over
     expect(await users.index('byEmail').get('user1')).toMatchObject({ visits: 0 });
   });
 
-  test('insert takes over an entry without a row, and gives its TTL to all keys', async () => {
+  test('insert reuses a dangling index entry, and sets its TTL on all keys', async () => {
     const users = await createUsers(1);
     for await (const key of bucket.scan({ prefix: 'table:users:row:' })) await bucket.delete(key);
     await users.insert({ id: 2, email: 'user1' }, { ttlMs: 3_600_000 });
@@ -120,7 +120,7 @@ describe.each(['HTTP', 'the Redis protocol', 'an embedded node'] as const)('over
     [HIGHEST_LEVEL, 0],
     [4, 1],
   ])(
-    'at level %i a transaction that only reads has %i writes, and notices each change',
+    'at level %i a read-only transaction makes %i writes, and detects each conflict',
     async (level, writes) => {
       store.level = level;
       onTestFinished(() => void Object.assign(store, { level: HIGHEST_LEVEL }));
@@ -156,7 +156,7 @@ describe.each(['HTTP', 'the Redis protocol', 'an embedded node'] as const)('over
     },
   );
 
-  test('50 callers that update one row share their commits, and each sees the one before', async () => {
+  test('50 concurrent updates of one row share commits, and each sees the previous one', async () => {
     const users = await createUsers(1);
     const seen: unknown[] = [];
     const repeat = async (): Promise<void> => {
@@ -167,7 +167,7 @@ describe.each(['HTTP', 'the Redis protocol', 'an embedded node'] as const)('over
     expect(new Set(seen)).toEqual(new Set(Array.from({ length: 200 }, (_, at) => at + 1)));
   });
 
-  test('the groups of two handles lose no update, and each callback has the context of its caller', async () => {
+  test('batched updates from two handles lose no write, and keep the async context of each caller', async () => {
     const handles = [await createUsers(1), await createUsers()];
     const context = new AsyncLocalStorage<number>();
     onTestFinished(() => context.disable());
@@ -177,7 +177,7 @@ describe.each(['HTTP', 'the Redis protocol', 'an embedded node'] as const)('over
     expect(await handles[0]!.get(1)).toMatchObject({ visits: (299 * 300) / 2 });
   });
 
-  test('an update fails alone, whether by its callback, a duplicate, its token, its signal or the commit', async () => {
+  test('one update in a batch fails alone, by its callback, a duplicate, token, signal or commit', async () => {
     const users = await createUsers(1, 2);
     const rename = (email: string) => users.update(1, (user) => ({ ...user, email }));
     expect(
@@ -199,7 +199,7 @@ describe.each(['HTTP', 'the Redis protocol', 'an embedded node'] as const)('over
     expect(await users.index('byEmail').get('c')).toMatchObject({ visits: 3 });
   });
 
-  test('updates that together exceed the keys of a transaction are committed separately', async () => {
+  test('updates that together exceed the key limit of a transaction are committed separately', async () => {
     const users = bucket.table('users', User, { key: ['id'], indexes: { byVisits: ['visits'] } });
     await users.prepare();
     await users.insert(toUser(1));
@@ -211,7 +211,7 @@ describe.each(['HTTP', 'the Redis protocol', 'an embedded node'] as const)('over
     expect(new Set(outcomes)).toEqual(new Set([1, 2, 3, 4, 5]));
   });
 
-  test('an update whose schema hangs blocks neither its group nor later calls', async () => {
+  test('an update whose schema hangs blocks neither its batch nor later calls', async () => {
     const { maxReservationMs } = LIMITS;
     Object.assign(LIMITS, { maxReservationMs: 20 });
     onTestFinished(() => void Object.assign(LIMITS, { maxReservationMs }));
@@ -231,7 +231,7 @@ describe.each(['HTTP', 'the Redis protocol', 'an embedded node'] as const)('over
   });
 
   test.each(['OUTCOME_UNKNOWN', 'INTERNAL'] as const)(
-    '%s reaches each update of its commit, and none runs again',
+    '%s is reported to each update of the commit, and none is retried',
     async (code) => {
       const users = await createUsers(1);
       const { transport } = bucket as BucketHandle;

@@ -40,7 +40,7 @@ describe('update with fields', () => {
   const Bill = z.object({ id: z.int(), amounts: z.array(cents), tip: cents, text: z.string().optional() });
   const openBills = () => bucket.table('bills', Bill, { key: ['id'] });
 
-  test('takes the fields as input, also where they equal what was read, and converts no other field again', async () => {
+  test('treats the fields as schema input even if unchanged, and transforms no other field again', async () => {
     recordWarnings();
     const bills = openBills();
     await bills.set({ id: 1, amounts: [1, 2, 5], tip: 3, text: 'kept' });
@@ -63,7 +63,7 @@ describe('update with fields', () => {
     expect((await bucket.getEntry(row!.key))?.expiresAt).toBeInstanceOf(Date);
   });
 
-  test('lays the fields over the upgraded row, and drops the former variant of a union', async () => {
+  test('merges the fields into the upgraded row, and drops the former variant of a union', async () => {
     await bucket
       .table('users', z.looseObject({ id: z.int() }), { key: ['id'] })
       .set({ id: 1, mode: 'active', phone: '1' });
@@ -76,7 +76,7 @@ describe('update with fields', () => {
     expect(await readStored('users')).toEqual([{ id: 1, state: 'erased' }]);
   });
 
-  test('maintains indexes, works in a transaction, and loses none of concurrent calls', async () => {
+  test('maintains indexes, works in a transaction, and loses no concurrent update', async () => {
     const notes = await openNotes();
     await bucket.transaction((tx) => tx.table(notes).update(['ada', 0], { rank: 9 }));
     await Promise.all([
@@ -125,7 +125,7 @@ test('a schema that would convert its output again warns with the field, and oth
 
 describe('page', () => {
   test.each([undefined, 'byRank'] as const)(
-    'walks a range by the index %s, and the last page has no next',
+    'pages through a range by the index %s, and the last page has no next',
     async (name) => {
       const notes = await openNotes(100);
       const rows = name === undefined ? notes : notes.index(name);
@@ -150,7 +150,7 @@ describe('page', () => {
     ]);
   });
 
-  test('rejects for an invalid row on the page only, and goes on past it with onInvalid', async () => {
+  test('rejects only if the invalid row is on the page, and skips it with onInvalid', async () => {
     await openNotes();
     const strict = Note.refine(({ id }) => id !== 2);
     const notes = bucket.table('notes', strict, { key: ['user', 'id'] });
@@ -214,7 +214,7 @@ test('drop removes a table whose declared key has changed', async () => {
   expect(await collect(bucket.entries({ prefix: 'table:' }))).toEqual([]);
 });
 
-test('the error for a value that misses its schema has the issues, which a log does not show', async () => {
+test('a schema validation error has its issues, but hides them from logs', async () => {
   const notes = await openNotes(1);
   const bad = { user: 'ada', id: 1, rank: 'high' as never };
   const reader = bucket.table('notes', Note.extend({ rank: z.string() }), { key: ['user', 'id'] });

@@ -167,7 +167,7 @@ afterAll(() => released?.close());
 const warnings: string[] = [];
 
 test.each(Array.from({ length: effort(100, 8) }, (_, seed) => seed))(
-  'a table stays right through the deploys of seed %i',
+  'rows and indexes stay consistent through the random deploys of seed %i',
   async (seed) => {
     const spy = vi
       .spyOn(process, 'emitWarning')

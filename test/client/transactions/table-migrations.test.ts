@@ -158,7 +158,7 @@ describe('after a rollback', () => {
   });
 });
 
-test('a row that older code writes behind the walk of a migration is migrated too', async () => {
+test('a row that older code writes behind the cursor of a migration is migrated too', async () => {
   const old = openFirst();
   await old.setMany(createRows(0, 10));
   vi.spyOn(TableWriter.prototype, 'fillIndex').mockImplementationOnce(async () => {
@@ -168,7 +168,7 @@ test('a row that older code writes behind the walk of a migration is migrated to
   expect(await countOpen()).toBe(11);
 });
 
-test('a build that fails on a duplicate takes back the indexes that it has added, and no others', async () => {
+test('an index build that fails on a duplicate rolls back only the indexes that it added', async () => {
   const kept = { key: ['id'], indexes: { byId: ['id'] } } as const;
   const old = bucket.table('orders', Order, { ...kept, version: 1 });
   await old.setMany(createRows(0, 120).map(({ id }) => ({ id, mail: `m${id === 110 ? 3 : id}` })));
@@ -185,7 +185,7 @@ test('a build that fails on a duplicate takes back the indexes that it has added
   expect(await listKeys('old:')).toEqual([]);
 });
 
-test.each(['LOCK_LOST', 'OUTCOME_UNKNOWN'] as const)('prepare tries again after %s', async (code) => {
+test.each(['LOCK_LOST', 'OUTCOME_UNKNOWN'] as const)('prepare retries after %s', async (code) => {
   await openFirst().setMany(createRows(0, 10));
   vi.spyOn(TableWriter.prototype, 'fillIndex').mockRejectedValueOnce(new QuoinError(code, 'in a takeover'));
   await openSecond().prepare();

@@ -32,7 +32,7 @@ describe('update', () => {
     ['a set', z.array(z.number()).transform((all) => new Set(all)), [1]],
     ['renamed fields', z.object({ a: price.optional() }).transform(({ a }) => ({ b: a })), { a: 1 }],
     ['an asynchronous transform', z.number().transform(async (number) => number + 1), 1],
-  ])('leaves %s alone', async (_, field, given) => {
+  ])('leaves an untouched field unchanged: %s', async (_, field, given) => {
     const table = bucket.table('t', Row.extend({ field, stock: z.number() }), { key });
     await table.set({ id: 1, field: given, stock: 0 });
     const before = await table.get(1);
@@ -41,7 +41,7 @@ describe('update', () => {
     expect(await table.get(1)).toEqual({ ...before, stock: 2 });
   });
 
-  test('converts a changed field, and checks the row as it will be read', async () => {
+  test('transforms a changed field, and validates the row as it will be read', async () => {
     const Item = Row.extend({ price, min: z.number() }).refine((row) => row.price >= row.min, 'too cheap');
     const table = bucket.table('t', Item, { key });
     await table.set({ id: 1, price: 1, min: 0 });
@@ -83,7 +83,7 @@ describe('update', () => {
     ['copied behind a new one', (lines) => [added, ...structuredClone(lines)], [added, a, b]],
     ['replaced', (lines) => [added, lines[1]!], [added, b]],
     ['filtered and changed', (lines) => [{ ...lines[1]!, count: 5 }], [{ sku: 'b', price: 2, count: 5 }]],
-  ])('follows elements that are %s', async (_, change, lines) => {
+  ])('tracks array elements that are %s', async (_, change, lines) => {
     await openRaw().set({ id: 1, lines: [a, b] });
     const table = bucket.table('t', Row.extend({ lines: z.array(Line) }), { key });
     await table.update(1, (row) => ({ ...row, lines: change(row.lines) }));
@@ -97,7 +97,7 @@ describe('update', () => {
   ])('an array that the schema %s', (_, arrange) => {
     const Prices = z.array(price).transform(arrange);
 
-    test('converts only a new element, at any depth', async () => {
+    test('transforms only a new element, at any depth', async () => {
       const table = bucket.table('t', Row.extend({ top: Prices, nested: z.array(Prices) }), { key });
       await table.set({ id: 1, top: [5, 0, 3, 3, 2], nested: [[5, 0, 3, 3, 2]] });
       const change = (prices: number[]) => [...prices.filter((cents) => cents !== 200), 1];
@@ -107,7 +107,7 @@ describe('update', () => {
     });
   });
 
-  test('follows an element whose change moves it in a sorted and filtered array', async () => {
+  test('tracks an element whose change moves it in a sorted and filtered array', async () => {
     const lines = z
       .array(Line)
       .transform((all) => all.filter(({ count }) => count > 0).sort((one, other) => one.count - other.count));
@@ -122,7 +122,7 @@ describe('update', () => {
     ]);
   });
 
-  test('takes an array as input that the callback has converted back', async () => {
+  test('accepts an array that the callback has converted back to schema input', async () => {
     const table = bucket.table('t', Row.extend({ prices: z.array(price) }), { key });
     await table.set({ id: 1, prices: [1, 100] });
     await table.update(1, (row) => ({ ...row, prices: row.prices.map((cents) => cents / 100) }));
@@ -150,19 +150,22 @@ describe('update', () => {
   });
 });
 
-describe('what no read shows', () => {
-  test.each(['set', 'update'])('goes with its variant at %s, unless other code owns it', async (method) => {
-    const Account = z.discriminatedUnion('state', [
-      Row.extend({ state: z.literal('active'), email: z.string() }),
-      Row.extend({ state: z.literal('erased') }),
-    ]);
-    await openRaw().set({ id: 1, state: 'active', email: 'a', newer: 1 });
-    const [table, erased] = [bucket.table('t', Account, { key }), { id: 1, state: 'erased' } as const];
-    await (method === 'set' ? table.set(erased) : table.update(1, (row) => ({ ...row, ...erased })));
-    expect(await openRaw().get(1)).toEqual({ ...erased, newer: 1 });
-  });
+describe('a stored field that reads do not return', () => {
+  test.each(['set', 'update'])(
+    'is removed with its union variant by %s, unless the schema does not know it',
+    async (method) => {
+      const Account = z.discriminatedUnion('state', [
+        Row.extend({ state: z.literal('active'), email: z.string() }),
+        Row.extend({ state: z.literal('erased') }),
+      ]);
+      await openRaw().set({ id: 1, state: 'active', email: 'a', newer: 1 });
+      const [table, erased] = [bucket.table('t', Account, { key }), { id: 1, state: 'erased' } as const];
+      await (method === 'set' ? table.set(erased) : table.update(1, (row) => ({ ...row, ...erased })));
+      expect(await openRaw().get(1)).toEqual({ ...erased, newer: 1 });
+    },
+  );
 
-  test('goes from a nested object too, beside a default that cannot be stored', async () => {
+  test('is removed from a nested object too, next to a default that cannot be stored', async () => {
     const Plan = z.object({ price, fee: price.default(1) });
     const Account = z.union([
       Row.extend({ state: z.literal('active'), plan: Plan.extend({ card: z.string() }) }),
@@ -193,7 +196,7 @@ describe('what no read shows', () => {
     expect(warnings.join()).not.toMatch(/sesame|4242/);
   });
 
-  test('is not suspected behind a conversion', async () => {
+  test('is not reported for ordinary transforms', async () => {
     const Plain = z
       .object({
         price,
@@ -216,7 +219,7 @@ describe('what no read shows', () => {
   });
 });
 
-describe('an index on a field that a new schema reads otherwise', () => {
+describe('an index on a field that a new schema transforms differently', () => {
   const declare = (email: z.ZodString, version?: number, name = 't') =>
     bucket.table(name, Row.extend({ email }), { key, unique: { byEmail: ['email'] }, version });
   const lower = z.string().toLowerCase();
@@ -261,7 +264,7 @@ describe('an index on a field that a new schema reads otherwise', () => {
       expect(() => declare(lower, version)).toThrow('whole number');
   });
 
-  test('gets its lost entries back, and rows keep their expiry', async () => {
+  test('gets its missing entries back from rewrite, and rows keep their expiry', async () => {
     const table = declare(lower);
     await table.set({ id: 1, email: 'a' }, { ttlMs: 1000 });
     await bucket.delete('table:t:index:byEmail:sa#');
@@ -283,7 +286,7 @@ describe('an index on a field that a new schema reads otherwise', () => {
   });
 });
 
-test('a loose schema has typed keys, and a date gets a remedy that works', async () => {
+test('a loose schema has typed keys, and the error for z.date() suggests z.coerce.date()', async () => {
   const Visit = z.looseObject({ id: z.number(), at: z.date() });
   const visits = bucket.table('t', Visit, { key, indexes: { byTime: ['at'] } });
   expectTypeOf<Parameters<typeof visits.get>[0]>().toEqualTypeOf<number | readonly [number]>();

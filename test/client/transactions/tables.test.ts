@@ -57,7 +57,7 @@ describe.each(WAYS)('a table over %s', (way) => {
   const listKeys = async (prefix: string) =>
     (await collect(bucket.entries({ prefix }))).map(({ key }) => key);
 
-  test('keeps its indexes in step with a row', async () => {
+  test('keeps its indexes consistent with a row', async () => {
     expect([await users.setIfAbsent({ id: 1, email: 'Ada' }), await users.setIfAbsent({ id: 1 })]).toEqual([
       true,
       false,
@@ -78,7 +78,7 @@ describe.each(WAYS)('a table over %s', (way) => {
     expect(await listKeys('')).toEqual(['table:users:catalog']);
   });
 
-  test('gives a unique value to one of concurrent writes, also within a transaction', async () => {
+  test('grants a unique value to only one of concurrent writes, also within a transaction', async () => {
     await Promise.allSettled([1, 2, 3].map((id) => users.set({ id, email: 'one' })));
     await bucket.transaction((tx) =>
       Promise.allSettled([4, 5, 6].map((id) => tx.table(users).set({ id, email: 'two' }))),
@@ -133,7 +133,7 @@ describe.each(WAYS)('a table over %s', (way) => {
     expect(await listIds(users.index('byEmail').entries())).toEqual([2, 1]);
   });
 
-  test('has keys of several fields, with dates', async () => {
+  test('supports composite keys with dates', async () => {
     const visits = bucket.table('visits', z.object({ page: z.string(), at: z.coerce.date() }), {
       key: ['page', 'at'],
     });
@@ -174,7 +174,7 @@ describe.each(WAYS)('a table over %s', (way) => {
     expect(await listIds(users.index('byTeam').entries())).toEqual([1]);
   });
 
-  test('reads only the row for a write', async () => {
+  test('makes only one read request for a write', async () => {
     await users.prepare();
     await users.set({ id: 1 });
     const call = vi.spyOn((bucket as StructureBucket).transport, 'call');
@@ -194,7 +194,7 @@ describe.each(WAYS)('a table over %s', (way) => {
     expect(await listKeys('')).toEqual([]);
   });
 
-  test('frees the unique value of a row that has expired', async () => {
+  test('frees the unique value of an expired row', async () => {
     await users.set({ id: 1, email: 'old' }, { ttlMs: 1000 });
     await users.update(1, (user) => ({ ...user, email: 'new' }));
     store.machine.nowMs += 2000;
@@ -227,7 +227,7 @@ describe.each(WAYS)('a table over %s', (way) => {
   });
 
   test.each(['email', 'team'])(
-    'names a row whose %s fits into no key, and lets it be corrected',
+    'names a row whose %s cannot be encoded as a key, and lets it be corrected',
     async (field) => {
       const old = bucket.table('users', User, { key: ['id'] });
       for (const [id, text] of ['fits', 'x'.repeat(70_000), '\ud800'].entries())
@@ -259,7 +259,7 @@ describe.each(WAYS)('a table over %s', (way) => {
     expect(await listIds(next.index('byPlan').entries())).toEqual([1, 2]);
   });
 
-  test('refuses what does not fit its declaration, at compile time where it can', async () => {
+  test('rejects calls that violate its declaration, at compile time where possible', async () => {
     await users.set({ id: 1 });
     expectTypeOf(await bucket.transaction((tx) => tx.table(users).get(1))).toEqualTypeOf<
       z.output<typeof User> | undefined
