@@ -48,7 +48,7 @@ const put = (id: number, key: string, value = 'v', condition = 'any', bucket = '
   ({ id, bucket, command: 'quoin.put', args: [key, value, '-1', condition] }) as const;
 
 describe('calls of an application', () => {
-  test('are answered in one packet a turn', async () => {
+  test('are answered in one packet per loop iteration', async () => {
     send(put(1, 'a'), put(2, 'b'), { id: 3, bucket: 'default', command: 'quoin.get', args: ['c'] });
     expect(packets).toEqual([]);
     await turn();
@@ -65,7 +65,7 @@ describe('calls of an application', () => {
     expect([reads.count, writes.count, [...errors]]).toEqual([1, 2, [['UNKNOWN_BUCKET', 1]]]);
   });
 
-  test('that are cancelled count as left by their client', () => {
+  test('that are cancelled are marked as abandoned by their caller', () => {
     node.holding = true;
     send(
       ...[1, 2].map(
@@ -86,7 +86,7 @@ describe('calls of an application', () => {
     expect(end).toHaveBeenCalledOnce();
   });
 
-  test('are refused with a code and without the error word of Redis', async () => {
+  test('are rejected with an error code, without the Redis error prefix', async () => {
     send(put(1, 'a'), put(2, 'a', 'v', 'absent'));
     await turn();
     expect(outcomes.get(2)).toEqual({
@@ -95,7 +95,7 @@ describe('calls of an application', () => {
     });
   });
 
-  test('are refused before the log when they are too large or make no sense', async () => {
+  test('are rejected before they are logged if oversized or malformed', async () => {
     node.recording = true;
     send(put(1, 'k'.repeat(11)), put(2, 'k', 'v'.repeat(21)), put(3, 'k', 'v', 'perhaps'));
     await turn();
@@ -105,7 +105,7 @@ describe('calls of an application', () => {
     expect(node.requests).toEqual([]);
   });
 
-  test('learn that there is no such bucket, or why the node cannot know', async () => {
+  test('fail with UNKNOWN_BUCKET, or with STARTING or SHUTTING_DOWN in these phases', async () => {
     send(put(1, 'k', 'v', 'any', 'nowhere'));
     node.phase = { phase: 'starting', reason: 'waiting for others' };
     send(put(2, 'k', 'v', 'any', 'nowhere'));
@@ -117,14 +117,14 @@ describe('calls of an application', () => {
     expect(outcomes.get(3)).toMatchObject({ code: 'SHUTTING_DOWN' });
   });
 
-  test('get an answer even where the reply is none that can cross', async () => {
+  test('fail with INTERNAL if the reply cannot be sent between threads', async () => {
     node.store.execute = () => new PushReply([]);
     send(put(1, 'k'));
     await turn();
     expect(outcomes.get(1)).toMatchObject({ code: 'INTERNAL' });
   });
 
-  test('choose copies in eventual buckets alone, and no more than there are', async () => {
+  test('may set r and w only in eventual buckets, and at most to n', async () => {
     node.store.create({ name: 'eventual', replication: 'quorum', engine: 'memory', ttlMs: 0 });
     node.recording = true;
     send(
@@ -146,7 +146,7 @@ describe('calls of an application', () => {
     });
   });
 
-  test('that complete late are answered when they do', async () => {
+  test('that complete later are answered in order of completion', async () => {
     node.holding = true;
     send(put(1, 'a'), put(2, 'b'));
     await turn();
@@ -185,7 +185,7 @@ describe('a bucket handle', () => {
     expect(await users.get('ada')).toBeUndefined();
   });
 
-  test('walks text and bytes page by page', async () => {
+  test('scans text and binary keys page by page', async () => {
     const users = bucket();
     const odd = Buffer.from([0x75, 0xff]);
     for (const key of ['u1', 'u2', 'u3', 'x', odd]) await users.set(key, '');
@@ -212,7 +212,7 @@ describe('a bucket handle', () => {
         for await (const _ of users.scan({ pageSize: 0 })) throw new Error('a key');
       },
     ],
-  ])('refuses %s', async (_what, call) => {
+  ])('rejects %s', async (_what, call) => {
     await expect(call(bucket())).rejects.toMatchObject({ code: 'WRONG_ARGUMENTS' });
     expect(packets).toEqual([]);
   });

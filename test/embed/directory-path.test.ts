@@ -30,7 +30,7 @@ test.each([
   ...['localhost', '127.0.0.1/0', 'secret@db.example.com', 'quoin.default.svc.cluster.local'],
   ...['$QUOIN_URL', '%QUOIN_URL%', '~/data', ':memory:', 'undefined', 'undefined/data', '[object Object]'],
   ...['file:./quoin-relative', 'file://app:secret@host/data'],
-])('%j is refused without a trace', async (location) => {
+])('%j is rejected, creates no file, and leaks no password', async (location) => {
   const error = await open(location).catch((thrown: unknown) => thrown);
   expect(error).toMatchObject({ code: 'WRONG_ARGUMENTS' });
   expect(inspect(error)).not.toContain('secret');
@@ -51,15 +51,15 @@ test.each([
     'runs/10:30',
   ],
   ...['.', '..', './data-10:30', '../localhost', '/', '/var/a:b@c', 'C:\\', 'c:/data', '\\\\server\\share'],
-])('%j is a directory', (location) => {
+])('%j is accepted as a directory path', (location) => {
   expect(parseDirectoryPath(location)).toBe(location);
 });
 
-test('a file: URL is a directory', () => {
+test('a file: URL is converted to a directory path', () => {
   expect(parseDirectoryPath('file:///var/my%20data')).toBe('/var/my data');
 });
 
-test('a directory with any name opens once it holds a store', () => {
+test('a path that looks like an address opens with a warning if it holds a store', () => {
   const warning = vi.spyOn(process, 'emitWarning').mockReturnValue();
   onTestFinished(() => warning.mockRestore());
   mkdirSync('host:7001/0', { recursive: true });

@@ -79,7 +79,7 @@ function newNode(options: EmbeddedNodeOptions = {}): EmbeddedNode {
 const outcome = (promise: Promise<unknown>): Promise<unknown> => promise.catch((error: unknown) => error);
 
 describe('calls to an embedded node', () => {
-  test('cross in one message a turn and get the answer that is theirs', async () => {
+  test('are batched into one message per loop iteration, and matched to their replies', async () => {
     const node = newNode();
     const bucket = node.bucket();
     const first = bucket.set('a', '1');
@@ -112,7 +112,7 @@ describe('calls to an embedded node', () => {
     );
   });
 
-  test('whose answer comes twice take the first', async () => {
+  test('ignore a duplicate reply', async () => {
     const node = newNode();
     const writing = node.bucket().set('a', '1');
     await turn();
@@ -121,7 +121,7 @@ describe('calls to an embedded node', () => {
     expect(await writing).toBe(id);
   });
 
-  test('are refused past their bound, and taken again after', async () => {
+  test('are rejected with OVERLOADED at the in-flight limit, and accepted again below it', async () => {
     const node = newNode();
     const calls = Array.from({ length: LIMITS.maxInflightRequestsPerGroup }, () =>
       node.call('default', 'quoin.get', []),
@@ -169,7 +169,7 @@ describe('calls to an embedded node', () => {
   });
 });
 
-describe('the life of an embedded node', () => {
+describe('the lifecycle of an embedded node', () => {
   test('starts, is ready, and stops', async () => {
     const node = newNode();
     expect(() => node.addresses).toThrow(expect.objectContaining({ code: 'STARTING' }));
@@ -190,7 +190,7 @@ describe('the life of an embedded node', () => {
     expect(thread.terminated).toBe(false);
   });
 
-  test('sends what was called before it is told to stop', async () => {
+  test('sends pending calls before the stop message', async () => {
     const node = newNode();
     const writing = node.bucket().set('a', '1');
     const stopping = node.stop();
@@ -201,7 +201,7 @@ describe('the life of an embedded node', () => {
     expect(await writing).toBeTypeOf('number');
   });
 
-  test('takes no call once it is told to stop, and lets nobody wait for its start', async () => {
+  test('rejects new calls, started() and ready() with CLOSED once it is stopping', async () => {
     const node = newNode();
     const started = outcome(node.started());
     const ready = outcome(node.ready());
@@ -213,7 +213,7 @@ describe('the life of an embedded node', () => {
     await stopping;
   });
 
-  test('that cannot start says why, to whoever waits and whoever comes later', async () => {
+  test('reports a failed start to current and later waiters', async () => {
     const node = newNode();
     const started = outcome(node.started());
     const error = { code: 'ADDRESS_IN_USE', message: 'taken', remedy: 'Wait a minute.' } as const;
@@ -225,7 +225,7 @@ describe('the life of an embedded node', () => {
     await node.stop();
   });
 
-  test('that a client shut down has ended without a failure', async () => {
+  test('ends without an error when a client shuts it down', async () => {
     const node = newNode();
     thread.say({ kind: 'started', addresses: ADDRESSES });
     thread.leave();
@@ -234,12 +234,12 @@ describe('the life of an embedded node', () => {
     await node.stop();
   });
 
-  test('is not waited for longer than asked', async () => {
+  test('ready() rejects with TIMEOUT after its timeout', async () => {
     const node = newNode();
     await expect(node.ready(20)).rejects.toMatchObject({ code: 'TIMEOUT' });
   });
 
-  test('says what it waits for, and warns when that lasts and no time-out would tell', async () => {
+  test('reports why it is not ready, and warns if a wait without a timeout lasts', async () => {
     const node = newNode();
     const reason = 'n4, n5 cannot be reached';
     thread.say({ kind: 'waiting', reason, isLasting: true });
@@ -252,7 +252,7 @@ describe('the life of an embedded node', () => {
     await ready;
   });
 
-  test('tells its thread when a leave is aborted, and rejects one that a stop cuts short', async () => {
+  test('cancels an aborted leave in its thread, and rejects a leave that a stop interrupts', async () => {
     const node = newNode();
     const ending = new AbortController();
     const aborted = outcome(node.leave({ signal: ending.signal }));
@@ -267,20 +267,23 @@ describe('the life of an embedded node', () => {
     expect(await leaving).toMatchObject({ code: 'CLOSED' });
   });
 
-  test.each([Number.POSITIVE_INFINITY, 2 ** 31, 1e300])('may be waited for %d ms', async (timeoutMs) => {
-    const node = newNode();
-    const ready = outcome(node.ready(timeoutMs));
-    await expect(node.ready(20)).rejects.toMatchObject({ code: 'TIMEOUT' });
-    thread.say({ kind: 'ready' });
-    expect(await ready).toBeUndefined();
-  });
+  test.each([Number.POSITIVE_INFINITY, 2 ** 31, 1e300])(
+    'ready() accepts a timeout of %d ms',
+    async (timeoutMs) => {
+      const node = newNode();
+      const ready = outcome(node.ready(timeoutMs));
+      await expect(node.ready(20)).rejects.toMatchObject({ code: 'TIMEOUT' });
+      thread.say({ kind: 'ready' });
+      expect(await ready).toBeUndefined();
+    },
+  );
 
-  test('is not waited for until a time that is none', async () => {
+  test('ready() rejects a negative or NaN timeout', async () => {
     await expect(newNode().ready(Number.NaN)).rejects.toMatchObject({ code: 'WRONG_ARGUMENTS' });
     await expect(newNode().ready(-1)).rejects.toMatchObject({ code: 'WRONG_ARGUMENTS' });
   });
 
-  test('ends even when its thread does not', async () => {
+  test('terminates its thread after the stop timeout', async () => {
     const node = newNode({ stopTimeoutMs: 20 });
     const writing = outcome(node.bucket().set('a', '1'));
     await node.stop();
@@ -292,7 +295,7 @@ describe('the life of an embedded node', () => {
 describe('the directory of an embedded node', () => {
   const take = () => lockDirectory(directory);
 
-  test('is free again when its thread died with the lock', async () => {
+  test('is unlocked after its thread has died with the lock', async () => {
     const node = newNode();
     const lock = take();
     const [pid, start] = readFileSync(join(directory, 'LOCK'), 'utf8').split('\n');
@@ -305,7 +308,7 @@ describe('the directory of an embedded node', () => {
     take().release();
   });
 
-  test('stays with whoever else has it when the node could not start', async () => {
+  test('stays locked by its owner when the node fails to start', async () => {
     const node = newNode();
     const lock = take();
     thread.say({ kind: 'failed', error: { code: 'DIRECTORY_IN_USE', message: 'taken' } });
@@ -315,7 +318,7 @@ describe('the directory of an embedded node', () => {
     lock.release();
   });
 
-  test('stays with another process', async () => {
+  test('stays locked if another process holds the lock', async () => {
     const node = newNode();
     writeFileSync(join(directory, 'LOCK'), '1\n\nsomebody\n');
     thread.emit('exit');
@@ -325,7 +328,7 @@ describe('the directory of an embedded node', () => {
 });
 
 describe('the log of an embedded node', () => {
-  test('reaches the logger that the application gave', () => {
+  test('is forwarded to the logger of the application', () => {
     const lines: unknown[] = [];
     const method = (level: string) => (fields: LogFields, message: string) =>
       lines.push([level, fields, message]);
@@ -342,7 +345,7 @@ describe('the log of an embedded node', () => {
     expect(lines).toEqual([['warn', { peer: 'n2' }, 'peer is gone']]);
   });
 
-  test('is not even written when nobody wants it', () => {
+  test('is set to silent without a logger', () => {
     newNode();
     expect(thread.start?.logLevel).toBe('silent');
   });

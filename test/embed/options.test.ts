@@ -20,7 +20,7 @@ beforeEach(() => {
 });
 
 describe('options of a node', () => {
-  test('mean what they mean in the configuration file', async () => {
+  test('are parsed like the configuration file', async () => {
     const options: StartNodeOptions = {
       node: { id: 'n7', dataDir: '/data', zone: 'a' },
       listen: { resp: '127.0.0.1:1', http: '127.0.0.1:2', grpc: '127.0.0.1:3' },
@@ -44,7 +44,7 @@ describe('options of a node', () => {
     expectTypeOf<keyof BucketOptions>().toEqualTypeOf<keyof BucketDocument>();
   });
 
-  test('left out are those of a file without keys', async () => {
+  test('default to those of an empty configuration file', async () => {
     expect(await toNodeConfiguration({}, 'test')).toEqual(parseConfiguration('', 'test'));
     expect(await toNodeConfiguration({ listen: undefined as never }, 'test')).toEqual(
       parseConfiguration('', 'test'),
@@ -71,7 +71,7 @@ describe('options of a node', () => {
       'this version does not have the level engine',
     ],
     ['what no file can hold', { node: { weight: 1n } }, 'the options are not plain data'],
-  ])('with %s are refused, and told the rule', async (_what, options, issue) => {
+  ])('with %s are rejected with the violated rule', async (_what, options, issue) => {
     await expect(startNode(options as StartNodeOptions)).rejects.toMatchObject({
       code: 'CONFIG_INVALID',
       message: expect.stringContaining(issue),
@@ -85,7 +85,7 @@ describe('options of a cluster', () => {
     [{ nodes: 1.5 }, 'nodes must be a whole number'],
     [{ basePort: 65_000 }, 'basePort must be a whole number'],
     [{ buckets: [{ name: '!' }] }, 'buckets[0].name'],
-  ])('%j are refused before anything is made', async (options, issue) => {
+  ])('%j are rejected before any file is created', async (options, issue) => {
     await expect(startCluster({ dir: join(directory, 'new'), ...options })).rejects.toMatchObject({
       code: 'CONFIG_INVALID',
       message: expect.stringContaining(issue),
@@ -93,7 +93,7 @@ describe('options of a cluster', () => {
     expect(readLayout(join(directory, 'new'))).toBeUndefined();
   });
 
-  test('that contradict what the directory holds are refused', async () => {
+  test('that contradict the stored layout are rejected', async () => {
     const layout = { name: 'embedded-test', nodes: addressesFrom(12_000, 2) };
     await writeLayout(directory, layout);
     expect(readLayout(directory)).toEqual(layout);
@@ -111,7 +111,7 @@ describe('options of a cluster', () => {
   });
 
   test.each(['', 'no JSON', '{}', '{"format":1,"name":"x","nodes":[{"resp":"a"}]}', '{"format":2}', 'null'])(
-    'do not overwrite a layout that is none: %j',
+    'do not overwrite an invalid layout file: %j',
     async (text) => {
       writeFileSync(join(directory, 'cluster-layout.json'), text);
       await expect(startCluster({ dir: directory })).rejects.toMatchObject({ code: 'FOREIGN_DIRECTORY' });
@@ -120,7 +120,7 @@ describe('options of a cluster', () => {
 });
 
 describe('ports', () => {
-  test('that were found free differ, and can be listened on', async () => {
+  test('from freeAddresses are distinct, and can be bound', async () => {
     const addresses = (await freeAddresses(4)).flatMap(({ resp, http, grpc }) => [resp, http, grpc]);
     expect(new Set(addresses).size).toBe(12);
     for (const address of addresses.slice(0, 3)) {
@@ -133,7 +133,7 @@ describe('ports', () => {
     }
   });
 
-  test('from a base are those of the command line', () => {
+  test('derived from a base port match those of the CLI', () => {
     expect(addressesFrom(7001, 2)).toEqual([
       { resp: '127.0.0.1:7001', http: '127.0.0.1:8001', grpc: '127.0.0.1:9001' },
       { resp: '127.0.0.1:7002', http: '127.0.0.1:8002', grpc: '127.0.0.1:9002' },
@@ -141,8 +141,8 @@ describe('ports', () => {
   });
 });
 
-describe('log lines that cross between threads', () => {
-  test('are those of the level and above, in a form that can be cloned', () => {
+describe('log lines from the worker thread', () => {
+  test('are filtered by level, and can be structured-cloned', () => {
     const lines: unknown[] = [];
     const logger = workerLogger('info', (...line) => lines.push(structuredClone(line)));
     logger.debug({}, 'not heard');
@@ -155,7 +155,7 @@ describe('log lines that cross between threads', () => {
     ]);
   });
 
-  test('are none when nobody listens', () => {
+  test('are not sent at the level silent', () => {
     const lines: unknown[] = [];
     workerLogger('silent', (...line) => lines.push(line)).error({}, 'unheard');
     expect(lines).toEqual([]);

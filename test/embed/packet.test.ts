@@ -82,7 +82,7 @@ const answered = fc.letrec<{ value: CallResult }>((tie) => ({
 })).value;
 
 describe('packets of calls', () => {
-  test('arrive as they were sent', () => {
+  test('round-trip unchanged', () => {
     fc.assert(
       fc.property(fc.array(call, { maxLength: 8 }), (calls) => {
         expect(legibleCalls(callsOf(packetOf(calls)))).toEqual(legibleCalls(calls));
@@ -91,7 +91,7 @@ describe('packets of calls', () => {
     );
   });
 
-  test('hold what the bytes were when the call was made', () => {
+  test('copy the arguments at the time of the call', () => {
     const key = Buffer.from('key');
     const value = Buffer.alloc(100_000, 1);
     const writer = new CallWriter();
@@ -103,7 +103,7 @@ describe('packets of calls', () => {
     expect(arrived?.args[1]?.equals(Buffer.alloc(100_000, 1))).toBe(true);
   });
 
-  test('leave the buffers of the caller alone, and carry no more than the bytes that were meant', () => {
+  test('do not detach the buffers of the caller, and copy only the bytes of a subarray', () => {
     const segment = Buffer.alloc(1_000_000, 7);
     const writer = new CallWriter();
     writer.add({ id: 1, bucket: 'b', command: 'quoin.put', args: [segment.subarray(0, 10)] });
@@ -117,8 +117,8 @@ describe('packets of calls', () => {
   });
 });
 
-describe('packets of answers', () => {
-  test('arrive as they were sent', () => {
+describe('packets of responses', () => {
+  test('round-trip unchanged', () => {
     fc.assert(
       fc.property(fc.array(fc.tuple(fc.nat(), answered), { maxLength: 8 }), (values) => {
         const writer = new ResponseWriter();
@@ -139,7 +139,7 @@ describe('packets of answers', () => {
     ]);
   });
 
-  test('give small values that do not hold on to the packet', () => {
+  test('yield small values that do not retain the buffer of the packet', () => {
     const writer = new ResponseWriter();
     for (let id = 0; id < 1000; id++) writer.value(id, Buffer.alloc(1000, id));
     const packet = transferred(writer.take());
@@ -148,13 +148,13 @@ describe('packets of answers', () => {
   });
 });
 
-describe('a packet that is not whole', () => {
+describe('a corrupt packet', () => {
   const calls: EmbeddedCall[] = [
     { id: 300, bucket: 'default', command: 'quoin.get', args: [Buffer.from('key')] },
     { id: 301, bucket: 'default', command: 'quoin.put', args: [Buffer.from('k'), Buffer.alloc(40_000)] },
   ];
 
-  test('is refused wherever it was cut within a call', () => {
+  test('is rejected if it is truncated anywhere within a call', () => {
     const { frame, attachments } = packetOf(calls);
     const whole = new Set([0, frame.length]);
     let refused = 0;
@@ -170,14 +170,14 @@ describe('a packet that is not whole', () => {
     expect(refused).toBe(frame.length - 2);
   });
 
-  test('is refused when an attachment is missing or another', () => {
+  test('is rejected if an attachment is missing or has the wrong size', () => {
     const { frame, attachments } = packetOf(calls);
     expect(() => callsOf({ frame, attachments: [] })).toThrow(DecodeError);
     expect(() => callsOf({ frame, attachments: [new Uint8Array(7)] })).toThrow(DecodeError);
     expect(callsOf({ frame, attachments })).toHaveLength(2);
   });
 
-  test('never does worse than be refused when its bytes are changed', () => {
+  test('throws nothing but DecodeError after any byte is changed', () => {
     fc.assert(
       fc.property(fc.array(call, { minLength: 1, maxLength: 3 }), fc.nat(), fc.nat(255), (some, at, byte) => {
         const packet = packetOf(some);
