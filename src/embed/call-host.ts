@@ -280,7 +280,12 @@ export class CallHost {
   async #watch({ id, args }: EmbeddedCall, bucket: BucketDescription): Promise<CallResult> {
     const [prefix, after, waitMs] = args;
     const position = parsePosition(after!);
-    const stream = new EventStream(this.#node, { bucket, prefix: prefix!, after: position });
+    const stream = new EventStream(
+      this.#node,
+      { bucket, prefix: prefix!, after: position },
+      undefined,
+      this.#clock,
+    );
     const { events, position: reached } = await this.#waiting(id, (signal) => {
       // A watch that has not begun has no position to return, so it is not aborted.
       if (position !== undefined) signal.addEventListener('abort', () => stream.close());

@@ -21,8 +21,8 @@ export function listWatchNeeds({ bucket, prefix }: WatchedKeys): readonly Requir
 }
 
 export class EventStream {
+  readonly clock: WaitClock;
   readonly #watch: Watch;
-  readonly #clock: WaitClock;
   readonly #guard: RightsGuard | undefined;
   readonly #mapBarrier: MapBarrier | undefined;
   readonly #stopGuarding: (() => void) | undefined;
@@ -36,7 +36,7 @@ export class EventStream {
     guard?: RightsGuard,
     clock = REAL_WAIT_CLOCK,
   ) {
-    this.#clock = clock;
+    this.clock = clock;
     this.#watch = node.data.watch(bucket, prefix, after, () => this.#wake());
     this.#guard = guard;
     this.#mapBarrier = guard && node.data.channels.mapBarrier;
@@ -53,7 +53,7 @@ export class EventStream {
     const events = this.#take();
     if (events.length > 0 || this.#isClosed) return events;
     await new Promise<void>((resolve) => {
-      const timer = this.#clock.setTimer(waitMs, resolve);
+      const timer = this.clock.setTimer(waitMs, resolve);
       this.#wake = () => {
         timer.cancel();
         resolve();
@@ -118,12 +118,13 @@ export async function pollEvents(
   waitMs: number,
   isFirst: boolean,
 ): Promise<{ readonly events: readonly WatchEvent[]; readonly position: string }> {
-  const untilMs = performance.now() + waitMs;
+  const { clock } = stream;
+  const untilMs = clock.monotonicMs() + waitMs;
   try {
     for (;;) {
-      const events = await stream.next(Math.max(0, untilMs - performance.now()));
+      const events = await stream.next(Math.max(0, untilMs - clock.monotonicMs()));
       const hasChanges = events.some(({ kind }) => kind !== 'begun') || (isFirst && events.length > 0);
-      if (!hasChanges && !stream.isClosed && performance.now() < untilMs) continue;
+      if (!hasChanges && !stream.isClosed && clock.monotonicMs() < untilMs) continue;
       const last = events.at(-1);
       const position = last === undefined ? stream.position : stream.formatPosition(last);
       if (position !== undefined) return { events, position };

@@ -301,6 +301,7 @@ export class BucketHandle implements Bucket, TransactionalBucket, CollectionComm
     const { prefix, after } = parseWatchOptions(options);
     return new ChangeIterator(
       (position, signal) => this.transport.readChanges(prefix, position, signal),
+      this.clock.runtime,
       after,
       options.signal,
     );

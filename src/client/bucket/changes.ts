@@ -3,7 +3,8 @@
  * change that it received.
  */
 import { QuoinError } from '../../base/errors.js';
-import { abortableDelay, onAbort } from '../signals.js';
+import { onAbort, sleepOn } from '../signals.js';
+import type { ApplicationRuntime } from '../timers.js';
 import type { CallOptions } from './inputs.js';
 
 export interface WatchOptions extends CallOptions {
@@ -66,6 +67,7 @@ export function createChange(
 export class ChangeIterator implements Changes {
   readonly begun: Promise<void>;
   readonly #read: ReadChanges;
+  readonly #runtime: ApplicationRuntime;
   readonly #ending = new AbortController();
   readonly #signal: AbortSignal | undefined;
   readonly #forgetSignal: (() => void) | undefined;
@@ -75,7 +77,13 @@ export class ChangeIterator implements Changes {
   /** Serializes calls of `next`. */
   #lastNext: Promise<unknown>;
 
-  constructor(read: ReadChanges, after: string | undefined, signal?: AbortSignal) {
+  constructor(
+    read: ReadChanges,
+    runtime: ApplicationRuntime,
+    after: string | undefined,
+    signal?: AbortSignal,
+  ) {
+    this.#runtime = runtime;
     this.#read = read;
     this.#signal = signal;
     this.#forgetSignal = signal && onAbort(signal, () => this.#end());
@@ -132,7 +140,7 @@ export class ChangeIterator implements Changes {
       } catch (error) {
         if (signal.aborted) continue;
         if (!(error instanceof QuoinError) || !error.retriable) throw error;
-        await abortableDelay(PAUSE_MS, signal);
+        await sleepOn(this.#runtime, PAUSE_MS, signal);
       }
     }
   }
