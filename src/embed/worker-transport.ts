@@ -275,7 +275,8 @@ export class WorkerTransport implements BucketTransport {
   }
 
   async leaveLockQueue(name: Buffer, fencingToken: number): Promise<void> {
-    await this.#caller(this.name, LEAVE_LOCK_QUEUE, [name, encodeText(fencingToken)]);
+    if ((await this.#caller(this.name, LEAVE_LOCK_QUEUE, [name, encodeText(fencingToken)])) === 0)
+      throw new QuoinError('LOCK_LOST', 'the token is no longer in the queue of this lock');
   }
 
   /** Sends a command, wrapped in `FENCED` if it has a fencing token. */

@@ -89,6 +89,18 @@ describe.each(['HTTP', 'the Redis protocol', 'an embedded node'] as const)('a bu
     await expect(call).rejects.toMatchObject({ code: 'LOCK_LOST' });
   });
 
+  test('rejects the release of a lock that was deleted since its last renewal', async () => {
+    const options = { ttlMs: 3_600_000 };
+    const held = await bucket.lock('door', options);
+    await bucket.delete('{lock:door}');
+    await expect(held.release()).rejects.toMatchObject({ code: 'LOCK_LOST', key: 'door' });
+    const call = bucket.lock('door', () => bucket.delete('{lock:door}'), options);
+    await expect(call).rejects.toMatchObject({ code: 'LOCK_LOST' });
+    let runs = 0;
+    await bucket.elect('door', async () => ++runs === 1 && (await bucket.delete('{lock:door}')), options);
+    expect(runs).toBe(2);
+  });
+
   test('elect campaigns again after the leader has lost its lock', async () => {
     const tokens: number[] = [];
     const result = await bucket.elect(

@@ -11,6 +11,7 @@ import { parseJobPolicy } from '../../src/client/queues/options.js';
 import { SYSTEM_CLOCK } from '../../src/client/timers.js';
 import type { StructureBucket } from '../../src/client/transactions/structures.js';
 import { Coordinators } from '../../src/client/transport/proxy-redirects.js';
+import { ErrorReply } from '../../src/keyspace/reply.js';
 import { openWay } from '../support/bucket-ways.js';
 import type { FakeNode } from '../support/fakes/fake-node.js';
 
@@ -67,6 +68,29 @@ describe.each(['the Redis protocol', 'a proxy'] as const)('over %s', (way) => {
       }
       await calling;
     });
+  });
+
+  test.each([
+    ['resolves if its first attempt has released the lock', 'OUTCOME_UNKNOWN', undefined],
+    ['rejects if the lock was gone, and its first attempt had no effect', 'NO_LEADER', 'LOCK_LOST'],
+  ] as const)('a repeated release %s', async (_, failure, expected) => {
+    const open = await openWay(way);
+    onTestFinished(() => open.close());
+    const held = await open.bucket().lock('door', { ttlMs: 3_600_000 });
+    if (failure === 'NO_LEADER') await open.bucket().delete('{lock:door}');
+    let attempts = 0;
+    for (const { data } of open.nodes) {
+      const submit = data.submit.bind(data);
+      data.submit = (request) => {
+        const { definition, completion } = request;
+        if (definition.name === 'quoin.unlock' && attempts++ === 0) {
+          const complete = completion.complete.bind(completion);
+          completion.complete = () => complete(ErrorReply.of(failure, 'the leader has failed'));
+        }
+        submit(request);
+      };
+    }
+    expect([await held.release().catch(({ code }: QuoinError) => code), attempts]).toEqual([expected, 2]);
   });
 });
 
@@ -185,4 +209,23 @@ describe('the holder of a lease of 10 s', () => {
     const { lock } = await acquire('held');
     await expect(lock.release()).rejects.toMatchObject({ code: 'LOCK_LOST' });
   });
+});
+
+test.each([
+  ['resolves if the lease ends only while it is delayed', 0, 20_000, undefined],
+  ['rejects if the lease has ended while the event loop was blocked', 20_000, 0, 'LOCK_LOST'],
+])('the release of a lock %s', async (_, workMs, releaseMs, expected) => {
+  let nowMs = 0;
+  const queues: LockQueues = {
+    clock: { ...SYSTEM_CLOCK, monotonicMs: () => nowMs, startTimer: () => () => {} },
+    closing: undefined,
+    joinLockQueue: async () => ({ token: 1, isHeld: true }),
+    async leaveLockQueue() {
+      nowMs += releaseMs;
+      throw new QuoinError('LOCK_LOST', 'the lease has ended');
+    },
+  };
+  const held = await acquireLock(queues, NAME, undefined);
+  nowMs += workMs;
+  expect(await held.release().catch(({ code }: QuoinError) => code)).toBe(expected);
 });

@@ -9,7 +9,7 @@
  */
 
 import { asError, invariant, QuoinError } from '../../base/errors.js';
-import { quoteKeyText, toKeyText } from '../bucket/key-errors.js';
+import { hasErrorCode, quoteKeyText, toKeyText } from '../bucket/key-errors.js';
 import { onAbort } from '../signals.js';
 import type { LockQueues } from './lock-queue.js';
 import { startRenewals } from './renewals.js';
@@ -34,6 +34,7 @@ export class Lease {
   readonly #ending = new AbortController();
   readonly #forgetClosing: (() => void) | undefined;
   #cancelDeadline: (() => void) | undefined;
+  #usableUntilMs = 0;
   /** Why the lock was lost, or undefined if it has not been lost. */
   loss: QuoinError | undefined;
 
@@ -70,12 +71,21 @@ export class Lease {
     this.#interruption.abort(reason);
   }
 
-  /** Releases the lock. Never rejects. */
+  /** Releases the lock, and sets `loss` if it was gone before this call. Never rejects. */
   async end(): Promise<void> {
     this.#stop();
-    const leaving = this.#queues.leaveLockQueue(this.#name, this.token).catch(() => undefined);
+    const wasOverdue = this.#isOverdue;
+    const leaving = this.#queues.leaveLockQueue(this.#name, this.token).catch((error: unknown) => {
+      // A lease that runs out while its release is delayed has still covered all the work.
+      if (hasErrorCode(error, 'LOCK_LOST') && (wasOverdue || !this.#isOverdue))
+        this.#lose('it was gone before its release', error);
+    });
     // Do not wait if the lock was lost, since the cluster may be unreachable.
     if (this.loss === undefined) await leaving;
+  }
+
+  get #isOverdue(): boolean {
+    return this.#queues.clock.monotonicMs() >= this.#usableUntilMs;
   }
 
   #stop(): void {
@@ -98,7 +108,8 @@ export class Lease {
     invariant(this.loss === undefined, 'a lost lock is not renewed');
     this.#cancelDeadline?.();
     const { clock } = this.#queues;
-    const leftMs = sentAtMs + this.#ttlMs * USABLE_LEASE_FRACTION - clock.monotonicMs();
+    this.#usableUntilMs = sentAtMs + this.#ttlMs * USABLE_LEASE_FRACTION;
+    const leftMs = this.#usableUntilMs - clock.monotonicMs();
     const lose = (): void => this.#lose('the cluster did not renew it in time');
     if (leftMs > 0) this.#cancelDeadline = clock.startTimer(leftMs, lose);
     else lose();

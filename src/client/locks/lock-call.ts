@@ -1,8 +1,11 @@
 /** Requests that join, renew or leave the wait queue of a lock (`docs/reference/http.md`). */
-import { HttpApiCall, unexpectedResponse } from '../calls/call.js';
+import { QuoinError } from '../../base/errors.js';
+import { hasErrorCode } from '../bucket/key-errors.js';
+import { HttpApiCall, type Transports, unexpectedResponse } from '../calls/call.js';
 import { formatQuery, percentEncode } from '../calls/http-encoding.js';
+import type { Attempt } from '../transport/attempts.js';
 import { parseJsonObject } from '../transport/http-errors.js';
-import type { HttpRequest, HttpResponse } from '../transport/http-exchange.js';
+import { type HttpRequest, type HttpResponse, NoResponseError } from '../transport/http-exchange.js';
 import type { LockQueueRequest, LockTicket } from './lock-queue.js';
 import { ATTEMPTS_PER_LEASE } from './renewals.js';
 
@@ -75,6 +78,8 @@ export class JoinLockQueueCall extends LockQueueCall<LockTicket> {
 
 export class LeaveLockQueueCall extends LockQueueCall<void> {
   readonly #fencingToken: number;
+  /** The attempts that are open, or may have removed the queue entry. */
+  #possibleRemovals = 0;
 
   constructor(bucket: string, name: Buffer, fencingToken: number) {
     super(bucket, name);
@@ -83,6 +88,22 @@ export class LeaveLockQueueCall extends LockQueueCall<void> {
 
   override get isIdempotent(): boolean {
     return true;
+  }
+
+  /** A node does not recognize a repeated release, and rejects it like that of a lost lock. */
+  override async attempt(transports: Transports, attempt: Attempt): Promise<void> {
+    this.#possibleRemovals++;
+    try {
+      await super.attempt(transports, attempt);
+    } catch (error) {
+      if (
+        error instanceof NoResponseError
+          ? !error.mayHaveArrived
+          : error instanceof QuoinError && error.definite
+      )
+        this.#possibleRemovals--;
+      if (this.#possibleRemovals === 0 || !hasErrorCode(error, 'LOCK_LOST')) throw error;
+    }
   }
 
   request(): HttpRequest {

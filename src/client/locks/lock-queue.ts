@@ -18,6 +18,7 @@ export interface LockTicket {
 export interface LockQueues {
   /** Joins the queue or renews an entry. Rejects with LOCK_LOST if the token is no longer in the queue. */
   joinLockQueue(name: Buffer, queueRequest: LockQueueRequest, signal: AbortSignal): Promise<LockTicket>;
+  /** Rejects with LOCK_LOST if the token had left the queue before this call. */
   leaveLockQueue(name: Buffer, fencingToken: number): Promise<void>;
   /** Aborted when the client is closed. If it is undefined, the next renewal detects the closing. */
   readonly closing: AbortSignal | undefined;

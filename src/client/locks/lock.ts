@@ -113,15 +113,16 @@ class LockWaiter {
 
 async function runWithLease<Result>(lease: Lease, work: Work<Result>, signal: AbortSignal): Promise<Result> {
   const forget = onAbort(signal, () => lease.interrupt(signal.reason));
+  let result: Result;
   try {
     signal.throwIfAborted();
-    const result = await work({ signal: lease.signal, token: lease.token });
-    if (lease.loss !== undefined) throw lease.loss;
-    return result;
+    result = await work({ signal: lease.signal, token: lease.token });
   } finally {
     forget();
     await lease.end();
   }
+  if (lease.loss !== undefined) throw lease.loss;
+  return result;
 }
 
 export async function withLock<Result>(
