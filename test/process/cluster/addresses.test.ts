@@ -30,7 +30,7 @@ beforeAll(async () => {
 });
 afterAll(() => fleet?.stop());
 
-test('copies of all nodes, started beside them, end with the reason and disturb nobody', async () => {
+test('clones of all nodes exit with an error, and do not disturb the running cluster', async () => {
   const ids = fleet.nodes.map(({ id }) => id);
   await serves('n1', 'a');
   // Pausing all nodes gives a snapshot of all disks at one moment.
@@ -83,7 +83,7 @@ test('copies of all nodes, started beside them, end with the reason and disturb 
   await expect.poll(() => fleet.output()).toContain('a second process has the id and the data of this node');
 });
 
-test('a node that returns at other ports is found by the others and by clients, on IPv6 too', async () => {
+test('a node that restarts on other ports is found by peers and clients, also over IPv6', async () => {
   const client = new Cluster([splitAddress(fleet.node('n3').resp)], { slotsRefreshTimeout: 10_000 });
   client.on('error', () => {});
   try {

@@ -71,7 +71,7 @@ async function use(store: Store, name: string, isOver: () => boolean): Promise<n
   return count;
 }
 
-test('a cluster grows and shrinks under cluster clients that see no error', async () => {
+test('Redis Cluster clients see no error while the cluster grows and shrinks', async () => {
   const ioredis = new Cluster([{ host: '127.0.0.1', port: basePort }], {
     // The default of one second is too short for a busy machine.
     slotsRefreshTimeout: 10_000,

@@ -110,7 +110,7 @@ class Load {
   }
 }
 
-test('a cluster on five machines serves while its network is divided and an address changes', async () => {
+test('a cluster on five hosts serves through network partitions and an address change', async () => {
   for (const node of NODES) startNode(node);
   await untilHealthy();
   const load = new Load();

@@ -205,7 +205,7 @@ async function damageUntilRepaired({ dir, http }: ClusterNode, bucket: Bucket): 
 }
 
 test(
-  'a slot as large as a bucket is backed up, moved, copied and repaired while clients use it',
+  'a bucket-sized slot is backed up, migrated, copied and repaired under client load',
   async () => {
     const url = ['--url', cluster.nodes.map(({ resp }) => `redis://${resp}`).join()];
     await quoin('bucket', 'create', 'large', '--keys', 'together', '--engine', 'lmdb', ...url);

@@ -37,7 +37,7 @@ async function quoin(...words: string[]): Promise<string> {
   return (await promisify(execFile)(process.execPath, [QUOIN, ...words])).stdout;
 }
 
-test('log nodes join, leave and are replaced, and those that came vote', async () => {
+test('log nodes are added, removed and replaced, and the new ones count for the quorum', async () => {
   const dir = ['--dir', join(directory, 'data')];
   const url = ['--url', `redis://127.0.0.1:${cluster.basePort}`];
   for (const key of KEYS) expect(await client.call('SET', key, 'first')).toBe('OK');

@@ -52,7 +52,7 @@ async function expectOther({ url, version }: Known, content: string): Promise<vo
   expect(Number(present.replaceAll('"', ''))).toBeGreaterThan(Number(version.replaceAll('"', '')));
 }
 
-test('no version of an earlier cluster comes again, whatever the replication, nor after a restore', async () => {
+test('no key version is reused by a new cluster or after a restore, with any replication', async () => {
   const sections = {
     buckets: [
       { name: 'default', replication: 'raft', engine: 'lmdb' },
@@ -90,7 +90,7 @@ test('no version of an earlier cluster comes again, whatever the replication, no
   });
 });
 
-test('a bucket that is created again under another replication gives no version again', async () => {
+test('a bucket that is recreated with another replication reuses no key version', async () => {
   await withFleet({ nodes: 1 }, async (fleet) => {
     const root = `http://${fleet.nodes[0]!.http}`;
     const url = `${root}/v1/kv/again/key`;
@@ -110,7 +110,7 @@ test('a bucket that is created again under another replication gives no version 
   });
 });
 
-test('no version of an earlier sharded store comes again', async () => {
+test('a recreated sharded store reuses no key version', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'quoin-shards-again-'));
   const port = (await freeBasePort(quoinPortOffsets(1))) + 1000;
   const file = join(directory, 'shards.yaml');

@@ -11,7 +11,7 @@ import { requireTools } from '../../support/tools.js';
 requireTools('npm-registry');
 
 test(
-  'a cluster on the newest Node.js serves, also after it has lost a node',
+  'a cluster on the newest Node.js serves, also after one node is killed',
   async () => {
     const { stdout } = await promisify(execFile)(process.execPath, [join(ROOT, 'scripts/node-versions.mjs')]);
     const program = stdout.trim();

@@ -120,7 +120,7 @@ test('the command line works through a tunnel', { timeout }, async () => {
   await watching.stop();
 });
 
-test('the port admits no browser, and nobody without TLS or a password', { timeout }, async () => {
+test('the shared port rejects browsers, and clients without TLS or a password', { timeout }, async () => {
   const fetchCluster = (scheme: string, ...args: string[]): Promise<string> =>
     site
       .run(
@@ -140,7 +140,7 @@ test('the port admits no browser, and nobody without TLS or a password', { timeo
   expect(await fetchCluster('http', header, login)).toBe('no response');
 });
 
-test('behind HAProxy, the client and the command line outlast a killed node', { timeout }, async () => {
+test('behind HAProxy, the client and the command line survive a killed node', { timeout }, async () => {
   await runApplication(BALANCER, 'balanced', async () => {
     await nodes.get('n2')!.stop('SIGKILL');
     await run(BALANCER, 'put after kill');

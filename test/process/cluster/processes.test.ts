@@ -163,7 +163,7 @@ async function joinAndShrink(token: string, environment: Record<string, string>)
   await waitForReadyLines(start('--config', join(directory, 'new/quoin.yaml'), '--processes', '1'), 1);
 }
 
-test('a secure node grows into processes, which are restarted and not left out', async () => {
+test('a secure node scales to several processes, and refuses to start with fewer', async () => {
   const init = [
     'init',
     '--hosts',

@@ -9,7 +9,7 @@ import { QuoinProcess, TIMEOUT_MS } from '../../support/processes/fleet.js';
 
 const CLEAN_END = { code: 0, signal: null };
 
-test('a removed node joins again as another instance, and stays away as the same one', async () => {
+test('a removed node rejoins as a new instance, but stays out as the same instance', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'quoin-rejoin-'));
   const basePort = await freeBasePort(quoinPortOffsets(2));
   const address = (offset: number): string => `127.0.0.1:${basePort + offset}`;

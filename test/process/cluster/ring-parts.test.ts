@@ -71,7 +71,7 @@ async function withRing(work: (fleet: Fleet) => Promise<void>): Promise<void> {
   }
 }
 
-test('open whole when version 0.2.0 has left them, also on other ports', () =>
+test('the ring data of version 0.2.0 opens intact, also on other ports', () =>
   withRing(async (fleet) => {
     execFileSync('tar', ['-xzf', FIXTURE, '-C', fleet.directory]);
     await startAll(fleet);

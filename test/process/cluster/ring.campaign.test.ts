@@ -86,7 +86,7 @@ async function expectAll(client: Redis): Promise<void> {
   }
 }
 
-test('a node joins and one leaves while no request fails', async () => {
+test('no request fails while one node joins the ring and another leaves', async () => {
   let isOver = false;
   const use = async (name: string, client: Redis): Promise<void> => {
     for (let count = 0; !isOver; count++) {

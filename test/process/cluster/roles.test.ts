@@ -5,7 +5,7 @@ import { waitFor } from '../../../bench/support/wait.js';
 import { RespClient } from '../../../src/client/transport/resp-client.js';
 import { Fleet, portOf, TIMEOUT_MS } from '../../support/processes/fleet.js';
 
-describe('roles', () => {
+describe('node roles', () => {
   let fleet: Fleet;
   beforeAll(async () => {
     fleet = await Fleet.start({ nodes: 2, roles: { n1: ['storage'], n2: ['coordinator'] } });
@@ -14,7 +14,7 @@ describe('roles', () => {
 
   const http = (index: number): string => fleet.nodes[index]!.http;
 
-  test('part the work: who stores refuses clients and names who coordinates', async () => {
+  test('a storage-only node rejects clients, and names a coordinator', async () => {
     for (const bucket of ['default', 'quorum']) {
       const put = await fetch(`http://${http(1)}/v1/kv/${bucket}/a`, { method: 'PUT', body: 'b' });
       expect(put.status).toBe(204);
@@ -50,7 +50,7 @@ describe('roles', () => {
         });
   });
 
-  test('let a coordinator that was away, or has lost its directory, find its cluster again', async () => {
+  test('a coordinator that has lost its directory rejoins its cluster', async () => {
     await fleet.kill('n2');
     rmSync(fleet.node('n2').dataDirectory, { recursive: true });
     fleet.startNode('n2');
@@ -58,7 +58,7 @@ describe('roles', () => {
     expect(await (await fetch(`http://${http(1)}/v1/kv/default/a`)).text()).toBe('b');
   });
 
-  test('must hold one node that stores', async () => {
+  test('a cluster without a storage node fails to start', async () => {
     const other = await Fleet.prepare({ nodes: 2, roles: { n1: ['coordinator'], n2: ['coordinator'] } });
     onTestFinished(() => other.stop());
     const fronts = other.nodes.map(({ id }) => other.startNode(id));

@@ -77,7 +77,7 @@ afterAll(async () => {
   rmSync(directory, { recursive: true, force: true });
 });
 
-test('each node answers for the keys of all', async () => {
+test('each node serves the keys of all shards', async () => {
   const keys = Array.from({ length: 8 }, (_, number) => `key${number}`);
   for (const key of keys)
     expect(await (await ask('127.0.0.2', `/put?key=${key}&value=of-${key}`)).text()).toBe('OK\n');
@@ -85,7 +85,7 @@ test('each node answers for the keys of all', async () => {
     for (const key of keys) expect(await (await ask(host, `/get?key=${key}`)).text()).toBe(`of-${key}`);
 });
 
-test('a node whose file differs ends and says where', async () => {
+test('a node whose shard file differs exits, and names the difference', async () => {
   const other = join(directory, 'other.yaml');
   writeFileSync(
     other,
@@ -98,7 +98,7 @@ test('a node whose file differs ends and says where', async () => {
   expect(wrong.stderr).toContain('replicas of shard 0 (shard0) is none here and');
 });
 
-test('a refused bucket says which file takes it, and the store has it with that file, beside its data', async () => {
+test('bucket create names the file to edit, and a bucket added there leaves the data intact', async () => {
   const create = new QuoinProcess([
     'bucket',
     'create',
@@ -126,7 +126,7 @@ test('a refused bucket says which file takes it, and the store has it with that 
   expect(await (await ask('127.0.0.22', '/get?key=key1')).text()).toBe('of-key1');
 });
 
-test('a replaced primary that starts first leads only by force, and its successor sets aside what it discards', async () => {
+test('an old primary that starts first leads only by force, and its successor saves discarded writes', async () => {
   const failover = (...words: readonly string[]) =>
     quoin(['cluster', 'failover', 'shard0', '--http', `127.0.0.3:${port}`, ...words]);
   const restart = (name: string, ...words: readonly string[]): QuoinProcess =>

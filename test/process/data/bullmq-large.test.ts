@@ -29,7 +29,7 @@ async function startFleet(): Promise<Fleet> {
 }
 
 test.each(variants(['bullmq', 'bullmq-5']))(
-  'calls of %s that handle thousands of jobs, or a very large one, in one script succeed',
+  'scripts of %s succeed with thousands of jobs, or one very large job',
   async (name) => {
     await installPackages();
     const fleet = await startFleet();

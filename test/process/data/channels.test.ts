@@ -20,7 +20,7 @@ const ports = (): number[] => cluster.nodes.map(({ resp }) => parsePort(resp));
 
 const ORDERS = 'orders';
 
-test('subscribers of every kind get the messages of all nodes, and again after one is killed', async () => {
+test('all kinds of subscribers get messages from all nodes, also after a node is killed', async () => {
   /** What each subscriber has received. */
   const inboxes: string[][] = [];
   const open = (): ((message: string) => void) => {

@@ -32,7 +32,7 @@ describe.each(['an embedded cluster', 'a client'])('through %s', (way) => {
     expect(await bucket.list('empty').shift({ waitMs: 50 })).toBeUndefined();
   }
 
-  test('pops and reads wait for what is written later', async () => {
+  test('blocking pops and reads return elements that are written later', async () => {
     const [list, sorted] = [bucket.list(`${way} list`), bucket.sortedSet(`${way} sorted`)];
     const stream = bucket.stream(`${way} stream`);
     await stream.group('g').create();
@@ -50,7 +50,7 @@ describe.each(['an embedded cluster', 'a client'])('through %s', (way) => {
     ]);
   });
 
-  test('a wait that is aborted takes nothing, and does not keep the next one from its element', async () => {
+  test('an aborted blocking pop takes nothing, and the next waiter gets the element', async () => {
     const list = bucket.list(`${way} aborted`);
     const ending = new AbortController();
     const { signal } = ending;
@@ -65,7 +65,7 @@ describe.each(['an embedded cluster', 'a client'])('through %s', (way) => {
     expect([await next, await list.slice()]).toEqual(['a', ['b']]);
   });
 
-  test('a pop that has waited takes nothing when its lock has passed on', async () => {
+  test('a blocking pop takes nothing if its lock was lost while it waited', async () => {
     const list = bucket.list(`${way} locked`);
     const [refused] = await bucket.lock('lock', async ({ token }) => {
       const popping = list.shift({ ...FOREVER, token }).catch((error: unknown) => error);
@@ -77,7 +77,7 @@ describe.each(['an embedded cluster', 'a client'])('through %s', (way) => {
   });
 });
 
-test('a loop that follows a stream ends when its client is closed', async () => {
+test('following a stream fails with CLOSED when the client is closed', async () => {
   const passing = connect({ nodes: addresses() });
   const waiting = passing.bucket().stream('silent').follow()[Symbol.asyncIterator]().next();
   await passing.bucket().list('empty').shift({ waitMs: 50 });
@@ -85,7 +85,7 @@ test('a loop that follows a stream ends when its client is closed', async () => 
   await expect(waiting).rejects.toMatchObject({ code: 'CLOSED' });
 });
 
-test('each element reaches one consumer, and a follower sees each entry once, while the leader stops', async () => {
+test('each element is consumed once, and a stream reader sees each entry once, across a leader stop', async () => {
   const port = parsePort(cluster.nodes[0]!.addresses.resp);
   const range = await waitFor('a leader', TIMEOUT_MS, async () => (await clusterSlots(port))[0]);
   const leader = cluster.nodes.find(

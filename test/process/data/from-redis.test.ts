@@ -34,13 +34,13 @@ function runExamples(document: string): Promise<void> {
   return cluster.expectAll(consoleExamples(document.replaceAll('6379', String(redis.port))), TIMEOUT_MS);
 }
 
-test('the examples of the page print what it says', async () => {
+test('the examples of from-redis.md print what the page shows', async () => {
   const page = readFileSync(join(ROOT, 'docs/start/from-redis.md'), 'utf8');
   expect(consoleExamples(page).length).toBeGreaterThan(10);
   await runExamples(page);
 });
 
-test('exit codes stay true in a pipeline, and no summary ends up in the data', async () => {
+test('exit codes are correct in a pipeline, and no summary is mixed into piped data', async () => {
   // The subshell writes until the pipe is closed, so each command starts with its reader gone.
   await runExamples(`
 \`\`\`console
@@ -58,7 +58,7 @@ compared 3 keys: both sides are equal
 \`\`\``);
 });
 
-test('an import that follows counts each increment once when the leader that it writes to is killed', async () => {
+test('a following import applies each increment once when the target leader is killed', async () => {
   await runExamples(`
 \`\`\`console
 $ leader=$(redis-cli --raw -p 7001 CLUSTER SLOTS | sed -n 4p)

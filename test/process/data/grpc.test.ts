@@ -45,7 +45,7 @@ function documented(language: string): string {
     .replaceAll(/127\.0\.0\.1:900([1-3])/g, (_, number) => cluster.nodes[Number(number) - 1]!.grpc);
 }
 
-test('Python reads, writes and uses a session', () => {
+test('a Python gRPC client reads, writes and uses a session', () => {
   const plugin = execFileSync('which', ['grpc_python_plugin'], { encoding: 'utf8' }).trim();
   execFileSync('protoc', [
     `--proto_path=${join(ROOT, 'proto')}`,
@@ -60,7 +60,7 @@ test('Python reads, writes and uses a session', () => {
   expect(printed.trim().split('\n')).toEqual(["b'blue'", 'StatusCode.NOT_FOUND', String(ENTRIES)]);
 });
 
-test('a session writes each entry once, though a leader and its own node die', async () => {
+test('a gRPC session writes each entry once, although a leader and its own node are killed', async () => {
   // The program kills its node itself, so that this happens in the middle of its writes however fast they are.
   const kill = `process.kill(${await cluster.fetchPid(cluster.node('n1'))}, 'SIGKILL'); console.log('killed');`;
   const code = documented('ts').replace(

@@ -36,41 +36,44 @@ for _, key in ipairs(KEYS) do sum = sum + redis.call('GET', key) end
 return sum`;
 
 // The last one leaves the nodes as they were.
-test.each(['yes', 'no'])('cluster clients are led to its group (cluster-redirects %s)', async (redirects) => {
-  for (const { resp } of cluster.nodes) {
-    const client = await createClient({ url: `redis://${resp}` }).connect();
-    await client.configSet('cluster-redirects', redirects);
-    client.destroy();
-  }
-  const keys = Array.from({ length: 20 }, (_, i) => `${redirects}:${i}`);
+test.each(['yes', 'no'])(
+  'Redis Cluster clients reach a bucket with keys together (cluster-redirects %s)',
+  async (redirects) => {
+    for (const { resp } of cluster.nodes) {
+      const client = await createClient({ url: `redis://${resp}` }).connect();
+      await client.configSet('cluster-redirects', redirects);
+      client.destroy();
+    }
+    const keys = Array.from({ length: 20 }, (_, i) => `${redirects}:${i}`);
 
-  const ioredis = new Cluster(cluster.nodes.map(({ resp }) => splitAddress(resp)));
-  try {
-    const transaction = ioredis.multi();
-    for (const key of keys) transaction.incr(key);
-    expect(await transaction.exec()).toEqual(keys.map(() => [null, 1]));
-    expect(await ioredis.mget(keys)).toEqual(keys.map(() => '1'));
-    expect(await ioredis.eval(SUM, keys.length, keys)).toBe(keys.length);
-    expect(ioredis.nodes('master')).toHaveLength(1);
-  } finally {
-    ioredis.disconnect();
-  }
+    const ioredis = new Cluster(cluster.nodes.map(({ resp }) => splitAddress(resp)));
+    try {
+      const transaction = ioredis.multi();
+      for (const key of keys) transaction.incr(key);
+      expect(await transaction.exec()).toEqual(keys.map(() => [null, 1]));
+      expect(await ioredis.mget(keys)).toEqual(keys.map(() => '1'));
+      expect(await ioredis.eval(SUM, keys.length, keys)).toBe(keys.length);
+      expect(ioredis.nodes('master')).toHaveLength(1);
+    } finally {
+      ioredis.disconnect();
+    }
 
-  const rootNodes = cluster.nodes.map(({ resp }) => ({ url: `redis://${resp}` }));
-  const nodeRedis = await createCluster({ rootNodes }).connect();
-  try {
-    const transaction = nodeRedis.multi();
-    for (const key of keys) transaction.incr(key);
-    expect(await transaction.exec()).toEqual(keys.map(() => 2));
-    expect(await nodeRedis.mGet(keys)).toEqual(keys.map(() => '2'));
-    expect(await nodeRedis.eval(SUM, { keys })).toBe(2 * keys.length);
-    expect(await nodeRedis.del(keys)).toBe(keys.length);
-  } finally {
-    nodeRedis.destroy();
-  }
-});
+    const rootNodes = cluster.nodes.map(({ resp }) => ({ url: `redis://${resp}` }));
+    const nodeRedis = await createCluster({ rootNodes }).connect();
+    try {
+      const transaction = nodeRedis.multi();
+      for (const key of keys) transaction.incr(key);
+      expect(await transaction.exec()).toEqual(keys.map(() => 2));
+      expect(await nodeRedis.mGet(keys)).toEqual(keys.map(() => '2'));
+      expect(await nodeRedis.eval(SUM, { keys })).toBe(2 * keys.length);
+      expect(await nodeRedis.del(keys)).toBe(keys.length);
+    } finally {
+      nodeRedis.destroy();
+    }
+  },
+);
 
-test('a backup brings its keys into a bucket that spreads them, and back, and into an eventual one', async () => {
+test('a backup restores between together and spread buckets, and into an eventual one', async () => {
   const client = await createClient({ url: `redis://${cluster.nodes[1]!.resp}` }).connect();
   // Earlier files may have left keys in this bucket.
   await client.flushDb();

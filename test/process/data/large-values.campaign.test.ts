@@ -136,7 +136,7 @@ async function termOfFirst(fleet: Fleet): Promise<number | undefined> {
 }
 
 test(
-  'large values arrive while one node crashes and another one loses its disk',
+  'large values are stored intact while one node crashes and another loses its disk',
   async () => {
     await withFleet({ keys: 'spread', cluster: { electionTimeout: ELECTION_TIMEOUT } }, async (fleet) => {
       const term = await waitFor('n1 to lead its group', TIMEOUT_MS, () => termOfFirst(fleet));

@@ -99,7 +99,7 @@ afterAll(async () => {
   await fleet?.stop();
 });
 
-test('a gigabyte of answer through a node that does not lead the slot disturbs nobody', async () => {
+test('a 1 GB reply through a follower stalls no other client, and memory stays bounded', async () => {
   expect(await clients[0]!.call('SET', 'large', Buffer.alloc(VALUE_BYTES, 'v'))).toBe('OK');
   const words = ['MGET', ...new Array<string>(TIMES).fill('large')];
   await besideSmallRequests('1 GB was read', () =>
@@ -109,7 +109,7 @@ test('a gigabyte of answer through a node that does not lead the slot disturbs n
     expect(peakMemoryBytes(fleet.process(id).pid)).toBeLessThan(MOST_MEMORY_BYTES);
 });
 
-test('a large bitmap unseats no leader, resets no watcher, and is read through busy and idle nodes', async () => {
+test('a large bitmap causes no election or watch reset, and is readable through every node', async () => {
   const terms = await fleet.listTerms();
   const client = connect({
     nodes: [`http://${follower.http}`],

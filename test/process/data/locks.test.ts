@@ -59,7 +59,7 @@ async function untilShown(holders: number): Promise<void> {
   });
 }
 
-test('a lock passes on when its holder is killed, without waiting for the end of its lease', async () => {
+test('the lock of a killed holder passes to waiters in order, before its lease expires', async () => {
   const holding = `await bucket.lock('door', () => { console.log('held'); return forever; }, { ttlMs: ${ENDLESS_MS} });`;
   const holder = await program(holding, 'held');
   await untilShown(1);
@@ -79,7 +79,7 @@ test('a lock passes on when its holder is killed, without waiting for the end of
   expect(order).toEqual(['first', 'second']);
 });
 
-test('a holder that was paused for too long is told so, and what it still writes is refused', async () => {
+test('a holder that was paused past its lease gets LOCK_LOST, and its writes are fenced', async () => {
   const holder = await program(
     `await bucket.lock('guarded', async ({ signal, token }) => {
       console.log('held');
@@ -103,7 +103,7 @@ test('a holder that was paused for too long is told so, and what it still writes
   });
 });
 
-test('every write of a handle takes the token, and buckets that cannot check it refuse it', async () => {
+test('every write accepts a fencing token, and buckets that cannot check it reject it', async () => {
   const former = await bucket.lock('all', ({ token }) => token);
   const writes = (token: number, of: Bucket = bucket): Promise<unknown>[] => [
     of.set('{x}a', '1', { token }),
@@ -132,7 +132,7 @@ test('every write of a handle takes the token, and buckets that cannot check it 
   });
 });
 
-test('an election has another winner when the leader is killed, and so has a job', async () => {
+test('another process takes over an election and a scheduled job when the holder is killed', async () => {
   const electing = `await bucket.elect('leader', () => { console.log('leads'); return forever; }, { ttlMs: ${ENDLESS_MS} });`;
   const leader = await program(electing, 'leads');
   const every = `bucket.once('tick', '* * * * * *', async ({ time }) => {
@@ -153,7 +153,7 @@ test('an election has another winner when the leader is killed, and so has a job
   expect(job.next).toBeUndefined();
 });
 
-test('the programs of the documentation run as they stand', async () => {
+test('the programs of locks.md run unchanged', async () => {
   const page = readFileSync(join(ROOT, 'docs/develop/locks.md'), 'utf8');
   const programs = [...page.matchAll(/^```ts\n(.*?)^```/gms)].map(([, code = '']) => code);
   expect(programs.length).toBeGreaterThan(0);

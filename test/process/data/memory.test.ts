@@ -40,7 +40,7 @@ describe.each(['leader', 'follower'])('through the %s', (role) => {
 
   // The leader also builds the reply that a follower forwards.
   if (IS_CAMPAIGN || role === 'follower')
-    test('a transaction returns more values than would fit as objects', async () => {
+    test('a transaction returns more values than would fit in the heap as objects', async () => {
       await client.call('MULTI');
       for (let n = 0; n < READS; n++) await client.call('XRANGE', 'stream', '-', '+');
       const replies = (await client.call('EXEC')) as unknown[];
@@ -60,7 +60,7 @@ describe.each(['leader', 'follower'])('through the %s', (role) => {
     expect(await response.json()).toEqual({ reply: ENTRIES });
   });
 
-  test('clients that do not read are disconnected when another needs their memory', async () => {
+  test('clients that do not read are evicted when another client needs their memory', async () => {
     const countEvicted = async () =>
       Number(/evicted_clients:(\d+)/.exec(String(await client.call('INFO', 'stats')))![1]);
     const evictedBefore = await countEvicted();

@@ -117,7 +117,7 @@ async function play(round: number, { resp }: FleetNode): Promise<Readonly<Record
   return stray.length === 0 ? problems : { ...problems, stray };
 }
 
-test('the page lists what is tested, with its version', async () => {
+test('the docs list the tested Redis packages with their versions', async () => {
   const line = await programs.line((text) => text.startsWith('{"programs"'), ROUND_TIMEOUT_MS);
   const { programs: tested } = JSON.parse(line) as { readonly programs: readonly string[] };
   expect(PACKAGES.map(({ name }) => name).sort()).toEqual([...tested].sort());
@@ -129,7 +129,7 @@ test('the page lists what is tested, with its version', async () => {
 // The next test runs the same programs.
 if (IS_CAMPAIGN)
   test(
-    'all of them work',
+    'all listed Redis packages work',
     async () => {
       expect(await play(1, fleet.nodes[0]!), fleet.output()).toEqual({});
     },
@@ -137,7 +137,7 @@ if (IS_CAMPAIGN)
   );
 
 test(
-  'all of them work while a leader is killed',
+  'all listed Redis packages work while a leader is killed',
   async () => {
     const groups = await fleet.groups('n1');
     const group = groups.find(({ slots }) =>
@@ -153,7 +153,7 @@ test(
   2 * ROUND_TIMEOUT_MS,
 );
 
-test('the program of the page on queues runs, and prints what its comments say', async () => {
+test('the program of queues.md prints what its comments say', async () => {
   const page = readFileSync(join(ROOT, 'docs/develop/queues.md'), 'utf8');
   const code = [...page.matchAll(/^```ts\n(.*?)^```/gms)].map(([, part = '']) => part).join('');
   const printed = [...code.matchAll(/^console\.log\(.*; \/\/ (.*)$/gm)].map(([, line]) => line);

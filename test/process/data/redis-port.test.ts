@@ -20,7 +20,7 @@ async function rejection(url: string, ...words: readonly string[]): Promise<stri
 
 const urlsOf = (fleet: Fleet): string[] => fleet.nodes.map(({ resp }) => `redis://${resp}`);
 
-test('commands need the Redis port alone, and survive a dead node', async () => {
+test('CLI commands need only the Redis port, and survive a dead node', async () => {
   const cluster = { electionTimeout: `${ELECTION_TIMEOUT_MS}ms` };
   await withFleet({ cluster, keys: 'spread', httpHost: '127.0.0.2' }, async (fleet) => {
     const urls = urlsOf(fleet);

@@ -47,7 +47,7 @@ afterAll(async () => {
   authority.remove();
 });
 
-test('hostile scripts get an error, change nothing, move no leader, and do not come back after a restart', async () => {
+test('runaway scripts fail without effect, cause no election, and are not replayed on restart', async () => {
   const { client, leader } = await connectToFollower();
   const terms = await fleet.listTerms();
   for (const source of [
@@ -74,7 +74,7 @@ test('hostile scripts get an error, change nothing, move no leader, and do not c
   ]);
 });
 
-test('a leader whose machine stops during a script is replaced before its time limit has passed', async () => {
+test('a leader that freezes during a script is replaced before the script time limit', async () => {
   const { leader } = await connectToFollower();
   const port = portOf(fleet.node(leader).resp);
   const [caller, probe] = [await RespClient.open(port), await RespClient.open(port)];

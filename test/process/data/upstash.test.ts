@@ -30,7 +30,7 @@ async function runProgram(args: readonly string[], variables: Record<string, str
   return (await promisify(execFile)(process.execPath, args, options)).stdout;
 }
 
-test('they work over TLS, as the user of quoin user add', async () => {
+test('Upstash clients work over TLS, as a user from quoin user add', async () => {
   const port = await freeBasePort(quoinPortOffsets(1));
   const options = ['--dir', newDirectory(), '--hosts', '127.0.0.1', '--base-port', String(port), '--json'];
   const made = JSON.parse((await quoin(['init', ...options])).out);
@@ -51,7 +51,7 @@ test('they work over TLS, as the user of quoin user add', async () => {
 });
 
 test.each(variants([1, 3]))(
-  'they work on %d test nodes, whose httpUrl outlives resets and never redirects',
+  'Upstash clients work on %d test nodes, whose httpUrl survives resets and never redirects',
   async (nodes) => {
     const cluster = await createTestCluster({ nodes, buckets: [{ name: 'wide', keys: 'spread' }] });
     onTestFinished(() => cluster.stop());
@@ -74,13 +74,13 @@ test.each(variants([1, 3]))(
   },
 );
 
-test('the page names the tested versions', () => {
+test('the docs name the tested versions of the Upstash packages', () => {
   for (const name of ['@upstash/redis', '@upstash/ratelimit', '@vercel/kv'])
     expect(PAGE).toContain(`| \`${name}\` | ${installedVersions()[name]!.replace(/\.\d+$/, '')} |`);
 });
 
 if (IS_CAMPAIGN)
-  test('the example of the page runs', async () => {
+  test('the Upstash example of the docs runs', async () => {
     const built = pathToFileURL(join(ROOT, 'dist/src/testing/index.js')).href;
     const code = /^```js\n(.*?)^```/ms.exec(PAGE)![1]!.replace('quoin/testing', built);
     expect(await runProgram(['--input-type=module', '-e', code])).toBe('null\n');

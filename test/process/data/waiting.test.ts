@@ -273,13 +273,13 @@ const SCENES: Readonly<Record<string, (stage: Stage) => Promise<void>>> = {
   },
 };
 
-test.each(Object.entries(SCENES))('as in Redis: %s', async (_name, scene) => {
+test.each(Object.entries(SCENES))('blocking commands behave as in Redis: %s', async (_name, scene) => {
   const expected = await Stage.play([`127.0.0.1:${redis.port}`], scene);
   const addresses = cluster.nodes.map(({ resp }) => resp);
   expect(await Stage.play(addresses, scene)).toEqual(expected);
 });
 
-test('a script does not wait', async () => {
+test('BLPOP in a script does not block', async () => {
   const { socket, beside } = await Client.at(cluster.nodes[0]!.resp);
   expect(await socket.command('EVAL', "return type(redis.call('BLPOP', 'none', 0))", '0')).toBe('boolean');
   for (const each of [socket, beside]) each.close();

@@ -10,7 +10,7 @@ beforeAllWithCluster((shared) => {
   cluster = shared;
 });
 
-test('an absent key that came and went is noticed after the death of the leader', async () => {
+test('WATCH on a key that was created and deleted aborts EXEC, also after the leader dies', async () => {
   const leader = await leaderOfKey(cluster, 'lock');
   const witness = cluster.nodes.find((node) => node !== leader)!;
   const [touched, untouched, other] = await Promise.all(

@@ -24,7 +24,7 @@ function parseValues({ stdout }: QuoinProcess): string[][] {
   return KEYS.map((wanted) => changes.filter(({ key }) => key === wanted).map(({ value }) => value));
 }
 
-test('the command line and the cache of node-redis miss nothing when a leader is killed', async () => {
+test('quoin watch and the client-side cache of node-redis miss no change when a leader is killed', async () => {
   const url = `redis://${cluster.node('n3').resp}`;
   const words = ['watch', 'seen:', '--bucket', 'raft', '--json', '--after', '0'];
   const command = new QuoinProcess([...words, '--url', url]);
@@ -58,7 +58,7 @@ test('the command line and the cache of node-redis miss nothing when a leader is
   await expect.poll(() => readAll().then(() => redis.clientSideCache?.stats().hitCount)).toBeGreaterThan(0);
 });
 
-test('a near cache keeps no process alive', async () => {
+test('a near cache does not keep its process alive', async () => {
   const program = await run(`
     import { connect } from 'quoin/client';
     const client = connect({ nodes: ['http://${cluster.node('n3').http}'] });

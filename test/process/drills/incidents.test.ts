@@ -15,7 +15,7 @@ test.each<[string, Record<number, string>, string]>([
   ['was cut off before the request', { 11: CUT_OFF, 12: IN_CONTACT }, 'ordered'],
   ['was cut off during the request', { 11: CUT_OFF, 21: IN_CONTACT }, 'blind'],
   ['is cut off again', { 3: CUT_OFF, 4: IN_CONTACT, 5: CUT_OFF }, 'blind'],
-])('a close by a node that %s', (_name, messagesBySecond, verdict) => {
+])('the drill classifies a connection close by a node that %s', (_name, messagesBySecond, verdict) => {
   const stderr = Object.entries(messagesBySecond)
     .map(([second, msg]) => JSON.stringify({ time: new Date(1000 * Number(second)), msg }))
     .join('\n');

@@ -81,7 +81,7 @@ describe('practical', () => {
 describe('memory', () => {
   const drill = new Drill({ preset: 'memory', buckets: ['default'] });
 
-  test('a node that has lost its disk is refilled, and then counts for quorums', () =>
+  test('a node that has lost its disk is rebuilt from its peers, and then counts for quorums', () =>
     drill.run({ nodes: ['n1', 'n2'] }, async () => {
       await drill.kill('n1');
       drill.wipe('n1');
@@ -132,7 +132,7 @@ describe('mencius', () => {
 describe('chord', () => {
   const drill = new Drill({ preset: 'chord', buckets: ['default', 'quorum'] });
 
-  test('the status shows each node behind its predecessor', async () => {
+  test('the cluster status shows the correct predecessor of each node in the ring', async () => {
     const isInOrder = async (): Promise<boolean[]> => {
       const { ring } = JSON.parse(await drill.quoin('cluster', 'status', '--json')) as {
         ring: { id: string; predecessor?: string }[];

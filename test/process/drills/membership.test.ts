@@ -17,7 +17,7 @@ async function countReplicas(): Promise<number[]> {
   return groups.filter(({ slots }) => slots.length > 0).map(({ members }) => members.length);
 }
 
-test('the others serve while a node is removed, and joins again under its id', () =>
+test('the other nodes serve while a node is removed and rejoins under its id', () =>
   drill.run({ nodes: ['n2'] }, async () => {
     await drill.hurry();
     await drill.quoin('cluster', 'remove', 'n2', '--yes');

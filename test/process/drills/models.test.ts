@@ -15,7 +15,7 @@ test.each([
   ['set 1, get', ['eventual']],
   ['set 1 !, get 1', []],
   ['get 1, set 1', []],
-])('"%s" fits the models %j', (steps, fitting) => {
+])('the history "%s" satisfies the consistency models %j', (steps, fitting) => {
   const history = new History();
   for (const step of steps.split(', ')) {
     const [kind, value, mark] = step.split(' ') as ['get' | 'set' | 'delete', string?, string?];

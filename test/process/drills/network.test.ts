@@ -85,7 +85,7 @@ describe('with reads through a read index', () => {
   test('the others serve while a leader is paused, and it serves no stale read afterwards', () =>
     pauseLeader(drill));
 
-  test('a network that is late, cut into chunks, silent, slow or reset loses nothing', () =>
+  test('no write is lost under network latency, fragmentation, stalls, throttling or resets', () =>
     drill.run({ nodes: 'all', groups: 'all' }, async () => {
       await workBehind({ latencyMs: 10, jitterMs: 10, sliceBytes: 100 }, ...drill.ids);
       await workBehind({ timeoutMs: 0 }, 'n1');

@@ -48,7 +48,7 @@ async function runDrill(options: PowerOptions, cuts: readonly Cut[]): Promise<vo
   expect(completed.sort()).toEqual(rows);
 }
 
-test('a directory keeps every acknowledged row, job and key over each power loss', async () => {
+test('a directory keeps every acknowledged row, job and key across each power loss', async () => {
   await runDrill({ nodes: 1, storage: STORAGE, engines: ['memory', 'rocksdb'] }, [
     'in the redo of a checkpoint',
     'after the commit of a checkpoint',
@@ -67,7 +67,7 @@ test('three nodes keep every acknowledged row and job when all lose power at onc
   ]);
 });
 
-test('a directory that syncs on its event loop keeps its writes', async () => {
+test('a directory with blocking fsync keeps its writes across a power loss', async () => {
   const drill = await PowerDrill.prepare({ nodes: 1, storage: { syncStrategy: 'blocking' } });
   await drill.boot();
   await drill.write();
@@ -75,7 +75,7 @@ test('a directory that syncs on its event loop keeps its writes', async () => {
   expect(drill.listLost(await drill.boot())).toEqual([]);
 });
 
-test('with `sync: never` a power loss takes acknowledged writes, so the drill can see a loss', async () => {
+test('with `sync: never` the drill detects the loss of acknowledged writes', async () => {
   const drill = await PowerDrill.prepare({ nodes: 1, storage: { sync: 'never' } });
   await drill.boot();
   await drill.write();

@@ -5,7 +5,7 @@ import { IS_CAMPAIGN, variants } from '../../support/effort.js';
 
 const drill = new Drill({ buckets: ['default', 'raft'], settings: () => ['storage.sync=never'] });
 
-test('watchers and locks outlast the restart of a node', () =>
+test('watchers and locks survive the restart of a node', () =>
   drill.run({ nodes: 'all' }, async () => {
     for (const id of variants(drill.ids)) {
       await (id === 'n2' ? drill.kill(id) : drill.terminate(id));

@@ -20,7 +20,7 @@ async function startProgram(directory: string, body = '', timeoutMs = TIMEOUT_MS
   return program;
 }
 
-test("calls are rejected only past the owner's bound", async () => {
+test('an attached process gets OVERLOADED only past the in-flight limit of the owner', async () => {
   const directory = newDirectory();
   await startProgram(directory);
   const attached = await startProgram(
@@ -66,7 +66,7 @@ test('calls survive a breakpoint that is longer than their timeout, before and a
   expect(await Promise.all(programs)).toEqual(['open\n1,200000,1,0\n', 'open\n10,200000,10,1\n']);
 });
 
-test('publish waits through a takeover, and no message arrives twice', async () => {
+test('publish waits for a takeover, and no message is delivered twice', async () => {
   const directory = newDirectory();
   const owner = await startProgram(directory);
   await using store = await quoin.open(directory, { shared: true, timeoutMs: TIMEOUT_MS });
@@ -87,7 +87,7 @@ test('publish waits through a takeover, and no message arrives twice', async () 
   expect(received).toBe('abend');
 });
 
-test('a removed socket comes back, but not into a directory that the owner has lost', async () => {
+test('a deleted socket is recreated, unless the owner has lost its directory', async () => {
   const directory = join(newDirectory(), 'data');
   const socket = join(directory, 'local/socket');
   const owner = await startProgram(directory, 'setInterval(() => {}, 1000);');
@@ -107,7 +107,7 @@ test('a removed socket comes back, but not into a directory that the owner has l
   expect(existsSync(join(directory, 'local'))).toBe(false);
 });
 
-test('after a takeover has failed, the socket comes back for Redis clients without a call of the store', async () => {
+test('after a failed takeover, an idle process retries and restores the socket for Redis clients', async () => {
   const directory = newDirectory();
   const owner = await startProgram(directory);
   const attached = await startProgram(directory, '', 3000);

@@ -75,7 +75,7 @@ async function readCount(directory: string, key: string): Promise<number> {
   return Number(await store.bucket().getText(key));
 }
 
-test('commands behind a mount are refused while an application writes, and no write is lost', async () => {
+test('commands from another mount get DIRECTORY_IN_USE while an application writes, without loss', async () => {
   const directory = join(newDirectory(), 'data');
   const writer = await startWriter(directory, 'count');
   for (const args of [
@@ -94,7 +94,7 @@ test('commands behind a mount are refused while an application writes, and no wr
   expect([0, 1]).toContain((await readCount(directory, 'count')) - countAcknowledged(writer));
 });
 
-test('a suspended holder is replaced from behind a mount, and then leaves the store alone', async () => {
+test('a suspended holder is replaced from another mount, and stops writing when it resumes', async () => {
   const directory = join(newDirectory(), 'data');
   const old = await startWriter(directory, 'old');
   process.kill(old.pid, 'SIGSTOP');
@@ -110,7 +110,7 @@ test('a suspended holder is replaced from behind a mount, and then leaves the st
   expect([0, 1]).toContain((await readCount(directory, 'next')) - countAcknowledged(next));
 });
 
-test('the owner and an attached process of a removed directory leave the new store alone', async () => {
+test('the owner and an attached process of a deleted directory do not write to the new store', async () => {
   const directory = join(newDirectory(), 'data');
   const shared = { SHARED: 'true' };
   const old = [
@@ -129,7 +129,7 @@ test('the owner and an attached process of a removed directory leave the new sto
   expect(Number(await store.bucket().getText('seed'))).toBeGreaterThanOrEqual(20);
 });
 
-test('a server whose directory is replaced by a copy exits with the cause', async () => {
+test('a server whose directory is replaced by a copy exits with DIRECTORY_LOST', async () => {
   const directory = join(newDirectory(), 'data');
   const ports = ['--set', ...['resp', 'http', 'grpc'].map((name) => `listen.${name}=127.0.0.1:0`)];
   const server = await runCli(['start', '--db-location', directory, ...ports]);
@@ -145,21 +145,24 @@ test('a server whose directory is replaced by a copy exits with the cause', asyn
   expect(readdirSync(directory, { recursive: true })).toEqual(names);
 });
 
-test.each([false, true])('with shared: %s, an open after a reset gets a new node', async (shared) => {
-  const directory = join(newDirectory(), 'data');
-  const old = await quoin.open(directory, { shared });
-  await old.bucket().set('key', 'old');
-  for (const name of readdirSync(directory)) rmSync(join(directory, name), { recursive: true });
-  const next = await quoin.open(directory, { shared });
-  await expect(old.bucket().get('key')).rejects.toMatchObject(LOST);
-  await old.close();
-  expect(await next.bucket().getText('key')).toBeUndefined();
-  await next.bucket().set('key', 'next');
-  // A test removes its folder, and closes its store at once.
-  rmSync(directory, { recursive: true });
-  await next.close();
-  expect(existsSync(directory)).toBe(false);
-});
+test.each([false, true])(
+  'with shared: %s, open starts a new node after the directory was emptied',
+  async (shared) => {
+    const directory = join(newDirectory(), 'data');
+    const old = await quoin.open(directory, { shared });
+    await old.bucket().set('key', 'old');
+    for (const name of readdirSync(directory)) rmSync(join(directory, name), { recursive: true });
+    const next = await quoin.open(directory, { shared });
+    await expect(old.bucket().get('key')).rejects.toMatchObject(LOST);
+    await old.close();
+    expect(await next.bucket().getText('key')).toBeUndefined();
+    await next.bucket().set('key', 'next');
+    // A test removes its folder, and closes its store at once.
+    rmSync(directory, { recursive: true });
+    await next.close();
+    expect(existsSync(directory)).toBe(false);
+  },
+);
 
 test('an idle store rejects calls a second after its directory is renamed', async () => {
   const directory = join(newDirectory(), 'data');
@@ -176,7 +179,7 @@ test('an idle store rejects calls a second after its directory is renamed', asyn
   expect(await moved.bucket().getText('key')).toBe('value');
 });
 
-test('RocksDB removes no file of the store that has replaced its own when it closes', async () => {
+test('RocksDB deletes no file of a replacement store when it closes', async () => {
   const directory = join(newDirectory(), 'data');
   const store = await quoin.open(directory, { buckets: [{ name: 'rocks', engine: 'rocksdb' }] });
   await store.bucket('rocks').set('key', 'value');

@@ -54,7 +54,7 @@ async function awaitProgress(programs: readonly RunningProcess[]): Promise<void>
   );
 }
 
-test('no write is lost or applied twice, and each job commits once', async () => {
+test('when owners are killed, no write is lost or applied twice, and each job commits once', async () => {
   const directory = join(newDirectory(), 'data');
   const start = () => run(WORKLOAD, { DIRECTORY: directory });
   let running: RunningProcess[] = await Promise.all([start(), start(), start(), start()]);

@@ -41,7 +41,7 @@ async function holdSyncs(id: string): Promise<void> {
   rmSync(path);
 }
 
-test('the commands of clients that wait run once, through pauses, stalled syncs and new buckets', () =>
+test('commands of waiting clients run exactly once through pauses, fsync stalls and new buckets', () =>
   runWithQuota(async (quota) => {
     const group = await drill.fleet.findGroup('key');
     let buckets = 0;
@@ -61,7 +61,7 @@ test('the commands of clients that wait run once, through pauses, stalled syncs 
       }
   }));
 
-test('they also run once through a rolling restart', () =>
+test('commands of waiting clients run exactly once through a rolling restart', () =>
   runWithQuota(async () => {
     for (const id of drill.ids) {
       await drill.terminate(id);

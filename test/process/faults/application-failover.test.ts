@@ -36,7 +36,7 @@ beforeAll(async () => {
 
 afterAll(() => site.close());
 
-test('the clients have the options that the manual gives', () => {
+test('the tested clients use the options from failover.md', () => {
   const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8');
   const programs = ['sentinel-options.mjs', 'failover.mjs', 'failover.py', 'failover.php']
     .map((name) => read(`test/packages/${name}`))
@@ -48,7 +48,7 @@ test('the clients have the options that the manual gives', () => {
 
 // `cut-off.test.ts` and `late-writes.test.ts` of `test/api/resp` prove the node's part of the other faults in virtual time.
 test.each(SERVER_FAULTS.filter((fault) => IS_CAMPAIGN || fault === 'killed' || fault === 'unplugged'))(
-  'all clients go on at another node when theirs is %s',
+  'all clients fail over to another node when theirs is %s',
   { timeout },
   async (fault) => {
     const stuck = [...(await drill.run(fault))].filter(([, gapMs]) => gapMs === Infinity);
@@ -60,6 +60,6 @@ test('no acknowledged job is lost', { timeout }, async () => {
   expect(await drill.listLostJobs()).toEqual([]);
 });
 
-test('no node that has returned has undone an overwrite or a delete', { timeout }, async () => {
+test('no restarted node has undone an overwrite or a delete', { timeout }, async () => {
   expect(await drill.listUndoneChanges()).toEqual([]);
 });

@@ -114,8 +114,8 @@ async function readToEnd(socket: Socket): Promise<string> {
   return Buffer.concat(chunks).toString('latin1');
 }
 
-describe('the Redis door', () => {
-  test('reads past a value that is far too large, refuses it, and goes on with the same connection', async () => {
+describe('the Redis port', () => {
+  test('skips and rejects a 500 MB value, and keeps the connection usable', async () => {
     const client = await RespSocket.connect(resp());
     const size = 500 * MEGABYTE;
     client.write(`*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$${size}\r\n`);
@@ -128,7 +128,7 @@ describe('the Redis door', () => {
     client.close();
   });
 
-  test('refuses keys beyond the limit and takes those at it', async () => {
+  test('accepts keys and values at the size limit, and rejects larger ones', async () => {
     const client = await RespSocket.connect(resp());
     expect(await client.command('SET', 'k'.repeat(MAX_KEY_BYTES), 'v')).toBe('OK');
     expect(await client.command('SET', 'k'.repeat(MAX_KEY_BYTES + 1), 'v')).toBeInstanceOf(RespError);
@@ -139,7 +139,7 @@ describe('the Redis door', () => {
     client.close();
   });
 
-  test('forgets connections that hang up in the middle of a command', async () => {
+  test('discards a command whose connection closes halfway', async () => {
     const whole = Buffer.from('*3\r\n$3\r\nSET\r\n$4\r\nhalf\r\n$5\r\nvalue\r\n');
     for (let cut = 1; cut < whole.length; cut++) {
       const socket = await open(resp());
@@ -151,7 +151,7 @@ describe('the Redis door', () => {
     client.close();
   });
 
-  test('is not filled up by many connections that announce large values and send little', async () => {
+  test('keeps memory bounded when many connections announce large values and send little', async () => {
     const sockets: Socket[] = [];
     for (let i = 0; i < 300; i++) {
       const socket = await open(resp());
@@ -173,14 +173,14 @@ describe('the Redis door', () => {
     ['a word with a negative length', Buffer.from('*1\r\n$-5\r\n')],
     ['a word that is no word', Buffer.from('*1\r\n+OK\r\n')],
     ['unbalanced quotes', Buffer.from('SET "key value\r\n')],
-  ])('answers %s with an error and hangs up', async (_what, bytes) => {
+  ])('answers %s with a protocol error, and closes the connection', async (_what, bytes) => {
     const socket = await open(resp());
     const answer = readToEnd(socket);
     socket.write(bytes);
     expect(await answer).toMatch(/^-ERR Protocol error/);
   });
 
-  test('answers wrong arity, unknown commands and wrong numbers in words, and goes on', async () => {
+  test('returns errors for wrong arity, unknown commands and bad numbers, and keeps the connection', async () => {
     const client = await RespSocket.connect(resp());
     const message = async (...words: readonly string[]): Promise<string> => {
       const reply = await client.command(...words);
@@ -196,7 +196,7 @@ describe('the Redis door', () => {
     client.close();
   });
 
-  test('is not filled up by a client that asks and never reads', async () => {
+  test('keeps memory bounded when a client sends requests and never reads', async () => {
     const writer = await RespSocket.connect(resp());
     expect(await writer.command('SET', 'large', 'v'.repeat(MAX_VALUE_BYTES))).toBe('OK');
     const socket = await open(resp());
@@ -214,8 +214,8 @@ describe('the Redis door', () => {
 
 // `test/replication/log/forwarding.test.ts` proves the bound on responses to a peer.
 if (IS_CAMPAIGN)
-  describe('many clients that ask for large values through another node and never read', () => {
-    test('keep nobody else waiting for their answers', async () => {
+  describe('many clients that request large values through another node and never read', () => {
+    test('do not block the replies to other clients', async () => {
       const keys = Array.from({ length: 12 }, (_, index) => `large:${index}`);
       const writer = await RespSocket.connect(resp());
       for (const key of keys)
@@ -236,7 +236,7 @@ if (IS_CAMPAIGN)
     });
   });
 
-describe('the HTTP door', () => {
+describe('the HTTP port', () => {
   test.each([
     ['garbage', 'hello there\r\n\r\n', 400],
     ['an unknown method', 'FETCH / HTTP/1.1\r\nhost: x\r\n\r\n', 400],
@@ -251,7 +251,7 @@ describe('the HTTP door', () => {
       400,
     ],
     ['headers without end', `GET / HTTP/1.1\r\nhost: x\r\nx: ${'y'.repeat(600_000)}`, 431],
-  ])('answers %s with a problem and hangs up', async (_what, text, status) => {
+  ])('answers %s with problem+json, and closes the connection', async (_what, text, status) => {
     const socket = await open(fleet.node('n1').http);
     const answer = readToEnd(socket);
     socket.write(text);
@@ -260,7 +260,7 @@ describe('the HTTP door', () => {
     expect(received).toContain('application/problem+json');
   });
 
-  test('refuses keys and values that are too large', async () => {
+  test('rejects oversized keys and values with 413', async () => {
     const base = `http://${fleet.node('n1').http}/v1/kv/default`;
     const large = await fetch(`${base}/k`, { method: 'PUT', body: Buffer.alloc(MAX_VALUE_BYTES + 1) });
     expect([large.status, ((await large.json()) as { code: string }).code]).toEqual([413, 'VALUE_TOO_LARGE']);
@@ -268,7 +268,7 @@ describe('the HTTP door', () => {
     expect([long.status, ((await long.json()) as { code: string }).code]).toEqual([413, 'KEY_TOO_LARGE']);
   });
 
-  test('is not filled up by a body without end', async () => {
+  test('keeps memory bounded during an endless chunked body', async () => {
     const socket = await open(fleet.node('n1').http);
     socket.on('data', () => {});
     socket.write('PUT /v1/kv/default/endless HTTP/1.1\r\nhost: x\r\ntransfer-encoding: chunked\r\n\r\n');
@@ -285,8 +285,8 @@ describe('the HTTP door', () => {
   });
 });
 
-describe.each(['resp', 'http', 'grpc'] as const)('the %s door', (door) => {
-  test('outlives binary noise', async () => {
+describe.each(['resp', 'http', 'grpc'] as const)('the %s port', (door) => {
+  test('survives random bytes', async () => {
     const random = new SeededRandom(`noise at ${door}`);
     for (let round = 0; round < effort(40, 10); round++) {
       const socket = await open(fleet.node('n1')[door]);
@@ -300,7 +300,7 @@ describe.each(['resp', 'http', 'grpc'] as const)('the %s door', (door) => {
     }
   });
 
-  test('outlives those who speak the protocol of another door', async () => {
+  test('survives clients that speak the protocol of another port', async () => {
     const phrases = [
       '*1\r\n$4\r\nPING\r\n',
       'GET / HTTP/1.1\r\nhost: x\r\n\r\n',

@@ -154,7 +154,7 @@ async function untilReady(fleet: Fleet): Promise<void> {
 }
 
 test(
-  'changed bytes in the files of all nodes cost no answer and no write',
+  'corrupted bytes in the files of all nodes cause no wrong reply and no lost write',
   async () => {
     const sections = { storage: { checkpointInterval: '1s' }, buckets: BUCKETS };
     await withFleet({ cluster: SLOW_ELECTIONS, sections }, async (fleet) => {

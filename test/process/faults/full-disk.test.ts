@@ -48,7 +48,7 @@ async function fillUp(fleet: Fleet): Promise<void> {
   }
 }
 
-test('a node whose disk is full leaves writes to the others, and catches up by itself when there is room', async () => {
+test('with the disk of one node full the others take writes, and it catches up once space is freed', async () => {
   const disk = await makeSmallDisk(DISK_MEGABYTES);
   try {
     await withFleet(
@@ -96,7 +96,7 @@ test('a node whose disk is full leaves writes to the others, and catches up by i
   }
 });
 
-test('a node that starts on a full disk answers reads, and takes writes once there is room', async () => {
+test('a node that starts on a full disk serves reads, and accepts writes once space is freed', async () => {
   const disk = await makeSmallDisk(DISK_MEGABYTES);
   try {
     const options = { nodes: 1, dataDirectories: { n1: join(disk.directory, 'data') } };
@@ -143,7 +143,7 @@ describe('with a limit on the size of files', () => {
   });
   afterAll(() => fleet?.stop());
 
-  test('a node that cannot write the files of a start waits for room', async () => {
+  test('a node that cannot write its startup files waits for free space', async () => {
     // The kill may leave a file of a replacement in the background, which the next replacement takes away.
     const namesNow = (): string[] =>
       readdirSync(fleet.node('n1').dataDirectory).filter((name) => !name.endsWith('.new'));
@@ -160,7 +160,7 @@ describe('with a limit on the size of files', () => {
     await expect.poll(namesNow).toEqual(names);
   });
 
-  test('a start without space waits for a small interrupted checkpoint, and serves beside a large one', async () => {
+  test('without free space, startup waits to redo a small checkpoint, but serves during a large one', async () => {
     await fleet.kill('n1');
     const store = join(fleet.node('n1').dataDirectory, 'store');
     await leaveRedo(store, 5);

@@ -38,7 +38,7 @@ async function mountAt(path: string, size: string): Promise<(size: string) => Pr
     runProcess('nsenter', [...enter, 'mount', '-o', `remount,size=${next}`, 'tmpfs', directory.path]);
 }
 
-test('a node serves reads while RocksDB has no space, and continues by itself', async () => {
+test('a node serves reads while RocksDB has no space, and recovers by itself', async () => {
   await withFleet({ nodes: 1, sections: { storage: { checkpointInterval: '200ms' } } }, async (fleet) => {
     const { http, resp, dataDirectory } = fleet.node('n1');
     const resize = await mountAt(join(dataDirectory, 'store', 'rocksdb'), '4k');

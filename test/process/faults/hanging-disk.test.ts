@@ -45,7 +45,7 @@ async function write(client: RealClient, value: string): Promise<void> {
   });
 }
 
-test('while the disk of a leader hangs, every node takes reads and writes of its keys', async () => {
+test('while the disk of a leader hangs, every node serves reads and writes of its keys', async () => {
   const fleet = await startFleet();
   try {
     await fleet.untilReady();

@@ -48,7 +48,7 @@ function spoil(directory: string, share: number): void {
 const repairedPlaces = (): Promise<number> =>
   fetchMetric(fleet.node('n1').http, 'quoin_log_repaired_places_total');
 
-test('either directory brings back the other one, whole or in part', async () => {
+test('the data directory and its mirror each restore the other, fully or partly', async () => {
   const { dataDirectory } = fleet.node('n1');
   await start(false);
   await write(10);

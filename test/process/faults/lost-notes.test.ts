@@ -27,7 +27,7 @@ async function quoin(...words: readonly string[]): Promise<{ code: number | null
   return { code: (await process.end()).code, output: process.stdout + process.stderr };
 }
 
-test('no key reads as absent and no file is deleted, until the operator accepts the loss', async () => {
+test('after losing metadata, no key reads as absent and no file is deleted until --accept-loss', async () => {
   const fleet = await Fleet.prepare({ nodes: 1, sections: { buckets: BUCKETS } });
   const { http, dataDirectory } = fleet.node('n1');
   const store = join(dataDirectory, 'store');

@@ -51,7 +51,7 @@ function putBack(node: string): void {
 
 // `test/recovery/log-repair.test.ts` repairs logs in virtual time.
 if (IS_CAMPAIGN)
-  test('a log that is cut short waits for all who may know the rest, and gets it back', async () => {
+  test('a node with a truncated log waits for all peers that may have the rest, and recovers it', async () => {
     await fleet.kill('n3');
     await put('n1', 'acknowledged by two');
     await fleet.kill('n2');
@@ -72,7 +72,7 @@ if (IS_CAMPAIGN)
 
 // `test/node/membership/rollback-check.test.ts` proves this in virtual time.
 if (IS_CAMPAIGN)
-  test('an older copy of one member is refused, and its newest directory opens wherever it was moved', async () => {
+  test('a stale copy of a member is rejected, and its newest directory opens after a move', async () => {
     await fleet.kill('n2');
     cpSync(directoryOf('n2'), asideOf('n2'), { recursive: true });
     fleet.startNode('n2');
@@ -95,7 +95,7 @@ if (IS_CAMPAIGN)
     rmSync(asideOf('n2'), { recursive: true });
   });
 
-test('copies of all members open once all are there, and say until then for whom they wait', async () => {
+test('copies of all members start once all are up, and name the missing ones until then', async () => {
   await put('n1', 'copied');
   await fleet.kill('n1', 'n2', 'n3');
   for (const node of ['n1', 'n2', 'n3']) {

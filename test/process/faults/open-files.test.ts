@@ -15,7 +15,7 @@ const VALUE = 'x'.repeat(1_000_000);
 /** More than a segment of the log, so that new files are opened. */
 const VALUES = 70;
 
-test('clients leave room for the files of the node', async () => {
+test('client connections are capped so that the node keeps enough file descriptors', async () => {
   const fleet = await Fleet.prepare({ nodes: 1 });
   const clients: Socket[] = [];
   try {

@@ -11,7 +11,7 @@ import { requireTools } from '../../support/tools.js';
 
 requireTools('php', 'predis');
 
-test('Predis begins with a read, and continues when the master is killed', async () => {
+test('Predis connects through Sentinel with a read, and fails over when the master is killed', async () => {
   // Predis never returns to a Sentinel that was cut off, and a busy machine stalls no node for this long.
   const fleet = await Fleet.prepare({ cluster: { electionTimeout: '4s' } });
   onTestFinished(() => fleet.stop());

@@ -121,7 +121,7 @@ function tailOf(path: string): number {
 }
 
 describe('addresses', () => {
-  test('one that is taken is refused, whichever port it has', async () => {
+  test('a port that is in use fails the start with ADDRESS_IN_USE, for each listener', async () => {
     for (const port of ['resp', 'http', 'grpc'] as const) {
       const address = fleet.node('n1')[port];
       const holder = createServer();
@@ -140,7 +140,7 @@ describe('addresses', () => {
 });
 
 describe('data directories', () => {
-  test('one that cannot be made is refused with its path', async () => {
+  test('one that cannot be created fails the start with its path', async () => {
     const file = join(fleet.directory, 'a file');
     writeFileSync(file, 'not a directory');
     const line = await rejection(startWith({ node: { id: 'n1', dataDir: join(file, 'data') } }));
@@ -149,12 +149,12 @@ describe('data directories', () => {
     expect(readFileSync(file, 'utf8')).toBe('not a directory');
   });
 
-  test('one on a file system that takes no files is refused with its path', async () => {
+  test('one on an unwritable file system fails the start with its path', async () => {
     const line = await rejection(startWith({ node: { id: 'n1', dataDir: '/proc/quoin' } }));
     expect(line).toMatch(/^quoin: DISK_FAILED: .*\/proc\/quoin/);
   });
 
-  test("one with somebody else's files is refused and left alone", async () => {
+  test('one with foreign files is rejected, and left unchanged', async () => {
     const { dataDirectory } = fleet.node('n1');
     mkdirSync(dataDirectory);
     writeFileSync(join(dataDirectory, 'thesis.txt'), 'years of work');
@@ -164,7 +164,7 @@ describe('data directories', () => {
     });
   });
 
-  test('one of another node, or of another cluster, is refused by name and left alone', async () => {
+  test('one of another node or cluster is rejected with both names, and left unchanged', async () => {
     restorePast();
     const { dataDirectory } = fleet.node('n1');
     const before = contents(dataDirectory);
@@ -175,7 +175,7 @@ describe('data directories', () => {
     expect(contents(dataDirectory)).toEqual(before);
   });
 
-  test('one that a live node uses is refused, and that node goes on', async () => {
+  test('one that a live node uses is rejected, and that node keeps serving', async () => {
     fleet.startNode('n1');
     await fleet.untilReady();
     const line = await rejection(
@@ -189,7 +189,7 @@ describe('data directories', () => {
 });
 
 describe('stores', () => {
-  test('one whose data file is overwritten is refused before the node calls itself ready', async () => {
+  test('an overwritten data file fails the start before the node reports ready', async () => {
     restorePast();
     const { dataDirectory } = fleet.node('n1');
     const path = join(dataDirectory, 'store', 'data.mdb');
@@ -210,7 +210,7 @@ describe('stores', () => {
 });
 
 describe('logs', () => {
-  test('one that is damaged in the middle is refused with file and offset, and left alone', async () => {
+  test('corruption in the middle fails the start with file and offset, and changes no file', async () => {
     restorePast();
     const path = lastSegment();
     const bytes = readFileSync(path);
@@ -227,7 +227,7 @@ describe('logs', () => {
     expect(contents(fleet.node('n1').dataDirectory)).toEqual(before);
   });
 
-  test('one whose files are gone is refused, and the advice brings the node back', async () => {
+  test('missing segments fail the start, and the node starts once they are put back', async () => {
     restorePast();
     const { dataDirectory } = fleet.node('n1');
     const directory = join(dataDirectory, 'log');
@@ -248,7 +248,7 @@ describe('logs', () => {
     await expectKeys(KEYS);
   });
 
-  test('one of a version that kept no record of its reach is taken, and watched from then on', async () => {
+  test('a log without log.json is accepted, and a later loss of a segment is detected', async () => {
     restorePast();
     const { dataDirectory } = fleet.node('n1');
     rmSync(join(dataDirectory, 'log.json'));
@@ -262,7 +262,7 @@ describe('logs', () => {
 });
 
 describe('configurations and usage', () => {
-  test('an unknown key is refused by name and line', async () => {
+  test('an unknown key is rejected with its name and line', async () => {
     const path = join(fleet.directory, 'typo.yaml');
     writeFileSync(path, 'node:\n  id: n1\nstorage:\n  chekpointInterval: 10s\n');
     const line = await rejection(run('start', '--config', path));
@@ -271,14 +271,14 @@ describe('configurations and usage', () => {
     expect(line).toContain('checkpointInterval');
   });
 
-  test('a file that is not there is refused by its path', async () => {
+  test('a missing configuration file is rejected with its path', async () => {
     const path = join(fleet.directory, 'nowhere.yaml');
     const line = await rejection(run('start', '--config', path));
     expect(line).toMatch(/^quoin: CONFIG_INVALID: /);
     expect(line).toContain(path);
   });
 
-  test('wrong usage ends with 2', async () => {
+  test('an unknown flag exits with code 2', async () => {
     expect(await rejection(run('start', '--confg', 'x.yaml'), 2)).toMatch(/^quoin: USAGE: .*--confg/);
   });
 });

@@ -19,7 +19,7 @@ const DISTURBANCE_MS = 2 * ELECTION_TIMEOUT_MS + 1000;
 
 afterEach(cleanUp);
 
-describe('an application that blocks its own loop', () => {
+describe('an application that blocks its event loop', () => {
   /** Starts a cluster, then blocks its loop whenever it is told to, and says when. It stays blocked until `releasePath` exists. */
   const writeApplication = (options: readonly object[], releasePath: string): string => `
     import { existsSync } from 'node:fs';
@@ -72,7 +72,7 @@ describe('an application that blocks its own loop', () => {
     );
   }
 
-  test('moves no leadership, and the nodes answer others meanwhile', async () => {
+  test('causes no leader change, and its nodes keep serving other clients', async () => {
     const fleet = await Fleet.prepare({ cluster: SLOW_ELECTIONS });
     onTestFinished(() => fleet.stop());
     const options = fleet.nodes.map(({ configuration: { node, listen, cluster } }) => ({

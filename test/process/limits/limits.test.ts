@@ -33,13 +33,13 @@ test.each(CHOSEN)('%s: the limit is %i', async (_, limit, probe) => {
   await expect(probe.attempt(node, limit + 1).then(() => 'accepted')).rejects.toThrow(probe.error);
 });
 
-test('all of it is there after a checkpoint and a crash', async () => {
+test('data written at the limits survives a checkpoint and a crash', async () => {
   await node.crashAfterCheckpoint();
   await node.start();
   for (const [, limit, probe] of CHOSEN) if (IS_CAMPAIGN || !probe.isLarge) await probe.verify?.(node, limit);
 });
 
-test('a request before the login is read up to its limits', async () => {
+test('an unauthenticated request is accepted up to its limits, and rejected past them', async () => {
   await node.send(['ACL', 'SETUSER', 'default', '>secret']);
   for (const [, limit, build] of withLimits(BEFORE_LOGIN)) {
     await expect(node.send(build(limit))).rejects.toThrow('NOAUTH');

@@ -40,9 +40,9 @@ describe.each([...BUDGETS_MB])('with a budget of %i MiB', (budgetMb) => {
   afterEach(() => node.expectAlive());
   afterAll(() => node?.fleet.stop());
 
-  test.each(probes)('%s: holds %i', (_, limit, probe) => probe.run(node, limit));
+  test.each(probes)('%s: the node handles %i', (_, limit, probe) => probe.run(node, limit));
 
-  test('what was written is there after a checkpoint and a crash', async () => {
+  test('the written data survives a checkpoint and a crash', async () => {
     await node.crashAfterCheckpoint();
     await start();
     for (const [, limit, probe] of probes) await probe.verify?.(node, limit);

@@ -93,7 +93,7 @@ test.each(variants([1, 5]))('a backup under load is restored into %i nodes', asy
   }
 });
 
-test('a restore refuses buckets with keys, and damaged files, before it writes', async () => {
+test('a restore rejects non-empty buckets and damaged files before it writes', async () => {
   await expect(quoin(source, 'restore', file)).rejects.toMatchObject({
     code: 1,
     stderr: expect.stringContaining('BUCKET_NOT_EMPTY') as string,
@@ -108,7 +108,7 @@ test('a restore refuses buckets with keys, and damaged files, before it writes',
   expect(await quoin(source, 'bucket', 'list')).not.toContain('damaged');
 });
 
-test('an interrupted restore is finished when it is run again', async () => {
+test('an interrupted restore completes when it is run again', async () => {
   const words = ['restore', '-', '--bucket', 'default=again', '--url', `redis://${source.nodes[0]!.resp}`];
   expect(await runCommand(words, {}, readFileSync(file).subarray(0, -100))).toMatchObject({
     code: 1,
@@ -125,7 +125,7 @@ test('an interrupted restore is finished when it is run again', async () => {
   client.destroy();
 });
 
-test('a backup that cannot be finished leaves no file', async () => {
+test('a failed backup leaves no file', async () => {
   const nowhere = join(directory, 'none.quoin');
   await expect(quoin(source, 'backup', nowhere, '--bucket', 'nothing')).rejects.toMatchObject({
     stderr: expect.stringContaining('UNKNOWN_BUCKET') as string,
@@ -133,7 +133,7 @@ test('a backup that cannot be finished leaves no file', async () => {
   expect([existsSync(nowhere), existsSync(`${nowhere}.part`)]).toEqual([false, false]);
 });
 
-test('an archive is restored as of the moment that was asked for, or not at all', async () => {
+test('an archive is restored to the requested point in time, or not at all', async () => {
   const archive = join(directory, 'archive');
   const url = `redis://${source.nodes[0]!.resp}`;
   const words = [QUOIN, 'archive', archive, '--every', '300ms', '--json', '--url', url];

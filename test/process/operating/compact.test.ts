@@ -17,7 +17,7 @@ requireTools('tar');
 
 const VALUE = 'x'.repeat(500_000);
 
-test('shrinks the file of a serving node and of a stopped one, and 0.5 opens the result', async () => {
+test('compact shrinks the file of a running and of a stopped node, and 0.5 opens the result', async () => {
   const fleet = await Fleet.prepare({ nodes: 1, cluster: { raiseLevelAfter: 'never' } });
   onTestFinished(() => fleet.stop());
   const { http, resp, dataDirectory } = fleet.node('n1');
@@ -72,7 +72,7 @@ async function writeRemovalMarker(directory: string): Promise<void> {
   await engines.close();
 }
 
-test('a serving node frees a hash that was just deleted, and a stopped one says that more is to come', async () => {
+test('compact frees a just-deleted hash on a running node, and says to rerun on a stopped one', async () => {
   const fleet = await Fleet.start({ nodes: 1 });
   onTestFinished(() => fleet.stop());
   const { http, resp, dataDirectory } = fleet.node('n1');

@@ -90,7 +90,7 @@ afterAll(async () => {
   await fleet?.stop();
 });
 
-test('a BullMQ queue is followed while it works, and its jobs are read', async () => {
+test('the dashboard follows a working BullMQ queue, and shows its jobs', async () => {
   const { Queue, Worker } = createRequire(join(PACKAGES_FOLDER, 'package.json'))('bullmq') as BullMq;
   const options = {
     connection: { ...splitAddress(fleet.node('n1').resp), db: await createBucket('jobs', 'together') },
@@ -127,7 +127,7 @@ test('a BullMQ queue is followed while it works, and its jobs are read', async (
   await editor().getByText('event completed').first().waitFor();
 });
 
-test('a large folder hides no other key, and is not listed whole', async () => {
+test('a large key prefix hides no other key, and is not listed in full', async () => {
   await createBucket('ordered', 'together');
   await redis.command('SELECT', 'ordered');
   await redis.command('MSET', ...range(5000).flatMap((n) => [`tree:big:${n}`, n]));
@@ -181,7 +181,7 @@ test('a hash is created, edited without changing its other bytes, and deleted', 
   expect(await read('EXISTS', HTML)).toBe('0');
 });
 
-test('the chosen element of a list is deleted, and none when the list has shifted', async () => {
+test('the selected list element is deleted, and an edit is rejected if the list has shifted', async () => {
   await redis.command('RPUSH', 'list', 'a', HTML, 'a', 'b');
   await openKey('list');
   await button('2', editor()).click();
@@ -212,7 +212,7 @@ test('members of sets and sorted sets are found and edited', async () => {
   expect(await read('ZRANGE', 'zset', '0', '0', 'WITHSCORES')).toBe('m150,-1.5');
 });
 
-test('a stream shows its groups and consumers, and takes entries', async () => {
+test('a stream shows its groups and consumers, and entries can be added and deleted', async () => {
   await redis.command('XADD', 'stream', '1-1', HTML, HTML);
   await redis.command('XGROUP', 'CREATE', 'stream', HTML, '0');
   await redis.command('XREADGROUP', 'GROUP', HTML, 'packer', 'STREAMS', 'stream', '>');
@@ -229,7 +229,7 @@ test('a stream shows its groups and consumers, and takes entries', async () => {
   expect(await read('XRANGE', 'stream', '-', '+')).toMatch(/^\d+-0,note,no milk$/);
 });
 
-test('only the start of a long value reaches the page, with its escapes as text', async () => {
+test('a long value is truncated, and its escape sequences are shown as text', async () => {
   const value = `\u001b[2J${HTML}`.padEnd(3_000_000, 'x');
   await redis.command('SET', 'large', value);
   await redis.command('HSET', 'large-field', 'f', value);
@@ -241,7 +241,7 @@ test('only the start of a long value reaches the page, with its escapes as text'
   }
 });
 
-test('buckets that hold keys come first, with their keys and bytes', async () => {
+test('buckets with keys are listed first, with their key count and size', async () => {
   for (const name of ['empty', 'used']) await createBucket(name);
   await redis.command('QUOIN.CALL', 'used', 'HSET', 'k', 'f', 'x'.repeat(100 * 1024));
   await visit('buckets');

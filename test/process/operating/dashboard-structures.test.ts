@@ -75,7 +75,7 @@ afterAll(async () => {
   await fleet?.stop();
 });
 
-test('rows are shown in pages, by key or by index, and as text', async () => {
+test('table rows are paged by key or by index, and rendered as plain text', async () => {
   await visit('tables');
   await see('byEmail (email) unique');
   dataRequests.length = 0;
@@ -99,7 +99,7 @@ test('rows are shown in pages, by key or by index, and as text', async () => {
   await findRow(`ä: # 1 ${SHOWN_TEXT}`).waitFor();
 });
 
-test('their keys are readable, and change only after a warning is confirmed', async () => {
+test('keys of tables and queues are readable, and change only after a confirmed warning', async () => {
   const tickets = openTickets(client.bucket());
   await visit('keys/default?prefix=table:tickets.v-2:row:');
   await see('["ä: #","1"]');
@@ -124,7 +124,7 @@ test('their keys are readable, and change only after a warning is confirmed', as
   expect(await client.bucket().has('queue:mails:dead')).toBe(true);
 });
 
-test('the overview leads to dead jobs, which are retried', async () => {
+test('the overview links to dead jobs, which can be retried', async () => {
   const bucket = await client.createBucket({ name: 'shop', keys: 'together' });
   await addDeadJobs(
     bucket,
@@ -158,7 +158,7 @@ test('the overview leads to dead jobs, which are retried', async () => {
   await findRow('mails 2 0 0 2').waitFor();
 });
 
-test('users see and retry only what they may', async () => {
+test('users see and retry only the jobs that their ACL allows', async () => {
   for (const line of [
     'add reader +@read ~queue:mails:* bucket:default --password-file -',
     'add admin --admin --password-file -',

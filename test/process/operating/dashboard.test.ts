@@ -50,7 +50,7 @@ afterAll(async () => {
   await fleet?.stop();
 });
 
-test('a key is found, written and deleted, and its text stays text', async () => {
+test('a key is found, written and deleted, and HTML in it is not rendered', async () => {
   const key = '<img src=x onerror=alert(1)>';
   await command(['put', key, '<b>old</b>']);
   await command(['put', 'other', '1']);
@@ -89,7 +89,7 @@ test('a key is found, written and deleted, and its text stays text', async () =>
   await page.getByText('No key has this prefix.').waitFor();
 });
 
-test('another write in between is not lost', async () => {
+test('saving a key does not overwrite a concurrent write', async () => {
   await page.getByRole('searchbox').fill('counter');
   await page.getByRole('button', { name: 'Open' }).click();
   await page.getByRole('region', { name: 'Key counter' }).getByText('There is no such key').waitFor();
@@ -100,7 +100,7 @@ test('another write in between is not lost', async () => {
   expect(await command(['get', 'counter'])).toBe('7\n');
 });
 
-test('users log in, and see what they may', async () => {
+test('users log in, and see only what their ACL allows', async () => {
   await command(['user', 'add', 'reader', '+@read', '~*', '--password-file', '-'], PASSWORD);
   await command(['user', 'add', 'admin', '--admin', '--password-file', '-'], PASSWORD);
   await command(['user', 'remove', 'default']);
@@ -127,7 +127,7 @@ test('users log in, and see what they may', async () => {
   expect(await page.getByRole('log').innerText()).not.toContain('NOPERM');
 });
 
-test('a dead node is named, and the page survives its own', async () => {
+test('a dead node is shown as down, and the page survives the death of its own node', async () => {
   await page.getByRole('link', { name: 'Overview' }).click();
   await fleet.kill('n3');
   await page.getByText('n3 is down').first().waitFor();
@@ -141,7 +141,7 @@ test('a dead node is named, and the page survives its own', async () => {
   await page.getByText('Healthy', { exact: true }).waitFor();
 });
 
-test('the page needs no other host, and nothing that its policy forbids', () => {
+test('the page contacts no other host, and violates no content security policy', () => {
   expect([...hosts]).toEqual([fleet.node('n1').http]);
   expect(issues).toEqual([]);
 });

@@ -92,7 +92,7 @@ describe('clients of coordinators and memory nodes', () => {
 
   const metric = (id: string, name: string): Promise<number> => fetchMetric(system.node(id).http, name);
 
-  test('the proxy stands before three nodes that store and two that only coordinate', async () => {
+  test('the proxy balances over three storage nodes and two coordinator-only nodes', async () => {
     const basePort = portOf(system.node('n1').resp);
     expect(system.nodes.map(({ id, roles, http }) => [id, roles.join(), http])).toEqual([
       ['n1', 'storage,coordinator', `127.0.0.1:${basePort + 1000}`],
@@ -131,7 +131,7 @@ describe('clients of coordinators and memory nodes', () => {
     await expect.poll(fetchRound).toEqual(IDS);
   });
 
-  test('the proxy leads every request to a coordinator that answers it, for each kind of bucket', async () => {
+  test('the proxy redirects every request to a working coordinator, for each kind of bucket', async () => {
     for (const bucket of ['default', 'raft', 'quorum'])
       for (const turn of IDS) {
         const url = `${proxy}/v1/kv/${bucket}/key%2F${turn}`;
@@ -145,7 +145,7 @@ describe('clients of coordinators and memory nodes', () => {
     expect(await (await send(`${proxy}/get?key=simple`)).text()).toBe('a b');
   });
 
-  test('the proxy can be run by itself, as often as one likes, and stops cleanly', async () => {
+  test('a second proxy runs standalone, and stops cleanly', async () => {
     const words = [
       'proxy',
       '--json',
@@ -318,7 +318,7 @@ describe('clients of coordinators and memory nodes', () => {
 
   // `test/node/membership/growing.test.ts` replaces a node by a spare in virtual time.
   if (IS_CAMPAIGN)
-    test('a memory node that was added takes the place of one that has died', async () => {
+    test('an added spare replaces a dead memory node', async () => {
       await putAll('kept');
       await system.quoin('cluster', 'add', '--spare', '--dir', dirname(system.node('n1').dir));
       await system.untilRotation(['c1', 'c2', 'n1', 'n2', 'n3', 'n4']);

@@ -9,7 +9,7 @@ import { type Client, connect } from '../../../src/client/index.js';
 import { TestAuthority } from '../../support/certificates.js';
 import { TIMEOUT_MS, withFleet } from '../../support/processes/fleet.js';
 
-test('a running cluster moves to TLS one node after the other, and its clients notice nothing', async () => {
+test('a running cluster moves to TLS node by node, without client errors', async () => {
   await withFleet({ hasElections: true }, async (fleet) => {
     const authority = new TestAuthority();
     const restart = async (id: string, isOptional: boolean): Promise<void> => {

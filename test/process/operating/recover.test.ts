@@ -37,14 +37,14 @@ beforeAll(async () => {
 });
 afterAll(() => fleet?.stop());
 
-test('refuses a directory that is in use, a mirror, and one of no node', async () => {
+test('recover rejects a directory in use, a mirror, and a directory without a node', async () => {
   expectFailure(await quoin(['recover', directory, '--yes']), 1, 'DIRECTORY_IN_USE');
   await fleet.kill('n1', 'n2');
   for (const other of [mirror, fleet.directory, join(fleet.directory, 'absent')])
     expectFailure(await quoin(['recover', other, '--yes']), 1, 'FOREIGN_DIRECTORY');
 });
 
-test('changes no byte without a confirmation', async () => {
+test('recover changes no file without confirmation', async () => {
   const before = hashFiles();
   const unconfirmed = await quoin(['recover', directory]);
   expectFailure(unconfirmed, 2, 'USAGE');
@@ -54,7 +54,7 @@ test('changes no byte without a confirmation', async () => {
   expect(hashFiles()).toEqual(before);
 });
 
-test('recovers a directory that was restored from its mirror, and the mirror follows', async () => {
+test('recover works on a directory restored from its mirror, and updates the mirror', async () => {
   rmSync(directory, { recursive: true });
   start();
   await expect.poll(() => fleet.process('n1').stdout).toContain('ready');
@@ -68,7 +68,7 @@ test('recovers a directory that was restored from its mirror, and the mirror fol
     .toMatchObject({ clusterId });
 });
 
-test('keeps the readable records of a damaged store', async () => {
+test('recover keeps the readable records of a damaged store', async () => {
   await fleet.kill('n1');
   const path = join(directory, 'store', 'data.mdb');
   writeFileSync(path, readFileSync(path, 'latin1').replaceAll('value of b', 'VALUE of b'), 'latin1');

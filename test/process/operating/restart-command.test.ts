@@ -58,14 +58,14 @@ describe('a cluster of three nodes', () => {
     expect(cluster.nodes.filter(({ pid }) => pids.includes(pid))).toEqual([]);
   });
 
-  test('can do without one node, and not without two', async () => {
+  test('status --without allows one node to go down, but not two', async () => {
     await pollWithout(cluster, 'n2').toBe('0 n2 may be taken down');
     expect(await without(cluster, 'n1,n2')).toMatch(/^1 n1 and n2 must not be taken down: .*no majority/);
     expect(await without(cluster, 'n9')).toMatch(/^1 quoin: NOT_FOUND: /);
     expectFailure(await restart(cluster, 'n9'), 2, 'USAGE');
   });
 
-  test('loses no further node when one does not come back, and gets that one back later', async () => {
+  test('stops its rolling restart when a node fails to start, and can restart that node later', async () => {
     const path = `${cluster.node('n2').dir}.yaml`;
     const configuration = readFileSync(path);
     const [first, , third] = await pidsOf(cluster);

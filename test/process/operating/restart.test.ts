@@ -5,7 +5,7 @@ import { waitFor } from '../../../bench/support/wait.js';
 import { zeroLeaf } from '../../engine/support/lmdb.js';
 import { Fleet, TIMEOUT_MS } from '../../support/processes/fleet.js';
 
-test('a node that crashes is started again, and stops when it is asked to', async () => {
+test('with --restart a crashed node is restarted, and stops on SIGTERM', async () => {
   const fleet = await Fleet.prepare({ nodes: 1 });
   try {
     const supervisor = fleet.startNode('n1', { words: ['--restart', '--json'] });
@@ -38,7 +38,7 @@ test('a node that crashes is started again, and stops when it is asked to', asyn
   }
 });
 
-test('an only node whose last checkpoint has lost its notes has everything', async () => {
+test('a single node keeps all keys when its last checkpoint has lost its metadata', async () => {
   const sections = { storage: { checkpointInterval: '100ms' } };
   const fleet = await Fleet.prepare({ nodes: 1, sections });
   try {

@@ -101,7 +101,7 @@ test("top --keys sums the requests at all nodes, within the reader's rights", as
   expect(shown).not.toContain('secret');
 });
 
-test('a password changes without a moment in which clients fail', async () => {
+test('a password is rotated without a moment in which clients fail', async () => {
   const redis = connect(0);
   const worksAfter = async (...rules: string[]): Promise<boolean[]> => {
     await redis.call('ACL', 'SETUSER', 'app', ...rules);
@@ -114,7 +114,7 @@ test('a password changes without a moment in which clients fail', async () => {
   expect(await worksAfter('resetpass', '>old')).toEqual([true, false]);
 });
 
-test('the authority is replaced while the cluster serves', async () => {
+test('the CA is rotated while the cluster serves', async () => {
   const fresh = newDirectory();
   await quoin(['init', '--dir', fresh]);
   const newCa = join(fresh, 'ca.crt');

@@ -87,7 +87,7 @@ afterAll(async () => {
   rmSync(directory, { recursive: true, force: true });
 });
 
-test('stock clients connect with the certificate of the authority alone', async () => {
+test('standard clients connect with only the CA certificate', async () => {
   const ca = readFileSync(made.ca);
   const login = { username: 'admin', password: made.password };
   const put = ['put', 'greeting', 'hello', '--timeout', '90s'];
@@ -117,7 +117,7 @@ test('stock clients connect with the certificate of the authority alone', async 
   expect(await run(PYTHON, '-c', HEALTH_CHECK, `127.0.0.1:${basePort + 2000}`, made.ca)).toBe('0801');
 });
 
-test('whoever may read the data of a node makes an administrator without a login', async () => {
+test('user add --data-dir creates an administrator without a login', async () => {
   const dataDir = join(directory, 'cluster/n2/data');
   const { code, out, err } = await quoin([
     'user',
@@ -138,14 +138,14 @@ test('whoever may read the data of a node makes an administrator without a login
   expect((await quoin(['user', 'list'], environment)).out).toMatch(/^admin +password/m);
 });
 
-test('who lacks the certificate of the authority is told what is missing', async () => {
+test('a client without the CA certificate or without TLS is told what is missing', async () => {
   const { err } = await quoin(['get', 'greeting', '--url', made.url]);
   expect(err).toMatch(/self-signed certificate.*option ca/);
   const plain = await quoin(['get', 'greeting', '--url', `redis://127.0.0.1:${basePort}`]);
   expect(plain.err).toContain('this port needs TLS');
 });
 
-test('a certificate that is renewed on SIGHUP breaks no connection', async () => {
+test('reloading a certificate on SIGHUP breaks no connection', async () => {
   const ca = readFileSync(made.ca);
   const login = { username: 'admin', password: made.password };
   const before = new Redis({ host: '127.0.0.1', port: basePort + 1, tls: { ca }, ...login });
@@ -167,7 +167,7 @@ test('a certificate that is renewed on SIGHUP breaks no connection', async () =>
   before.disconnect();
 });
 
-test('the proxy leads clients to nodes with TLS, where they log in', async () => {
+test('the proxy routes clients to TLS nodes, where they authenticate', async () => {
   const nodes = ['--nodes', `127.0.0.1:${basePort + 1000}`, '--ca', made.ca, '--user', 'admin'];
   const words = ['proxy', '--listen', '127.0.0.1:0', ...nodes, '--json'];
   const proxy = new QuoinProcess(words, ['env', `QUOIN_PASSWORD=${made.password}`]);
@@ -200,7 +200,7 @@ test('a backup is made and restored over TLS', async () => {
   expect(await carriedOut('get', 'greeting')).toBe('hello\n');
 });
 
-test('a node with an expired certificate does not start, and one with a foreign certificate is not let in', async () => {
+test('a node with an expired certificate does not start, and one from another CA cannot join', async () => {
   const foreign = new TestAuthority('Another authority');
   onTestFinished(() => foreign.remove());
   // The new node trusts the cluster, so it is the cluster that must reject it.
@@ -258,7 +258,7 @@ test('a new machine joins with a token, and the same command starts it again', a
   expect(other.stderr).toContain("the token has been used, by node 'n4'");
 });
 
-test('a node that has lost its data and reaches no other obeys nobody', async () => {
+test('a node that has lost its data and reaches no peer admits no client', async () => {
   for (const one of processes) one.signal('SIGTERM');
   await Promise.all(processes.map((one) => one.end()));
   const file = join(directory, 'n4', 'quoin.yaml');

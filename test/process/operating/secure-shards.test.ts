@@ -62,7 +62,7 @@ async function done(...words: readonly string[]): Promise<string> {
   return out;
 }
 
-test('each node has a certificate, everybody logs in, and so it is at the nodes of further shards', async () => {
+test('each node has a certificate and requires a login, also in shards that are added later', async () => {
   const [primary = '', replica = '', ...more] = addresses;
   const file = join(directory, 'shards.yaml');
   writeFileSync(file, formatShardFile([{ name: 'shard0', address: primary, replicas: [replica] }]));
@@ -96,7 +96,7 @@ test('each node has a certificate, everybody logs in, and so it is at the nodes 
 });
 
 if (IS_CAMPAIGN)
-  test('it has one shard again while clients read and write, and loses nothing', async () => {
+  test('the store shrinks to one shard under client load, and loses no write', async () => {
     const client = connect({
       nodes: [made.url],
       password: made.password,

@@ -11,7 +11,7 @@ const CLEAN = { code: 0, signal: null };
 
 describe('a start that is interrupted', () => {
   test.each(variants(['log/0000000001.log', 'node.json', 'store', 'cluster.json']))(
-    'once %s is there, ends cleanly and can be repeated',
+    'after %s is created exits cleanly, and can be repeated',
     async (file) => {
       const fleet = await Fleet.prepare({ nodes: 1 });
       try {
@@ -32,7 +32,7 @@ describe('a start that is interrupted', () => {
     },
   );
 
-  test('while it waits for other nodes, ends cleanly', async () => {
+  test('while it waits for other nodes exits cleanly', async () => {
     const fleet = await Fleet.prepare({ nodes: 2 });
     try {
       const alone = fleet.startNode('n1');

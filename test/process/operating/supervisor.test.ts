@@ -43,7 +43,7 @@ async function startSupervisor(
   });
 }
 
-test('a supervisor starts a crashed node again, leaves a killed one down, and counts what all have served', async () => {
+test('a supervisor restarts a crashed node, leaves a killed one down, and counts all requests', async () => {
   const supervisor = new SupervisorClient(
     await startSupervisor('one', ['--listen', '127.0.0.1:0']),
     ANONYMOUS_LOGIN,
@@ -86,7 +86,7 @@ test('a supervisor starts a crashed node again, leaves a killed one down, and co
   await expect(supervisor.kill('n1')).rejects.toMatchObject({ code: 'NOT_FOUND' });
 });
 
-test('a benchmark on several machines starts a cluster there, loads it from all of them, and leaves nothing', async () => {
+test('a multi-host benchmark starts a cluster, loads it from all hosts, and cleans up', async () => {
   const hosts = await Hosts.start(3);
   onTestFinished(() => hosts.stop());
   const authority = new TestAuthority();

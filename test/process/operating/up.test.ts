@@ -97,7 +97,7 @@ describe('quoin up', () => {
     rmSync(dir, { recursive: true, force: true });
   });
 
-  test('runs three nodes, and reports a death', async () => {
+  test('runs three nodes, and reports when one dies', async () => {
     const first = up();
     const nodes = await first.ready();
     expect(nodes.map(({ pid: _pid, ...rest }) => rest)).toEqual(
@@ -140,7 +140,7 @@ describe('quoin up', () => {
     expect(first.out.trimEnd().split('\n')).toHaveLength(1);
   });
 
-  test('--restart brings a dead node back, and a killed command takes its nodes with it', async () => {
+  test('--restart restarts a dead node, and the nodes exit when quoin up is killed', async () => {
     const running = up('--restart', '--nodes', '1');
     const [victim] = await running.ready();
     if (victim === undefined) throw new Error('a node');
@@ -168,7 +168,7 @@ describe('quoin up', () => {
     expect(existsSync(place)).toBe(false);
   });
 
-  test('stops when npm, which started it, is told to stop', async () => {
+  test('stops cleanly when its parent npm gets SIGTERM', async () => {
     const running = runCommand('npm', 'start', '--silent', '--', '--nodes', '1', ...place());
     const nodes = await running.ready();
     running.child.kill('SIGTERM');
@@ -177,7 +177,7 @@ describe('quoin up', () => {
     expect(existsSync(join(nodes[0]?.dir ?? '', 'LOCK'))).toBe(false);
   });
 
-  test('stops even a node that does not listen, and says which node could not start, and why', async () => {
+  test('stops an unresponsive node, and reports which node failed to start and why', async () => {
     const running = up('--nodes', '1');
     const nodes = await running.ready();
     const pid = nodes[0]?.pid ?? 0;

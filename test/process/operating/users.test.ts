@@ -104,7 +104,7 @@ test.each([
   expect(await done(user, 'scan', '--bucket', String(number))).toBe('app:1\n');
 });
 
-test('nobody flushes buckets or keys that are not theirs to write', async () => {
+test('FLUSHALL and FLUSHDB are denied to users who may not write all affected keys', async () => {
   for (const user of ['app', 'writer', 'reports', 'clerk'] as const)
     expect(await redisCli(user, 'FLUSHALL')).toContain(`NOPERM User ${user} has no permissions`);
   expect(await redisCli('writer', 'FLUSHDB')).toContain("run the 'flushdb' command");
@@ -127,7 +127,7 @@ test('a user of one bucket backs it up, and another one restores it', async () =
   expect(await done('reports', 'get', 'app:1', '--bucket', 'sales')).toBe('of sales\n');
 });
 
-test('the proxy carries requests with a password, of any size, to a node and back', async () => {
+test('the proxy forwards authenticated requests of any size to a node', async () => {
   const words = ['--listen', '127.0.0.1:0', '--nodes', fleet.nodes[0]!.http, '--user', 'admin', '--json'];
   const proxy = new QuoinProcess(['proxy', ...words], ['env', `QUOIN_PASSWORD=${SECRET}`]);
   onTestFinished(async () => {
@@ -165,7 +165,7 @@ test('the proxy carries requests with a password, of any size, to a node and bac
   expect((await fetch(url, { headers: { authorization: 'Bearer app.wrong' } })).status).toBe(401);
 });
 
-test('a refusal names the right to grant, whatever the command and its protocol', async () => {
+test('a permission error names the ACL rule to grant, for every command and protocol', async () => {
   expect(await rejection('reports', 'user', 'list')).toContain('ACL SETUSER reports +acl|list');
   expect(await rejection('reports', 'put', 'a', 'b', '--bucket', 'sales')).toContain(
     'ACL SETUSER reports +set',

@@ -70,7 +70,7 @@ test('with full thread pools a process attaches to a shared directory, and takes
   expect(attached.output()).toBe('1\n2\ndone\n');
 });
 
-test('with a full thread pool nodes dial a restarted peer by its name, and commit with it', async () => {
+test('with a full thread pool nodes resolve and reconnect to a restarted peer, and commit', async () => {
   const base = await freeBasePort(quoinPortOffsets(2));
   const program = await startBusy(
     newDirectory(),
@@ -92,7 +92,7 @@ test('with a full thread pool nodes dial a restarted peer by its name, and commi
   expect(program.output()).toBe('1\ndone\n');
 });
 
-test("preloads stay out of the node's thread, and the other flags and variables reach it", async () => {
+test("preloads do not run in the node's thread, which inherits the other flags and variables", async () => {
   const directory = newDirectory();
   const [script, report] = [join(directory, 'my metrics.cjs'), join(directory, 'report')];
   writeFileSync(

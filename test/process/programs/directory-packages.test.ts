@@ -84,7 +84,7 @@ test('sessions, Keyv, BullMQ and Better Auth go on after the owner is killed', a
   expect([await end(app), app.output()]).toEqual([0, expect.stringContaining('done\n')]);
 });
 
-test('only a shared store has a socketPath, which holds until that store is closed', async () => {
+test('only a shared store has a socketPath, which exists until that store is closed', async () => {
   await using unshared = await quoin.open(newDirectory());
   expect(unshared.socketPath).toBeUndefined();
   const directory = join(newDirectory(), LONG_NAME);

@@ -66,14 +66,14 @@ test('a restore creates a missing store, which the application then opens', asyn
   expect(String(await restored.bucket('shop').hash('ada').get('city'))).toBe('London');
 });
 
-test('a path without a store is refused, and nothing is created', async () => {
+test('a path without a store is rejected, and nothing is created', async () => {
   const parent = newDirectory();
   for (const path of ['.', './missing/data'])
     expect(await runTool(parent, `put a 1 --url ${path}`)).toMatch(/^1 .*FOREIGN_DIRECTORY.*holds no store/);
   expect(readdirSync(parent)).toEqual([]);
 });
 
-test('the dashboard needs its token and a loopback host, and outlives the owner', async () => {
+test('the dashboard needs its token and a loopback host, and survives the exit of the owner', async () => {
   const directory = newDirectory();
   await using store = await quoin.open(directory, { shared: true });
   const tool = await startTool(directory, 'dashboard --url .');

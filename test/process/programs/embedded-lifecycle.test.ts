@@ -34,7 +34,7 @@ beforeEach(() => {
   onTestFinished(cleanUp);
 });
 
-describe('an application with data of its own', () => {
+describe('an application with an embedded cluster', () => {
   const KEEPER = `
     import { startCluster } from 'quoin';
     const cluster = await startCluster({ dir: process.env.DIRECTORY, nodes: ${NODES} });
@@ -44,7 +44,7 @@ describe('an application with data of its own', () => {
       process.stdout.write(count + '\\n');
     }`;
 
-  test('finds every acknowledged write again after it was killed', async () => {
+  test('keeps every acknowledged write after SIGKILL', async () => {
     const keeper = await run(KEEPER, { DIRECTORY: directory });
     let acknowledged = -1;
     keeper.onLine((line) => {
@@ -71,7 +71,7 @@ describe('an application with data of its own', () => {
       "process.once('SIGTERM', () => setTimeout(() => process.exit(7), 100));",
       'SIGTERM',
     ],
-  ] as const)('without a directory leaves none behind when it ends by %s', async (_way, listener, signal) => {
+  ] as const)('removes its temporary directory when it exits on %s', async (_way, listener, signal) => {
     const application = await run(
       `import { startCluster } from 'quoin';
       ${listener}
@@ -87,14 +87,14 @@ describe('an application with data of its own', () => {
     expect(readdirSync(directory)).toEqual([]);
   });
 
-  test('on a file system that takes no directories is refused', async () => {
+  test('fails with DISK_FAILED if its directory cannot be created', async () => {
     await expect(quoin.startCluster({ dir: '/proc/quoin/cluster' })).rejects.toMatchObject({
       code: 'DISK_FAILED',
       message: expect.stringContaining('/proc/quoin/cluster'),
     });
   });
 
-  test('finds its data and its addresses again after a stop, and keeps its directory to itself', async () => {
+  test('keeps its data and addresses across a restart, and locks its directory', async () => {
     // Of two simultaneous starts one fails, and leaves the addresses of the other as they are.
     const starts = [1, 2].map(() => quoin.startCluster({ dir: directory, nodes: NODES }));
     await expect(Promise.all(starts)).rejects.toThrow('is already open in this process');
@@ -113,7 +113,7 @@ describe('an application with data of its own', () => {
     }
   });
 
-  test('speaks TLS and has users, as a node of its own can', async () => {
+  test('supports TLS and users, like a standalone node', async () => {
     const authority = new TestAuthority();
     const { cert, key, ca } = authority.files('cluster', { names: ['n1', 'n2', '127.0.0.1'] });
     const users = [{ name: 'app', password: 'secret', rules: '~* +@all' }];
@@ -138,8 +138,8 @@ describe('an application with data of its own', () => {
   });
 });
 
-describe('a cluster whose nodes end one after the other', () => {
-  test('serves and watches with a majority, and then its eventual buckets with as many copies as a call needs', async () => {
+describe('a cluster whose nodes stop one by one', () => {
+  test('serves and watches with a majority, and without one serves eventual calls with r and w of 1', async () => {
     const cluster = await quoin.startCluster();
     try {
       const [first, second, last] = cluster.nodes;
@@ -195,8 +195,8 @@ describe('a cluster whose nodes end one after the other', () => {
   });
 });
 
-describe('a node of its own', () => {
-  test('takes free ports, serves alone, and says when a port is taken', async () => {
+describe('a single embedded node', () => {
+  test('binds free ports, serves alone, and reports a port that is in use', async () => {
     const free = { resp: '127.0.0.1:0', http: '127.0.0.1:0', grpc: '127.0.0.1:0' };
     const logged: string[] = [];
     const note = (_fields: object, message: string): void => {
@@ -230,7 +230,7 @@ describe('a node of its own', () => {
     }
   });
 
-  test('that a bundler has taken out of its package says what is missing', async () => {
+  test('fails with PACKAGE_MISSING if a bundler has separated it from its package', async () => {
     const application = join(directory, 'application.mjs');
     await build({
       stdin: {
@@ -250,7 +250,7 @@ describe('a node of its own', () => {
     expect(readdirSync(directory)).toEqual(['application.mjs']);
   });
 
-  test('that dies with its thread gives its directory back, with the data', async () => {
+  test('releases its directory and keeps its data when its thread dies', async () => {
     const options = {
       node: { dataDir: join(directory, 'n1') },
       listen: DOORS_ANYWHERE,
@@ -285,7 +285,7 @@ describe('a node of its own', () => {
     expect([await end(program), program.output()]).toEqual([0, 'true\nINTERNAL false\nvalue\n']);
   });
 
-  test('starts despite flags which only a process can have, and leaves the process free to end', async () => {
+  test('starts despite process-only V8 flags, and does not keep the process alive', async () => {
     const code = `import('quoin').then(async ({ startNode }) => {
       const { connect } = await import('quoin/client');
       const listen = { resp: '127.0.0.1:0', http: '127.0.0.1:0', grpc: '127.0.0.1:0' };
@@ -320,7 +320,7 @@ describe('instances of a service', () => {
     return node;
   }
 
-  test('leave, come back as new nodes, and share one certificate when they only coordinate', async () => {
+  test('leave, rejoin as new nodes, and share one certificate if they only coordinate', async () => {
     const authority = new TestAuthority();
     onTestFinished(() => authority.remove());
     const secured = (name: string): StartOptions => {
@@ -370,7 +370,7 @@ describe('instances of a service', () => {
     expect(existsSync(join(directory, 'n2.removed', 'node.json'))).toBe(true);
   });
 
-  test('of a new version create the buckets that it adds, and warn of a policy that differs', async () => {
+  test('of a new version create its new buckets, and warn about a differing policy', async () => {
     const node = { dataDir: join(directory, 'n1') };
     await (await startReady({ node, buckets: [{ name: 'carts', ttl: '1h' }] })).stop();
     const warnings: string[] = [];

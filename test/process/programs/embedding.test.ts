@@ -79,7 +79,7 @@ function toOneMachine(code: string): string {
 }
 
 describe('the documentation', () => {
-  test('shows programs in the README that run as they stand and come to their end', async () => {
+  test('has programs in the README that run unchanged and exit', async () => {
     const results = [];
     for (const code of programsIn('README.md', 'quoin')) {
       const program = await run(compile(code), { QUOIN_URL: directory });
@@ -91,7 +91,7 @@ describe('the documentation', () => {
     ]);
   });
 
-  test('shows programs in the guides that come to their end, and print what their comments say', async () => {
+  test('has programs in the guides that exit, and print what their comments say', async () => {
     const readPrograms = (name: string): string[] => {
       const codes = programsIn(`docs/develop/${name}.md`, 'quoin');
       expect(codes, name).not.toEqual([]);
@@ -129,7 +129,7 @@ describe('a cluster in this process', () => {
     return [...cluster.nodes.map((node) => node.bucket(name)), cluster.bucket(name), client.bucket(name)];
   }
 
-  test('is one store, whichever node is asked and by whichever way', async () => {
+  test('returns the same data through every node and transport', async () => {
     const buckets = ways();
     for (const [index, writer] of buckets.entries()) {
       const version = await writer.set('shared', `by ${index}`);
@@ -145,7 +145,7 @@ describe('a cluster in this process', () => {
     expect(await first?.delete('shared')).toBe(false);
   });
 
-  test('gives each message to the subscribers of all its handles', async () => {
+  test('delivers each message to the subscribers of all its handles', async () => {
     const client = connect({ nodes: https() });
     closers.push(() => client.close());
     const handles = [...cluster.nodes, cluster, client];
@@ -162,7 +162,7 @@ describe('a cluster in this process', () => {
     for (const subscription of subscriptions) await subscription.return?.();
   });
 
-  test('lets one of many who compare and set win, each time', async () => {
+  test('lets exactly one of concurrent compareAndSet calls win', async () => {
     const buckets = ways();
     for (let round = 0; round < effort(20, 4); round++) {
       const before = (await buckets[0]?.getEntry('race'))?.version ?? 'absent';
@@ -175,7 +175,7 @@ describe('a cluster in this process', () => {
     }
   });
 
-  test('shows a scan every key that is there throughout, while others come and go', async () => {
+  test('scans every stable key despite concurrent inserts and deletes', async () => {
     const [bucket, other] = ways();
     if (bucket === undefined || other === undefined) throw new Error('two ways');
     const lasting = Array.from({ length: effort(300, 30) }, (_, index) => `lasting:${index}`);
@@ -197,7 +197,7 @@ describe('a cluster in this process', () => {
     await writing;
   });
 
-  test('lets keys go when their time is over: their own, or their bucket’s', async () => {
+  test('expires keys by their own TTL or that of their bucket', async () => {
     const [bucket, , , , client] = ways();
     const [brief] = ways('brief');
     if (bucket === undefined || client === undefined || brief === undefined) throw new Error('three ways');
@@ -218,7 +218,7 @@ describe('a cluster in this process', () => {
     expect(await brief.getText('endless')).toBe('x');
   });
 
-  test('carries large values, and many small ones at once', async () => {
+  test('stores large values, and many small ones concurrently', async () => {
     const [bucket, , , , client] = ways();
     if (bucket === undefined || client === undefined) throw new Error('two ways');
     const large = Buffer.alloc(5_000_000, 'quoin');
@@ -231,7 +231,7 @@ describe('a cluster in this process', () => {
     expect(values).toEqual(keys);
   });
 
-  test('refuses what is too large or nowhere, with the same code by every way', async () => {
+  test('rejects an oversized key or unknown bucket with the same code on every transport', async () => {
     const key = Buffer.alloc(65_537);
     for (const way of ways())
       await expect(way.set(key, '')).rejects.toMatchObject({ code: 'KEY_TOO_LARGE', definite: true });
@@ -240,7 +240,7 @@ describe('a cluster in this process', () => {
     expect(await cluster.bucket().get('key')).toBeUndefined();
   });
 
-  test('lets each call to an eventual bucket choose its copies, by every way', async () => {
+  test('accepts r and w per call in an eventual bucket, on every transport', async () => {
     const all = ways('quorum');
     for (const [number, way] of all.entries()) {
       const key = `chosen:${number}`;
@@ -276,7 +276,7 @@ describe('a cluster in this process', () => {
     }
   });
 
-  test('carries out once what the client sent twice because the answer was lost', async () => {
+  test('applies a write once when the client retries it after a lost reply', async () => {
     // A proxy that drops the response to the first request of every other connection.
     let connections = 0;
     let swallowed = 0;
@@ -317,7 +317,7 @@ describe('a cluster in this process', () => {
     expect(swallowed).toBeGreaterThan(0);
   });
 
-  test('is reached by the client as the guide shows it', async () => {
+  test('runs the client example of the guide', async () => {
     await cluster.bucket().set('greeting', 'hello');
     const [code = '', ...others] = programsIn('docs/develop/client.md', 'quoin/client');
     expect(others).toEqual([]);
@@ -328,7 +328,7 @@ describe('a cluster in this process', () => {
     expect([await end(program), program.output()]).toEqual([0, 'hello\n']);
   });
 
-  test('refuses an option that it does not know', async () => {
+  test('rejects an unknown option', async () => {
     const options = { nodes: 1, dataDir: directory };
     await expect(quoin.startCluster(options)).rejects.toMatchObject({
       code: 'CONFIG_INVALID',
@@ -336,7 +336,7 @@ describe('a cluster in this process', () => {
     });
   });
 
-  test('refuses a second cluster on its ports, and leaves nothing of it', async () => {
+  test('fails to start on a port that is in use, and leaves no directory behind', async () => {
     const basePort = await freeBasePort(quoinPortOffsets(1));
     const port = basePort + 1000;
     const blocker = createHttpServer();

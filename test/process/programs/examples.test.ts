@@ -45,7 +45,7 @@ describe('the dictionary', () => {
     await callOnce(cluster.respPorts()[0]!, 'FLUSHDB');
   });
 
-  test('goes in through one node and comes out of the others whole', async () => {
+  test('is loaded through one node, and read back intact from the others', async () => {
     const [first, second, third] = cluster.respPorts() as [number, number, number];
     const loaded = await loadDictionary(dictionary, first);
     expect(loaded.errors).toBe(0);
@@ -58,7 +58,7 @@ describe('the dictionary', () => {
     }
   });
 
-  test('is the same as Windows saves it, and refused in an encoding that cannot be told', async () => {
+  test('is loaded from the Unicode encodings of Windows, and rejected in an ambiguous encoding', async () => {
     const [first, second] = cluster.respPorts() as [number, number];
     const saved = (name: string, bytes: Buffer): string => {
       const path = join(directory.path, name);
@@ -147,7 +147,7 @@ describe.each([
     expect((await ask('/me', cookie)).status).toBe(401);
   });
 
-  test('outlive the node that serves them: the user is never logged out', async () => {
+  test('survive the death of their node without a logout', async () => {
     const { cookie, key } = await login('ada');
     expect(await (await ask('/me', cookie)).json()).toEqual({ user: 'ada', visits: 1 });
 
@@ -174,7 +174,7 @@ describe.each([
     expect((await ask('/me', second.cookie)).status).toBe(200);
   });
 
-  test('lie where they should', async () => {
+  test('are stored in the configured bucket only', async () => {
     const { cookie, key } = await login('hopper');
     expect((await ask('/me', cookie)).status).toBe(200);
     const bucketHolding = async (bucket: string): Promise<number> => {

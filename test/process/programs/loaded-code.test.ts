@@ -33,7 +33,7 @@ test.each([
   expect(files.flatMap((file) => readFileSync(file, 'utf8').match(/\P{ASCII}.*/gu) ?? [])).toEqual([]);
 });
 
-test('a first open with wrong options ends the thread that it has started early', async () => {
+test('a first open with invalid options ends the thread that it has prestarted', async () => {
   const program = await run(`import { open } from 'quoin';
     const events = [];
     process.on('worker', (worker) => worker.on('exit', (code) => events.push(code)));
@@ -73,7 +73,7 @@ test('open loads the schemas only for settings, and the commands only for users'
   }
 });
 
-test('a store keeps serving keys when an update has removed the code that its first channel needs', async () => {
+test('a store keeps serving keys after an update has removed the code that pub/sub loads lazily', async () => {
   const installed = copyPackage();
   const program = await run(`import { rmSync } from 'node:fs';
     import { open } from ${JSON.stringify(join(installed, 'dist/src/index.js'))};

@@ -13,7 +13,7 @@ requireTools('namespaces', 'iproute2');
 
 afterEach(cleanUp);
 
-test('a directory needs no port, not even for messages, and its program ends by itself', async () => {
+test('a directory opens no port, even for pub/sub, and lets its program exit', async () => {
   const program = await run(`import { open } from 'quoin';
     const store = await open(${JSON.stringify(join(newDirectory(), 'a', 'b'))});
     store.bucket().once('yearly', '0 0 1 1 *', () => {});
@@ -59,7 +59,7 @@ test('copies of the package share a directory until the last store closes, and i
   await (await remote.createBucket({ name: 'new' })).transaction((tx) => tx.getMany(['a', 'b']));
 });
 
-test('a real node rolls a transaction back, wakes waiting readers, and checks the rights on collections', async () => {
+test('a real node rolls back a transaction, wakes blocked readers, and checks ACLs on collections', async () => {
   const users = [
     { name: 'app', password: 'secret', rules: '+@all ~open:*' },
     { name: 'admin', password: 'secret', rules: '+@all ~*' },
@@ -95,7 +95,7 @@ test('a real node rolls a transaction back, wakes waiting readers, and checks th
   });
 });
 
-test('a node that other machines can reach without a password warns without a logger', async () => {
+test('a node on a public address without a password warns even without a logger', async () => {
   const code = `import { open } from 'quoin';
     await (await open(${JSON.stringify(newDirectory())}, { listen: { resp: '0.0.0.0:0' } })).close();`;
   // A network namespace keeps the open port away from the real network.
@@ -105,13 +105,13 @@ test('a node that other machines can reach without a password warns without a lo
   );
 });
 
-test('a wrong location or option is named', async () => {
+test('open names an invalid location or option in its error', async () => {
   await expect(quoin.open(undefined as never)).rejects.toThrow('not undefined');
   await expect(quoin.open('postgres://127.0.0.1/db')).rejects.toThrow('redis://');
   await expect(quoin.open(newDirectory(), { bucket: [] } as object)).rejects.toThrow('buckets');
 });
 
-test('a typed watch resumes behind an invalid value, and misses no valid one of its snapshot or transaction', async () => {
+test('a typed watch resumes after an invalid value, and misses no valid one in the same batch', async () => {
   await using store = await quoin.open(newDirectory());
   const bucket = store.bucket();
   const write = (prefix: string): Promise<unknown> =>

@@ -66,7 +66,7 @@ test.each(['thread', 'network'])('get and counts show each state over the %s', a
   expect(await collect(released.dead())).toMatchObject([{ error: 'declined' }]);
 });
 
-test('a job that misses the schema waits without losing an attempt, or its error names that option', async () => {
+test('a job that fails its schema keeps its attempts with whenInvalid, or its error names the option', async () => {
   const emitWarning = vi.spyOn(process, 'emitWarning').mockReturnValue();
   onTestFinished(() => emitWarning.mockRestore());
   const queue = store.bucket().queue('q', z.string());
@@ -93,27 +93,30 @@ describe('after a lost lease', () => {
     client.close();
   }
 
-  test.each([2, 5])('a job that crashes its workers dies alone, with %i attempts', async (attempts) => {
-    const queue = openNumbers({ attempts });
-    for (let value = 0; value < 10; value++) await queue.add(value);
-    for (let attempt = 1; attempt <= attempts + 1; attempt++) {
-      if (attempt < Math.min(attempts, 3)) await crashWith(10, attempts);
-      else {
-        const client = openClient();
-        const bucket = client.bucket();
-        const worker = openNumbers({ attempts }, bucket).work(
-          ({ value, complete }) => (value === 4 ? client.close() : complete((tx) => tx.increment('done'))),
-          { ...QUIET, concurrency: 10 },
-        );
-        await worker.idle().catch(() => undefined);
+  test.each([2, 5])(
+    'a job that crashes its workers is the only one to become dead, with %i attempts',
+    async (attempts) => {
+      const queue = openNumbers({ attempts });
+      for (let value = 0; value < 10; value++) await queue.add(value);
+      for (let attempt = 1; attempt <= attempts + 1; attempt++) {
+        if (attempt < Math.min(attempts, 3)) await crashWith(10, attempts);
+        else {
+          const client = openClient();
+          const bucket = client.bucket();
+          const worker = openNumbers({ attempts }, bucket).work(
+            ({ value, complete }) => (value === 4 ? client.close() : complete((tx) => tx.increment('done'))),
+            { ...QUIET, concurrency: 10 },
+          );
+          await worker.idle().catch(() => undefined);
+        }
+        await passLease();
       }
-      await passLease();
-    }
-    expect(await collect(queue.dead())).toMatchObject([{ value: 4, attempts }]);
-    expect(await store.bucket().getText('done')).toBe('9');
-  });
+      expect(await collect(queue.dead())).toMatchObject([{ value: 4, attempts }]);
+      expect(await store.bucket().getText('done')).toBe('9');
+    },
+  );
 
-  test('a job waits one lease for an endless neighbour, and keeps new jobs out for one more', async () => {
+  test('a lost job waits one lease for a hung job, and then blocks new jobs for one more', async () => {
     const queue = openNumbers({ attempts: 2 });
     await queue.add(0, { id: 'suspect' });
     await crashWith(1, 2);
@@ -131,7 +134,7 @@ describe('after a lost lease', () => {
     await expect.poll(() => started, DEADLINE).toEqual([1, 0, 2]);
   });
 
-  test('a job that awaits other lost jobs holds them back for two leases', async () => {
+  test('a lost job that hangs delays the other lost jobs by two leases', async () => {
     const queue = openNumbers({ attempts: 2 });
     for (let value = 0; value < 5; value++) await queue.add(value);
     await crashWith(5, 2);
@@ -188,7 +191,7 @@ describe('timeoutMs', () => {
   });
 });
 
-test('stop ends although the store never responds', async () => {
+test('stop returns although the store never responds', async () => {
   const bucket = openClient().bucket() as StructureBucket;
   const queue = openNumbers({}, bucket);
   await queue.add(1);
@@ -200,7 +203,7 @@ test('stop ends although the store never responds', async () => {
   expect(handler.mock.calls[0]![0].signal.aborted).toBe(true);
 });
 
-describe('a model of deploys', () => {
+describe('a model of rolling deploys', () => {
   /** Each deploy adds one of these kinds of jobs, in a drawn order. */
   const KINDS = [
     { schema: z.object({ to: z.string().default('ada') }), input: {}, output: { to: 'ada' } },
@@ -229,7 +232,7 @@ describe('a model of deploys', () => {
     fc.array(rounds, { minLength: 3, maxLength: 6 }),
   ] as const;
 
-  test('each job commits once with its value, and only an outdated worker of 0.6 kills one', async () => {
+  test('each job commits once with its value, and only an outdated 0.6 worker makes one dead', async () => {
     const property = fc.asyncProperty(...deploys, async (kinds, plan) => {
       await store.reset();
       const openQueue = (

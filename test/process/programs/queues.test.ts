@@ -62,7 +62,7 @@ describe.each([
   const open = (name = usual): Bucket =>
     way === 'thread' ? store.bucket(name) : connectBucket(store.url)(name);
 
-  test('a job exists only if its transaction commits, and once for each id', async () => {
+  test('a job exists only if its transaction commits, and is deduplicated by id', async () => {
     const bucket = open();
     const queue = bucket.queue('q', z.number());
     const failing = bucket.transaction(async (tx) => {
@@ -104,7 +104,7 @@ describe.each([
     expect(handler).toHaveBeenCalledTimes(12);
   });
 
-  test('stop returns an unfinished job, whose old attempt cannot complete', async () => {
+  test('stop releases an unfinished job, whose old attempt cannot complete', async () => {
     const queue = open().queue('q', z.number(), { attempts: 1 });
     await queue.add(1);
     const first = await startHanging(queue);
@@ -115,12 +115,12 @@ describe.each([
     await second.worker.stop({ waitMs: 0 });
   });
 
-  test('a bucket that could lose jobs is refused', async () => {
+  test('a bucket with a TTL or eviction is rejected for queues', async () => {
     await expect(open('expiring').queue('q', z.number()).add(1)).rejects.toThrow('time to live');
     await expect(open('evicting').queue('q', z.number()).add(1)).rejects.toThrow('evicts');
   });
 
-  test('the watch of a table shows rows only', async () => {
+  test('watching a table yields rows, and no index entries', async () => {
     const table = open().table('t', z.object({ id: z.number() }), { key: ['id'], unique: { byId: ['id'] } });
     const changes = table.watch();
     await changes.begun;
@@ -151,7 +151,7 @@ test('delay and backoff follow the test clock, and a dead job can be retried', a
   expect([handler.mock.calls.length, await collect(queue.dead())]).toEqual([4, []]);
 });
 
-test('an invalid job is dead at once, and a completion that fails counts even if it is not awaited', async () => {
+test('an invalid job is dead at once, and a failed completion fails its attempt even if not awaited', async () => {
   await store.bucket().queue('q', z.string()).add('text', { id: 'a' });
   const queue = store.bucket().queue('q', z.number(), { attempts: 2, backoffMs: 0 });
   await queue.add(1, { id: 'b' });
@@ -165,19 +165,22 @@ test('an invalid job is dead at once, and a completion that fails counts even if
 test.each([
   [2, '1', 0],
   [1, undefined, 1],
-])('the job of a silent worker passes on, with %i attempts', async (attempts, effects, dead) => {
-  const options = { attempts, leaseMs: 30 * MINUTE_MS };
-  const queue = store.bucket().queue('q', z.number(), options);
-  await queue.add(1);
-  // A client over the network has the real clock, so it misses its renewals as if it were paused.
-  const { job } = await startHanging(connectBucket(store.url)().queue('q', z.number(), options));
-  const worker = queue.work(({ complete }) => complete((tx) => tx.increment('effects')));
-  await store.clock.advance(31 * MINUTE_MS);
-  await worker.idle();
-  await expect(job.complete((tx) => tx.increment('effects'))).rejects.toMatchObject({ code: 'LOCK_LOST' });
-  expect(await store.bucket().getText('effects')).toBe(effects);
-  expect(await collect(queue.dead())).toHaveLength(dead);
-});
+])(
+  'the job of an unresponsive worker is reclaimed after its lease, with %i attempts',
+  async (attempts, effects, dead) => {
+    const options = { attempts, leaseMs: 30 * MINUTE_MS };
+    const queue = store.bucket().queue('q', z.number(), options);
+    await queue.add(1);
+    // A client over the network has the real clock, so it misses its renewals as if it were paused.
+    const { job } = await startHanging(connectBucket(store.url)().queue('q', z.number(), options));
+    const worker = queue.work(({ complete }) => complete((tx) => tx.increment('effects')));
+    await store.clock.advance(31 * MINUTE_MS);
+    await worker.idle();
+    await expect(job.complete((tx) => tx.increment('effects'))).rejects.toMatchObject({ code: 'LOCK_LOST' });
+    expect(await store.bucket().getText('effects')).toBe(effects);
+    expect(await collect(queue.dead())).toHaveLength(dead);
+  },
+);
 
 test('a worker that was paused before its start leaves the job to its successor', async () => {
   const options = { attempts: 1, leaseMs: 30 * MINUTE_MS };
@@ -226,7 +229,7 @@ test('a worker that was paused after its claim leaves the last attempt to its su
 });
 
 test.each([0, MINUTE_MS])(
-  'corrupt jobs with a delay of %i ms are dead, and hold back no other',
+  'corrupt jobs with a delay of %i ms become dead, and block no other job',
   async (delayMs) => {
     const bucket = store.bucket();
     const queue = bucket.queue('q', z.number());
@@ -276,7 +279,7 @@ test('without onError, each failure of a job is a warning', async () => {
   expect(emitWarning.mock.calls).toEqual(Array(2).fill(["queue 'q', job 'a': no", 'QuoinWarning']));
 });
 
-test('a worker keeps a long job, until the job is deleted or the store is reset', async () => {
+test('a worker keeps the lease of a long job, until the job is deleted or the store is reset', async () => {
   const queue = store.bucket().queue('q', z.number(), { leaseMs: 30 * MINUTE_MS });
   await queue.add(1);
   await queue.add(2);

@@ -38,7 +38,7 @@ beforeAll(async () => {
 });
 afterAll(() => cluster?.stop());
 
-test('the first program runs on the three nodes', async () => {
+test('the first program of the README runs on three nodes', async () => {
   const modules = join(cluster.directory, 'node_modules');
   mkdirSync(modules);
   symlinkSync(ROOT, join(modules, 'quoin'));
@@ -48,13 +48,13 @@ test('the first program runs on the three nodes', async () => {
   expect(await cluster.run(command, TIMEOUT_MS)).toMatch(/^welcome, ada@example.com\n+0$/);
 });
 
-test('ioredis gets the options with which its failover is tested', () => {
+test('the README shows the ioredis options with which failover is tested', () => {
   const page = readFileSync(join(ROOT, 'docs/start/failover.md'), 'utf8');
   const options = /^const connection = \{\n(.*?),\n\};/ms.exec(page)![1]!.split(',\n');
   for (const option of options) expect(README).toContain(option.trim());
 });
 
-test('the first session does what it says', async () => {
+test('the first session of the README prints what its comments say', async () => {
   symlinkSync(join(ROOT, 'bin'), join(cluster.directory, 'bin'));
   const commands = commandsBelow('First session');
   expect(commands.filter(({ comment }) => SHOWN.test(comment)).length).toBeGreaterThan(5);

@@ -107,7 +107,7 @@ class Customer {
   }
 }
 
-test('the bank makes its transfers', async () => {
+test('the bank example completes its transfers', async () => {
   install('bank');
   const program = await runNode([...TSX, 'main.ts'], { directory });
   expect([await end(program), program.output()]).toEqual([

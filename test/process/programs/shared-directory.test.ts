@@ -101,7 +101,7 @@ test('an attached process has the whole store without a login, at a long path, a
   expect(readdirSync(directory).filter((name) => /^(local$|LOCK)/.test(name))).toEqual([]);
 });
 
-test('workers of node:cluster and threads that start at once on a new directory all get in', async () => {
+test('node:cluster workers and threads that open a new directory concurrently all succeed', async () => {
   const script = join(newDirectory(), 'build.mjs');
   writeFileSync(
     script,
@@ -149,7 +149,7 @@ test('an owner that exits while it parses HTTP requests does not abort', async (
   expect([await end(owner), owner.output()]).toEqual([0, 'ready\n']);
 });
 
-test('both sides must opt in, and the error names the option', async () => {
+test('both processes must set shared, and the error names the option', async () => {
   const directory = newDirectory();
   const inUse = { code: 'DIRECTORY_IN_USE', remedy: expect.stringContaining('{ shared: true }') };
   const sharing = await startProgram(directory, SHARED);
@@ -165,7 +165,7 @@ test('both sides must opt in, and the error names the option', async () => {
   await expect(quoin.open(directory, { shared: true, timeoutMs: 100 })).rejects.toMatchObject(inUse);
 });
 
-test('a process that is too old to take over says so', async () => {
+test('a process that is too old to take over warns with LOG_TOO_NEW', async () => {
   const directory = newDirectory();
   const owner = await startProgram(directory, SHARED);
   const older = await startProgram(directory, SHARED);
@@ -175,7 +175,7 @@ test('a process that is too old to take over says so', async () => {
   expect(findLockHolder(directory)).toBeUndefined();
 });
 
-test('an owner without the lock of the kernel warns', async () => {
+test('an owner warns if flock is unavailable', async () => {
   const program = await run(
     `import { open } from 'quoin';
     await (await open(process.env.DIRECTORY, { shared: true })).close();`,
@@ -187,7 +187,7 @@ test('an owner without the lock of the kernel warns', async () => {
   ]);
 });
 
-test('wrong options and foreign directories are refused, and nothing is left behind', async () => {
+test('invalid options and foreign directories are rejected, and nothing is left behind', async () => {
   const parent = newDirectory();
   for (const options of [{ shared: true, listen: {} }, { shared: 'yes' }] as object[])
     await expect(quoin.open(join(parent, 'data'), options)).rejects.toMatchObject({ code: 'CONFIG_INVALID' });

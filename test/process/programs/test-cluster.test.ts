@@ -46,7 +46,7 @@ describe('a test cluster', () => {
     expect(await waiting).toBe('ran');
   });
 
-  it('does not hold the clock until the timeout of a waiter that has lost its majority', async () => {
+  it('does not block clock.advance on a lock waiter that has lost its majority', async () => {
     const leader = await cluster.leader();
     await through(leader).lock('door', { ttlMs: HOUR_MS });
     through(leader)
@@ -60,7 +60,7 @@ describe('a test cluster', () => {
     expect(await Promise.race([timedOut, cluster.clock.advance(0)])).toBeUndefined();
   });
 
-  it('keeps data and the time when all nodes are killed, after a checkpoint too', async () => {
+  it('keeps its data and clock when all nodes are killed, also after a checkpoint', async () => {
     const bucket = cluster.bucket();
     await bucket.set('old', 'a');
     await bucket.set('expiring', 'b', { ttlMs: 2 * DAY_MS });
@@ -103,7 +103,7 @@ describe('a test cluster', () => {
     for (const redis of clients) redis.disconnect();
   });
 
-  it('has all its nodes again after a reset', async () => {
+  it('restores killed and isolated nodes on reset', async () => {
     await cluster.bucket().set('key', 'a');
     await cluster.kill('n1');
     await cluster.isolate('n2');

@@ -73,7 +73,7 @@ describe('the clock of a test store', () => {
     },
   );
 
-  it('moves TIME, scripts and the timeouts of blocked Redis clients', async () => {
+  it('advances TIME, scripts and the timeouts of blocked Redis clients', async () => {
     const blocked = new Redis(store.url);
     const popping = blocked.blpop('list', 3600);
     await untilBlocked(1);
@@ -96,7 +96,7 @@ describe('the clock of a test store', () => {
     expect((await changes.next()).value).toMatchObject({ type: 'expire', key: 'key' });
   });
 
-  it('lets a holder renew in small steps, and passes the lock on after a jump over its lease', async () => {
+  it('lets a holder renew during small steps, and passes the lock on after a jump past its lease', async () => {
     const first = await hold('lock', HOUR_MS / 2);
     const second = bucket.lock('lock', ({ signal }) => signal.aborted, { ttlMs: HOUR_MS });
     for (let step = 0; step < 6; step++) await store.clock.advance(10 * MINUTE_MS);
@@ -110,7 +110,7 @@ describe('the clock of a test store', () => {
     expect(await first.end()).toMatchObject({ code: 'LOCK_LOST' });
   });
 
-  it('ends the waits for a lock and for an element', async () => {
+  it('times out the waits for a lock and for an element', async () => {
     const holder = await hold('lock', HOUR_MS);
     const ended: unknown[] = [];
     const note = (outcome: unknown): number => ended.push(outcome);
@@ -127,7 +127,7 @@ describe('the clock of a test store', () => {
     await holder.end();
   });
 
-  it('has run a job when it resolves, once for all who schedule it and for all times that it skips', async () => {
+  it('runs a due job before advance resolves, once for all instances and skipped times', async () => {
     const hour = (new Date(store.clock.now()).getUTCHours() + 12) % 24;
     for (let instance = 0; instance < 3; instance++)
       bucket.once('daily', `0 ${hour} * * *`, () => bucket.increment('runs'), { ttlMs: HOUR_MS });
@@ -139,7 +139,7 @@ describe('the clock of a test store', () => {
     expect(await bucket.getText('runs')).toBe('2');
   });
 
-  it('has passed a lock through its whole queue when it resolves', async () => {
+  it('passes a lock through its whole queue before advance resolves', async () => {
     await hold('lock', MINUTE_MS);
     let holders = 0;
     const waiting = Array.from({ length: 30 }, () =>
@@ -195,7 +195,7 @@ describe('a reset of a test store', () => {
     expect(await redis.script('EXISTS', sha)).toEqual([0]);
   });
 
-  it('lets a reader of a stream go on after its last id', async () => {
+  it('keeps stream ids increasing, so that a reader continues after its last id', async () => {
     const add = () => redis.eval("return redis.call('XADD', KEYS[1], '*', 'a', 'b')", 1, 'events');
     await store.clock.advance(DAY_MS);
     for (let round = 0; round < 2; round++) {
@@ -206,7 +206,7 @@ describe('a reset of a test store', () => {
     }
   });
 
-  it('delivers the next message and change to clients from before', async () => {
+  it('keeps delivering messages and changes to clients that connected before it', async () => {
     const subscriber = new Redis(store.url);
     await using client = connect({ nodes: [store.url] });
     using messages = client.subscribe('alerts');
@@ -222,7 +222,7 @@ describe('a reset of a test store', () => {
     for await (const { key } of changes) if (key === 'key') break;
   });
 
-  it('ends blocked calls, which take nothing from the next test', async () => {
+  it('ends blocked calls, so that they consume nothing in the next test', async () => {
     const blocked = new Redis(store.url);
     const popping = blocked.blpop('list', 0);
     await untilBlocked(1);
@@ -273,7 +273,7 @@ describe('a test store', () => {
     expect(await bucket.has('key')).toBe(false);
   });
 
-  it('carries values that are larger than the buffers of a connection', async () => {
+  it('round-trips values that are larger than the buffers of a connection', async () => {
     const value = Buffer.alloc(3_000_000, 'abcdefg');
     await redis.set('large', value);
     const read = await Promise.all([redis.getBuffer('large'), redis.getBuffer('large'), bucket.get('large')]);
@@ -323,12 +323,12 @@ describe('a test store', () => {
     expect(await bucket.has('hits')).toBe(false);
   });
 
-  it('rejects a message whose signal is aborted', async () => {
+  it('rejects a publish whose signal is aborted', async () => {
     const reason = new Error('too late');
     await expect(store.publish('news', 'a', { signal: AbortSignal.abort(reason) })).rejects.toBe(reason);
   });
 
-  it('names a wrong option', async () => {
+  it('names an unknown option in its error', async () => {
     await expect(createTestStore({ bucket: [] } as object)).rejects.toThrow('did you mean buckets?');
   });
 });

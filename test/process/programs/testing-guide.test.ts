@@ -22,7 +22,7 @@ test.each(PROGRAMS)('program $index of the guide does what it says and leaves no
   expect(readdirSync(temporary)).toEqual([]);
 });
 
-test('it can be required as jest does: without ES modules, and with timers that are already fake', async () => {
+test('quoin/testing loads as under Jest: without ES modules, and with fake timers', async () => {
   const code = `globalThis.setImmediate = Object.assign(() => {}, { clock: {} });
   globalThis.setTimeout = () => {};
   require('quoin/testing').createTestStore().then(async (store) => {
