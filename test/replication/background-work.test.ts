@@ -9,7 +9,7 @@ import { bucketOf, bytes, TestMachine } from '../support/nodes/test-machine.js';
 
 afterEach(() => void vi.restoreAllMocks());
 
-test('FLUSHDB beside a write does not block the node', async () => {
+test('FLUSHDB with a concurrent write does not block the node', async () => {
   const world = new NodeWorld('flush', 1);
   const options = {
     replicas: 1,

@@ -60,7 +60,7 @@ async function startCluster(bucket: Partial<BucketSpecification> = {}) {
 }
 
 test.each(['raft', 'primary', 'mencius'] as const)(
-  'a busy node that has left its %s log is not waited for',
+  'a busy node whose %s replica is unresponsive is replaced as leader',
   async (replication) => {
     const { world, nodes, leader, first, locate, keepBusy, silence, write } = await startCluster({
       replication,
@@ -85,7 +85,7 @@ test('without a leader, a busy node is not ready, and its requests fail at their
 });
 
 test.each(['leader', 'follower'] as const)(
-  'a forwarded request that was lost is sent again between the short tasks of the %s',
+  'a lost forwarded request is resent between the short tasks of the %s',
   async (role) => {
     const { world, leader, first, replicas, keepBusy, write } = await startCluster();
     await keepBusy(role === 'leader' ? leader : first, 150, 850);
@@ -96,7 +96,7 @@ test.each(['leader', 'follower'] as const)(
   },
 );
 
-test('a primary does not count busy nodes that have left its log as replicas', async () => {
+test('a primary does not count busy nodes with unresponsive replicas toward acks', async () => {
   const { world, leader, first, second, keepBusy, silence, write } = await startCluster({
     replication: 'primary',
     primary: { acks: 1 },
@@ -107,7 +107,7 @@ test('a primary does not count busy nodes that have left its log as replicas', a
   expect(await write(leader)).toMatch(/Not enough good replicas/);
 });
 
-test('followers that work with short breaks replace a leader that hangs', async () => {
+test('busy followers with short idle gaps replace a hung leader', async () => {
   const { world, leader, first, second, replicas, keepBusy, pause } = await startCluster();
   for (const number of [first, second]) await keepBusy(number, 150, 20);
   pause(leader, 600_000);
@@ -119,7 +119,7 @@ test.each([
   ['the leader', [3000, 0, 0]],
   ['both followers', [0, 3000, 3000]],
   ['all nodes', [1500, 4000, 2700]],
-])('long tasks without a break on %s cost no election', async (_name, worksMs) => {
+])('back-to-back long tasks on %s cause no election', async (_name, worksMs) => {
   const { world, leader, first, second, replicas, keepBusy } = await startCluster();
   await world.pass(200);
   const replica = replicas.get(leader)!;

@@ -4,7 +4,7 @@ import { BusyNotices } from '../../src/replication/busy-notices.js';
 import { quietHub } from '../support/fakes/hub.js';
 import { manualEnv } from '../support/fakes/manual-env.js';
 
-test('a node counts as busy although its thread adds work between any two readings', () => {
+test('a node counts as busy although its work counter grows between any two readings', () => {
   const env = manualEnv();
   const { clock } = env;
   const peers = quietHub(env);

@@ -118,7 +118,7 @@ class Fixture {
 }
 
 describe('checkpoints', () => {
-  test('are made at intervals, each with the state as it was when it began', () => {
+  test('run at the configured interval, and store the state as of their start', () => {
     const fixture = new Fixture();
     fixture.write(10);
     fixture.pass(INTERVAL_MS - 10);
@@ -140,7 +140,7 @@ describe('checkpoints', () => {
     expect(fixtures.map(({ checkpointer }) => checkpointer.isRunning)).toEqual([false, true]);
   });
 
-  test('find the changed pages of key orders written when they begin', () => {
+  test('have no dirty pages of the key order left to write when they begin', () => {
     const fixture = new Fixture();
     const bucket = { id: 2, name: 'ordered', engine: 'lmdb', slot: 5 } as const;
     const engine = fixture.engines.open(bucket);
@@ -162,7 +162,7 @@ describe('checkpoints', () => {
     }
   });
 
-  test('leave merged records and the note of their journal alone until they are due', () => {
+  test('skip the records and journal metadata of eventual buckets until these are due', () => {
     const fixture = new Fixture();
     const noted = (): number => {
       const bytes = fixture.contents.notes.get(groupNoteName(2));
@@ -186,7 +186,7 @@ describe('checkpoints', () => {
     expect([noted(), isOnDisk()]).toEqual([2, true]);
   });
 
-  test('are made early when much is waiting to be written back', () => {
+  test('start early when the unwritten data reaches maxLedgerBytes', () => {
     onTestFinished(changeLimits({ maxLedgerBytes: 4000 }));
     const fixture = new Fixture();
     expect(fixture.checkpointer.mayApply()).toBe(true);
@@ -196,7 +196,7 @@ describe('checkpoints', () => {
     expect(fixture.durable).toEqual([1]);
   });
 
-  test('are made early when the log has grown so much that replaying it would take long', () => {
+  test('start early when the log has grown by checkpointLogBytes', () => {
     onTestFinished(changeLimits({ checkpointLogBytes: 5000 }));
     const fixture = new Fixture();
     const append = (index: number): void => {
@@ -212,7 +212,7 @@ describe('checkpoints', () => {
     expect(fixture.durable).toEqual([0]);
   });
 
-  test('are made early when applying entries has taken so long that a replay would too', () => {
+  test('start early when applying entries has taken checkpointApplyMs', () => {
     const fixture = new Fixture();
     fixture.write(10);
     fixture.checkpointer.noteApplied(LIMITS.checkpointApplyMs - 1);
@@ -223,7 +223,7 @@ describe('checkpoints', () => {
     expect(fixture.durable).toEqual([1]);
   });
 
-  test('come sooner the first time, so that what they bring with them is known before the load is at its highest', () => {
+  test('start at a lower log size the first time only', () => {
     onTestFinished(changeLimits({ firstCheckpointLogBytes: 5000 }));
     const fixture = new Fixture();
     for (let index = 1; index <= 9; index++) {
@@ -234,7 +234,7 @@ describe('checkpoints', () => {
     }
   });
 
-  test('take half of the interval, until somebody waits for them or for the next one', () => {
+  test('are throttled to half the interval, until a caller waits for this or the next one', () => {
     const fixture = new Fixture();
     const shares: number[][] = [];
     const commit = fixture.store.commit.bind(fixture.store);
@@ -263,7 +263,7 @@ describe('checkpoints', () => {
     ]);
   });
 
-  test('keep pace with what comes meanwhile, in memory and in the log', () => {
+  test('speed up as new writes accumulate in memory or in the log', () => {
     const fixture = new Fixture();
     const pace = fixture.beginSecond(10);
     for (const [at, bound] of (['maxLedgerBytes', 'checkpointLogBytes'] as const).entries()) {
@@ -278,7 +278,7 @@ describe('checkpoints', () => {
     }
   });
 
-  test('that are late let writes in as fast as they are written', () => {
+  test('that are late admit writes at the rate at which they write back', () => {
     onTestFinished(changeLimits({ maxLedgerBytes: 400_000 }));
     const fixture = new Fixture();
     let pace: WriteThrottle | undefined;
@@ -312,7 +312,7 @@ describe('checkpoints', () => {
     expect([fixture.timesLetIn, fixture.checkpointer.mayApplyNext()]).toEqual([2, true]);
   });
 
-  test('are written as fast as can be while writes wait for them', () => {
+  test('are not throttled while writes are blocked on them', () => {
     onTestFinished(changeLimits({ maxLedgerBytes: 400_000 }));
     const fixture = new Fixture();
     // One large write may go beyond the bound.
@@ -321,14 +321,14 @@ describe('checkpoints', () => {
     expect(pace?.dueShare()).toBe(1);
   });
 
-  test('let writes go on below the bound of what may wait', () => {
+  test('do not block writes below maxLedgerBytes', () => {
     const fixture = new Fixture();
     fixture.write(1000);
     expect(fixture.engines.ledgerBytes()).toBeLessThan(LIMITS.maxLedgerBytes);
     expect(fixture.checkpointer.mayApply()).toBe(true);
   });
 
-  test('begin at once when asked for, and tell whoever asked when they are durable', () => {
+  test('start immediately on request, and call back once they are durable', () => {
     const fixture = new Fixture();
     fixture.write(10);
     let told = 0;
@@ -338,7 +338,7 @@ describe('checkpoints', () => {
     expect([told, fixture.durable]).toEqual([1, [1]]);
   });
 
-  test('that are asked for during another one are made after it: what was applied since counts', () => {
+  test('that are requested during another one run after it, and include later entries', () => {
     const fixture = new Fixture();
     fixture.write(10);
     const told: string[] = [];
@@ -365,7 +365,7 @@ describe('checkpoints', () => {
     expect([fixture.durable, harness.reopen().group(1).lastIndex()]).toEqual([[1], 1]);
   });
 
-  test('wait for a hold of the log that begins during its sync', () => {
+  test('wait for a hold on the log that begins during its sync', () => {
     const harness = new LogHarness({ sync: 'never' });
     const fixture = new Fixture(0, harness.log);
     harness.log.append(1, [entry(1, 1)]);
@@ -393,7 +393,7 @@ describe('checkpoints', () => {
     expect(fixture.durable).toEqual([1]);
   });
 
-  test('drop the log as far as the replica says, and no further', () => {
+  test('compact the log up to the index that the replica allows, and no further', () => {
     const fixture = new Fixture();
     const group = fixture.log.group(1);
     fixture.log.append(
@@ -410,7 +410,7 @@ describe('checkpoints', () => {
     expect(group.firstIndex()).toBe(4);
   });
 
-  test('end for good when one fails: that is told once, and nothing more is called durable', () => {
+  test('stop after a failure, which is reported once, and confirm nothing more', () => {
     const fixture = new Fixture();
     fixture.write(10);
     let told = 0;
@@ -423,7 +423,7 @@ describe('checkpoints', () => {
     expect(fixture.failures.map(({ message }) => message)).toEqual(['no disk']);
   });
 
-  test('change nothing after a stop, though one that was under way ends', () => {
+  test('neither call back nor compact the log after a stop, although the running one completes', () => {
     const fixture = new Fixture();
     fixture.log.append(1, [{ index: 1, term: 1, payload: Buffer.from('x') }]);
     fixture.write(10);
@@ -440,9 +440,9 @@ describe('checkpoints', () => {
   });
 });
 
-describe('the last checkpoint', () => {
+describe('the checkpoint at shutdown', () => {
   test.each([false, true])(
-    'has all applied entries and merged records (one is under way: %s)',
+    'includes all applied entries and merged records (another is running: %s)',
     async (isUnderWay) => {
       const fixture = new Fixture();
       fixture.mergedAreDue = false;
@@ -457,7 +457,7 @@ describe('the last checkpoint', () => {
     },
   );
 
-  test('is given up at its deadline, and does not begin after it', async () => {
+  test('is abandoned at its deadline, and does not start after it', async () => {
     const fixture = new Fixture();
     fixture.write(10);
     fixture.checkpointer.request(() => {});
@@ -476,7 +476,7 @@ describe('the last checkpoint', () => {
   });
 });
 
-describe('the note of a group', () => {
+describe('the checkpoint metadata of a group', () => {
   const NOTE: GroupNote = {
     appliedIndex: 300,
     appliedTerm: 7,
@@ -484,7 +484,7 @@ describe('the note of a group', () => {
     metadata: Buffer.from('head'),
   };
 
-  test('comes back as it was', () => {
+  test('round-trips through its codec', () => {
     for (const stateMissing of [true, false])
       expect(decodeGroupNote(3, encodeGroupNote({ ...NOTE, stateMissing }))).toEqual({
         ...NOTE,
@@ -494,7 +494,7 @@ describe('the note of a group', () => {
 
   const CONFIGURATION = { voters: ['n1', 'n4'], outgoing: ['n1'], learners: [] };
 
-  test('is pinned to its bytes, and old ones open', () => {
+  test('keeps its byte format, and older formats are decoded', () => {
     const head = Buffer.from('head').toString('hex');
     expect(encodeGroupNote(NOTE).toString('hex')).toBe(`01ac02070104${head}`);
     const bytes = encodeGroupNote({ ...NOTE, configuration: CONFIGURATION });
@@ -506,7 +506,7 @@ describe('the note of a group', () => {
     expect(groupNoteName(3)).toBe('group/3');
   });
 
-  test('is called damaged when it is cut or has something over', () => {
+  test('fails with CHECKPOINT_DAMAGED if it is truncated or has trailing bytes', () => {
     const damaged = expect.objectContaining({ code: 'CHECKPOINT_DAMAGED' });
     const configured = { ...NOTE, configuration: CONFIGURATION };
     for (const note of [NOTE, configured, { ...configured, snapshotIndex: 200 }]) {
@@ -517,7 +517,7 @@ describe('the note of a group', () => {
     }
   });
 
-  test('of a newer version says so', () => {
+  test('fails with LOG_TOO_NEW if its format is newer', () => {
     const newer = encodeGroupNote(NOTE);
     newer[0] = 5;
     expect(() => decodeGroupNote(3, newer)).toThrow(expect.objectContaining({ code: 'LOG_TOO_NEW' }));
@@ -536,7 +536,7 @@ test('writes wait for a checkpoint when the disk has no space for their backlog,
   expect(checkpointer.mayApplyNext()).toBe(true);
 });
 
-test('the writes of an interrupted checkpoint are no backlog', async () => {
+test('the redo of an interrupted checkpoint does not count as backlog', async () => {
   const { env, log, store } = new Fixture();
   const tables = new Map([[formatTableName(bucketOf(0)), [writeOf('frozen', 'x'.repeat(200_000))]]]);
   const recover: DiskStore['recover'] = async (defer) => defer?.({ tables, complete: () => {} });

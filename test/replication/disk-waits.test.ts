@@ -8,7 +8,7 @@ import { bucketOf } from '../support/nodes/test-machine.js';
 
 const LOAD_MS = 100;
 
-describe.each([RAFT, MENCIUS, PRIMARY])('a cold replica with $replication', (protocol) => {
+describe.each([RAFT, MENCIUS, PRIMARY])('a replica of $replication with a cold page cache', (protocol) => {
   /** Keys that begin with `cold` are never in the leader's cache. */
   function createWorld() {
     const world = new ReplicaWorld({ seed: 'cold', protocol });
@@ -36,7 +36,7 @@ describe.each([RAFT, MENCIUS, PRIMARY])('a cold replica with $replication', (pro
     return { world, replica, store, send, listOutcomesAfter };
   }
 
-  test('answers a cached key at once, and a cold one before the write that follows it', () => {
+  test('serves a cached key immediately, and an uncached one before the next write', () => {
     const { world, send, listOutcomesAfter } = createWorld();
     const requests = [send('MGET {k} cold{k}'), send('GET {k}')];
     world.pass(10);
@@ -45,7 +45,7 @@ describe.each([RAFT, MENCIUS, PRIMARY])('a cold replica with $replication', (pro
     expect(listOutcomesAfter(LOAD_MS, requests)).toEqual([['old', null], 'old', '+OK']);
   });
 
-  test('loads the new keys of an entry together before it applies them', () => {
+  test('prefetches the uncached keys of an entry together before it applies them', () => {
     const { send, listOutcomesAfter } = createWorld();
     const requests = [send('INCR cold1'), send('INCR cold2'), send('INCR cold1')];
     expect(listOutcomesAfter(LOAD_MS / 2, requests)).toEqual([undefined, undefined, undefined]);
@@ -61,18 +61,21 @@ describe.each([RAFT, MENCIUS, PRIMARY])('a cold replica with $replication', (pro
     expect(listOutcomesAfter(2 * LOAD_MS, requests)).toEqual([['new', null], 'new']);
   });
 
-  test.each([false, true])('applies a write although cold reads never cease, stale: %s', (isStale) => {
-    const { world, send } = createWorld();
-    send('GET cold', isStale);
-    const write = send('INCR n');
-    for (let step = 0; step < 20; step++) {
+  test.each([false, true])(
+    'applies a write despite a constant stream of uncached reads (stale: %s)',
+    (isStale) => {
+      const { world, send } = createWorld();
       send('GET cold', isStale);
-      world.pass(LOAD_MS / 10);
-    }
-    expect(write.outcome).toBe(1);
-  });
+      const write = send('INCR n');
+      for (let step = 0; step < 20; step++) {
+        send('GET cold', isStale);
+        world.pass(LOAD_MS / 10);
+      }
+      expect(write.outcome).toBe(1);
+    },
+  );
 
-  test('answers a waiting stale read although its leadership ends', () => {
+  test('answers a pending stale read although it loses leadership', () => {
     const { world, replica, store, send, listOutcomesAfter } = createWorld();
     store.fileCache.drawLoadMs = () => 10 * LOAD_MS;
     const read = send('GET cold', true);
@@ -81,7 +84,7 @@ describe.each([RAFT, MENCIUS, PRIMARY])('a cold replica with $replication', (pro
     expect(listOutcomesAfter(11 * LOAD_MS, [read])).toEqual([null]);
   });
 
-  test('rejects waiting reads once when it leaves its group', () => {
+  test('rejects pending reads exactly once when it leaves its group', () => {
     const { world, replica, send, listOutcomesAfter } = createWorld();
     const requests = [send('GET cold'), send('GET cold', true)];
     world.pass(LOAD_MS / 2);

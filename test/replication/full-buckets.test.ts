@@ -30,7 +30,7 @@ async function startNode(release = THIS_RELEASE) {
   return { world, run, fill };
 }
 
-test('a bucket without eviction takes writes as soon as its keys have expired, and no more than fit', async () => {
+test('a full bucket without eviction accepts writes once its keys expire, up to its limit', async () => {
   const { world, fill } = await startNode();
   const count = await fill('a', 'PX', 1000);
   expect(count).toBeGreaterThan(3000);
@@ -68,7 +68,7 @@ test.each([
   ['bucket', 4],
   ['disk', 4],
   ['bucket', 3],
-])('a full %s takes cleanups and renewals from level 4 on (%i)', async (full, highestLevel) => {
+])('a full %s accepts cleanups and lease renewals from level 4 on (%i)', async (full, highestLevel) => {
   const { run, fill } = await startNode({ ...THIS_RELEASE, highestLevel });
   await run(['HSET', 'h', 'f', 1]);
   await run(['XGROUP', 'CREATE', 's', 'g', '$', 'MKSTREAM']);

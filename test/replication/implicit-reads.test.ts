@@ -39,7 +39,7 @@ async function open(bucket: Partial<BucketSpecification> = {}, options: StartOpt
 }
 
 test.each(['raft', 'mencius', 'primary'] as const)(
-  'in a %s bucket they make no entry, and keep their order',
+  'read-only scripts and MULTI in a %s bucket write no log entry, and keep their order',
   async (replication) => {
     const { leader, follower, client, connect, send } = await open({ replication });
     for (const socket of [client, await connect(leader), await connect(follower, 'READONLY')])
@@ -55,13 +55,13 @@ test.each(['raft', 'mencius', 'primary'] as const)(
   },
 );
 
-test('they take the log while nodes of level 3 may return', async () => {
+test('read-only scripts and MULTI go through the log at level 3', async () => {
   const { client, send } = await open({}, { release: { version: 'older', lowestLevel: 1, highestLevel: 3 } });
   expect(await send(client, EVAL)).toEqual({ replies: ['1'], logged: 1 });
   expect(await send(client, ...multi('GET k'))).toEqual({ replies: [['1']], logged: 1 });
 });
 
-test('they take the log where a read would promise less', async () => {
+test('read-only scripts and MULTI go through the log with stale reads, PUBLISH or WATCH', async () => {
   const { follower, client, connect, send } = await open();
   const stale = await connect(follower, 'READONLY STALE');
   expect(await send(stale, EVAL)).toEqual({ replies: ['1'], logged: 1 });
@@ -71,7 +71,7 @@ test('they take the log where a read would promise less', async () => {
   expect((await send(client, ...multi('GET k'))).replies).toEqual([null]);
 });
 
-test('a transaction takes the log if any of its commands meets a key that has just expired', async () => {
+test('a read-only MULTI goes through the log if it reads a key that has just expired', async () => {
   const { world, client, send } = await open();
   vi.spyOn(ExpiryMaintenance.prototype, 'tick').mockReturnValue();
   vi.spyOn(WritePath.prototype, 'nextDueMs', 'get').mockReturnValue(Number.POSITIVE_INFINITY);
@@ -80,7 +80,7 @@ test('a transaction takes the log if any of its commands meets a key that has ju
   expect(await send(client, ...multi('GET brief', 'GET k'))).toEqual({ replies: [[null, '1']], logged: 1 });
 });
 
-test('the group keeps the source of a reading script, after a flush elsewhere and among many new scripts', async () => {
+test('a read-only script stays cached after SCRIPT FLUSH on another node, and among many new ones', async () => {
   onTestFinished(changeLimits({ maxKnownScripts: 4 }));
   const { leader, client, connect, send } = await open();
   await connect(leader, 'SCRIPT FLUSH');
@@ -92,7 +92,7 @@ test('the group keeps the source of a reading script, after a flush elsewhere an
   expect((await send(client, EVALSHA)).logged).toBe(0);
 });
 
-test('scripts share a watchdog, and each has its own reply', async () => {
+test('pipelined read-only scripts share a watchdog run, and each gets its own reply', async () => {
   const { leader, connect, send } = await open();
   const numbers = Array.from({ length: 40 }, (_, n) => String(n));
   const calls = numbers.map((n) => `EVAL #!lua\nreturn(ARGV[1]) 1 k ${n}`);
@@ -102,7 +102,7 @@ test('scripts share a watchdog, and each has its own reply', async () => {
   expect(watched.mock.calls.length).toBeLessThan(calls.length / 2);
 });
 
-test('their keys are tracked', async () => {
+test('client tracking covers the keys of read-only scripts and MULTI', async () => {
   const { leader, client, connect, send, settle } = await open();
   const caching = await connect(leader, 'HELLO 3', 'CLIENT TRACKING ON');
   for (const commands of [multi('GET other', 'GET k'), [EVAL]]) {
@@ -112,7 +112,7 @@ test('their keys are tracked', async () => {
   }
 });
 
-test('their replies may use the reserve of memory, also on the node that forwards them', async () => {
+test('replies of read-only scripts and MULTI may use the memory reserve, also when forwarded', async () => {
   const { client, send } = await open();
   const value = 'x'.repeat(70_000);
   await send(client, `SET k ${value}`);
@@ -123,7 +123,7 @@ test('their replies may use the reserve of memory, also on the node that forward
   expect(replies.flat().map((reply) => reply === value)).toEqual([true, true, false]);
 });
 
-test('a script cannot catch a lack of memory', async () => {
+test('a script cannot catch an out-of-memory error with pcall', async () => {
   const { client, send } = await open();
   const count = "EVAL return(#redis.pcall('MGET',unpack(ARGV))) 1 k";
   await send(client, `${count} k`, `SET k ${'x'.repeat(70_000)}`);

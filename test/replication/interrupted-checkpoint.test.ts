@@ -102,7 +102,7 @@ test.each([1, 2, 3])(
   },
 );
 
-test.each(['killed', 'closed'])('the redo stays if the next process is %s too', async (end) => {
+test.each(['killed', 'closed'])('the redo is kept if the next process is %s too', async (end) => {
   await interrupt();
   await restart();
   const hung = hangAfter(1);
@@ -114,7 +114,7 @@ test.each(['killed', 'closed'])('the redo stays if the next process is %s too', 
   expectRecords(NEW, { a: '2' });
 });
 
-test('buckets are dropped meanwhile, even one whose table does not exist yet', async () => {
+test('buckets can be dropped while the redo is pending, even one without a table yet', async () => {
   await interrupt();
   await restart();
   machine.host.drop(OLD);
@@ -133,7 +133,7 @@ test('the recount of a rebuilt store includes the redo', async () => {
   expectRecords(OLD, CHECKPOINTED);
 });
 
-test('a failed write fails the node, and reads stay right', async () => {
+test('a failed write of the redo fails the node, and reads stay correct', async () => {
   await interrupt();
   await restart();
   machine.store.failNextCommit(new Error('no disk'));
@@ -141,7 +141,7 @@ test('a failed write fails the node, and reads stay right', async () => {
   expectRecords(OLD, CHECKPOINTED);
 });
 
-test('the replay may use all memory of the ledgers meanwhile', async () => {
+test('log replay may use all of maxLedgerBytes while the redo is pending', async () => {
   await interrupt();
   await restart();
   const hung = hangAfter(1);

@@ -106,19 +106,22 @@ describe.each([1, 2])('when follower %i lags', (offset) => {
     ['mencius', 'is killed', 500],
     ['raft', 'stops', 200],
     ['raft', 'has a disk that hangs', 4500],
-  ] as const)('the other one succeeds a %s leader that %s', async (replication, fault, withinMs) => {
-    const { world, first, write, findLeader, slowDown } = await startCluster(replication, 5);
-    const [lagging, healthy] = [(first + offset) % 3, (first + 3 - offset) % 3];
-    slowDown(lagging, 60_000);
-    await write(healthy, 'cold');
-    await world.pass(2000);
-    if (fault === 'is killed') world.crash(first);
-    else if (fault === 'stops') void world.nodes.get(first)!.stop();
-    else world.machines[first]!.disk.hang();
-    expect(await write(healthy, 'hot')).toBeLessThan(withinMs);
-    await world.pass(200);
-    expect(findLeader(healthy)).toBe(healthy);
-  });
+  ] as const)(
+    'the other follower takes over from a %s leader that %s',
+    async (replication, fault, withinMs) => {
+      const { world, first, write, findLeader, slowDown } = await startCluster(replication, 5);
+      const [lagging, healthy] = [(first + offset) % 3, (first + 3 - offset) % 3];
+      slowDown(lagging, 60_000);
+      await write(healthy, 'cold');
+      await world.pass(2000);
+      if (fault === 'is killed') world.crash(first);
+      else if (fault === 'stops') void world.nodes.get(first)!.stop();
+      else world.machines[first]!.disk.hang();
+      expect(await write(healthy, 'hot')).toBeLessThan(withinMs);
+      await world.pass(200);
+      expect(findLeader(healthy)).toBe(healthy);
+    },
+  );
 });
 
 test('members that all lag keep their leader, and still elect one when it dies', async () => {
@@ -131,8 +134,8 @@ test('members that all lag keep their leader, and still elect one when it dies',
   await world.until('another member leads', () => [second, third].includes(findLeader(second)), 700);
 });
 
-describe('a planted bug is noticed', () => {
-  test('in a leader that ignores the reports', async () => {
+describe('a planted bug is detected', () => {
+  test('in a leader that ignores lag reports', async () => {
     onTestFinished(patchMethod(MemberLag.prototype, 'reported', () => () => {}));
     expect((await returnWithBacklog('raft', 5)).waitMs).toBeGreaterThan(500);
   });

@@ -38,17 +38,20 @@ test.each([
   ['raft', 'during', 100],
   ['raft', 'just after', 4300],
   ['primary', 'during', 100],
-] as const)('a %s leader that stops %s long work is replaced soon', async (replication, _when, afterMs) => {
-  const { world, follower, process, beginWork } = await startCluster({ replication });
-  await beginWork();
-  await world.pass(afterMs);
-  const stoppedAtMs = world.scheduler.nowMs;
-  process.pauseUntil(stoppedAtMs + 600_000);
-  expect(await world.run(follower, ['SET', 'k', 1])).toBe('+OK');
-  expect(world.scheduler.nowMs - stoppedAtMs).toBeLessThan(2500);
-});
+] as const)(
+  'a %s leader that freezes %s long work is replaced quickly',
+  async (replication, _when, afterMs) => {
+    const { world, follower, process, beginWork } = await startCluster({ replication });
+    await beginWork();
+    await world.pass(afterMs);
+    const stoppedAtMs = world.scheduler.nowMs;
+    process.pauseUntil(stoppedAtMs + 600_000);
+    expect(await world.run(follower, ['SET', 'k', 1])).toBe('+OK');
+    expect(world.scheduler.nowMs - stoppedAtMs).toBeLessThan(2500);
+  },
+);
 
-test('a busy leader stays although its pulse links break and its followers stall', async () => {
+test('a busy leader keeps its term although its pulse links reset and its followers stall', async () => {
   const { world, others, process, beginWork, listTerms } = await startCluster();
   const terms = listTerms();
   const replies = await beginWork();
@@ -63,7 +66,7 @@ test('a busy leader stays although its pulse links break and its followers stall
   expect([replies, listTerms()]).toEqual([[1], terms]);
 });
 
-test('a busy leader stays at level 2, which has no pulses', async () => {
+test('a busy leader keeps its term at level 2, which has no pulses', async () => {
   const release = { version: 'older', lowestLevel: 1, highestLevel: 2 };
   const { world, beginWork, listTerms } = await startCluster({}, { release });
   const terms = listTerms();
@@ -95,7 +98,7 @@ test('a primary with acks 0 waits for no replica once a majority has confirmed i
   expect(await world.run(leader, ['SET', 'k', 2])).toBe('+OK');
 });
 
-test('a script that keeps reaching its limit is logged, and gets only quick runs for a minute', async () => {
+test('a script that keeps hitting its time limit is logged, and limited to short runs for a minute', async () => {
   const warn = vi.fn();
   const logger = { ...SILENT_LOGGER, warn, child: () => logger };
   const { world, follower } = await startCluster({}, { logger });
@@ -120,7 +123,7 @@ test('a script that keeps reaching its limit is logged, and gets only quick runs
   );
 });
 
-test('a script that is restricted in one bucket keeps its time in another', async () => {
+test('a script that is restricted in one bucket keeps its time limit in another', async () => {
   const world = new NodeWorld('two teams', 1);
   const [node] = await world.startAll({ buckets: [SPREAD_BUCKET, { ...SPREAD_BUCKET, name: 'other' }] });
   const source = "for i = 1, ARGV[1] do redis.call('ping') end return 1";
@@ -146,7 +149,7 @@ test.each(['leader', 'follower'] as const)(
   },
 );
 
-test('a request without a pipeline is dropped too when its caller has left', async () => {
+test('a request outside a pipeline is also dropped when its caller has disconnected', async () => {
   const { world, follower } = await startCluster();
   const caller = { hasLeft: true };
   for (let count = 0; count < 6; count++) world.submit(follower, evalWords(SLOW, 'runs'), { caller });
@@ -154,7 +157,7 @@ test('a request without a pipeline is dropped too when its caller has left', asy
   expect(await world.run(follower, ['GET', 'runs'])).toBe('3');
 });
 
-test('without descriptors for the watchdog, scripts fail and the writes around them go on', async () => {
+test('without file descriptors for the watchdog, scripts fail and other writes succeed', async () => {
   const { world, follower } = await startCluster();
   const run = vi.spyOn(SimulatedWatchdog.prototype, 'run').mockReturnValue('not-run');
   const script = evalWords("return redis.call('incr', KEYS[1])", 'n');

@@ -56,7 +56,7 @@ test.each<[string, Partial<BucketSpecification>, StartOptions]>([
   ['spread keys', { keys: 'spread' }, {}],
   ['level 3', {}, { release: { version: 'older', lowestLevel: 1, highestLevel: 3 } }],
 ])(
-  'with %s, no read is older than an earlier one, and only overtaken reads run again',
+  'with %s, pipelined reads are monotonic, and only overtaken reads run again',
   async (_name, bucket, options) => {
     onTestFinished(() => void vi.restoreAllMocks());
     const world = new NodeWorld('pipelined reads', 3);

@@ -46,7 +46,7 @@ function slowDownKeys({ scheduler }: NodeWorld, workMs: number) {
   });
 }
 
-test('a command without an estimate costs no election, no absence and no timeout', async () => {
+test('an unexpectedly slow command causes no election, recorded absence or timeout', async () => {
   const { world, follower, measureLead } = await startCluster();
   const noteAbsence = vi.spyOn(LateWrites.prototype, 'noteAbsence');
   slowDownKeys(world, 11_000);
@@ -58,7 +58,7 @@ test('a command without an estimate costs no election, no absence and no timeout
 test.each([
   ['is blocked', 0, 700],
   ['works and is then blocked', 2000, 3800],
-])('a leader whose loop %s is replaced soon, and knows that it has hung', async (_name, workMs, maxMs) => {
+])('a leader whose loop %s is replaced quickly, and records its stall', async (_name, workMs, maxMs) => {
   const { world, leader, measureLead } = await startCluster();
   const noteAbsence = vi.spyOn(LateWrites.prototype, 'noteAbsence');
   leader.process.workFor(workMs);
@@ -80,7 +80,7 @@ test.each([
   expect(await measureLead(4000)).toSatisfy((ledMs: number) => (stays ? ledMs === 4000 : ledMs < 700));
 });
 
-test('a pause in the middle of work counts as a hang', async () => {
+test('a process pause in the middle of work counts as a stall', async () => {
   const { world, follower } = await startCluster();
   const noteAbsence = vi.spyOn(LateWrites.prototype, 'noteAbsence');
   follower.process.workFor(500);
@@ -99,7 +99,7 @@ test('a short task delays the failover after a pause by no more than its own tim
   expect(await measureLead(5000)).toBeLessThan(1000);
 });
 
-test('a loop that computes without end counts as hung after two minutes', async () => {
+test('an endlessly computing event loop counts as hung after two minutes', async () => {
   const world = new NodeWorld('endless work', 1);
   const { process, env } = world.machines[0]!.start();
   const thread = env.startPulseThread!({ overdueMs: 100, onFailure: vi.fn() });
@@ -108,7 +108,7 @@ test('a loop that computes without end counts as hung after two minutes', async 
   expect(thread.readWorkedMs() / MAX_WORK_MS).toBeCloseTo(1, 2);
 });
 
-test('followers that find the notice only after their own work wait for the leader', async () => {
+test('followers that read the busy notice only after their own work do not campaign', async () => {
   const { leader, follower, other, measureLead } = await startCluster();
   leader.process.workFor(5000);
   for (const { process } of [follower, other]) process.workFor(2000);
@@ -134,7 +134,7 @@ test('a node outside the group still knows a busy leader, and publishes to its s
   expect(receive).toHaveBeenCalledOnce();
 });
 
-test('the notice of a release that predicts its work is acknowledged, and holds for its duration', async () => {
+test('a busy notice from an older release is acknowledged, and honoured for its duration', async () => {
   const { world, leader, follower, other, measureLead } = await startCluster();
   const flush = vi.spyOn(PeerHub.prototype, 'flush');
   await world.pass(100);
@@ -151,24 +151,27 @@ test('the notice of a release that predicts its work is acknowledged, and holds 
 
 const RECENT = { maxStalenessMs: 60_000 };
 
-test.each(['stale', RECENT] as const)('writes go on between endless slow reads (%j)', async (consistency) => {
-  const { world, leader, follower } = await startCluster();
-  await world.run(leader.node, ['GET', 'k'], { consistency });
-  const keys = slowDownKeys(world, 300);
-  const read = () => world.submit(leader.node, ['KEYS', '*'], { consistency });
-  world.scheduler.schedule(0, leader.process, () => Array.from({ length: 4 }, read));
-  await world.pass(100);
-  expect(keys).toHaveBeenCalledOnce();
-  const written = world.submit(follower.node, ['SET', 'k', 1]);
-  for (let count = 0; count < 20 && written.length === 0; count++) {
-    world.scheduler.schedule(0, leader.process, read);
-    await world.pass(300);
-  }
-  expect(written.map(plain)).toEqual(['+OK']);
-});
+test.each(['stale', RECENT] as const)(
+  'writes are not starved by a constant stream of slow reads (%j)',
+  async (consistency) => {
+    const { world, leader, follower } = await startCluster();
+    await world.run(leader.node, ['GET', 'k'], { consistency });
+    const keys = slowDownKeys(world, 300);
+    const read = () => world.submit(leader.node, ['KEYS', '*'], { consistency });
+    world.scheduler.schedule(0, leader.process, () => Array.from({ length: 4 }, read));
+    await world.pass(100);
+    expect(keys).toHaveBeenCalledOnce();
+    const written = world.submit(follower.node, ['SET', 'k', 1]);
+    for (let count = 0; count < 20 && written.length === 0; count++) {
+      world.scheduler.schedule(0, leader.process, read);
+      await world.pass(300);
+    }
+    expect(written.map(plain)).toEqual(['+OK']);
+  },
+);
 
 test.each(['linearizable', 'stale', RECENT] as const)(
-  '%j reads that wait see no later write',
+  'queued %j reads see no later write',
   async (consistency) => {
     const { world, leader } = await startCluster();
     await world.run(leader.node, ['GET', 'k'], { consistency });
@@ -183,7 +186,7 @@ test.each(['linearizable', 'stale', RECENT] as const)(
   },
 );
 
-test('slow reads of a client that has left are dropped at their deadline', async () => {
+test('slow reads of a disconnected client are dropped at their deadline', async () => {
   const { world, follower } = await startCluster();
   const keys = slowDownKeys(world, 3000);
   const caller = { hasLeft: true };
@@ -196,7 +199,7 @@ test('slow reads of a client that has left are dropped at their deadline', async
 test.each<[string, number, StartOptions]>([
   ['a single node', 1, {}],
   ['a ring without logs', 3, { topology: 'chord', buckets: [{ ...EVENTUAL_BUCKET, name: 'default' }] }],
-])('%s starts no thread', async (_name, count, options) => {
+])('%s starts no pulse thread', async (_name, count, options) => {
   const world = new NodeWorld('no pulses', count);
   await world.startAll(options);
   await world.pass(500);

@@ -86,8 +86,8 @@ class Fixture {
   }
 }
 
-describe('a turn', () => {
-  test('gathers, sends what promises nothing, makes durable what was written, and then promises', () => {
+describe('a loop iteration of the driver', () => {
+  test('sends early messages and applies first, then syncs, then sends acknowledgements', () => {
     const fixture = new Fixture();
     fixture.driver.markDirty(fixture.add('a', 1));
     expect(fixture.events).toEqual([]);
@@ -102,7 +102,7 @@ describe('a turn', () => {
     expect(fixture.events).toEqual(['a gathers', 'a collects', 'frame', 'a applies']);
   });
 
-  test('has its guests hand over what they read before it, and send answers before the sync', () => {
+  test('lets participants submit input at its start, and send replies before the sync', () => {
     const fixture = new Fixture();
     const { driver, events } = fixture;
     const a = fixture.add('a', 1);
@@ -122,7 +122,7 @@ describe('a turn', () => {
     expect(events.slice(turn.length)).toEqual(['sync', 'a promises']);
   });
 
-  test('serves all replicas with one frame to each peer and one sync', () => {
+  test('serves all replicas with one frame per peer and one sync', () => {
     const fixture = new Fixture();
     for (const [group, name] of ['a', 'b', 'c'].entries())
       fixture.driver.markDirty(fixture.add(name, group + 1));
@@ -141,7 +141,7 @@ describe('a turn', () => {
     expect(fixture.events.filter((event) => event.endsWith('promises'))).toHaveLength(3);
   });
 
-  test('takes each replica once, however often it is marked, and only what is marked', () => {
+  test('processes each dirty replica once, and no other', () => {
     const fixture = new Fixture();
     const a = fixture.add('a', 1, false);
     fixture.add('b', 2, false);
@@ -154,7 +154,7 @@ describe('a turn', () => {
     expect(fixture.events).toHaveLength(4);
   });
 
-  test('is done at once when told that all has come; what comes later is left to the turn that was to do it', () => {
+  test('runs immediately on runScheduled, and leaves later work to the scheduled iteration', () => {
     const fixture = new Fixture();
     const a = fixture.add('a', 1, false);
     fixture.driver.runScheduled();
@@ -167,7 +167,7 @@ describe('a turn', () => {
     expect(fixture.events.slice(4)).toEqual(['b gathers', 'b collects', 'b applies', 'frame']);
   });
 
-  test('keeps no answer for a peer until something else happens, not even while a sync lasts', () => {
+  test('flushes replies to peers without delay, even during a sync', () => {
     for (const writes of [false, true]) {
       const fixture = new Fixture();
       fixture.log.commit = () => {};
@@ -184,7 +184,7 @@ describe('a turn', () => {
     }
   });
 
-  test('leaves to the next turn what is marked during it', () => {
+  test('defers replicas that become dirty during it to the next iteration', () => {
     const fixture = new Fixture();
     const a = fixture.add('a', 1, false);
     const b: Driven = { ...fixture.replica('b', 2, false), gather: () => fixture.driver.markDirty(a) };
@@ -195,7 +195,7 @@ describe('a turn', () => {
     expect(fixture.events).toContain('a gathers');
   });
 
-  test('lets a replica go on after its sync', () => {
+  test('processes a replica again after its sync', () => {
     const fixture = new Fixture();
     fixture.driver.markDirty(fixture.add('a', 1));
     fixture.env.clock.turn();
@@ -206,11 +206,11 @@ describe('a turn', () => {
   });
 });
 
-describe('a replica that can apply later', () => {
+describe('a replica that may defer applying', () => {
   const lazy = (fixture: Fixture, writes: boolean): Driven =>
     Object.assign(fixture.add('a', 1, writes), { canApplyLater: true });
 
-  test('applies after its promise has left, even if it has more to sync by then', () => {
+  test('applies after its acknowledgement is sent, even if it has more to sync by then', () => {
     const fixture = new Fixture();
     fixture.driver.markDirty(lazy(fixture, true));
     for (let i = 0; i < 3; i++) fixture.env.clock.turn();
@@ -220,14 +220,14 @@ describe('a replica that can apply later', () => {
     ]);
   });
 
-  test('applies at once when there is nothing to sync', () => {
+  test('applies immediately when there is nothing to sync', () => {
     const fixture = new Fixture();
     fixture.driver.markDirty(lazy(fixture, false));
     fixture.env.clock.run();
     expect(fixture.events).toEqual(['a gathers', 'a collects', 'a applies', 'frame']);
   });
 
-  test('leaves no timer behind when the pump stops', () => {
+  test('leaves no timer behind when the driver stops', () => {
     const fixture = new Fixture();
     const timersBefore = fixture.env.clock.waitingMs;
     fixture.driver.markDirty(lazy(fixture, true));
@@ -239,7 +239,7 @@ describe('a replica that can apply later', () => {
 });
 
 describe('after the log has failed', () => {
-  test('nothing is promised, sent or applied any more, and that is told once', () => {
+  test('nothing is acknowledged, sent or applied, and the failure is reported once', () => {
     const fixture = new Fixture();
     const a = fixture.add('a', 1);
     fixture.disk.broken = true;
@@ -255,8 +255,8 @@ describe('after the log has failed', () => {
   });
 });
 
-describe('after a turn has thrown', () => {
-  test('no other follows, and the reason is told once', () => {
+describe('after a loop iteration has thrown', () => {
+  test('no further iteration runs, and the error is reported once', () => {
     const fixture = new Fixture();
     const a = fixture.add('a', 1);
     const damaged: Driven = {
@@ -275,8 +275,8 @@ describe('after a turn has thrown', () => {
   });
 });
 
-describe('a stopped pump', () => {
-  test('does nothing, not even with a sync that was under way', () => {
+describe('a stopped driver', () => {
+  test('does nothing, even when a pending sync completes', () => {
     const fixture = new Fixture();
     fixture.driver.markDirty(fixture.add('a', 1));
     fixture.env.clock.turn();

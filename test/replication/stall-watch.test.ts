@@ -3,8 +3,8 @@ import { StallWatch } from '../../src/replication/stall-watch.js';
 
 const TICK_MS = 20;
 
-describe('a stall', () => {
-  test('lasts from when the disk has work until it has finished some', () => {
+describe('a disk stall', () => {
+  test('is measured from when the disk has work until it makes progress', () => {
     const watch = new StallWatch();
     watch.tick(0, false);
     for (let nowMs = TICK_MS; nowMs <= 100; nowMs += TICK_MS) watch.tick(nowMs, true);
@@ -17,7 +17,7 @@ describe('a stall', () => {
     expect(watch.stalledMs).toBe(0);
   });
 
-  test('is not what a process takes for one that has stood still itself', () => {
+  test('does not include the time in which the process itself was paused', () => {
     const watch = new StallWatch();
     watch.tick(0, true);
     watch.tick(60_000, true);

@@ -51,7 +51,7 @@ async function startCluster(
 }
 
 test.each(variants(['raft', 'primary', 'mencius'] as const))(
-  'a member of a %s log catches up without a snapshot, and then the logs are short again',
+  'a returning member of a %s log catches up without a snapshot, and then logs are compacted',
   async (replication) => {
     const cluster = await startCluster(SMALL_LOG, replication);
     cluster.world.crash(2);
@@ -64,19 +64,22 @@ test.each(variants(['raft', 'primary', 'mencius'] as const))(
   },
 );
 
-test.each(variants([0, 1]))('node %i alone has the log for a member that was cut off', async (number) => {
-  const cluster = await startCluster(SMALL_LOG);
-  const { world } = cluster;
-  world.separate([0, 1], [2]);
-  await cluster.write(20);
-  world.crash(1 - number);
-  world.fabric.healAll();
-  await cluster.expectCaughtUp();
-  expect(cluster.snapshots).not.toHaveBeenCalled();
-});
+test.each(variants([0, 1]))(
+  'a partitioned member catches up without a snapshot from node %i alone',
+  async (number) => {
+    const cluster = await startCluster(SMALL_LOG);
+    const { world } = cluster;
+    world.separate([0, 1], [2]);
+    await cluster.write(20);
+    world.crash(1 - number);
+    world.fabric.healAll();
+    await cluster.expectCaughtUp();
+    expect(cluster.snapshots).not.toHaveBeenCalled();
+  },
+);
 
 test.each(variants([{ keptLogBytes: 140_000 }, { retainedLogEntries: 100 }]))(
-  'beyond %o the logs stay short until the member has had its snapshot',
+  'beyond %o no log is retained for an absent member, which gets a snapshot',
   async (bound) => {
     const cluster = await startCluster({ ...SMALL_LOG, ...bound });
     cluster.world.crash(2);
@@ -99,7 +102,7 @@ test.each(variants([{ keptLogBytes: 140_000 }, { retainedLogEntries: 100 }]))(
 );
 
 test.each(['reported', 'forgotten in a restart', 'unknown at level 3'])(
-  'no log is kept for a member whose small disk is %s',
+  'no log is retained for an absent member whose small disk is %s',
   async (kind) => {
     const release = { version: 'older', lowestLevel: 1, highestLevel: 3 };
     const cluster = await startCluster(SMALL_LOG, 'raft', kind === 'unknown at level 3' ? { release } : {});
@@ -117,7 +120,7 @@ test.each(['reported', 'forgotten in a restart', 'unknown at level 3'])(
   },
 );
 
-test('the log is kept again for a member that has returned with a larger disk', async () => {
+test('the log is retained again for a member that has returned with a larger disk', async () => {
   const cluster = await startCluster(SMALL_LOG);
   const smallDisk = cluster.shrinkDisk(2);
   await cluster.world.pass(TWO_CHECKPOINTS_MS);
@@ -130,7 +133,7 @@ test('the log is kept again for a member that has returned with a larger disk', 
   expect(cluster.countSegments()).toBeGreaterThan(SHORT_LOG_SEGMENTS);
 });
 
-test('a leader on a low disk keeps the entries that a follower lacks for one more checkpoint', async () => {
+test('a leader low on disk space retains the entries that a follower lacks for one more checkpoint', async () => {
   const cluster = await startCluster(SMALL_LOG);
   const { world } = cluster;
   const requests = vi.spyOn(Checkpointer.prototype, 'request');
@@ -161,7 +164,7 @@ test('a leader on a low disk keeps the entries that a follower lacks for one mor
 });
 
 if (IS_CAMPAIGN)
-  test('the shipped limits keep more than the recent entries', async () => {
+  test('the default limits retain enough log for an absent member to avoid a snapshot', async () => {
     const cluster = await startCluster({});
     cluster.world.crash(2);
     await cluster.write(5 * LIMITS.recentLogEntries);

@@ -11,7 +11,7 @@ function followerOf(world: ReplicaWorld) {
   return world.members.find((member) => member !== leader)!;
 }
 
-test('a replica keeps its log under the number of its protocol, and finds it again', () => {
+test('a replica stores its log under its protocol number, and recovers it after a crash', () => {
   const protocol = { ...RAFT, number: 3 };
   const world = new ReplicaWorld({ seed: 'protocol', protocol });
   world.run('SET', 'k', 'v');
@@ -22,8 +22,8 @@ test('a replica keeps its log under the number of its protocol, and finds it aga
   expect(world.failures).toEqual([]);
 });
 
-describe('a replica that leads', () => {
-  test('carries out commands in the order in which it got them, in one entry for each turn', () => {
+describe('a leader', () => {
+  test('applies commands in arrival order, batched into one entry per loop iteration', () => {
     const world = new ReplicaWorld({ seed: 'order' });
     const { replica } = world.leader();
     const before = replica.status().lastIndex;
@@ -37,7 +37,7 @@ describe('a replica that leads', () => {
     expect(replica.pendingRequests).toBe(0);
   });
 
-  test('gathers what comes while two entries are under way into the next one', () => {
+  test('batches the commands that arrive while two entries are in flight into the next entry', () => {
     const world = new ReplicaWorld({ seed: 'gathered' });
     const { replica } = world.leader();
     const before = replica.status().lastIndex;
@@ -58,7 +58,7 @@ describe('a replica that leads', () => {
     expect(replica.status().lastIndex).toBe(before + 3);
   });
 
-  test('lets no entry grow past its bound', () => {
+  test('splits a batch at maxCommandsPerEntry', () => {
     onTestFinished(changeLimits({ maxCommandsPerEntry: 3 }));
     const world = new ReplicaWorld({ seed: 'full' });
     const { replica } = world.leader();
@@ -71,7 +71,7 @@ describe('a replica that leads', () => {
     expect(replica.status().lastIndex).toBe(before + 3);
   });
 
-  test('lets writes wait in their order while the log has no room for them, and refuses too many', () => {
+  test('queues writes in order at the limit of uncommitted bytes, and rejects the excess', () => {
     onTestFinished(changeLimits({ maxEntryBytes: 100, maxUncommittedBytes: 300, maxDelayedBytes: 1000 }));
     const world = new ReplicaWorld({ seed: 'delayed' });
     const { replica } = world.leader();
@@ -91,7 +91,7 @@ describe('a replica that leads', () => {
     expect(replica.pendingRequests).toBe(0);
   });
 
-  test('lets no read see a write that came after it', () => {
+  test('does not let a read see a write that arrived after it', () => {
     const world = new ReplicaWorld({ seed: 'reads' });
     world.run('SET', 'k', 'old');
     const { replica } = world.leader();
@@ -106,7 +106,7 @@ describe('a replica that leads', () => {
     }
   });
 
-  test('answers slow reads over several turns, in order, and before the write that came after them', () => {
+  test('spreads slow reads over several loop iterations, in order and before a later write', () => {
     const world = new ReplicaWorld({ seed: 'slow reads' });
     world.run('SET', 'k', 'old');
     const { replica, env } = world.leader().life;
@@ -133,7 +133,7 @@ describe('a replica that leads', () => {
     expect(new Set(answered.map(({ turn }) => turn)).size).toBe(4);
   });
 
-  test('does not carry out a read for which nobody waits any more', () => {
+  test('skips a read that its caller has abandoned', () => {
     const world = new ReplicaWorld({ seed: 'given up' });
     const { replica } = world.leader();
     const [abandoned, read] = [world.request(['GET', 'k']), world.request(['GET', 'k'])];
@@ -143,7 +143,7 @@ describe('a replica that leads', () => {
     expect(abandoned.outcomes).toEqual([]);
   });
 
-  test('executes a repeat of a session’s command once', () => {
+  test('executes a retried command with the same request id once', () => {
     const world = new ReplicaWorld({ seed: 'once' });
     const { replica } = world.leader();
     const first = world.request(['INCR', 'n']);
@@ -155,7 +155,7 @@ describe('a replica that leads', () => {
     expect([first.outcome, again.outcome, world.run('GET', 'n')]).toEqual([1, 1, '1']);
   });
 
-  test('opens a bucket in the log before the first command on it', () => {
+  test('logs the creation of a bucket before the first command on it', () => {
     const world = new ReplicaWorld({ seed: 'bucket' });
     const leader = world.leader();
     leader.buckets.set(5, bucketOf(5));
@@ -171,14 +171,14 @@ describe('a replica that leads', () => {
     for (const { replica } of world.members) expect(replica.machine.buckets.has(5)).toBe(true);
   });
 
-  test('gives a request back for a bucket that its map does not know', () => {
+  test('rejects a request as "behind" if its cluster map lacks the bucket', () => {
     const world = new ReplicaWorld({ seed: 'behind' });
     const request = world.request(['SET', 'k', 'x'], { bucketId: 7 });
     world.leader().replica.enqueue(request);
     expect(request.outcome).toEqual({ refused: 'behind' });
   });
 
-  test('changes and drops buckets in the log as the map says', () => {
+  test('logs the bucket changes and drops of the cluster map', () => {
     const world = new ReplicaWorld({ seed: 'follow' });
     for (const member of world.members) member.buckets.set(5, bucketOf(5));
     world.leader();
@@ -195,7 +195,7 @@ describe('a replica that leads', () => {
     expect(world.leader().replica.status().lastIndex).toBe(lastIndex);
   });
 
-  test('answers a read that waits on a bucket being dropped', () => {
+  test('answers pending reads on a bucket that is being dropped', () => {
     const world = new ReplicaWorld({ seed: 'dropped' });
     for (const member of world.members) member.buckets.set(5, bucketOf(5));
     const leader = world.leader();
@@ -224,7 +224,7 @@ describe('a replica that leads', () => {
     expect(world.run('GET', 'k3')).toBe(null);
   });
 
-  test('advances the log’s time before it calls a key expired', () => {
+  test('advances log time before it reports a key as expired', () => {
     const world = new ReplicaWorld({ seed: 'clock' });
     world.run('SET', 'k', 'x', 'PX', 40);
     const { replica } = world.leader();
@@ -241,7 +241,7 @@ describe('a replica that leads', () => {
     expect(seen.slice(0, -1).every((value) => value === 'x')).toBe(true);
   });
 
-  test('gives everything back when it loses the lead, and says what may have happened', () => {
+  test('rejects all pending requests when it is deposed, and marks writes as possibly applied', () => {
     const world = new ReplicaWorld({ seed: 'lost' });
     const leader = world.leader();
     world.run('SET', 'k', 'x');
@@ -264,7 +264,7 @@ describe('a replica that leads', () => {
     world.agree();
   });
 
-  test('hands its lead over to a member that has everything', () => {
+  test('transfers leadership to an up-to-date member', () => {
     const world = new ReplicaWorld({ seed: 'heir' });
     const leader = world.leader();
     world.run('SET', 'k', 'x');
@@ -273,7 +273,7 @@ describe('a replica that leads', () => {
     expect(world.run('GET', 'k')).toBe('x');
   });
 
-  test('is the first member in order of preference, once that one is up', () => {
+  test('is the preferred member again once that one has restarted', () => {
     const world = new ReplicaWorld({ seed: 'preference' });
     const first = world.members[0]!;
     world.until('it leads', () => first.replica.leading);
@@ -307,8 +307,8 @@ test('a write that arrives during the sync of an earlier one is acknowledged onl
   expect(world.run('MGET', 'a', 'b')).toEqual(['v', 'v']);
 });
 
-describe('a replica that follows', () => {
-  test('refuses what only a leader may answer', () => {
+describe('a follower', () => {
+  test('rejects a write as not-leader', () => {
     const world = new ReplicaWorld({ seed: 'follower' });
     const { replica } = followerOf(world);
     const request = world.request(['SET', 'k', 'x']);
@@ -316,7 +316,7 @@ describe('a replica that follows', () => {
     expect(request.outcome).toEqual({ refused: 'not-leader' });
   });
 
-  test('answers linearizable reads after asking the leader', () => {
+  test('serves linearizable reads with a read index from the leader', () => {
     const world = new ReplicaWorld({ seed: 'follower-reads' });
     for (let round = 0; round < 20; round++) {
       world.run('SET', 'k', round);
@@ -327,7 +327,7 @@ describe('a replica that follows', () => {
     }
   });
 
-  test('answers stale reads at once, from what it has', () => {
+  test('serves stale reads immediately from its local state', () => {
     const world = new ReplicaWorld({ seed: 'stale-reads' });
     world.run('SET', 'k', 'x');
     world.agree();
@@ -345,7 +345,7 @@ describe('a replica that follows', () => {
     expect(unknown.outcome).toEqual({ refused: 'not-leader' });
   });
 
-  test('gives reads of a bucket back that is newer than its state', () => {
+  test('rejects a read as "behind" if its state does not have the bucket yet', () => {
     const world = new ReplicaWorld({ seed: 'new-bucket' });
     world.run('SET', 'k', 'x');
     const follower = followerOf(world);
@@ -356,7 +356,7 @@ describe('a replica that follows', () => {
     expect(read.outcome).toEqual({ refused: 'behind' });
   });
 
-  test('reads back from its log, portion by portion, what was committed while it waited with applying', () => {
+  test('reads committed entries back from its log in batches after a pause in applying', () => {
     onTestFinished(changeLimits({ maxCommittedBytesPerIteration: 300, logCacheBytes: 200 }));
     const world = new ReplicaWorld({ seed: 'portions', checkpointIntervalMs: 100 });
     const follower = followerOf(world);
@@ -377,7 +377,7 @@ describe('a replica that follows', () => {
     world.agree();
   });
 
-  test('waits with applying while too much is not written back, and then catches up', () => {
+  test('pauses applying under checkpoint backpressure, and then catches up', () => {
     const world = new ReplicaWorld({ seed: 'full' });
     const follower = followerOf(world);
     world.run('SET', 'k', 'x');
@@ -397,7 +397,7 @@ describe('a replica that follows', () => {
 test.each([
   { members: 1, keeps: 'what a checkpoint needs that cannot be read' },
   { members: 3, keeps: 'more, for members that were away' },
-])('a replica of $members keeps of its log $keeps', ({ members }) => {
+])('a replica in a group of $members retains of its log $keeps', ({ members }) => {
   onTestFinished(changeLimits({ retainedLogBytesAlone: 0 }));
   const world = new ReplicaWorld({ seed: 'kept', members, checkpointIntervalMs: 100 });
   const { replica } = world.leader();
@@ -415,7 +415,7 @@ test.each([
 });
 
 describe('a restarted replica', () => {
-  test('has what was acknowledged, whatever all members lost that was not synced', () => {
+  test('has all acknowledged writes after all members lose their unsynced data', () => {
     for (const mode of ['lose', 'tear', 'keep'] as const) {
       const world = new ReplicaWorld({ seed: `restart-${mode}`, checkpointIntervalMs: 200 });
       for (let i = 0; i < 40; i++) world.run('SET', `k${i}`, i);
@@ -481,7 +481,7 @@ describe('a follower with an entry to sync', () => {
     world.agree();
   });
 
-  test('applies committed entries although its sync does not end', () => {
+  test('applies committed entries while its sync is still running', () => {
     const world = new ReplicaWorld({ seed: 'slow sync', members: 2 });
     const { follower, firstIndex } = startSlowSync(world);
     world.pass(21);
@@ -489,7 +489,7 @@ describe('a follower with an entry to sync', () => {
     expect(follower.replica.appliedIndex).toBe(firstIndex);
   });
 
-  test('does not let a read wait for its sync', () => {
+  test('serves a read without waiting for its sync', () => {
     const world = new ReplicaWorld({ seed: 'read', members: 2 });
     const { follower } = startSlowSync(world);
     const read = world.request(['GET', 'k']);

@@ -114,7 +114,7 @@ const anyRequest: fc.Arbitrary<ForwardedRequest> = fc.record({
   ),
 });
 
-test('a process has another session in each group', () => {
+test('a process uses a different session for each group', () => {
   const sessions = new Set<string>();
   for (let group = 0; group <= 0xffff; group += 5) sessions.add(routeSession('ffffffffffff0f0f', group));
   expect(sessions.size).toBe(Math.floor(0xffff / 5) + 1);
@@ -122,7 +122,7 @@ test('a process has another session in each group', () => {
 });
 
 describe('a forwarded request', () => {
-  test('gets its short answer however much waits for its sender, while a longer one to a read is refused', () => {
+  test('gets a short reply despite a full send queue, while a long reply to a read is rejected', () => {
     onTestFinished(changeLimits({ maxPeerResponseBytes: 100 }));
     const fixture = new Fixture();
     const statusOf = (definition: CommandDefinition, reply: Reply): number => {
@@ -140,7 +140,7 @@ describe('a forwarded request', () => {
     expect(statusOf(command('SET'), long)).toBe(0);
   });
 
-  test('is known when it comes again, large and not answered, until it is given back', () => {
+  test('is recognized as a duplicate while it is large and pending, until it is rejected', () => {
     const { hub } = new Fixture();
     const host = shared(hub);
     const arrive = (sequence: number, valueBytes: number): RemoteRequest => {
@@ -160,7 +160,7 @@ describe('a forwarded request', () => {
     expect([arrive(302, 10), arrive(302, 10)].map(({ isRepeat }) => isRepeat)).toEqual([false, false]);
   });
 
-  test('arrives as it was sent, under the session of the client or of the sending process', () => {
+  test('round-trips with the session of the client or of the sending process', () => {
     const { hub } = new Fixture();
     fc.assert(
       fc.property(anyRequest, (request) => {
@@ -185,7 +185,7 @@ describe('a forwarded request', () => {
     );
   });
 
-  test('that is cut, or mutated beyond recognition, is refused with a DecodeError', () => {
+  test('throws DecodeError if it is truncated, and nothing else if it is corrupted', () => {
     const { hub } = new Fixture();
     fc.assert(
       fc.property(anyRequest, fc.nat(), fc.integer({ min: 1, max: 255 }), (request, at, mask) => {
@@ -207,7 +207,7 @@ describe('a forwarded request', () => {
     );
   });
 
-  test.each([5, 300_000])('gets the position of a reply of %i bytes from level 4 on', (sizeBytes) => {
+  test.each([5, 300_000])('gets the log position with a reply of %i bytes from level 4 on', (sizeBytes) => {
     const fixture = new Fixture();
     const position = { logNumber: 1, term: 2, index: 3, offset: 4 };
     const [before, after] = [3, 4].map((level) => {
@@ -223,7 +223,7 @@ describe('a forwarded request', () => {
     expect(after!.toString('hex', 0, 16)).toContain('0a01020304');
   });
 
-  test('and its replies are pinned to their bytes', () => {
+  test('and its replies match their golden bytes', () => {
     const golden = readFileSync(new URL('./golden/forwarding-1.hex', import.meta.url), 'utf8');
     const fixture = new Fixture();
     const session = { session: 'aaaaaaaaaaaaaaaa', sequence: 5, acknowledgedBelow: 4 };
@@ -250,7 +250,7 @@ describe('a forwarded reply', () => {
     return fixture.replies();
   }
 
-  test('holds a value once that the answer holds a thousand times', () => {
+  test('encodes a value once although the reply repeats it a thousand times', () => {
     const fixture = new Fixture();
     const value = Buffer.alloc(1_000_000, 'v');
     const request = encode({ ...REQUEST, definition: command('MGET'), throughLog: false });
@@ -265,7 +265,7 @@ describe('a forwarded reply', () => {
     expect((values as readonly Buffer[]).every((one) => one.equals(value))).toBe(true);
   });
 
-  test('is whole for a process that knows no repeats', () => {
+  test('is not deduplicated for a peer that does not support that', () => {
     const fixture = new Fixture();
     const value = Buffer.alloc(200_000, 'v');
     const request = encode(REQUEST);
@@ -275,7 +275,7 @@ describe('a forwarded reply', () => {
     expect(fixture.replies()[1]!.length).toBeGreaterThan(400_000);
   });
 
-  test('says at once that an answer is too large, and what that means for a write', () => {
+  test('is ANSWER_TOO_LARGE above maxForwardedResponseBytes', () => {
     onTestFinished(changeLimits({ maxForwardedResponseBytes: 1_000_000 }));
     const [body] = reply((remote) =>
       remote.respond([Buffer.alloc(600_000, 'a'), Buffer.alloc(600_000, 'b'), Buffer.alloc(1)]),
@@ -285,7 +285,7 @@ describe('a forwarded reply', () => {
     expect((answer as ErrorReply).code).toBe('ANSWER_TOO_LARGE');
   });
 
-  test('comes back with the sequence of its request: an answer or a refusal', () => {
+  test('carries the sequence number of its request, with a result or a rejection', () => {
     const [answer] = reply((remote) => remote.respond([Buffer.from('a'), null]));
     const decoded = decodeForwardedReply(answer!, BOOT)!;
     expect([decoded.sequence, decoded.rejection, plain(decoded.reply)]).toEqual([
@@ -299,7 +299,7 @@ describe('a forwarded reply', () => {
     }
   });
 
-  test('is nothing to a later process of the same node', () => {
+  test('is ignored by a later process of the same node', () => {
     const [body] = reply((remote) => remote.refuse('behind'));
     expect(decodeForwardedReply(body!, 'ffffffffffffffff')).toBeUndefined();
   });
@@ -313,7 +313,7 @@ describe('a forwarded reply', () => {
     expect(fixture.replies()).toEqual([]);
   });
 
-  test('that is cut is refused with a DecodeError', () => {
+  test('throws DecodeError if it is truncated or has an unknown status', () => {
     const [whole] = reply((remote) => remote.respond(Buffer.from('reply')));
     for (let length = 0; length < whole!.length; length++)
       expect(() => decodeForwardedReply(whole!.subarray(0, length), BOOT)).toThrow(DecodeError);

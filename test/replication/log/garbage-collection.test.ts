@@ -7,7 +7,7 @@ const MAX_MEMORY_BYTES = 1024 * 1024;
 const FIELDS = Array.from({ length: 100 }, (_, field) => [`field ${field}`, 'v'.repeat(2000)]).flat();
 
 test.each(['noeviction', 'lru'] as const)(
-  'writes have garbage deleted to make their room: %s',
+  'writes trigger garbage collection to stay within the memory limit: %s',
   (eviction) => {
     const world = new ReplicaWorld({ seed: eviction });
     const retention = { maxIdleMs: 0, maxMemoryBytes: MAX_MEMORY_BYTES, eviction };

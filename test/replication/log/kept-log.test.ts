@@ -18,7 +18,7 @@ const NODES: readonly NodeDescription[] = ['n1', 'n2', 'l1'].map((id) => ({
 const memberIds = new MemberIds();
 memberIds.follow({ nodes: NODES });
 
-describe('the log is kept', () => {
+describe('the log of a group with a log replica is retained', () => {
   let nowMs: number;
   let logBytes: number;
 
@@ -37,7 +37,7 @@ describe('the log is kept', () => {
     return { kept, report: (node, index) => kept.reported(node, index) };
   }
 
-  test('until the state of every data node reflects it durably', () => {
+  test('until every data node has checkpointed it', () => {
     const { kept, report } = keptBy('l1');
     report('n1', 100);
     expect(kept.compactableIndex(DATA, ALL)).toBe(0);
@@ -47,7 +47,7 @@ describe('the log is kept', () => {
     expect(kept.compactableIndex(DATA, ALL)).toBe(0);
   });
 
-  test('for a node that joins, whatever the one before it with its id has reported', () => {
+  test('for a joining node, whatever an earlier node with its id has reported', () => {
     const { kept, report } = keptBy('l1');
     for (const node of DATA) report(node, 100);
     memberIds.follow({ nodes: NODES.map((node) => (node.id === 'n2' ? { ...node, joined: true } : node)) });
@@ -57,14 +57,14 @@ describe('the log is kept', () => {
     memberIds.follow({ nodes: NODES });
   });
 
-  test('by data nodes as well, for the others', () => {
+  test('by data nodes too, for the other data nodes', () => {
     const { kept, report } = keptBy('n1');
     report('n2', 70);
     expect(kept.compactableIndex(DATA, ALL)).toBe(70);
     expect(kept.compactableIndex(DATA, { ...ALL, voters: DATA })).toBe(Number.MAX_SAFE_INTEGER);
   });
 
-  test('for one that is away only up to a bound, and for those that are there beyond it', () => {
+  test('for an absent node only up to keptLogBytes, and for live nodes beyond that', () => {
     const { kept, report } = keptBy('l1');
     report('n2', 70);
     nowMs = 3_600_000;
@@ -77,7 +77,7 @@ describe('the log is kept', () => {
   });
 });
 
-describe('a log that a log replica gets anew', () => {
+describe('a log that is sent to a new log replica', () => {
   const status = (matchIndex: number, changes: Partial<LogStatus> = {}): LogStatus => ({
     role: 'leader',
     term: 2,
@@ -104,17 +104,17 @@ describe('a log that a log replica gets anew', () => {
     changes: Partial<typeof owner> = {},
   ): number | undefined => chooseLogBase({ ...owner, ...changes, status: () => says }, knownIndex);
 
-  test('begins as early as the leader has it, but not before the change that took it in', () => {
+  test("starts at the leader's first entry, but not before the change that added the replica", () => {
     expect(baseFor(status(100))).toBe(50);
     expect(baseFor(status(100, { configurationIndex: 10 }))).toBe(20);
     expect(baseFor(status(100), 80)).toBe(81);
   });
 
-  test('does not wait for the leader, which some protocols count among those that are heard', () => {
+  test('does not wait for the leader, although some protocols list it as an active peer', () => {
     expect(baseFor(status(100, { activePeers: new Set(DATA) }))).toBe(50);
   });
 
-  test('waits for a data node that is up and lacks what came before', () => {
+  test('waits for a live data node that lacks earlier entries', () => {
     expect(baseFor(status(49))).toBeUndefined();
     expect(baseFor(status(49, { activePeers: new Set() }))).toBe(50);
     expect(baseFor(status(49), 0, { isSendingTo: () => true })).toBe(50);

@@ -11,7 +11,7 @@ import { ReplicaWorld } from '../../support/nodes/replica-world.js';
 
 const MEBIBYTE = 1024 * 1024;
 
-test('a leader that was unseated is elected again before all that it had to send has arrived', () => {
+test('a deposed leader is re-elected before its queued large entries have arrived', () => {
   const world = new ReplicaWorld({ seed: 'unseated' });
   world.run('SET', 'small', '1');
   const leader = world.leader();
@@ -29,7 +29,7 @@ test('a leader that was unseated is elected again before all that it had to send
   expect(other!.replica.status().lastIndex).toBe(lastIndex);
 });
 
-test('a leader gives its place to the preferred member when no large entries are under way', () => {
+test('a leader transfers to the preferred member only when no large entries are in flight', () => {
   const world = new ReplicaWorld({ seed: 'succession' });
   world.leader();
   const { life, id: self } = world.members[1]!;
@@ -66,7 +66,7 @@ test('a leader gives its place to the preferred member when no large entries are
   expect(asked).toEqual([preferred]);
 });
 
-test('large entries of a leader wait for their turn in the log in their order, and votes and heartbeats pass them', () => {
+test('large appends are admitted to the log in order, and votes and heartbeats bypass them', () => {
   const turns: (() => void)[] = [];
   const stepped: string[] = [];
   const held = new HeldMessages({

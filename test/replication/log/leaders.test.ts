@@ -71,8 +71,8 @@ function announcementOf(led: typeof LED): Buffer {
   return body!;
 }
 
-describe('who leads', () => {
-  test('is told as it is learned, and never by older news', () => {
+describe('the known leader of a group', () => {
+  test('is reported to listeners, and never replaced by one of an older term', () => {
     const { leaders, told } = new Fixture();
     leaders.note(1, 'n1', 3);
     leaders.note(1, 'n2', 2);
@@ -83,7 +83,7 @@ describe('who leads', () => {
     expect([leaders.of(1), leaders.of(2)]).toEqual(['n3', undefined]);
   });
 
-  test('is unknown once the leader is missed, until somebody leads again; listeners hear of the latter alone', () => {
+  test('is unknown after it is lost, and listeners are told only when there is one again', () => {
     const { leaders, told } = new Fixture();
     leaders.note(1, 'n1', 3);
     leaders.note(1, undefined, 3);
@@ -93,7 +93,7 @@ describe('who leads', () => {
     expect(told).toEqual(['1 n1 3', '1 n1 3']);
   });
 
-  test('is unknown to nodes that are no members while the leader cannot be reached', () => {
+  test('is unknown to non-members while it is unreachable', () => {
     const fixture = new Fixture();
     const { leaders, unreachable } = fixture;
     fixture.join(2);
@@ -105,7 +105,7 @@ describe('who leads', () => {
     expect(leaders.of(1)).toBe('n2');
   });
 
-  test('is believed with an earlier term than before, where nobody else is known to lead', () => {
+  test('is accepted with a lower term if no other leader is known', () => {
     const { leaders, told, unreachable } = new Fixture();
     leaders.receive('n3', announcementOf([{ logNumber: 1, term: 4 }]));
     leaders.receive('n2', announcementOf([{ logNumber: 1, term: 2 }]));
@@ -120,7 +120,7 @@ describe('who leads', () => {
     expect(leaders.of(1)).toBe('n4');
   });
 
-  test('is what the replica of a member says, whatever others have said before', () => {
+  test('is taken from the local replica of a member, overriding announcements', () => {
     const fixture = new Fixture();
     const { leaders } = fixture;
     leaders.receive('n3', announcementOf([{ logNumber: 1, term: 4 }]));
@@ -131,7 +131,7 @@ describe('who leads', () => {
     expect(leaders.of(1)).toBe('n2');
   });
 
-  test('is forgotten when the leader no longer names the group', () => {
+  test('is forgotten when its announcement no longer lists the group', () => {
     const fixture = new Fixture();
     const { leaders } = fixture;
     fixture.join(6);
@@ -146,7 +146,7 @@ describe('who leads', () => {
     expect([2, 8].map((log) => leaders.of(log))).toEqual([undefined, undefined]);
   });
 
-  test('is announced to every peer that is connected, once a second', () => {
+  test('is announced to every connected peer once a second', () => {
     const fixture = new Fixture();
     const { nowMs } = fixture.env.clock;
     const tick = (afterMs: number): void => fixture.leaders.tick(nowMs + afterMs);
@@ -161,7 +161,7 @@ describe('who leads', () => {
     expect(fixture.announcements()).toHaveLength(1);
   });
 
-  test('is taken from an announcement for the groups of which this node is no member', () => {
+  test('is taken from announcements only for groups of which this node is not a member', () => {
     const body = announcementOf(LED);
     const receiver = new Fixture();
     receiver.join(2);
@@ -182,7 +182,7 @@ describe('who leads', () => {
     expect([leaders.of(2), leaders.of(300)]).toEqual(['n2', 'n3']);
   });
 
-  test('stops at the end of an announcement that promises more than it has', () => {
+  test('is not read from an announcement whose count exceeds its bytes', () => {
     const writer = new ByteWriter(8);
     writer.varint(2 ** 50);
     expect(() => new Fixture().leaders.receive('n2', writer.take())).toThrow(DecodeError);

@@ -12,7 +12,7 @@ function clusterTime(wallMs: number, members: readonly string[] = ['n1']): Clust
 }
 
 describe('log time', () => {
-  test('is cluster time in a new log, and only grows', () => {
+  test('equals cluster time in a new log, and never decreases', () => {
     const time = new LogTime(clusterTime(START_MS), 0);
     expect([time.nextTimestamp(0), time.nextTimestamp(0.4), time.at(10), time.nextTimestamp(1000)]).toEqual([
       START_MS,
@@ -22,7 +22,7 @@ describe('log time', () => {
     ]);
   });
 
-  test('goes on where an earlier leader was whose clock was ahead, and is not held up by it', () => {
+  test('keeps advancing from the time of an earlier leader whose clock was ahead', () => {
     const time = new LogTime(clusterTime(START_MS), 0);
     time.follow(START_MS + HOUR_MS, 100);
     expect(time.at(600)).toBe(START_MS + HOUR_MS + 500);
@@ -32,14 +32,14 @@ describe('log time', () => {
     expect(time.at(61_100)).toBe(START_MS + HOUR_MS + 61_000);
   });
 
-  test('forgets a clock that ran fast: the newest stamps count', () => {
+  test('follows the latest timestamps of a leader whose clock is slower', () => {
     const time = new LogTime(clusterTime(START_MS - HOUR_MS), 0);
     // The leader's clock is slower by a tenth.
     for (let nowMs = 0; nowMs <= 100_000; nowMs += 1000) time.follow(START_MS + nowMs * 0.9, nowMs);
     expect(Math.abs(time.at(100_000) - START_MS - 90_000)).toBeLessThanOrEqual(500);
   });
 
-  test('does not go by a wall clock that nobody has confirmed, and waits a moment for the others', () => {
+  test('ignores an unconfirmed wall clock, after a short wait for peers', () => {
     const time = new LogTime(clusterTime(START_MS + HOUR_MS, ['n1', 'n2', 'n3']), 0);
     time.follow(START_MS, 0);
     expect(time.canTimestamp(500)).toBe(false);

@@ -32,7 +32,7 @@ function restart(members: readonly Member[], withoutState: readonly Member[]): v
 }
 
 test.each([RAFT, PRIMARY, MENCIUS])(
-  'a $replication group goes on when one member alone has its state',
+  'a $replication group recovers when only one member still has its state',
   (protocol) => {
     const world = worldOf({ seed: 'one state', protocol, keys: KEYS });
     const [, second, third] = world.members as [Member, Member, Member];
@@ -45,7 +45,7 @@ test.each([RAFT, PRIMARY, MENCIUS])(
 );
 
 test.each([RAFT, PRIMARY, MENCIUS])(
-  'a $replication group goes on when that member lacks the latest entries',
+  'a $replication group recovers when the only member with a state lacks the latest entries',
   (protocol) => {
     const world = worldOf({ seed: 'behind', protocol, keys: KEYS });
     const [first, second, third] = world.members as [Member, Member, Member];
@@ -62,7 +62,7 @@ test.each([RAFT, PRIMARY, MENCIUS])(
 );
 
 test.each([RAFT, PRIMARY, MENCIUS])(
-  'a $replication group goes on when its leader stays while the others lose their states',
+  'a $replication group recovers when the followers lose their states under the same leader',
   (protocol) => {
     // The group has all slots: with few, the members get their states even if they never ask who votes.
     const world = worldOf({ seed: 'leader stays', protocol });
@@ -76,14 +76,17 @@ test.each([RAFT, PRIMARY, MENCIUS])(
   },
 );
 
-test.each([RAFT, PRIMARY, MENCIUS])('a $replication group without any state decides nothing', (protocol) => {
-  const world = worldOf({ seed: 'no state', protocol, keys: KEYS });
-  const [first, ...others] = world.members as [Member, Member, Member];
-  first.crash('keep');
-  restart(others, others);
-  world.pass(20_000);
-  expect(others.map(({ replica }) => replica.leading || replica.accepts)).toEqual([false, false]);
-  first.start();
-  expect(world.run('INCR', 'n')).toBe(WRITES + 1);
-  world.agree();
-});
+test.each([RAFT, PRIMARY, MENCIUS])(
+  'a $replication group accepts nothing until a member with a state returns',
+  (protocol) => {
+    const world = worldOf({ seed: 'no state', protocol, keys: KEYS });
+    const [first, ...others] = world.members as [Member, Member, Member];
+    first.crash('keep');
+    restart(others, others);
+    world.pass(20_000);
+    expect(others.map(({ replica }) => replica.leading || replica.accepts)).toEqual([false, false]);
+    first.start();
+    expect(world.run('INCR', 'n')).toBe(WRITES + 1);
+    world.agree();
+  },
+);

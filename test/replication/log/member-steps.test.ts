@@ -34,8 +34,8 @@ function statusOf(
 const stepTo = (wanted: readonly string[], status: LogStatus, gone: readonly string[] = []): MemberStep =>
   nextMemberStep(wanted, status, (member) => gone.includes(member));
 
-describe('the next step to the wanted members', () => {
-  test('is none when they are there', () => {
+describe('the next step of a membership change', () => {
+  test('is none if the voters are the target members', () => {
     expect(stepTo(['n2', 'n1'], statusOf({ voters: ['n1', 'n2'] }))).toBe('settled');
   });
 
@@ -45,7 +45,7 @@ describe('the next step to the wanted members', () => {
     expect(stepTo(['n1'], statusOf({ voters: ['n1', 'n2'] }, { configurationIndex: 11 }))).toBe('wait');
   });
 
-  test('lets a newcomer learn first, and vote when it has caught up, in the place of one that leaves', () => {
+  test('adds a new member as a learner, and swaps it for a leaving voter once it has caught up', () => {
     const wanted = ['n1', 'n2', 'n4'];
     const voters = ['n1', 'n2', 'n3'];
     expect(stepTo(wanted, statusOf({ voters }))).toEqual({ voters, learners: ['n4'] });
@@ -55,7 +55,7 @@ describe('the next step to the wanted members', () => {
     expect(stepTo(wanted, statusOf(learning))).toEqual({ voters: wanted, learners: [] });
   });
 
-  test('lets a log replica join after the data nodes', () => {
+  test('promotes a log replica after the data nodes', () => {
     const isLogMember = (member: string): boolean => member === 'l1';
     const step = (learners: readonly string[], behind: string[]): MemberStep => {
       const status = statusOf({ voters: ['n1'], learners }, { behind });
@@ -65,7 +65,7 @@ describe('the next step to the wanted members', () => {
     expect(step(['n2', 'l1'], [])).toEqual({ voters: ['n1', 'n2'], learners: ['l1'] });
   });
 
-  test('keeps the place of one that never arrives, and lets the dead one go first', () => {
+  test('keeps an old voter for an unresponsive learner, and removes a dead voter first', () => {
     const status = statusOf({ voters: ['n1', 'n2', 'n3'], learners: ['n4', 'n5'] }, { silent: ['n5', 'n3'] });
     expect(stepTo(['n1', 'n4', 'n5'], status)).toEqual({
       voters: ['n1', 'n2', 'n4'],
@@ -73,7 +73,7 @@ describe('the next step to the wanted members', () => {
     });
   });
 
-  test('takes the vote from a lost disk before it takes one from the leader or from any that lives', () => {
+  test('removes a voter with a lost disk before the leader or any live voter', () => {
     const learners = ['n3@new', 'n4', 'n5'];
     const status = statusOf({ voters: ['n1', 'n2', 'n3'], learners });
     expect(stepTo(learners, status, ['n3'])).toEqual({
@@ -84,7 +84,7 @@ describe('the next step to the wanted members', () => {
   });
 });
 
-test('the steps lead to the wanted members, from any members, with a full group all the time', () => {
+test('membership steps reach any target without shrinking the group on the way', () => {
   const members = fc.uniqueArray(fc.constantFrom('n1', 'n2', 'n3', 'n4', 'n5', 'n6'), {
     minLength: 1,
     maxLength: 5,

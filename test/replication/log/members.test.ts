@@ -35,7 +35,7 @@ function untilEqual(world: ReplicaWorld, members: readonly Member[]): void {
 }
 
 describe('a group whose members change', () => {
-  test('takes in a node that has nothing, and lets another one go', () => {
+  test('adds an empty node, and removes another', () => {
     const world = new ReplicaWorld({ seed: 'change', members: 4, firstMembers: 3 });
     const [first, second, third, newcomer] = world.members as [Member, Member, Member, Member];
     for (let i = 0; i < 20; i++) world.run('SET', `key-${i}`, 'x');
@@ -51,7 +51,7 @@ describe('a group whose members change', () => {
     expect(world.run('GET', 'key-7')).toBe('x');
   });
 
-  test('goes by its own members after a restart, not by those of the map', () => {
+  test('uses its own configuration after a restart, not that of the cluster map', () => {
     const world = new ReplicaWorld({ seed: 'restart', members: 4, firstMembers: 3 });
     const newcomer = world.member('n4');
     world.run('SET', 'a', '1');
@@ -68,7 +68,7 @@ describe('a group whose members change', () => {
     expect(world.member('n4').replica.status().configuration.voters).toEqual(['n1', 'n4']);
   });
 
-  test('sends a newcomer its state again when it dies before that is whole', () => {
+  test('resends the snapshot to a new member that crashes before it is complete', () => {
     const world = new ReplicaWorld({ seed: 'newcomer', members: 4, firstMembers: 3 });
     const newcomer = world.member('n4');
     for (let i = 0; i < 20; i++) world.run('SET', `key-${i}`, 'x');
@@ -83,7 +83,7 @@ describe('a group whose members change', () => {
     untilEqual(world, world.members);
   });
 
-  test('has no vote of a newcomer that lacks the state: it may have belonged to the group before', () => {
+  test('gets no vote from a new member without a state, which may have been a member before', () => {
     const world = new ReplicaWorld({ seed: 'vote', members: 4, firstMembers: 3 });
     const newcomer = world.member('n4');
     world.run('SET', 'a', '1');
@@ -101,7 +101,7 @@ describe('a group whose members change', () => {
     expect(newcomer.replica.status().term).toBe(50);
   });
 
-  test('holds a newcomer to no promise before the state that it has got is durable', () => {
+  test('counts no promise of a new member before its snapshot is durable', () => {
     const world = new ReplicaWorld({ seed: 'promise', members: 4, firstMembers: 3, commitLatencyMs: 50 });
     const newcomer = world.member('n4');
     world.run('SET', 'a', '1');
@@ -113,7 +113,7 @@ describe('a group whose members change', () => {
     expect(newcomer.replica.hasPromised).toBe(true);
   });
 
-  test('asks nobody outside of it who leads', () => {
+  test('leaves a non-member at term 0 with an empty log', () => {
     const world = new ReplicaWorld({ seed: 'outside', members: 4, firstMembers: 3 });
     world.run('SET', 'a', '1');
     world.pass(2000);

@@ -52,8 +52,8 @@ function createWorldWithLaggard() {
   return { world, first, second, third };
 }
 
-describe('a group that Mencius replicates', () => {
-  test('takes writes and reads at every member, and each sees what was answered before', () => {
+describe('a Mencius group', () => {
+  test('serves linearizable reads and writes at every member', () => {
     const world = worldOf();
     let count = 0;
     for (let round = 0; round < 3; round++)
@@ -64,7 +64,7 @@ describe('a group that Mencius replicates', () => {
     world.agree();
   });
 
-  test('goes on without a member that is gone, and takes it back', () => {
+  test('keeps serving while a member is down, which catches up after its restart', () => {
     const world = worldOf();
     const [first, second, third] = world.members as [Member, Member, Member];
     runAt(world, third, 'SET', 'a', '1');
@@ -75,7 +75,7 @@ describe('a group that Mencius replicates', () => {
     world.agree();
   });
 
-  test('keeps the order of requests when a member has lost one of its turns', () => {
+  test('keeps the order of requests when an index of their member is revoked', () => {
     const world = worldOf();
     const [first, second] = world.members as [Member, Member];
     runAt(world, first, 'SET', 'k', 'first');
@@ -97,7 +97,7 @@ describe('a group that Mencius replicates', () => {
     expect(runAt(world, second, 'GET', 'k')).toBe('later');
   });
 
-  test('has what was acknowledged when all members come back at once', () => {
+  test('keeps acknowledged writes when all members crash and restart', () => {
     const world = worldOf();
     for (const member of world.members) for (let i = 0; i < 5; i++) runAt(world, member, 'INCR', member.id);
     for (const member of world.members) member.crash();
@@ -128,7 +128,7 @@ describe('a group that Mencius replicates', () => {
     expect(runAt(world, third, 'GET', 'key-39')).toBe('x');
   });
 
-  test('takes in a node that has nothing, and lets another one go', () => {
+  test('adds an empty node, and removes another', () => {
     const world = worldOf({ members: 4, firstMembers: 3 });
     const [first, second, third, newcomer] = world.members as [Member, Member, Member, Member];
     for (let i = 0; i < 20; i++) runAt(world, first, 'SET', `key-${i}`, 'x');

@@ -47,7 +47,7 @@ class Fixture {
   }
 }
 
-test('a slot is forgotten when its next group has it for certain, or has given it on', () => {
+test('a migrated slot is forgotten once its target confirms it, or has migrated it on', () => {
   const { given, sent } = new Fixture(1);
   const moved = { slot: SLOT, move: 2 };
   expect(given.requestConfirmation(mapOf(4), [moved])).toEqual([moved]);
@@ -72,7 +72,7 @@ test('a slot is forgotten when its next group has it for certain, or has given i
   expect(receiver.sent).toEqual([{ node: 'n0', to: 1, kind: MESSAGE.keptSlots }]);
 });
 
-test('a slot that the log still has was given by the movement that took it from here', () => {
+test('a slot that the log still owns is attributed to the migration that moved it away', () => {
   const { given, table } = new Fixture(1);
   const overlooked = given.overlooked(mapOf(4));
   expect(overlooked).toHaveLength((SLOT_COUNT * 3) / 4);

@@ -15,7 +15,7 @@ function changing(slots: number, begun = 5): Pick<ClusterMap, 'replicas'> {
   return { replicas };
 }
 
-test('slots wait while the replicas of many change, unless that cannot end now or takes for ever', () => {
+test('a migration round waits while too many slots change, unless a node is down or it times out', () => {
   let areAllReachable = true;
   const rounds = new MigrationRounds(() => areAllReachable);
   const full = changing(LIMITS.maxChangingSlots);

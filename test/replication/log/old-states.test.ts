@@ -75,7 +75,7 @@ function asksForVotes(body: Buffer): boolean {
 }
 
 test.each([PRIMARY, RAFT])(
-  'what the newest state of a $replication group lacks comes from older ones, before they are replaced',
+  'slots that the newest state of a $replication group lacks are fetched from older states',
   (protocol) => {
     const world = filled({ seed: 'newest', protocol });
     const [newest, ...older] = world.members;
@@ -91,7 +91,7 @@ test.each([PRIMARY, RAFT])(
 );
 
 test.each([PRIMARY, RAFT])(
-  'a member of a $replication group that has no state leaves the lead to one that lacks what nobody has, and that is lost',
+  'a $replication member without a state lets one with unrecoverable slots lead, which are lost',
   (protocol) => {
     const world = filled({ seed: 'nobody', protocol });
     const away = world.member('n3');

@@ -72,7 +72,7 @@ describe('a linearizable read', () => {
     ['with five voters', 5, { replicas: 5 }],
     ['with a primary', 3, { buckets: [{ ...BUCKET, replication: 'primary', primary: { acks: 1 } }] }],
     ['at level 2', 3, { release: { ...THIS_RELEASE, highestLevel: 2 } }],
-  ])('waits for a round of the leader %s', async (_, count, options) => {
+  ])('waits for a heartbeat round of the leader %s', async (_, count, options) => {
     const nodes = await DistantNodes.start(count, options);
     const roundTrips = await nodes.countRoundTrips(nodes.followers[0]!);
     expect(roundTrips).toBeGreaterThanOrEqual(2);
@@ -115,7 +115,7 @@ describe('a forwarded read with the term of its follower', () => {
     return { world, one: one!, other: other!, term: leader.replica.term, forward };
   }
 
-  test('needs no round, unless the term is another one', () => {
+  test("skips the heartbeat round only if that term is the leader's", () => {
     const { world, one, other, term, forward } = start();
     const reads = [forward(one, term), forward(one, term + 1), forward(other, term - 1)];
     world.pass(50);
@@ -125,7 +125,7 @@ describe('a forwarded read with the term of its follower', () => {
   test.each([
     ['in the same loop iteration', 0],
     ['in an earlier loop iteration', 5],
-  ])('stays behind a read that its node has sent without the term %s', (_, pauseMs) => {
+  ])('stays behind a read that the same node sent without a term %s', (_, pauseMs) => {
     const { world, one, other, term, forward } = start();
     const first = forward(one, undefined);
     if (pauseMs > 0) world.pass(pauseMs);
@@ -137,7 +137,7 @@ describe('a forwarded read with the term of its follower', () => {
     expect(reads.map(({ outcome }) => outcome)).toEqual(['v', 'v', 'v']);
   });
 
-  test('is rejected with the read that it waits behind', () => {
+  test('is rejected together with the read that it waits behind', () => {
     const { world, one, term, forward } = start();
     const first = forward(one, undefined);
     world.pass(5);

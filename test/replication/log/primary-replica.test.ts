@@ -38,7 +38,7 @@ function isolate(world: ReplicaWorld, ...members: Member[]): void {
   world.filter = ({ from, to }) => ids.has(from) === ids.has(to);
 }
 
-test('the replicas of a primary hold what it holds', () => {
+test('replicas converge to the state of their primary', () => {
   const world = worldOf('same');
   for (let n = 0; n < 20; n++) world.run('SET', `k${n}`, n);
   world.agree();
@@ -46,7 +46,7 @@ test('the replicas of a primary hold what it holds', () => {
   expect(world.failures).toEqual([]);
 });
 
-test('a bucket that waits for replicas holds up no other', () => {
+test('a bucket that waits for replica acks does not block other buckets', () => {
   const world = worldOf('acks');
   const primary = world.leader();
   const [near, far] = othersThan(world, primary);
@@ -91,7 +91,7 @@ test.each([
   ['entries that its log still holds', 5, 60_000],
   ['more than its log holds by now', 100, 100],
 ])(
-  'what a cut off primary alone had leaves its state when it returns: %s',
+  'unreplicated writes of a partitioned primary are rolled back when it returns: %s',
   (_, writes, checkpointIntervalMs) => {
     const world = worldOf('returns', { checkpointIntervalMs });
     world.run('SET', 'k', 'known');
@@ -167,7 +167,7 @@ test('at level 2 a replica drops a snapshot that reflects an entry which the nex
   world.agree();
 });
 
-test('a snapshot brings the entries that it reflects, so its receiver leads and carries out new writes', () => {
+test('a snapshot includes the entries that it reflects, so its receiver can lead and apply writes', () => {
   const { world } = loseReflectedWrite(true, 3);
   expect(world.run('GET', 'k')).toBe('late');
   expect(world.run('APPEND', 'k', 'r')).toBe(5);
@@ -184,7 +184,7 @@ test('at level 2 a replica does not lead while its log lacks an entry that its s
 });
 
 test.each([PRIMARY, RAFT])(
-  'a replica of $replication answers by itself while it is known to be recent enough',
+  'a replica of $replication serves reads locally while it is within the staleness bound',
   (protocol) => {
     const world = new ReplicaWorld({ seed: 'recent', protocol });
     world.run('SET', 'k', 'old');
@@ -231,7 +231,7 @@ test('a replica does not wait for a read index whose entry the next primary lack
   world.until('both reads have ended', () => reads.every(({ outcomes }) => outcomes.length > 0), 5000);
 });
 
-test('a primary that is replaced does not acknowledge a write that waited for a replica', () => {
+test('a deposed primary does not acknowledge a write that waited for a replica', () => {
   const world = worldOf('replaced');
   const primary = world.leader();
   const write = (): unknown => {

@@ -6,7 +6,7 @@ import { NodeWorld, SPREAD_BUCKET } from '../../support/nodes/nodes.js';
 const SEGMENT_BYTES = 2 ** 16;
 
 test.each(['primary', 'mencius'] as const)(
-  'a quiet %s log does not keep the segments of a busy one',
+  'an idle %s log does not pin the segments of a busy one',
   async (replication) => {
     const shipped = { ...LIMITS };
     onTestFinished(() => void Object.assign(LIMITS, shipped));

@@ -18,25 +18,25 @@ function quorumLoss(changes: Partial<LeaderlessMember>): string | undefined {
   });
 }
 
-test('a group whose members are up, or only away, needs nobody', () => {
+test('no quorum loss is reported while members are up or only unreachable', () => {
   expect(quorumLoss({})).toBeUndefined();
   expect(quorumLoss({ away: ['n2', 'n3'] })).toBeUndefined();
   expect(quorumLoss({ lacksState: true })).toBeUndefined();
 });
 
-test('a member without data names those that may have it', () => {
+test('a member without a state names the nodes to start, or advises a restore', () => {
   expect(quorumLoss({ lacksState: true, away: ['n1', 'n3'] })).toContain('start n1 or n3');
   expect(quorumLoss({ lacksState: true, othersLackState: true })).toContain('quoin restore');
 });
 
-test('the only member with data says so when the logs of the others start after its own', () => {
+test('the only member with a state reports it if the other logs start after its own ends', () => {
   expect(quorumLoss({ othersLackState: true })).toBeUndefined();
   expect(quorumLoss({ othersLackState: true, isBehindOthers: true })).toMatch(
     /^only this node .*quoin restore/,
   );
 });
 
-test('a group that has lost most of its members for good is named with them, also amid a change', () => {
+test('a majority of lost disks is reported with the node names, also in a joint configuration', () => {
   const configuration = { voters: ['n1', 'n2@old', 'n3'], outgoing: [], learners: [] };
   expect(quorumLoss({ configuration })).toBeUndefined();
   const lost = ['n1', 'n2@old', 'n3@old'];

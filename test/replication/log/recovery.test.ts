@@ -63,14 +63,14 @@ function found(options: {
 
 const failure = (code: string) => expect.objectContaining({ code });
 
-describe('what a replica starts from', () => {
-  test('is nothing on a new node', () => {
+describe('a starting replica', () => {
+  test('is empty on a new node', () => {
     const { recover, heads } = found({});
     expect(recover()).toMatchObject({ appliedIndex: 0, stateMissing: false, isNewcomer: false });
     expect(heads).toEqual([]);
   });
 
-  test('is a state that is still to come on a node that is no first member', () => {
+  test('waits for a snapshot if it is not an initial member', () => {
     expect(found({}).recover('n4')).toMatchObject({
       configuration: { index: 0, configuration: EMPTY_CONFIGURATION },
       stateMissing: true,
@@ -78,7 +78,7 @@ describe('what a replica starts from', () => {
     });
   });
 
-  test('says who belonged to the group, unless the version that wrote it could not change that', () => {
+  test('recovers its configuration from the checkpoint, unless an old version wrote it', () => {
     const configuration = { voters: ['n1', 'n4'], outgoing: [], learners: ['n5'] };
     const note = { appliedIndex: 3, appliedTerm: 2, configuration };
     const recorded = { index: 3, configuration };
@@ -91,11 +91,11 @@ describe('what a replica starts from', () => {
     expect(found({ last: 5, note: old }).recover().configuration).toBeUndefined();
   });
 
-  test('is the log alone before the first checkpoint', () => {
+  test('replays only the log before its first checkpoint', () => {
     expect(found({ last: 5 }).recover()).toMatchObject({ appliedIndex: 0, stateMissing: false });
   });
 
-  test('is the state of the last checkpoint, with the log behind it', () => {
+  test('loads the last checkpoint, and keeps the log after it', () => {
     const { recover, heads, log } = found({
       last: 9,
       compacted: 4,
@@ -106,13 +106,13 @@ describe('what a replica starts from', () => {
     expect([log.firstIndex(), log.lastIndex()]).toEqual([5, 9]);
   });
 
-  test('may be a checkpoint that reflects just what the log has dropped', () => {
+  test('accepts a checkpoint at exactly the compacted index', () => {
     expect(
       found({ last: 6, compacted: 6, note: { appliedIndex: 6, appliedTerm: 2 } }).recover(),
     ).toMatchObject({ appliedIndex: 6 });
   });
 
-  test('is a snapshot that became durable before the log was taken on from it', () => {
+  test('resets its log to a snapshot that became durable just before a crash', () => {
     for (const note of [
       { appliedIndex: 20, appliedTerm: 3 },
       { appliedIndex: 5, appliedTerm: 3 },
@@ -124,7 +124,7 @@ describe('what a replica starts from', () => {
     }
   });
 
-  test('is no state, but the whole log, when the state was being replaced', () => {
+  test('has no state but keeps its log if it crashed while installing a snapshot', () => {
     const { recover, heads, log } = found({
       last: 9,
       compacted: 4,
@@ -135,7 +135,7 @@ describe('what a replica starts from', () => {
     expect([log.firstIndex(), log.lastIndex()]).toEqual([5, 9]);
   });
 
-  test('is a log that was repaired while the state was being replaced, which may begin behind it', () => {
+  test('accepts a repaired log that starts after a state that was being replaced', () => {
     const configuration = { voters: MEMBERS, outgoing: [], learners: [] };
     const note = { appliedIndex: 3, appliedTerm: 2, stateMissing: true, configuration };
     const start = { appliedIndex: 4, stateMissing: true };
@@ -151,7 +151,7 @@ describe('what a replica starts from', () => {
     });
   });
 
-  test('is the log alone where the store is from before the node was admitted', () => {
+  test('keeps only the log if its store predates its admission to the group', () => {
     const note = { stateMissing: true, configuration: EMPTY_CONFIGURATION };
     for (const compacted of [0, 4])
       for (const stored of [{}, { note }, { note: { ...note, snapshotIndex: 0 } }]) {
@@ -165,7 +165,7 @@ describe('what a replica starts from', () => {
       }
   });
 
-  test('is nothing where an only member has left the group and stopped before its log was gone', () => {
+  test('is empty if it was the only member, left the group, and crashed before deleting its log', () => {
     const note = { stateMissing: true, configuration: EMPTY_CONFIGURATION };
     for (const compacted of [0, 4]) {
       const { recover, log } = found({ last: 9, compacted, note, members: ['n1'] });
@@ -174,7 +174,7 @@ describe('what a replica starts from', () => {
     }
   });
 
-  test('may be still to come after a repair of the log: a member votes meanwhile, whether or not others keep the log alone', () => {
+  test('stays a voter while it waits for a snapshot after a log repair, with or without log replicas', () => {
     const voters = ['n1', 'n2', 'l1'];
     const configuration = { voters, outgoing: [], learners: [] };
     const note = { appliedIndex: 3, appliedTerm: 2, configuration };
@@ -189,7 +189,7 @@ describe('what a replica starts from', () => {
   });
 
   test.each([undefined, { appliedIndex: 3, appliedTerm: 2 }])(
-    'is still to come where it does not reach the log: the node votes when it has it',
+    'is a learner until it gets a snapshot if its checkpoint is older than its log',
     (note) => {
       const damaged = { last: 9, compacted: 4, ...(note === undefined ? {} : { note }) };
       const { recover, log } = found(damaged);

@@ -84,7 +84,7 @@ class Fixture {
   }
 }
 
-test('the members of a group answer reads that may be old in turn, each within its bound', () => {
+test('stale reads go round-robin to the members, each with its staleness bound', () => {
   const fixture = new Fixture();
   const asked = [fixture.ask(), fixture.ask({ consistency: 'stale' }), fixture.ask()];
   expect(fixture.requests()).toEqual([
@@ -97,7 +97,7 @@ test('the members of a group answer reads that may be old in turn, each within i
   expect([fixture.toLeader, fixture.reads.isIdle]).toEqual([[], true]);
 });
 
-test('the leader answers what must be new, and what tells it that a key is used', () => {
+test('consistent or ordered reads, writes, and reads that refresh idle time are not sent to replicas', () => {
   const fixture = new Fixture();
   const retention: RetentionPolicy = { maxIdleMs: 1000, maxMemoryBytes: 0, eviction: 'lru' };
   for (const changes of [
@@ -110,7 +110,7 @@ test('the leader answers what must be new, and what tells it that a key is used'
     expect([changes, fixture.ask(changes).isAsked]).toEqual([changes, false]);
 });
 
-test('a read goes to the next member when one gives it back or leaves, and to the leader when none answers', () => {
+test('a stale read fails over to the next member on a rejection or reset, and then to the leader', () => {
   const fixture = new Fixture();
   const asked = Array.from({ length: 4 }, () => fixture.ask());
   const askedNext = (): string[] => fixture.requests().map(({ to, number }) => `${to} ${number}`);
@@ -137,7 +137,7 @@ test('a read goes to the next member when one gives it back or leaves, and to th
   expect([fixture.toLeader.length, fixture.reads.isIdle]).toEqual([7, true]);
 });
 
-test('a large answer is awaited while it is in transfer, and no other node is asked', () => {
+test('a stale read is not retried while its large reply is in transfer', () => {
   const fixture = new Fixture();
   const { replies } = fixture.ask({ consistency: 'stale' });
   const notice = new ByteWriter(64);

@@ -51,8 +51,8 @@ function burst(world: ReplicaWorld, commands: readonly (readonly (string | Buffe
   return requests.map(({ outcome }) => outcome);
 }
 
-describe('idle time', () => {
-  test('takes keys that nobody uses, on every member, and leaves those that are read or written', () => {
+describe('a maximum idle time', () => {
+  test('removes unused keys on every member, and keeps those that are read or written', () => {
     const world = worldWith('idle', { maxIdleMs: MAX_IDLE_MS });
     for (let i = 0; i < 30; i++) world.run('SET', `idle${i}`, 'x');
     for (const name of ['read', 'written', 'touched', 'looked-at']) world.run('SET', name, 'x');
@@ -70,7 +70,7 @@ describe('idle time', () => {
     expect(world.run('EXISTS', 'looked-at')).toBe(0);
   });
 
-  test('tells how long a key was not used, and how often it was', () => {
+  test('enables OBJECT IDLETIME and OBJECT FREQ', () => {
     const world = worldWith('object', { maxIdleMs: 60_000 });
     world.run('SET', 'k', 'x');
     world.pass(2500);
@@ -81,7 +81,7 @@ describe('idle time', () => {
     expect(world.run('OBJECT', 'FREQ', 'k')).toBeGreaterThan(5);
   });
 
-  test('is exact on read, and what was once called gone stays gone', () => {
+  test('is enforced exactly on read, and an expired key does not reappear', () => {
     const world = worldWith('exact', { maxIdleMs: MAX_IDLE_MS });
     const leader = world.leader();
     world.pass(2 * MAX_IDLE_MS);
@@ -105,7 +105,7 @@ describe('idle time', () => {
     for (const member of world.members) expect(member.digests().size).toBe(0);
   });
 
-  test('hides idle keys from lists, and gives writes on them a key that begins anew', () => {
+  test('hides idle keys from KEYS, and makes writes treat them as absent', () => {
     const world = worldWith('writes', { maxIdleMs: MAX_IDLE_MS });
     for (const name of ['a', 'b', 'c']) world.run('SET', name, '41');
     const { access } = world.leader().replica.machine.retention.enforcers.get(0)!;
@@ -119,7 +119,7 @@ describe('idle time', () => {
     world.agree();
   });
 
-  test('a member that takes the lead removes nothing that may have been read before', () => {
+  test('is restarted by a new leader, so that keys read at the old one are kept', () => {
     const world = worldWith('lead', { maxIdleMs: MAX_IDLE_MS });
     world.run('SET', 'k', 'x');
     for (let passed = 0; passed < 2 * MAX_IDLE_MS; passed += 500) {
@@ -137,7 +137,7 @@ describe('idle time', () => {
   });
 });
 
-describe('a bound of memory', () => {
+describe('a memory limit', () => {
   const BOUND = 2 * MIB;
 
   /** Sustained writes of records of changing sizes; every member stays within the bound after every burst. */
@@ -171,7 +171,7 @@ describe('a bound of memory', () => {
     });
   }
 
-  test('lru keeps what is read', () => {
+  test('with lru keeps the keys that are read', () => {
     const world = worldWith('hot', { maxMemoryBytes: BOUND, eviction: 'lru' });
     const hot = Array.from({ length: 20 }, (_, i) => `hot${i}`);
     for (const name of hot) world.run('SET', name, Buffer.alloc(500, 'h'));
@@ -191,7 +191,7 @@ describe('a bound of memory', () => {
     world.agree();
   });
 
-  test('without eviction refuses what grows and lets deletes through', () => {
+  test('with noeviction rejects growing writes, and accepts deletes', () => {
     const world = worldWith('noeviction', { maxMemoryBytes: MIB, eviction: 'noeviction' });
     const value = Buffer.alloc(4000, 'v');
     let stored = 0;
@@ -212,7 +212,7 @@ describe('a bound of memory', () => {
     world.agree();
   });
 
-  test('gives a repeat of a write that was carried out its reply, although there is no room any more', () => {
+  test('returns the original reply to a retried write although the bucket is now full', () => {
     const world = worldWith('repeat', { maxMemoryBytes: MIB, eviction: 'noeviction' });
     const first = world.request(['SET', 'first', 'x']);
     const { replica } = world.leader();
@@ -228,7 +228,7 @@ describe('a bound of memory', () => {
     expect([again.outcome, fresh.outcome]).toEqual(['+OK', OOM]);
   });
 
-  describe('and a write that needs more than there is', () => {
+  describe('and a write that needs more memory than is free', () => {
     const KEYS = 4000;
     const HALF = Buffer.alloc(BOUND / 2, 'h');
 
@@ -245,7 +245,7 @@ describe('a bound of memory', () => {
       return world;
     }
 
-    test('is refused, and evicts nothing, however the write tells its size', () => {
+    test('is rejected without eviction if it can never fit, for every kind of write', () => {
       const world = fullWorld();
       const keys = Number(keysOf(world));
       expect(keys).toBeGreaterThan(KEYS / 2);
@@ -264,7 +264,7 @@ describe('a bound of memory', () => {
       world.agree();
     });
 
-    test('is refused as part of a transaction too, before anything else of it makes room', () => {
+    test('is rejected in a transaction too, before any of its commands evicts', () => {
       const world = fullWorld();
       const keys = Number(keysOf(world));
       const queued = (...words: (string | Buffer)[]): TransactionCommand => ({
@@ -285,7 +285,7 @@ describe('a bound of memory', () => {
       expect(world.run('STRLEN', 'a')).toBe(third.length);
     });
 
-    test('is carried out where evicting many small keys makes the room', () => {
+    test('succeeds if evicting many small keys frees enough memory', () => {
       const world = fullWorld();
       expect(world.run('SET', 'large', HALF)).toBe('+OK');
       expect(world.run('APPEND', 'large', Buffer.alloc(BOUND / 8))).toBe(HALF.length + BOUND / 8);
@@ -300,7 +300,7 @@ describe('a bound of memory', () => {
     });
   });
 
-  test('can be set, lowered and lifted while there are keys', () => {
+  test('can be set, lowered and removed on a bucket with keys', () => {
     const world = new ReplicaWorld({ seed: 'update' });
     world.leader();
     for (let round = 0; round < 40; round++)
@@ -347,7 +347,7 @@ describe('a bound of memory', () => {
   });
 });
 
-describe('an engine that can hold no more', () => {
+describe('a full engine', () => {
   afterEach(() => {
     vi.restoreAllMocks();
   });
@@ -355,7 +355,7 @@ describe('an engine that can hold no more', () => {
   for (const policy of [{}, { maxMemoryBytes: 64 * MIB, eviction: 'lru' }] as const) {
     const bound = 'eviction' in policy ? 'with' : 'without';
 
-    test(`refuses what grows before it is in the log, and lets deletes through, ${bound} a bound`, () => {
+    test(`rejects growing writes before they are logged, and accepts deletes, ${bound} a bound`, () => {
       const world = new ReplicaWorld({ seed: 'full' });
       setPolicy(world, policy);
       expect(world.run('SET', 'k', 'v')).toBe('+OK');
@@ -370,7 +370,7 @@ describe('an engine that can hold no more', () => {
     });
   }
 
-  test('still takes what is in the log already: no member fails', () => {
+  test('still applies entries that are already logged, and no member fails', () => {
     const world = worldWith('no-slab', { maxMemoryBytes: 64 * MIB, eviction: 'lru' });
     vi.spyOn(SlabAllocator.prototype, 'allocate').mockReturnValue(0);
     for (let i = 0; i < 10; i++) expect(world.run('SET', `k${i}`, 'v')).toBe('+OK');

@@ -82,7 +82,7 @@ class Fixture {
   }
 }
 
-test('an entry has as many scripts as take little time together, after their last runs', () => {
+test('scripts are batched into an entry according to their last run times', () => {
   const log = new Fixture();
   expect(Math.max(...log.run('return 1', 20, 0.1))).toBeLessThan(5);
   expect(log.run('return 1', 200, 0.1)).toEqual([200]);
@@ -97,7 +97,7 @@ test('more than two entries are in flight only if they are slow', () => {
   expect(timesMs.map((nowMs) => log.addUnsynced(nowMs))).toEqual([1, 2, 2, 3, 3, 4]);
 });
 
-test('a script that was slow once comes into shared entries again when it is quick', () => {
+test('a script that was slow once is batched again after it has run quickly', () => {
   const log = new Fixture();
   log.run('return 1', 1, 8 * FULL_ENTRY_MS);
   for (let i = 0; i < 20; i++) log.run('return 1', 1, 0.1);

@@ -62,7 +62,7 @@ test('a fetch continues when the log of the source begins on this node meanwhile
   expect(countRequests()).toBe(2);
 });
 
-test('a transfer that draws the id of an open one begins in the next tick', () => {
+test('a transfer whose random id collides with an open one starts in the next tick', () => {
   const { importer, countRequests } = createNode([4, 4, 9]);
   importer.ordered('n3', { ...ORDER, slots: [...ORDER.slots, { slot: SLOT + 1, move: 6, isFrozen: false }] });
   expect(countRequests()).toBe(1);

@@ -30,24 +30,24 @@ beforeEach(async () => {
 });
 afterEach(() => void vi.restoreAllMocks());
 
-test('a pop is measured behind the pops that are in flight, and only while they are', async () => {
+test('the size check of a pop accounts for earlier pops only while they are in flight', async () => {
   expect(await run(['LPOP', 'list', 90], ['LPOP', 'list', 20])).toEqual([small(90), TOO_LARGE]);
   expect(await run(['LPOP', 'list', 20])).toEqual([TOO_LARGE]);
   expect(await run(['LPOP', 'list', 10], ['LLEN', 'list'])).toEqual([small(10), expect.any(Number)]);
 });
 
-test('a command on a key that an earlier one fills waits for it, and later ones stay behind', async () => {
+test('a size check waits for an earlier command that fills its key, and later ones keep their order', async () => {
   const replies = await run(['RENAME', 'list', 'new'], ['COPY', 'new', 'copy'], ['RPUSH', 'copy', 'a']);
   expect(replies).toEqual(['+OK', TOO_LARGE, 1]);
 });
 
-test('a long command is measured after its notice, and keeps its position', async () => {
+test('a slow command is size-checked after its busy notice, and keeps its queue position', async () => {
   await run(['RPUSH', 'list', ...small(10_000)], ['RPUSH', 'long', ...small(10_000)]);
   const replies = await run(['COPY', 'list', 'a'], ['COPY', 'long', 'b'], ['RPUSH', 'b', 'last']);
   expect(replies).toEqual([TOO_LARGE, 1, 10_001]);
 });
 
-test('arguments count unless they are long strings, and the requests behind a rejected one go on', async () => {
+test('arguments count toward the size limit except for long strings, and later requests proceed', async () => {
   const replies = await run(['RPUSH', 'list', HUGE, HUGE, HUGE], ['SET', 'list', HUGE.repeat(3)]);
   expect(replies).toEqual([TOO_LARGE, '+OK']);
 });

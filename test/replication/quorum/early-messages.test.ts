@@ -11,8 +11,8 @@ function fixture() {
   return { early, taken, keep };
 }
 
-describe('messages of peers with a newer map', () => {
-  test('wait for that map, and are taken in the order in which they came', () => {
+describe('messages from peers with a newer cluster map', () => {
+  test('wait for that map, and are delivered in arrival order', () => {
     const { early, taken, keep } = fixture();
     expect([keep(3, 'a'), keep(4, 'b'), keep(3, 'c')]).toEqual([true, true, true]);
     early.arrived(2);
@@ -25,7 +25,7 @@ describe('messages of peers with a newer map', () => {
     expect(taken).toHaveLength(3);
   });
 
-  test('do not wait for ever, nor a second time for a map that did not come', () => {
+  test('are delivered after a timeout, and do not wait twice for the same map', () => {
     const { early, taken, keep } = fixture();
     keep(3, 'a', 1000);
     early.tick(1499);
@@ -36,7 +36,7 @@ describe('messages of peers with a newer map', () => {
     expect(keep(4, 'c', 1500)).toBe(true);
   });
 
-  test('are bounded in bytes: what goes beyond is taken without the map', () => {
+  test('are not buffered beyond maxEarlyMessageBytes', () => {
     const { early, taken, keep } = fixture();
     expect(keep(3, 'a', 0, LIMITS.maxEarlyMessageBytes - 10)).toBe(true);
     expect(keep(3, 'b', 0, 11)).toBe(false);
@@ -46,7 +46,7 @@ describe('messages of peers with a newer map', () => {
     expect(keep(4, 'd', 0, LIMITS.maxEarlyMessageBytes)).toBe(true);
   });
 
-  test('that cannot be read do not keep the others from being taken', () => {
+  test('that are malformed do not block the others', () => {
     const { early, taken, keep } = fixture();
     early.keep(3, 1, 0, () => {
       throw new DecodeError('no message');

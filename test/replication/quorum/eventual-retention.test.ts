@@ -176,7 +176,7 @@ class Replicas {
   }
 }
 
-describe('news of replicas', () => {
+describe('retention notifications', () => {
   type News =
     | readonly ['idle' | 'evicted' | 'no-room', number, Buffer, number]
     | readonly ['used', number, Buffer, number];
@@ -210,7 +210,7 @@ describe('news of replicas', () => {
     return list;
   }
 
-  test('come out as they went in; cut anywhere they are a beginning or malformed', () => {
+  test('round-trip, and decode to a prefix or throw DecodeError if truncated', () => {
     fc.assert(
       fc.property(fc.array(news, { maxLength: 6 }), (list) => {
         const body = encode(list);
@@ -230,7 +230,7 @@ describe('news of replicas', () => {
     );
   });
 
-  test('with bytes changed are read or refused, never more', () => {
+  test('throw nothing but DecodeError if corrupted', () => {
     fc.assert(
       fc.property(
         fc.array(news, { minLength: 1, maxLength: 4 }),
@@ -251,7 +251,7 @@ describe('news of replicas', () => {
     expect(() => decode(Buffer.from([9, 1, 0, 0]))).toThrow(DecodeError);
   });
 
-  test('have pinned bytes', () => {
+  test('keep their byte format', () => {
     const list: News[] = [
       ['idle', 1, bytes('a'), 300],
       ['evicted', 2, bytes('b'), 1],
@@ -262,9 +262,9 @@ describe('news of replicas', () => {
   });
 });
 
-describe('a bound of memory', () => {
+describe('a memory limit', () => {
   for (const eviction of variants(['lru', 'lfu'] as const)) {
-    test(`is held within 5 % by every replica after every write, with ${eviction}, and is used`, () => {
+    test(`holds within 5 % on every replica after every write with ${eviction}, and is mostly used`, () => {
       const bound = 3 * MIB;
       const world = new Replicas(3, { maxMemoryBytes: bound, eviction });
       const random = new SeededRandom(`bytes ${eviction}`);
@@ -287,7 +287,7 @@ describe('a bound of memory', () => {
       }
     });
 
-    test(`keeps what is read at one replica alone, on all of them, with ${eviction}`, () => {
+    test(`keeps on all replicas the keys that are read at only one, with ${eviction}`, () => {
       const world = new Replicas(3, { maxMemoryBytes: 2 * MIB, eviction });
       const value = Buffer.alloc(1000, 'v');
       const hot = Array.from({ length: 50 }, (_, i) => `hot${i}`);
@@ -307,7 +307,7 @@ describe('a bound of memory', () => {
     });
   }
 
-  test('lets go what has expired before what lives, and never the mark of a deletion', () => {
+  test('evicts expired keys before live ones, and never a tombstone', () => {
     const world = new Replicas(2, { maxMemoryBytes: 2 * MIB });
     for (let i = 0; i < 200; i++) world.delete(`deleted${i}`);
     for (let i = 0; i < 400; i++)
@@ -332,7 +332,7 @@ describe('a bound of memory', () => {
     }
   });
 
-  test('is refused more when nothing is left that may go', () => {
+  test('rejects writes when only tombstones are left', () => {
     const world = new Replicas(1, { maxMemoryBytes: MIB });
     let deleted = 0;
     while (world.memoryOf(0) < MIB * 1.1) expect(world.delete(`deleted${deleted++}`)).toEqual(['applied']);
@@ -340,7 +340,7 @@ describe('a bound of memory', () => {
     expect(world.delete('one more')).toEqual(['applied']);
   });
 
-  test('is not given up for one value that could never fit', () => {
+  test('rejects a value that can never fit, and evicts nothing for it', () => {
     const world = new Replicas(1, { maxMemoryBytes: MIB });
     for (let i = 0; i < 500; i++) world.write(`k${i}`, Buffer.alloc(500));
     expect(world.write('huge', Buffer.alloc(2 * MIB))).toEqual(['refused']);
@@ -349,7 +349,7 @@ describe('a bound of memory', () => {
     expect(world.memoryOf(0)).toBeLessThan(1.05 * MIB);
   });
 
-  test('does not let an older write take the place of a newer one that would be evicted for it', () => {
+  test('does not let an older write replace a newer version by evicting it', () => {
     const world = new Replicas(1, { maxMemoryBytes: MIB });
     const late = world.version();
     world.pass(TICK_MS);
@@ -363,7 +363,7 @@ describe('a bound of memory', () => {
     expect(world.read(0, 'k')).toBe('newer');
   });
 
-  test('is obeyed when it is lowered, in bounded turns, while writes go on', () => {
+  test('is enforced in bounded steps after it is lowered, while writes continue', () => {
     const world = new Replicas(3, { maxMemoryBytes: 8 * MIB });
     for (let i = 0; i < 7000; i++) world.write(`k${i}`, Buffer.alloc(1000));
     world.turn();
@@ -383,7 +383,7 @@ describe('a bound of memory', () => {
     }
   });
 
-  test('refuses writes without eviction, takes deletes, and gives way once eviction is allowed', () => {
+  test('with noeviction rejects writes and accepts deletes, until eviction is enabled', () => {
     const world = new Replicas(2, { maxMemoryBytes: MIB, eviction: 'noeviction' });
     let i = 0;
     while (world.write(`k${i}`, Buffer.alloc(1000)).every((result) => result === 'applied')) {
@@ -404,8 +404,8 @@ describe('a bound of memory', () => {
   });
 });
 
-describe('how often a key is used', () => {
-  test('is told to other replicas and believed by them', () => {
+describe('the access frequency of a key', () => {
+  test('is propagated to other replicas', () => {
     const policy = { maxIdleMs: 0, maxMemoryBytes: MIB, eviction: 'lfu' as const };
     const key = bytes('k');
     const [one, other] = [0, 1].map(() => {
@@ -438,10 +438,10 @@ describe('how often a key is used', () => {
   });
 });
 
-describe('a bound of idle time', () => {
+describe('a maximum idle time', () => {
   const MAX_IDLE_MS = 3200;
 
-  test('is never early and at most a sixteenth late, wherever a key is used', () => {
+  test('expires keys never early and at most a sixteenth late, whichever replica served them', () => {
     for (const seed of ['one', 'two', 'three', 'four']) {
       const world = new Replicas(3, { maxIdleMs: MAX_IDLE_MS });
       const random = new SeededRandom(seed);
@@ -494,7 +494,7 @@ describe('a bound of idle time', () => {
     expect(store.previousLive).toBe(false);
   });
 
-  test('is not moved by comparisons, versions and scans', () => {
+  test('is not refreshed by anti-entropy, version reads or scans', () => {
     const world = new Replicas(2, { maxIdleMs: MAX_IDLE_MS });
     world.write('k', 'v');
     world.pass(2 * MAX_IDLE_MS, () => {
@@ -510,7 +510,7 @@ describe('a bound of idle time', () => {
     });
   });
 
-  test('takes what comes back by repair for good, when replicas differ in when it was used', () => {
+  test('removes a key permanently despite repairs, when replicas disagree on its last use', () => {
     for (let late = 1; late <= 16; late++) {
       const world = new Replicas(2, { maxIdleMs: MAX_IDLE_MS });
       world.write('k', 'v');
@@ -530,7 +530,7 @@ describe('a bound of idle time', () => {
     }
   });
 
-  test('does not take on another word what is in use here', () => {
+  test('does not remove a locally used key when another replica reports it idle', () => {
     const world = new Replicas(2, { maxIdleMs: MAX_IDLE_MS });
     world.write('used', 'v');
     world.write('unused', 'v');
@@ -541,7 +541,7 @@ describe('a bound of idle time', () => {
     expect(world.holds(1, 'unused')).toBe(false);
   });
 
-  test('does not take what is used beyond a broken link, and brings it back', () => {
+  test('keeps a key that is used across a partition, and repair restores it elsewhere', () => {
     const world = new Replicas(2, { maxIdleMs: MAX_IDLE_MS });
     world.write('used', 'v');
     world.write('unused', 'v');
@@ -557,7 +557,7 @@ describe('a bound of idle time', () => {
     for (const at of [0, 1]) expect(world.holds(at, 'unused')).toBe(false);
   });
 
-  test('is told of seldom, however often a key is read', () => {
+  test('sends few notifications, however often a key is read', () => {
     const world = new Replicas(2, { maxIdleMs: 60_000 });
     world.write('k', 'v');
     world.pass(60_000, () => {
@@ -568,7 +568,7 @@ describe('a bound of idle time', () => {
     expect(world.newsBytes).toBeGreaterThan(28 * 5);
   });
 
-  test('is obeyed from when it is set on a bucket that is in use', () => {
+  test('takes effect when it is set on a bucket that is in use', () => {
     const world = new Replicas(2, { maxMemoryBytes: MIB });
     world.write('a', 'v');
     world.write('b', 'v');
@@ -586,7 +586,7 @@ describe('a bound of idle time', () => {
 });
 
 describe('repair', () => {
-  test('does not bring back at once what has just gone, but does when its removal was not heard of', () => {
+  test('does not restore a key that was just evicted, but does after a delay', () => {
     const world = new Replicas(2, { maxMemoryBytes: MIB });
     for (let i = 0; i < 1200; i++) world.write(`k${i}`, Buffer.alloc(1000), [world.all[0]!]);
     const lost = new Map([...world.keysOf(0)].slice(0, 1));
@@ -616,7 +616,7 @@ describe('repair', () => {
     expect(arrive(version)).toBe('applied');
   });
 
-  test('between replicas that are full of different keys ends, equal and within the bound', () => {
+  test('converges within the memory limit between replicas that are full of different keys', () => {
     const bound = 2 * MIB;
     const world = new Replicas(2, { maxMemoryBytes: bound });
     const [one, other] = world.all as [Replica, Replica];
@@ -645,7 +645,7 @@ describe('repair', () => {
     for (const at of [0, 1]) expect(world.memoryOf(at)).toBeLessThan(bound * 1.05);
   });
 
-  test('brings what is read elsewhere even where memory is short', () => {
+  test('copies keys that are read elsewhere even when memory is short', () => {
     const world = new Replicas(2, { maxMemoryBytes: MIB });
     const [one, other] = world.all as [Replica, Replica];
     let i = 0;
@@ -671,7 +671,7 @@ describe('repair', () => {
     expect(statistics().memoryBytes).toBeLessThan(1.05 * MIB);
   });
 
-  test('fills a replica that lost everything, and leaves what it is filled from', () => {
+  test('refills an empty replica without evicting from its source', () => {
     const bound = 2 * MIB;
     const world = new Replicas(2, { maxMemoryBytes: bound });
     for (let i = 0; i < 3000; i++) {

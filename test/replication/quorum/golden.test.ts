@@ -94,7 +94,7 @@ describe('the golden file of queries', () => {
     return { ...made, answers };
   }
 
-  test('is what this version asks and answers', () => {
+  test('matches the requests and replies of this version', () => {
     const asker = asked();
     const peer = fixture();
     for (const { body } of asker.sent) peer.queries.receive('n1', 3, body);
@@ -120,7 +120,7 @@ describe('the golden file of queries', () => {
   });
 });
 
-describe('the golden file of news of retention', () => {
+describe('the golden file of retention notifications', () => {
   const golden = goldenLines('retention-1.hex');
 
   test('is what this version writes', () => {
@@ -242,7 +242,7 @@ describe("the golden file of the journal's entries", () => {
   });
 });
 
-test('slots that a new replica begins with have a form in the journal, and no other one', () => {
+test('the journal entry for the slots of a new replica keeps its byte format, and is validated', () => {
   const slots = [
     {
       bucketId: 2,

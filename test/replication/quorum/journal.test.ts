@@ -50,7 +50,7 @@ function replayed(journal: Journal): string[] {
 }
 
 describe('the journal of eventual buckets', () => {
-  test('gives back after a restart what was appended, in its order', () => {
+  test('replays its entries in order after a restart', () => {
     const machine = new Machine();
     const journal = machine.open();
     expect(replayed(journal)).toEqual([]);
@@ -74,7 +74,7 @@ describe('the journal of eventual buckets', () => {
     expect(replayed(machine.open())).toHaveLength(6);
   });
 
-  test('begins behind the last checkpoint, whose head it gives back', () => {
+  test('replays from the last checkpoint, and restores its metadata', () => {
     const machine = new Machine();
     const journal = machine.open();
     journal.appendMutations(Buffer.from('\x00a'));
@@ -85,7 +85,7 @@ describe('the journal of eventual buckets', () => {
     expect(machine.heads).toEqual(['head']);
   });
 
-  test('goes on behind a checkpoint whose last entries never reached the disk', () => {
+  test('continues after a checkpoint whose last entries never reached the disk', () => {
     const machine = new Machine();
     const journal = machine.open();
     journal.appendMutations(Buffer.from('\x00a'));
@@ -102,7 +102,7 @@ describe('the journal of eventual buckets', () => {
     expect(replayed(machine.open())).toEqual(['mutations \x00c']);
   });
 
-  test('is not begun with a checkpoint older than what is left of it', () => {
+  test('fails with CHECKPOINT_DAMAGED if the checkpoint is older than its first entry', () => {
     const machine = new Machine();
     const journal = machine.open();
     for (const name of ['a', 'b']) {
@@ -115,7 +115,7 @@ describe('the journal of eventual buckets', () => {
     expect(() => machine.open()).toThrow(expect.objectContaining({ code: 'CHECKPOINT_DAMAGED' }));
   });
 
-  test('says which entry cannot be read', () => {
+  test('names the unreadable entry in LOG_DAMAGED', () => {
     const machine = new Machine();
     const journal = machine.open();
     journal.appendMutations(Buffer.from('\x00a'));
@@ -136,12 +136,12 @@ describe('the journal of eventual buckets', () => {
     );
   });
 
-  test('keeps batches and hints apart: no batch begins like hints', () => {
+  test('rejects a mutation batch that starts with the marker of hints', () => {
     const journal = new Machine().open();
     expect(() => journal.appendMutations(Buffer.from([0xff, 1]))).toThrow();
   });
 
-  test('wants its records written back seldom, and sooner when it is long or much waits for it', () => {
+  test('is due for a checkpoint after a minute, and sooner if it is long or much data is unwritten', () => {
     const machine = new Machine();
     const journal = machine.open();
     expect(journal.isDue(1000)).toBe(false);
@@ -158,7 +158,7 @@ describe('the journal of eventual buckets', () => {
     expect(journal.isDue(62_000 + 60_000)).toBe(true);
   });
 
-  test('counts what was replayed as not written back: a node that often restarts gets no endless journal', () => {
+  test('counts replayed entries as unwritten, so that frequent restarts do not grow it without bound', () => {
     onTestFinished(changeLimits({ journalWriteBackBytes: 256 * 1024 }));
     const machine = new Machine();
     const journal = machine.open();

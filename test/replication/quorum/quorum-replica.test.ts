@@ -149,7 +149,7 @@ describe('the replica of eventual buckets', () => {
     vi.restoreAllMocks();
   });
 
-  test('takes nothing from a coordinator that does not know the latest change of replicas, but its hints', () => {
+  test('accepts only hints from a coordinator with an outdated replica set', () => {
     const { machine, receive } = bound();
     receive('write', undefined, { isBehind: true });
     receive('repair', undefined, { isBehind: true, purpose: 'repair' });
@@ -161,7 +161,7 @@ describe('the replica of eventual buckets', () => {
     expect(held).toEqual(['hint', 'known']);
   });
 
-  test('acknowledges a durable write once its journal is synced, and one of memory at once', () => {
+  test('acknowledges a durable write after the journal sync, and a non-durable one immediately', () => {
     const { replica, env, write, journal } = bound();
     expect(write('memory')).toMatchObject([{ ok: true }]);
     const durable = write('disk', { durable: true });
@@ -172,7 +172,7 @@ describe('the replica of eventual buckets', () => {
     expect(replica.takesMutations).toBe(true);
   });
 
-  test('syncs within a short time what nobody waits for', () => {
+  test('syncs non-durable writes within 100 ms', () => {
     const { env, write, log, replica } = bound();
     const before = log.statistics().syncs;
     write('memory');
@@ -184,7 +184,7 @@ describe('the replica of eventual buckets', () => {
     expect(log.statistics().syncs).toBe(before + 1);
   });
 
-  test('gathers what nobody waits for: the first goes at once, those soon after it together', () => {
+  test('journals the first non-durable write immediately, and batches those that follow', () => {
     const { env, write, journal } = bound();
     const before = journal.lastIndex;
     write('first');
@@ -200,7 +200,7 @@ describe('the replica of eventual buckets', () => {
     expect(journal.lastIndex).toBe(before + 2);
   });
 
-  test('hands over more hints soon after some were acknowledged', () => {
+  test('sends more hints soon after some were acknowledged', () => {
     const { env, write, replica } = bound();
     write('first');
     env.clock.run();
@@ -215,7 +215,7 @@ describe('the replica of eventual buckets', () => {
     expect(taken).toHaveBeenCalledTimes(1);
   });
 
-  test('takes along what was gathered when somebody waits', () => {
+  test('flushes the pending batch when a durable write arrives', () => {
     const { env, write, journal } = bound();
     write('first');
     env.clock.run();
@@ -227,7 +227,7 @@ describe('the replica of eventual buckets', () => {
     expect(journal.lastIndex).toBe(before + 2);
   });
 
-  test('leaves nothing gathered behind when it stops', () => {
+  test('flushes the pending batch when it stops', () => {
     const { env, write, journal, replica } = bound();
     write('first');
     env.clock.run();
@@ -239,7 +239,7 @@ describe('the replica of eventual buckets', () => {
     expect(env.clock.waitingMs).toEqual([]);
   });
 
-  test('takes nothing while too much waits for the disk, and goes on afterwards', () => {
+  test('sheds writes under checkpoint backpressure, and accepts them again afterwards', () => {
     const fixture = bound();
     const { replica, machine } = fixture;
     fixture.setMayApply(false);
@@ -252,7 +252,7 @@ describe('the replica of eventual buckets', () => {
     expect(machine.value(1, 'taken')).toBe('v');
   });
 
-  test('bounds the journal that is not synced yet', () => {
+  test('limits the unsynced bytes of its journal', () => {
     const { replica, env, write } = bound();
     const value = Buffer.alloc(900_000);
     // No iteration runs, so the writes are neither collected nor synced.
@@ -266,7 +266,7 @@ describe('the replica of eventual buckets', () => {
     env.clock.run();
   });
 
-  test('after its stop appends what memory had acknowledged, and takes nothing more', () => {
+  test('journals acknowledged writes when it stops, and accepts no more', () => {
     const { replica, write, journal, machine, receive } = bound();
     write('late');
     replica.stop();
@@ -278,7 +278,7 @@ describe('the replica of eventual buckets', () => {
     expect(write('refused')).toEqual([{ ok: false, reason: 'unreachable' }]);
   });
 
-  test('refuses messages with bytes behind them', () => {
+  test('rejects a message with trailing bytes', () => {
     const { receive } = bound();
     expect(() => receive('k', Buffer.from('x'))).toThrow(DecodeError);
   });

@@ -115,7 +115,7 @@ class Fixture {
 const refused = { ok: false, reason: 'refused' } as const;
 
 describe('a write of one key', () => {
-  test('asks for the w of its bucket, or of its request, and is durable unless one replica is enough', () => {
+  test('uses the w of its request or bucket, and is durable unless w is 1 of several', () => {
     const fixture = new Fixture();
     fixture.submit(['SET', 'a', 'x']);
     fixture.submit(['SET', 'a', 'x'], quorumBucket(1, 'memory', { w: 1 }));
@@ -132,14 +132,14 @@ describe('a write of one key', () => {
     expect(fixture.writes.at(-1)).toMatchObject({ w: 1, durable: true });
   });
 
-  test('is hinted as its bucket says', () => {
+  test('follows the hintedHandoff setting of its bucket', () => {
     const fixture = new Fixture();
     fixture.submit(['SET', 'a', 'x'], quorumBucket(1, 'memory', { hintedHandoff: false }));
     fixture.submit(['SET', 'a', 'x']);
     expect(fixture.writes.map(({ hinted }) => hinted)).toEqual([false, true]);
   });
 
-  test('is refused while too much waits for the disk, and reads are not', () => {
+  test('is rejected with OVERLOADED under disk backpressure, unlike reads', () => {
     const fixture = new Fixture();
     fixture.replica.takesMutations = false;
     expect(fixture.submit(['SET', 'a', 'x'])).toEqual([expect.stringMatching(/^-OVERLOADED/)]);
@@ -148,7 +148,7 @@ describe('a write of one key', () => {
     expect(fixture.reads).toHaveLength(1);
   });
 
-  test('that all replicas refused lacks memory only where a bucket has a bound to refuse for', () => {
+  test('that all replicas reject is an OOM error only if the bucket has a memory limit', () => {
     const fixture = new Fixture();
     const bounded = quorumBucket(
       1,
@@ -176,7 +176,7 @@ describe('a write of one key', () => {
     expect(replies).toEqual([expect.stringContaining('was dropped')]);
   });
 
-  test('says what is certain: nothing was done, or nobody knows', () => {
+  test('maps each failure to a definite error or an unknown outcome', () => {
     const fixture = new Fixture();
     expect(fixture.written({ ok: true, version: 5, existed: false })).toBe('+OK');
     expect(fixture.written({ ok: false, reason: 'unreachable' })).toMatch(/nothing was done/);
@@ -185,7 +185,7 @@ describe('a write of one key', () => {
     expect(fixture.written({ ok: false, reason: 'overloaded' })).toMatch(/^-OVERLOADED/);
   });
 
-  test('counts what was there for deletes', () => {
+  test('replies to DEL with whether the key existed', () => {
     const fixture = new Fixture();
     for (const existed of [true, false]) {
       const replies = fixture.submit(['DEL', 'a']);
@@ -196,7 +196,7 @@ describe('a write of one key', () => {
 });
 
 describe('a read of one key', () => {
-  test('asks for the r of its bucket, or of its request', () => {
+  test('uses the r of its request or bucket', () => {
     const fixture = new Fixture();
     fixture.submit(['GET', 'a']);
     fixture.submit(['GET', 'a'], quorumBucket(1), { r: 1 });
@@ -208,7 +208,7 @@ describe('a read of one key', () => {
     ]);
   });
 
-  test('answers from the record that was found, dead ones as if there were none', () => {
+  test('returns the record that was found, and treats an expired one as absent', () => {
     const fixture = new Fixture();
     const value = Buffer.from('x');
     const replies = [
@@ -222,7 +222,7 @@ describe('a read of one key', () => {
     expect(replies).toEqual([['x'], [null], [['x', 7, 0]]]);
   });
 
-  test('fails with what is certain', () => {
+  test('fails with TRYAGAIN on a timeout', () => {
     const fixture = new Fixture();
     const replies = fixture.submit(['GET', 'a']);
     fixture.reads[0]!.failed('timeout');
@@ -230,8 +230,8 @@ describe('a read of one key', () => {
   });
 });
 
-describe('a request whose key has other replicas by now', () => {
-  test('is sent again, and a write that then fails may have happened', () => {
+describe('a request whose replica set has changed', () => {
+  test('is resubmitted, and a write that then fails has an unknown outcome', () => {
     const fixture = new Fixture();
     const replies = fixture.submit(['SET', 'a', 'x']);
     fixture.writes[0]!.written({ ok: false, reason: 'moved' });
@@ -245,7 +245,7 @@ describe('a request whose key has other replicas by now', () => {
 });
 
 describe('a read over many keys', () => {
-  test('sees what was written before it in the same turn', () => {
+  test('flushes the earlier writes of the same loop iteration first', () => {
     const fixture = new Fixture();
     fixture.submit(['SET', 'a', 'x']);
     expect(fixture.begun).toBe(0);
@@ -253,13 +253,13 @@ describe('a read over many keys', () => {
     expect(fixture.begun).toBe(1);
   });
 
-  test('is served here where this node is a replica', () => {
+  test('is served locally if this node is a replica', () => {
     const fixture = new Fixture();
     expect(fixture.submit(['DBSIZE'])).toEqual([41]);
     expect(fixture.asked).toEqual([]);
   });
 
-  test('goes to one replica after the other that can be reached, until one answers', () => {
+  test('tries the reachable replicas in order until one responds', () => {
     const fixture = new Fixture();
     fixture.members = ['n2', 'n3', 'n4'];
     fixture.unreachable.add('n2');
@@ -272,7 +272,7 @@ describe('a read over many keys', () => {
     expect(replies).toEqual([12]);
   });
 
-  test('goes to another replica while this one is being filled', () => {
+  test('goes to another replica while the local one is being filled', () => {
     const fixture = new Fixture();
     fixture.isFilling = true;
     const replies = fixture.submit(['DBSIZE']);
@@ -286,7 +286,7 @@ describe('a read over many keys', () => {
     expect(none).toEqual([expect.stringMatching(/^-CLUSTERDOWN/)]);
   });
 
-  test('fails when none answers', () => {
+  test('fails with CLUSTERDOWN if no replica responds', () => {
     const fixture = new Fixture();
     fixture.members = ['n2'];
     const replies = fixture.submit(['DBSIZE']);
@@ -295,7 +295,7 @@ describe('a read over many keys', () => {
   });
 });
 
-describe('what an eventual bucket refuses', () => {
+describe('an eventual bucket rejects', () => {
   test.each([
     [['INCR', 'a'], /reads before it writes/],
     [['SET', 'a', 'x', 'XX'], /reads before it writes/],
@@ -312,7 +312,7 @@ describe('what an eventual bucket refuses', () => {
     }
   });
 
-  test('more replicas than the key has', () => {
+  test('an r or w above n', () => {
     const fixture = new Fixture();
     expect(fixture.submit(['GET', 'a'], quorumBucket(1), { r: 4 })).toEqual([
       expect.stringMatching(/r must be at most 3/),
@@ -322,7 +322,7 @@ describe('what an eventual bucket refuses', () => {
     ]);
   });
 
-  test('requests for a bucket that was dropped, and for one of another replication', () => {
+  test('requests for a dropped bucket, and for one with another replication', () => {
     const fixture = new Fixture();
     expect(fixture.submit(['GET', 'a'], bucketOf(0))).toEqual([expect.stringMatching(/not one of quorum/)]);
     fixture.known = false;

@@ -64,8 +64,8 @@ class Asker {
   }
 }
 
-describe('a question to a peer', () => {
-  test('is carried out there and answered here, once', () => {
+describe('a query to a peer', () => {
+  test('is executed there, and completes once with the reply of that peer', () => {
     const [asker, peer] = [new Asker(), new Asker()];
     const answers = asker.ask('n2', ['KEYS', 'a*']);
     const [request] = asker.sent;
@@ -81,7 +81,7 @@ describe('a question to a peer', () => {
     expect(answers).toEqual([12]);
   });
 
-  test('ends when it is not answered in time', () => {
+  test('fails once after its timeout', () => {
     const asker = new Asker();
     const answers = asker.ask('n2', ['DBSIZE']);
     asker.queries.tick(asker.env.clock.nowMs + TIMEOUT_MS - 1);
@@ -91,20 +91,20 @@ describe('a question to a peer', () => {
     expect(answers).toEqual(['none']);
   });
 
-  test('ends when the peer is reset, and others do not', () => {
+  test('fails when the link to that peer is reset, and other queries do not', () => {
     const asker = new Asker();
     const answers = [asker.ask('n2', ['DBSIZE']), asker.ask('n3', ['DBSIZE']), asker.ask('n2', ['DBSIZE'])];
     asker.queries.peerReset('n2');
     expect(answers).toEqual([['none'], [], ['none']]);
   });
 
-  test('ends at once without a way to the peer', () => {
+  test('fails immediately without a connection to the peer', () => {
     const asker = new Asker();
     asker.unconnected.add('n2');
     expect(asker.ask('n2', ['DBSIZE'])).toEqual(['none']);
   });
 
-  test('may lead to the next one from within its end', () => {
+  test('may send another query from its failure callback', () => {
     const asker = new Asker();
     const second: unknown[][] = [];
     asker.queries.send('n2', 3, {
@@ -119,14 +119,14 @@ describe('a question to a peer', () => {
     expect(second).toEqual([[expect.stringMatching(/stopping/)]]);
   });
 
-  test('is refused when too many are under way', () => {
+  test('is rejected with OVERLOADED at the in-flight limit', () => {
     const asker = new Asker();
     for (let i = 0; i < LIMITS.maxInflightRequestsPerGroup; i++) asker.ask('n2', ['DBSIZE']);
     expect(asker.ask('n2', ['DBSIZE'])).toEqual([expect.stringMatching(/^-OVERLOADED/)]);
   });
 });
 
-describe('a question from a peer', () => {
+describe('a query from a peer', () => {
   function request(words: readonly Word[], changes: { commandId?: number } = {}): Buffer {
     const writer = new ByteWriter();
     writer.varint(5);
@@ -137,7 +137,7 @@ describe('a question from a peer', () => {
     return Buffer.from(writer.take());
   }
 
-  test('for a command that writes, or that is not known here, is refused and answered', () => {
+  test('gets an error reply if its command is a write or unknown', () => {
     for (const body of [request(['SET', 'a', 'x']), request(['DBSIZE'], { commandId: 60_000 })]) {
       const [peer, asker] = [new Asker(), new Asker()];
       peer.queries.receive('n1', 3, body);
@@ -148,7 +148,7 @@ describe('a question from a peer', () => {
     }
   });
 
-  test('is refused while the answers to it fill the way back', () => {
+  test('is rejected while the reply queue to that peer is full', () => {
     const peer = new Asker();
     peer.queuedBytes = LIMITS.maxPeerResponseBytes + 1;
     peer.queries.receive('n1', 3, request(['DBSIZE']));
@@ -156,7 +156,7 @@ describe('a question from a peer', () => {
     expect(peer.sent[0]!.body.toString('latin1')).toContain('too many answers');
   });
 
-  test('that is cut short, or longer than it says, is no question', () => {
+  test('throws DecodeError if it is truncated or has trailing bytes', () => {
     const whole = request(['KEYS', 'a*']);
     for (let length = 0; length < whole.length; length++)
       expect(() => new Asker().queries.receive('n1', 3, whole.subarray(0, length))).toThrow(DecodeError);

@@ -7,12 +7,12 @@ const admits = (gate: ForwardGate, sequence: number, acknowledgedBelow = 0, boot
 const givesBack = (gate: ForwardGate, sequence: number): void => gate.noteRejected('n2', 'boot', 1, sequence);
 
 describe('the gate for forwarded requests', () => {
-  test('lets everything through while nothing was given back', () => {
+  test('admits all requests while none was rejected', () => {
     const gate = new ForwardGate();
     expect([3, 1, 2].every((sequence) => admits(gate, sequence))).toBe(true);
   });
 
-  test('holds back what comes behind a request that was given back, until that one comes again', () => {
+  test('blocks the requests after a rejected one until that one is resent', () => {
     const gate = new ForwardGate();
     givesBack(gate, 5);
     expect(admits(gate, 6)).toBe(false);
@@ -23,13 +23,13 @@ describe('the gate for forwarded requests', () => {
     expect(admits(gate, 7)).toBe(true);
   });
 
-  test('lets earlier requests through', () => {
+  test('admits requests that precede the rejected one', () => {
     const gate = new ForwardGate();
     givesBack(gate, 5);
     expect(admits(gate, 4)).toBe(true);
   });
 
-  test('forgets what was answered elsewhere', () => {
+  test('forgets rejected requests that the sender has acknowledged', () => {
     const gate = new ForwardGate();
     givesBack(gate, 5);
     givesBack(gate, 6);
@@ -37,7 +37,7 @@ describe('the gate for forwarded requests', () => {
     expect(admits(gate, 8, 7)).toBe(true);
   });
 
-  test('begins anew with a new process of the peer, and keeps groups and peers apart', () => {
+  test('tracks each peer, group and peer process separately', () => {
     const gate = new ForwardGate();
     givesBack(gate, 5);
     expect(admits(gate, 6, 0, 'another boot')).toBe(true);
@@ -46,7 +46,7 @@ describe('the gate for forwarded requests', () => {
     expect(admits(gate, 6)).toBe(false);
   });
 
-  test('never lets a request overtake one that is still to come, whatever is given back and sent again', () => {
+  test('preserves request order under any pattern of rejections and resends', () => {
     fc.assert(
       fc.property(fc.array(fc.boolean(), { minLength: 1, maxLength: 200 }), fc.nat(), (verdicts, salt) => {
         const gate = new ForwardGate();

@@ -116,7 +116,7 @@ function summary(reply: Reply): unknown {
 const set = (key: string): Word[] => ['SET', key, 'v'];
 
 describe('a route to a group', () => {
-  test('sends to the leader at once when it knows one, in the order of submission', () => {
+  test('sends to a known leader immediately, in submission order', () => {
     const fixture = new Fixture();
     fixture.route.noteLeader('n2', 1);
     for (const key of ['a', 'b', 'c']) fixture.submit(set(key));
@@ -127,7 +127,7 @@ describe('a route to a group', () => {
     ]);
   });
 
-  test('keeps requests until it knows a leader', () => {
+  test('queues requests until it knows a leader', () => {
     const fixture = new Fixture();
     fixture.submit(set('a'));
     fixture.tick();
@@ -136,7 +136,7 @@ describe('a route to a group', () => {
     expect(fixture.sent().map(({ to, word }) => to + word)).toEqual(['n3a']);
   });
 
-  test('answers each request with its own reply, whatever the order of the replies', () => {
+  test('matches replies to their requests in any order', () => {
     const fixture = new Fixture();
     fixture.route.noteLeader('n2', 1);
     const [a, b] = [fixture.submit(set('a')), fixture.submit(['GET', 'b'])];
@@ -146,7 +146,7 @@ describe('a route to a group', () => {
     expect(fixture.route.inflight).toBe(0);
   });
 
-  test('completes a request once, however often it is answered', () => {
+  test('completes a request once despite duplicate replies', () => {
     const fixture = new Fixture();
     fixture.route.noteLeader('n2', 1);
     const { replies } = fixture.submit(set('a'));
@@ -158,7 +158,7 @@ describe('a route to a group', () => {
     expect(fixture.sent()).toHaveLength(1);
   });
 
-  test('sends what is unanswered again when leadership moves, in order, and before what comes later', () => {
+  test('resends pending requests to a new leader, in order and before later ones', () => {
     const fixture = new Fixture();
     fixture.route.noteLeader('n2', 1);
     for (const key of ['a', 'b', 'c']) fixture.submit(set(key));
@@ -169,7 +169,7 @@ describe('a route to a group', () => {
     expect(fixture.sent().map(({ to, word }) => to + word)).toEqual(['n3a', 'n3c', 'n3d']);
   });
 
-  test('holds everything behind a request that was given back, and sends it again in order', () => {
+  test('holds the requests behind a rejected one, and resends them in order', () => {
     const fixture = new Fixture();
     fixture.route.noteLeader('n2', 1);
     fixture.submit(set('a'));
@@ -181,7 +181,7 @@ describe('a route to a group', () => {
     expect(fixture.sent().map(({ word }) => word)).toEqual(['a', 'b']);
   });
 
-  test('sends a large request that was given back again after as long as it was away, or to the next leader at once', () => {
+  test('backs off before resending a rejected large request, except to a new leader', () => {
     onTestFinished(changeLimits({ maxFrameBytes: 100 }));
     const fixture = new Fixture();
     const { route } = fixture;
@@ -208,7 +208,7 @@ describe('a route to a group', () => {
     expect(queued('n3')).toBe(false);
   });
 
-  test('sends again what a broken link may have lost', () => {
+  test('resends pending requests after the link to the leader is reset', () => {
     const fixture = new Fixture();
     fixture.route.noteLeader('n2', 1);
     fixture.submit(set('a'));
@@ -220,7 +220,7 @@ describe('a route to a group', () => {
     expect(fixture.sent().map(({ word }) => word)).toEqual(['a', 'b']);
   });
 
-  test('sends again what is unanswered for long', () => {
+  test('resends a request that has no reply after two seconds', () => {
     const fixture = new Fixture();
     fixture.route.noteLeader('n2', 1);
     fixture.submit(set('a'));
@@ -249,7 +249,7 @@ describe('a route to a group', () => {
     expect(fixture.sent().map(({ word }) => word)).toEqual(['b', 'c']);
   });
 
-  test('waits while its leader cannot be reached', () => {
+  test('queues requests while its leader is unreachable', () => {
     const fixture = new Fixture();
     fixture.route.noteLeader('n2', 1);
     fixture.env.network.dialled('n2:9001').end('reset');
@@ -261,7 +261,7 @@ describe('a route to a group', () => {
     expect(fixture.sent().map(({ word }) => word)).toEqual(['a']);
   });
 
-  test('refuses one request more than may be under way', () => {
+  test('rejects with OVERLOADED past the limit of in-flight requests', () => {
     onTestFinished(changeLimits({ maxInflightRequestsPerGroup: 3 }));
     const fixture = new Fixture();
     const all = [1, 2, 3, 4].map((n) => fixture.submit(set(`k${n}`)));
@@ -271,7 +271,7 @@ describe('a route to a group', () => {
     expect(fixture.submit(set('again')).replies).toEqual([]);
   });
 
-  test('refuses a request when those under way have too many bytes, and takes one of any size before', () => {
+  test('rejects with OVERLOADED past the limit of in-flight bytes, but admits any size below it', () => {
     onTestFinished(changeLimits({ maxInflightRequestBytesPerGroup: 100 }));
     const fixture = new Fixture();
     const large = ['SET', 'a', 'v'.repeat(200)];
@@ -284,7 +284,7 @@ describe('a route to a group', () => {
     expect([fixture.submit(set('c')), fixture.submit(large)].map(({ replies }) => replies)).toEqual([[], []]);
   });
 
-  test('says which sequences it will never send again', () => {
+  test('sends the lowest pending sequence number with each request', () => {
     const fixture = new Fixture();
     fixture.route.noteLeader('n2', 1);
     for (const key of ['a', 'b', 'c']) fixture.submit(set(key));
@@ -307,8 +307,8 @@ describe('a route to a group', () => {
   });
 });
 
-describe('a request whose slot moves to another group', () => {
-  test('waits for the map, holds up no other slot, and goes on there in order under the same session', () => {
+describe('a request whose slot migrates to another group', () => {
+  test('waits for the map without blocking other slots, and is resent in order with its session', () => {
     const fixture = new Fixture();
     const { route } = fixture;
     route.noteLeader('n2', 1);
@@ -337,7 +337,7 @@ describe('a request whose slot moves to another group', () => {
     expect(moving.map(({ replies }) => replies)).toEqual([['+OK'], ['+OK'], ['+OK']]);
   });
 
-  test('is tried again where it was, when the map says nothing else', () => {
+  test('is retried at the same group if the map does not change', () => {
     const fixture = new Fixture();
     fixture.route.noteLeader('n2', 1);
     fixture.submit(set('{x}1'));
@@ -351,8 +351,8 @@ describe('a request whose slot moves to another group', () => {
   });
 });
 
-describe('the end of a request that cannot be answered', () => {
-  test('is NO_LEADER for a request that was never sent, because nobody leads', () => {
+describe('the outcome of a request without a reply', () => {
+  test('is NO_LEADER if it was never sent, because no leader is known', () => {
     const fixture = new Fixture();
     const write = fixture.submit(set('a'));
     const read = fixture.submit(['GET', 'a']);
@@ -371,7 +371,7 @@ describe('the end of a request that cannot be answered', () => {
     expect([write.replies, read.replies]).toEqual([['OUTCOME_UNKNOWN'], ['TIMEOUT']]);
   });
 
-  test('is counted from the last reply to an earlier request, and nothing is sent again meanwhile', () => {
+  test('times out from the last reply to an earlier request, without resends meanwhile', () => {
     const fixture = new Fixture();
     fixture.route.noteLeader('n2', 1);
     const writes = Array.from({ length: 32 }, () => fixture.submit(set('a')));
@@ -387,7 +387,7 @@ describe('the end of a request that cannot be answered', () => {
     expect(writes.slice(30).flatMap(({ replies }) => replies)).toEqual(Array(2).fill('OUTCOME_UNKNOWN'));
   });
 
-  test('is not put off by replies to later requests', () => {
+  test('is not delayed by replies to later requests', () => {
     const fixture = new Fixture();
     fixture.route.noteLeader('n2', 1);
     const { replies } = fixture.submit(set('a'));
@@ -398,7 +398,7 @@ describe('the end of a request that cannot be answered', () => {
     expect(replies).toEqual(['OUTCOME_UNKNOWN']);
   });
 
-  test('stays OUTCOME_UNKNOWN after a later attempt that certainly did nothing', () => {
+  test('stays OUTCOME_UNKNOWN after a later attempt is definitely rejected', () => {
     const fixture = new Fixture();
     fixture.route.noteLeader('n2', 1);
     const { replies } = fixture.submit(set('a'));
@@ -410,7 +410,7 @@ describe('the end of a request that cannot be answered', () => {
     expect(replies).toEqual(['OUTCOME_UNKNOWN']);
   });
 
-  test('is definite for a write that was only ever given back untouched', () => {
+  test('is definite for a write whose attempts were all rejected unapplied', () => {
     const fixture = new Fixture();
     fixture.route.noteLeader('n2', 1);
     const { replies } = fixture.submit(set('a'));
@@ -420,7 +420,7 @@ describe('the end of a request that cannot be answered', () => {
     expect(replies).toEqual(['NO_LEADER']);
   });
 
-  test('comes later for a large one that each new leader must get from the beginning, but it comes', () => {
+  test('is delayed, within a bound, for a large request that is resent to each new leader', () => {
     onTestFinished(changeLimits({ slowestBytesPerMs: 1 }));
     const endsAfterMs = (valueBytes: number, isStable: boolean): number => {
       const fixture = new Fixture();
@@ -443,7 +443,7 @@ describe('the end of a request that cannot be answered', () => {
     expect(endsAfterMs(10, false)).toBe(requestTimeoutMs + 1000);
   });
 
-  test('is OVERLOADED at once where the group has no room and nothing was tried before', () => {
+  test('is OVERLOADED immediately if the leader rejects the first attempt as overloaded', () => {
     const fixture = new Fixture();
     fixture.route.noteLeader('n2', 1);
     const { replies } = fixture.submit(set('a'));
@@ -451,7 +451,7 @@ describe('the end of a request that cannot be answered', () => {
     expect(replies).toEqual(['OVERLOADED']);
   });
 
-  test('is not hastened by a repeat for which there was no room: the first attempt may still be answered', () => {
+  test('is not decided by an overloaded resend, since the first attempt may still be answered', () => {
     const fixture = new Fixture();
     fixture.route.noteLeader('n2', 1);
     const answered = fixture.submit(set('a'));
@@ -467,7 +467,7 @@ describe('the end of a request that cannot be answered', () => {
     expect([answered.replies, unanswered.replies]).toEqual([['+OK'], ['OUTCOME_UNKNOWN']]);
   });
 
-  test('is awaited for as long as it takes to arrive: the leader is not asked again meanwhile', () => {
+  test('stays open while a large reply is in transfer, without resends', () => {
     const fixture = new Fixture();
     fixture.route.noteLeader('n2', 1);
     const { replies } = fixture.submit(['GET', 'large']);
@@ -479,7 +479,7 @@ describe('the end of a request that cannot be answered', () => {
     expect(replies).toEqual(['value']);
   });
 
-  test('to a read that was asked twice is the first one, even where the second finds no room', () => {
+  test('is the reply to the first attempt of a read, even if its resend was overloaded', () => {
     const fixture = new Fixture();
     fixture.route.noteLeader('n2', 1);
     const answered = fixture.submit(['GET', 'a']);
@@ -494,7 +494,7 @@ describe('the end of a request that cannot be answered', () => {
     expect([answered.replies, unanswered.replies]).toEqual([['value'], ['TIMEOUT']]);
   });
 
-  test('is UNKNOWN_BUCKET once its bucket is dropped, unless an earlier attempt may have come first', () => {
+  test('is UNKNOWN_BUCKET once its bucket is dropped, unless an attempt may have been applied', () => {
     const fixture = new Fixture();
     fixture.route.noteLeader('n2', 1);
     const sent = fixture.submit(set('a'), { bucketId: 4 });
@@ -512,7 +512,7 @@ describe('the end of a request that cannot be answered', () => {
     expect(fixture.sent().map(({ word }) => word)).toEqual(['c']);
   });
 
-  test('when the node stops is as unknown as the request is', () => {
+  test('at shutdown is OUTCOME_UNKNOWN for a sent write, and SHUTTING_DOWN otherwise', () => {
     const fixture = new Fixture();
     fixture.route.noteLeader('n2', 1);
     const write = fixture.submit(set('a'));
@@ -529,7 +529,7 @@ describe('the end of a request that cannot be answered', () => {
     expect(write.replies).toHaveLength(1);
   });
 
-  test('comes exactly once to every request, whatever happens on the way', () => {
+  test('is delivered exactly once under any sequence of events', () => {
     const anyEvent = fc.oneof(
       fc.record({ what: fc.constant('submit' as const), write: fc.boolean() }),
       fc.record({
@@ -586,7 +586,7 @@ describe('the end of a request that cannot be answered', () => {
 });
 
 describe('reads that need no leader', () => {
-  test('are served here though writes wait for a leader', () => {
+  test('are served locally while writes wait for a leader', () => {
     const world = new ReplicaWorld({ seed: 'stale', members: 1 });
     world.run('SET', 'a', 'x');
     const { replica, life } = world.members[0]!;

@@ -50,7 +50,7 @@ describe.each(['together', 'spread'] as const)('with keys %s', (keys) => {
   });
 });
 
-test('the predecessor is the last open request of the same client and slot', () => {
+test('the predecessor of a request is the last pending one of the same client and slot', () => {
   const predecessors = new Predecessors();
   const client = {};
   expect(predecessors.add(client, 7, 1, 1)).toBe(0);

@@ -46,7 +46,7 @@ function expectRecovery(world: ReplicaWorld): void {
 }
 
 test.each(['aborting', 'no state'])(
-  'a state that is contradicted while it is installed is replaced, with a crash in %s',
+  'a snapshot that the log contradicts during installation is replaced, with a crash in %s',
   (crashesIn) => {
     const { world, follower, untilState, loseWrites } = startGroup();
     world.commitLatencyMs = SLOW_COMMIT_MS;

@@ -3,7 +3,7 @@ import { QuoinError } from '../../../../src/base/errors.js';
 import type { LogEntry, LogReader } from '../../../../src/protocol/log-core.js';
 import { readEntries } from '../../../../src/replication/log/transfer/log-exchange.js';
 
-test('a member whose own disk has damaged an entry gives what stands before it, and goes on', () => {
+test('a member with a damaged log entry serves the entries before and after it', () => {
   const damaged = 6;
   const log: LogReader = {
     firstIndex: () => 1,

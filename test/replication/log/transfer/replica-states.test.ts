@@ -25,7 +25,7 @@ test('the architecture page shows every state and transition of a replica', () =
   expect([...states, ...transitions].filter((row) => !page.includes(row))).toEqual([]);
 });
 
-test('every transition after which a replica no longer serves ends its work, unless its snapshot has failed', () => {
+test('every transition out of a serving state ends pending work, except for a failed snapshot', () => {
   const serving = Object.entries(REPLICA_RULES).flatMap(([name, { mayServe }]) => (mayServe ? [name] : []));
   const continuing = Object.entries(REPLICA_TRANSITIONS).filter(
     ([, { next, endsWork }]) =>

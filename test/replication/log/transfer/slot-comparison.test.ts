@@ -21,7 +21,7 @@ function spoil({ life }: Member, key: string, value = 'wrong'): void {
 }
 
 describe('members that compare their slots', () => {
-  test('fetch what differs from the majority, on the leader and elsewhere', () => {
+  test('repair a slot that differs from the majority, on the leader and on a follower', () => {
     for (const isLeader of [true, false]) {
       const world = filled(`majority-${isLeader}`, 3);
       const wrong = world.members.find((member) => (member === world.leader()) === isLeader)!;
@@ -34,33 +34,28 @@ describe('members that compare their slots', () => {
     }
   });
 
-  test.each(['leader', 'follower'])(
-    'remove elements that have come back on a %s, also after a recount',
-    (role) => {
-      const world = filled(`elements on a ${role}`, 3);
-      const members = Array.from({ length: 200 }, (_, member) => member);
-      world.run('SADD', 'set', ...members);
-      world.agree();
-      const { replica } = world.members.find(
-        (member) => (member === world.leader()) === (role === 'leader'),
-      )!;
-      const readRecords = () => recordsOf(replica.machine, computeSlot(bytes('set')));
-      const elements = readRecords().filter(({ bucketId }) => bucketId !== 0);
-      world.run('SREM', 'set', ...members.slice(100));
-      world.agree();
-      const sound = readRecords();
-      for (const { bucketId, key, value, version } of elements)
-        replica.machine.transfers.installRecord(bucketId, key, value, version, 0);
-      expect(readRecords()).toHaveLength(201);
-      world.run('QUOIN.RECOUNT', 'set');
-      world.until('it is whole again', () => replica.slots.fetcher.repairedSlots === 1);
-      world.agree();
-      expect(readRecords()).toEqual(sound);
-      expect([world.run('SCARD', 'set'), world.run('SISMEMBER', 'set', 150)]).toEqual([100, 0]);
-    },
-  );
+  test.each(['leader', 'follower'])('remove resurrected elements on a %s, also after a recount', (role) => {
+    const world = filled(`elements on a ${role}`, 3);
+    const members = Array.from({ length: 200 }, (_, member) => member);
+    world.run('SADD', 'set', ...members);
+    world.agree();
+    const { replica } = world.members.find((member) => (member === world.leader()) === (role === 'leader'))!;
+    const readRecords = () => recordsOf(replica.machine, computeSlot(bytes('set')));
+    const elements = readRecords().filter(({ bucketId }) => bucketId !== 0);
+    world.run('SREM', 'set', ...members.slice(100));
+    world.agree();
+    const sound = readRecords();
+    for (const { bucketId, key, value, version } of elements)
+      replica.machine.transfers.installRecord(bucketId, key, value, version, 0);
+    expect(readRecords()).toHaveLength(201);
+    world.run('QUOIN.RECOUNT', 'set');
+    world.until('it is whole again', () => replica.slots.fetcher.repairedSlots === 1);
+    world.agree();
+    expect(readRecords()).toEqual(sound);
+    expect([world.run('SCARD', 'set'), world.run('SISMEMBER', 'set', 150)]).toEqual([100, 0]);
+  });
 
-  test('fetch from no member that is wrong too', () => {
+  test('do not repair from another divergent member', () => {
     const world = filled('two wrong', 5);
     const [one, other] = world.members.filter((member) => member !== world.leader()) as [Member, Member];
     spoil(one, WRONG, 'one');
@@ -72,7 +67,7 @@ describe('members that compare their slots', () => {
     expect(world.run('GET', WRONG)).toBe(`value of ${WRONG}`);
   });
 
-  test('change nothing without a majority, and name the keys', () => {
+  test('repair nothing without a majority, and report the differing keys', () => {
     const world = filled('no majority', 2);
     const wrong = world.members.find((member) => member !== world.leader())!;
     spoil(wrong, WRONG);
@@ -87,7 +82,7 @@ describe('members that compare their slots', () => {
   });
 });
 
-test('a majority is one of all voters, those included that are silent', () => {
+test('a majority of slot fingerprints is counted over all voters, including silent ones', () => {
   const reports = new Map([
     ['n1', new Map([[7, 2 ** 33]])],
     ['n2', new Map([[7, 2 ** 34]])],

@@ -31,7 +31,7 @@ const areWhole = (world: ReplicaWorld): boolean =>
   world.running.every(({ replica }) => replica.machine.missingSlots.size === 0);
 
 describe('members that lack slots', () => {
-  test('get them from one another, all at the same time, with or without a leader', () => {
+  test('fetch them from each other concurrently, even without a leader', () => {
     const world = filled('leaderless');
     world.filter = ({ kind }) => kind !== MESSAGE.raft && kind !== MESSAGE.heartbeat;
     world.until('nobody leads', () => world.running.every(({ replica }) => !replica.leading), 10_000);
@@ -53,7 +53,7 @@ describe('members that lack slots', () => {
   test.each([
     ['a follower', false],
     ['the leader', true],
-  ])('get large ones in parts, while their keys are written: %s', (_who, leads) => {
+  ])('fetch large ones in chunks while their keys are written: %s', (_who, leads) => {
     onTestFinished(changeLimits({ maxBufferedSlotBytes: 600 }));
     const world = new ReplicaWorld({ seed: 'large slot' });
     for (let i = 0; i < 60; i++) world.run('SET', `{t}${i}`, 'v'.repeat(50));
@@ -73,7 +73,7 @@ describe('members that lack slots', () => {
     world.agree();
   });
 
-  test('get only the sections of a large slot that differ', () => {
+  test('fetch only the sections of a large slot that differ', () => {
     onTestFinished(changeLimits({ maxFrameBytes: SHIPPED_FRAME_BYTES, sectionKeys: 8 }));
     const world = new ReplicaWorld({ seed: 'sections' });
     const keys = Array.from({ length: 400 }, (_, i) => `{t}${i}`);
@@ -89,7 +89,7 @@ describe('members that lack slots', () => {
     world.agree();
   });
 
-  test('answer no request wrongly meanwhile, and carry out each write once', () => {
+  test('return no wrong reply during the repair, and apply each write once', () => {
     const world = filled('busy');
     const answers: number[] = [];
     for (let round = 0; round < 6; round++) {
@@ -109,7 +109,7 @@ describe('members that lack slots', () => {
     for (const key of KEYS.slice(0, 5)) expect(world.run('GET', `{${key}}count`)).toBe('6');
   });
 
-  test('reject the writes that wait behind a rejected script, but only those of its slot', () => {
+  test('reject the writes that are queued behind a rejected script, but only those of its slot', () => {
     const world = filled('queued');
     const leader = world.leader();
     const script = evalWords("return redis.call('append', KEYS[1], 'a')", 'key-1');
@@ -127,7 +127,7 @@ describe('members that lack slots', () => {
     ]);
   });
 
-  test('still lack them after a crash, and get them then', () => {
+  test('remember them across a crash, and fetch them afterwards', () => {
     const world = filled('crash');
     const member = world.members.find((candidate) => candidate !== world.leader())!;
     world.filter = ({ kind }) => kind !== MESSAGE.slotChunk;
@@ -143,7 +143,7 @@ describe('members that lack slots', () => {
     world.agree();
   });
 
-  test('are given a state by a leader that lacks some, and get these from others', () => {
+  test('accept a snapshot from a leader that lacks slots, and fetch these from other members', () => {
     const world = filled('snapshot');
     const leader = world.leader();
     const [behind, whole] = world.members.filter((member) => member !== leader) as [Member, Member];
@@ -170,7 +170,7 @@ describe('members that lack slots', () => {
     expect(whole.replica.slots.fetcher.repairedSlots).toBe(0);
   });
 
-  test('put together what each of them can read, and lose what none can', () => {
+  test('merge their readable records, and lose only those that no member can read', () => {
     const world = new ReplicaWorld({ seed: 'remains' });
     const keys = Array.from({ length: 4 }, (_, i) => `{slot}${i}`);
     for (const key of keys) world.run('SET', key, `value of ${key}`);
@@ -192,7 +192,7 @@ describe('members that lack slots', () => {
     for (const { life } of world.members) expect(life.engines.open(bucketOf(0)).damage.size).toBe(0);
   });
 
-  test('do not give up what they have when there is no other member', () => {
+  test('keep their data if there is no other member to repair from', () => {
     const world = new ReplicaWorld({ seed: 'alone', members: 1 });
     world.run('SET', 'k', 'v');
     expect(world.leader().replica.slots.repair([computeSlot(bytes('k'))])).toBe(false);

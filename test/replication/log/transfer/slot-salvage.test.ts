@@ -34,7 +34,7 @@ function loseKeys(member: Member, keys: readonly string[]): void {
 const lack = ({ replica }: Member): boolean => replica.machine.missingSlots.has(SLOT);
 
 describe('a slot with damage on every replica', () => {
-  test('is put together part by part, and only what none can read is lost', () => {
+  test('is merged chunk by chunk, and only keys that no replica can read are lost', () => {
     const world = filled('parts');
     for (const [position, member] of world.members.entries())
       loseKeys(member, [...KEYS.filter((_key, i) => i % 4 === position), KEYS[3]!]);
@@ -76,7 +76,7 @@ describe('a slot with damage on every replica', () => {
     world.agree();
   });
 
-  test('gets the commands that were on their way when it was found to be damaged, each once', () => {
+  test('applies exactly once the commands that were in flight when the damage was found', () => {
     const world = filled('on their way');
     for (const member of world.members) member.buckets.set(1, bucketOf(1));
     world.until('all have the other bucket', () =>

@@ -26,19 +26,19 @@ test.each<readonly [SnapshotMessage, string]>([
   [HEAD, '01ac0207ac02070468656164' + '0bff0101026e310001026e32'],
   [{ kind: 'end', snapshotId: 300, term: 7 }, '02ac0207'],
   [{ kind: 'gone', snapshotId: 300, term: 7 }, '03ac0207'],
-])('messages of a snapshot are pinned to their bytes', (message, bytes) => {
+])('snapshot messages keep their byte format', (message, bytes) => {
   expect(encode(SNAPSHOT_MESSAGE, message).toString('hex')).toBe(bytes);
   expect(decode(SNAPSHOT_MESSAGE, Buffer.from(bytes, 'hex'))).toEqual(message);
 });
 
-test('reports on the progress of snapshots and slots are pinned to their bytes', () => {
+test('progress reports for snapshots and slots keep their byte format', () => {
   const acknowledgement = { snapshotId: 300, phase: PHASE.fetched, reflectsIndex: 130, lackedSlots: 2 };
   expect(encode(SNAPSHOT_ACKNOWLEDGEMENT, acknowledgement).toString('hex')).toBe('ac0201820102');
   expect(encode(SLOT_PROGRESS, { transferId: 300, next: 2 }).toString('hex')).toBe('ac0202');
   expect(PHASE).toEqual({ fetching: 0, fetched: 1, durable: 2 });
 });
 
-test('a question for slots comes back as it was', () => {
+test('a slot request round-trips through its codec', () => {
   const request: Omit<SlotRequest, 'movement'> = {
     transferId: 300,
     since: 130,

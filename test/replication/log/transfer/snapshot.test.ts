@@ -51,8 +51,8 @@ function laggard(world: ReplicaWorld, writes = 60): Member {
 const SLOTS_BYTES = SLOT_COUNT * 18;
 const VALUE_BYTES = 10_000;
 
-describe('a follower that is behind the log', () => {
-  test('gets the whole state, slot by slot, and goes on from there', () => {
+describe('a follower that needs a snapshot', () => {
+  test('gets the whole state slot by slot, and then follows the log', () => {
     const world = new ReplicaWorld({ seed: 'whole' });
     const follower = laggard(world);
     let chunks = 0;
@@ -67,7 +67,7 @@ describe('a follower that is behind the log', () => {
     expect(world.failures).toEqual([]);
   });
 
-  test('at level 2 gets only the records of slots that differ, and keeps what it has got when the leader goes half-way', () => {
+  test('at level 2 gets only differing slots, and keeps its progress across an interruption', () => {
     const world = new ReplicaWorld({ seed: 'differing', level: 2 });
     const value = 'v'.repeat(VALUE_BYTES);
     for (let i = 0; i < 60; i++) world.run('SET', `old-${i}`, value);
@@ -91,7 +91,7 @@ describe('a follower that is behind the log', () => {
     expect(sentBytes).toBeLessThan(SLOTS_BYTES + 20 * VALUE_BYTES);
   });
 
-  test('gets a slot that is larger than any message in parts, while its keys are written', () => {
+  test('gets a slot larger than a frame in chunks, while its keys are written', () => {
     const world = new ReplicaWorld({ seed: 'large slot' });
     const value = 'v'.repeat(1000);
     for (let i = 0; i < 100; i++) world.run('SET', `{t}${i}`, value);
@@ -111,7 +111,7 @@ describe('a follower that is behind the log', () => {
     expect(largest).toBeLessThan(5000);
   });
 
-  test('has it durably: a crash right after it takes nothing back', () => {
+  test('keeps the durable snapshot across an immediate crash', () => {
     const world = new ReplicaWorld({ seed: 'durable' });
     const follower = laggard(world);
     follower.start();
@@ -128,7 +128,7 @@ describe('a follower that is behind the log', () => {
     world.agree();
   });
 
-  test('gets it while writes go on, with slots that reflect different indexes', () => {
+  test('gets it under write load, with slots that reflect different indexes', () => {
     const world = new ReplicaWorld({ seed: 'during' });
     const follower = laggard(world, 120);
     const reflected = new Set<number>();
@@ -155,7 +155,7 @@ describe('a follower that is behind the log', () => {
     expect(world.run('GET', 'count')).toBe(String(number));
   });
 
-  test('gets lost messages again, whatever they say', () => {
+  test('recovers from lost chunks and lost progress reports', () => {
     for (const lost of [MESSAGE.slotChunk, MESSAGE.slotProgress]) {
       const world = new ReplicaWorld({ seed: `lost-${lost}` });
       const follower = laggard(world);
@@ -172,7 +172,7 @@ describe('a follower that is behind the log', () => {
     }
   });
 
-  test('gets lost chunks again although other messages always wait for it', () => {
+  test('gets lost chunks resent although its send queue is never empty', () => {
     const world = new ReplicaWorld({ seed: 'busy link' });
     const follower = laggard(world);
     let lost = 0;
@@ -183,7 +183,7 @@ describe('a follower that is behind the log', () => {
     expect(lost).toBeGreaterThan(4);
   });
 
-  test('never has more than the window of chunks unacknowledged on its way', () => {
+  test('is sent at most one window of unacknowledged chunks', () => {
     const world = new ReplicaWorld({ seed: 'window' });
     const follower = laggard(world);
     const numbers = new Set<number>();
@@ -212,7 +212,7 @@ describe('a follower that is behind the log', () => {
     expect(Math.max(...counts)).toBeLessThanOrEqual(128);
   });
 
-  test('gets no chunk twice, and is not given up, while the link is slow', () => {
+  test('gets no duplicate chunk, and is not timed out, on a slow link', () => {
     const world = new ReplicaWorld({ seed: 'slow' });
     const follower = laggard(world);
     let chunks = 0;
@@ -238,7 +238,7 @@ describe('a follower that is behind the log', () => {
     expect(ids.size).toBe(1);
   });
 
-  test('is not given up while it makes the state durable, however long that takes', () => {
+  test('is not timed out while a slow disk makes the snapshot durable', () => {
     const world = new ReplicaWorld({ seed: 'slow disk' });
     const follower = laggard(world);
     const ids = new Set<number>();
@@ -269,7 +269,7 @@ describe('a follower that is behind the log', () => {
     world.agree();
   });
 
-  test('at level 2 knows after a crash half-way that its state is of no use, and gets it again', () => {
+  test('at level 2 serves no read after a crash mid-snapshot, and gets the snapshot again', () => {
     const world = new ReplicaWorld({ seed: 'half-way', level: 2, checkpointIntervalMs: 100 });
     const follower = laggard(world);
     let chunks = 0;
@@ -288,7 +288,7 @@ describe('a follower that is behind the log', () => {
     world.agree();
   });
 
-  test('gets the same snapshot again after a restart with its old state, before the leader gives up', () => {
+  test('gets the same snapshot again if it restarts with its old state before the leader times out', () => {
     const world = new ReplicaWorld({ seed: 'old state' });
     const follower = laggard(world);
     const snapshotIds = new Set<number>();
@@ -306,7 +306,7 @@ describe('a follower that is behind the log', () => {
     expect(snapshotIds.size).toBe(1);
   });
 
-  test('survives a crash at any point of it', () => {
+  test('survives a crash at any point of the transfer', () => {
     const POINTS = 40;
     for (let tried = 0; tried < Math.min(POINTS, effort(6, 3)); tried++) {
       const point = (tried * 7) % POINTS;
@@ -326,8 +326,8 @@ describe('a follower that is behind the log', () => {
   });
 });
 
-describe('a receiver', () => {
-  test('takes no slots that it has not asked for, and none after a gap', () => {
+describe('a snapshot receiver', () => {
+  test('ignores chunks that it has not requested, and chunks after a gap', () => {
     const world = new ReplicaWorld({ seed: 'foreign' });
     const follower = laggard(world);
     const chunks: SeenMessage[] = [];
@@ -353,7 +353,7 @@ describe('a receiver', () => {
     world.agree();
   });
 
-  test('needs no snapshot that is not newer than what it has applied', () => {
+  test('ignores a snapshot that is not newer than its applied index', () => {
     const world = new ReplicaWorld({ seed: 'older' });
     const follower = laggard(world);
     let head: Buffer | undefined;
@@ -372,7 +372,7 @@ describe('a receiver', () => {
     expect(follower.replica.stateMissing).toBe(false);
   });
 
-  test('takes no state that is older than the log it keeps, so that it can start again at any time', () => {
+  test('rejects a snapshot older than its log, so that it can restart at any time', () => {
     const world = new ReplicaWorld({ seed: 'older-state', checkpointIntervalMs: 100 });
     const follower = laggard(world);
     // The follower loses its state half-way, and keeps a log that begins at what it had durably.

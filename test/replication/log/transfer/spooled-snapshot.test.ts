@@ -68,7 +68,7 @@ describe.each([RAFT, PRIMARY, MENCIUS])('in a $replication log', (protocol) => {
     expect([follower.spoolPaths, follower.digests()]).toEqual([[], oldDigests]);
   });
 
-  test('a snapshot that did not fit is tried again, and fits when keys were deleted', () => {
+  test('a snapshot that did not fit on disk is retried, and fits after keys are deleted', () => {
     const { world, follower } = startBehind(protocol);
     follower.hasDiskSpace = false;
     world.until('it waits', () => follower.replica.shortfall === 'waits for disk space for a snapshot');
@@ -78,7 +78,7 @@ describe.each([RAFT, PRIMARY, MENCIUS])('in a $replication log', (protocol) => {
     world.agree();
   });
 
-  test('a decided spool is installed without a peer, after a crash in its replay', () => {
+  test('a committed spool is installed without a peer, after a crash in its replay', () => {
     const { world, leader, follower, third } = startBehind(protocol);
     const newDigests = leader.digests();
     world.until('a part is installed', () => follower.life.engines.dataBytes() > VALUE_BYTES);
@@ -97,7 +97,7 @@ describe.each([RAFT, PRIMARY, MENCIUS])('in a $replication log', (protocol) => {
   });
 });
 
-test('a spool that is damaged before the decision is fetched again', () => {
+test('a spool that is damaged before its commit is fetched again', () => {
   const { world, follower, oldDigests } = startBehind();
   untilHalfSpooled(world, follower);
   damageSpool(follower, VALUE_BYTES);
@@ -106,7 +106,7 @@ test('a spool that is damaged before the decision is fetched again', () => {
   world.agree();
 });
 
-test('damage after the decision makes the rest of the slots missing', () => {
+test('damage in a committed spool marks the remaining slots as missing, until they are repaired', () => {
   const { world, follower } = startBehind();
   world.until('the spool is decided', () => follower.replica.state.spool !== undefined);
   damageSpool(follower, measureSpool(follower) - 3 * VALUE_BYTES);
@@ -119,7 +119,7 @@ test('damage after the decision makes the rest of the slots missing', () => {
   world.agree();
 });
 
-test('without disk space a replica keeps its state, frees the spool and says what it waits for', () => {
+test('without disk space a replica keeps its state, frees the spool, and reports the reason', () => {
   const { world, follower, oldDigests } = startBehind();
   follower.hasDiskSpace = false;
   world.pass(20_000);
@@ -155,7 +155,7 @@ test('a snapshot that lacks a slot waits for the member that may have it', () =>
   world.agree();
 });
 
-test('the repair of a large slot overwrites nothing before its last part has arrived', () => {
+test('the repair of a large slot overwrites nothing before its last chunk has arrived', () => {
   const world = new ReplicaWorld({ seed: 'repair' });
   for (const key of KEYS) world.run('SET', `{t}${key}`, 'v'.repeat(VALUE_BYTES));
   world.agree();
