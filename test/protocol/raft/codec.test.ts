@@ -89,7 +89,7 @@ function encode(message: RaftMessage): Buffer {
 }
 
 describe('the codec of raft messages', () => {
-  it('writes the head of an append with one entry as it stands before the payload', () => {
+  it('encodes the header of a single-entry append as the prefix of the full message', () => {
     fc.assert(
       fc.property(messages, (message) => {
         const entry = message.kind === 'append-request' ? message.entries[0] : undefined;
@@ -103,7 +103,7 @@ describe('the codec of raft messages', () => {
     );
   });
 
-  it('gives back what was encoded and reads no further', () => {
+  it('round-trips every message, and reads no trailing bytes', () => {
     fc.assert(
       fc.property(messages, (message) => {
         const bytes = Buffer.concat([encode(message), Buffer.from('rest')]);
@@ -114,7 +114,7 @@ describe('the codec of raft messages', () => {
     );
   });
 
-  it('refuses every message that is cut short', () => {
+  it('throws DecodeError for every truncated message', () => {
     fc.assert(
       fc.property(messages, (message) => {
         const bytes = encode(message);
@@ -124,7 +124,7 @@ describe('the codec of raft messages', () => {
     );
   });
 
-  it('takes mutated bytes as another message or refuses them, and raises nothing else', () => {
+  it('throws nothing but DecodeError for corrupted bytes', () => {
     fc.assert(
       fc.property(messages, fc.nat(), fc.nat(255), (message, position, value) => {
         const bytes = encode(message);
@@ -138,7 +138,7 @@ describe('the codec of raft messages', () => {
     );
   });
 
-  it('hands out payloads as views of what it was given', () => {
+  it('decodes payloads as views of the input, without copying', () => {
     const bytes = encode({
       kind: 'append-request',
       term: 3,
@@ -153,14 +153,14 @@ describe('the codec of raft messages', () => {
     expect(message.entries[0]!.payload.toString()).toBe('*******');
   });
 
-  it('does not believe a count of entries that the bytes cannot hold', () => {
+  it('rejects an entry count that exceeds the bytes of the message', () => {
     const writer = new ByteWriter();
     writer.u8(5);
     for (const value of [1, 0, 0, 0, Number.MAX_SAFE_INTEGER]) writer.varint(value);
     expect(() => decodeRaftMessage(new ByteReader(writer.take()))).toThrow(DecodeError);
   });
 
-  it('keeps the bytes of each kind of message as they are on the wire', () => {
+  it('keeps the wire format of each kind of message', () => {
     const pinned: [RaftMessage, string][] = [
       [{ kind: 'pre-vote-request', term: 1, lastIndex: 2, lastTerm: 3, force: false }, '01010203'],
       [{ kind: 'vote-request', term: 300, lastIndex: 2, lastTerm: 3, force: true }, '42ac020203'],

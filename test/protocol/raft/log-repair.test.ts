@@ -55,53 +55,49 @@ function history(random: SeededRandom, members: number): { logs: Terms[]; commit
 }
 
 describe('a repaired log', () => {
-  test.each([2, 3, 5])(
-    'of %i members keeps all that was committed, and is one that Raft could have made',
-    (members) => {
-      let repaired = 0;
-      for (let seed = 0; seed < 400; seed++) {
-        const random = new SeededRandom(`log repair ${members} ${seed}`);
-        const { logs, committed } = history(random, members);
-        const truth = logs.find(
-          (log) =>
-            log.length >= committed &&
-            logs.filter((other) => other.slice(0, committed).join() === log.slice(0, committed).join())
-              .length >
-              members / 2,
-        )!;
-        // Each entry is lost by one member at most; one member may have lost its end.
-        const cut = random.chance(0.5) ? random.integer(members) : -1;
-        const summaries = logs.map((log, member) => {
-          const left = log.map((term, at) =>
-            at % members === member && cut === -1 && random.chance(0.5) ? undefined : term,
-          );
-          if (member !== cut) return summary(left, left.at(-1) !== undefined || left.length === 0);
-          return summary(left.slice(0, random.integer(left.length + 1)), false);
-        });
-        for (const [member, own] of summaries.entries()) {
-          const others = summaries.filter((_, other) => other !== member);
-          const plan = planRepair({ own, state: { index: 0, term: 0 }, others, haveAllResponded: true });
-          if (plan.kind !== 'found') {
-            expect(plan.kind).toBe('lost');
-            continue;
-          }
-          repaired++;
-          const found = Array.from({ length: getLastEntry(plan.log).index }, (_, at) =>
-            termAt(plan.log, at + 1),
-          );
-          const isReal = logs.some((log) => found.every((term, at) => log[at] === term));
-          expect(isReal, `seed ${seed}, member ${member}: ${found.join()}`).toBe(true);
-          const needed = Math.min(committed, logs[member]!.length);
-          expect(found.slice(0, needed), `seed ${seed}, member ${member}`).toEqual(
-            truth.slice(0, needed).every((term, at) => logs[member]![at] === term)
-              ? truth.slice(0, needed)
-              : found.slice(0, needed),
-          );
+  test.each([2, 3, 5])('of %i members keeps all committed entries, and is a valid Raft log', (members) => {
+    let repaired = 0;
+    for (let seed = 0; seed < 400; seed++) {
+      const random = new SeededRandom(`log repair ${members} ${seed}`);
+      const { logs, committed } = history(random, members);
+      const truth = logs.find(
+        (log) =>
+          log.length >= committed &&
+          logs.filter((other) => other.slice(0, committed).join() === log.slice(0, committed).join()).length >
+            members / 2,
+      )!;
+      // Each entry is lost by one member at most; one member may have lost its end.
+      const cut = random.chance(0.5) ? random.integer(members) : -1;
+      const summaries = logs.map((log, member) => {
+        const left = log.map((term, at) =>
+          at % members === member && cut === -1 && random.chance(0.5) ? undefined : term,
+        );
+        if (member !== cut) return summary(left, left.at(-1) !== undefined || left.length === 0);
+        return summary(left.slice(0, random.integer(left.length + 1)), false);
+      });
+      for (const [member, own] of summaries.entries()) {
+        const others = summaries.filter((_, other) => other !== member);
+        const plan = planRepair({ own, state: { index: 0, term: 0 }, others, haveAllResponded: true });
+        if (plan.kind !== 'found') {
+          expect(plan.kind).toBe('lost');
+          continue;
         }
+        repaired++;
+        const found = Array.from({ length: getLastEntry(plan.log).index }, (_, at) =>
+          termAt(plan.log, at + 1),
+        );
+        const isReal = logs.some((log) => found.every((term, at) => log[at] === term));
+        expect(isReal, `seed ${seed}, member ${member}: ${found.join()}`).toBe(true);
+        const needed = Math.min(committed, logs[member]!.length);
+        expect(found.slice(0, needed), `seed ${seed}, member ${member}`).toEqual(
+          truth.slice(0, needed).every((term, at) => logs[member]![at] === term)
+            ? truth.slice(0, needed)
+            : found.slice(0, needed),
+        );
       }
-      expect(repaired).toBeGreaterThan(300);
-    },
-  );
+    }
+    expect(repaired).toBeGreaterThan(300);
+  });
 });
 
 /**
@@ -133,33 +129,36 @@ function repair(
   }
 }
 
-test.each([2, 3, 5])('of %i members no entry is waited for that one alone had, and has lost', (members) => {
-  for (let seed = 0; seed < 400; seed++) {
-    const { logs, committed } = history(new SeededRandom(`lost content ${members} ${seed}`), members);
-    for (const member of logs.keys()) {
-      const found = repair(logs, member, (holder, index) => index % members !== holder);
-      const what = `seed ${seed}, member ${member}: ${String(found)}`;
-      if (!Array.isArray(found)) expect.fail(what);
-      expect(
-        logs.some((log) => found.every((term, at) => log[at] === term)),
-        what,
-      ).toBe(true);
-      const own = logs[member]!;
-      const needed = Math.min(committed, own.length);
-      const isCommitted =
-        logs.filter((log) => log.slice(0, needed).join() === own.slice(0, needed).join()).length >
-        members / 2;
-      if (isCommitted) expect(found.slice(0, needed), what).toEqual(own.slice(0, needed));
+test.each([2, 3, 5])(
+  'with %i members, repair does not wait for an uncommitted entry whose only copy is lost',
+  (members) => {
+    for (let seed = 0; seed < 400; seed++) {
+      const { logs, committed } = history(new SeededRandom(`lost content ${members} ${seed}`), members);
+      for (const member of logs.keys()) {
+        const found = repair(logs, member, (holder, index) => index % members !== holder);
+        const what = `seed ${seed}, member ${member}: ${String(found)}`;
+        if (!Array.isArray(found)) expect.fail(what);
+        expect(
+          logs.some((log) => found.every((term, at) => log[at] === term)),
+          what,
+        ).toBe(true);
+        const own = logs[member]!;
+        const needed = Math.min(committed, own.length);
+        const isCommitted =
+          logs.filter((log) => log.slice(0, needed).join() === own.slice(0, needed).join()).length >
+          members / 2;
+        if (isCommitted) expect(found.slice(0, needed), what).toEqual(own.slice(0, needed));
+      }
     }
-  }
-});
+  },
+);
 
-test('an entry that a majority had, and nobody can give, is a loss', () => {
+test('a committed entry that no member can read is reported as lost', () => {
   expect(repair([[1, 1, 1], [1, 1], [1]], 0, (_, index) => index !== 2)).toBe('lost');
   expect(repair([[1, 1, 1], [1, 1], [1]], 2, (_, index) => index !== 2)).toEqual([1]);
 });
 
-describe('a gap', () => {
+describe('a gap in a log', () => {
   const input = (
     own: RaftLogSummary,
     others: readonly RaftLogSummary[],
@@ -171,14 +170,14 @@ describe('a gap', () => {
     haveAllResponded,
   });
 
-  test('is filled from a log that has the next entry, and from no other', () => {
+  test('is filled only from a log that matches at the next entry', () => {
     const own = summary([1, undefined, 3]);
     expect(planRepair(input(own, [summary([1, 2, 2])], false))).toEqual({ kind: 'waits' });
     const plan = planRepair(input(own, [summary([1, 2, 2]), summary([1, 1, 3])]));
     expect(plan).toMatchObject({ kind: 'found', log: { spans: spansOf([1, 1, 3]) } });
   });
 
-  test('that the others have dropped is left to their state', () => {
+  test('that the other members have compacted is left to a snapshot', () => {
     const other: RaftLogSummary = {
       ...summary([]),
       baseIndex: 2,
@@ -192,19 +191,19 @@ describe('a gap', () => {
     });
   });
 
-  test('that the state covers needs nobody', () => {
+  test('that the local state covers needs no other member', () => {
     const own = summary([1, undefined, 3, 3]);
     const plan = planRepair({ own, state: { index: 2, term: 1 }, others: [], haveAllResponded: false });
     expect(plan).toMatchObject({ kind: 'found', log: { baseIndex: 2, baseTerm: 1 } });
   });
 
-  test('that others say they have, and cannot give, is a loss until they can', () => {
+  test('is reported as lost while the members that list the entry cannot send it', () => {
     const whole = summary([1, 1, 3]);
     const asked = { ...input(summary([1, undefined, 3]), [whole, whole]), missing: [{ index: 2, term: 1 }] };
     expect(planRepair(asked)).toEqual({ kind: 'lost', index: 2 });
   });
 
-  test('that nobody can fill is no loss where the state covers it', () => {
+  test('that no member can fill is not a loss if the local state covers it', () => {
     const whole = summary([1, 1, 3, 3]);
     const plan = planRepair({
       own: summary([1, undefined, 3, 3]),
@@ -216,7 +215,7 @@ describe('a gap', () => {
     expect(plan).toMatchObject({ kind: 'found', log: { baseIndex: 2, spans: [{ first: 3 }, { first: 4 }] } });
   });
 
-  test('of the only member is a loss, and so is its end', () => {
+  test('is a loss for the only member, and so is a missing tail', () => {
     expect(planRepair(input(summary([1, undefined, 3]), []))).toEqual({ kind: 'lost', index: 2 });
     expect(planRepair(input(summary([1], false), []))).toEqual({ kind: 'lost', index: 2 });
   });

@@ -34,21 +34,21 @@ function leadingBench(): Bench {
 }
 
 describe('a configuration in the log', () => {
-  it('is the same after encoding and decoding, and its bytes stay what they are', () => {
+  it('round-trips, and keeps its byte format', () => {
     expect(decodeConfiguration(encodeConfiguration(JOINT))).toEqual(JOINT);
     expect(encodeConfiguration({ voters: ['a', 'b#2'], outgoing: ['a'], learners: [] }).toString('hex')).toBe(
       'ff010201610362233201016100',
     );
   });
 
-  it('begins as no entry with data does', () => {
+  it('is distinguishable from every data entry by its first byte', () => {
     const change = encodeChange('r', { change: 'drop-bucket', name: 'x' });
     for (const payload of [Buffer.alloc(0), new BatchBuilder().take(Date.UTC(2020, 1)), change])
       expect(isConfigurationPayload(payload)).toBe(false);
     expect(isConfigurationPayload(encodeConfiguration(EMPTY_CONFIGURATION))).toBe(true);
   });
 
-  it('is refused when it is damaged or newer than this program', () => {
+  it('is rejected if it is damaged or has a newer version', () => {
     const whole = encodeConfiguration(JOINT);
     for (let end = 0; end < whole.length; end++)
       expect(() => decodeConfiguration(whole.subarray(0, end))).toThrow(DecodeError);
@@ -58,7 +58,7 @@ describe('a configuration in the log', () => {
     expect(() => decodeConfiguration(encodeConfiguration(plain(['a', 'a'])))).toThrow('twice');
   });
 
-  it('holds from its append on, on a follower too, and no longer than it is there', () => {
+  it('takes effect when it is appended, also on a follower, and is reverted by a truncation', () => {
     const bench = new Bench();
     bench.step('n2', append(1, [0, 0], [entry(1, 1), configured(2, 1, JOINT)]));
     expect(bench.core.status()).toMatchObject({
@@ -70,14 +70,14 @@ describe('a configuration in the log', () => {
     expect(bench.core.status()).toMatchObject({ configuration: plain(THREE), configurationIndex: 0 });
   });
 
-  it('is found again by a node that starts', () => {
+  it('is recovered after a restart', () => {
     const bench = new Bench();
     bench.step('n2', append(1, [0, 0], [entry(1, 1), configured(2, 1, JOINT), entry(3, 1)], 2));
     bench.restart();
     expect(bench.core.status()).toMatchObject({ configuration: JOINT, configurationIndex: 2 });
   });
 
-  it('is told for every index that a checkpoint can have', () => {
+  it('can be looked up for every index that a checkpoint can have', () => {
     const history = new ConfigurationHistory({ index: 3, configuration: plain(['a']) });
     for (const index of [5, 8, 9]) history.append(configured(index, 1, plain([`v${index}`])), 8);
     expect([8, 9, 100].map((index) => history.at(index).voters)).toEqual([['v8'], ['v9'], ['v9']]);
@@ -85,7 +85,7 @@ describe('a configuration in the log', () => {
     expect(history.latest.voters).toEqual(['v8']);
   });
 
-  it('comes with a snapshot, and what the log holds after it counts on', () => {
+  it('is restored from a snapshot, and later configuration entries still apply', () => {
     const bench = new Bench({ terms: [1, 1, 1] });
     bench.step('n2', append(1, [3, 1], [configured(4, 1, JOINT)]));
     const carried = plain(['n1', 'n2', 'n9']);
@@ -98,11 +98,11 @@ describe('a configuration in the log', () => {
   });
 });
 
-describe('two majorities', () => {
+describe('in joint consensus, both majorities', () => {
   const joint = new VoterSet(['a', 'b', 'c'], ['c', 'd', 'e']);
   const has = (ids: string) => (id: string) => ids.includes(id);
 
-  it('are needed for votes, while either can block them', () => {
+  it('are needed to win an election, and either can block it', () => {
     expect(['ab', 'de', 'abcd', 'bce', 'abde', 'acd'].filter((ids) => joint.hasMajority(has(ids)))).toEqual([
       'abcd',
       'bce',
@@ -123,12 +123,12 @@ describe('two majorities', () => {
   });
 });
 
-describe('a change is refused', () => {
+describe('a membership change is rejected', () => {
   const change = (bench: Bench, voters: readonly string[], learners: readonly string[] = []) =>
     bench.core.changeMembers({ voters, learners }, bench.nowMs);
   const refused = (reason: string) => ({ accepted: false, reason });
 
-  it('by whoever does not lead', () => {
+  it('by a node that is not the leader', () => {
     expect(change(new Bench(), THREE)).toEqual(refused('not-leader'));
   });
 
@@ -138,7 +138,7 @@ describe('a change is refused', () => {
     expect(change(bench, THREE, ['n4'])).toEqual(refused('term-not-committed'));
   });
 
-  it('while another one has not ended', () => {
+  it('while another change is in progress', () => {
     const bench = leadingBench();
     expect(change(bench, THREE, ['n4'])).toEqual({ accepted: true, index: 2, term: 1 });
     expect(change(bench, THREE)).toEqual(refused('changing'));
@@ -158,13 +158,13 @@ describe('a change is refused', () => {
     expect(change(bench, ['n2', 'n1']).accepted).toBe(true);
   });
 
-  it('while leadership is being handed over', () => {
+  it('during a leadership transfer', () => {
     const bench = leadingBench();
     bench.core.transferLeadership('n2', bench.nowMs);
     expect(change(bench, THREE, ['n4'])).toEqual(refused('transferring'));
   });
 
-  it('when it names nobody, a member twice, or too many', () => {
+  it('if it has no voters, a duplicate member, or too many members', () => {
     const bench = leadingBench();
     expect(change(bench, [], THREE)).toEqual(refused('no-voters'));
     expect(change(bench, ['n1', 'n1'])).toEqual(refused('invalid-members'));
@@ -174,15 +174,15 @@ describe('a change is refused', () => {
     expect(change(bench, many)).toEqual(refused('invalid-members'));
   });
 
-  it('when too few of the new voters keep up for the group to go on', () => {
+  it('if too few of the new voters are up to date to form a quorum', () => {
     const bench = leadingBench();
     expect(change(bench, ['n1', 'n4', 'n5'])).toEqual(refused('voters-behind'));
     expect(change(bench, ['n1', 'n2', 'n4']).accepted).toBe(true);
   });
 });
 
-describe('members and others', () => {
-  it('a learner does not campaign, but votes when it is asked: it may be a voter by now (thesis 4.1)', () => {
+describe('learners and non-members', () => {
+  it('a learner does not campaign, but grants votes: it may be a voter by now (thesis 4.1)', () => {
     const bench = new Bench();
     const asLearner: Configuration = { voters: ['n2', 'n3'], outgoing: [], learners: ['n1'] };
     bench.step('n2', append(1, [0, 0], [configured(1, 1, asLearner)], 1));
@@ -191,7 +191,7 @@ describe('members and others', () => {
     expect(bench.answer('n3', voteRequest(2, 1, 1))).toMatchObject({ granted: true });
   });
 
-  it('a node that belongs to nobody follows the leader that takes it in', () => {
+  it('a node without a configuration follows the leader that adds it', () => {
     const bench = new Bench({ voters: [] });
     bench.elapse(500);
     expect(bench.core.status()).toMatchObject({ role: 'follower', term: 0 });
@@ -200,7 +200,7 @@ describe('members and others', () => {
     expect(bench.core.status()).toMatchObject({ leader: 'n7', configuration: plain(['n7', 'n1']) });
   });
 
-  it('one that was removed is not listened to, whatever its term', () => {
+  it('messages from a removed member are ignored, whatever their term', () => {
     const bench = leadingBench();
     const answers: RaftMessage[] = [
       { kind: 'append-response', term: 9, success: true, index: 1, hintIndex: 0, hintTerm: 0 },
@@ -215,7 +215,7 @@ describe('members and others', () => {
     expect(bench.core.status()).toMatchObject({ role: 'leader', term: 1 });
   });
 
-  it('a leader reports how far each learner is', () => {
+  it('a leader reports the match index of each learner', () => {
     const bench = leadingBench();
     bench.core.changeMembers({ voters: THREE, learners: ['n4'] }, bench.nowMs);
     bench.take();
@@ -224,7 +224,7 @@ describe('members and others', () => {
     expect(bench.core.status().matchIndexes.get('n4')).toBe(2);
   });
 
-  it('leadership is handed to nobody who is about to leave', () => {
+  it('leadership is not transferred to a member that is being removed', () => {
     const bench = leadingBench();
     bench.core.changeMembers({ voters: ['n1', 'n2'], learners: [] }, bench.nowMs);
     expect(bench.core.transferLeadership('n3', bench.nowMs)).toBe(false);

@@ -7,7 +7,7 @@ const SEEDS = effort(30, 10);
 const SEEDS_WITH_CHANGES = effort(20, 10);
 
 describe('a faulty network of cores (Raft figure 3)', () => {
-  it('keeps elections, logs, state machines and reads safe and goes on after healing', () => {
+  it('keeps elections, logs, state machines and reads safe, and makes progress after healing', () => {
     let elections = 0;
     let reads = 0;
     let snapshots = 0;
@@ -31,7 +31,7 @@ describe('a faulty network of cores (Raft figure 3)', () => {
     expect(committed).toBeGreaterThan(SEEDS * 50);
   });
 
-  it('stays safe and goes on while members come and go (section 6)', () => {
+  it('stays safe and makes progress through membership changes (section 6)', () => {
     let changes = 0;
     let committed = 0;
     for (let seed = 1; seed <= SEEDS_WITH_CHANGES; seed++) {

@@ -7,7 +7,7 @@ import { testCaughtBugs } from '../../support/caught-bugs.js';
 import { accepted, append, Bench, ELECTION_TIMEOUT_MS, entry, plain, voteRequest } from './bench.js';
 
 describe('section 5.1, terms', () => {
-  it('a newer term makes a follower of whoever sees it, leaders included', () => {
+  it('a leader that sees a higher term becomes a follower', () => {
     const bench = new Bench();
     bench.lead();
     bench.step('n3', { kind: 'heartbeat-response', term: 9, readRound: 0 });
@@ -15,7 +15,7 @@ describe('section 5.1, terms', () => {
     expect(bench.log.hardState).toEqual({ term: 9, votedFor: '' });
   });
 
-  it('a leader of an older term is told the newer one and not obeyed', () => {
+  it('requests from a leader with a stale term are rejected with the current term', () => {
     const bench = new Bench({ hardState: { term: 5, votedFor: '' } });
     expect(bench.answer('n2', append(4, [0, 0], [entry(1, 4)]))).toMatchObject({ term: 5, success: false });
     expect(bench.answer('n2', { kind: 'heartbeat', term: 4, commitIndex: 0, readRound: 7 })).toEqual({
@@ -26,7 +26,7 @@ describe('section 5.1, terms', () => {
     expect(bench.log.lastIndex()).toBe(0);
   });
 
-  it('an answer from a stranger is not listened to', () => {
+  it('a response from a non-member is ignored', () => {
     const bench = new Bench();
     bench.lead();
     expect(bench.step('n9', { kind: 'heartbeat-response', term: 7, readRound: 0 })).toEqual([]);
@@ -35,7 +35,7 @@ describe('section 5.1, terms', () => {
 });
 
 describe('section 5.2, leader election', () => {
-  it('a vote is given to the first who asks in a term, and again to the same, but to no other', () => {
+  it('a node votes for the first candidate of a term, repeatedly, and for no other', () => {
     const bench = new Bench();
     const request = voteRequest(1, 0, 0);
     expect(bench.answer('n2', request)).toMatchObject({ granted: true });
@@ -43,20 +43,20 @@ describe('section 5.2, leader election', () => {
     expect(bench.answer('n2', request)).toMatchObject({ granted: true });
   });
 
-  it('a vote that was given before a restart is remembered', () => {
+  it('a vote survives a restart', () => {
     const bench = new Bench({ hardState: { term: 4, votedFor: 'n3' } });
     expect(bench.answer('n2', voteRequest(4, 0, 0))).toMatchObject({ granted: false });
     expect(bench.answer('n3', voteRequest(4, 0, 0))).toMatchObject({ granted: true });
   });
 
-  it('a vote in a term that the voter already knows is saved too', () => {
+  it('a vote in a term that the voter already knows is persisted too', () => {
     const bench = new Bench({ hardState: { term: 4, votedFor: '' } });
     expect(bench.answer('n2', voteRequest(4, 0, 0))).toMatchObject({ granted: true });
     bench.restart();
     expect(bench.answer('n3', voteRequest(4, 0, 0))).toMatchObject({ granted: false });
   });
 
-  it('a granted vote is handed out only with what must be durable before it', () => {
+  it('a vote is sent only after term and vote are durable', () => {
     const bench = new Bench();
     bench.core.step('n2', voteRequest(1, 0, 0), 0);
     const effects = bench.take();
@@ -65,7 +65,7 @@ describe('section 5.2, leader election', () => {
     expect(effects.messagesAfterPersist).toHaveLength(1);
   });
 
-  it('the wait before an election is drawn from one to two election time-outs', () => {
+  it('the election timeout is randomized between one and two times its setting', () => {
     fc.assert(
       fc.property(fc.double({ min: 0, max: 0.999, noNaN: true }), (chance) => {
         const bench = new Bench({ options: { random: () => chance } });
@@ -82,7 +82,7 @@ describe('section 5.2, leader election', () => {
     );
   });
 
-  it('needs more than half of the voters, whatever their number', () => {
+  it('a candidate needs a majority of votes, for every cluster size', () => {
     for (const [size, needed] of [
       [2, 1],
       [3, 1],
@@ -102,7 +102,7 @@ describe('section 5.2, leader election', () => {
     }
   });
 
-  it('a candidate that meets the leader of its term follows it', () => {
+  it('a candidate that hears from the leader of its term becomes a follower', () => {
     const bench = new Bench();
     bench.elapse(ELECTION_TIMEOUT_MS);
     bench.step('n3', { kind: 'pre-vote-response', term: 1, granted: true });
@@ -111,7 +111,7 @@ describe('section 5.2, leader election', () => {
     expect(bench.core.status()).toMatchObject({ role: 'follower', term: 1, leader: 'n2' });
   });
 
-  it('two leaders in one term stop the replica that sees them', () => {
+  it('two leaders in one term trip an invariant', () => {
     const bench = new Bench();
     bench.step('n2', append(1, [0, 0], []));
     expect(() => bench.step('n3', append(1, [0, 0], []))).toThrow(InvariantViolation);
@@ -153,7 +153,7 @@ describe('section 5.3, log replication', () => {
       expect(left).toEqual(terms);
     });
 
-  it('an append that begins before the commit index counts from there', () => {
+  it('an append that starts before the commit index is matched from the commit index on', () => {
     const bench = new Bench({ terms: [1, 1, 1], appliedIndex: 3 });
     bench.log.compact(3);
     expect(bench.answer('n2', append(2, [1, 1], [entry(2, 1), entry(3, 1), entry(4, 2)]))).toMatchObject({
@@ -164,12 +164,12 @@ describe('section 5.3, log replication', () => {
     expect(bench.answer('n2', append(2, [0, 0], [entry(1, 1)]))).toMatchObject({ success: true, index: 3 });
   });
 
-  it('a leader that contradicts what is committed stops the replica', () => {
+  it('an append that conflicts with a committed entry trips an invariant', () => {
     const bench = new Bench({ terms: [1, 1], appliedIndex: 2 });
     expect(() => bench.step('n2', append(3, [1, 1], [entry(2, 3)]))).toThrow(InvariantViolation);
   });
 
-  it('the commit index follows the leader only as far as the log is known to agree', () => {
+  it("the commit index follows the leader's only as far as the logs are known to match", () => {
     const bench = new Bench({ terms: [1, 1, 1] });
     bench.step('n2', { kind: 'heartbeat', term: 2, commitIndex: 3, readRound: 0 });
     expect(bench.core.status().commitIndex).toBe(0);
@@ -179,7 +179,7 @@ describe('section 5.3, log replication', () => {
     expect(bench.core.status().commitIndex).toBe(2);
   });
 
-  it('entries are handed out to be applied once, in order, and not before they are durable', () => {
+  it('committed entries are applied once, in order, and only after they are durable', () => {
     const bench = new Bench();
     bench.core.step('n2', append(1, [0, 0], [entry(1, 1, 'a'), entry(2, 1, 'b')], 2), 0);
     expect(bench.take().committed).toEqual([]);
@@ -188,7 +188,7 @@ describe('section 5.3, log replication', () => {
     expect(bench.take().committed).toEqual([]);
   });
 
-  it('a report of durability from before a truncation counts for nothing', () => {
+  it('a sync notification from before a truncation is ignored', () => {
     const bench = new Bench();
     bench.core.step('n2', append(1, [0, 0], [entry(1, 1), entry(2, 1)]), 0);
     bench.take();
@@ -220,7 +220,7 @@ describe('section 5.4.1, election restriction', () => {
 });
 
 describe('section 5.4.2, entries of earlier terms', () => {
-  it('are not committed by counting, only together with one of the own term (figure 8)', () => {
+  it('are not committed by counting replicas, only with an entry of the current term (figure 8)', () => {
     const bench = new Bench({ terms: [1, 2] });
     bench.lead();
     const { term } = bench.core.status();
@@ -230,7 +230,7 @@ describe('section 5.4.2, entries of earlier terms', () => {
     expect(bench.core.status().commitIndex).toBe(3);
   });
 
-  it('a late acknowledgement moves nothing back', () => {
+  it('a late acknowledgement lowers neither the match index nor the commit index', () => {
     const bench = new Bench();
     bench.lead();
     bench.core.propose(Buffer.from('a'), bench.nowMs);
@@ -244,7 +244,7 @@ describe('section 5.4.2, entries of earlier terms', () => {
 });
 
 describe('section 7, log compaction', () => {
-  it('a snapshot within the own log leaves the entries after it alone', () => {
+  it('a snapshot of a prefix of the log keeps the entries after it', () => {
     const bench = new Bench({ terms: [1, 1, 1, 1] });
     bench.step('n2', append(1, [4, 1], []));
     expect(bench.core.planRestore(2, 1)).toBe('keep-log');
@@ -254,7 +254,7 @@ describe('section 7, log compaction', () => {
     expect(bench.core.status().commitIndex).toBe(3);
   });
 
-  it('a snapshot beyond the own log replaces it and is acknowledged to the leader', () => {
+  it('a snapshot beyond the end of the log replaces it, and is acknowledged to the leader', () => {
     const bench = new Bench({ terms: [1] });
     bench.step('n2', append(3, [9, 3], []));
     expect(bench.core.planRestore(8, 2)).toBe('reset-log');
@@ -302,17 +302,17 @@ describe('section 8 and thesis 6.4, client interaction', () => {
     expect(bench.core.status().commitIndex).toBe(0);
   });
 
-  it('a follower takes no proposals', () => {
+  it('a follower rejects proposals', () => {
     expect(new Bench().core.propose(Buffer.from('a'), 0)).toEqual({ accepted: false, reason: 'not-leader' });
   });
 
-  it('a read is refused at once where no leader is known', () => {
+  it('a read is rejected immediately if no leader is known', () => {
     const bench = new Bench();
     bench.core.requestRead(7, 0);
     expect(bench.take().readsReady).toEqual([{ id: 7, index: -1 }]);
   });
 
-  it('an answer to a read from before a restart is not taken for an answer to a later one', () => {
+  it('a read index response from before a restart does not serve a later read', () => {
     const heartbeat: RaftMessage = { kind: 'heartbeat', term: 1, commitIndex: 0, readRound: 0 };
     const before = new Bench({ options: { random: () => 0.25 } });
     before.step('n2', heartbeat);
@@ -327,7 +327,7 @@ describe('section 8 and thesis 6.4, client interaction', () => {
     expect(after.take().readsReady).toEqual([]);
   });
 
-  it('a read whose question or answer was lost is refused after an election time-out', () => {
+  it('a read whose request or response was lost is rejected after an election timeout', () => {
     const bench = new Bench();
     bench.step('n2', { kind: 'heartbeat', term: 1, commitIndex: 0, readRound: 0 });
     bench.core.requestRead(1, 0);
@@ -337,7 +337,7 @@ describe('section 8 and thesis 6.4, client interaction', () => {
     ]);
   });
 
-  it('reads that wait with a leader are refused as soon as it leads no more, those of others too', () => {
+  it('pending local and forwarded reads are rejected when the leader steps down', () => {
     const bench = new Bench();
     bench.lead();
     bench.core.requestRead(1, bench.nowMs);
@@ -353,7 +353,7 @@ describe('section 8 and thesis 6.4, client interaction', () => {
 });
 
 describe('thesis 3.10, leadership transfer', () => {
-  it('a leader accepts proposals again as soon as the process of its successor has ended', () => {
+  it('a leader accepts proposals again as soon as it loses the connection to the transferee', () => {
     const bench = new Bench();
     bench.lead();
     const { core, nowMs } = bench;
@@ -399,7 +399,7 @@ describe('thesis 6.4.1, leases', () => {
     },
   );
 
-  it('a node that keeps leases gives no vote for an election time-out after its start, unless the leader hands over', () => {
+  it('with leases a node grants no vote for an election timeout after its start, except in a transfer', () => {
     const bench = new Bench({ options: { leaseReads: true } });
     expect(bench.answer('n2', voteRequest(1, 0, 0))).toBeUndefined();
     expect(bench.answer('n3', voteRequest(1, 0, 0, true))).toMatchObject({ granted: true });
@@ -410,7 +410,7 @@ describe('thesis 6.4.1, leases', () => {
 });
 
 describe('thesis 4.2.3 and 9.6, disruptive servers', () => {
-  it('whoever hears a leader gives neither vote nor pre-vote and keeps its term', () => {
+  it('a follower with a live leader grants neither vote nor pre-vote, and keeps its term', () => {
     const bench = new Bench();
     bench.step('n2', append(1, [0, 0], []));
     bench.nowMs = ELECTION_TIMEOUT_MS - 1;
@@ -423,7 +423,7 @@ describe('thesis 4.2.3 and 9.6, disruptive servers', () => {
     expect(bench.answer('n3', voteRequest(5, 9, 4))).toMatchObject({ granted: true });
   });
 
-  it('a pre-vote changes neither the term nor the vote of who gives it', () => {
+  it('granting a pre-vote changes neither term nor vote', () => {
     const bench = new Bench();
     expect(
       bench.answer('n2', { kind: 'pre-vote-request', term: 1, lastIndex: 0, lastTerm: 0, force: false }),
@@ -433,8 +433,8 @@ describe('thesis 4.2.3 and 9.6, disruptive servers', () => {
   });
 });
 
-describe('an event loop that stood still', () => {
-  it('campaigns only after what was sent to it meanwhile could be read', () => {
+describe('a follower whose event loop has stalled', () => {
+  it('reads its pending messages before it campaigns', () => {
     const bench = new Bench();
     bench.step('n2', append(1, [0, 0], []));
     bench.core.tick(5000);
@@ -444,7 +444,7 @@ describe('an event loop that stood still', () => {
     expect(bench.core.status()).toMatchObject({ role: 'follower', leader: 'n2' });
   });
 
-  it('campaigns all the same when the leader stays silent', () => {
+  it('still campaigns if the leader stays silent', () => {
     const bench = new Bench();
     bench.step('n2', append(1, [0, 0], []));
     bench.core.tick(5000);
@@ -454,11 +454,11 @@ describe('an event loop that stood still', () => {
 });
 
 describe('the recovered state', () => {
-  it('must lie within the recovered log', () => {
+  it('must not be ahead of the recovered log', () => {
     expect(() => new Bench({ terms: [1, 1], appliedIndex: 3 })).toThrow(InvariantViolation);
   });
 
-  it('takes the term of its log when that is ahead of what was saved', () => {
+  it('takes the term of its log if that is higher than the persisted term', () => {
     const bench = new Bench({ terms: [1, 4], hardState: { term: 2, votedFor: 'n3' } });
     expect(bench.core.status().term).toBe(4);
     expect(bench.take().hardState).toEqual({ term: 4, votedFor: '' });
@@ -466,13 +466,13 @@ describe('the recovered state', () => {
 });
 
 describe('effects', () => {
-  it('cost nothing when nothing has happened', () => {
+  it('allocate nothing when nothing has happened', () => {
     const bench = new Bench();
     expect(bench.core.hasEffects()).toBe(false);
     expect(bench.core.takeEffects()).toBe(bench.core.takeEffects());
   });
 
-  it('gather the proposals of a turn in one append for each follower', () => {
+  it('batch the proposals of a loop iteration into one append per follower', () => {
     const bench = new Bench();
     bench.lead();
     bench.step('n2', accepted(1, 1));

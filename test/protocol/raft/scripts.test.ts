@@ -13,7 +13,7 @@ const outdated = new Set(process.env.UPDATE_SCRIPTS === '1' ? readdirSync(FOLDER
 
 describe('scripted interactions', () => {
   for (const file of readdirSync(FOLDER).sort()) {
-    it(`goes as written: ${file.replace('.txt', '').replaceAll('-', ' ')}`, () => {
+    it(`match the recorded output: ${file.replace('.txt', '').replaceAll('-', ' ')}`, () => {
       const path = new URL(file, FOLDER);
       const text = readFileSync(path, 'utf8');
       const actual = runScript(text);

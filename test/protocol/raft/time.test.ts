@@ -5,7 +5,7 @@ import type { ReadReady } from '../../../src/protocol/log-core.js';
 import { LeaderReads } from '../../../src/protocol/raft/reads.js';
 import { accepted, Bench, ELECTION_TIMEOUT_MS } from './bench.js';
 
-describe('a lease of a machine that is suspended', () => {
+describe('the lease of a suspended machine', () => {
   /** Reads after a suspension that the monotonic clock does not count; the lease began before it. */
   function readAfter(suspendedMs: number): readonly ReadReady[] {
     let wallMs = 0;
@@ -19,19 +19,19 @@ describe('a lease of a machine that is suspended', () => {
     return bench.take().readsReady;
   }
 
-  it('has ended with the wall clock', () => {
+  it('expires by the wall clock', () => {
     expect(readAfter(0)).toEqual([{ id: 1, index: 1 }]);
     expect(readAfter(ELECTION_TIMEOUT_MS)).toEqual([]);
   });
 
-  it('would be relied on for too long without that', () => {
+  it('would serve a stale read without the detection of the suspend', () => {
     vi.spyOn(LeaderReads.prototype, 'hasSlept').mockReturnValue(false);
     expect(readAfter(ELECTION_TIMEOUT_MS)).toEqual([{ id: 1, index: 1 }]);
     vi.restoreAllMocks();
   });
 });
 
-test('a leader goes on while it hears of the nodes of a majority, though what their members say is late', () => {
+test('a leader stays while a majority of nodes is reachable, although Raft responses are late', () => {
   let silentMs = 0;
   const bench = new Bench({ options: { silentMs: () => silentMs } });
   bench.lead();
@@ -61,12 +61,12 @@ describe('a leader that falls silent', () => {
     return bench.nowMs - heardMs;
   }
 
-  it('is missed soon where its heartbeats came in time, and later where they were late', () => {
+  it('is detected sooner if its heartbeats were punctual than if they were late', () => {
     expect(missedAfterMs(followerOf(20, 5))).toBe(80);
     expect(missedAfterMs(followerOf(70, 5))).toBe(140);
   });
 
-  it('is not missed because the follower stood still itself', () => {
+  it('is not suspected because the follower itself has stalled', () => {
     const follower = followerOf(20, 5);
     const { bench, pace } = follower;
     pace.nextTickMs = bench.nowMs + 10;
