@@ -33,7 +33,7 @@ import {
   writeLayout,
 } from './cluster-layout.js';
 import { EmbeddedNode } from './embedded-node.js';
-import { addressesFrom, freeAddresses } from './ports.js';
+import { addressesFrom, freeAddresses, START_ATTEMPTS } from './ports.js';
 import { type StartNodeOptions, toNodeConfiguration } from './start.js';
 import { startNodeWorker } from './start-worker.js';
 import { TemporaryDirectory } from './temporary-directory.js';
@@ -42,8 +42,6 @@ import { type CallSender, WorkerTransport } from './worker-transport.js';
 const MAX_NODES = 32;
 const DEFAULT_NODES = 3;
 const READY_TIMEOUT_MS = 60_000;
-/** Start attempts with automatically chosen ports. Another program may take a port between its choice and its use. */
-const ATTEMPTS = 5;
 
 export interface StartClusterOptions {
   /** Default: the number in `dir`, otherwise 3. */
@@ -181,7 +179,7 @@ export async function startCluster(options: StartClusterOptions = {}): Promise<E
     } catch (error) {
       if (basePort !== undefined) throw addressesTaken(error, 'choose another basePort');
       const taken = error instanceof QuoinError && error.code === 'ADDRESS_IN_USE';
-      if (!taken || attempt === ATTEMPTS) throw error;
+      if (!taken || attempt === START_ATTEMPTS) throw error;
     }
   }
 }

@@ -19,7 +19,7 @@ import { readLayout } from './cluster-layout.js';
 import { parseDirectoryPath } from './directory-path.js';
 import { createDirectoryStore, type OpenedStore } from './directory-store.js';
 import { hasSharedNodes, referenceNode, startReadyNode } from './shared-nodes.js';
-import { ANY_PORT, type StartNodeOptions, toNodeConfiguration, withPorts } from './start.js';
+import { ANY_PORT, type StartNodeOptions, startOnFreePorts, toNodeConfiguration } from './start.js';
 import { withEarlyWorker } from './start-worker.js';
 
 /**
@@ -122,12 +122,11 @@ async function openDirectory(
   const dataDir = resolveDirectory(path);
   const configuration = { ...checked, node: { ...checked.node, dataDir } };
   const settings = JSON.stringify(shared ? { ...rest, shared } : rest);
-  const start = async (sharedLock?: HeldLockFile) =>
-    await startReadyNode(opensPorts ? await withPorts(configuration) : configuration, {
-      logger,
-      opensPorts,
-      sharedLock,
-    });
+  const start = (sharedLock?: HeldLockFile) => {
+    const startReady = (bound: NodeConfiguration) =>
+      startReadyNode(bound, { logger, opensPorts, sharedLock });
+    return opensPorts ? startOnFreePorts(configuration, startReady) : startReady(configuration);
+  };
   const sharing = shared ? await import('./sharing/shared-store.js') : undefined;
   const store =
     sharing === undefined

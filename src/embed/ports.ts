@@ -10,6 +10,8 @@ import { QuoinError } from '../base/errors.js';
 const LOWEST_PORT = 10_000;
 const HIGHEST_PORT = 29_999;
 const ATTEMPTS = 1000;
+/** How often a start tries other ports. */
+export const START_ATTEMPTS = 5;
 
 /** Returns whether this port of 127.0.0.1 is currently unused. */
 export function isFree(port: number): Promise<boolean> {

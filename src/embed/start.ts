@@ -6,7 +6,7 @@ import type { NodeConfiguration } from '../config/types.js';
 import { EmbeddedNode } from './embedded-node.js';
 import { isEphemeral, newEphemeralId } from './ephemeral.js';
 import type { NodeSettings } from './node-settings.js';
-import { freePorts } from './ports.js';
+import { freePorts, START_ATTEMPTS } from './ports.js';
 import { withEarlyWorker } from './start-worker.js';
 import { TemporaryDirectory } from './temporary-directory.js';
 
@@ -49,30 +49,33 @@ export async function withPorts(configuration: NodeConfiguration): Promise<NodeC
   };
 }
 
+/** Starts a node with free ports for its ports 0. Another program may take one before the node listens, so it then tries others. */
+export async function startOnFreePorts(
+  configuration: NodeConfiguration,
+  start: (bound: NodeConfiguration) => Promise<EmbeddedNode>,
+): Promise<EmbeddedNode> {
+  const given = Object.values(configuration.listen);
+  for (let attempt = 1; ; attempt++) {
+    const bound = await withPorts(configuration);
+    try {
+      return await start(bound);
+    } catch (error) {
+      const chosen = Object.values(bound.listen).filter((address) => !given.includes(address));
+      const isTaken = error instanceof QuoinError && error.code === 'ADDRESS_IN_USE';
+      if (
+        !isTaken ||
+        attempt === START_ATTEMPTS ||
+        !chosen.some((address) => error.message.includes(address))
+      )
+        throw error;
+    }
+  }
+}
+
 /** An ephemeral node takes free ports unless it is given some, so that several can run on one machine. */
 export const ANY_PORT = '127.0.0.1:0';
 
-async function createEmbeddedNode(options: StartNodeOptions): Promise<EmbeddedNode> {
-  const given = await toNodeConfiguration(options, 'startNode');
-  const embedding = { logger: options.logger, wantedBuckets: options.buckets?.map(({ name }) => name) };
-  const choose = (server: 'resp' | 'http' | 'grpc'): string =>
-    options.listen?.[server] === undefined ? ANY_PORT : given.listen[server];
-  const listen = { ...given.listen, resp: choose('resp'), http: choose('http'), grpc: choose('grpc') };
-  if (!isEphemeral(options.node, { ...given, listen }))
-    return new EmbeddedNode(await withPorts(given), embedding);
-  const id = newEphemeralId(given);
-  const configuration = await withPorts({ ...given, listen });
-  const temporary = new TemporaryDirectory('quoin-coordinator-');
-  const node = { ...configuration.node, id, dataDir: temporary.path };
-  return new EmbeddedNode({ ...configuration, node }, { ...embedding, temporary });
-}
-
-/**
- * Starts a node on a thread of its own. Resolves when its servers are open; `node.ready()` waits for its cluster. Rejects with
- * `QuoinError` (CONFIG_INVALID, ADDRESS_IN_USE, DIRECTORY_IN_USE, ...); then nothing of it keeps running.
- */
-export async function startNode(options: StartNodeOptions = {}): Promise<EmbeddedNode> {
-  const node = await withEarlyWorker(options, () => createEmbeddedNode(options));
+async function waitUntilStarted(node: EmbeddedNode): Promise<EmbeddedNode> {
   try {
     await node.started();
     return node;
@@ -80,4 +83,28 @@ export async function startNode(options: StartNodeOptions = {}): Promise<Embedde
     await node.stop();
     throw error;
   }
+}
+
+async function startEmbeddedNode(options: StartNodeOptions): Promise<EmbeddedNode> {
+  const given = await toNodeConfiguration(options, 'startNode');
+  const embedding = { logger: options.logger, wantedBuckets: options.buckets?.map(({ name }) => name) };
+  const choose = (server: 'resp' | 'http' | 'grpc'): string =>
+    options.listen?.[server] === undefined ? ANY_PORT : given.listen[server];
+  const listen = { ...given.listen, resp: choose('resp'), http: choose('http'), grpc: choose('grpc') };
+  if (!isEphemeral(options.node, { ...given, listen }))
+    return await startOnFreePorts(given, (bound) => waitUntilStarted(new EmbeddedNode(bound, embedding)));
+  return await startOnFreePorts({ ...given, listen }, (bound) => {
+    const id = newEphemeralId(given);
+    const temporary = new TemporaryDirectory('quoin-coordinator-');
+    const node = { ...bound.node, id, dataDir: temporary.path };
+    return waitUntilStarted(new EmbeddedNode({ ...bound, node }, { ...embedding, temporary }));
+  });
+}
+
+/**
+ * Starts a node on a thread of its own. Resolves when its servers are open; `node.ready()` waits for its cluster. Rejects with
+ * `QuoinError` (CONFIG_INVALID, ADDRESS_IN_USE, DIRECTORY_IN_USE, ...); then nothing of it keeps running.
+ */
+export async function startNode(options: StartNodeOptions = {}): Promise<EmbeddedNode> {
+  return await withEarlyWorker(options, () => startEmbeddedNode(options));
 }

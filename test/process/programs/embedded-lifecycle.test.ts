@@ -285,6 +285,30 @@ describe('a single embedded node', () => {
     expect([await end(program), program.output()]).toEqual([0, 'true\nINTERNAL false\nvalue\n']);
   });
 
+  test('chooses another port if a program takes the one that was chosen for port 0', async () => {
+    const program = await run(
+      `
+      import { createServer } from 'node:net';
+      import { Worker } from 'node:worker_threads';
+      import { startNode } from 'quoin';
+      // The node's thread gets its configuration only after the port has been taken.
+      let taken;
+      const { postMessage } = Worker.prototype;
+      Worker.prototype.postMessage = function (message) {
+        Worker.prototype.postMessage = postMessage;
+        taken = message.configuration.listen.resp;
+        const server = createServer().unref();
+        server.listen(Number(taken.split(':')[1]), '127.0.0.1', () => this.postMessage(message));
+      };
+      const node = await startNode(JSON.parse(process.env.OPTIONS));
+      await node.ready();
+      console.log(node.addresses.resp === taken);
+      await node.stop();`,
+      { OPTIONS: JSON.stringify({ node: { dataDir: join(directory, 'n1') }, listen: DOORS_ANYWHERE }) },
+    );
+    expect([await end(program), program.output()]).toEqual([0, 'false\n']);
+  });
+
   test('starts despite process-only V8 flags, and does not keep the process alive', async () => {
     const code = `import('quoin').then(async ({ startNode }) => {
       const { connect } = await import('quoin/client');
