@@ -9,7 +9,7 @@ import { MissingToolsError, type ToolName } from './tools.js';
 
 const FILES_SHOWN = process.env.CI === undefined ? 10 : Number.POSITIVE_INFINITY;
 
-const MESSAGE_LENGTH = 1000;
+const MESSAGE_LENGTH = 2000;
 
 const RECORD = new URL('../processor-seconds.json', import.meta.url);
 
@@ -59,9 +59,11 @@ function formatMissingTools(modules: readonly TestModule[]): string {
   return `${errors.length} of ${modules.length} files did not run: ${message}\n\n`;
 }
 
-const formatFailure = (where: string, { message, stacks }: SerializedError): string => {
+const formatFailure = (where: string, { message, stacks, actual }: SerializedError): string => {
   const frame = stacks?.[0] === undefined ? '' : ` (${basename(stacks[0].file)}:${stacks[0].line})`;
-  return `FAILED ${where}${frame}\n  ${message.slice(0, MESSAGE_LENGTH)}\n`;
+  // An assertion's message abbreviates the value, which is often the output of a program that has failed.
+  const value = typeof actual === 'string' ? `  actual: ${actual.slice(0, MESSAGE_LENGTH)}\n` : '';
+  return `FAILED ${where}${frame}\n  ${message.slice(0, MESSAGE_LENGTH)}\n${value}`;
 };
 
 /** The failures come last, because the viewers of long logs show their end. */
