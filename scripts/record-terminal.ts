@@ -27,7 +27,7 @@ const example = (command: string): ConsoleExample => ({
   line: 0,
   section: '',
   expected: [],
-  soon: false,
+  isRetried: false,
 });
 
 async function record(): Promise<Step[]> {

@@ -3,8 +3,11 @@
  * and the lines below it are what it prints.
  *
  * All commands of a document run in one bash, so that functions and variables last. In what is printed, a line `...` stands for
- * any lines, and how long a command took, as redis-cli tells of slow ones, does not count. A command that ends with `# soon` is
- * repeated until it prints what is expected, or time is up: such a command must be one that may be repeated.
+ * any lines, `...` within a line for any text, and how long a command took, as redis-cli tells of slow ones, does not count.
+ *
+ * What only the test needs stands in HTML comments, which a reader does not see. A block inside a comment runs like any other. Each
+ * line `<!-- retry: TEXT -->` before a block names its commands that begin with TEXT. These are repeated until they print what is
+ * expected, or time is up, so they must be safe to repeat.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -16,10 +19,10 @@ export interface ConsoleExample {
   readonly section: string;
   readonly command: string;
   readonly expected: readonly string[];
-  readonly soon: boolean;
+  readonly isRetried: boolean;
 }
 
-const SOON = /\s+# soon$/;
+const RETRY = /^<!-- retry: (.+) -->$/;
 /**
  * The minimum pause between two tries. A slow command pauses twice as long as it took, which leaves the processors to the awaited
  * work.
@@ -31,21 +34,37 @@ export function consoleExamples(document: string): ConsoleExample[] {
   let section = '';
   let fence: 'none' | 'console' | 'other' = 'none';
   let expected: string[] | undefined;
+  let retried: string[] = [];
+  let blockStart = 0;
   for (const [index, line] of document.split('\n').entries()) {
     if (line.startsWith('```')) {
+      if (fence === 'none') blockStart = examples.length;
+      else {
+        checkRetries(retried, examples.slice(blockStart), index + 1);
+        retried = [];
+      }
       fence = fence !== 'none' ? 'none' : line === '```console' ? 'console' : 'other';
       expected = undefined;
-    } else if (fence === 'none' && line.startsWith('#')) section = line.replace(/^#+ /, '');
-    else if (fence === 'console' && line.startsWith('$ ')) {
+    } else if (fence === 'none') {
+      if (line.startsWith('#')) section = line.replace(/^#+ /, '');
+      retried.push(...(RETRY.exec(line)?.slice(1) ?? []));
+    } else if (fence === 'console' && line.startsWith('$ ')) {
       expected = [];
-      const command = line.slice(2).replace(SOON, '');
-      examples.push({ line: index + 1, section, command, expected, soon: SOON.test(line) });
+      const command = line.slice(2);
+      const isRetried = retried.some((start) => command.startsWith(start));
+      examples.push({ line: index + 1, section, command, expected, isRetried });
     } else if (fence === 'console') {
       if (expected === undefined) throw new Error(`line ${index + 1}: output without a command`);
       expected.push(line);
     }
   }
   return examples;
+}
+
+/** An edit that separates a command from its comment would otherwise make the test fail only now and then. */
+function checkRetries(starts: readonly string[], block: readonly ConsoleExample[], line: number): void {
+  const unused = starts.find((start) => !block.some(({ command }) => command.startsWith(start)));
+  if (unused !== undefined) throw new Error(`line ${line}: no command of the block begins with '${unused}'`);
 }
 
 /** Returns whether the output matches the expected lines. */
@@ -63,7 +82,12 @@ function matches(expected: readonly string[], printed: readonly string[]): boole
       if (matches(rest, printed.slice(skipped))) return true;
     return false;
   }
-  return printed[0] === first && matches(rest, printed.slice(1));
+  return printed[0] !== undefined && matchesLine(first, printed[0]) && matches(rest, printed.slice(1));
+}
+
+function matchesLine(expected: string, printed: string): boolean {
+  const literals = expected.split('...').map((text) => text.replace(/[$()*+.?[\\\]^{|}]/g, '\\$&'));
+  return new RegExp(`^${literals.join('.*')}$`, 's').test(printed);
 }
 
 /** A bash that carries out one command after the other. Whatever it has started ends with it. */
@@ -111,13 +135,13 @@ export class ConsoleShell {
   }
 
   /** Runs an example, and returns the output of its last attempt. */
-  async runExample({ command, expected, soon }: ConsoleExample, timeoutMs: number): Promise<string[]> {
+  async runExample({ command, expected, isRetried }: ConsoleExample, timeoutMs: number): Promise<string[]> {
     const deadline = performance.now() + timeoutMs;
     for (;;) {
       const begunMs = performance.now();
       const printed = await this.run(command, timeoutMs);
       const endedMs = performance.now();
-      if (!soon || printsAsExpected(expected, printed) || endedMs > deadline) return printed;
+      if (!isRetried || printsAsExpected(expected, printed) || endedMs > deadline) return printed;
       await delay(Math.max(RETRY_MS, 2 * (endedMs - begunMs)));
     }
   }

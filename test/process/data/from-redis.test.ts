@@ -60,15 +60,17 @@ compared 3 keys: both sides are equal
 
 test('a following import applies each increment once when the target leader is killed', async () => {
   await runExamples(`
+<!-- retry: grep -c imported -->
+<!-- retry: redis-cli -p $leader EXISTS -->
 \`\`\`console
 $ leader=$(redis-cli --raw -p 7001 CLUSTER SLOTS | sed -n 4p)
 $ survivor=$(( leader == 7001 ? 7002 : 7001 ))
 $ pid=$(redis-cli --raw -p $leader INFO server | sed -n 's/^process_id:\\([0-9]*\\).*/\\1/p')
 $ quoin import redis://127.0.0.1:6379 --url redis://127.0.0.1:$leader --follow --replace --check > killed.log 2>&1 & import=$!
-$ grep -c imported killed.log # soon
+$ grep -c imported killed.log
 1
 $ redis-cli -p 6379 -r 1000 -i 0.002 INCR counter > /dev/null & load=$!
-$ redis-cli -p $leader EXISTS counter # soon
+$ redis-cli -p $leader EXISTS counter
 (integer) 1
 $ kill -9 $pid && wait $load && kill $import && wait $import; tail -1 killed.log
 compared 3 keys: both sides are equal
