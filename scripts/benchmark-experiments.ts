@@ -113,6 +113,7 @@ export const EXPERIMENT_SECTIONS: readonly Section[] = [
     present: (points) => ({ conclusion: concludeLatency(points) }),
     conclusion: [
       "SPS's Mencius needs about two thirds of Paxos's calls (section 6.1); [Quoin's count](../internals/mencius.md#messages) is similar.",
+      "Its figure 3 with a dead member is not reproduced: there Mencius needs almost as many calls as healthy Paxos, but Quoin's count does not rise.",
     ],
   }),
   describeExperiment(testCases, {

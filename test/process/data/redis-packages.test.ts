@@ -154,7 +154,7 @@ test(
 );
 
 test('the program of queues.md prints what its comments say', async () => {
-  const page = readFileSync(join(ROOT, 'docs/develop/queues.md'), 'utf8');
+  const page = readFileSync(join(ROOT, 'docs/develop/bullmq.md'), 'utf8');
   const code = [...page.matchAll(/^```ts\n(.*?)^```/gms)].map(([, part = '']) => part).join('');
   const printed = [...code.matchAll(/^console\.log\(.*; \/\/ (.*)$/gm)].map(([, line]) => line);
   // The packages are installed in a folder of their own, which does not have Quoin.
