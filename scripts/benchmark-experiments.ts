@@ -42,7 +42,7 @@ export const EXPERIMENT_SECTIONS: readonly Section[] = [
   describeExperiment(optimizations, {
     heading: 'Optimizations',
     method: [
-      '[Building a Practical Key-Value Store](designs.md#building-a-practical-key-value-store) is a proposal, and gives no figures.',
+      '[Building a Practical Key-Value Store](designs.md#building-a-practical-key-value-store) is a proposal without figures.',
       'Its section 5 plans to measure each optimization off and on, under a load that suits it.',
       '',
       `Here *slow nodes* get ${SLOW_CORE_SHARE} of a CPU core each. *Distant nodes* have a round trip of ${ROUND_TRIP_MS} ms.`,
@@ -58,7 +58,7 @@ export const EXPERIMENT_SECTIONS: readonly Section[] = [
   }),
   describeExperiment(optimizations, {
     heading: 'The cost of safeguards',
-    method: ['The same proposal distrusts disks. By default Quoin has no mirror, and scrubs once a day.'],
+    method: ['By default Quoin has no mirror, and scrubs once a day.'],
     present: (figures) => ({ tables: tabulateComparisons(figures, 'safeguard') }),
   }),
   describeExperiment(repair, {
@@ -89,7 +89,7 @@ export const EXPERIMENT_SECTIONS: readonly Section[] = [
   describeExperiment(groupScaling, {
     heading: 'Replica groups',
     method: [
-      `${SPS} (figure 5) gets faster from one group to four. Its text gives no rates.`,
+      `${SPS} (figure 5) gets faster from one group to four. The paper only plots its results.`,
       'Each group has three [slow nodes](../../bench/README.md#slow-nodes). The baseline runs simultaneously.',
       'Writes are pipelined, without periodic checkpoints.',
     ],
@@ -99,7 +99,7 @@ export const EXPERIMENT_SECTIONS: readonly Section[] = [
     heading: 'Syncing to disk',
     method: [
       `${SPS} (figure 6) loses little throughput to checkpoints, and much to persisting its log.`,
-      'Its text gives no rates. It turns disk writes off, whereas Quoin only skips fsync.',
+      'It turns disk writes off, whereas Quoin only skips fsync.',
       'Unlike [beside etcd](../benchmarks.md), connecting is not timed.',
     ],
     present: (points) => ({ conclusion: concludeDisk(points) }),
@@ -109,18 +109,17 @@ export const EXPERIMENT_SECTIONS: readonly Section[] = [
   }),
   describeExperiment(latency, {
     heading: 'Latency',
-    method: [`In ${SPS} (figure 8), latency rises with the clients of a group. Its text gives no times.`],
+    method: [`In ${SPS} (figure 8), latency rises with the clients of a group.`],
     present: (points) => ({ conclusion: concludeLatency(points) }),
     conclusion: [
       "SPS's Mencius needs about two thirds of Paxos's calls (section 6.1); [Quoin's count](../internals/mencius.md#messages) is similar.",
-      "Its figure 3 with a dead member is not reproduced: there Mencius needs almost as many calls as healthy Paxos, but Quoin's count does not rise.",
+      "Figure 3 with a dead member is not reproduced: there Mencius's calls rise, but Quoin's do not.",
     ],
   }),
   describeExperiment(testCases, {
     heading: 'Test cases',
     method: [
-      '[In-Memory Distributed Key Value Store](designs.md#in-memory-distributed-key-value-store) gives no measurements.',
-      'Its result (section 2c) is that seven test cases pass.',
+      '[In-Memory Distributed Key Value Store](designs.md#in-memory-distributed-key-value-store) reports only that seven test cases pass (section 2c).',
     ],
     present: (results) => ({ conclusion: concludeTestCases(results) }),
   }),

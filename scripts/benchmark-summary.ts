@@ -1,7 +1,7 @@
-/** The summary of `docs/benchmarks.md`, whose first lines the README repeats. Every figure is computed from the stored results. */
+/** The summary of `docs/benchmarks.md`, whose table the README repeats. Every figure is computed from the stored results. */
 import { briefFootprint, briefRanges, briefScaleOut, briefSizes } from '../bench/compare/brief.js';
 import type { Part } from '../bench/compare/part.js';
-import { storedResult } from '../bench/compare/results.js';
+import { type StoredResult, storedResult } from '../bench/compare/results.js';
 import { formatMedian, type Rates } from '../bench/compare/rounds.js';
 import { deployed } from '../bench/deployed/deployed.js';
 import { failover } from '../bench/failover/comparison.js';
@@ -15,7 +15,8 @@ import { valkey } from '../bench/valkey/valkey.js';
 interface SummaryLine {
   /** The name of the stored result. */
   readonly name: string;
-  readonly render: (figures: unknown) => string;
+  /** `source` names the version and the processor, if other lines have different ones. */
+  readonly render: (stored: StoredResult, source: string) => string;
 }
 
 function summarizePart<Figures>(
@@ -23,7 +24,10 @@ function summarizePart<Figures>(
   subject: string,
   render: (figures: Figures) => string,
 ): SummaryLine {
-  return { name, render: (figures) => `- **${subject}:** ${render(figures as Figures)}` };
+  return {
+    name,
+    render: ({ figures }, source) => `- **${subject}:** ${render(figures as Figures)}${source}.`,
+  };
 }
 
 /** A figure that was not measured becomes a dash. */
@@ -40,33 +44,48 @@ const listRatios = (ours?: LoadRates, theirs?: LoadRates): string =>
     .map(([load, ratio]) => `${load} ${format(ratio)}`)
     .join(', ');
 
+/** Returns the range of the ratios, with two significant digits. */
 function formatSpan(ours?: LoadRates, theirs?: LoadRates): string {
   const ratios = divideRates(ours, theirs).map(([, ratio]) => ratio);
-  return [...new Set([format(Math.min(...ratios)), format(Math.max(...ratios))])].join(' to ');
+  const ends = [Math.min(...ratios), Math.max(...ratios)];
+  return [...new Set(ends.map((end) => (Number.isFinite(end) ? end.toPrecision(2) : '–')))].join(' to ');
+}
+
+/** Returns a row of the table. `peer` is the other store's name, which gets its version, and `remark` follows that. */
+function comparePart<Figures>(
+  { name }: Part<Figures>,
+  { peer, remark = '', load }: { readonly peer: string; readonly remark?: string; readonly load: string },
+  formatRatio: (figures: Figures) => string,
+): SummaryLine {
+  return {
+    name,
+    render: ({ figures, peers }, source) => {
+      const versioned = peers?.find((text) => text.startsWith(`${peer} `)) ?? peer;
+      return `| ${versioned}${remark} | ${load} | ${formatRatio(figures as Figures)}${source} |`;
+    },
+  };
 }
 
 const COMPARISONS = [
-  summarizePart(
-    strings,
-    'Beside etcd',
-    ({ rates }) => `${listRatios(rates['quoin-default'], rates.etcd)} times its rate`,
+  ...(['SET', 'GET'] as const).map((load) =>
+    comparePart(strings, { peer: 'etcd', load: load === 'SET' ? 'writes' : 'reads' }, ({ rates }) =>
+      formatSpan({ [load]: rates['quoin-default']?.[load] ?? [] }, rates.etcd),
+    ),
   ),
-  summarizePart(
+  comparePart(
     valkey,
-    'Beside Valkey with the same durability',
-    ({ rates, valkey: name }) => `${listRatios(rates.quoin, rates[name])} times its rate`,
+    { peer: 'Valkey', remark: ', equally durable', load: 'writes' },
+    ({ rates, valkey: name }) => formatSpan(rates.quoin, rates[name]),
   ),
-  summarizePart(
+  comparePart(
     types,
-    'Beside Redis that waits for no replica',
-    ({ rates }) =>
-      `${formatSpan(rates.quoin, rates['redis-replicated'])} times its rate of writes, scripts and BullMQ jobs`,
+    { peer: 'Redis', remark: ', asynchronous replicas', load: 'writes, scripts, BullMQ jobs' },
+    ({ rates }) => formatSpan(rates.quoin, rates['redis-replicated']),
   ),
-  summarizePart(
-    briefRanges,
-    `Reads of ${ELEMENTS} elements`,
-    ({ cached, uncached }) =>
-      `${formatSpan(cached.quoin, cached.redis)} times Redis's rate from the node's cache, ${formatSpan(uncached.quoin, uncached.redis)} beyond it`,
+  ...(['cached', 'uncached'] as const).map((kind) =>
+    comparePart(briefRanges, { peer: 'Redis', load: `${kind} reads of ${ELEMENTS} elements` }, (figures) =>
+      formatSpan(figures[kind].quoin, figures[kind].redis),
+    ),
   ),
 ];
 
@@ -101,37 +120,39 @@ const PROPERTIES = [
 ];
 
 /** A version or processor that all lines share stands once above them. Otherwise each line names its own. */
-function renderLines(lines: readonly SummaryLine[], directory: string, suffix: string): string {
-  const measured = lines.flatMap(({ name, render }) => {
-    const stored = storedResult(name, directory);
+function renderLines(properties: readonly SummaryLine[], directory: string, suffix: string): string {
+  const measured = [...COMPARISONS, ...properties].flatMap((line) => {
+    const stored = storedResult(line.name, directory);
     if (stored === undefined) return [];
-    return {
-      text: render(stored.figures),
-      version: stored.version,
-      processor: stored.machine.replace(/ \(\w+\), .*/, ''),
-    };
+    return { line, stored, version: stored.version, processor: stored.machine.replace(/ \(\w+\), .*/, '') };
   });
   const [version, processor] = (['version', 'processor'] as const).map((field) =>
-    new Set(measured.map((line) => line[field])).size === 1 ? measured[0]?.[field] : undefined,
+    new Set(measured.map((one) => one[field])).size === 1 ? measured[0]?.[field] : undefined,
   );
-  const items = measured.map((line) => {
-    const own = [
-      ...(version === undefined ? [`Quoin ${line.version}`] : []),
-      ...(processor === undefined ? [line.processor] : []),
-    ];
-    return own.length === 0 ? `${line.text}.` : `${line.text} (${own.join(', ')}).`;
-  });
+  const render = (lines: readonly SummaryLine[]): string[] =>
+    measured
+      .filter(({ line }) => lines.includes(line))
+      .map((one) => {
+        const own = [
+          ...(version === undefined ? [`Quoin ${one.version}`] : []),
+          ...(processor === undefined ? [one.processor] : []),
+        ];
+        return one.line.render(one.stored, own.length === 0 ? '' : ` (${own.join(', ')})`);
+      });
   const subject = version === undefined ? 'Quoin' : `Quoin ${version}`;
   const machine = processor === undefined ? 'one machine' : `${processor} cores`;
-  return `${subject}, with all servers and clients on ${machine}${suffix}:\n\n${items.join('\n')}`;
+  return [
+    `${subject}, with all servers and clients on ${machine}${suffix}:`,
+    ["| compared with | load | Quoin's rate, as a multiple |", '|---|---|---|', ...render(COMPARISONS)].join(
+      '\n',
+    ),
+    render(properties).join('\n'),
+  ]
+    .join('\n\n')
+    .trimEnd();
 }
 
-export const renderSummary = (directory: string): string =>
-  renderLines([...COMPARISONS, ...PROPERTIES], directory, '');
+export const renderSummary = (directory: string): string => renderLines(PROPERTIES, directory, '');
 
 export const renderReadmeFigures = (directory: string): string =>
-  renderLines(
-    COMPARISONS,
-    directory,
-    ' ([benchmarks](docs/benchmarks.md); other processors give other ratios)',
-  );
+  renderLines([], directory, ' ([benchmarks](docs/benchmarks.md); other processors give other ratios)');

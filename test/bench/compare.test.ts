@@ -315,14 +315,15 @@ describe('results', () => {
         'redis-replicated': { XADD: [800], LPOP: [400] },
       },
     };
-    storeResults({ ...results, figures: { strings } }, directory);
+    storeResults({ ...results, peers: ['Redis 7.0.0', 'etcd 3.4.0'], figures: { strings } }, directory);
     storeResults(
       { ...results, version: '2.0.0', machine: '4 × Other (x64), 8 GB', figures: { types } },
       directory,
     );
     const { 'README.md': readme, 'docs/benchmarks.md': page } = renderBenchmarks(directory);
     for (const summary of [readme, page.split('\n## ')[0]]) {
-      expect(summary).toMatch(/SET 3\.00, GET – .*1\.2\.3, a machine/);
+      expect(summary).toContain('| etcd 3.4.0 | writes | 3.0 (Quoin 1.2.3, a machine) |');
+      expect(summary).toContain('| etcd 3.4.0 | reads | – (');
       expect(summary).toMatch(/0\.25 to 0\.75 .*2\.0\.0, 4 × Other/);
     }
     expect(page).toContain('256 clients: totals**');

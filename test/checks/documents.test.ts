@@ -46,6 +46,12 @@ describe('documentation', () => {
     expect(pages).toContain('README.md');
   });
 
+  test('has a README of at most 1,000 words', () => {
+    expect(readFileSync(join(ROOT, 'README.md'), 'utf8').trim().split(/\s+/).length).toBeLessThanOrEqual(
+      1000,
+    );
+  });
+
   test.each(pages)('every link of %s leads to a file, and to a heading in it', (page) => {
     const isBroken = ({ path, heading }: Target): boolean =>
       !existsSync(join(ROOT, path)) ||

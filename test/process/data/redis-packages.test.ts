@@ -153,7 +153,7 @@ test(
   2 * ROUND_TIMEOUT_MS,
 );
 
-test('the program of queues.md prints what its comments say', async () => {
+test('the program of bullmq.md prints what its comments say', async () => {
   const page = readFileSync(join(ROOT, 'docs/develop/bullmq.md'), 'utf8');
   const code = [...page.matchAll(/^```ts\n(.*?)^```/gms)].map(([, part = '']) => part).join('');
   const printed = [...code.matchAll(/^console\.log\(.*; \/\/ (.*)$/gm)].map(([, line]) => line);

@@ -19,6 +19,7 @@ import {
   run,
   TIMEOUT_MS,
 } from '../../support/processes/applications.js';
+import { EXAMPLE_OUTPUT } from '../../support/processes/installation.js';
 
 type Cluster = Awaited<ReturnType<typeof quoin.startCluster>>;
 
@@ -85,10 +86,7 @@ describe('the documentation', () => {
       const program = await run(compile(code), { QUOIN_URL: directory });
       results.push([await end(program), program.output()]);
     }
-    expect(results).toEqual([
-      [0, 'welcome, ada@example.com\n'],
-      [0, '{"visits":1}\nada {"visits":2}\nada\n'],
-    ]);
+    expect(results).toEqual([[0, 'welcome, ada@example.com\n']]);
   });
 
   test('has programs in the guides that exit, and print what their comments say', async () => {
@@ -100,6 +98,7 @@ describe('the documentation', () => {
     const commented = ['collections', 'json', 'tables', 'jobs'].flatMap(readPrograms);
     const guides = ['open', 'embedding', 'buckets', 'transactions', 'watches', 'near-caches', 'messages'];
     const outputs = await runPrograms([...commented, ...guides.flatMap(readPrograms)]);
+    expect(outputs).toContain(EXAMPLE_OUTPUT);
     for (const [index, code] of commented.entries()) {
       const printed = [...code.matchAll(/console\.log\(.*; \/\/ (.*\n)/g)].map(([, line]) => line).join('');
       expect(outputs[index], code).toBe(printed);

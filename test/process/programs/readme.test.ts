@@ -1,6 +1,6 @@
 /**
- * The commands of the README, line by line in one folder, as a reader types them from the top. The literal text in a comment is
- * what the command prints.
+ * The README's program and the commands of the first session, line by line in one folder, as a reader types them. The literal text
+ * in a comment is what the command prints.
  */
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -16,10 +16,9 @@ const README = readFileSync(join(ROOT, 'README.md'), 'utf8');
 /** `"ada"`, `"held":true`, `(integer) 2`. */
 const SHOWN = /"\w+"(:\w+)?|\(integer\) \d+/;
 
-/** The lines of the blocks below a heading that a shell reads, without those that `npm start` stands for here. */
-function commandsBelow(heading: string): { readonly command: string; readonly comment: string }[] {
-  const [, section = ''] = README.split(`\n## ${heading}\n`);
-  const [text = ''] = section.split('\n## ');
+/** Returns the lines of a page's shell blocks. */
+function listCommands(page: string): { readonly command: string; readonly comment: string }[] {
+  const text = readFileSync(join(ROOT, page), 'utf8');
   const blocks = [...text.matchAll(/^```sh\n(.*?)^```/gms)].map(([, block = '']) => block);
   return blocks
     .join('')
@@ -48,15 +47,9 @@ test('the first program of the README runs on three nodes', async () => {
   expect(await cluster.run(command, TIMEOUT_MS)).toMatch(/^welcome, ada@example.com\n+0$/);
 });
 
-test('the README shows the ioredis options with which failover is tested', () => {
-  const page = readFileSync(join(ROOT, 'docs/start/failover.md'), 'utf8');
-  const options = /^const connection = \{\n(.*?),\n\};/ms.exec(page)![1]!.split(',\n');
-  for (const option of options) expect(README).toContain(option.trim());
-});
-
-test('the first session of the README prints what its comments say', async () => {
+test('the first session prints what its comments say', async () => {
   symlinkSync(join(ROOT, 'bin'), join(cluster.directory, 'bin'));
-  const commands = commandsBelow('First session');
+  const commands = listCommands('docs/start/first-session.md');
   expect(commands.filter(({ comment }) => SHOWN.test(comment)).length).toBeGreaterThan(5);
 
   for (const { command, comment } of commands) {

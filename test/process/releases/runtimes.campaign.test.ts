@@ -10,7 +10,7 @@ import { requireTools } from '../../support/tools.js';
 
 requireTools('npm-registry');
 
-/** The README names these versions. */
+/** The page on installation names these versions. */
 const TOOLS = ['pnpm@12.31.0', 'deno@2.9.6', 'bun@1.5.0'];
 
 const PROGRAM = `import { open } from 'quoin';
@@ -53,7 +53,8 @@ beforeAll(async () => {
   [tools, project] = [newProject(), newProject()];
   await runIn(tools, 'npm', ...INSTALL, ...TOOLS);
   const packed = await runIn(ROOT, 'npm', 'pack', '--silent', '--pack-destination', tools);
-  const [allowed = ''] = /--allow-build[^`]*/.exec(readFileSync(join(ROOT, 'README.md'), 'utf8')) ?? [];
+  const [allowed = ''] =
+    /--allow-build[^`]*/.exec(readFileSync(join(ROOT, 'docs/start/installation.md'), 'utf8')) ?? [];
   const registry = (await runIn(ROOT, 'npm', 'config', 'get', 'registry')).trim();
   await runTool(
     'pnpm',

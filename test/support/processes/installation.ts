@@ -29,11 +29,11 @@ export function newProject(): string {
   return directory;
 }
 
-/** The README's program for applications. */
+/** Returns the first program of the page on embedding. */
 export function embeddedExample(): string {
-  const readme = readFileSync(join(ROOT, 'README.md'), 'utf8');
-  const [, code] = /^## Embedded$.*?^```ts\n(.*?)^```/ms.exec(readme) ?? [];
-  if (code === undefined) throw new Error('the README has no program');
+  const page = readFileSync(join(ROOT, 'docs/develop/embedding.md'), 'utf8');
+  const [, code] = /^```ts\n(.*?)^```/ms.exec(page) ?? [];
+  if (code === undefined) throw new Error('the page has no program');
   return code;
 }
 
