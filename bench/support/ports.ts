@@ -40,7 +40,7 @@ async function takeBlock(): Promise<number> {
 export async function freeBasePort(offsets: readonly number[]): Promise<number> {
   const width = Math.max(...offsets.map((offset) => (offset + 1) % 1000));
   if (Math.max(...offsets) >= 2000 + BLOCK_PORTS || width >= BLOCK_PORTS)
-    throw new Error(`no block of ports has room for the offsets ${offsets.join(', ')}`);
+    throw new Error(`no block of ports can hold the offsets ${offsets.join(', ')}`);
   ownBlock ??= takeBlock();
   const first = await ownBlock;
   for (let attempt = 0; attempt < BLOCK_PORTS; attempt++) {

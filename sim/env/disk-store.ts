@@ -209,7 +209,7 @@ export class SimulatedDiskStore implements DiskStore {
         for (const name of droppedTables) this.#droppedTables.add(name);
         this.#committing = false;
         this.#whenIdle?.();
-        onDurable(new QuoinError('DISK_FULL', 'no room for a commit'));
+        onDurable(new QuoinError('DISK_FULL', 'no space for a commit'));
         return;
       }
       let error = this.#failure;

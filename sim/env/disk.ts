@@ -389,7 +389,7 @@ export class DiskView implements Disk {
     const takenBytes = this.machine.allocateSpace(bytes.length);
     if (takenBytes < bytes.length) {
       this.machine.freeBytes += takenBytes;
-      throw new QuoinError('DISK_FULL', `no room for ${path}`);
+      throw new QuoinError('DISK_FULL', `no space for ${path}`);
     }
     this.machine.freeBytes += this.machine.lookup(path)?.sizeBytes ?? 0;
     const inode = new Inode(this.machine.nextInode++);
@@ -518,7 +518,7 @@ class SimulatedFile implements DiskFile {
     const missingBytes = growthBytes - machine.allocateSpace(growthBytes);
     this.#inode.write(position, bytes.subarray(0, bytes.length - missingBytes));
     if (missingBytes > 0)
-      throw new QuoinError('DISK_FULL', `no room for ${missingBytes} bytes of ${this.path}`);
+      throw new QuoinError('DISK_FULL', `no space for ${missingBytes} bytes of ${this.path}`);
   }
 
   writeInBackground(

@@ -22,7 +22,7 @@ export interface LogCoreOptions {
   readonly leaderSilenceMs?: number | undefined;
   /**
    * How long a voter waits for a leader after it starts; by default the usual election timeout. A short wait is safe, and does
-   * not unseat a leader that a majority hears, because that majority rejects the pre-vote.
+   * not depose a leader that a majority hears, because that majority rejects the pre-vote.
    */
   readonly firstElectionWaitMs?: number;
   readonly heartbeatIntervalMs: number;

@@ -125,7 +125,7 @@ export class BatchWriter {
     return this.#finish(start);
   }
 
-  /** Makes room for a record of `sizeBytes`, not counting its large payload, and writes its header except for the checksum. */
+  /** Reserves space for a record of `sizeBytes`, not counting its large payload, and writes its header except for the checksum. */
   #start(group: number, kind: number, sizeBytes: number, payloadBytes = 0): number {
     const start = this.#length;
     const needed = start + sizeBytes;

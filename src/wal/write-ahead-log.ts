@@ -128,7 +128,7 @@ class SegmentedLog implements WriteAheadLog {
   #deleteBelow = 0;
   /** The last segment that `shrink` has ended. */
   #endedSegment: number | undefined;
-  /** The size from which `shrink` ends the current segment. Copies of small groups do not count, or they would be copied for ever. */
+  /** The size from which `shrink` ends the current segment. Copies of small groups do not count, or they would be copied forever. */
   #shrinkFromBytes = MIN_ENDED_BYTES;
 
   #syncs = 0;

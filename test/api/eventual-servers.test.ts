@@ -244,7 +244,7 @@ describe('an HTTP client of an eventual bucket', () => {
     expect((await fetch(elsewhere, { method: 'PUT', body: 'x' })).status).toBe(400);
   });
 
-  test('is counted for Prometheus, and so is what a node had no room to take', async () => {
+  test('is counted for Prometheus, and so is what a node has shed', async () => {
     const before = await metrics();
     await fetch(url('/counted'), { method: 'PUT', body: 'x' });
     await fetch(url('/counted'));

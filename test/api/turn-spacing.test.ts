@@ -58,7 +58,7 @@ describe('Between the turns of the Redis-protocol server', () => {
 
   test.each<[string, Partial<Machine>, [clientCount: number, perTurn: number, turnMs?: number]]>([
     ['a processor is idle now and then', { idleShare: 0.05 }, [80, 2]],
-    ['nobody knows how busy the processors are', { idleShare: undefined }, [80, 2]],
+    ['the CPU load is unknown', { idleShare: undefined }, [80, 2]],
     ['few clients are there, which all wait for the node', {}, [4, 1]],
     ['each turn serves many of the clients', {}, [80, 20]],
     ['turns are long', {}, [80, 2, 1.5]],

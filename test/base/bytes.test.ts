@@ -138,7 +138,7 @@ describe('handing over', () => {
     expect([reader.u8(), reader.u32(), reader.string()]).toEqual([7, 0xdeadbeef, 'after']);
   });
 
-  test('a writer that was reset starts anew', () => {
+  test('a writer that was reset is empty', () => {
     const writer = new ByteWriter();
     writer.string('forgotten');
     writer.reset();

@@ -26,7 +26,7 @@ describe('limits', () => {
   });
 
   test('versions of all commands of an entry are different', () => {
-    // A version is index * 4096 + position, and at most 2^53 - 1: there is room for 2^41 entries.
+    // A version is index * 4096 + position, and at most 2^53 - 1: that allows 2^41 entries.
     expect(LIMITS.maxCommandsPerEntry).toBeLessThanOrEqual(4096);
   });
 });

@@ -5,7 +5,7 @@ const VALUE = { format: 1, id: 'n1', weights: [1, 2.5], nested: { b: true, a: nu
 const read = (text: string | Buffer) => unsealJson('/data/x.json', Buffer.from(text), 'Put it back.');
 
 describe('a JSON file with a checksum', () => {
-  test('is read as it was written, also when someone has formatted it anew', () => {
+  test('is read as it was written, also after it was reformatted', () => {
     const text = sealJson(VALUE).toString('utf8');
     expect(JSON.parse(text)).toMatchObject(VALUE);
     expect(read(text)).toEqual({ value: VALUE, isSealed: true });
@@ -31,7 +31,7 @@ describe('a JSON file with a checksum', () => {
       );
   });
 
-  test('may have none, as those of earlier versions; what is no object is nothing', () => {
+  test('may have none, as those of earlier versions; a value that is not an object is ignored', () => {
     expect(read('{"format":1}')).toEqual({ value: { format: 1 }, isSealed: false });
     for (const text of ['', 'null', '7', '{"for']) expect(read(text)).toBeUndefined();
   });

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { QuoinError } from '../../src/base/errors.js';
 import { unexpectedError } from '../../src/base/unexpected-error.js';
 
-test('an error that nobody foresaw is a defect, but for a binary that was not installed', () => {
+test('an unexpected error is reported as a defect, except for a missing binary', () => {
   const own = new QuoinError('TIMEOUT', 'late');
   expect(unexpectedError(own)).toBe(own);
   expect(unexpectedError(new TypeError('x is undefined'), 'it died: ')).toMatchObject({

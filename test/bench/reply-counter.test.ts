@@ -40,7 +40,7 @@ describe('reply counter', () => {
     expect(count([...bytes].map((byte) => Buffer.from([byte])))).toEqual([isError]);
   });
 
-  test.each(REPLIES)('%j is no reply before its last byte', (text) => {
+  test.each(REPLIES)('%j is not counted before its last byte', (text) => {
     expect(count([Buffer.from(text).subarray(0, -1)])).toEqual([]);
   });
 
@@ -60,7 +60,7 @@ describe('reply counter', () => {
     );
   });
 
-  test('what is no RESP is refused', () => {
+  test('input that is not RESP is rejected', () => {
     expect(() => count([Buffer.from('HTTP/1.1 400 Bad Request\r\n')])).toThrow('speaks no RESP');
   });
 });

@@ -37,7 +37,7 @@ const FILES = 'test/cli/rdb-files';
 useServers();
 
 describe('an import', () => {
-  test('copies all types and databases from a file, and an export gives them back', async () => {
+  test('copies all types and databases from a file, and an export returns them', async () => {
     await fillRedis(redis.client);
     const file = await saveSnapshot();
     expect((await succeed('import', file)).out).toBe('imported 18 keys into default, db7\n');

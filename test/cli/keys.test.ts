@@ -53,7 +53,7 @@ describe.each([
     expect(JSON.parse(json.out)).toEqual({ key: 'absent', found: false, value: null });
   });
 
-  test('takes any bytes from stdin and gives them back', async () => {
+  test('round-trips any bytes from stdin', async () => {
     const bytes = Buffer.from([0, 255, 13, 10, 128, 0, 36]);
     expect((await quoin(['put', 'blob', '-'], environment, bytes)).code).toBe(0);
     expect((await call('get', 'blob', '--raw')).outBytes).toEqual(bytes);

@@ -186,7 +186,7 @@ describe('the client', () => {
     });
   });
 
-  test('fails when the server answers what is no RESP', async () => {
+  test('fails when the reply of the server is not RESP', async () => {
     const client = await connected((socket) => socket.write('HTTP/1.1 400 Bad Request\r\n\r\n'));
     await expect(client.command('PING')).rejects.toMatchObject({ code: 'PROTOCOL_ERROR' });
   });

@@ -147,7 +147,7 @@ test('a password that ends the host of its URL is named by its encoding, and nev
   expect(proxy.err).toMatch(/^(?!.*(34|56)).*--user/);
 });
 
-test('whoever may read the directory of a running node administers its users', async () => {
+test('a user who may read the directory of a running node administers its users', async () => {
   const directory = createTestDirectory();
   // An earlier version let this happen.
   node.store.users = [CLOSED_DEFAULT];

@@ -96,7 +96,7 @@ describe('the caller', () => {
     },
   );
 
-  test.each<Error>([LOST, new QuoinError('DISK_FAILED', 'no room'), new QuoinError('OUTCOME_UNKNOWN', '')])(
+  test.each<Error>([LOST, new QuoinError('DISK_FAILED', 'no space'), new QuoinError('OUTCOME_UNKNOWN', '')])(
     'does not retry a write after "%s" if nodes cannot deduplicate it',
     async (outcome) => {
       const call = new ScriptedCall([outcome, 'done'], { isWrite: true });

@@ -87,7 +87,7 @@ describe('a client', () => {
 
   test.each<readonly [string, ConnectOptions]>([
     ['no node', { nodes: [] }],
-    ['a node that is no address', { nodes: ['127.0.0.1:port'] }],
+    ['a node that is not an address', { nodes: ['127.0.0.1:port'] }],
     ['no time at all', { nodes: ['http://h:1'], timeoutMs: 0 }],
     ['a time that is no number', { nodes: ['http://h:1'], attemptTimeoutMs: Number.NaN }],
     ['no call at one time', { nodes: ['http://h:1'], maxInflight: 0 }],

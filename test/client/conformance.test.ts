@@ -241,8 +241,8 @@ describe.each(WAYS)('a bucket over %s', (way) => {
   });
 
   test.each<readonly [string, () => Promise<unknown>]>([
-    ['a key that is no bytes', () => bucket.get(7 as never)],
-    ['a value that is no bytes', () => bucket.set('key', undefined as never)],
+    ['a key that is not bytes', () => bucket.get(7 as never)],
+    ['a value that is not bytes', () => bucket.set('key', undefined as never)],
     ['half a millisecond', () => bucket.set('key', 'value', { ttlMs: 0.5 })],
     ['a negative time to live', () => bucket.set('key', 'value', { ttlMs: -1 })],
     ['a read of no replica', () => bucket.get('key', { r: 0 })],

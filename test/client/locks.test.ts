@@ -36,7 +36,7 @@ describe.each(['HTTP', 'the Redis protocol', 'an embedded node'] as const)('a bu
     const order: number[] = [];
     let holders = 0;
     const calls = Array.from({ length: 4 }, (_, call) =>
-      bucket.lock('door', async ({ token }) => {
+      bucket.lock('gate', async ({ token }) => {
         expect(++holders).toBe(1);
         order.push(token);
         await new Promise((resolve) => setImmediate(resolve));
@@ -55,33 +55,33 @@ describe.each(['HTTP', 'the Redis protocol', 'an embedded node'] as const)('a bu
     const changes = bucket.json().watch();
     {
       await using _changes = changes;
-      await using held = await bucket.lock('door');
-      await expect(bucket.lock('door', { waitMs: 0 })).rejects.toMatchObject({
+      await using held = await bucket.lock('gate');
+      await expect(bucket.lock('gate', { waitMs: 0 })).rejects.toMatchObject({
         code: 'TIMEOUT',
-        key: 'door',
+        key: 'gate',
       });
       expect(Object.keys(held)).toEqual(['signal', 'token']);
       await changes.begun;
     }
-    expect([await bucket.lock('door', () => 1), (await changes.next()).done]).toEqual([1, true]);
+    expect([await bucket.lock('gate', () => 1), (await changes.next()).done]).toEqual([1, true]);
   });
 
   test('stops waiting for a lock after waitMs or on abort, and leaves the queue', async () => {
-    await bucket.lock('door', async () => {
-      await expect(bucket.lock('door', () => 1, { waitMs: 0 })).rejects.toMatchObject({ code: 'TIMEOUT' });
+    await bucket.lock('gate', async () => {
+      await expect(bucket.lock('gate', () => 1, { waitMs: 0 })).rejects.toMatchObject({ code: 'TIMEOUT' });
       const ending = new AbortController();
-      const call = bucket.lock('door', () => 1, { signal: ending.signal });
+      const call = bucket.lock('gate', () => 1, { signal: ending.signal });
       ending.abort(new Error('enough'));
       await expect(call).rejects.toThrow('enough');
     });
-    await waitFor('nobody is left in the queue', WAIT_MS, () => isFree() || undefined);
+    await waitFor('the queue is empty', WAIT_MS, () => isFree() || undefined);
   });
 
   test('aborts the holder and rejects with LOCK_LOST when the lock key is deleted', async () => {
     const call = bucket.lock(
-      'door',
+      'gate',
       async (held) => {
-        await bucket.delete('{lock:door}');
+        await bucket.delete('{lock:gate}');
         return await lossOf(held);
       },
       { ttlMs: 1000 },
@@ -91,13 +91,13 @@ describe.each(['HTTP', 'the Redis protocol', 'an embedded node'] as const)('a bu
 
   test('rejects the release of a lock that was deleted since its last renewal', async () => {
     const options = { ttlMs: 3_600_000 };
-    const held = await bucket.lock('door', options);
-    await bucket.delete('{lock:door}');
-    await expect(held.release()).rejects.toMatchObject({ code: 'LOCK_LOST', key: 'door' });
-    const call = bucket.lock('door', () => bucket.delete('{lock:door}'), options);
+    const held = await bucket.lock('gate', options);
+    await bucket.delete('{lock:gate}');
+    await expect(held.release()).rejects.toMatchObject({ code: 'LOCK_LOST', key: 'gate' });
+    const call = bucket.lock('gate', () => bucket.delete('{lock:gate}'), options);
     await expect(call).rejects.toMatchObject({ code: 'LOCK_LOST' });
     let runs = 0;
-    await bucket.elect('door', async () => ++runs === 1 && (await bucket.delete('{lock:door}')), options);
+    await bucket.elect('gate', async () => ++runs === 1 && (await bucket.delete('{lock:gate}')), options);
     expect(runs).toBe(2);
   });
 
@@ -127,10 +127,10 @@ describe('a lock holder that cannot reach the cluster', () => {
   test('gets LOCK_LOST before its lease expires', async () => {
     useLoopTime();
     const node = open.nodes[0]!;
-    const leaseEndsMs = () => keys().get(Buffer.from(`{lock:door}${token}`))?.expiresAtMs ?? 0;
+    const leaseEndsMs = () => keys().get(Buffer.from(`{lock:gate}${token}`))?.expiresAtMs ?? 0;
     let token = 0;
     const call = bucket.lock(
-      'door',
+      'gate',
       async (held) => {
         token = held.token;
         node.holding = true;

@@ -16,7 +16,7 @@ import { openWay } from '../support/bucket-ways.js';
 import type { FakeNode } from '../support/fakes/fake-node.js';
 
 const DEADLINE = { timeout: 120_000 };
-const NAME = Buffer.from('door');
+const NAME = Buffer.from('gate');
 const { signal } = new AbortController();
 
 /** Each function prepares a call, which is repeated after 200 ms without a reply. */
@@ -76,8 +76,8 @@ describe.each(['the Redis protocol', 'a proxy'] as const)('over %s', (way) => {
   ] as const)('a repeated release %s', async (_, failure, expected) => {
     const open = await openWay(way);
     onTestFinished(() => open.close());
-    const held = await open.bucket().lock('door', { ttlMs: 3_600_000 });
-    if (failure === 'NO_LEADER') await open.bucket().delete('{lock:door}');
+    const held = await open.bucket().lock('gate', { ttlMs: 3_600_000 });
+    if (failure === 'NO_LEADER') await open.bucket().delete('{lock:gate}');
     let attempts = 0;
     for (const { data } of open.nodes) {
       const submit = data.submit.bind(data);

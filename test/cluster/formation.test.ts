@@ -47,7 +47,7 @@ describe('the first map', () => {
     expect([nextBucketId, epoch]).toEqual([2, 1]);
   });
 
-  test('puts no data on a node that is no storage node', () => {
+  test('puts no data on a node without the storage role', () => {
     const nodes = ['n1', 'n2', 'n3'].map((id) => ({
       ...describeNode(id),
       roles: id === 'n2' ? (['coordinator'] as const) : (['storage'] as const),
@@ -94,7 +94,7 @@ describe('the first map', () => {
 });
 
 describe('the map codec', () => {
-  test('gives back what was encoded', () => {
+  test('round-trips a map', () => {
     fc.assert(
       fc.property(fc.integer({ min: 1, max: 9 }), fc.array(fc.nat(16383)), (count, moved) => {
         const map = mapOf(Array.from({ length: count }, (_, position) => `n${position + 1}`));
@@ -126,7 +126,7 @@ describe('the map codec', () => {
     );
   });
 
-  test('refuses every cut of a map, and whatever else is no map', () => {
+  test('rejects every truncated map, and any other malformed input', () => {
     const whole = encodeMap(mapOf(['n1', 'n2']));
     for (let length = 0; length < whole.length; length += 7)
       expect(() => decodeMap(whole.subarray(0, length))).toThrow(

@@ -118,7 +118,7 @@ describe('a cluster with a node that keeps logs alone', () => {
     expect(cluster.groups).toEqual(before);
   });
 
-  test('keeps its last data node, whoever else votes', () => {
+  test('keeps its last data node, whichever other nodes vote', () => {
     const cluster = new Cluster(['l1', 'n1', 'n2']);
     expect(cluster.apply({ change: 'remove-node', id: 'n2' })).toMatchObject({ ok: true });
     expect(cluster.apply({ change: 'remove-node', id: 'n1' })).toMatchObject({

@@ -90,7 +90,7 @@ describe('the map as group 0 changes it', () => {
       'NOT_SUPPORTED',
     ],
     ['an engine of another version', bucketNamed('a', { engine: 'level' }), 'NOT_SUPPORTED'],
-    ['an engine of nobody', { ...bucketNamed('a'), engine: 'rocks' as 'lmdb' }, 'NOT_SUPPORTED'],
+    ['an unknown engine', { ...bucketNamed('a'), engine: 'rocks' as 'lmdb' }, 'NOT_SUPPORTED'],
     ['a negative time to live', bucketNamed('a', { ttlMs: -1 }), 'WRONG_ARGUMENTS'],
     ['a time to live in parts of a millisecond', bucketNamed('a', { ttlMs: 1.5 }), 'WRONG_ARGUMENTS'],
     ['a time to live beyond all expiries', bucketNamed('a', { ttlMs: 2 ** 48 }), 'WRONG_ARGUMENTS'],
@@ -210,9 +210,9 @@ describe('an eventual bucket', () => {
     ['parts of a copy', { quorum: { n: 1.5 } }, /^n must be/],
     ['r above n', { quorum: { n: 2, r: 3 } }, /^r must be a whole number from 1 to 2/],
     ['w above n', { quorum: { w: 4 } }, /^w must be a whole number from 1 to 3/],
-    ['w of nobody', { quorum: { w: 0 } }, /^w must be/],
+    ['a w of 0', { quorum: { w: 0 } }, /^w must be/],
     [
-      'a switch that is no switch',
+      'a switch that is not a boolean',
       { quorum: { readRepair: 1 as never } },
       /^readRepair must be true or false/,
     ],
@@ -237,7 +237,7 @@ describe('an eventual bucket', () => {
       /^maxIdle must be a whole number/,
     ],
     [
-      'an eviction of nobody',
+      'an unknown eviction',
       { retention: { maxIdleMs: 0, maxMemoryBytes: 9, eviction: 'random' as 'lru' } },
       /^eviction must be one of/,
     ],
@@ -355,7 +355,7 @@ describe('a node that comes back', () => {
     expect(state.map.nodes[1]).toMatchObject({ incarnation: 'fourth' });
   });
 
-  test('with the same, or that nobody knows, changes nothing', () => {
+  test('with the same, or that is unknown, changes nothing', () => {
     const state = freshState(3);
     const [known] = state.map.nodes;
     const renew = (changes: Partial<NodeDescription>): string =>

@@ -153,7 +153,7 @@ describe('a node that leaves', () => {
     expect(cluster.group(0).departing).toBeUndefined();
   });
 
-  test('is refused when nobody would be left to store data, or to answer', () => {
+  test('is rejected if no storage node or no coordinator would be left', () => {
     const cluster = new Cluster(1);
     cluster.add('n2', { roles: ['coordinator'] });
     expect(codeOf(cluster.remove('n1'))).toBe('LAST_NODE');
@@ -212,7 +212,7 @@ test('a node that has lost its disk is another member', () => {
 });
 
 describe('a node that is configured otherwise', () => {
-  test('is known so, but for its addresses, and once', () => {
+  test('is known so, except for its addresses, and once', () => {
     const cluster = new Cluster(3);
     const settings = { zone: 'b', weight: 2, positions: [7], virtualNodes: 32 };
     expect(cluster.configure('n2', { ...settings, grpc: 'new:9001' })).toMatchObject({

@@ -100,7 +100,7 @@ describe('migrations that have not begun', () => {
     expect(new Set(state.map.slotOwners)).toEqual(new Set([1, 2, 4]));
   });
 
-  test('are planned anew when a second node joins', () => {
+  test('are planned again when a second node joins', () => {
     const state = new State('balanced', 2);
     state.add('n4');
     state.add('n5');

@@ -39,7 +39,7 @@ const { reply: anyReply } = fc.letrec<{ reply: Reply; leaf: Reply }>((tie) => ({
 }));
 
 describe('the reply codec', () => {
-  test('gives back every kind of reply', () => {
+  test('round-trips every kind of reply', () => {
     fc.assert(
       fc.property(anyReply, (reply) => {
         expect(decodeReply(encodeReply(reply))).toEqual(reply);
@@ -48,7 +48,7 @@ describe('the reply codec', () => {
     );
   });
 
-  test('gives back a reply in parts, whose long strings come once however often it holds them', () => {
+  test('round-trips a reply in parts, and encodes a repeated long string once', () => {
     const long = [1, 2, 3].map((fill) => Buffer.alloc(LONG_STRING_BYTES + fill, fill));
     const member = fc.oneof(
       anyReply,

@@ -157,7 +157,7 @@ describe('a configuration', () => {
     ]);
   });
 
-  test('leaves a bucket its number that is somebody’s own and has the name of a later one', () => {
+  test('keeps the number of a user’s bucket that has the name of a later built-in one', () => {
     const idsOf = (text: string): unknown[] =>
       parseConfiguration(text, 'quoin.yaml')
         .buckets.map(({ name, id }) => [name, id])
@@ -283,7 +283,7 @@ describe('a configuration error', () => {
     );
   });
 
-  test('names the line of broken YAML and of a key that stands there twice', () => {
+  test('names the line of broken YAML and of a duplicate key', () => {
     expect(issue('node:\n  id: [n1\n')).toMatch(/^quoin\.yaml:\d: /);
     expect(issue('node:\n  id: n1\n  id: n2\n')).toBe('quoin.yaml:3: Map keys must be unique');
   });
@@ -385,7 +385,7 @@ describe('a bucket from outside', () => {
     expect(failure(() => parseBucket({ name: 'a', engine: 'level' })).code).toBe('NOT_SUPPORTED');
   });
 
-  test('carries what belongs to quorums alone, so that whoever decides can refuse it by name', () => {
+  test('passes on quorum-only settings, so that validation can reject them by name', () => {
     expect(parseBucket({ name: 'a', w: 1 })).toMatchObject({ replication: 'raft', quorum: { w: 1 } });
   });
 });

@@ -200,7 +200,7 @@ describe('a bucket handle', () => {
   });
 
   test.each<readonly [string, (users: BucketHandle) => Promise<unknown>]>([
-    ['a key that is no bytes', (users) => users.get({} as never)],
+    ['a key that is not bytes', (users) => users.get({} as never)],
     ['half a millisecond', (users) => users.set('k', 'v', { ttlMs: 0.5 })],
     ['a read of no copy', (users) => users.get('k', { r: 0 })],
     ['a write of half a copy', (users) => users.set('k', 'v', { w: 0.5 })],

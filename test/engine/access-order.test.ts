@@ -195,7 +195,7 @@ describe('the order of use', () => {
     ]);
   });
 
-  test('goes on where the last search stopped, and begins anew when asked', () => {
+  test('goes on where the last search stopped, and starts over on request', () => {
     const engine = new MemoryEngine();
     engine.access.track();
     for (let i = 0; i < 6; i++) put(engine, `k${i}`, 1);
@@ -303,7 +303,7 @@ describe('who is given up', () => {
     expect(scanOver('lfu')).toBe(HOT.length);
   });
 
-  test('a counter grows ever more slowly, and falls while nobody comes', () => {
+  test('a counter grows ever more slowly, and decays without accesses', () => {
     const engine = new MemoryEngine();
     const { access } = engine;
     access.track();

@@ -254,7 +254,7 @@ describe('a disk that is full', () => {
     await stores.close();
   });
 
-  test.each(['home', 'side'] as const)('keeps nobody from closing the stores (%s)', async (full) => {
+  test.each(['home', 'side'] as const)('does not prevent closing the stores (%s)', async (full) => {
     const isFull = { home: false, side: false, [full]: true };
     const stores = await open(isFull);
     const committed = commit(stores, batchOfAll('newer'));

@@ -201,7 +201,7 @@ describe('an order on disk', () => {
     }
   });
 
-  test('goes with its bucket, and begins anew when that comes back', async () => {
+  test('goes with its bucket, and starts empty when the bucket is recreated', async () => {
     const disk = new SimulatedDiskContents();
     const harness = hosted({ ...BUCKET, engine: 'lmdb' }, simulatedStores(disk));
     put(harness.engine(), Buffer.from('a'));

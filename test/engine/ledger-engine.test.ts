@@ -34,7 +34,7 @@ test.each([0, 7])(
   },
 );
 
-test('statistics that cannot be read are counted anew', () => {
+test('statistics that cannot be read are recounted', () => {
   const summary = { digest: 5, dataBytes: 9, version: 1, expiresAtMs: 0, checksum: 0 };
   const disk: DiskTable = {
     ...EMPTY,
@@ -44,7 +44,7 @@ test('statistics that cannot be read are counted anew', () => {
   expect(new LedgerEngine('lmdb', disk, note).dataBytes()).toBe(9);
 });
 
-test('a slot that was counted anew and found empty is still empty after another start', () => {
+test('a slot that was recounted and found empty is still empty after another start', () => {
   const before = new LedgerEngine('lmdb', EMPTY, () => undefined);
   before.put(TOKEN, KEY, Buffer.from('value'), 7, 0);
   const notes = new Map(before.freeze()!.notes).set(RECOUNT_NOTE, Buffer.from('1'));

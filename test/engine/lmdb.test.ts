@@ -123,7 +123,7 @@ describe('the LMDB store', () => {
     await store.close();
   });
 
-  test('a table first opened while a commit is under way is written by the next', async () => {
+  test('a table first opened while a commit is in progress is written by the next', async () => {
     const store = openLmdb(directory);
     store.openTable('t');
     const large = commit(store, {
@@ -138,7 +138,7 @@ describe('the LMDB store', () => {
     await store.close();
   });
 
-  test('closing waits for a commit under way', async () => {
+  test('closing waits for a commit in progress', async () => {
     const store = openLmdb(directory);
     store.openTable('t');
     const large = commit(store, {

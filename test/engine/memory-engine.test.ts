@@ -54,7 +54,7 @@ describe('the memory of the memory engine', () => {
     expect(engine.memoryBytes()).toBeLessThan(100_000);
   });
 
-  test('memory is given back when keys go', () => {
+  test('memory is freed when keys are deleted', () => {
     const engine = new MemoryEngine();
     fill(engine, 'key:', 50_000);
     const full = engine.memoryBytes();
@@ -108,7 +108,7 @@ describe('a very large value', () => {
   const token = computeKeyHash(key);
   const large = Buffer.allocUnsafeSlow(2 * 1024 * 1024).fill('x');
 
-  test('is kept as it is, not copied, and given back with its record', () => {
+  test('is kept as it is, not copied, and freed with its record', () => {
     const engine = new MemoryEngine();
     engine.put(token, key, large, 1, 5);
     const record = engine.get(token, key);

@@ -122,13 +122,13 @@ describe('the memory engine of merged records', () => {
 
   test('a key overwritten, then removed while the checkpoint runs, leaves nothing older on the disk', async () => {
     const machine = new MergedMachine();
-    merge(machine.engine(), 'a', 'for ever', 1);
+    merge(machine.engine(), 'a', 'forever', 1);
     await machine.checkpoint();
     merge(machine.engine(), 'a', 'for a moment', 2);
     const writing = machine.checkpoint();
     remove(machine.engine(), 'a');
     await writing;
-    expect(Object.values(machine.durable())).not.toContain('for ever@1');
+    expect(Object.values(machine.durable())).not.toContain('forever@1');
   });
 
   test('removals of what was never on the disk cost nothing', () => {

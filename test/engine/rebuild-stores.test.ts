@@ -335,7 +335,7 @@ test.each(['rocksdb', 'data.mdb'])(
   },
 );
 
-test('a whole RocksDB store is counted anew when the store beside it has lost notes', async () => {
+test('a whole RocksDB store is recounted when the store beside it has lost notes', async () => {
   const { writes } = await withRocksDb();
   const home = new LmdbDiskStore({ directory, clock, disk });
   const lost = home.noteNames().filter((name) => name.startsWith('engine/3/slots/'));

@@ -58,7 +58,7 @@ testDiskStore('files of memory engines beside LMDB', async () => {
   };
 });
 
-test('a part whose checkpoint fails gives back the room of what was synced already', async () => {
+test('a part whose checkpoint fails frees the space of what was synced already', async () => {
   const files = memoryDisk();
   files.makeDirectory('/memory');
   const part = createPart(files, '/memory', 't', 1, { fromSlot: 0, toSlot: SLOT_COUNT }, 0);
@@ -150,7 +150,7 @@ test('the names of the data file and of its copy are synced', async () => {
   expect(synced).toEqual(expect.arrayContaining([join(directory, 'data.mdb'), join(copy, 'data.mdb')]));
 });
 
-test('a checkpoint for which the home store has no room leaves nothing behind, and can be made again', async () => {
+test('a checkpoint for which the home store has no space leaves nothing behind, and can be made again', async () => {
   const files = memoryDisk();
   let isFull = false;
   const home = new SimulatedDiskStore(new SimulatedDiskContents(), { clock, isFull: () => isFull });
@@ -172,7 +172,7 @@ test('a checkpoint for which the home store has no room leaves nothing behind, a
   expect(contents(store.openTable('t', 'memory'))).toEqual([['key', 'value']]);
 });
 
-test('a checkpoint that is decided keeps its files, though the home store finds no room for the rest', async () => {
+test('a checkpoint that is decided keeps its files, though the home store finds no space for the rest', async () => {
   const files = memoryDisk();
   const disks = new SimulatedDiskContents();
   const open = async (isFull: () => boolean): Promise<DiskStore> => {
@@ -244,7 +244,7 @@ describe('the files of memory engines', () => {
   const writesOf = (count: number, value: string, version = 1): DiskWrite[] =>
     Array.from({ length: count }, (_, i) => writeOf(`key ${i}`, `${value} ${i}`, version));
 
-  test('are loaded before the bucket is opened, in steps, when somebody asks for that', async () => {
+  test('are loaded before the bucket is opened, in steps, on request', async () => {
     for (const mergesRecords of [false, true]) {
       directory = temporaryDirectory();
       await start(undefined, mergesRecords);

@@ -19,7 +19,7 @@ testDiskStore('the simulated store', async () => {
 describe('a crash of the simulated store', () => {
   const batch = { tables: new Map([['t', [writeOf('x', '1')]]]), notes: new Map([['n', Buffer.from('1')]]) };
 
-  test('loses a commit under way and keeps one that was reported', async () => {
+  test('loses a commit in progress and keeps one that was reported', async () => {
     const disk = new SimulatedDiskContents();
     const store = new SimulatedDiskStore(disk, { clock });
     await commit(store, batch);

@@ -62,7 +62,7 @@ describe('a store with few slabs left', () => {
     expect(put(store, 2000, 1)).toBeLessThan(CELL_REFERENCES);
   });
 
-  test('tells that it is full while there still is room for what is under way', () => {
+  test('reports that it is full while it still has space for writes in flight', () => {
     const nearlyFull = (slabsLeft: number): boolean => {
       const store = new RecordStore({ ownWords: 0, fine: true, firstSlab: MAX_SLABS - slabsLeft });
       put(store, 100, 1);

@@ -32,7 +32,7 @@ function store(keyBytes: number): [Buffer, Buffer] {
   ];
 }
 
-test('a truncated key is no damage, unless the disk has changed it too', () => {
+test('a truncated key does not count as damage, unless the disk has changed it too', () => {
   const [storedKey, bytes] = store(200_000);
   expect(decodeRecord('0', storedKey, bytes).isTruncated).toBe(true);
   bytes[5000]! ^= 1;
@@ -98,7 +98,7 @@ test.each([
   }
 });
 
-test('an element that Quoin 0.4 has restored with padding is no damage, unless the disk has changed its key', () => {
+test('an element that Quoin 0.4 has restored with padding is intact, unless the disk has changed its key', () => {
   const key = Buffer.alloc(2500, 1);
   const padded = Buffer.concat([key], key.length + KEY_LENGTH_END);
   const keyHash = getKeyMapping({ id: ELEMENTS }).computeKeyHash(padded);

@@ -150,7 +150,7 @@ describe('The lock of a data directory', () => {
     lockDirectory(directory).release();
   });
 
-  it('is stale when its holder has ended, also while nobody has taken note of that', async () => {
+  it('is stale when its holder has ended, also before its parent has reaped it', async () => {
     // The shell starts a child and then execs a program that never reaps it.
     const parent = spawn('sh', ['-c', 'sleep 1000 & echo $!; exec sleep 1000'], {
       stdio: ['ignore', 'pipe', 'inherit'],

@@ -53,7 +53,7 @@ async function startEchoProcess(): Promise<{
 }
 
 describe('The gRPC network between processes', () => {
-  it('notices a killed process through its closed sockets, and then finds nobody there', async () => {
+  it('notices a killed process through its closed sockets, and then cannot connect to it', async () => {
     const { network } = realEnv();
     const peer = await startEchoProcess();
     const events = new RecordedEvents();

@@ -85,7 +85,7 @@ test('the first write after a stall looks the path up', () => {
   expect(() => file.writeAt(0, BYTES)).toThrow(LOST);
 });
 
-test('a lock file that was touched, or a look-up that fails, is no loss', () => {
+test('a lock file that was touched, or a look-up that fails, does not count as a loss', () => {
   const { real, data, guard } = lockLinked();
   utimesSync(`${data}/LOCK`, 1, 1);
   expect(guard.findLoss()).toBeUndefined();

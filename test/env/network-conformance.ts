@@ -140,7 +140,7 @@ export function networkConformance(name: string, createHarness: () => NetworkHar
     );
 
     it(
-      'refuses a link where nobody listens',
+      'refuses a link to an address without a listener',
       withHarness(async (harness) => {
         const events = new RecordedEvents();
         harness.dialling.dial(await harness.unusedAddress(), events);
@@ -186,7 +186,7 @@ export function networkConformance(name: string, createHarness: () => NetworkHar
         pair.dialled.close();
         pair.dialled.send(Buffer.from('too late'));
         await harness.until(() => pair.acceptedEvents.closes.length === 1);
-        pair.accepted.send(Buffer.from('nobody there'));
+        pair.accepted.send(Buffer.from('too late'));
         pair.accepted.close();
         expect(pair.acceptedEvents.frames).toEqual([]);
         expect(pair.acceptedEvents.eventsAfterClose).toBe(0);
@@ -211,7 +211,7 @@ export function networkConformance(name: string, createHarness: () => NetworkHar
     );
 
     it(
-      'asks the sender to wait when frames pile up, and tells when there is room again',
+      'asks the sender to wait when frames pile up, and reports when they have drained',
       withHarness(async (harness) => {
         const pair = await connect(harness);
         const frame = patternOf(1, 256 * 1024);

@@ -10,7 +10,7 @@ describe('Descriptors', () => {
     expect(boundsWithin(Number.POSITIVE_INFINITY).clients).toBe(Number.POSITIVE_INFINITY);
   });
 
-  test('of connections tell whether there is room', () => {
+  test('of connections report whether more can be opened', () => {
     expect(isBeyond({ _handle: { fd: 48 } }, 48)).toBe(true);
     expect(isBeyond({ _handle: { fd: 47 } }, 48)).toBe(false);
     expect(isBeyond({ _handle: null }, 48)).toBe(false);

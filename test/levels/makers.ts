@@ -1,4 +1,4 @@
-/** Makes random arguments for all commands except those that only a trial produces. Those that Redis 7.0 has too get theirs from `test/commands/differential`. */
+/** Makes random arguments for all commands except those that only a trial produces. Commands of Redis 7.0 get theirs from `test/commands/differential`. */
 import { createHash } from 'node:crypto';
 import { slotPrefix } from '../../src/base/key-mapping.js';
 import { encodeCall } from '../../src/commands/internal/scripts/script-call.js';

@@ -210,7 +210,7 @@ describe('what eventual buckets survive', () => {
 });
 
 describe('a map that changes under requests', () => {
-  test('drops a bucket: whoever still asks for it is told so', async () => {
+  test('drops a bucket, and later requests for it fail', async () => {
     const world = new NodeWorld('asked', 3);
     const nodes = await world.startAll({ buckets: BUCKETS });
     await world.settled(nodes[0]!.admin.buckets.create({ ...EVENTUAL_BUCKET, name: 'gone' }));

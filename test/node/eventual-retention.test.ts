@@ -178,7 +178,7 @@ describe('an eventual bucket with a bound of memory', () => {
 });
 
 describe('an eventual bucket with a bound of idle time', () => {
-  test('loses what nobody uses, everywhere and for good, and keeps what one replica is asked for', async () => {
+  test('removes unused keys from all replicas permanently, and keeps keys that one replica serves', async () => {
     const world = new NodeWorld('idle', 3);
     const nodes = await nodesWith(world, { maxIdleMs: 3000 });
     const commands = Array.from({ length: 200 }, (_, i) => ['SET', `k${i}`, 'v']);

@@ -28,7 +28,7 @@ async function flush(
       buckets: {
         update: () => Promise.resolve(),
         flush: async (bucketName, version) => {
-          if (options.failing?.includes(bucketName)) throw new QuoinError('NO_LEADER', 'nobody decides');
+          if (options.failing?.includes(bucketName)) throw new QuoinError('NO_LEADER', 'no leader decides');
           flushed.push([bucketName, version]);
         },
       },
@@ -89,7 +89,7 @@ describe('a flush', () => {
 
   test('that failed altogether says why; one that was carried out in part says that', async () => {
     const none = await flush('flushdb', quorumBucket(1), { failing: ['bucket 1'] });
-    expect(none.replies).toEqual([expect.stringContaining('nobody decides')]);
+    expect(none.replies).toEqual([expect.stringContaining('no leader decides')]);
     expect(none.replies).not.toEqual([expect.stringMatching(/^-UNKNOWN/)]);
     const half = await flush('flushall', RAFT, { failing: ['bucket 1'] });
     expect(half.replies).toEqual([expect.stringMatching(/^-UNKNOWN .*in part/)]);

@@ -101,7 +101,7 @@ describe('a cluster', () => {
     expect(await startMs()).toBeLessThan(ELECTION_TIMEOUT_MS);
   });
 
-  test('lets a node that comes back without its disk in again, and gives it back all that it had', async () => {
+  test('readmits a node that has lost its disk, and restores all its data', async () => {
     const world = new NodeWorld('lost', 3, { keys: 'spread' });
     const [first] = await world.startAll({ buckets: [SPREAD_BUCKET, EVENTUAL_BUCKET] });
     const keys = Array.from({ length: 30 }, (_, number) => `k${number}`);
@@ -223,7 +223,7 @@ describe('a cluster', () => {
 });
 
 describe('a node', () => {
-  test('stops while a checkpoint is under way, and has everything when it starts again', async () => {
+  test('stops while a checkpoint is in progress, and has everything when it starts again', async () => {
     const restore = changeLimits({ retainedLogEntries: 0 });
     try {
       const world = new NodeWorld('stop', 1, { keys: 'spread' });

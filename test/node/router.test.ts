@@ -160,15 +160,15 @@ describe('a command over keys', () => {
   test('has an unknown outcome when one part of a write was done and another was not', () => {
     const fixture = new Fixture();
     fixture.submit('DEL', 'a', 'b');
-    fixture.answer((request) => (firstKey(request) === 'a' ? 1 : ErrorReply.of('NO_LEADER', 'nobody leads')));
-    expect(fixture.replies).toEqual([expect.stringMatching(/^-UNKNOWN .*nobody leads/)]);
+    fixture.answer((request) => (firstKey(request) === 'a' ? 1 : ErrorReply.of('NO_LEADER', 'no node leads')));
+    expect(fixture.replies).toEqual([expect.stringMatching(/^-UNKNOWN .*no node leads/)]);
   });
 
   test('is certainly undone when none of its parts was done', () => {
     const fixture = new Fixture();
     fixture.submit('DEL', 'a', 'b');
-    fixture.answer(() => ErrorReply.of('NO_LEADER', 'nobody leads'));
-    expect(fixture.replies).toEqual(['-CLUSTERDOWN nobody leads']);
+    fixture.answer(() => ErrorReply.of('NO_LEADER', 'no node leads'));
+    expect(fixture.replies).toEqual(['-CLUSTERDOWN no node leads']);
   });
 
   test('needs a cluster', () => {
@@ -246,10 +246,10 @@ describe('where a replication has no logs yet', () => {
   test('requests fail with what is in the way', async () => {
     const { fixture } = withoutLogs();
     fixture.submit('GET', 'a');
-    fixture.beginnings[0]!.reject(new QuoinError('NO_LEADER', 'nobody decides'));
+    fixture.beginnings[0]!.reject(new QuoinError('NO_LEADER', 'no leader decides'));
     await Promise.resolve();
     await Promise.resolve();
-    expect(fixture.replies).toEqual([expect.stringMatching(/^-CLUSTERDOWN .*nobody decides/)]);
+    expect(fixture.replies).toEqual([expect.stringMatching(/^-CLUSTERDOWN .*no leader decides/)]);
   });
 });
 

@@ -103,7 +103,7 @@ describe('several log protocols on each node', () => {
     expect(world.failures.size).toBe(0);
   });
 
-  test('give slots away together while they serve, whoever dies meanwhile', async () => {
+  test('give slots away together while they serve, whichever node dies meanwhile', async () => {
     const world = new NodeWorld('moving side by side', 3);
     const nodes = await world.startAll(OPTIONS);
     const load = new Load(world, nodes.slice(1));

@@ -41,7 +41,7 @@ describe('the traffic of a server', () => {
     expect(traffic.errors.size).toBe(5);
   });
 
-  test('an absent key is no error', () => {
+  test('an absent key is not an error', () => {
     const traffic = new ServerTraffic();
     traffic.fail('NOT_FOUND');
     expect(traffic.errors.size).toBe(0);

@@ -73,7 +73,7 @@ const HEADER: FrameHeader = {
 };
 
 describe('the frame codec', () => {
-  test('gives back every header and message, in order', () => {
+  test('round-trips every header and message, in order', () => {
     fc.assert(
       fc.property(anyFrame, (frame) => {
         expect(decode(encode(frame))).toEqual(frame);

@@ -95,7 +95,7 @@ test('a peer with which no link is kept counts as reachable, and gets a link wit
   expect(told).toEqual([]);
 });
 
-test('a link that nobody uses ends, whatever news go over it, and that says nothing of the peer', () => {
+test('an unused link closes despite gossip on it, and its peer is not suspected for that', () => {
   say();
   linkToN3().open();
   for (let count = 0; count < 4; count++) {
@@ -115,7 +115,7 @@ test('a link that nobody uses ends, whatever news go over it, and that says noth
   expect(dialsToN3()).toBe(2);
 });
 
-test('whoever is spoken to opens a link of its own, but not for news', () => {
+test('a node that receives a message opens a link of its own, but not for gossip', () => {
   hearFromN3(MESSAGE.leaders);
   expect(dialsToN3()).toBe(0);
   hearFromN3(MESSAGE.quorum);

@@ -163,7 +163,7 @@ describe('the membership of a node', () => {
     }
   });
 
-  test('takes nobody for reachable to whom there is no link, but does not take him for dead', () => {
+  test('treats a node without a link as unreachable, but not as dead', () => {
     const cluster = new FakeCluster(IDS);
     cluster.run(1000);
     cluster.disconnect('n1', 'n2');
@@ -179,7 +179,7 @@ describe('the membership of a node', () => {
     expect(changes.at(-1)).toEqual({ node: 'n2', state: 'alive', reachable: true });
   });
 
-  test('declares a member dead that nobody can reach, everywhere', () => {
+  test('declares a member dead that no node can reach, everywhere', () => {
     const cluster = new FakeCluster(IDS);
     cluster.run(1000);
     cluster.isolate('n2');
@@ -219,7 +219,7 @@ describe('the membership of a node', () => {
     expect(tookMs).toBeLessThanOrEqual(4 * TICK_MS);
   });
 
-  test('does not take a member for dead that has been restarted before anybody missed it', () => {
+  test('does not declare a member dead that restarted before it was suspected', () => {
     const cluster = new FakeCluster(IDS);
     cluster.run(1000);
     cluster.node('n2').restart(2, IDS);
@@ -292,7 +292,7 @@ describe('the membership of a node', () => {
     expect(cluster.node('n1').membership.statistics()).toMatchObject({ suspicions: 0, localHealth: 0 });
   });
 
-  test('refuses what is no message, whole or cut short or too long', () => {
+  test('rejects a message that is malformed, truncated or too long', () => {
     const cluster = new FakeCluster(IDS);
     const { membership } = cluster.node('n1');
     const ping = Buffer.from('0105010000', 'hex');

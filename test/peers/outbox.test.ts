@@ -196,7 +196,7 @@ describe('an outbox', () => {
     expect(receive(link.sent)).toHaveLength(40);
   });
 
-  test('drops and counts messages past its bound, and takes them again once there is room', () => {
+  test('drops and counts messages past its bound, and takes them again below it', () => {
     onTestFinished(changeLimits({ maxPeerQueueBytes: 1000 }));
     const { outbox, link } = connected();
     link.room = 1;

@@ -141,14 +141,14 @@ describe('who is listened to', () => {
     expect(fixture.hub.getBootId('n2')).toBe('');
   });
 
-  test('before the cluster has formed nobody is listened to, not even by the tag of nobody', async () => {
+  test('before the cluster has formed, no message is accepted, even with an empty cluster tag', async () => {
     const fixture = new Fixture();
     await fixture.hub.listen('n1:9001');
     fixture.env.network.connect().deliver(frame({ clusterTag: 0 }, [RAFT]));
     expect(fixture.messages).toEqual([]);
   });
 
-  test('hellos of strangers come through', async () => {
+  test('hellos of non-members are delivered', async () => {
     const fixture = await Fixture.serving();
     const body = encodeHello(hello('n9'));
     fixture.env.network
@@ -180,7 +180,7 @@ describe('who is listened to', () => {
     expect(fixture.messages).toHaveLength(1);
   });
 
-  test('a link that carries what is no frame is closed, and nothing else', async () => {
+  test('a link that carries a malformed frame is closed, and nothing else', async () => {
     const fixture = await Fixture.serving();
     const bad = fixture.env.network.connect();
     const good = fixture.env.network.connect();
@@ -201,7 +201,7 @@ describe('who is listened to', () => {
     expect([link.closed, fixture.messages, fixture.told]).toEqual([true, [], ['version 1']]);
   });
 
-  test('whoever introduces himself badly, or does not belong, has his link closed', async () => {
+  test('a link with a malformed hello, or from a foreign node, is closed', async () => {
     const fixture = await Fixture.serving();
     const nonsense = fixture.env.network.connect();
     nonsense.deliver(frame({}, [{ kind: MESSAGE.hello, body: Buffer.from('{"node":7}') }]));
@@ -286,7 +286,7 @@ describe('introductions', () => {
     expect(asker.hellos).toEqual(answers);
   });
 
-  test('bring a map only to whoever has another one, or none', async () => {
+  test('bring a map only to a node that has another one, or none', async () => {
     const [sender, receiver] = [new Fixture(), new Fixture()];
     await receiver.hub.listen('n1:9001');
     /** Exchanges hellos until both sides are done; returns the number of hellos, and how many of them carried a map. */
@@ -312,7 +312,7 @@ describe('introductions', () => {
     expect(introduce('', 'a map')).toEqual([4, 1]);
   });
 
-  test('are made anew on a new link until the node is a peer', () => {
+  test('are made again on a new link until the node is a peer', () => {
     const fixture = new Fixture();
     fixture.hub.introduce(['n2:9001']);
     fixture.link('n2').open();
@@ -400,7 +400,7 @@ describe('dialling', () => {
     expect(fixture.hub.sendMessage('n2', MESSAGE.raft, 1, Buffer.from('x'))).toBe(false);
   });
 
-  test('ends for a node that is no peer any more, and begins anew for one that has moved', async () => {
+  test('ends for a node that is no longer a peer, and restarts for one that has moved', async () => {
     const fixture = await Fixture.serving();
     const old = fixture.link('n2');
     old.open();
@@ -556,7 +556,7 @@ describe('a second process with the id and the data of a peer', () => {
   test.each([
     ['the links of the first one end', (_: Fixture, first: ManualLink) => first.end('reset')],
     [
-      'nobody answers at its address, and nothing more is heard of it',
+      'its address does not respond, and it stays silent',
       (fixture: Fixture) => {
         fixture.link('n2').end('refused');
         fixture.env.clock.advance(2000);
@@ -671,11 +671,11 @@ describe('a peer that has moved', () => {
 
   test('is reported with the addresses of the configuration that lead nowhere', async () => {
     const fixture = await Fixture.serving();
-    fixture.hub.setPeers([{ id: 'n2', grpc: 'n2:9001' }], ['nobody:9001']);
+    fixture.hub.setPeers([{ id: 'n2', grpc: 'n2:9001' }], ['missing:9001']);
     fixture.link('n2').end('refused');
-    fixture.env.network.dialled('nobody:9001').end('unresolved');
+    fixture.env.network.dialled('missing:9001').end('unresolved');
     expect(fixture.hub.getProblem('n2')).toBe(
-      'n2:9001: nothing listens there; nobody:9001 (cluster.join): the host name cannot be resolved',
+      'n2:9001: nothing listens there; missing:9001 (cluster.join): the host name cannot be resolved',
     );
   });
 
@@ -692,7 +692,7 @@ describe('a peer that has moved', () => {
       'a node of the same name in another cluster',
       () => frame({ clusterTag: (TAG ^ 1) >>> 0 }, [movedTo('n2:9001')]),
     ],
-    ['what is no node', () => Buffer.from('HTTP/1.1 400 Bad Request')],
+    ['a server that is not a node', () => Buffer.from('HTTP/1.1 400 Bad Request')],
   ])('is searched for elsewhere when %s answers at its address', async (_who, answer) => {
     const fixture = await Fixture.serving();
     const peers = ['n2', 'n3'].map((id) => ({ id, grpc: `${id}:9001` }));

@@ -128,7 +128,7 @@ describe('two nodes that do not reach each other', () => {
     expect(world.hubs[1]!.bytesReceived - before).toBeLessThan(100_000);
   });
 
-  test('are cut off when nobody reaches both', () => {
+  test('are cut off when no node reaches both', () => {
     const world = new World();
     for (const other of [0, 1]) {
       world.fabric.block(other, 2);
@@ -139,7 +139,7 @@ describe('two nodes that do not reach each other', () => {
   });
 });
 
-test('a process that has ended is reached by nobody', () => {
+test('a process that has ended is unreachable through any relay', () => {
   const world = new World();
   world.fabric.processKilled(world.machines[2]!.process!);
   world.machines[2]!.kill('keep');

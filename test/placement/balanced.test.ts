@@ -188,7 +188,7 @@ describe('when nodes come and go', () => {
     );
   });
 
-  test('a node that leaves is replaced in its groups, and nobody else', () => {
+  test('a node that leaves is replaced in its groups, and no other node is', () => {
     const five = balanced(nodesOf(5), 3);
     const without = nodesOf(5).filter(({ id }) => id !== 'n03');
     const changes = describeMoves(five, balanced(without, 3, five)).members;

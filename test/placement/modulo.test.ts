@@ -32,7 +32,7 @@ test('among a power of two groups it is the remainder of the slot with its bits 
       expect(computeShard(slot, count)).toBe(reversed(slot) % count);
 });
 
-test('twice as many groups: a slot stays, or goes to the group that comes so many later', () => {
+test('twice as many groups: a slot stays, or goes to the group whose number is higher by the old count', () => {
   fc.assert(
     fc.property(
       fc.integer({ min: 0, max: SLOT_COUNT - 1 }),

@@ -43,7 +43,7 @@ test('slots that move are ranges for each pair of groups, up to the last slot', 
   });
 });
 
-test('members that join copy data, also in new groups; the order of members is no change', () => {
+test('members that join copy data, also in new groups; reordering members changes nothing', () => {
   const slotOwners = ownersOf({});
   const after = [
     { id: 1, members: ['b', 'a'] },

@@ -119,7 +119,7 @@ describe.each(Object.entries(PLACEMENTS))('%s placement', (_name, place) => {
     expect(movedSlots(placed, grown).length).toBeGreaterThan(0);
   });
 
-  test('starts anew, with new groups, when all nodes are others', () => {
+  test('starts over with new groups when all nodes are replaced', () => {
     const strangers = nodesOf(3).map((node) => ({ ...node, id: `other-${node.id}` }));
     const { groups, slotOwners, nextGroup } = place(strangers, 3, place(nodesOf(3), 3));
     expect([groups.map(({ id }) => id), nextGroup]).toEqual([[4, 5, 6], 7]);

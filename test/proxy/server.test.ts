@@ -173,8 +173,8 @@ describe('the proxy', () => {
     expect(metrics).toContain('quoin_proxy_redirects_total{coordinator="a"} 1');
   });
 
-  test('answers what is no HTTP with a problem and goes on', async () => {
-    const answer = await exchange('this is no http\r\n\r\n');
+  test('answers malformed HTTP with a problem and goes on', async () => {
+    const answer = await exchange('this is not http\r\n\r\n');
     expect(answer).toMatch(/^HTTP\/1\.1 400 .*"code":"PROTOCOL_ERROR"/s);
     expect((await raw('GET', '/x')).status).toBe(307);
   });

@@ -30,7 +30,7 @@ const leads = (node: Node): boolean =>
   node.status.groupStatus().some(({ local }) => local?.role === 'leader');
 
 describe('a cluster of three', () => {
-  test('goes on when one disk is full: others lead its groups until there is room', async () => {
+  test('goes on when one disk is full: others lead its groups until space is freed', async () => {
     const world = new NodeWorld('one full disk', 3, { keys: 'spread' });
     const [first, second, third] = await world.startAll();
     await world.until('the second leads', () => leads(second!));
@@ -71,14 +71,14 @@ describe('a cluster of three', () => {
     await world.until('it is ready', () => again.status.ready());
     expect(await world.run(again, ['DEL', 'd'])).toBe(1);
     for (const disk of disks) disk.empty();
-    await world.until('there is room', () =>
+    await world.until('space is freed', () =>
       [again, second!].every((node) => node.status.disk().state === 'ample'),
     );
     await world.pass(1000);
     for (const node of [again, second!, third!]) expect(await world.run(node, ['SET', 'b', 'z'])).toBe('+OK');
   });
 
-  test('writes to eventual buckets while w replicas have room, and the others get it later', async () => {
+  test('writes to eventual buckets while w replicas have space, and the others get it later', async () => {
     const world = new NodeWorld('full disk of a replica', 3, { keys: 'spread' });
     const [first, second, third] = await world.startAll();
     await world.settled(first!.admin.buckets.create(EVENTUAL_BUCKET));
@@ -93,7 +93,7 @@ describe('a cluster of three', () => {
     expect(await world.run(third!, ['GET', 'key'], options)).toBe('x');
     expect(await world.run(second!, ['SET', 'key', 'y'], options)).toMatch(/^-MISCONF /);
     disk.empty();
-    await world.until('there is room', () => second!.status.disk().state === 'ample');
+    await world.until('space is freed', () => second!.status.disk().state === 'ample');
     world.crash(0);
     // Only the second and the third are left.
     await world.pass(30_000);

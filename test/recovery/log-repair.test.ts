@@ -78,7 +78,7 @@ describe('a log with damaged records', () => {
   });
 });
 
-test('a node that cannot repair its log while another one is away begins anew, when the others are enough', async () => {
+test('a node that cannot repair its log while another one is away starts empty, when the others are enough', async () => {
   const world = new NodeWorld('given up', 5);
   const options = { buckets: [SPREAD_BUCKET], replicas: 5 };
   const [first] = await world.startAll(options);

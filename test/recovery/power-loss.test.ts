@@ -100,7 +100,7 @@ test('a node that has lost power does not help to elect one that was cut off', a
   expect(await world.run(again, ['GET', 'key'])).toBe('acknowledged');
 });
 
-test('a node that has lost power does not wait for ever for one that is gone for good', async () => {
+test('a node that has lost power does not wait forever for one that is permanently gone', async () => {
   const { world, nodes } = await worldOf('gone');
   expect(await world.run(nodes[0]!, ['SET', 'key', 'value'])).toBe('+OK');
   world.crash(2, 'keep');

@@ -164,7 +164,7 @@ test('a name that a token promises to one machine is not given to another one', 
   expect((await enrol(authority.createJoinToken(HOUR_MS))).node).toBe('n41');
 });
 
-test('a machine tells its token to nobody but the cluster that has made it', async () => {
+test('a machine sends its token only to the cluster that has issued it', async () => {
   const foreign = createTestDirectory();
   const token = Authority.create(foreign, 'quoin').createJoinToken(HOUR_MS);
   await expect(enrol(token)).rejects.toMatchObject({ code: 'WRONG_CLUSTER' });

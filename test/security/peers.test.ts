@@ -105,7 +105,7 @@ async function intrude(to: Machine, files: IssuedFiles | undefined): Promise<str
   return answer;
 }
 
-test('nobody else gets in as a node, and the log says why', async () => {
+test('no other certificate is accepted as a node, and the log says why', async () => {
   const listening = await new Machine(n1).listen();
   const foreign = new TestAuthority('Another authority');
   onTestFinished(() => foreign.remove());

@@ -84,7 +84,7 @@ describe('rebalancing', () => {
     },
   );
 
-  test('every so often lets hot slots leave a busy group without a command, unless moves are paused', async () => {
+  test('periodically lets hot slots leave a busy group without a command, unless moves are paused', async () => {
     const world = new NodeWorld('periodic balance', 3, { keys: 'spread' });
     const everyMs = 30_000;
     const nodes = await world.startAll({ rebalanceEveryMs: everyMs });

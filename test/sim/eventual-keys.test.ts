@@ -161,7 +161,7 @@ describe('a read of few replicas', () => {
 });
 
 describe('versions', () => {
-  it('are given once, but for what a crash made a clock forget', () => {
+  it('are given once, except for what a crash made a clock forget', () => {
     written('a', 10, 1);
     history.faults.record('crash', 'n2');
     const twice = keys.callWrite('k', 'b', 0, 1);

@@ -62,7 +62,7 @@ function withoutAcknowledgement({ session, sequence, bucketId, commandId, args }
 }
 
 describe('the batch codec', () => {
-  test('gives back what was added, in order', () => {
+  test('returns what was added, in order', () => {
     fc.assert(
       fc.property(fc.array(anyItem, { maxLength: 30 }), fc.maxSafeNat(), (items, nowMs) => {
         expect(read(build(items, nowMs))).toEqual({

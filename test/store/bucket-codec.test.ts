@@ -107,7 +107,7 @@ describe('the bytes of a bucket', () => {
     );
   });
 
-  test('with words that nobody knows are refused', () => {
+  test('with unknown values are rejected', () => {
     for (const word of ['quorum', 'memory', 'lfu']) {
       const bytes = encodeBucket(FULL);
       const at = bytes.indexOf(word);

@@ -70,7 +70,7 @@ describe('versions in a log', () => {
         expect(version).toBeGreaterThan(latest);
         latest = version;
       }
-      // There is room for 17 years of a million writes a second.
+      // That is enough for 17 years of a million writes a second.
       expect(latest + 17 * 365 * 86_400 * 1e6).toBeLessThan(2 ** 53);
     },
   );

@@ -119,7 +119,7 @@ describe('records of eventual buckets', () => {
     expect(machine.value(1, 'k')).toBeUndefined();
   });
 
-  test('a replay takes what was acknowledged although there seems to be no room for it', () => {
+  test('a replay takes what was acknowledged although there seems to be no memory for it', () => {
     const retention = { maxIdleMs: 0, maxMemoryBytes: 1024 * 1024, eviction: 'noeviction' } as const;
     const machine = opened(quorumBucket(1, 'memory', {}, { retention }));
     let number = 0;
@@ -133,7 +133,7 @@ describe('records of eventual buckets', () => {
     expect(machine.store.highestVersion).toBe(versionAgo(50));
   });
 
-  test('are refused when the engine can hold no more, but for the marks of deletions and what is there', () => {
+  test('are rejected when the engine is full, except for tombstones and existing keys', () => {
     const machine = opened(quorumBucket(1));
     expect(machine.put(1, 'k', 'v', versionAgo(50))).toBe('applied');
     const isFull = vi.spyOn(RecordStore.prototype, 'isFull', 'get').mockReturnValue(true);
@@ -461,7 +461,7 @@ describe('a bucket without eviction that is full', () => {
 });
 
 describe('the state of eventual buckets in a checkpoint', () => {
-  test('is given back as it was', () => {
+  test('round-trips unchanged', () => {
     const bySlot = fc
       .array(fc.tuple(fc.nat({ max: 16383 }), fc.integer({ min: 1, max: 2 ** 45 })))
       .map((list) => [...new Map(list)].sort((left, right) => left[0] - right[0]));

@@ -95,7 +95,7 @@ describe('the keeper of a bound of memory', () => {
     expect(first.startsWith('k')).toBe(true);
   });
 
-  test('removes nothing without eviction, and says when there is no room', () => {
+  test('removes nothing without eviction, and reports that the bucket is full', () => {
     const { engine, keeper } = keeperOf({ maxMemoryBytes: MIB, eviction: 'noeviction' });
     let stored = 0;
     while (keeper.evict(1200, 1000, () => expect.unreachable('nothing is removed'))) {

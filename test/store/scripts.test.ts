@@ -52,7 +52,7 @@ describe('the source of a script', () => {
     expect(store.write(quoinEval, withoutSource(callOf(INCREMENT)))).toBe(SOURCE_FORGOTTEN);
   });
 
-  test('makes room for newer ones, the one unused for longest first', () => {
+  test('evicts the least recently used script for a new one', () => {
     const store = new TestMachine();
     const scriptOf = (n: number) => `return ${n} --${'x'.repeat(LIMITS.maxScriptBytes - 100)}`;
     const count = LIMITS.maxKnownScriptBytes / LIMITS.maxScriptBytes;

@@ -87,7 +87,7 @@ describe('a session', () => {
     }
   });
 
-  test('admits no more commands under way than may be remembered', () => {
+  test('admits no more commands in flight than may be remembered', () => {
     const session = new SessionTable().use('aaaaaaaa', 10, 0);
     expect(session.admits(10 + LIMITS.maxRepliesPerSession - 1)).toBe(true);
     expect(session.admits(10 + LIMITS.maxRepliesPerSession)).toBe(false);

@@ -144,7 +144,7 @@ describe('a slot that is copied in parts while commands change it', () => {
     expect(parts).toBeGreaterThan(2 * KEYS);
   });
 
-  test('does not start again while its parts have room for what changes', () => {
+  test('does not start again while its parts have space for what changes', () => {
     onTestFinished(changeLimits({ maxTrackedChangeBytes: 500 }));
     const { copy, fixed, parts } = copyDuring(stepsWith(1), { partBytes: 60 });
     expect(copy).toEqual(fixed);

@@ -53,7 +53,7 @@ const CAME_AND_WENT: readonly (readonly [string, (machine: TestMachine) => void]
       ] as const,
   ),
   [
-    'expired, and nobody has looked since',
+    'expired, and not read since',
     (machine) => {
       machine.run('SET', KEY, 'v', 'PX', 10);
       machine.nowMs += 10;
@@ -102,7 +102,7 @@ describe('a transaction over a key that was absent', () => {
     const later = watch(machine);
     const copies = [restarted(machine), restarted(machine)] as const;
     expect([machine, copies[0]].map((one) => passes(one, position))).toEqual([false, false]);
-    // A key that was created and deleted before WATCH is no change, and neither is a restart.
+    // A key that was created and deleted before WATCH does not count as a change, and neither does a restart.
     expect([machine, copies[1]].map((one) => passes(one, later))).toEqual([true, true]);
   });
 

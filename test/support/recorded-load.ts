@@ -183,7 +183,7 @@ export class RecordedLoad {
     };
     loops.repeat(`registers in ${bucket.name} from ${home.id}`, async (round) => {
       if (round % ROUNDS_AWAY === 0 && node !== home) moveTo(home);
-      // The timeout grows, so that a client of a slow cluster does not give up for ever.
+      // The timeout grows, so that a client of a slow cluster does not give up forever.
       for (let timeoutMs = GIVE_UP_MS; !loops.isOver; timeoutMs += RECONNECT_MS)
         try {
           connection ??= this.#connect(kind, node);

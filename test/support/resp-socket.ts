@@ -184,7 +184,7 @@ export class RespSocket {
       if (result !== undefined) return result;
       const leftMs = deadline - performance.now();
       if (leftMs <= 0)
-        throw new Error(`waited in vain for ${what}; have ${this.received.toString('latin1', 0, 200)}`);
+        throw new Error(`timed out waiting for ${what}; have ${this.received.toString('latin1', 0, 200)}`);
       await new Promise<void>((resolve) => {
         const timer = setTimeout(resolve, leftMs);
         this.#wake = () => {

@@ -60,7 +60,7 @@ describe.each([
   const clientsOf = (machine: TestMachine, count: number, name?: string): LockClient[] =>
     Array.from({ length: count }, () => new LockClient(machine, name));
 
-  test('goes to those who want it in the order in which they came', () => {
+  test('is granted to waiters in arrival order', () => {
     const clients = clientsOf(machineOf(), 4);
     expect(clients.map((client) => client.ask())).toEqual(['held', 'waiting', 'waiting', 'waiting']);
     for (const [place, client] of clients.entries()) {
@@ -87,7 +87,7 @@ describe.each([
     expect(holder.leave()).toBe(false);
   });
 
-  test('does not renew a lease that has ended, even if nobody else wants the lock', () => {
+  test('does not renew a lease that has ended, even if no other client waits for the lock', () => {
     const machine = machineOf();
     const holder = new LockClient(machine);
     holder.ask();

@@ -36,7 +36,7 @@ test('a record is known whichever of its bytes has changed, and however', () => 
   }
 });
 
-test('nobody guesses what a record was in which more has changed', () => {
+test('a record with more than one changed byte is not reconstructed', () => {
   const random = new SeededRandom('changed bytes');
   const whole = recordOf(2, 36, Buffer.from('a value'));
   for (let round = 0; round < 1000; round++) {

@@ -95,7 +95,7 @@ describe.each(['blocking', 'background'] as const)('A commit (%s)', (syncStrateg
   });
 });
 
-describe('A commit while a sync is under way', () => {
+describe('A commit while a sync is in progress', () => {
   it('is gathered into the next one', () => {
     const harness = new LogHarness({ syncStrategy: 'background' });
     const { log, disk } = harness;

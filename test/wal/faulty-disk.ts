@@ -332,7 +332,7 @@ class FaultyFile implements DiskFile {
   #write(position: number, bytes: Uint8Array): void {
     this.#check();
     if (this.#syncing > 0 && !this.#disk.mayWriteDuringSync)
-      throw new Error(`${this.path} is written to while a sync is under way`);
+      throw new Error(`${this.path} is written to while a sync is in progress`);
     this.#disk.step();
     this.#disk.writes++;
     const grows = Math.max(0, position + bytes.length - this.#data.content.length);

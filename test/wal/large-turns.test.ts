@@ -30,7 +30,7 @@ test('large entries come into the log one after the other, and a vote is durable
   expect(events.slice(2)).toEqual(['entry 2 durable', 'a turn that is not used', 'the next turn']);
 });
 
-test('nobody has a turn in a log that has failed', () => {
+test('a failed log admits no large entry', () => {
   const { log, clock, disk } = new LogHarness({ syncStrategy: 'background' });
   let turns = 0;
   log.admitLargeEntry(() => turns++);

@@ -77,7 +77,7 @@ describe('A log', () => {
     });
   });
 
-  it('forgets what was compacted but for its last term', () => {
+  it('forgets what was compacted except for its last term', () => {
     const harness = new LogHarness();
     harness.log.append(1, [...entries(1, 600, 1), ...entries(600, 700, 2)]);
     harness.log.compact(1, 650);
@@ -96,7 +96,7 @@ describe('A log', () => {
     });
   });
 
-  it('starts anew after a snapshot, keeping the hard state', () => {
+  it('starts empty after a snapshot, keeping the hard state', () => {
     const harness = new LogHarness();
     harness.log.append(1, entries(1, 10, 1));
     harness.log.saveHardState(1, { term: 4, votedFor: '' });
@@ -163,7 +163,7 @@ describe('A log', () => {
     );
   });
 
-  it('keeps large entries in memory for as long as somebody is to read them', () => {
+  it('keeps large entries in memory for as long as a reader needs them', () => {
     const harness = new LogHarness({ cacheBytes: 4096 });
     const { log } = harness;
     const group = log.group(1);

@@ -53,10 +53,10 @@ describe('A torn tail', () => {
         harness.disk.tamper(ONE, (bytes) => (fillBytes === 0 ? bytes.subarray(0, cut) : bytes.fill(0, cut)));
         harness.reopen();
         expect(entriesOf(harness)).toEqual(['1/1/first', '2/1/second']);
-        harness.log.append(1, [entry(3, 2, 'anew')]);
+        harness.log.append(1, [entry(3, 2, 'again')]);
         expect(harness.commit()).toBeUndefined();
         harness.restart();
-        expect(entriesOf(harness)).toEqual(['1/1/first', '2/1/second', '3/2/anew']);
+        expect(entriesOf(harness)).toEqual(['1/1/first', '2/1/second', '3/2/again']);
       }
       harness.disk.load(whole);
       harness.reopen();
@@ -126,7 +126,7 @@ describe('A torn tail', () => {
     }
   });
 
-  it('does not include a batch that reached the disk whole, though nobody was told of it', () => {
+  it('does not include a batch that reached the disk whole, though it was never acknowledged', () => {
     const harness = new LogHarness({ syncStrategy: 'background' });
     harness.log.append(1, [entry(1, 1, 'whole')]);
     harness.log.commit(() => {});
@@ -256,7 +256,7 @@ describe('Damage', () => {
     expectDamage(harness, /files of the log are missing/);
   });
 
-  it('is not an empty log that was never written to, nor one whose reach nobody has kept', () => {
+  it('is not an empty log that was never written to, nor one whose reach was not recorded', () => {
     const never = new LogHarness();
     never.disk.load(new Map());
     never.restart();

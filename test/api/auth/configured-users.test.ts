@@ -16,7 +16,7 @@ security:
     - { name: admin, password: 'let me in', rules: '~* +@all' }
 `;
 
-test('all first nodes have the same users, and nobody else gets in', async () => {
+test('all first nodes have the same users, and no other user can log in', async () => {
   const users = await configuredUsers(parseConfiguration(FILE, 'quoin.yaml'));
   const again = await configuredUsers(parseConfiguration(FILE, 'quoin.yaml'));
   expect(again).toEqual(users);

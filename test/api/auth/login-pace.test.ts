@@ -16,7 +16,7 @@ test('failed logins slow down their address, up to a bound, and are forgotten', 
   expect(pace.waitMs('app', ELSEWHERE, 3_600_000)).toBe(0);
 });
 
-test('nobody can lock a user out from elsewhere', () => {
+test('failed logins from another address do not lock a user out', () => {
   const pace = new LoginThrottle();
   pace.succeeded('app', HOME);
   for (let failures = 0; failures < 10_000; failures++) pace.failed('app', ELSEWHERE, 0);

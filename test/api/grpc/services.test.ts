@@ -477,7 +477,7 @@ describe('Cluster', () => {
 });
 
 describe('health', () => {
-  test('follows the node, and tells those who watch', async () => {
+  test('follows the node, and notifies its watchers', async () => {
     const health = clientOf('grpc.health.v1.Health', server.address);
     try {
       expect(await call(health, 'Check', {})).toEqual({ status: 1 });

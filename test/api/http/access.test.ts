@@ -88,7 +88,7 @@ describe('a cluster with users', () => {
     userWith('copier', 'copies', '~app:* +quoin.backup'),
   ];
 
-  test('answers those who log in, by password or token, and probes', async () => {
+  test('serves clients with a password or token, and health probes', async () => {
     const ask = await open(USERS);
     const refused = await ask('GET', KEY);
     expect([refused.status, refused.code]).toEqual([401, 'NOT_AUTHENTICATED']);
@@ -144,7 +144,7 @@ describe('a cluster with users', () => {
     expect((await ask('GET', '/v1/entries/default', basic('admin', 'root of all'))).status).toBe(200);
   });
 
-  test('takes long headers from an address only after somebody has logged in there', async () => {
+  test('accepts long headers from an address only after a login from it', async () => {
     const ask = await open(USERS);
     const long = `/v1/kv/default/${'k'.repeat(20_000)}`;
     const admin = basic('admin', 'root of all');

@@ -15,7 +15,7 @@ beforeEach(() => {
 });
 
 async function take(query: string): Promise<Place> {
-  const response = await call('POST', `/v1/locks/default?key=door&${query}`);
+  const response = await call('POST', `/v1/locks/default?key=gate&${query}`);
   expect(response.status).toBe(200);
   return (await response.json()) as Place;
 }
@@ -25,15 +25,15 @@ test('a lock is held by one, and then by the next one that waits', async () => {
   const next = await take('');
   expect([holder.held, next.held]).toEqual([true, false]);
   const waiting = take(`token=${next.token}&wait=20s`);
-  expect((await call('DELETE', `/v1/locks/default?key=door&token=${holder.token}`)).status).toBe(204);
+  expect((await call('DELETE', `/v1/locks/default?key=gate&token=${holder.token}`)).status).toBe(204);
   expect(await waiting).toEqual({ token: next.token, held: true });
   await expectProblem(
-    await call('POST', `/v1/locks/default?key=door&token=${holder.token}`),
+    await call('POST', `/v1/locks/default?key=gate&token=${holder.token}`),
     409,
     'LOCK_LOST',
   );
   await expectProblem(
-    await call('DELETE', `/v1/locks/default?key=door&token=${holder.token}`),
+    await call('DELETE', `/v1/locks/default?key=gate&token=${holder.token}`),
     409,
     'LOCK_LOST',
   );
@@ -42,7 +42,7 @@ test('a lock is held by one, and then by the next one that waits', async () => {
 test('a place that was asked for twice in one session is one place', async () => {
   const headers = { 'quoin-session': '0123456789abcdef', 'quoin-sequence': '7' };
   node.recording = true;
-  await call('POST', '/v1/locks/default?key=door', { headers });
+  await call('POST', '/v1/locks/default?key=gate', { headers });
   expect(node.requests[0]?.session).toMatchObject({ sequence: 7 });
 });
 
@@ -59,17 +59,17 @@ test('writes under a token are done while it holds its lock', async () => {
     return responses.map(({ status }) => status);
   };
   expect(await send(token)).toEqual([204, 412, 204, 200]);
-  await call('DELETE', `/v1/locks/default?key=door&token=${token}`);
+  await call('DELETE', `/v1/locks/default?key=gate&token=${token}`);
   expect(await send(token)).toEqual([409, 409, 409, 409]);
 });
 
 test.each([
   'POST /v1/locks/default',
-  'POST /v1/locks/default?key=door&ttl=5',
-  'POST /v1/locks/default?key=door&ttl=2h',
-  'POST /v1/locks/default?key=door&wait=5m',
-  'POST /v1/locks/default?key=door&token=x',
-  'DELETE /v1/locks/default?key=door',
+  'POST /v1/locks/default?key=gate&ttl=5',
+  'POST /v1/locks/default?key=gate&ttl=2h',
+  'POST /v1/locks/default?key=gate&wait=5m',
+  'POST /v1/locks/default?key=gate&token=x',
+  'DELETE /v1/locks/default?key=gate',
   'PUT /v1/kv/default/key?token=0',
 ])('%s is refused', async (request) => {
   const [method = '', path = ''] = request.split(' ');

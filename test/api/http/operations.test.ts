@@ -131,7 +131,7 @@ describe('a posted list of operations', () => {
     ['nothing', '', 'empty'],
     ['no JSON', '[{', 'not JSON'],
     ['no list', '{}', 'must be a JSON list'],
-    ['an item that is no object', [1], '[0]: must be a JSON object'],
+    ['an item that is not an object', [1], '[0]: must be a JSON object'],
     ['an unknown operation', [{ op: 'incr', key: 'a' }], '[0].op: must be one of get, has, check, put, '],
     [
       'an unknown member',

@@ -157,17 +157,17 @@ describe('the rights of a user', () => {
 
   it('may end at buckets', async () => {
     const { node, connect } = await openProtected(
-      userWith('guest', 'pass', '~* +@all bucket:shop-*'),
+      userWith('shopper', 'pass', '~* +@all bucket:shop-*'),
       userWith('mixed', 'pass', '~* +@all bucket:shop-* (+@read ~* bucket:default)'),
     );
     await node.admin.buckets.create({ name: 'shop-1', replication: 'raft', engine: 'memory', ttlMs: 0 });
-    const guest = await loggedIn(connect, 'guest', 'pass');
-    const rejection = error("NOPERM User guest has no permissions to access the 'default' bucket");
-    expect(await guest.command('GET', 'a')).toEqual(rejection);
-    expect(await guest.command('QUOIN.READ', 'default', 'a')).toEqual(rejection);
-    expect(await guest.command('FLUSHALL')).toBeInstanceOf(RespError);
-    expect(await guest.command('SELECT', 'shop-1')).toBe('OK');
-    expect(await guest.command('SET', 'a', '1')).toBe('OK');
+    const shopper = await loggedIn(connect, 'shopper', 'pass');
+    const rejection = error("NOPERM User shopper has no permissions to access the 'default' bucket");
+    expect(await shopper.command('GET', 'a')).toEqual(rejection);
+    expect(await shopper.command('QUOIN.READ', 'default', 'a')).toEqual(rejection);
+    expect(await shopper.command('FLUSHALL')).toBeInstanceOf(RespError);
+    expect(await shopper.command('SELECT', 'shop-1')).toBe('OK');
+    expect(await shopper.command('SET', 'a', '1')).toBe('OK');
     const mixed = await loggedIn(connect, 'mixed', 'pass');
     expect(await mixed.command('GET', 'a')).toBe(null);
     expect(await mixed.command('SET', 'a', '1')).toBeInstanceOf(RespError);

@@ -134,7 +134,7 @@ function kindOf(reply: unknown): string {
   return text;
 }
 
-test('rules mean what they mean to Redis, but that a category lets nobody flush keys that the user may not write', async () => {
+test('rules behave as in Redis, except that a category cannot flush keys that the user may not write', async () => {
   const redis = await startRedisServer();
   try {
     const theirs = await RespSocket.connect(`127.0.0.1:${redis.port}`);

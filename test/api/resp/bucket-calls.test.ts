@@ -68,7 +68,7 @@ describe('calls that name their bucket', () => {
     ['an increment without a number', 'WRONG_ARGUMENTS', ['QUOIN.INCREMENT', 'default', 'key']],
     ['half a stamp', 'WRONG_ARGUMENTS', ['QUOIN.REMOVE', 'default', 'key', 'STAMP', SESSION, 1]],
     [
-      'a session of nobody',
+      'an invalid session',
       'WRONG_ARGUMENTS',
       ['QUOIN.REMOVE', 'default', 'key', 'STAMP', '0'.repeat(16), 1, 1, 0],
     ],

@@ -71,7 +71,7 @@ describe('the cluster as clients see it', () => {
       expect(await client.command('CLUSTER', 'COUNT-FAILURE-REPORTS', id(name))).toBe(reports);
   });
 
-  it('every node tells the same, but for who it is itself', async () => {
+  it('every node reports the same, except for its own identity', async () => {
     const servers = await openCluster();
     const answers = [];
     for (const server of servers) {
@@ -183,7 +183,7 @@ describe('redirects', () => {
     expect(await other.command('SET', KEYS.n3, '1')).toBe('OK');
   });
 
-  it('say that a slot is not served while nobody leads it', async () => {
+  it('say that a slot is not served while it has no leader', async () => {
     const servers = await openCluster();
     const client = await servers[0]!.connect();
     await client.command('CONFIG', 'SET', 'cluster-redirects', 'yes');
@@ -243,7 +243,7 @@ describe('redirects', () => {
     );
   });
 
-  it('send clients of an eventual bucket to any replica of the key, and to nobody who has not one', async () => {
+  it('send clients of an eventual bucket to any replica of the key, and to no other node', async () => {
     const servers = await openCluster();
     // Two copies of each key: the first two members of its group.
     servers[0]!.node.store.create({

@@ -531,7 +531,7 @@ describe('WAIT, ROLE, MEMORY, ACL, SHUTDOWN', () => {
     expect(await client.command('ROLE')).toEqual(['master', 0, []]);
   });
 
-  it('MEMORY USAGE is asked like a command of the store: many are under way at once', async () => {
+  it('MEMORY USAGE is pipelined like a command of the store', async () => {
     const { node, connect } = await openServer();
     const client = await connect();
     await client.command('SET', 'a', 'x'.repeat(100));

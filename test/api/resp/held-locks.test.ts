@@ -6,7 +6,7 @@ import { LockQueue } from '../../../src/api/operations/locks.js';
 import type { FakeNode } from '../../support/fakes/fake-node.js';
 import { openServer } from './test-server.js';
 
-const NAME = Buffer.from('door');
+const NAME = Buffer.from('gate');
 const NEVER = new AbortController().signal;
 
 let node: FakeNode;
@@ -36,12 +36,12 @@ async function open(): Promise<Connection> {
   const ask = (last: string): Promise<string> =>
     new Promise((resolve) => {
       socket.once('data', (answer: Buffer) => resolve(answer.toString().trim()));
-      socket.write(`QUOIN.HOLD default door ${fencingToken} ${last}\r\n`);
+      socket.write(`QUOIN.HOLD default gate ${fencingToken} ${last}\r\n`);
     });
   return { socket, ask: (last) => ask(last === 'own' ? own : last) };
 }
 
-test('a lock is given back when the client ends the connection', async () => {
+test('a lock is released when the client ends the connection', async () => {
   const { socket, ask } = await open();
   expect(await ask('own')).toBe(':1');
   expect(isFree()).toBe(false);

@@ -61,7 +61,7 @@ export async function openCluster(host = '127.0.0.1'): Promise<TestServer[]> {
 export async function until(condition: () => boolean, what: string): Promise<void> {
   const deadline = performance.now() + 120_000;
   while (!condition()) {
-    if (performance.now() > deadline) throw new Error(`waited in vain for ${what}`);
+    if (performance.now() > deadline) throw new Error(`timed out waiting for ${what}`);
     await new Promise((resolve) => setImmediate(resolve));
   }
 }

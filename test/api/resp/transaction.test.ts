@@ -187,7 +187,7 @@ describe('WATCH', () => {
     expect(await client.command('EXEC')).toBe(null);
   });
 
-  it('notices that an absent key came and went, whoever wrote it', async () => {
+  it('detects that an absent key was created and deleted, by any client', async () => {
     const { connect } = await openServer();
     const client = await connect();
     const other = await connect();

@@ -15,7 +15,7 @@ function rejection(text: string): string {
 
 function put(text: string): { readonly bucket: string; readonly key: string; readonly value: string } {
   const command = parseSlackCommand(text);
-  if (command.verb !== 'put') throw new Error(`'${text}' is no put`);
+  if (command.verb !== 'put') throw new Error(`'${text}' is not a put`);
   const { bucket, key, value } = command;
   return { bucket, key, value };
 }
@@ -75,7 +75,7 @@ describe('a slash command', () => {
     expect(put('put k "x --bucket b"')).toEqual({ bucket: 'default', key: 'k', value: 'x --bucket b' });
   });
 
-  test('refuses an option that nobody can place', () => {
+  test('rejects an unknown option', () => {
     expect(rejection('put k some --bucket b value')).toContain('inside the value');
     expect(rejection('put k "some" --bucket b value')).toContain('inside the value');
     expect(rejection('put --bucket a k v --bucket b')).toContain('given twice');
@@ -104,7 +104,7 @@ describe('a slash command', () => {
     expect(put('put k a & b &lt;').value).toBe('a & b &lt;');
   });
 
-  test('is read or refused with WRONG_ARGUMENTS, whatever stands there', () => {
+  test('is parsed or rejected with WRONG_ARGUMENTS, for any input', () => {
     const chunk = fc.constantFrom(
       'put',
       'get',

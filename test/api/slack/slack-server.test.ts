@@ -250,7 +250,7 @@ describe('a value', () => {
     expect(shown(await kv('get fuller'))).toContain('cut here after 2800 characters');
   });
 
-  test('that is no text is shown as its length and its first bytes', async () => {
+  test('that is not text is shown as its length and its first bytes', async () => {
     write('binary', Buffer.from([0xff, 0xfe, 0x00]));
     const message = await kv('get binary');
     expect(code(message)).toBe('ff fe 00');
@@ -304,7 +304,7 @@ describe('an answer', () => {
     }
   });
 
-  test('is seen by the channel where that is configured, but for errors and help', async () => {
+  test('is seen by the channel where that is configured, except for errors and help', async () => {
     await open({ responseType: 'in_channel' });
     expect((await kv('put k v')).response_type).toBe('in_channel');
     expect((await kv('get k')).response_type).toBe('in_channel');
@@ -371,7 +371,7 @@ describe('an answer', () => {
     expect(posted).toEqual([]);
   });
 
-  test('that cannot be posted is logged and harms nobody', async () => {
+  test('that cannot be posted is logged and has no other effect', async () => {
     const warnings: string[] = [];
     await open(
       {},
@@ -388,7 +388,7 @@ describe('an answer', () => {
     expect(warnings).toEqual(['no way out']);
   });
 
-  test('refuses commands when too many are under way', async () => {
+  test('refuses commands when too many are in flight', async () => {
     await open({}, { acknowledgeWithinMs: 1 });
     node.holding = true;
     for (let sent = 0; sent < LIMITS.maxSlackCommands; sent++) await send(form('get k'));
@@ -534,7 +534,7 @@ describe('a request', () => {
     }
   });
 
-  test('whose fields stand there twice is taken as if they were absent', async () => {
+  test('with duplicate fields is treated as if they were absent', async () => {
     const response = await send(`${form('put k v')}&text=get+k`);
     expect(response.status).toBe(200);
     expect(code((await response.json()) as Message)).toContain('/kv help');
@@ -570,7 +570,7 @@ describe('the server', () => {
     });
   });
 
-  test('does not open with a token that is no bot token', async () => {
+  test('does not open with a token that is not a bot token', async () => {
     await expect(
       startSlackServer({
         node,

@@ -46,9 +46,9 @@ test('many writes are in flight at a time, and those behind `finish` come later'
 
 test('a record that cannot be written makes the writer fail', async () => {
   const store = new Store();
-  store.writeIdempotent = () => Promise.reject(new Error('no room'));
+  store.writeIdempotent = () => Promise.reject(new Error('no space'));
   const writer = new RecordWriter(store);
   await writer.write('default', [['SET', 'a', 'value']]);
-  await expect(writer.finish()).rejects.toThrow('no room');
+  await expect(writer.finish()).rejects.toThrow('no space');
   store.close();
 });

@@ -180,7 +180,7 @@ test.each(HISTORIES)('a restored bucket reads as its source did: level %i, seed 
     expect(toPolicy(cluster.buckets.get(name)!)).toEqual(toPolicy(source));
   }
 
-  // The source as it would be had nobody written to it since the moment.
+  // The source as it would be without any write since the moment.
   const expected = new TestMachine({ buckets: [] });
   for (const entry of store.log.slice(0, moment.index)) expected.apply(entry);
   expected.bucketId = source.id;

@@ -161,11 +161,11 @@ test.each([
   ['queue jobs mail', 1, 'NOT_FOUND'],
   ['queue jobs mails --after x', 1, 'WRONG_ARGUMENTS'],
   ['queue jobs mails --state dead', 2, 'USAGE'],
-  ['queue delete mails nobody', 1, 'NOT_FOUND'],
+  ['queue delete mails missing', 1, 'NOT_FOUND'],
   ['queue dead mail', 1, 'NOT_FOUND'],
   ['queue dead mails --after x', 1, 'WRONG_ARGUMENTS'],
   ['queue retry mail --all', 1, 'NOT_FOUND'],
-  ['queue retry mails nobody', 1, 'NOT_FOUND'],
+  ['queue retry mails missing', 1, 'NOT_FOUND'],
   ['queue retry mails', 2, 'USAGE'],
   ['queue retry mails ada --all', 2, 'USAGE'],
 ])('%s fails', async (line, exitCode, code) => {
@@ -260,7 +260,7 @@ test('users see and retry only what they may', async () => {
   for (const user of [
     'reader +@read ~*',
     'desk +@read +@write ~table:tickets:* ~queue:mails:*',
-    'stranger +@read ~* bucket:other',
+    'outsider +@read ~* bucket:other',
   ])
     expect(
       (await quoin(`user add ${user} --password-file -`.split(' '), environment, Buffer.from(password))).code,
@@ -277,7 +277,7 @@ test('users see and retry only what they may', async () => {
   for (const line of [
     'table rows tickets.v-2 --user desk',
     'queue dead reminders --user desk',
-    'table list --user stranger',
+    'table list --user outsider',
   ])
     expectFailure(await call(line), 1, 'NOT_PERMITTED');
 });

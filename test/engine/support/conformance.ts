@@ -322,7 +322,7 @@ export function testEngine(name: string, open: () => Promise<EngineHarness>, run
       check();
     };
 
-    test('gives back value, version and expiry, at their extremes too', async () => {
+    test('returns value, version and expiry, at their extremes too', async () => {
       write('plain', key('value'), 7, 1_700_000_000_000);
       write('extreme', key('x'), Number.MAX_SAFE_INTEGER, Number.MAX_SAFE_INTEGER);
       await atRestToo(() => {

@@ -150,7 +150,7 @@ export function testDiskStore(name: string, make: () => Promise<DiskStoreHarness
       expect(contents(store.openTable('t'))).toEqual([['only', 'this']]);
     });
 
-    test('a dropped table goes with the next commit, and may be begun anew after it', async () => {
+    test('a dropped table goes with the next commit, and may be created again after it', async () => {
       const table = store.openTable('t');
       store.openTable('other');
       const tables = new Map([

@@ -346,7 +346,7 @@ test('a write that has hung with its leader is not sent again when that leader h
 
   // The deposed leader confirms that it has hung too, and receives the write.
   await world.pass(hungUntilMs + 50 - world.scheduler.nowMs);
-  // Long work is no absence, and hides the successor's term from the node.
+  // Long work does not count as an absence, and hides the successor's term from the node.
   world.machines[outsider]!.process!.workFor(2 * HANG_MS);
   world.fabric.healAll();
   world.separate([outsider], others);

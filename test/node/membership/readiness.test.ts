@@ -26,7 +26,7 @@ describe('a node that is left alone', () => {
     expect(await world.run(first!, ['SET', 'key', 'value'])).toBe('+OK');
   });
 
-  test('is not ready when it only coordinates and nobody leads any more', async () => {
+  test('is not ready when it only coordinates and there is no leader any more', async () => {
     const world = new NodeWorld('front', 4, { keys: 'spread' });
     for (const number of [0, 1, 2]) await world.start(number, { buckets: BUCKETS });
     const front = await world.start(3, { buckets: BUCKETS, roles: ['coordinator'] });

@@ -91,7 +91,7 @@ test('more replicas are made once all nodes are configured alike', async () => {
   await expectAll(world, nodes[2]!);
 });
 
-test('all nodes may start anew at once, with fewer replicas and in zones of their own', async () => {
+test('all nodes may restart at once, with fewer replicas and in zones of their own', async () => {
   const world = new NodeWorld('at once', 4, { keys: 'spread' });
   const nodes = await world.startAll(BOTH);
   await write(world, nodes[0]!);
@@ -130,7 +130,7 @@ test('another placement gives slots its own way once all nodes are configured al
   await expectAll(world, nodes[2]!);
 });
 
-test('a node that shall not store any more gives its data away, and takes it again', async () => {
+test('a node that loses the storage role migrates its data away, and gets it again with the role', async () => {
   const world = new NodeWorld('roles', 4, { keys: 'spread' });
   const nodes = await world.startAll(BOTH);
   await write(world, nodes[0]!);

@@ -73,7 +73,7 @@ describe('the replicas of an eventual bucket', () => {
     }
   });
 
-  test('follow a cluster that grows from one node to three where nobody has chosen n', async () => {
+  test('follow a cluster that grows from one node to three if n was not set', async () => {
     const world = new NodeWorld('grow', 3);
     const buckets = [SPREAD_BUCKET, FOLLOWING];
     const first = await world.start(0, joining(world, [0], { buckets }));

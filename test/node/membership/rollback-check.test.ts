@@ -141,7 +141,7 @@ describe('a copy that is as new as the node was', () => {
     world.crash(1, 'keep');
     world.crash(2, 'keep');
     const again = await world.start(1, OPTIONS);
-    await world.until('it needs nobody any more', () => again.status.ready(), 10_000);
+    await world.until('it is ready alone', () => again.status.ready(), 10_000);
   });
 
   test('of all members opens, with one that is lost too', async () => {
@@ -341,7 +341,7 @@ function makeOld(world: NodeWorld, number: number): void {
 }
 
 describe('a directory of a version that kept no record of starts', () => {
-  test('opens without waiting for everyone, and gets one', async () => {
+  test('opens without waiting for all peers, and gets one', async () => {
     const world = new NodeWorld('upgrade', 3, { keys: 'spread' });
     await world.startAll(OPTIONS);
     for (const number of [0, 1, 2]) {

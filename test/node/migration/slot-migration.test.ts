@@ -100,7 +100,7 @@ describe('slots that move while the cluster serves', () => {
     await requireAll(world, load, nodes);
   });
 
-  test('are fetched by nodes that have nothing of them, whoever dies on the way', async () => {
+  test('are fetched by nodes that have nothing of them, whichever node dies meanwhile', async () => {
     const restore = changeLimits({ maxFrameBytes: 2048 });
     try {
       const world = new NodeWorld('fetched slots', 5, { keys: 'spread' });
@@ -133,7 +133,7 @@ describe('slots that move while the cluster serves', () => {
     }
   });
 
-  test('arrive whoever dies on the way, and are all that the commands on many keys see', async () => {
+  test('arrive whichever node dies meanwhile, and are all that the commands on many keys see', async () => {
     const world = new NodeWorld('slots and crashes', 3, { keys: 'spread' });
     const nodes = await world.startAll();
     for (const key of KEYS) await world.run(nodes[0]!, ['SET', key, '0']);

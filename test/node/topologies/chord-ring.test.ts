@@ -170,7 +170,7 @@ describe('a ring without a master', () => {
     await write(world, nodes[1]!, 0, 20);
     await world.settled(nodes[1]!.admin.nodes.remove('n1'));
     await world.until('it has left', () => world.failures.has(0), 120_000);
-    // Only messages that are already under way arrive. A report that is repeated later may be too late.
+    // Only messages that are already in flight arrive. A report that is repeated later may be too late.
     await world.pass(20);
     world.crash(0);
     for (const node of nodes.slice(1))

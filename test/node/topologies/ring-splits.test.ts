@@ -248,7 +248,7 @@ describe('parts of a ring that see each other again', () => {
     await ring.expectKeys('orders', keys);
   });
 
-  test('let nobody do what either of them has forbidden', async () => {
+  test('allow no user what either of them has forbidden', async () => {
     const ring = new SplitRing('users');
     await ring.start();
     const set = async (node: Node, name: string, changes: Partial<UserDescription>): Promise<void> => {

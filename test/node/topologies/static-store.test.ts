@@ -102,7 +102,7 @@ describe('a store of two shards with a replica each', () => {
   });
 });
 
-test('a replica that is away may have most: nobody takes the place of a lost primary before it is back', async () => {
+test('a lost primary is not replaced while an absent replica may have the longest log', async () => {
   const world = new NodeWorld('two replicas', 3);
   const options = { shards: shardsOn([0, 1, 2]), buckets: BUCKETS };
   const nodes = await world.startAll(options);

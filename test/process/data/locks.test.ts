@@ -60,16 +60,16 @@ async function untilShown(holders: number): Promise<void> {
 }
 
 test('the lock of a killed holder passes to waiters in order, before its lease expires', async () => {
-  const holding = `await bucket.lock('door', () => { console.log('held'); return forever; }, { ttlMs: ${ENDLESS_MS} });`;
+  const holding = `await bucket.lock('gate', () => { console.log('held'); return forever; }, { ttlMs: ${ENDLESS_MS} });`;
   const holder = await program(holding, 'held');
   await untilShown(1);
   const order: string[] = [];
   const take = (name: string): Promise<void> =>
-    bucket.lock('door', () => void order.push(name), { ttlMs: ENDLESS_MS, waitMs: TIMEOUT_MS });
+    bucket.lock('gate', () => void order.push(name), { ttlMs: ENDLESS_MS, waitMs: TIMEOUT_MS });
   const first = take('first');
   // It is in the queue before the second one.
   await waitFor('the first one waits', TIMEOUT_MS, async () => {
-    const queue = (await bucket.getText('{lock:door}')) ?? '';
+    const queue = (await bucket.getText('{lock:gate}')) ?? '';
     return queue.split(' ').length === 2 ? true : undefined;
   });
   const second = take('second');

@@ -171,7 +171,7 @@ describe('the Redis port', () => {
     ['an array that is far too long', Buffer.from('*2147483648\r\n')],
     ['a word longer than the protocol allows', Buffer.from('*2\r\n$3\r\nGET\r\n$600000000\r\n')],
     ['a word with a negative length', Buffer.from('*1\r\n$-5\r\n')],
-    ['a word that is no word', Buffer.from('*1\r\n+OK\r\n')],
+    ['an argument that is not a bulk string', Buffer.from('*1\r\n+OK\r\n')],
     ['unbalanced quotes', Buffer.from('SET "key value\r\n')],
   ])('answers %s with a protocol error, and closes the connection', async (_what, bytes) => {
     const socket = await open(resp());
@@ -285,11 +285,11 @@ describe('the HTTP port', () => {
   });
 });
 
-describe.each(['resp', 'http', 'grpc'] as const)('the %s port', (door) => {
+describe.each(['resp', 'http', 'grpc'] as const)('the %s port', (listener) => {
   test('survives random bytes', async () => {
-    const random = new SeededRandom(`noise at ${door}`);
+    const random = new SeededRandom(`noise at ${listener}`);
     for (let round = 0; round < effort(40, 10); round++) {
-      const socket = await open(fleet.node('n1')[door]);
+      const socket = await open(fleet.node('n1')[listener]);
       socket.resume();
       await pour(
         socket,
@@ -308,7 +308,7 @@ describe.each(['resp', 'http', 'grpc'] as const)('the %s port', (door) => {
       `PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n${'\xff'.repeat(2000)}`,
     ];
     for (const phrase of phrases) {
-      const socket = await open(fleet.node('n1')[door]);
+      const socket = await open(fleet.node('n1')[listener]);
       socket.resume();
       await new Promise<void>((resolve) => socket.end(phrase, 'latin1', () => resolve()));
       socket.destroy();

@@ -35,7 +35,7 @@ beforeAll(async () => {
   page.setDefaultTimeout(TIMEOUT_MS);
   page.on('pageerror', (error) => issues.push(error.message));
   page.on('console', (message) => {
-    // A refused request is no fault of the page.
+    // A refused request is not a fault of the page.
     if (message.type() === 'error' && !message.text().startsWith('Failed to load resource'))
       issues.push(message.text());
   });

@@ -258,7 +258,7 @@ test('a new machine joins with a token, and the same command starts it again', a
   expect(other.stderr).toContain("the token has been used, by node 'n4'");
 });
 
-test('a node that has lost its data and reaches no peer admits no client', async () => {
+test('a node that has lost its data and reaches no peer rejects commands and logins with LOADING', async () => {
   for (const one of processes) one.signal('SIGTERM');
   await Promise.all(processes.map((one) => one.end()));
   const file = join(directory, 'n4', 'quoin.yaml');

@@ -190,7 +190,7 @@ describe('quoin up', () => {
 
     const data = join(dir, 'data', 'n1');
     rmSync(data, { recursive: true });
-    writeFileSync(data, 'this is no directory');
+    writeFileSync(data, 'this is not a directory');
     const second = up('--nodes', '1');
     expect(await second.ended).toEqual({ code: 1, signal: null });
     expect(second.out).toBe('');
@@ -199,7 +199,7 @@ describe('quoin up', () => {
       error: 'DISK_FAILED',
       message: expect.stringMatching(/^node n1 ended before it was ready \(exit code 1\): .+/),
     });
-    expect(readFileSync(data, 'utf8')).toBe('this is no directory');
+    expect(readFileSync(data, 'utf8')).toBe('this is not a directory');
     expect(readdirSync(join(dir, 'data'))).toContain('n1.log');
   });
 

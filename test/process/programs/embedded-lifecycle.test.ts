@@ -355,7 +355,7 @@ describe('instances of a service', () => {
     await first.bucket().set('key', 'value');
     await expect(first.leave()).rejects.toMatchObject({ code: 'LAST_NODE' });
     const cluster = { join: [first.addresses.grpc] };
-    // With its small weight the node has few slots to take and to give back.
+    // With its small weight the node has few slots to take and to return.
     const node = { id: 'n2', dataDir: join(directory, 'n2'), weight: 0.002 };
     const second = await startReady({ ...secured('n2'), node, cluster });
     const reason = new Error('changed my mind');

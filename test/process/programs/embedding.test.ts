@@ -48,7 +48,7 @@ const PLAIN_OPEN = "open('./.data')";
 const SEPARATOR = '--- end of a program ---\n';
 
 /**
- * Runs programs in one process, which must end by itself, and resolves with the output of each. Those with `PLAIN_OPEN` share a node
+ * Runs programs in one process, which must end by itself, and resolves with the output of each. Programs with `PLAIN_OPEN` share a node
  * that is emptied between them, except in the campaign.
  */
 async function runPrograms(codes: readonly string[]): Promise<string[]> {

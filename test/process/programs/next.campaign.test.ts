@@ -54,7 +54,7 @@ async function readPage(url: string, server: RunningProcess): Promise<string> {
   return await response.text();
 }
 
-/** Submits the form as a browser without scripts does, and waits until the worker has invited the guest. */
+/** Submits the form as a browser without scripts does, and waits until the worker has invited the user. */
 async function invite(url: string, server: RunningProcess, email: string): Promise<void> {
   const page = await readPage(url, server);
   const [, stylesheet] = /rel="stylesheet" href="([^"]+)"/.exec(page) ?? [];

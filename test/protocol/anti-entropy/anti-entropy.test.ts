@@ -245,7 +245,7 @@ describe('a comparison of two replicas', () => {
 });
 
 describe('sessions', () => {
-  it('end when the other side does not answer, and are begun anew', () => {
+  it('end when the other side does not answer, and are restarted', () => {
     const pair = new RepairPair();
     pair.node('n2').contents.put(B, key(1), value(1), versionAt(10), 0);
     let lost = 0;
@@ -294,7 +294,7 @@ describe('sessions', () => {
     expect(pair.node('n1').contents.digests()).toEqual(pair.node('n2').contents.digests());
   });
 
-  it('ignore answers that nobody waits for, and refuse what is no message', () => {
+  it('ignore unexpected responses, and reject malformed messages', () => {
     const pair = new RepairPair();
     fill(pair, 10);
     pair.node('n2').contents.put(B, key(1), value(1, 1), versionAt(10), 0);
@@ -412,7 +412,7 @@ describe('purging dead records', () => {
     expect(pair.node('n2').contents.read(B, keyInSlot(slot, 1))).toBeDefined();
   });
 
-  it('needs nobody else in a bucket of one replica', () => {
+  it('needs no other node in a bucket of one replica', () => {
     const pair = new RepairPair({ buckets: [{ ...BUCKET, n: 1 }] });
     pair.node('n1').contents.put(B, dead, EMPTY, versionAt(100_000), DELETED_MS);
     pair.run(3000);

@@ -146,7 +146,7 @@ function decodesOrRefuses(body: Buffer): void {
 }
 
 describe('the codec of anti-entropy', () => {
-  it('gives back every message as it was', () => {
+  it('round-trips every message', () => {
     fc.assert(
       fc.property(messages, (message) => {
         expect(decode(repairMessage, encode(repairMessage, message))).toEqual(message);
@@ -185,7 +185,7 @@ describe('the codec of anti-entropy', () => {
     );
   });
 
-  it('decodes or refuses whatever is no message at all', () => {
+  it('decodes or refuses arbitrary bytes', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 60 }), (noise) => decodesOrRefuses(Buffer.from(noise))),
       { numRuns: 2000 },

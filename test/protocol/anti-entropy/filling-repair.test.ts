@@ -115,7 +115,7 @@ describe('nodes that have lost their disks together', () => {
     expect(new Set(pair.fingerprints()).size).toBe(1);
   });
 
-  it('do not wait for ever when there is none', () => {
+  it('do not wait forever when there is none', () => {
     const { pair, isFilling } = world(['n1', 'n2', 'n3']);
     pair.run(8000);
     expect(isFilling()).toEqual([]);

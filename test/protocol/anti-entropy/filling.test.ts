@@ -97,7 +97,7 @@ describe('a replica that has lost its disk', () => {
     expect(bench.isFilling).toBe(false);
   });
 
-  it('waits for those who are away as long as it needs them', () => {
+  it('waits for absent replicas as long as it needs them', () => {
     for (const w of [1, 2]) {
       const bench = new Bench([bucket(3, w)]);
       bench.unreachable.add('n3');
@@ -129,7 +129,7 @@ describe('a replica that has lost its disk', () => {
     }
   });
 
-  it('need not take what a bucket that evicts has no room for', () => {
+  it('need not take what a bucket that evicts has no memory for', () => {
     const bench = new Bench([bucket(2, 2, true)]);
     bench.compare('n2', { untaken: true });
     expect(bench.isFilling).toBe(false);
@@ -155,7 +155,7 @@ describe('a replica that has lost its disk', () => {
     expect(bench.isFilling).toBe(false);
   });
 
-  it('keeps what was compared when the map changes elsewhere, and compares a changed group anew', () => {
+  it('keeps what was compared when the map changes elsewhere, and compares a changed group again', () => {
     const bench = new Bench([bucket(3, 2)]);
     bench.compare('n2');
     bench.setGroups([MEMBERS]);
@@ -200,7 +200,7 @@ describe('replicas that have lost their disks together', () => {
     expect(bench.isFilling).toBe(true);
   });
 
-  it('begin again with what they have when nobody has kept his disk', () => {
+  it('begin again with what they have when no replica has kept its disk', () => {
     const bench = new Bench([bucket(3, 2)]);
     bench.compare('n2', { filling: true });
     bench.compare('n3', { filling: true });

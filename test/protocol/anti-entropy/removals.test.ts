@@ -260,7 +260,7 @@ async function live(world: World, random: SeededRandom, steps: number): Promise<
 
 describe('a bucket that removes records by itself', () => {
   for (const count of [3, 5]) {
-    test(`never gives back a replaced value, whichever of ${count} replicas are away for however long`, async () => {
+    test(`never returns a replaced value, whichever of ${count} replicas are away for however long`, async () => {
       let found = 0;
       for (let seed = 1; seed <= SEEDS; seed++) {
         const world = new World(`removals ${seed}`, count);
@@ -275,7 +275,7 @@ describe('a bucket that removes records by itself', () => {
     });
   }
 
-  test('gives them back when nobody keeps a bound of what was removed', async () => {
+  test('resurrects them if no replica keeps a bound of what was removed', async () => {
     const forgetful = vi.spyOn(RemovalBounds.prototype, 'mayReplace').mockReturnValue(false);
     try {
       const runs = async (): Promise<void> => {

@@ -33,7 +33,7 @@ test('a search finds a member that has joined where its guide does not know it y
   expect(lookup.step()).toEqual({ next: at20 });
 });
 
-test('a search ends with nobody when all whom it knows are dead', () => {
+test('a lookup finds no node when all known nodes are dead', () => {
   const lookup = new Lookup(15, SIZE, [at10]);
   lookup.failed(at10);
   expect(lookup.step()).toBeUndefined();

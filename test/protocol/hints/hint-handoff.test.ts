@@ -207,7 +207,7 @@ describe('hinted handoff', () => {
     expect(handoff.statistics().failedReplays).toBe(1);
   });
 
-  it('does not lose what was written while an older hint was under way', () => {
+  it('does not lose what was written while an older hint was in flight', () => {
     handoff.add('n2', batchOf({ key: 'a', value: 'old', ageMs: 10 }), WALL_MS);
     handoff.setReachable('n2', true);
     tick();
@@ -217,7 +217,7 @@ describe('hinted handoff', () => {
     expect(allOf(store, 'n2')).toEqual(['1/a=new']);
   });
 
-  it('drops what has no room and says who lacks it', () => {
+  it('drops hints past its limit, and reports the replica that lacks them', () => {
     open({ maxBytes: 100 });
     handoff.add('n2', batchOf({ key: 'a', value: 'x'.repeat(60) }), WALL_MS);
     handoff.add('n3', batchOf({ key: 'a', value: 'x'.repeat(60) }), WALL_MS);
@@ -240,7 +240,7 @@ describe('hinted handoff', () => {
     expect(allOf(store, 'n2')).toEqual(['1/b=v']);
   });
 
-  it('drops what is of a bucket that is no more, instead of offering it for ever', () => {
+  it('drops the hints of a dropped bucket, instead of offering them forever', () => {
     handoff.add('n2', batchOf({ key: 'a', bucketId: DROPPED }, { key: 'b' }), WALL_MS);
     handoff.setReachable('n2', true);
     tick();
@@ -342,7 +342,7 @@ describe('the codec of changes of hints', () => {
     fc.record({ kind: fc.constant('drop' as const), target: fc.string() }),
   );
 
-  it('gives back every change as it was', () => {
+  it('round-trips every change', () => {
     fc.assert(
       fc.property(changes, (change) => {
         expect(decode(hintChange, encode(hintChange, change))).toEqual(change);

@@ -117,7 +117,7 @@ describe('a log with Mencius', () => {
       (index: number, rank: number) => index % 3 === rank,
       0,
     ],
-    ['gets the state when nobody has an entry any more', () => true, 1],
+    ['gets the state when no member has an entry any more', () => true, 1],
   ] as const)('a member that was away %s', (_, isLost, least) => {
     const network = new CoreNetwork();
     network.write('n3', 'first');

@@ -42,7 +42,7 @@ describe('instances of which each has an owner', () => {
     expect(network.decide(1, 2)).toBe('survives');
   });
 
-  it('hold a no-op when they are revoked before anybody has heard of their value', () => {
+  it('hold a no-op when they are revoked before any member has heard of their value', () => {
     const network = new InstanceNetwork();
     network.crash('n1');
     network.filter = (_from, to) => to !== 'n1';
@@ -153,7 +153,7 @@ describe('instances of which each has an owner', () => {
     expect([network.decide(5), network.decide(4)]).toEqual(['five', 'four']);
   });
 
-  it('keep what was decided when somebody who has missed it starts or revokes them later', () => {
+  it('keep what was decided when a member that has missed it starts or revokes them later', () => {
     const network = new InstanceNetwork({ members: 5 });
     network.filter = (from, to) => !['n4', 'n5'].includes(from) && !['n4', 'n5'].includes(to);
     network.propose('n1', 1, 'old');

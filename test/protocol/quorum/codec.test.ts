@@ -104,7 +104,7 @@ function encode(message: QuorumMessage): Buffer {
 }
 
 describe('batches of mutations', () => {
-  it('give back what was added, in order', () => {
+  it('return what was added, in order', () => {
     fc.assert(
       fc.property(mutations, (list) => {
         const batch = batchOf(list);
@@ -150,7 +150,7 @@ describe('batches of mutations', () => {
     );
   });
 
-  it('begun anew forget what was not taken', () => {
+  it('that are reset forget what was not taken', () => {
     const encoder = new MutationEncoder();
     encoder.add(1, Buffer.from('a'), Buffer.from('b'), 1, 0);
     encoder.begin();
@@ -164,7 +164,7 @@ describe('batches of mutations', () => {
 });
 
 describe('the codec of quorum messages', () => {
-  it('gives back what was encoded and reads no further', () => {
+  it('round-trips every message, and reads no trailing bytes', () => {
     fc.assert(
       fc.property(messages, (message) => {
         const reader = new ByteReader(Buffer.concat([encode(message), Buffer.from('rest')]));

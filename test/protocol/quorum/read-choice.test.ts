@@ -84,7 +84,7 @@ describe('speculation', () => {
     expect(bench.take().messages).toHaveLength(1);
   });
 
-  it('asks for the record anew when the one that was to send it is late', () => {
+  it('asks for the record again when the one that was to send it is late', () => {
     const bench = new BenchCore();
     const ends = bench.read('k', { replicas: ELSEWHERE, r: 1 });
     bench.take();
@@ -122,7 +122,7 @@ describe('speculation', () => {
 });
 
 describe('whom a read asks', () => {
-  it('is the peer that has answered fastest of late', () => {
+  it('is the peer that has answered fastest recently', () => {
     const bench = new BenchCore();
     acquaint(bench, 'n2', 8);
     acquaint(bench, 'n3', 2);

@@ -108,7 +108,7 @@ describe('read repair within r', () => {
     expect(mutationsOf(bench.mutateTo('n2').batch)).toMatchObject([{ version: 9, expiresAtMs: DELETED_MS }]);
   });
 
-  it('asks another replica when the stale one goes before it is mended', () => {
+  it('asks another replica when the stale one goes before it is repaired', () => {
     const { bench, ends } = readThatMendsN2();
     bench.core.peerReset('n2');
     expect(ends).toEqual([]);
@@ -125,7 +125,7 @@ describe('read repair within r', () => {
     expect(found(ends)).toBe('new');
   });
 
-  it('is left out when the bucket has none: the newest answer is given and nothing mended', () => {
+  it('is left out when the bucket has none: the newest answer is given and nothing is repaired', () => {
     const bench = new BenchCore();
     bench.holds('k', 'old', 5);
     const newer = bench.read('k', { replicas: THREE, repair: false });
@@ -154,7 +154,7 @@ describe('read repair within r', () => {
 });
 
 describe('read repair beyond r', () => {
-  it('looks at the other replicas after the answer, with the chance that is set, and mends them', () => {
+  it('looks at the other replicas after the answer, with the chance that is set, and repairs them', () => {
     const bench = new BenchCore({ timingChanges: { readRepairChance: 0.6 } });
     bench.holds('k', 'v', 9);
     expect(found(bench.read('k', { replicas: THREE, r: 1 }))).toBe('v');
@@ -208,7 +208,7 @@ describe('read repair beyond r', () => {
     expect(always.core.hasEffects()).toBe(false);
   });
 
-  it('happens so many times a second at most, however many reads there are', () => {
+  it('is limited to a rate per second, however many reads there are', () => {
     const bench = new BenchCore({ timingChanges: { readRepairChance: 1, timeoutMs: 60_000 } });
     const looks = (): number => {
       for (let i = 0; i < 500; i++) bench.read(`k${i}`, { replicas: THREE, r: 1 });
@@ -237,7 +237,7 @@ describe('read repair beyond r', () => {
     expect(ends).toHaveLength(1);
   });
 
-  it('is given up silently when nobody answers', () => {
+  it('is given up silently when no replica answers', () => {
     const bench = new BenchCore({ timingChanges: { readRepairChance: 1 } });
     const ends = bench.read('k', { replicas: THREE, r: 1 });
     bench.tickAfter(1);

@@ -38,7 +38,7 @@ describe('a read of one replica', () => {
     expect(bench.core.hasEffects()).toBe(false);
   });
 
-  it('gives dead records too: whoever asked decides what they mean', () => {
+  it('returns tombstones too: the caller decides what they mean', () => {
     const bench = new BenchCore();
     bench.holds('k', '', 5, DELETED_MS);
     expect(bench.read('k', { replicas: THREE, r: 1 })).toMatchObject([
@@ -61,7 +61,7 @@ describe('a read of several replicas', () => {
     expect(bench.core.hasEffects()).toBe(false);
   });
 
-  it('finds nothing when nobody holds anything', () => {
+  it('finds nothing when no replica has the key', () => {
     const bench = new BenchCore();
     const ends = bench.read('k', { replicas: THREE, r: 3 });
     bench.take();
@@ -251,7 +251,7 @@ describe('a read with members away', () => {
 describe('a replica that is being filled after the loss of its disk', () => {
   const filling = { isFilling: (): boolean => true };
 
-  it('does not count for its own reads: so many others are asked', () => {
+  it('does not count for its own reads: r other replicas are asked', () => {
     const bench = new BenchCore({ filling });
     bench.holds('k', 'old', 5);
     const one = bench.read('k', { replicas: THREE, r: 1 });
@@ -266,7 +266,7 @@ describe('a replica that is being filled after the loss of its disk', () => {
     expect(two).toMatchObject([{ record: { version: 9 } }]);
   });
 
-  it('does not count: with too few others a read fails, whoever holds what', () => {
+  it('does not count: with too few others a read fails, whatever they hold', () => {
     const own = new BenchCore({ filling });
     own.holds('k', 'v', 5);
     expect(own.read('k', { replicas: THREE, r: 3 })).toEqual(failed('unreachable'));
@@ -309,7 +309,7 @@ describe('a read asked for wrongly', () => {
   });
 });
 
-describe('too many reads under way', () => {
+describe('too many reads in flight', () => {
   it('are refused as overloaded, local ones still served', () => {
     const bench = new BenchCore();
     for (let i = 0; i < LIMITS.maxPendingQuorumReads; i++) bench.read('k', { replicas: THREE });

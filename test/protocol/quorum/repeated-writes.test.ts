@@ -28,7 +28,7 @@ describe('a write that comes with its version', () => {
     expect(bench.value('k')).toBe('newer');
   });
 
-  it('is not stamped anew when other replicas hold something newer', () => {
+  it('gets no new version when other replicas hold something newer', () => {
     const bench = new BenchCore();
     const version = bench.version();
     const newerVersion = bench.version(5);

@@ -104,7 +104,7 @@ describe('a write where this node is a replica', () => {
     expect(outcomes).toMatchObject([{ ok: true }]);
   });
 
-  it('needs no sync when nobody waits for one', () => {
+  it('needs no sync when no caller waits for one', () => {
     const bench = new BenchCore();
     bench.write('k', 'v', { replicas: THREE, w: 2 });
     expect(bench.take().persistId).toBe(0);
@@ -213,7 +213,7 @@ describe('writes of one replica’s memory while the others lag behind', () => {
     expect(bench.write('c', '3', { replicas: THREE, w: 1 })).toMatchObject([{ ok: true }]);
   });
 
-  it('are answered within a tenth of a second although nobody catches up', () => {
+  it('are answered within a tenth of a second although no replica catches up', () => {
     const bench = lagging();
     const held = bench.write('a', '1', { replicas: THREE, w: 1 });
     bench.tickAfter(50);
@@ -244,7 +244,7 @@ describe('writes of one replica’s memory while the others lag behind', () => {
   });
 });
 
-describe('a write where this node is no replica', () => {
+describe('a write where this not ade is not a replica', () => {
   it('is acknowledged by w others and touches neither store nor journal', () => {
     const bench = new BenchCore();
     const outcomes = bench.write('k', 'v', { replicas: ELSEWHERE, w: 2, durable: true });
@@ -336,7 +336,7 @@ describe('writes of one turn', () => {
     expect(bench.value('k')).toBe('199');
   });
 
-  it('are refused past the bound on what is under way, one always let through', () => {
+  it('are rejected past the in-flight limit, but one is always admitted', () => {
     const bench = new BenchCore({ maxUnackedBytes: 100 });
     const large = bench.write('a', 'x'.repeat(500), { replicas: THREE, w: 1 });
     expect(large).toMatchObject([{ ok: true }]);
@@ -401,7 +401,7 @@ describe('a write that meets a newer version', () => {
     expect(outcomes).toHaveLength(1);
   });
 
-  it('that lies too far ahead fails; nobody having taken it, as clock', () => {
+  it('that lies too far ahead fails with the reason "clock" if no replica has accepted it', () => {
     const bench = new BenchCore();
     const outcomes = bench.write('k', 'mine', { replicas: replicaSet('n2'), w: 1 });
     bench.take();
@@ -421,7 +421,7 @@ describe('a write that meets a newer version', () => {
     expect(outcomes).toEqual(failed('timeout'));
   });
 
-  it('that lies too far ahead on one replica is no reason for the others not to take it', () => {
+  it('that lies too far ahead for one replica is still accepted by the others', () => {
     const bench = new BenchCore();
     const outcomes = bench.write('k', 'mine', { replicas: THREE, w: 2 });
     bench.take();
@@ -623,7 +623,7 @@ describe('a write with members away', () => {
 });
 
 describe('acknowledgements', () => {
-  it('that come twice, of nothing, or from strangers are ignored', () => {
+  it('that are duplicate, unexpected, or from non-members are ignored', () => {
     const bench = new BenchCore();
     const outcomes = bench.write('k', 'v', { replicas: THREE, w: 3 });
     bench.take();

@@ -28,7 +28,7 @@ const mutations: readonly PlantedBug[] = [
     },
   ],
   [
-    'an entry is committed when anybody has it',
+    'an entry is committed when any member has it',
     4,
     () => {
       vi.spyOn(VoterSet.prototype, 'committedIndex').mockImplementation(function (this: VoterSet, reached) {

@@ -63,7 +63,7 @@ function encode(message: SwimMessage): Buffer {
 }
 
 describe('the codec of membership messages', () => {
-  test('gives back what was encoded and reads no further', () => {
+  test('round-trips every message, and reads no trailing bytes', () => {
     fc.assert(
       fc.property(anyMessage, (message) => {
         const reader = new ByteReader(Buffer.concat([encode(message), Buffer.from('rest')]));

@@ -73,7 +73,7 @@ describe('a network of members', () => {
     }
   });
 
-  test('does not lose those who can hear but not speak for good, nor those who can speak but not hear', () => {
+  test('does not permanently lose members that can only receive, or only send', () => {
     for (const way of ['in', 'out'] as const) {
       const network = new SwimNetwork({ seed: 5, nodes: 5 });
       network.run(1000);
@@ -103,7 +103,7 @@ describe('a network of members', () => {
     expect(network.isAgreed()).toBe(true);
   });
 
-  test('wrongs nobody because of a process whose loop is always slow', () => {
+  test('declares no live member dead because of a process whose loop is always slow', () => {
     const network = new SwimNetwork({ seed: 7, nodes: 5 });
     network.run(2000);
     for (let i = 0; i < 300; i++) {

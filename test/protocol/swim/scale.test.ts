@@ -21,7 +21,7 @@ const run = (lossRate: number, watchMs: number, crashes: number, nodes = NODES):
   });
 
 describe(`${NODES} members`, () => {
-  test('without loss wrong nobody, and miss a dead one soon and all together', () => {
+  test('without loss declare no live member dead, and all detect a dead one quickly', () => {
     const report = run(0, 4000, 4);
     expect(report.suspicionsPerNodeHour).toBe(0);
     expect(report.falseDeathsPerNodeHour).toBe(0);

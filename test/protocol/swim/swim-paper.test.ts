@@ -51,7 +51,7 @@ describe('SWIM 3.1: the failure detector', () => {
     expect(again).toMatchObject([{ to: first!.to, message: { sequence: first!.message.sequence } }]);
   });
 
-  test('does not suspect a member that answers one of those who were asked', () => {
+  test('does not suspect a member that answers an indirect probe', () => {
     const node = new Single(OTHERS);
     const [probe] = node.sentOf('ping');
     node.advance(pingTimeoutMs + TICK_MS);
@@ -71,7 +71,7 @@ describe('SWIM 3.1: the failure detector', () => {
   });
 
   test.each([
-    ['of somebody who was not asked', 'z', 0],
+    ['of a member that was not asked', 'z', 0],
     ['of another number', undefined, 1],
   ])('counts no ack %s', (_name, from, shift) => {
     const node = new Single([...OTHERS, 'z']);
@@ -98,7 +98,7 @@ describe('SWIM 3.1: the failure detector', () => {
     expect(node.sent()).toMatchObject([{ to: 'b', message: { kind: 'ack', sequence: 900 } }]);
   });
 
-  test('pings nobody for others that it does not know, and no more at a time than it has room for', () => {
+  test('sends no indirect probe for unknown members, and limits how many are in flight', () => {
     const node = new Single(OTHERS);
     node.sent();
     node.hearRequest('b', 1, 'stranger');
@@ -108,7 +108,7 @@ describe('SWIM 3.1: the failure detector', () => {
     expect(node.sent()).toHaveLength(LIMITS.maxSwimRelays);
   });
 
-  test('listens to no stranger', () => {
+  test('ignores messages from non-members', () => {
     const node = new Single(OTHERS);
     node.sent();
     node.hear('stranger', 'ping', { updates: [update('b', 'dead', 9)] });
@@ -235,7 +235,7 @@ describe('SWIM 4.2: suspicion before death', () => {
     expect(node.events).toEqual([]);
   });
 
-  test('whoever pings a suspect tells it so first', () => {
+  test('a ping to a suspect carries the suspicion first', () => {
     const node = new Single(OTHERS);
     node.hear('b', 'ping', { updates: [update('c', 'suspect', 1, 'b')] });
     node.sent();
@@ -243,7 +243,7 @@ describe('SWIM 4.2: suspicion before death', () => {
     expect(node.sent()[0]!.message.updates[0]).toEqual(update('c', 'suspect', 1, 'b'));
   });
 
-  test('whoever has missed a member goes on pinging it while it is suspect', () => {
+  test('a node whose probe has failed keeps pinging the member while it is suspect', () => {
     const node = new Single(OTHERS);
     const [probe] = node.sentOf('ping');
     const suspect = probe!.to;
@@ -258,7 +258,7 @@ describe('SWIM 4.2: suspicion before death', () => {
     expect(pings[0]!.message.updates[0]).toEqual(update(suspect, 'suspect', 0, 'a'));
   });
 
-  test('the incarnation of a node never goes beyond what has room on the wire', () => {
+  test('the incarnation of a node never goes beyond what fits into a message', () => {
     const node = new Single(OTHERS);
     node.hear('b', 'ping', { updates: [update('a', 'suspect', 2 ** 52, 'd')] });
     expect(node.incarnationOf('a')).toBe(1);
@@ -354,7 +354,7 @@ describe('the dead', () => {
     expect(node.events).toHaveLength(1);
   });
 
-  test('are made known to whoever may not have heard, long after the news has been spread', () => {
+  test('are made known to members that may not have heard, long after the news has been spread', () => {
     const node = deadNode();
     node.advance(
       100 * periodMs,
@@ -392,7 +392,7 @@ describe('the dead', () => {
 });
 
 describe('Lifeguard: local health', () => {
-  test('time in which the process stood still accuses nobody', () => {
+  test('a pause of the local process causes no suspicion', () => {
     const node = new Single(OTHERS);
     for (let i = 0; i < 20; i++) {
       node.advance(periodMs / 2, OTHERS);
@@ -423,7 +423,7 @@ describe('Lifeguard: local health', () => {
     expect(node.core.statistics().localHealth).toBe(0);
   });
 
-  test('whoever is asked to ping and gets no answer says nack', () => {
+  test('an indirect probe that gets no ack returns a nack', () => {
     const node = new Single(OTHERS);
     node.hearRequest('b', 900, 'c');
     node.sent();
@@ -434,7 +434,7 @@ describe('Lifeguard: local health', () => {
   });
 
   test.each([
-    ['healthy when those whom it asked say nack', true, 0],
+    ['healthy when its indirect probes return a nack', true, 0],
     ['ill when they are silent too', false, indirectProbes],
   ])('after a failed probe a node takes itself for %s', (_name, says, score) => {
     const node = new Single(OTHERS);
@@ -494,7 +494,7 @@ describe('Lifeguard: suspicion that shrinks', () => {
     expect(told).toEqual(['b', 'b', 'd', 'e', 'f', 'f']);
   });
 
-  test('where nobody could confirm it is short at once', () => {
+  test('where no member could confirm it is short at once', () => {
     const node = new Single(['b'], {}, 1);
     node.hear('b', 'ping', { updates: [update('b', 'suspect', 1, 'b')] });
     expect(node.advanceUntil(() => node.stateOf('b') === 'dead')).toBe(shortestMs);

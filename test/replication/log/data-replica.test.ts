@@ -254,7 +254,7 @@ describe('a leader', () => {
     const read = world.request(['GET', 'k']);
     leader.replica.enqueue(write);
     leader.replica.enqueue(read);
-    world.until('both are given back', () => write.outcomes.length > 0 && read.outcomes.length > 0);
+    world.until('both are rejected', () => write.outcomes.length > 0 && read.outcomes.length > 0);
     expect(write.outcome).toEqual({ refused: 'leadership-lost' });
     expect(read.outcome).toEqual({ refused: 'not-leader' });
     const late = world.request(['SET', 'k', 'z']);
@@ -352,7 +352,7 @@ describe('a follower', () => {
     follower.buckets.set(5, bucketOf(5));
     const read = world.request(['GET', 'k'], { bucketId: 5 });
     follower.replica.reads.enqueueFollowerRead(read);
-    world.until('it is given back', () => read.outcomes.length > 0);
+    world.until('it is rejected', () => read.outcomes.length > 0);
     expect(read.outcome).toEqual({ refused: 'behind' });
   });
 
@@ -395,9 +395,9 @@ describe('a follower', () => {
 });
 
 test.each([
-  { members: 1, keeps: 'what a checkpoint needs that cannot be read' },
-  { members: 3, keeps: 'more, for members that were away' },
-])('a replica in a group of $members retains of its log $keeps', ({ members }) => {
+  { members: 1, keeps: 'only the entries for rebuilding a damaged checkpoint' },
+  { members: 3, keeps: 'more entries, for absent members' },
+])('a replica in a group of $members retains $keeps', ({ members }) => {
   onTestFinished(changeLimits({ retainedLogBytesAlone: 0 }));
   const world = new ReplicaWorld({ seed: 'kept', members, checkpointIntervalMs: 100 });
   const { replica } = world.leader();

@@ -23,7 +23,7 @@ test('a deposed leader is re-elected before its queued large entries have arrive
   leader.replica.enqueue(world.request(['SET', 'large', Buffer.alloc(12 * MEBIBYTE)]));
   // It hears no other member for a moment.
   world.filter = ({ to }) => to !== leader.id;
-  world.until('it is unseated', () => !leader.replica.leading);
+  world.until('it is deposed', () => !leader.replica.leading);
   world.filter = () => true;
   world.until('it leads again', () => leader.replica.leading);
   expect(other!.replica.status().lastIndex).toBe(lastIndex);

@@ -72,7 +72,7 @@ describe('a group whose members change', () => {
     const world = new ReplicaWorld({ seed: 'newcomer', members: 4, firstMembers: 3 });
     const newcomer = world.member('n4');
     for (let i = 0; i < 20; i++) world.run('SET', `key-${i}`, 'x');
-    world.until('someone takes it in', () => {
+    world.until('the leader adds it', () => {
       return world.leader().replica.changeMembers({ voters: ['n1', 'n2', 'n3'], learners: ['n4'] }).accepted;
     });
     world.until('it knows its leader', () => newcomer.replica.leader !== undefined);

@@ -115,7 +115,7 @@ test.each([PRIMARY, RAFT])(
     expect(world.run('GET', KEYS[29]!)).toBe('newer');
     world.until('all are whole', () => areWhole(world));
     for (const key of LOST) expect(world.run('GET', key)).toContain('damaged on every replica');
-    expect(world.run('SET', KEYS[0]!, 'written anew')).toBe('+OK');
+    expect(world.run('SET', KEYS[0]!, 'written again')).toBe('+OK');
     world.agree();
     for (const { life } of world.members)
       expect(life.engines.open(bucketOf(0)).damage.size).toBeGreaterThan(0);

@@ -48,7 +48,7 @@ class DistantNodes {
     let totalMs = 0;
     for (let i = 0; i < READS; i++) {
       await world.run(leader, ['SET', 'k', `v${i}`]);
-      // A round for the leader's own client is under way, and must not delay the read.
+      // A round for the leader's own client is in flight, and must not delay the read.
       world.submit(leader, ['GET', 'k']);
       const beganMs = world.scheduler.nowMs;
       expect(await world.run(node, ['GET', 'k'], { consistency })).toBe(`v${i}`);

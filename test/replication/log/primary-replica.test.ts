@@ -104,7 +104,7 @@ test.each([
     while (next < lost.length && primary.replica.leading) {
       primary.replica.enqueue(lost[next]!);
       const asked = lost[next++]!;
-      world.until('it is answered or given back', () => asked.outcomes.length > 0);
+      world.until('it is answered or rejected', () => asked.outcomes.length > 0);
     }
     expect(lost[0]!.outcome).toBe('+OK');
     world.until('another leads', () => others.some(({ replica }) => replica.leading));
@@ -206,7 +206,7 @@ test.each([PRIMARY, RAFT])(
     expect([first.outcome, read(1000).outcome]).toEqual(['old', 'old']);
     world.pass(1000);
     const tooOld = read(1000);
-    world.until('nobody can say', () => tooOld.outcomes.length > 0);
+    world.until('the read is rejected', () => tooOld.outcomes.length > 0);
     expect(tooOld.outcome).toEqual({ refused: 'not-leader' });
   },
 );
@@ -237,7 +237,7 @@ test('a deposed primary does not acknowledge a write that waited for a replica',
   const write = (): unknown => {
     const request = world.request(['SET', 'k', 'v'], { bucketId: 1 });
     primary.replica.enqueue(request);
-    world.until('it is answered or given back', () => request.outcomes.length > 0);
+    world.until('it is answered or rejected', () => request.outcomes.length > 0);
     return request.outcome;
   };
   expect(write()).toBe('+OK');

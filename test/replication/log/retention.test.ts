@@ -311,7 +311,7 @@ describe('a memory limit', () => {
     expect(keysOf(world)).toBe(4000);
     for (const maxMemoryBytes of [3 * MIB, MIB]) {
       setPolicy(world, { maxMemoryBytes, eviction: 'lru' });
-      world.until('memory is given back', () =>
+      world.until('memory is freed', () =>
         world.members.every(
           ({ replica }) =>
             replica.machine.buckets.get(0)?.retention?.maxMemoryBytes === maxMemoryBytes &&

@@ -5,7 +5,7 @@ import { EVENTUAL_BUCKET, NodeWorld } from '../../support/nodes/nodes.js';
 
 test.each([
   ['waits for a slow disk, and no write fails', 500, false],
-  ['gets errors from a disk that hangs, and does not wait for ever', 600_000, true],
+  ['gets errors from a disk that hangs, and does not wait forever', 600_000, true],
 ])('a pipeline %s', async (_, commitLatencyMs, hasErrors) => {
   onTestFinished(changeLimits({ maxLedgerBytes: 400_000 }));
   const world = new NodeWorld('pipeline', 1);

@@ -66,7 +66,7 @@ describe('a simulated link', () => {
     );
   });
 
-  it('is refused where nobody listens, and reset when the other process is killed', async () => {
+  it('is refused without a listener, and reset when the other process is killed', async () => {
     dial(0, 1);
     runFor(100);
     expect(heard).toEqual(['0 refused']);
@@ -120,7 +120,7 @@ describe('a simulated link', () => {
     expect([...heard].sort()).toEqual(['0 open', '0 reset', '0 unreachable', '1 reset']);
   });
 
-  it('asks the sender to wait when too much is under way', async () => {
+  it('asks the sender to wait when too much is in flight', async () => {
     await listen(1);
     const link = dial(0, 1);
     runFor(10);

@@ -16,7 +16,7 @@ interface DrillBucket extends ModelledBucket {
 
 export interface Context {
   readonly fleet: Fleet;
-  /** The nodes to connect to. Those that will fail come first. */
+  /** The nodes to connect to. Nodes that will fail come first. */
   readonly nodes: readonly FleetNode[];
   readonly client: Client;
   readonly login: SecureLogin;

@@ -201,7 +201,7 @@ export class ManualNetwork implements Network {
   /** Dials the node under test. */
   connect(): ManualLink {
     const accept = this.#accept;
-    if (accept === undefined) throw new Error('nobody listens');
+    if (accept === undefined) throw new Error('nothing listens');
     const events: LinkEvents = {
       onFrame: (frame) => inner.onFrame(frame),
       onDrain: () => inner.onDrain(),

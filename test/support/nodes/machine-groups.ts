@@ -43,7 +43,7 @@ export class MachineGroups {
 
   #answer(group: number, machine: TestMachine, { definition, args, completion }: Request): void {
     this.asked.push(group);
-    if (this.failing.has(group)) completion.complete(ErrorReply.of('NO_LEADER', 'nobody leads'));
+    if (this.failing.has(group)) completion.complete(ErrorReply.of('NO_LEADER', 'no node leads'));
     else completion.complete(machine.run(definition.name, ...args));
   }
 

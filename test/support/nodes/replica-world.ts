@@ -1,6 +1,6 @@
 /**
  * A group of real replicas on simulated machines, without the node around them: each member has a log, engines, a peer
- * hub, a pump, a checkpointer and a `DataReplica`. Tests let virtual time pass, drop messages, crash and restart members.
+ * hub, a driver, a checkpointer and a `DataReplica`. Tests let virtual time pass, drop messages, crash and restart members.
  */
 
 import { addressOfNode } from '../../../sim/env/addresses.js';
@@ -480,7 +480,7 @@ export class ReplicaWorld {
   leader(): Member {
     const find = (): Member | undefined =>
       this.running.find(({ replica }) => replica.leading && replica.machine.buckets.has(0));
-    this.until('someone leads', () => find() !== undefined);
+    this.until('a member leads', () => find() !== undefined);
     return find()!;
   }
 

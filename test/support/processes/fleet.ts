@@ -22,7 +22,7 @@ import type { SecureLogin } from './real-clients.js';
 
 /** Longer than anything may take on a busy machine. */
 export const TIMEOUT_MS = 240_000;
-/** A busy machine does not delay a heartbeat for this long, so it unseats no leader. */
+/** A busy machine does not delay a heartbeat for this long, so it causes no election. */
 export const LONG_ELECTION_TIMEOUT = '10s';
 /** A busy machine stalls no node for this long, and an election still ends within the timeout of a request. */
 export const ELECTION_TIMEOUT_MS = 4000;

@@ -88,7 +88,7 @@ export class SteadyClients {
   #ioredis(): Record<string, Client> {
     const seeds = this.#options.nodes.map(({ resp }) => ({ host: '127.0.0.1', port: portOf(resp) }));
     const clientOf = (redis: Redis | Cluster): Client => {
-      // A connection that breaks is no failure. A call that fails rejects.
+      // A connection that breaks is not a failure. A call that fails rejects.
       redis.on('error', () => undefined);
       this.#closers.push(() => redis.disconnect());
       return {

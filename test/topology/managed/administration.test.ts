@@ -57,7 +57,7 @@ class Fixture {
 const failure = (code: string) => expect.objectContaining({ code });
 
 describe('a change of the map', () => {
-  test('is sent to whoever leads, again and again under one id, until it is answered', async () => {
+  test('is sent to the current leader, and retried with the same id, until it is answered', async () => {
     const fixture = new Fixture();
     fixture.leader = 'n2';
     const done = fixture.administration.submit(CHANGE);
@@ -120,7 +120,7 @@ describe('a change of the map', () => {
     await expect(stopped).rejects.toEqual(failure('OUTCOME_UNKNOWN'));
   });
 
-  test('is answered once: what comes for nobody is dropped', async () => {
+  test('is answered once: an unexpected response is dropped', async () => {
     const fixture = new Fixture();
     fixture.leader = 'n2';
     const done = fixture.administration.submit(CHANGE);
@@ -131,7 +131,7 @@ describe('a change of the map', () => {
     await expect(done).resolves.toEqual(bucketOf(1));
   });
 
-  test('is refused when too many are under way', async () => {
+  test('is refused when too many are in flight', async () => {
     const fixture = new Fixture();
     const all = Array.from({ length: LIMITS.maxBuckets }, () => fixture.administration.submit(CHANGE));
     for (const one of all) one.catch(() => {});

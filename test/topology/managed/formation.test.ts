@@ -93,7 +93,7 @@ describe('forming a cluster', () => {
     expect(fixture.outcome).toBe('waiting');
   });
 
-  test('of a single node needs nobody', () => {
+  test('of a single node needs no other node', () => {
     expect(new Fixture('n1', { join: [] }).outcome).toBe('formed');
   });
 

@@ -43,7 +43,7 @@ function fixture(self: NodeDescription, answer?: Partial<FrameHeader>, rejection
   const administration: Pick<Administration, 'moveNode' | 'configureNode'> = {
     moveNode: (node) => {
       moves.push(node);
-      if (!decides) return Promise.reject(new Error('nobody decides'));
+      if (!decides) return Promise.reject(new Error('no leader decides'));
       map = { ...MAP, nodes: [node, ...MAP.nodes.slice(1)] };
       return Promise.resolve(node);
     },
@@ -66,14 +66,14 @@ function fixture(self: NodeDescription, answer?: Partial<FrameHeader>, rejection
 }
 
 describe('a node that starts', () => {
-  test('where the map has it asks nobody', async () => {
+  test('where the map has it sends no request', async () => {
     const { entry, asked } = fixture(KNOWN);
     await entry.check(MAP);
     expect(asked).toEqual([]);
   });
 
   test.each([
-    ['nobody answers', undefined],
+    ['no node answers', undefined],
     ['another node answers', { from: 'n2' }],
     ['a later incarnation answers', { incarnation: 'fresh' }],
   ])('elsewhere may go on when at its old address %s', async (_who, answer) => {
@@ -93,7 +93,7 @@ describe('a node that starts', () => {
 });
 
 describe('a node that has moved', () => {
-  test('has the map changed, trying again until somebody decides', async () => {
+  test('has the map changed, retrying until a leader decides', async () => {
     const { moves, tick, decide } = fixture(MOVED);
     await tick(1000);
     await tick(1500);

@@ -21,7 +21,7 @@ function fixture(options: { silentMs?: number; fails?: boolean } = {}) {
   const renewNode = (node: NodeDescription, replaces: string): Promise<NodeDescription> => {
     renewed.push(`${node.id}/${node.incarnation} for ${replaces}`);
     return new Promise((resolve, reject) => {
-      settle = () => (options.fails ? reject(new Error('nobody decides')) : resolve(node));
+      settle = () => (options.fails ? reject(new Error('no leader decides')) : resolve(node));
     });
   };
   const peers = {
@@ -73,7 +73,7 @@ describe('a node that introduces itself', () => {
     expect(renewed).toEqual([]);
   });
 
-  test('is not let in when it has a map of its own, is known as it is, or is a stranger', async () => {
+  test('is not let in when it has a map of its own, is known as it is, or is not a member', async () => {
     const { renewed, meet } = fixture();
     await meet('new', { map: '{}' });
     await meet('old');

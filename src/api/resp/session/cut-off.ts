@@ -35,7 +35,7 @@ export function movesWhenClosed(client: ClientSession): boolean {
 
 /**
  * Load balancers take some seconds to notice, and clients resend a command that got no reply. A client that still comes back after
- * the request timeout has no other node, and would retry for ever without an error.
+ * the request timeout has no other node, and would retry forever without an error.
  */
 export function isCutOffRecent({ node }: ServerState): boolean {
   return node.status.isolation.elapsedMs < LIMITS.requestTimeoutMs;

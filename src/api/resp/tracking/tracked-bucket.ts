@@ -168,7 +168,7 @@ export class TrackedBucket {
 
   /**
    * Names each key to the clients that have read it. A null message would be shorter, but node-redis does not apply it to replies
-   * that it is still processing, and would keep their values for ever.
+   * that it is still processing, and would keep their values forever.
    */
   #invalidateAll(): void {
     for (const client of this.listeners) client.invalidate(undefined);

@@ -2,7 +2,7 @@
  * The input of one connection that has been read and cannot run yet.
  *
  * A connection that cannot run requests pauses its socket. But many clients send a whole pipeline before they read, and both sides
- * would then wait for ever. So while the output makes no progress, the input is read ahead without being run.
+ * would then wait forever. So while the output makes no progress, the input is read ahead without being run.
  *
  * If that input does not fit, the rest of the pipeline is rejected. Its requests are only counted, and each gets an error: a client
  * that misses a reply reports a broken connection instead of the reason.

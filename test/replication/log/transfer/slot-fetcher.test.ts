@@ -34,7 +34,7 @@ describe('members that lack slots', () => {
   test('fetch them from each other concurrently, even without a leader', () => {
     const world = filled('leaderless');
     world.filter = ({ kind }) => kind !== MESSAGE.raft && kind !== MESSAGE.heartbeat;
-    world.until('nobody leads', () => world.running.every(({ replica }) => !replica.leading), 10_000);
+    world.until('no node leads', () => world.running.every(({ replica }) => !replica.leading), 10_000);
     for (const [position, member] of world.members.entries())
       lose(
         member,

@@ -108,14 +108,14 @@ describe('a loop iteration of the driver', () => {
     const a = fixture.add('a', 1);
     driver.addParticipant({
       beginIteration: () => {
-        events.push('guest hands over');
+        events.push('participant begins');
         if (events.length === 1) driver.markDirty(a);
       },
-      endIteration: () => events.push('guest sends'),
+      endIteration: () => events.push('participant ends'),
     });
     driver.schedule();
     fixture.env.clock.turn();
-    const turn = ['guest hands over', 'a gathers', 'a collects', 'frame', 'a applies', 'guest sends'];
+    const turn = ['participant begins', 'a gathers', 'a collects', 'frame', 'a applies', 'participant ends'];
     expect(events).toEqual(turn);
     fixture.env.clock.turn();
     // The participant has not requested an iteration of its own.
