@@ -1,13 +1,18 @@
-/** Comments, messages and docs in plain English: words that they avoid, and what to write instead. `names.test.ts` checks identifiers. */
+/**
+ * Comments, messages, the titles of tests and docs in plain English: words that they avoid, and what to write instead.
+ * `names.test.ts` checks identifiers.
+ */
 import { execFileSync } from 'node:child_process';
-import { readdirSync, readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import ts from 'typescript';
 import { describe, expect, test } from 'vitest';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 
-const FOLDERS = ['src', 'sim', 'bench', 'examples'];
+const FOLDERS = ['src', 'sim', 'bench', 'examples', 'test'];
+/** These list the words to avoid. */
+const WORD_LISTS = ['test/checks/names.test.ts', 'test/checks/plain-english.test.ts'];
 
 /**
  * Words and phrases with what to write instead. A phrase is the text of a regular expression in which a space also stands for a line
@@ -36,6 +41,10 @@ const AVOIDED: Readonly<Record<string, string>> = {
   patience: 'timeout',
   'strangers?': 'another client, a node that is not a member',
   '(for|in) want of': 'for lack of',
+  '(gives?|gave|given|giving) (it |them )?back': 'return, reject, release, free',
+  '(no|ha(s|ve)|there is|makes?) room': 'free space, memory, capacity',
+  'unseat(s|ed)?': 'depose; cause an election',
+  'for ever': 'forever',
   'in vain': 'without effect, for nothing',
   'of late': 'recently, lately',
   'but for': 'except for, except',
@@ -107,30 +116,35 @@ function avoidedIn(path: string, code: string): string[] {
   );
 }
 
+/** Lists new files too, but not the installed packages below `test`. */
+function listFiles(pattern: string): string[] {
+  const args = ['ls-files', '--cached', '--others', '--exclude-standard', pattern];
+  return execFileSync('git', args, { cwd: ROOT, encoding: 'utf8' })
+    .split('\n')
+    .filter((path) => path !== '' && existsSync(`${ROOT}${path}`));
+}
+
 describe('plain English', () => {
-  test.each(FOLDERS)('is what the comments and messages of %s are written in', (folder) => {
-    const files = readdirSync(`${ROOT}${folder}`, { recursive: true, encoding: 'utf8' });
-    const paths = files.filter((name) => name.endsWith('.ts')).map((name) => `${folder}/${name}`);
+  test.each(FOLDERS)('is what the comments and strings of %s are written in', (folder) => {
+    const paths = listFiles(`${folder}/*.ts`).filter((path) => !WORD_LISTS.includes(path));
     expect(paths).not.toEqual([]);
     const avoided = paths.flatMap((path) => avoidedIn(path, readFileSync(`${ROOT}${path}`, 'utf8')));
     expect(avoided.join('\n')).toBe('');
   });
 
   test('is what the docs are written in', () => {
-    const pages = execFileSync('git', ['ls-files', '*.md'], { cwd: ROOT, encoding: 'utf8' })
-      .trim()
-      .split('\n');
+    const pages = listFiles('*.md');
     expect(pages).toContain('docs/glossary.md');
     const avoided = pages.flatMap((path) => avoidedIn(path, readFileSync(`${ROOT}${path}`, 'utf8')));
     expect(avoided.join('\n')).toBe('');
   });
 
-  test('is missed by the prose of a page, but not by its code and links', () => {
+  test('is checked in the prose of a page, but not in its code and links', () => {
     const page = '```\nanew\n```\nThe `giver` [waits](under-way.md#door)\nin vain.\n';
     expect(avoidedIn('a.md', page)).toEqual([expect.stringMatching(/^a\.md:5: "in vain"/)]);
   });
 
-  test('is missed by a comment, also where its lines break, and by a message', () => {
+  test('is checked in comments, also across line breaks, and in strings', () => {
     const code = "/** Waits for so\n * many. */\nf('sent anew');\n// Held by\n// nobody.\n";
     expect(avoidedIn('a.ts', code)).toEqual([
       expect.stringMatching(/^a\.ts:3: "anew" - write: again/),
@@ -139,7 +153,7 @@ describe('plain English', () => {
     ]);
   });
 
-  test('is not asked of names and data', () => {
+  test('is not required of identifiers and single-word strings', () => {
     const code =
       "const anew = door('whoever', /under way/);\n// `anew` of `door`, and so many that it is no longer quick.\n";
     expect(avoidedIn('a.ts', code)).toEqual([]);
