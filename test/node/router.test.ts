@@ -160,7 +160,9 @@ describe('a command over keys', () => {
   test('has an unknown outcome when one part of a write was done and another was not', () => {
     const fixture = new Fixture();
     fixture.submit('DEL', 'a', 'b');
-    fixture.answer((request) => (firstKey(request) === 'a' ? 1 : ErrorReply.of('NO_LEADER', 'no node leads')));
+    fixture.answer((request) =>
+      firstKey(request) === 'a' ? 1 : ErrorReply.of('NO_LEADER', 'no node leads'),
+    );
     expect(fixture.replies).toEqual([expect.stringMatching(/^-UNKNOWN .*no node leads/)]);
   });
 

@@ -58,7 +58,10 @@ describe('linearizable histories pass', () => {
       'a write of unknown outcome that is never observed',
       [maybeSet('a', 0), get(null, 1, 2), get(null, 3, 4)],
     ],
-    ['a failed write that is not observed', [operation('set', 'a', undefined, 0, 1, 'failed'), get(null, 2, 3)]],
+    [
+      'a failed write that is not observed',
+      [operation('set', 'a', undefined, 0, 1, 'failed'), get(null, 2, 3)],
+    ],
     [
       'two increments that overlap',
       [operation('increment', '1', 2, 0, 3), operation('increment', '1', 1, 1, 2)],

@@ -190,7 +190,7 @@ export class ManualNetwork implements Network {
   /** The latest dial to an address. */
   dialled(address: string): ManualLink {
     const link = this.dials.filter(({ remoteAddress }) => remoteAddress === address).at(-1);
-    if (link === undefined) throw new Error(`nobody has dialled ${address}`);
+    if (link === undefined) throw new Error(`no link was dialled to ${address}`);
     return link;
   }
 
