@@ -50,6 +50,12 @@ export interface KeySpace extends Undoable {
     isReverse: boolean,
     visitor: (key: Buffer, version: number) => boolean,
   ): boolean;
+  /** Works like `scanInOrder`, for a caller that needs the values too. An expired key is visited without its record. */
+  readInOrder?(
+    range: KeyRange,
+    isReverse: boolean,
+    visitor: (key: Buffer, record: EngineRecord | undefined) => boolean,
+  ): boolean;
   /** Works like `scanInOrder`, for a caller that looks up the records itself. */
   walkOrder?(range: KeyRange, isReverse: boolean, visitor: (key: Buffer) => boolean): boolean;
   /**

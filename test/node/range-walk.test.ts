@@ -1,5 +1,5 @@
 /** Keys in order over the groups of a cluster, each a real state machine. */
-import { describe, expect, test } from 'vitest';
+import { beforeEach, describe, expect, test, vi } from 'vitest';
 import { type KeyRangeOptions, restOfRange, toKeyRange } from '../../src/base/key-range.js';
 import { LIMITS } from '../../src/base/limits.js';
 import {
@@ -106,5 +106,40 @@ describe('the keys of several groups', () => {
     groups.set(...NAMES);
     groups.failing.add(3);
     await expect(pageOf(groups, {})).rejects.toThrow('CLUSTERDOWN');
+  });
+});
+
+describe('a page of an ordered bucket', () => {
+  function createOrderedGroup() {
+    const groups = new MachineGroups(
+      () => 1,
+      { ...bucketOf(0), slot: 9000 },
+      () => engine,
+    );
+    return { groups, machine: groups.machines.get(1)! };
+  }
+  let engine: MemoryEngine;
+  beforeEach(() => {
+    engine = new MemoryEngine();
+    engine.keyOrder = new KeyOrder(engine, new MemoryEngine());
+  });
+
+  test('ends before the value that exceeds its size, and holds a larger value alone', async () => {
+    const { groups, machine } = createOrderedGroup();
+    const sizes = { a: 400_000, b: 400_000, c: 3_000_000, d: 10 };
+    for (const [key, size] of Object.entries(sizes)) machine.run('SET', key, Buffer.alloc(size));
+    const pages = [await pageOf(groups, {}), await pageOf(groups, { from: Buffer.from('c') })];
+    expect(pages.map((page) => [...keysOf(page), String(page.next)].join())).toEqual(['a,b,c', 'c,d']);
+  });
+
+  test('fails if a look-up finds that a listed record is damaged', async () => {
+    const { groups } = createOrderedGroup();
+    groups.set('a', 'b');
+    await pageOf(groups, {});
+    vi.spyOn(engine, 'get').mockImplementationOnce((keyHash) => {
+      engine.damage.addRange(keyHash, keyHash + 1);
+      return undefined;
+    });
+    await expect(pageOf(groups, {})).rejects.toThrow('TRYAGAIN');
   });
 });

@@ -2,6 +2,7 @@
 import { isInRange } from '../../base/key-range.js';
 import { LIMITS } from '../../base/limits.js';
 import { KEY_HASH_END } from '../../base/slots.js';
+import type { EngineRecord } from '../../engine/record.js';
 import type { KeySpace } from '../../keyspace/key-space.js';
 import { ErrorReply } from '../../keyspace/reply.js';
 import { readDisplayValue } from '../../types/large-strings/chunked-string.js';
@@ -17,57 +18,75 @@ import {
   rangeReply,
 } from './range-query.js';
 
-interface FoundKeys {
-  /** The key hash at which the scan over all keys continues. */
-  readonly keyHash: number;
-  readonly page: RangePage<RangeEntry>;
-}
+/** Takes entries in their order, up to the limits of a page. */
+class OrderedPage<Found> {
+  readonly entries: RangeEntry[] = [];
+  next: Buffer | undefined;
+  readonly #limit: number;
+  readonly #toEntry: (key: Buffer, found: Found) => RangeEntry;
+  #sizeBytes = 0;
+  #visitedKeys = 0;
 
-function createPage({ isReverse, limit }: RangeQuery): RangePage<RangeEntry> {
-  return new RangePage({ isReverse, maxEntries: limit, maxBytes: LIMITS.maxKeyPageBytes });
+  constructor(limit: number, toEntry: (key: Buffer, found: Found) => RangeEntry) {
+    this.#toEntry = toEntry;
+    this.#limit = limit;
+  }
+
+  /** `found` is undefined for a key that has expired. Returns false if the page has ended before this key. */
+  visit(key: Buffer, found: Found | undefined): boolean {
+    const { length } = this.entries;
+    if (++this.#visitedKeys > LIMITS.maxScanKeys || (found !== undefined && length === this.#limit))
+      this.next = key;
+    else if (found !== undefined) {
+      const entry = this.#toEntry(key, found);
+      this.#sizeBytes += entry.sizeBytes;
+      if (length > 0 && this.#sizeBytes > LIMITS.maxKeyPageBytes) this.next = key;
+      else this.entries.push(entry);
+    }
+    return this.next === undefined;
+  }
 }
 
 function toEntry(key: Buffer, version: number): RangeEntry {
   return { key, version, value: undefined, sizeBytes: key.length };
 }
 
-/** Reads the keys from an ordered index. Returns undefined if the bucket has none. */
-function readInOrder(keyspace: KeySpace, query: RangeQuery): FoundKeys | undefined {
-  const page = createPage(query);
-  let left = LIMITS.maxScanKeys;
-  const isKnown = keyspace.scanInOrder?.(query.range, query.isReverse, (key, version) => {
-    if (--left < 0) page.endBefore(key);
-    else if (version > 0) page.add(toEntry(key, version));
-    return page.next === undefined;
+function createValuePage(keyspace: KeySpace, limit: number): OrderedPage<EngineRecord> {
+  return new OrderedPage(limit, (key, record) => {
+    const value = readDisplayValue(keyspace, key, record);
+    return { key, version: record.version, value, sizeBytes: key.length + value.length };
   });
-  return isKnown === true ? { keyHash: KEY_HASH_END, page } : undefined;
+}
+
+/** Reads from an ordered index, with one look-up for each key. Returns undefined if the bucket has none. */
+function readInOrder(keyspace: KeySpace, query: RangeQuery): Omit<RangeResponse, 'keyHash'> | undefined {
+  const { range, isReverse, limit } = query;
+  if (query.withValues) {
+    const page = createValuePage(keyspace, limit);
+    return keyspace.readInOrder?.(range, isReverse, (key, record) => page.visit(key, record)) === true
+      ? page
+      : undefined;
+  }
+  const page = new OrderedPage(limit, toEntry);
+  const isKnown = keyspace.scanInOrder?.(range, isReverse, (key, version) =>
+    page.visit(key, version > 0 ? version : undefined),
+  );
+  return isKnown === true ? page : undefined;
 }
 
 /** Scans a few thousand keys in hash order, and collects those in the range. */
-function search(context: ExecutionContext, query: RangeQuery): FoundKeys {
-  const page = createPage(query);
+function search(context: ExecutionContext, query: RangeQuery): RangeResponse {
+  const { keyspace } = context;
+  const { isReverse, limit } = query;
+  const keys = new RangePage<RangeEntry>({ isReverse, maxEntries: limit, maxBytes: LIMITS.maxKeyPageBytes });
   const keyHash = scanFromCursor(context, query.keyHash, LIMITS.maxScanKeys, (key, version) => {
-    if (isInRange(query.range, key)) page.add(toEntry(key, version));
+    if (isInRange(query.range, key)) keys.add(toEntry(key, version));
     return true;
   });
-  return { keyHash, page };
-}
-
-/** Reads the values of the keys that were found, up to the size limit of a page. */
-function readValues(keyspace: KeySpace, { page }: FoundKeys): Pick<RangeResponse, 'next' | 'entries'> {
-  const entries: RangeEntry[] = [];
-  let totalBytes = 0;
-  for (const { key } of page.entries()) {
-    const record = keyspace.find(key);
-    if (record === undefined) continue;
-    const { version } = record;
-    const value = readDisplayValue(keyspace, key, record);
-    const sizeBytes = key.length + value.length;
-    totalBytes += sizeBytes;
-    if (totalBytes > LIMITS.maxKeyPageBytes && entries.length > 0) return { next: key, entries };
-    entries.push({ key, value, version, sizeBytes });
-  }
-  return { next: page.next, entries };
+  if (!query.withValues) return { keyHash, next: keys.next, entries: keys.entries() };
+  const page = createValuePage(keyspace, limit);
+  for (const { key } of keys.entries()) if (!page.visit(key, keyspace.find(key))) break;
+  return { keyHash, next: page.next ?? keys.next, entries: page.entries };
 }
 
 export const quoinRange = defineCommand({
@@ -91,9 +110,8 @@ export const quoinRange = defineCommand({
     const { keyspace } = context;
     const query = parseRangeQuery(args);
     if (query instanceof ErrorReply) return query;
-    const found = readInOrder(keyspace, query) ?? search(context, query);
-    const { keyHash, page } = found;
-    if (query.withValues) return rangeReply({ keyHash, ...readValues(keyspace, found) });
-    return rangeReply({ keyHash, next: page.next, entries: page.entries() });
+    const page = readInOrder(keyspace, query);
+    if (page === undefined) return rangeReply(search(context, query));
+    return rangeReply({ keyHash: KEY_HASH_END, next: page.next, entries: page.entries });
   },
 });

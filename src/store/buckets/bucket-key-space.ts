@@ -526,6 +526,14 @@ export class BucketKeySpace implements KeySpace {
     return this.walkOrder(range, isReverse, (key) => visitor(key, this.#getLiveVersion(key)));
   }
 
+  readInOrder(
+    range: KeyRange,
+    isReverse: boolean,
+    visitor: (key: Buffer, record: EngineRecord | undefined) => boolean,
+  ): boolean {
+    return this.walkOrder(range, isReverse, (key) => visitor(key, this.#getLiveRecord(key)));
+  }
+
   walkOrder(range: KeyRange, isReverse: boolean, visitor: (key: Buffer) => boolean): boolean {
     const { slot } = this.bucket;
     const { damage, keyOrder } = this.engine;
@@ -556,6 +564,20 @@ export class BucketKeySpace implements KeySpace {
       return found === 0;
     });
     return found;
+  }
+
+  /** Unlike `find`, it never removes an expired key, which would change the order during its walk. */
+  #getLiveRecord(key: Buffer): EngineRecord | undefined {
+    const keyHash = this.keyMapping.computeKeyHash(key);
+    const record = this.engine.get(keyHash, key);
+    // If the look-up has missed a key of the order, the scan reports the damage.
+    if (record === undefined) this.scan(keyHash, keyHash + 1, () => true);
+    else if (this.#visitHeader(keyHash, key, record.version, record.expiresAtMs)) {
+      this.undo?.spend(record.value.length);
+      this.readMeter.noteRecord(record.value.length);
+      return record;
+    }
+    return undefined;
   }
 
   getKeyUse(key: Buffer): KeyUse | undefined {
