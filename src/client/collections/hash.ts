@@ -115,7 +115,12 @@ export class BucketHash<Value, Input> implements HashHandle<Value, Input> {
       const field = decodeTextReply(name);
       return [field, await this.#codec.decode(value, { field })];
     };
-    return decodePages(this.#readPages(options), decode, this.#codec.onInvalid, options?.signal);
+    return decodePages(() => ({
+      pages: this.#readPages(options),
+      decode,
+      onInvalid: this.#codec.onInvalid,
+      signal: options?.signal,
+    }));
   }
 
   async *#readPages(options: PageOptions | undefined): AsyncIterable<(readonly [Buffer, Buffer])[]> {

@@ -96,12 +96,12 @@ export class BucketList<Value, Input> implements ListHandle<Value, Input> {
 
   values(options?: PageOptions): AsyncGenerator<Value> {
     let index = 0;
-    return decodePages(
-      this.#readPages(options),
-      (reply) => this.#codec.decode(reply, { index: index++ }),
-      this.#codec.onInvalid,
-      options?.signal,
-    );
+    return decodePages(() => ({
+      pages: this.#readPages(options),
+      decode: (reply) => this.#codec.decode(reply, { index: index++ }),
+      onInvalid: this.#codec.onInvalid,
+      signal: options?.signal,
+    }));
   }
 
   async *#readPages(options: PageOptions | undefined): AsyncIterable<readonly PlainReply[]> {

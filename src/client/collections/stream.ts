@@ -100,13 +100,13 @@ export class BucketStream<Value, Input> implements StreamHandle<Value, Input> {
   }
 
   entries(options: IdRange & RangeOptions = {}): AsyncGenerator<StreamEntry<Value>> {
-    return decodePages(
-      this.#readPages(options),
-      (reply) => decodeStreamEntry(reply, this.#codec),
-      this.#codec.onInvalid,
-      options.signal,
-      options.limit,
-    );
+    return decodePages(() => ({
+      pages: this.#readPages(options),
+      decode: (reply) => decodeStreamEntry(reply, this.#codec),
+      onInvalid: this.#codec.onInvalid,
+      signal: options.signal,
+      limit: options.limit,
+    }));
   }
 
   /** The pages go on beyond `limit`, because skipped entries do not count. */

@@ -4,7 +4,6 @@
  * Invariant: a value is skipped only if `onInvalid` has received it, or its loop or batch rejects.
  */
 import { LIMITS } from '../../base/limits.js';
-import { untilAborted } from '../signals.js';
 import { InvalidValueError } from './invalid-value-error.js';
 import type { JsonOptions } from './options.js';
 
@@ -45,23 +44,31 @@ export class InvalidValues {
   }
 }
 
-/** Yields the valid values of a finite loop, `limit` at most. Without a handler, the loop rejects when it ends or is left. */
-export async function* decodePages<Item, Value>(
-  pages: AsyncIterable<Iterable<Item>>,
-  decode: (item: Item) => Value | Promise<Value>,
-  onInvalid: InvalidHandler,
-  signal: AbortSignal | undefined,
-  limit = Number.POSITIVE_INFINITY,
-): AsyncGenerator<Value> {
+interface PagedLoop<Item, Value> {
+  readonly pages: AsyncIterable<Iterable<Item>>;
+  readonly decode: (item: Item) => Value | Promise<Value>;
+  readonly onInvalid: InvalidHandler;
+  readonly signal: AbortSignal | undefined;
+  readonly limit?: number | undefined;
+}
+
+/**
+ * Yields the valid values of a finite loop, `limit` at most. Without a handler, the loop rejects when it ends or is left. Its first
+ * step calls `open`, so a caller can check its options there, and needs no generator of its own that passes each value on.
+ */
+export async function* decodePages<Item, Value>(open: () => PagedLoop<Item, Value>): AsyncGenerator<Value> {
+  const { pages, decode, onInvalid, signal, limit = Number.POSITIVE_INFINITY } = open();
   const invalid = new InvalidValues(onInvalid);
   let count = 0;
   let hasFailed = false;
   try {
     for await (const page of pages)
-      for (const item of untilAborted(page, signal)) {
+      for (const item of page) {
+        signal?.throwIfAborted();
         let value: Value;
         try {
-          value = await decode(item);
+          const decoded = decode(item);
+          value = decoded instanceof Promise ? await decoded : decoded;
         } catch (error) {
           await invalid.add(error);
           continue;

@@ -124,19 +124,21 @@ export class CheckedBucket<Input, Output = Input> implements JsonBucket<Input, O
     return await this.#decode(own, await this.bucket.getOrSet(own, encode, options));
   }
 
-  async *entries(options: Omit<EntriesOptions, 'keysOnly'> = {}): AsyncIterable<JsonKeyedEntry<Output>> {
-    checkBucketOptions('json().entries', options);
-    const { limit, ...range } = options;
-    const maxCount = checkLimit(limit);
-    // The limit is applied here, because skipped entries must not count.
-    const pageSize = range.pageSize ?? Math.min(maxCount, DEFAULT_PAGE_SIZE);
-    yield* decodePages(
-      this.#listValues({ ...range, pageSize, keysOnly: false }),
-      async (entry) => ({ ...entry, value: await this.#decode(entry.key, entry.value) }),
-      this.#format.onInvalid,
-      range.signal,
-      maxCount,
-    );
+  entries(options: Omit<EntriesOptions, 'keysOnly'> = {}): AsyncIterable<JsonKeyedEntry<Output>> {
+    return decodePages(() => {
+      checkBucketOptions('json().entries', options);
+      const { limit, ...range } = options;
+      const maxCount = checkLimit(limit);
+      // The limit is applied here, because skipped entries must not count.
+      const pageSize = range.pageSize ?? Math.min(maxCount, DEFAULT_PAGE_SIZE);
+      return {
+        pages: this.#listValues({ ...range, pageSize, keysOnly: false }),
+        decode: async (entry) => ({ ...entry, value: await this.#decode(entry.key, entry.value) }),
+        onInvalid: this.#format.onInvalid,
+        signal: range.signal,
+        limit: maxCount,
+      };
+    });
   }
 
   /** Yields each entry that is a value of the application, as a page of its own. */

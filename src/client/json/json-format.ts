@@ -1,8 +1,8 @@
 /**
  * Encodes values as JSON, or with a codec. A schema validates a value before it is written and after it is read.
  *
- * Invariant: with a schema or a codec, `encode` returns only text for which `decode` has just returned what the schema makes of
- * the value.
+ * Invariant: with a schema or a codec, `encode` returns only text that reads back as what the schema makes of the value. Either it
+ * has just read the text, or the schema has accepted plain data as it is, and such data equals its text.
  */
 import { asError, QuoinError, type SchemaIssue } from '../../base/errors.js';
 import { checkCallback } from '../bucket/arguments.js';
@@ -13,6 +13,7 @@ import { warnOfHiddenValues } from './hidden-values.js';
 import { InvalidValueError } from './invalid-value-error.js';
 import type { ValueOrigin } from './invalid-values.js';
 import type { JsonOptions, TextCodec } from './options.js';
+import { isSamePlainData, tryCopyPlainData } from './plain-data.js';
 import { PLAIN_JSON } from './plain-json.js';
 import { formatSchemaIssues, type SchemaOutcome, type StandardSchema } from './standard-schema.js';
 import { alignWithOutput, findDifferingPath, type RetainedFields } from './values.js';
@@ -30,8 +31,9 @@ const READ_REMEDIES = {
 };
 
 interface EncodedValue<Output> {
-  readonly text: string;
-  /** What the text was made of. */
+  /** Plain data that the schema has left as it is needs no text to be checked. Then `stored` is a copy that nobody else has. */
+  readonly text: string | undefined;
+  /** What the text is made of. */
   readonly stored: unknown;
   /** What a read of the text returns. */
   readonly value: Output;
@@ -43,6 +45,20 @@ function whenValidated<Output, Result>(
   next: (outcome: SchemaOutcome<Output>) => Result | Promise<Result>,
 ): Result | Promise<Result> {
   return 'then' in outcome ? Promise.resolve(outcome).then(next) : next(outcome);
+}
+
+/** `given` is a copy of the input from before the schema has run, because a schema may change its input. */
+function encodeIfUnchanged<Output>(
+  given: unknown,
+  input: unknown,
+  output: Output,
+): EncodedValue<Output> | undefined {
+  if (given === undefined) return undefined;
+  // The output may share objects with the input, which its caller is free to change.
+  const value = tryCopyPlainData(output) as Output;
+  const isUnchanged =
+    isSamePlainData(given, value, false) && isSamePlainData(given, tryCopyPlainData(input), true);
+  return isUnchanged ? { text: undefined, stored: given, value } : undefined;
 }
 
 function toWriteError(
@@ -123,6 +139,7 @@ export class JsonFormat<Input, Output> {
       }
     }
     const toText = (encoded: EncodedValue<Output>): string => {
+      if (encoded.text === undefined) return JSON.stringify(encoded.stored);
       this.warnOfHiddenValues(encoded.stored, encoded.value);
       return encoded.text;
     };
@@ -144,16 +161,20 @@ export class JsonFormat<Input, Output> {
     }
   }
 
-  /** Like `encode`, but it always reads the text back, and leaves the warning to the caller. */
+  /** Like `encode`, but it always returns what a read would, and leaves the warning to the caller. */
   encodeChecked(
     key: Bytes,
     value: Input,
     retained?: RetainedFields,
   ): EncodedValue<Output> | Promise<EncodedValue<Output>> {
+    const given =
+      this.#codec === PLAIN_JSON && this.#upgrade === undefined ? tryCopyPlainData(value) : undefined;
     return whenValidated(this.#validate(value), (outcome) => {
       if (outcome.issues !== undefined)
         throw toWriteError(key, formatSchemaIssues(outcome.issues), undefined, outcome.issues);
       const output = outcome.value;
+      const unchanged = encodeIfUnchanged(given, value, output);
+      if (unchanged !== undefined) return unchanged;
       const aligned = () => alignWithOutput(value, output, retained);
       // A default cannot be stored if a read would transform it again, and a schema that renames fields needs the whole input.
       const inputs = [() => alignWithOutput(value, output, retained, false), () => value];
@@ -165,16 +186,48 @@ export class JsonFormat<Input, Output> {
 
   /** Rejects with `InvalidValueError`. */
   async decode(key: Bytes, bytes: Buffer, origin: ValueOrigin = {}): Promise<Output> {
+    return await this.decodeAtOnce(key, bytes, undefined, origin);
+  }
+
+  /**
+   * Like `decode`, but it returns a promise only for an invalid value or an asynchronous schema. A caller who has parsed the bytes
+   * passes the result, which the schema may change.
+   */
+  decodeAtOnce(
+    key: Bytes,
+    bytes: Buffer,
+    parsed: unknown,
+    origin: ValueOrigin = {},
+  ): Output | Promise<Output> {
+    try {
+      const reading = parsed === undefined ? this.#read(bytes.toString('utf8')) : this.#readParsed(parsed);
+      if (!('then' in reading) && reading.issues === undefined) return reading.value;
+      return this.#finishDecoding(key, bytes, origin, reading);
+    } catch (cause) {
+      return this.#rejectWithCause(key, bytes, origin, cause);
+    }
+  }
+
+  async #finishDecoding(
+    key: Bytes,
+    bytes: Buffer,
+    origin: ValueOrigin,
+    reading: SchemaOutcome<Output> | Promise<SchemaOutcome<Output>>,
+  ): Promise<Output> {
     let outcome: SchemaOutcome<Output>;
     try {
-      outcome = await this.#read(bytes.toString('utf8'));
+      outcome = await reading;
     } catch (cause) {
-      // A transform or an upgrade may throw on a value that it was not written for.
-      throw toReadError(key, bytes, origin, await this.#explain(bytes, asError(cause).message), { cause });
+      return await this.#rejectWithCause(key, bytes, origin, cause);
     }
     const { issues } = outcome;
     if (issues === undefined) return outcome.value;
     throw toReadError(key, bytes, origin, await this.#explain(bytes, formatSchemaIssues(issues)), { issues });
+  }
+
+  /** A transform or an upgrade may throw on a value that it was not written for. */
+  async #rejectWithCause(key: Bytes, bytes: Buffer, origin: ValueOrigin, cause: unknown): Promise<never> {
+    throw toReadError(key, bytes, origin, await this.#explain(bytes, asError(cause).message), { cause });
   }
 
   /** Names `upgrade` if the value would not have this problem without it. */
@@ -236,7 +289,11 @@ export class JsonFormat<Input, Output> {
         issues: [{ message: this.#codec === PLAIN_JSON ? 'it is not JSON' : asError(error).message }],
       };
     }
-    if (this.#upgrade === undefined || !upgrades) return this.#validate(value);
+    return upgrades ? this.#readParsed(value) : this.#validate(value);
+  }
+
+  #readParsed(value: unknown): SchemaOutcome<Output> | Promise<SchemaOutcome<Output>> {
+    if (this.#upgrade === undefined) return this.#validate(value);
     const upgraded = this.#upgrade(value as Record<string, unknown>);
     return upgraded instanceof Promise
       ? upgraded.then((result) => this.#validate(result))

@@ -15,6 +15,11 @@ export const BATCH_ROWS = 100;
 const CONCURRENT_ENCODINGS = 1000;
 const CONTENDED = new QuoinError('CONDITION_FAILED', 'a row of the batch has changed');
 
+/** Returns whether a batch has had no effect, and may succeed in smaller parts or fail with an error that names its row. */
+function maySplit(error: unknown): boolean {
+  return error === CONTENDED || isUnindexable(error) || hasErrorCode(error, 'REQUEST_TOO_LARGE');
+}
+
 /** Splits a batch that is too large or conflicts, because among many rows some may change all the time. That also finds a row that is refused. */
 async function* runBatch<Row extends { readonly id: string }, Result>(
   table: TableParts,
@@ -39,8 +44,7 @@ async function* runBatch<Row extends { readonly id: string }, Result>(
         `row ${quoteTuple(rows[0]!.id)} of table '${table.layout.name}': ${error.message}`,
         { cause: error, issues: error.issues, remedy: 'Correct or delete the row, and repeat the call.' },
       );
-    const maySplit = error === CONTENDED || isUnindexable(error) || hasErrorCode(error, 'REQUEST_TOO_LARGE');
-    if (rows.length === 1 || !maySplit) throw error;
+    if (rows.length === 1 || !maySplit(error)) throw error;
     yield* runBatch(table, rows.slice(0, rows.length >> 1), work, options);
     yield* runBatch(table, rows.slice(rows.length >> 1), work, options);
   }
@@ -114,29 +118,74 @@ export async function encodeRows(
   return rows;
 }
 
-export async function setInBatches(
-  table: TableParts,
-  rows: readonly EncodedRow[],
-  ttlMs: RowTtl,
-  options: ChangeOptions,
-): Promise<void> {
-  let writtenRows = 0;
-  const write = async (writer: TableWriter, batch: readonly EncodedRow[]): Promise<number> => {
-    await writer.set(batch, ttlMs);
-    return batch.length;
-  };
-  try {
-    while (writtenRows < rows.length)
-      for await (const count of runBatch(
-        table,
-        rows.slice(writtenRows, writtenRows + BATCH_ROWS),
-        write,
+/**
+ * Runs `setMany` outside a transaction. While the rows are new, as those of an import are, it guesses that the next batch is new
+ * too, and writes it without reading. The commit checks the guess, so a wrong one has no effect and costs one log entry.
+ */
+export class BatchWriter {
+  readonly #table: TableParts;
+  /** Counts the rows since a batch has last replaced one, was split, or was guessed wrongly. */
+  #newRows = 0;
+
+  constructor(table: TableParts) {
+    this.#table = table;
+  }
+
+  async set(rows: readonly EncodedRow[], ttlMs: RowTtl, options: ChangeOptions): Promise<void> {
+    let writtenRows = 0;
+    try {
+      while (writtenRows < rows.length)
+        for await (const count of this.#setBatch(
+          rows.slice(writtenRows, writtenRows + BATCH_ROWS),
+          ttlMs,
+          options,
+        ))
+          writtenRows += count;
+    } catch (error) {
+      if (writtenRows === 0 || !(error instanceof QuoinError)) throw error;
+      const message = `${error.message}; the first ${writtenRows} rows are written`;
+      throw Object.assign(new QuoinError(error.code, message, { cause: error, hasTakenEffect: true }), error);
+    }
+  }
+
+  /** Yields the number of rows of each commit. */
+  async *#setBatch(
+    batch: readonly EncodedRow[],
+    ttlMs: RowTtl,
+    options: ChangeOptions,
+  ): AsyncIterable<number> {
+    // A few new rows are no sign of an import, and a caller who keeps expiries expects rows that exist.
+    const guesses = this.#newRows >= BATCH_ROWS && ttlMs !== 'keep';
+    if (guesses && (await this.#tryInsert(batch, ttlMs, options))) {
+      yield batch.length;
+      return;
+    }
+    if (guesses) this.#newRows = 0;
+    const write = async (writer: TableWriter, rows: readonly EncodedRow[]) => ({
+      count: rows.length,
+      areNew: await writer.set(rows, ttlMs),
+    });
+    for await (const { count, areNew } of runBatch(this.#table, batch, write, options)) {
+      this.#newRows = areNew && count === batch.length && !guesses ? this.#newRows + count : 0;
+      yield count;
+    }
+  }
+
+  /** Returns false if nothing is written, and the batch needs its reads. It bypasses `runBatch`, which would split the batch. */
+  async #tryInsert(batch: readonly EncodedRow[], ttlMs: RowTtl, options: ChangeOptions): Promise<boolean> {
+    try {
+      await transactOnBuffer(
+        this.#table.bucket,
+        async (buffer) => {
+          if (!(await new TableWriter(this.#table, buffer).insertUnread(batch, ttlMs))) throw CONTENDED;
+        },
         options,
-      ))
-        writtenRows += count;
-  } catch (error) {
-    if (writtenRows === 0 || !(error instanceof QuoinError)) throw error;
-    const message = `${error.message}; the first ${writtenRows} rows are written`;
-    throw Object.assign(new QuoinError(error.code, message, { cause: error, hasTakenEffect: true }), error);
+      );
+      return true;
+    } catch (error) {
+      // After any other error the commit may have been applied, and a second one could overwrite later writes.
+      if (maySplit(error)) return false;
+      throw error;
+    }
   }
 }

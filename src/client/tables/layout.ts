@@ -73,14 +73,19 @@ function areFieldsEqual(one: readonly string[], other: readonly string[]): boole
   return one.length === other.length && one.every((field, at) => field === other[at]);
 }
 
-/** A value that is not a JSON object has no fields, so that such a row can still be replaced or deleted. */
-export function parseStoredFields(value: Buffer): StoredFields {
+/** Returns undefined for a value that is not a JSON object. */
+export function tryParseFields(value: Buffer): StoredFields | undefined {
   try {
     const parsed: unknown = JSON.parse(value.toString('utf8'));
-    return typeof parsed === 'object' && parsed !== null ? (parsed as StoredFields) : {};
+    return typeof parsed === 'object' && parsed !== null ? (parsed as StoredFields) : undefined;
   } catch {
-    return {};
+    return undefined;
   }
+}
+
+/** A value that is not a JSON object has no fields, so that such a row can still be replaced or deleted. */
+export function parseStoredFields(value: Buffer): StoredFields {
+  return tryParseFields(value) ?? {};
 }
 
 export function parseIndexEntry(value: Buffer): string {

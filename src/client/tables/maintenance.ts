@@ -51,9 +51,13 @@ function changeCatalog(
   );
 }
 
-/** Reading a stale row warns of it. A row that cannot be read is left to the calls that need it. */
+/** Reading a stale row warns of it. */
 async function warnIfStale({ format }: TableParts, row: Buffer): Promise<void> {
-  await format.read('', row).catch(() => undefined);
+  try {
+    await format.read('', row);
+  } catch {
+    // The calls that need the row report its error.
+  }
 }
 
 async function sampleRows(table: TableParts, signal: AbortSignal | undefined): Promise<void> {

@@ -29,7 +29,7 @@ export type UncheckedRowRange = Omit<RowRangeOptions<never>, 'prefix' | 'from' |
 
 interface FoundRow {
   /** The key under which the row was found: its own, or that of an entry. */
-  readonly key: string;
+  readonly key: Buffer;
   readonly id: string;
   readonly bytes: Buffer;
   readonly stored?: StoredFields;
@@ -69,17 +69,19 @@ function parseScan(base: string, fields: readonly string[], options: UncheckedRo
   return { prefix: base + prefix, range: left, isReverse: reverse, limit, signal: options.signal };
 }
 
-async function* takeRows(pages: AsyncIterable<FoundRow[]>, limit: number): AsyncIterable<FoundRow> {
-  let count = 0;
-  for await (const page of pages)
-    for (const row of page) {
-      yield row;
-      if (++count === limit) return;
-    }
+/** Ends the pages after `limit` rows. */
+async function* limitPages(pages: AsyncIterable<FoundRow[]>, limit: number): AsyncIterable<FoundRow[]> {
+  let left = limit;
+  for await (const page of pages) {
+    yield page.slice(0, left);
+    left -= page.length;
+    if (left <= 0) return;
+  }
 }
 
-function toPosition(key: string, base: string): string {
-  return Buffer.from(key.slice(base.length)).toString('hex');
+/** The names of tables and indexes are ASCII, so `base` has as many bytes as characters. */
+function toPosition(key: Buffer, base: string): string {
+  return key.toString('hex', base.length);
 }
 
 export class TableReader {
@@ -88,6 +90,8 @@ export class TableReader {
   readonly #source: RowSource;
   /** The catalog's version never falls, so a lookup that finds a row checks it only once. */
   #isPrepared = false;
+  /** The stored catalog with which an index has last passed the check. It comes with each page, and seldom changes. */
+  readonly #readyCatalogs = new Map<IndexDefinition, Buffer>();
 
   constructor(layout: TableLayout, format: RowFormat, source: RowSource) {
     this.#layout = layout;
@@ -133,7 +137,7 @@ export class TableReader {
     if (page === undefined || followed?.row === 'omitted')
       found = await this.#findByReads(index, key, signal);
     else {
-      found = followed && this.#matchRow(index, key, followed.entry.value, followed.row?.value);
+      found = followed && this.#matchRow(index, followed.key, followed.entry.value, followed.row?.value);
       // A miss counts only if the index is complete.
       if (found === undefined || this.#mayBeUnprepared) this.#checkReady(index, page.catalog?.value);
     }
@@ -152,7 +156,7 @@ export class TableReader {
     let entry = await this.#source.read(key, signal);
     if (this.#mayBeUnprepared) await this.#requireReady(index, signal);
     for (;;) {
-      const found = entry && (await this.#follow(index, key, entry.value, signal));
+      const found = entry && (await this.#follow(index, Buffer.from(key), entry.value, signal));
       if (found !== undefined) return found;
       // A miss counts only if the index is complete, and the value has not just passed to another row.
       await this.#requireReady(index, signal);
@@ -163,21 +167,21 @@ export class TableReader {
   }
 
   /** Without an index, the rows come in the order of their primary keys. */
-  async *entries(
+  entries(
     index: IndexDefinition | undefined,
     options: UncheckedRowRange = {},
   ): AsyncIterable<RowEntry<object>> {
-    const { pages, base, limit } = this.#findRows(index, options, false);
-    yield* decodePages(
-      pages,
-      async ({ key, id, bytes, stored }) => ({
-        value: await this.#format.read(id, bytes, stored),
-        position: toPosition(key, base),
-      }),
-      this.#format.options.onInvalid,
-      options.signal,
-      limit,
-    );
+    return decodePages(() => {
+      const { pages, base, limit } = this.#findRows(index, options, false);
+      const decode = ({ key, id, bytes, stored }: FoundRow): RowEntry<object> | Promise<RowEntry<object>> => {
+        const position = toPosition(key, base);
+        const row = this.#format.read(id, bytes, stored);
+        return row instanceof Promise
+          ? row.then((value: object) => ({ value, position }))
+          : { value: row, position };
+      };
+      return { pages, decode, onInvalid: this.#format.options.onInvalid, signal: options.signal, limit };
+    });
   }
 
   /** One more row than the limit is looked for, but not decoded, so that the last page is known to be the last. */
@@ -186,14 +190,16 @@ export class TableReader {
     const limit = checkLimit(options.limit ?? DEFAULT_PAGE_ROWS);
     const { pages, base } = this.#findRows(index, { ...options, limit: limit + 1 }, false);
     const found: FoundRow[] = [];
-    for await (const row of takeRows(pages, limit + 1)) found.push(row);
+    for await (const page of limitPages(pages, limit + 1)) found.push(...page);
     const invalid = new InvalidValues(this.#format.options.onInvalid);
     const rows: object[] = [];
     for (const { id, bytes, stored } of found.slice(0, limit))
-      await this.#format.read(id, bytes, stored).then(
-        (row) => rows.push(row),
-        (error: unknown) => invalid.add(error),
-      );
+      try {
+        const row = this.#format.read(id, bytes, stored);
+        rows.push(row instanceof Promise ? await row : row);
+      } catch (error) {
+        await invalid.add(error);
+      }
     invalid.throwIfAny();
     return { rows, next: found.length > limit ? toPosition(found[limit - 1]!.key, base) : undefined };
   }
@@ -202,17 +208,14 @@ export class TableReader {
   async count(index: IndexDefinition | undefined, options: UncheckedRowRange = {}): Promise<number> {
     const { pages, limit } = this.#findRows(index, options, index === undefined);
     let count = 0;
-    for await (const page of pages) {
-      count += page.length;
-      if (count >= limit) return limit;
-    }
+    for await (const page of limitPages(pages, limit)) count += page.length;
     return count;
   }
 
   /** Yields the ids of a range of the primary key. */
   async *listIds(options: UncheckedRowRange): AsyncIterable<string> {
     const { pages, limit } = this.#findRows(undefined, options, true);
-    for await (const { id } of takeRows(pages, limit)) yield id;
+    for await (const page of limitPages(pages, limit)) for (const { id } of page) yield id;
   }
 
   #findRows(index: IndexDefinition | undefined, options: UncheckedRowRange, keysOnly: boolean) {
@@ -226,9 +229,10 @@ export class TableReader {
     return { pages, base, limit: scan.limit };
   }
 
-  async *#listRows(rows: AsyncIterable<TransactionKeyedEntry>): AsyncIterable<FoundRow[]> {
-    for await (const { key, value } of rows)
-      yield [{ key, id: key.slice(this.#layout.rowPrefix.length), bytes: value }];
+  async *#listRows(pages: AsyncIterable<readonly TransactionKeyedEntry[]>): AsyncIterable<FoundRow[]> {
+    const { length } = this.#layout.rowPrefix;
+    for await (const page of pages)
+      yield page.map(({ key, keyBytes, value }) => ({ key: keyBytes, id: key.slice(length), bytes: value }));
   }
 
   async *#followRange(index: IndexDefinition, scan: TableScan): AsyncIterable<FoundRow[]> {
@@ -250,8 +254,8 @@ export class TableReader {
       if (row === 'omitted') yield rows.splice(0);
       const found =
         row === 'omitted'
-          ? await this.#follow(index, key.toString('utf8'), entry.value, signal)
-          : this.#matchRow(index, key.toString('utf8'), entry.value, row?.value);
+          ? await this.#follow(index, key, entry.value, signal)
+          : this.#matchRow(index, key, entry.value, row?.value);
       if (found !== undefined) rows.push(found);
     }
     yield rows;
@@ -264,10 +268,10 @@ export class TableReader {
     { signal }: TableScan,
   ): AsyncIterable<FoundRow[]> {
     let count = 0;
-    for await (const { key, value } of entries) {
+    for await (const { keyBytes, value } of entries) {
       // The catalog arrives with the first page, and the commit checks that it has not changed.
       if (count++ === 0) await this.#requireReady(index, signal);
-      const row = await this.#follow(index, key, value, signal);
+      const row = await this.#follow(index, keyBytes, value, signal);
       if (row !== undefined) yield [row];
     }
     if (count === 0) await this.#requireReady(index, signal);
@@ -280,7 +284,9 @@ export class TableReader {
   ): AsyncIterable<FoundRow[]> {
     await this.#requireReady(index, signal);
     for await (const batch of groupIntoBatches(entries, Math.min(limit, INDEX_BATCH_ROWS))) {
-      const rows = await Promise.all(batch.map(({ key, value }) => this.#follow(index, key, value, signal)));
+      const rows = await Promise.all(
+        batch.map(({ keyBytes, value }) => this.#follow(index, keyBytes, value, signal)),
+      );
       yield rows.filter((row) => row !== undefined);
     }
     // Check again: a concurrent dropIndex would truncate the scan.
@@ -289,7 +295,7 @@ export class TableReader {
 
   async #follow(
     index: IndexDefinition,
-    key: string,
+    key: Buffer,
     entry: Buffer,
     signal: AbortSignal | undefined,
   ): Promise<FoundRow | undefined> {
@@ -300,14 +306,16 @@ export class TableReader {
   /** Returns the row if it has the entry's values. */
   #matchRow(
     index: IndexDefinition,
-    key: string,
+    key: Buffer,
     entry: Buffer,
     bytes: Buffer | undefined,
   ): FoundRow | undefined {
     if (bytes === undefined) return undefined;
     const id = parseIndexEntry(entry);
     const stored = parseStoredFields(bytes);
-    return this.#layout.toEntryKey(index, id, stored) === key ? { key, id, bytes, stored } : undefined;
+    return this.#layout.toEntryKey(index, id, stored) === key.toString('utf8')
+      ? { key, id, bytes, stored }
+      : undefined;
   }
 
   async #requireReady(index: IndexDefinition, signal: AbortSignal | undefined): Promise<void> {
@@ -315,6 +323,7 @@ export class TableReader {
   }
 
   #checkReady(index: IndexDefinition, storedCatalog: Buffer | undefined): void {
+    if (storedCatalog !== undefined && this.#readyCatalogs.get(index)?.equals(storedCatalog) === true) return;
     const layout = this.#layout;
     const catalog = layout.parseCatalog(storedCatalog);
     layout.checkPrepared(catalog);
@@ -323,5 +332,7 @@ export class TableReader {
       throw new QuoinError('NOT_SUPPORTED', `index '${index.name}' of table '${layout.name}' is not built`, {
         remedy: 'Await prepare() of the table first.',
       });
+    // The bytes are a view of the whole page.
+    if (storedCatalog !== undefined) this.#readyCatalogs.set(index, Buffer.from(storedCatalog));
   }
 }

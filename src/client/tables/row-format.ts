@@ -15,12 +15,13 @@ import {
   alignWithOutput,
   copyPlainData,
   findDifferingPath,
+  hasFields,
   type RetainedFields,
   retainFields,
 } from '../json/values.js';
 import { warn } from '../known-options.js';
 import { warnOfConversions } from './conversions.js';
-import { parseStoredFields, type StoredFields, type TableLayout } from './layout.js';
+import { parseStoredFields, type StoredFields, type TableLayout, tryParseFields } from './layout.js';
 import { RowUpdate } from './row-update.js';
 import { checkKeyDate, toKeyScalar } from './tuples.js';
 
@@ -75,11 +76,26 @@ export class RowFormat {
     return this.#json.decode(this.#layout.rowPrefix + id, bytes);
   }
 
-  /** Like `decode`, but warns of a stale row. */
-  async read(id: string, bytes: Buffer, stored = parseStoredFields(bytes)): Promise<object> {
-    const value = await this.decode(id, bytes);
-    const { name, key } = this.#layout;
-    for (const field of this.listStaleFields(stored, value))
+  /**
+   * Like `decode`, but it warns of a stale row, may throw, and makes no promise that it can do without. The schema gets `stored`,
+   * so the caller must not use that again.
+   */
+  read(id: string, bytes: Buffer, stored = tryParseFields(bytes)): object | Promise<object> {
+    const { indexedFields, rowPrefix } = this.#layout;
+    // The schema and `upgrade` may change their input.
+    const indexed = indexedFields.map((field) => toKeyScalar(stored?.[field]));
+    const value = this.#json.decodeAtOnce(rowPrefix + id, bytes, stored);
+    return value instanceof Promise
+      ? value.then((row: object) => this.#warnIfStale(indexed, row))
+      : this.#warnIfStale(indexed, value);
+  }
+
+  /** `indexed` has the stored values of the layout's indexed fields. */
+  #warnIfStale(indexed: readonly unknown[], value: object): object {
+    const { name, key, indexedFields } = this.#layout;
+    for (const field of indexedFields.filter(
+      (field, at) => indexed[at] !== toKeyScalar((value as StoredFields)[field]),
+    ))
       warn(
         `table '${name}': a row stores the field ${field} otherwise than the schema reads it, so ${
           key.includes(field)
@@ -100,8 +116,10 @@ export class RowFormat {
   /** Rejects with WRONG_ARGUMENTS. */
   async encode(input: unknown, retained?: RetainedFields): Promise<EncodedRow> {
     const { name, indexedFields } = this.#layout;
-    const { text, value } = await this.#json.encodeChecked(`table:${name}`, input, retained);
-    let stored = parseStoredFields(Buffer.from(text));
+    const encoded = await this.#json.encodeChecked(`table:${name}`, input, retained);
+    const { text, value } = encoded;
+    if (text === undefined && hasFields(encoded.stored)) return await this.#finishRow(encoded.stored, value);
+    let stored = parseStoredFields(Buffer.from(text ?? JSON.stringify(encoded.stored)));
     // A schema may normalize a field, such as the case of an address. Any field can get an index later.
     for (const [field, read] of Object.entries(value)) {
       const isIndexed = indexedFields.includes(field);
@@ -122,7 +140,13 @@ export class RowFormat {
     // The retained fields belong to other code, and are not worth a warning.
     const own = (retained?.size ?? 0) === 0 ? stored : alignWithOutput(stored, value);
     this.#json.warnOfHiddenValues(own, value);
-    await warnOfConversions(name, this.#schema, { stored, value }, (row) => this.#json.tryParse(row));
+    return await this.#finishRow(stored, value);
+  }
+
+  async #finishRow(stored: StoredFields, value: object): Promise<EncodedRow> {
+    await warnOfConversions(this.#layout.name, this.#schema, { stored, value }, (row) =>
+      this.#json.tryParse(row),
+    );
     return { id: this.#layout.toId(stored), stored, value };
   }
 

@@ -6,7 +6,7 @@
  */
 import type { IndexPage, IndexPageRecord } from '../../base/encoding/index-page.js';
 import { toExpiryDate } from '../../base/expiry-date.js';
-import { DEFAULT_PAGE_SIZE } from '../bucket/arguments.js';
+import { DEFAULT_PAGE_SIZE, toEntriesRequest } from '../bucket/arguments.js';
 import type { Entry, KeyedEntry } from '../bucket/bucket.js';
 import type { TransactionBuffer } from '../transactions/buffer.js';
 import { readTransactionRange } from '../transactions/ranges.js';
@@ -19,11 +19,12 @@ import { parseIndexEntry, type TableLayout } from './layout.js';
 const FIRST_READ_AHEAD = 10;
 
 type ListedEntries = AsyncIterable<TransactionKeyedEntry>;
+type ListedPages = AsyncIterable<readonly TransactionKeyedEntry[]>;
 
 export interface RowSource {
   readonly isTransaction: boolean;
   read(key: string, signal: AbortSignal | undefined): Promise<TransactionEntry | undefined>;
-  listRows(scan: TableScan, keysOnly: boolean): ListedEntries;
+  listRows(scan: TableScan, keysOnly: boolean): ListedPages;
   /** Resolves to undefined if the caller has to `read` the entry and its row. */
   followEntry(key: string, signal: AbortSignal | undefined): Promise<IndexPage | undefined>;
   /** Yields pages with their rows, or entries whose rows the caller has to `read`. */
@@ -59,8 +60,14 @@ export class BucketRowSource implements RowSource {
     return this.#bucket.transport.call('getEntry', key, {}, signal);
   }
 
-  listRows(scan: TableScan, keysOnly: boolean): ListedEntries {
-    return this.#bucket.entries({ ...toListing(scan), keysOnly });
+  async *listRows(scan: TableScan, keysOnly: boolean): ListedPages {
+    const query = toEntriesRequest({ ...toListing(scan), keysOnly });
+    let cursor: string | undefined;
+    do {
+      const page = await this.#bucket.transport.listEntries(query, query.pageSize, cursor, scan.signal);
+      yield page.items;
+      cursor = page.cursor ?? undefined;
+    } while (cursor !== undefined);
   }
 
   followEntry(key: string, signal: AbortSignal | undefined): Promise<IndexPage | undefined> {
@@ -91,9 +98,10 @@ class TransactionRowSource implements RowSource {
     return await (key === this.#layout.catalogKey ? buffer.readShared(key) : buffer.read(key));
   }
 
-  async *listRows(scan: TableScan): ListedEntries {
+  /** Each row is a page of its own, because the loop may write the rows that follow it. */
+  async *listRows(scan: TableScan): ListedPages {
     await this.#buffer.lastInSequence;
-    yield* readTransactionRange(this.#buffer, toListing(scan));
+    for await (const row of readTransactionRange(this.#buffer, toListing(scan))) yield [row];
   }
 
   async followEntry(key: string): Promise<undefined> {

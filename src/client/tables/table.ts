@@ -15,7 +15,7 @@ import {
   type StructureBucket,
   transactOnBuffer,
 } from '../transactions/structures.js';
-import { encodeRows, setInBatches } from './batches.js';
+import { BatchWriter, encodeRows } from './batches.js';
 import { CatalogCache } from './catalog-cache.js';
 import { checkTableRows } from './check.js';
 import { type StoredFields, type TableDeclaration, TableLayout } from './layout.js';
@@ -185,6 +185,7 @@ export class BucketTable<Shape extends TableShape> extends TableRows<Shape> impl
   readonly bucketName: string;
   readonly #schema: StandardSchema<unknown, object>;
   readonly #source: BucketRowSource;
+  readonly #batches: BatchWriter;
 
   constructor(
     bucket: StructureBucket,
@@ -206,6 +207,7 @@ export class BucketTable<Shape extends TableShape> extends TableRows<Shape> impl
     this.bucketName = bucket.name;
     this.#schema = schema;
     this.#source = source;
+    this.#batches = new BatchWriter(parts);
   }
 
   [JOIN_TRANSACTION](buffer: TransactionBuffer): TransactionTable<Shape> {
@@ -263,7 +265,7 @@ export class BucketTable<Shape extends TableShape> extends TableRows<Shape> impl
 
   override async setMany(rows: Iterable<Shape['input']>, options?: RowWriteOptions): Promise<void> {
     const ttlMs = parseRowTtl(options);
-    await setInBatches(this.parts, await encodeRows(this.parts, rows), ttlMs, options ?? {});
+    await this.#batches.set(await encodeRows(this.parts, rows), ttlMs, options ?? {});
   }
 
   async check(options?: CallOptions): Promise<TableCheck> {

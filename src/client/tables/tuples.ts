@@ -15,34 +15,55 @@ const ALL_BITS = (1n << 64n) - 1n;
 const DOUBLE = new DataView(new ArrayBuffer(8));
 const LONE_SURROGATE = /\p{Surrogate}/u;
 const UP_TO_PERCENT = /[^&-\uffff]/g;
+const NEEDS_NO_ESCAPE = /^[&-\ud7ff]*$/;
+const HEX_BYTES = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, '0'));
+
+function isDate(value: unknown): value is Date {
+  return typeof value === 'object' && getTypeTag(value) === 'Date';
+}
 
 /** Returns the form that a value has in JSON, or undefined if it cannot be part of a key. */
 export function toKeyScalar(value: unknown): Scalar | undefined {
   if (typeof value === 'string' || typeof value === 'number' || typeof value === 'boolean') return value;
-  return getTypeTag(value) === 'Date' ? ((value as Date).toJSON() ?? undefined) : undefined;
+  return isDate(value) ? (value.toJSON() ?? undefined) : undefined;
 }
 
 /** The ISO text of other years begins with a sign, which would sort it before all other dates. */
 export function checkKeyDate(value: unknown): void {
-  const year = getTypeTag(value) === 'Date' ? (value as Date).getUTCFullYear() : 0;
+  const year = isDate(value) ? value.getUTCFullYear() : 0;
   if (year < 0 || year > 9999)
     throw new QuoinError('WRONG_ARGUMENTS', 'a date in a key or an index must have a year from 0 to 9999');
+}
+
+function toHex(word: number): string {
+  return (
+    HEX_BYTES[word >>> 24]! +
+    HEX_BYTES[(word >>> 16) & 255]! +
+    HEX_BYTES[(word >>> 8) & 255]! +
+    HEX_BYTES[word & 255]!
+  );
+}
+
+/** Flips the sign bit, and all bits of a negative number, so that the digits sort as the numbers do. */
+function encodeNumber(value: number): string {
+  // Adding zero makes -0 equal to 0.
+  DOUBLE.setFloat64(0, value + 0);
+  const flip = value < 0 ? -1 : 0;
+  return toHex(DOUBLE.getInt32(0) ^ (flip | (1 << 31))) + toHex(DOUBLE.getInt32(4) ^ flip);
 }
 
 function encodePart(part: unknown): string {
   checkKeyDate(part);
   const value = toKeyScalar(part);
   if (typeof value === 'boolean') return `b${Number(value)}#`;
+  if (typeof value === 'number' && !Number.isNaN(value)) return `n${encodeNumber(value)}#`;
+  if (typeof value === 'string' && NEEDS_NO_ESCAPE.test(value)) return `s${value}#`;
   if (typeof value === 'string' && !LONE_SURROGATE.test(value))
-    return `s${value.replace(UP_TO_PERCENT, (low) => `%${low.charCodeAt(0).toString(16).padStart(2, '0')}`)}#`;
-  if (typeof value !== 'number' || Number.isNaN(value))
-    throw new QuoinError(
-      'WRONG_ARGUMENTS',
-      'each value of a key or an index must be well-formed text, a number, a boolean or a date',
-    );
-  // Adding zero makes -0 equal to 0.
-  DOUBLE.setFloat64(0, value + 0);
-  return `n${(DOUBLE.getBigUint64(0) ^ (value < 0 ? ALL_BITS : SIGN_BIT)).toString(16).padStart(16, '0')}#`;
+    return `s${value.replace(UP_TO_PERCENT, (low) => `%${HEX_BYTES[low.charCodeAt(0)]!}`)}#`;
+  throw new QuoinError(
+    'WRONG_ARGUMENTS',
+    'each value of a key or an index must be well-formed text, a number, a boolean or a date',
+  );
 }
 
 function decodePart(text: string): Scalar {

@@ -132,26 +132,41 @@ export class TableWriter {
     return entry && parseIndexEntry(entry.value);
   }
 
-  /** Writes all rows in their order, or none. */
-  async set(rows: readonly EncodedRow[], ttlMs: RowTtl): Promise<void> {
+  /** Writes all rows in their order, or none. Returns whether all of them were new. */
+  async set(rows: readonly EncodedRow[], ttlMs: RowTtl): Promise<boolean> {
     if (rows.length > 1) {
       const unique = (await this.readCatalog()).indexes.filter(({ isUnique }) => isUnique);
       await Promise.all(
         rows.flatMap(({ id, stored }) => [this.readRow(id), this.#fetchEntries(unique, id, stored)]),
       );
     }
+    let areNew = true;
     await this.#stage(async () => {
-      for (const row of rows) await this.#put(row, await this.#readForWrite(row.id), ttlMs);
+      for (const row of rows) {
+        const old = await this.#readForWrite(row.id);
+        areNew &&= old === undefined;
+        await this.#put(row, old, ttlMs);
+      }
     });
+    return areNew;
+  }
+
+  /**
+   * Leaves it to the commit to check that the rows and their unique values are new. Returns false in a rerun, and at the first row
+   * with a key that the run has used. The rows before that one are buffered.
+   */
+  async insertUnread(rows: readonly EncodedRow[], ttlMs: RowTtl): Promise<boolean> {
+    if (!this.#buffer.isFirstRun) return false;
+    this.#catalogs.assume(this.#buffer);
+    const catalog = await this.openCatalog();
+    this.#layout.checkPrepared(catalog);
+    this.#warnOfUnbuilt(catalog.indexes);
+    return rows.every((row) => this.#bufferUnread(row, catalog, ttlMs));
   }
 
   /** A first run leaves the checks to the commit. If they fail, the rerun reads, because an entry may have outlived its row. */
   async insert(row: EncodedRow, ttlMs: RowTtl): Promise<object> {
-    if (this.#buffer.isFirstRun) {
-      this.#catalogs.assume(this.#buffer);
-      if (this.#insertUnread(row, await this.openCatalog(), ttlMs)) return row.value;
-    }
-    if (await this.setIfAbsent(row, ttlMs)) return row.value;
+    if ((await this.insertUnread([row], ttlMs)) || (await this.setIfAbsent(row, ttlMs))) return row.value;
     const { name, rowPrefix } = this.#layout;
     const error = new QuoinError('CONDITION_FAILED', `row ${quoteTuple(row.id)} of table '${name}' exists`, {
       key: rowPrefix + row.id,
@@ -160,10 +175,8 @@ export class TableWriter {
     throw Object.assign(error, { duplicate: { table: name, index: PRIMARY_KEY } });
   }
 
-  #insertUnread({ id, stored }: EncodedRow, catalog: TableCatalog, ttlMs: RowTtl): boolean {
+  #bufferUnread({ id, stored }: EncodedRow, catalog: TableCatalog, ttlMs: RowTtl): boolean {
     const layout = this.#layout;
-    layout.checkPrepared(catalog);
-    this.#warnOfUnbuilt(catalog.indexes);
     const writes = [
       { key: Buffer.from(layout.rowPrefix + id), value: toRowBytes(stored), mustBeAbsent: true },
     ];

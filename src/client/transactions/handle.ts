@@ -81,16 +81,17 @@ function createHandle<Input, Output>(
     getText: async (key) => (await buffer.read(key))?.value.toString('utf8'),
     getMany: async (keys) => await Promise.all(toCheckedArray(keys).map(get)),
     has: async (key) => await buffer.has(key),
-    async *entries(options = {}) {
-      checkBucketOptions('tx.entries', options);
-      yield* decodePages(
-        listValues(options),
-        async (entry) => ({ ...entry, value: await format.decode(entry.keyBytes, entry.value) }),
-        format.onInvalid,
-        buffer.signal,
-        checkLimit(options.limit),
-      );
-    },
+    entries: (options = {}) =>
+      decodePages(() => {
+        checkBucketOptions('tx.entries', options);
+        return {
+          pages: listValues(options),
+          decode: async (entry) => ({ ...entry, value: await format.decode(entry.keyBytes, entry.value) }),
+          onInvalid: format.onInvalid,
+          signal: buffer.signal,
+          limit: checkLimit(options.limit),
+        };
+      }),
     touch: (key, ttlMs) => buffer.touch(key, checkTtl(ttlMs)),
     set: (key, value, options) => {
       checkBucketOptions('tx.set', options);
