@@ -337,6 +337,8 @@ export class EngineHost {
       const bucketId = parseBucketId(name);
       const belongsToBucket = bucketId !== undefined && toOwnerBucketId(bucketId) === id;
       if (!belongsToBucket && !orders.includes(name)) continue;
+      const engine = this.#engines.get(name);
+      if (engine instanceof LedgerEngine) engine.ranges?.index.clear();
       this.#engines.delete(name);
       this.#disksBelowMemory.delete(name);
       this.#dropped.add(name);

@@ -1,6 +1,8 @@
 /** Ranges of elements on disk: cached or not, a read returns what the engine has. */
-import { expect, test, vi } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { getKeyMapping, toElementsBucketId } from '../../src/base/key-mapping.js';
+import { SEGMENT_BYTES, SpareMemory } from '../../src/base/memory/spare-memory.js';
+import { EngineHost } from '../../src/engine/engine-host.js';
 import { ElementOrder } from '../../src/engine/key-order/element-order.js';
 import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
 import { RangeCache } from '../../src/engine/record-ranges/range-cache.js';
@@ -158,6 +160,136 @@ test('the cache keeps to its size, and once full admits only what is read often'
   expect(cache.memoryBytes).toBeLessThanOrEqual(100_000);
   ranges.index.clear();
   expect(cache.memoryBytes).toBe(0);
+});
+
+test('clearing a slot keeps the ranges of other slots cached', async () => {
+  const harness = hosted(BUCKET, simulatedStores());
+  const engine = harness.engine();
+  for (const collection of [0, 1]) {
+    fill(engine, collection, 20);
+    read(engine, collection);
+  }
+  engine.clearSlot(1);
+  const get = vi.spyOn(engine, 'get');
+  expect([read(engine, 0).length, read(engine, 1).length, get.mock.calls.length]).toEqual([20, 0, 0]);
+  await harness.close();
+});
+
+test('dropping a bucket frees its cached ranges', async () => {
+  const host = new EngineHost({ openDiskStore: simulatedStores().open, clock: { defer: () => {} } });
+  const engine = host.open(BUCKET);
+  fill(engine, 0, 200, 'v'.repeat(2000));
+  read(engine, 0);
+  host.drop({ id: 0 });
+  expect(host.memoryBytes()).toBeLessThan(100_000);
+  await host.close();
+});
+
+describe('with spare memory', () => {
+  const BLOCK_BYTES = 50_000;
+  /** A collection takes a block of about 20 kB, so a segment holds about 50. */
+  const VALUE = 'v'.repeat(1000);
+
+  function createReader(segmentCount: number) {
+    const engine = new MemoryEngine(KEYS);
+    const order = new ElementOrder(engine, new MemoryEngine());
+    engine.keyOrder = order;
+    const spare = new SpareMemory();
+    spare.setLimit(segmentCount * SEGMENT_BYTES, 0);
+    const cache = new RangeCache(BLOCK_BYTES, spare);
+    const ranges = new RangeReader(engine, KEYS, order, cache);
+    const get = vi.spyOn(engine, 'get');
+    /** Reads the first collections, and returns how many records were not cached. */
+    const countMisses = (count: number): number => {
+      get.mockClear();
+      for (let collection = 0; collection < count; collection++) read(engine, collection, {}, ranges);
+      return get.mock.calls.length;
+    };
+    return { engine, spare, cache, ranges, countMisses };
+  }
+
+  test('ranges beyond the share stay cached until the memory is taken back, the oldest first', () => {
+    const { engine, spare, cache, countMisses } = createReader(4);
+    for (let collection = 0; collection < 150; collection++) fill(engine, collection, 20, VALUE);
+    expect([countMisses(150), countMisses(150), countMisses(150)]).toEqual([3000, 0, 0]);
+    expect(cache.memoryBytes).toBeGreaterThan(3 * SEGMENT_BYTES - 1);
+    spare.setLimit(2 * SEGMENT_BYTES, 0);
+    expect(countMisses(10)).toBeGreaterThan(100);
+    spare.setLimit(0, 0);
+    expect(cache.memoryBytes).toBeLessThanOrEqual(BLOCK_BYTES);
+    expect(countMisses(150)).toBeGreaterThan(2900);
+  });
+
+  test('a spilled range that is read often is no longer copied for each read', () => {
+    const { engine, ranges, countMisses } = createReader(1);
+    for (let collection = 0; collection < 10; collection++) fill(engine, collection, 20, VALUE);
+    countMisses(10);
+    const range = ranges.index.findFrom(toKey(0, 0))!;
+    expect(range.block).toBeUndefined();
+    for (let count = 0; count < 200; count++) countMisses(1);
+    expect(range.block).toBeDefined();
+  });
+
+  test('a segment holds few small ranges, and is released with the last of them', () => {
+    const { engine, spare, ranges, countMisses } = createReader(8);
+    for (let collection = 0; collection < 1000; collection++) fill(engine, collection, 8);
+    countMisses(1000);
+    expect(spare.lentBytes).toBe(4 * SEGMENT_BYTES);
+    ranges.index.clear();
+    expect(spare.lentBytes).toBe(SEGMENT_BYTES);
+  });
+
+  test('a block that a reply holds is unchanged after its memory is taken back', () => {
+    const { engine, spare, ranges, countMisses } = createReader(1);
+    for (let collection = 0; collection < 10; collection++) fill(engine, collection, 20, VALUE);
+    countMisses(10);
+    const bounds = { from: toKey(0, 0), to: toKey(0, END) };
+    const { block } = ranges.read({ ...bounds, isReverse: false, limit: 20, areEmpty: false, readCount: 0 });
+    spare.setLimit(0, 0);
+    expect(block.valueAt(19)?.toBuffer().toString()).toBe(VALUE);
+  });
+
+  test('reads follow writes and cleared slots while the limit rises and falls', () => {
+    for (let seed = 1; seed <= effort(8, 1); seed++) {
+      const random = seededRandom(seed);
+      const pick = (bound: number): number => Math.floor(random() * bound);
+      const { engine, spare, cache, ranges } = createReader(2);
+      const models = Array.from({ length: 120 }, () => new Map<number, string>());
+      let limitBytes = 2 * SEGMENT_BYTES;
+      for (let step = 0; step < 1200; step++) {
+        const collection = pick(models.length);
+        const model = models[collection]!;
+        for (let count = model.size === 0 ? 40 : [0, 0, 0, 0, 1, 1, 2, 20][pick(8)]!; count > 0; count--) {
+          const [position, isPut] = [pick(60), pick(5) > 0];
+          const key = toKey(collection, position);
+          const value = `${step}`.padEnd(pick(1500));
+          if (isPut) put(engine, key, value);
+          else engine.remove(KEYS.computeKeyHash(key), key);
+          if (isPut) model.set(position, value);
+          else model.delete(position);
+          ranges.index.noteChange(key);
+        }
+        if (pick(500) === 0) {
+          engine.clearSlot(1);
+          ranges.index.clearSlot(1);
+          for (let odd = 1; odd < models.length; odd += 2) models[odd]!.clear();
+        }
+        if (pick(150) === 0) {
+          limitBytes = pick(4) * SEGMENT_BYTES;
+          spare.setLimit(limitBytes, step * 1000);
+        }
+        const range = { from: pick(2) * pick(40), isReverse: pick(2) === 0 };
+        const expected = [...model]
+          .filter(([position]) => position >= range.from)
+          .sort(([one], [other]) => (range.isReverse ? other - one : one - other))
+          .map(([position, value]) => `${position}=${value}`);
+        if (read(engine, collection, range, ranges).join() !== expected.join())
+          expect.fail(`seed ${seed} reads other records in step ${step}`);
+        // The newest block stays, even if it exceeds the share by itself.
+        if (cache.memoryBytes > limitBytes + 2 * BLOCK_BYTES) expect.fail(`seed ${seed} exceeds its limit`);
+      }
+    }
+  });
 });
 
 test('a batch searches the disk only for the keys of a collection that has some', async () => {

@@ -75,6 +75,20 @@ export function divideMemoryBudget(
   Reflect.set(LIMITS, 'maxLoggedElements', Math.min(LIMITS.maxLoggedElements, fittingElements));
 }
 
+/** A node needs a budget up to this size for its shares and its requests. */
+const SPARELESS_BUDGET_BYTES = GIB / 2;
+const SPARE_SHARE = 1 / 6;
+const MAX_SPARE_BYTES = GIB;
+
+/**
+ * Returns the most that the cache of ranges may borrow besides its share, while nothing else needs it (`spare-memory.ts`).
+ * The objects of small ranges take a fifth as much on the heap, so a small heap lowers it too.
+ */
+export function computeMaxSpareBytes(budgetBytes: number, usableHeapBytes: number): number {
+  const shareBytes = SPARE_SHARE * Math.max(0, budgetBytes - SPARELESS_BUDGET_BYTES);
+  return Math.min(MAX_SPARE_BYTES, shareBytes, usableHeapBytes);
+}
+
 /** From this budget on, the heap is set up for speed rather than for size. */
 export const FULL_HEAP_BUDGET_BYTES = 2 * GIB;
 

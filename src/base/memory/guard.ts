@@ -5,11 +5,17 @@
  * It measures the heap and the buffers of its thread, and collects garbage before it declares memory short.
  * If that frees too little, it evicts the connections that make no progress (`holders.ts`), and only then rejects a request.
  *
- * Invariant: its verdict differs between replicas, so it may reject a request or drop a reply, and never changes the state.
+ * Memory that is far from being needed is lent to the cache of ranges (`spare-memory.ts`).
+ *
+ * Invariants:
+ * - its verdict differs between replicas, so it may reject a request or drop a reply, and never changes the state;
+ * - it takes back what it has lent before it collects garbage, evicts or rejects.
  */
 import { QuoinError } from '../errors.js';
 import { LIMITS } from '../limits.js';
+import { computeMaxSpareBytes } from './budget.js';
 import { MemoryHolders } from './holders.js';
+import { SpareMemory } from './spare-memory.js';
 
 const MIB = 1024 * 1024;
 /** The rest of the budget is for the ledgers, the transactions of the disk store, and fragmentation. */
@@ -42,6 +48,8 @@ const MIN_UNUSED_BYTES = 96 * MIB;
 const MIN_HEADROOM_BYTES = 64 * MIB;
 /** What a write holds is copied into the ledger, and from there into a transaction of the disk store. */
 const WRITE_SHARE = 1 / 8;
+/** Nothing is lent while more than this share of the usable heap is in use, since each cached range has objects there. */
+const LENDING_HEAP_SHARE = 3 / 4;
 /** Memory is measured whenever this much has been reported. */
 export const MEASURING_STEP_BYTES = MIB;
 
@@ -84,6 +92,7 @@ export class MemoryGuard {
   isShort = false;
   rejectionCount = 0;
   readonly holders = new MemoryHolders();
+  readonly spare = new SpareMemory();
   #probe: MemoryProbe | undefined;
   #unmeasuredBytes = 0;
   #unmeasuredBacklogBytes = 0;
@@ -101,6 +110,7 @@ export class MemoryGuard {
       this.#shortage = undefined;
       this.#credit = undefined;
       this.isShort = false;
+      this.spare.setLimit(0, Number.NEGATIVE_INFINITY);
     };
   }
 
@@ -180,6 +190,8 @@ export class MemoryGuard {
     const probe = this.#probe;
     if (probe === undefined) return true;
     const measured = probe.measure();
+    const spareBytes = this.spare.isWanted ? this.#countSpareBytes(probe, measured, demand) : 0;
+    this.spare.setLimit(spareBytes, probe.monotonicMs());
     const isAmple = this.#fits(probe, measured, { ...demand, usesReserve: false, isSmall: false }, 1);
     const use = isAmple ? measured : withoutEngines(probe, measured);
     this.isShort = !this.#fits(probe, use, {}, 1);
@@ -188,6 +200,23 @@ export class MemoryGuard {
       this.#fitsOnCredit(probe, use, demand) ||
       this.#fitsAfterCollection(probe, demand)
     );
+  }
+
+  /**
+   * Returns how much may be lent once the demand is met. The engines count here, so the cache yields to buckets in memory.
+   * The machine counts too, so it yields to an application or to other nodes in this process. Both leave space for a large write,
+   * which comes without a demand.
+   */
+  #countSpareBytes(probe: MemoryProbe, use: MemoryUse, demand: MemoryDemand): number {
+    const { bufferBytes = 0, heapBytes = 0, transientBytes = 0 } = demand;
+    if (use.heapBytes + heapBytes > LENDING_HEAP_SHARE * probe.usableHeapBytes) return 0;
+    const demandBytes = bufferBytes + heapBytes + transientBytes;
+    const usedBytes = use.totalBytes + this.holders.encryptedBytes + demandBytes;
+    const freeBytes = this.#getLimitBytes({ yields: true }) - usedBytes;
+    const maxBytes = Math.min(computeMaxSpareBytes(probe.budgetBytes, probe.usableHeapBytes), freeBytes);
+    if (maxBytes <= 0) return 0;
+    const headroomBytes = demandBytes + MIN_UNUSED_BYTES + this.maxWriteBytes;
+    return Math.min(maxBytes, this.spare.lentBytes + probe.measureUnusedBytes() - headroomBytes);
   }
 
   /** Accounts can overstate what an eviction frees, so the credit never reaches beyond the reserve. */

@@ -583,7 +583,7 @@ export class LedgerEngine implements Engine, LedgeredEngine, CountedRecords {
     this.#statistics.clearSlot(slot);
     this.#recount.clearedSlot(slot);
     if (hadKeys || isDamaged) this.keyOrder?.clearedSlot(slot);
-    this.ranges?.index.clear();
+    this.ranges?.index.clearSlot(slot);
   }
 
   clear(): void {

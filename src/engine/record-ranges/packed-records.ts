@@ -13,6 +13,7 @@ import { sliceBytes } from '../../base/encoding/short-bytes.js';
 import { copyUnpooled } from '../../base/memory/retained-bytes.js';
 
 const OFFSET_BYTES = 8;
+const ENCODED_OFFSET_BYTES = 4;
 
 export class PackedRecords {
   readonly count: number;
@@ -28,6 +29,27 @@ export class PackedRecords {
 
   get memoryBytes(): number {
     return this.#bytes.length + this.#offsets.length * OFFSET_BYTES;
+  }
+
+  get encodedBytes(): number {
+    return this.#offsets.at(-1)! + this.#offsets.length * ENCODED_OFFSET_BYTES;
+  }
+
+  /** Returns the records followed by their offsets. The last offset says where the first one is. */
+  encode(): Buffer {
+    const encoded = Buffer.allocUnsafe(this.encodedBytes);
+    let at = this.#bytes.copy(encoded, 0, 0, this.#offsets.at(-1));
+    for (const offset of this.#offsets) at = encoded.writeInt32LE(offset, at);
+    return encoded;
+  }
+
+  /** The block refers to the bytes. */
+  static decode(encoded: Buffer): PackedRecords {
+    const offsets: number[] = [];
+    const recordBytes = encoded.readInt32LE(encoded.length - ENCODED_OFFSET_BYTES);
+    for (let at = recordBytes; at < encoded.length; at += ENCODED_OFFSET_BYTES)
+      offsets.push(encoded.readInt32LE(at));
+    return new PackedRecords(encoded, offsets);
   }
 
   /** Returns the size of the records [first, end). */

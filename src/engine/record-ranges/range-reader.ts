@@ -42,7 +42,7 @@ export class RangeReader implements RecordRanges {
     this.#keyMapping = keyMapping;
     this.#order = order;
     this.#cache = cache;
-    this.index = new RangeIndex(cache);
+    this.index = new RangeIndex(cache, keyMapping);
   }
 
   read(request: SliceRequest): BlockSlice {
@@ -56,18 +56,16 @@ export class RangeReader implements RecordRanges {
   }
 
   #readBlock(range: CachedRange): PackedRecords {
-    if (range.changedKeys.length === 0) {
-      this.index.touch(range);
-      return range.block;
-    }
-    const block = this.#applyChanges(range);
+    const cached = this.#cache.read(range);
+    if (range.changedKeys.length === 0) return cached;
+    const block = this.#applyChanges(cached, range.changedKeys);
     const isOutgrown = block.count > 2 * MAX_BLOCK_RECORDS || block.memoryBytes > 2 * MAX_BLOCK_BYTES;
     if (isOutgrown || block.count === 0) this.index.remove(range);
     else this.index.update(range, block);
     return block;
   }
 
-  #applyChanges({ block, changedKeys }: CachedRange): PackedRecords {
+  #applyChanges(block: PackedRecords, changedKeys: readonly string[]): PackedRecords {
     builder.begin();
     let next = 0;
     for (const name of [...new Set(changedKeys)].sort()) {

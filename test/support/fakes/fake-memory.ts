@@ -2,21 +2,25 @@
 import type { MemoryProbe, MemoryUse } from '../../../src/base/memory/guard.js';
 
 export class FakeMemory implements MemoryProbe {
-  readonly budgetBytes = 512 * 2 ** 20;
-  readonly usableHeapBytes = 256 * 2 ** 20;
+  readonly budgetBytes: number;
+  readonly usableHeapBytes: number;
   liveBytes: number;
+  /** The part of `liveBytes` that is on the heap. */
+  heapBytes = 0;
   garbageBytes = 0;
   engineBytes = 0;
   unusedBytes = Number.POSITIVE_INFINITY;
   collections = 0;
   nowMs = 0;
 
-  constructor(liveBytes = 0) {
+  constructor(liveBytes = 0, budgetBytes = 512 * 2 ** 20) {
+    this.budgetBytes = budgetBytes;
+    this.usableHeapBytes = budgetBytes / 2;
     this.liveBytes = liveBytes;
   }
 
   measure(): MemoryUse {
-    return { heapBytes: 0, totalBytes: this.liveBytes + this.garbageBytes + this.engineBytes };
+    return { heapBytes: this.heapBytes, totalBytes: this.liveBytes + this.garbageBytes + this.engineBytes };
   }
 
   countEngineBytes(): number {
