@@ -302,7 +302,7 @@ export const LIMITS = {
   maxKeyBatchBytes: 16 * MIB,
   /** This many keys may wait to be read off the event loop. Further lookups block it, which slows their clients down. */
   maxPreloadedKeys: 16_384,
-  /** Cached ranges of elements on one node, for all buckets together. An element takes about 40 bytes besides its own. */
+  /** Cached ranges on one node, for all buckets, without the spare memory that they borrow. An element takes 40 bytes more. */
   maxCachedRangeBytes: 32 * MIB,
   /** The block cache of RocksDB. A lookup that misses it takes three times as long. */
   rocksDbCacheBytes: 256 * MIB,

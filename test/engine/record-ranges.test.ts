@@ -176,7 +176,8 @@ test('clearing a slot keeps the ranges of other slots cached', async () => {
 });
 
 test('dropping a bucket frees its cached ranges', async () => {
-  const host = new EngineHost({ openDiskStore: simulatedStores().open, clock: { defer: () => {} } });
+  const stores = simulatedStores();
+  const host = new EngineHost({ openDiskStore: () => stores.open(), clock: { defer: () => {} } });
   const engine = host.open(BUCKET);
   fill(engine, 0, 200, 'v'.repeat(2000));
   read(engine, 0);

@@ -1,6 +1,7 @@
 /**
  * Divides a node's memory budget (`limits.memory`). Caches and queues get fixed shares, and requests in flight use what is free
- * (`guard.ts`). Like the heap, the shares belong to a thread: nodes that run on one thread have the same.
+ * (`guard.ts`). The cache of ranges borrows a part of what they leave.
+ * Like the heap, the shares belong to a thread: nodes that run on one thread have the same.
  *
  * Invariant: no share decides the effects of a logged command, a remembered reply, or what a node accepts from its peers. So
  * replicas with different budgets stay equal.

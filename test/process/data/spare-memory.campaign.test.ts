@@ -53,7 +53,8 @@ test.runIf(process.platform === 'linux').each([
         if (reply.join() !== ELEMENTS.join()) expect.fail(`list ${list} has other elements`);
       }
     };
-    const fetchEngineMib = async (): Promise<number> => (await fetchMetric(node.http, 'quoin_memory_bytes')) / MIB;
+    const fetchEngineMib = async (): Promise<number> =>
+      (await fetchMetric(node.http, 'quoin_memory_bytes')) / MIB;
 
     for (let list = 0; list < LISTS; list++) await client.call('RPUSH', `list${list}`, ...ELEMENTS);
     await expect.poll(fetchEngineMib, { timeout: 120_000, interval: 500 }).toBeLessThan(10);
