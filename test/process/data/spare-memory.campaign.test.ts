@@ -31,7 +31,8 @@ test.runIf(process.platform === 'linux').each([
   'a full cache gives way to a bucket in memory, %s the settings of the C library',
   { timeout: 600_000 },
   async (_, tunables) => {
-    const fleet = await Fleet.prepare({ nodes: 1, sections: { limits: { memory: `${LIMIT_MIB}mb` } } });
+    const sections = { limits: { memory: `${LIMIT_MIB}mb` }, storage: { checkpointInterval: '5s' } };
+    const fleet = await Fleet.prepare({ nodes: 1, sections });
     onTestFinished(() => fleet.stop());
     const node = fleet.node('n1');
     const preload = join(dirname(node.configurationPath), 'limit.cjs');
