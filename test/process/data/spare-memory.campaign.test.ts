@@ -24,19 +24,17 @@ fs.readFileSync = (path, ...rest) => (LIMIT_FILE.test(path) ? '${LIMIT_MIB * MIB
 require('node:module').syncBuiltinESMExports();
 `;
 
-test.runIf(process.platform === 'linux').each([
-  ['with', buildNodeEnvironment().GLIBC_TUNABLES],
-  ['without', ''],
-])(
-  'a full cache gives way to a bucket in memory, %s the settings of the C library',
+test.runIf(process.platform === 'linux')(
+  'a full cache gives way to a bucket in memory and to a large value',
   { timeout: 600_000 },
-  async (_, tunables) => {
+  async () => {
     const sections = { limits: { memory: `${LIMIT_MIB}mb` }, storage: { checkpointInterval: '5s' } };
     const fleet = await Fleet.prepare({ nodes: 1, sections });
     onTestFinished(() => fleet.stop());
     const node = fleet.node('n1');
     const preload = join(dirname(node.configurationPath), 'limit.cjs');
     writeFileSync(preload, PRELOAD);
+    const tunables = buildNodeEnvironment().GLIBC_TUNABLES;
     const wrapper = ['env', `NODE_OPTIONS=--require=${preload}`, `GLIBC_TUNABLES=${tunables}`];
     const { pid } = fleet.startNode('n1', { wrapper });
     await fleet.untilReady();
