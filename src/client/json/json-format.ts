@@ -31,7 +31,7 @@ const READ_REMEDIES = {
 };
 
 interface EncodedValue<Output> {
-  /** Plain data that the schema has left as it is needs no text to be checked. Then `stored` is a copy that nobody else has. */
+  /** Plain data that the schema has left as it is needs no text to be checked. Then `stored` is a private copy. */
   readonly text: string | undefined;
   /** What the text is made of. */
   readonly stored: unknown;

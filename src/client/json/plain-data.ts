@@ -1,5 +1,5 @@
 /**
- * Copies and compares *plain data*: values that nobody can tell from what `JSON.parse` makes of their text. So plain data has no
+ * Copies and compares *plain data*: values that cannot be told from what `JSON.parse` makes of their text. So plain data has no
  * `undefined`, `-0` or sparse array, no instance, no getter, and no field that is hidden or frozen.
  */
 
