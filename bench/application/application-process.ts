@@ -1,17 +1,29 @@
 /** Starts `application-main.ts` with its store, and runs its loads. */
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { Load } from '../compare/rounds.js';
 import type { TalliedContender, Tally } from '../compare/totals.js';
 import { ROOT } from '../support/checkout.js';
-import { startProcess } from '../support/processes.js';
+import { type RunningProcess, startProcess } from '../support/processes.js';
 import { QuoinCluster } from '../support/quoin-cluster.js';
 import { temporaryDirectory } from '../support/temporary-directory.js';
 import type { ApplicationLoadName } from './loads.js';
 
 const PROGRAM = join(ROOT, 'dist', 'bench', 'application-main.js');
 const START_TIMEOUT_MS = 240_000;
-const READS: readonly ApplicationLoadName[] = ['get', 'row-1', 'row', 'page', 'unique', 'read-only'];
+const READS: readonly ApplicationLoadName[] = [
+  'get-1',
+  'get',
+  'row-1',
+  'row',
+  'row-spaced',
+  'unique',
+  'page',
+  'loop',
+];
+
+export type Cores = 'all' | 'one';
 
 export interface ApplicationProcess {
   toLoad(name: ApplicationLoadName): Load<Tally>;
@@ -23,11 +35,19 @@ export interface ApplicationProcess {
 export const findPackageEntry = (script: string): string =>
   new URL('../index.js', pathToFileURL(script)).href;
 
+/** Starts Node.js on the first core that this process may use. */
+function startOnOneCore(args: readonly string[]): Promise<RunningProcess> {
+  const core = /^Cpus_allowed_list:\s*(\d+)/m.exec(readFileSync('/proc/self/status', 'utf8'))?.[1] ?? '0';
+  return startProcess('taskset', ['--cpu-list', core, process.execPath, ...args]);
+}
+
 export async function startApplicationProcess(
   library: string,
   location: string,
+  cores: Cores = 'all',
 ): Promise<ApplicationProcess> {
-  const child = await startProcess(process.execPath, [PROGRAM, library, location]);
+  const args = [PROGRAM, library, location];
+  const child = await (cores === 'one' ? startOnOneCore(args) : startProcess(process.execPath, args));
   await child.line((line) => line === 'ready', START_TIMEOUT_MS);
   let onReply: ((reply: string) => void) | undefined;
   child.onLine((line) => onReply?.(line));
@@ -60,9 +80,10 @@ export async function startWithStore(
   library: string,
   location: string,
   release: () => Promise<void>,
+  cores?: Cores,
 ): Promise<ApplicationProcess> {
   try {
-    const application = await startApplicationProcess(library, location);
+    const application = await startApplicationProcess(library, location, cores);
     return { ...application, stop: () => application.stop().finally(release) };
   } catch (error) {
     await release();
@@ -70,9 +91,9 @@ export async function startWithStore(
   }
 }
 
-export function startOnDirectory(library: string): Promise<ApplicationProcess> {
+export function startOnDirectory(library: string, cores?: Cores): Promise<ApplicationProcess> {
   const directory = temporaryDirectory('quoin-bench-application-');
-  return startWithStore(library, join(directory.path, 'data'), () => directory.remove());
+  return startWithStore(library, join(directory.path, 'data'), () => directory.remove(), cores);
 }
 
 export async function startOnCluster(script: string): Promise<ApplicationProcess> {

@@ -1,4 +1,5 @@
 /** What an application does with tables, transactions and queues. The loads run on any build, so this file imports only types of Quoin. */
+import { setTimeout as delay } from 'node:timers/promises';
 import * as z from 'zod';
 import type { Bucket } from '../../src/client/index.js';
 import type { Load } from '../compare/rounds.js';
@@ -8,8 +9,10 @@ export const CALLERS = 50;
 export const STORED_ROWS = 2000;
 export const PAGE_ROWS = 20;
 export const BULK_ROWS = 100;
+export const IMPORTED_ROWS = 1000;
 export const TEAMS = 50;
 const FIRST_JOBS = 200;
+const PAUSE_MS = 3;
 
 const User = z.object({ id: z.int(), email: z.string(), team: z.int(), name: z.string(), visits: z.int() });
 type User = z.infer<typeof User>;
@@ -39,18 +42,49 @@ export function repeatCall(
   };
 }
 
+/** One caller repeats a call that handles many rows. The load counts the rows, because a rate of a few calls would be too coarse. */
+export function repeatForRows(rows: number, call: () => unknown): ApplicationLoad {
+  const load = repeatCall(1, call);
+  return {
+    async run(seconds) {
+      const { amount, weight } = await load.run(seconds);
+      return { amount: amount * rows, weight };
+    },
+  };
+}
+
 /** A read that finds nothing would be measured as a fast one. */
 export function checkFound(isFound: boolean): void {
   if (!isFound) throw new Error('a read has not found what was stored');
 }
 
-/** Release 0.6 has no `insert`, so its applications add rows with `set`. */
-function insertRow(
-  table: { set(row: User): Promise<void>; insert?(row: User): Promise<User> },
-  row: User,
-): Promise<unknown> {
-  return table.insert?.(row) ?? table.set(row);
+/** The pauses between the calls do not count, so the rate is the inverse of a call's duration. */
+function spaceCalls(call: (count: number) => Promise<unknown>): ApplicationLoad {
+  let count = 0;
+  return {
+    async run(seconds) {
+      const [before, endMs] = [count, performance.now() + seconds * 1000];
+      let callsMs = 0;
+      do {
+        await delay(PAUSE_MS);
+        const startedMs = performance.now();
+        await call(count++);
+        callsMs += performance.now() - startedMs;
+      } while (performance.now() < endMs);
+      return { amount: count - before, weight: callsMs / 1000 };
+    },
+  };
 }
+
+/** Makes no call, and measures the milliseconds of CPU time that all threads use in a second. */
+const idle: ApplicationLoad = {
+  async run(seconds) {
+    const [before, startedMs] = [process.cpuUsage(), performance.now()];
+    await delay(seconds * 1000);
+    const { user, system } = process.cpuUsage(before);
+    return { amount: (user + system) / 1000, weight: (performance.now() - startedMs) / 1000 };
+  },
+};
 
 interface JobLibrary {
   add(count: number): Promise<unknown>;
@@ -95,13 +129,14 @@ export async function prepareQuoinLoads(bucket: Bucket) {
     unique: { byEmail: ['email'] },
     indexes: { byTeam: ['team'] },
   });
-  const mails = bucket.queue('mails', z.string());
   let rows = 0;
   const insertBulk = () =>
     bucket.transaction(async (tx) => {
-      for (let count = 0; count < BULK_ROWS; count++) await insertRow(tx.table(users), toUser(rows++));
+      for (let count = 0; count < BULK_ROWS; count++) await tx.table(users).insert(toUser(rows++));
     });
   const setKey = (count: number) => bucket.set(`user:${count % BULK_ROWS}`, JSON.stringify(toUser(count)));
+  const getKey = async (count: number) =>
+    checkFound((await bucket.get(`user:${count % BULK_ROWS}`)) !== undefined);
   const getRow = async (count: number) => checkFound((await users.get(count % STORED_ROWS)) !== undefined);
   const readPage = async (count: number): Promise<void> => {
     const range = { prefix: [count % TEAMS], limit: PAGE_ROWS } as const;
@@ -109,14 +144,19 @@ export async function prepareQuoinLoads(bucket: Bucket) {
     for await (const { value } of users.index('byTeam').entries(range)) page.push(value);
     checkFound(page.length === PAGE_ROWS);
   };
+  const readAll = async (): Promise<void> => {
+    let count = 0;
+    for await (const { value } of users.entries({ limit: STORED_ROWS })) if (value.id === count) count++;
+    checkFound(count === STORED_ROWS);
+  };
   await users.prepare();
   while (rows < STORED_ROWS) await insertBulk();
   await Promise.all(Array.from({ length: BULK_ROWS }, (_, count) => setKey(count)));
 
   return {
-    get: repeatCall(CALLERS, async (count) =>
-      checkFound((await bucket.get(`user:${count % BULK_ROWS}`)) !== undefined),
-    ),
+    'get-1': repeatCall(1, getKey),
+    get: repeatCall(CALLERS, getKey),
+    'set-1': repeatCall(1, setKey),
     set: repeatCall(CALLERS, setKey),
     transaction: repeatCall(CALLERS, (_, caller) =>
       bucket.transaction(async (tx) => {
@@ -126,26 +166,19 @@ export async function prepareQuoinLoads(bucket: Bucket) {
     ),
     'row-1': repeatCall(1, getRow),
     row: repeatCall(CALLERS, getRow),
-    'insert-1': repeatCall(1, () => insertRow(users, toUser(rows++))),
-    insert: repeatCall(CALLERS, () => insertRow(users, toUser(rows++))),
+    'row-spaced': spaceCalls(getRow),
+    idle,
+    'insert-1': repeatCall(1, () => users.insert(toUser(rows++))),
+    insert: repeatCall(CALLERS, () => users.insert(toUser(rows++))),
     bulk: repeatCall(1, insertBulk),
-    'row-and-job': repeatCall(CALLERS, () =>
-      bucket.transaction(async (tx) => {
-        const user = toUser(rows++);
-        await insertRow(tx.table(users), user);
-        await tx.queue(mails).add(user.email);
-      }),
+    'set-many': repeatForRows(IMPORTED_ROWS, () =>
+      users.setMany(Array.from({ length: IMPORTED_ROWS }, () => toUser(rows++))),
     ),
     page: repeatCall(1, readPage),
+    loop: repeatForRows(STORED_ROWS, readAll),
     unique: repeatCall(1, async (count) =>
       checkFound((await users.index('byEmail').get(toUser(count % STORED_ROWS).email)) !== undefined),
     ),
-    'read-only': repeatCall(1, () =>
-      bucket.transaction(async (tx) => {
-        for (const key of ['user:1', 'user:2']) checkFound((await tx.get(key)) !== undefined);
-      }),
-    ),
-    update: repeatCall(CALLERS, () => users.update(0, (user) => ({ ...user, visits: user.visits + 1 }))),
     'jobs-1': completeQuoinJobs(bucket, 1),
     'jobs-50': completeQuoinJobs(bucket, CALLERS),
   };

@@ -13,16 +13,20 @@ import {
   startOnDirectory,
   toContender,
 } from './application-process.js';
-import { BULK_ROWS, CALLERS, PAGE_ROWS, STORED_ROWS } from './loads.js';
+import { BULK_ROWS, CALLERS, IMPORTED_ROWS, PAGE_ROWS, STORED_ROWS } from './loads.js';
 
 const LIBRARIES = { quoin: findPackageEntry(QUOIN), sqlite: 'sqlite' };
 const LOADS = {
-  get: 'row-1',
-  [`get, ${CALLERS} callers`]: 'row',
+  'get of a key': 'get-1',
+  'get of a row': 'row-1',
+  [`get of a row, ${CALLERS} callers`]: 'row',
+  'get by a unique index': 'unique',
   [`page of ${PAGE_ROWS} by an index`]: 'page',
+  'loop over a table, per row': 'loop',
   insert: 'insert-1',
   [`insert, ${CALLERS} callers`]: 'insert',
   [`${BULK_ROWS} inserts in a transaction`]: 'bulk',
+  [`setMany of ${IMPORTED_ROWS.toLocaleString('en-US')} new rows, per row`]: 'set-many',
 } as const;
 
 export interface SqliteFigures extends ComparedRates {
@@ -54,7 +58,7 @@ export const sqlite: Part<SqliteFigures> = {
   async measure(run) {
     const { seconds, overwrittenKeys: rows } = run.options;
     const contenders = Object.entries(LIBRARIES).map(([name, library]) =>
-      toContender(name, 3 * seconds, () => startOnDirectory(library), LOADS),
+      toContender(name, 5 * seconds, () => startOnDirectory(library), LOADS),
     );
     const compared = await compareRates(run, contenders);
     const diskBytes = {

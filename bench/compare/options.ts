@@ -236,6 +236,7 @@ export function parseCompareOptions(args: readonly string[]): CompareOptions | u
       rows: list('rows', RELEASE_ROW_NAMES),
       folder: text('release'),
       isAgainstItself: values['against-itself'] === true,
+      largeRangeBytes: quick ? 1e6 : 50e6,
     },
     coldKeys: quick ? 30_000 : 150_000,
     restart: quick

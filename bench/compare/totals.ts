@@ -91,12 +91,12 @@ class Series<Sample extends Tally> {
     });
   }
 
-  async addRun(): Promise<void> {
+  async addRun(seconds: number): Promise<void> {
     const { load, processes } = this.#started;
     this.#endPause();
-    await load.setUp?.(RUN_SECONDS);
+    await load.setUp?.(seconds);
     const cpuBefore = processes.readCpuSeconds();
-    const sample = await load.run(RUN_SECONDS);
+    const sample = await load.run(seconds);
     const cpuAfter = processes.readCpuSeconds();
     const busySeconds = await processes.waitUntilIdle();
     this.#idle = { atMs: performance.now(), cpuSeconds: processes.readCpuSeconds() };
@@ -126,13 +126,14 @@ class Series<Sample extends Tally> {
   }
 }
 
-type Schedule = CompareOptions['shortRuns'];
+/** A round lasts `RUN_SECONDS` for each contender, so shorter runs alternate more often in the same time. */
+type Schedule = CompareOptions['shortRuns'] & { readonly runSeconds?: number | undefined };
 
 /** Every second round has the opposite order, so that a steady drift of the machine favours no contender. */
 async function alternate<Sample extends Tally>(
   run: Run,
   loads: readonly StartedLoad<Sample>[],
-  { rounds, writeSeconds }: Schedule,
+  { rounds, writeSeconds, runSeconds = RUN_SECONDS }: Schedule,
 ): Promise<[contender: string, total: Sample & Usage][]> {
   const { name, isReadOnly } = loads[0]!.load;
   run.say(`${name} ...`);
@@ -141,11 +142,12 @@ async function alternate<Sample extends Tally>(
     await processes.waitUntilIdle();
   }
   const endMs = performance.now() + (isReadOnly === true ? 0 : writeSeconds * 1000);
+  const runs = (rounds * RUN_SECONDS) / runSeconds;
   let order = loads.map((started) => ({ contender: started.contender, series: new Series(started) }));
-  for (let round = 1; order.length > 0 && (round <= rounds || performance.now() < endMs); round++) {
+  for (let count = 1; order.length > 0 && (count <= runs || performance.now() < endMs); count++) {
     for (const { contender, series } of order)
-      await run.attempt(`${name} on ${contender}`, () => series.addRun());
-    order = order.filter(({ series }) => series.samples.length === round).reverse();
+      await run.attempt(`${name} on ${contender}`, () => series.addRun(runSeconds));
+    order = order.filter(({ series }) => series.samples.length === count).reverse();
   }
   const totals: [string, Sample & Usage][] = [];
   for (const { contender, series } of order) totals.push([contender, await series.finish()]);

@@ -73,6 +73,8 @@ export interface CompareOptions {
     /** A built release. Without it, the checkout's package of the last release is unpacked. */
     readonly folder: string | undefined;
     readonly isAgainstItself: boolean;
+    /** The size of the elements that the rows `…-large` read. */
+    readonly largeRangeBytes: number;
   };
   readonly kills: number;
   /** Number of keys of the measure `repair`, and how long it waits for equal replicas. */

@@ -95,6 +95,13 @@ export function fillCollections(port: number, collections: Collections): Promise
   );
 }
 
+export function readCollections(port: number, collections: Collections): Promise<void> {
+  const { command, args } = collections.kind;
+  return sendInBatches(port, { count: collections.count, batchSize: COLLECTIONS_PER_BATCH }, (number) => [
+    [command, formatCollectionKey(collections, number), ...args],
+  ]);
+}
+
 /** Rejects unless the last collection is whole. The load only checks that the elements of all replies have the same size. */
 export async function checkCollections(port: number, collections: Collections): Promise<void> {
   const { command, args, replyLength } = collections.kind;

@@ -1,28 +1,43 @@
 /** The rows of the part `release` in which an application uses `open()` of the same build as its nodes. */
-import { findPackageEntry, startOnCluster, startOnDirectory } from '../application/application-process.js';
+import {
+  type ApplicationProcess,
+  findPackageEntry,
+  startOnCluster,
+  startOnDirectory,
+} from '../application/application-process.js';
 import type { ApplicationLoadName } from '../application/loads.js';
 import type { ReleaseRow } from './row.js';
 
-const LOADS: readonly ApplicationLoadName[] = [
-  ...(['transaction', 'insert', 'bulk', 'row-and-job', 'page', 'unique', 'read-only', 'update'] as const),
-  ...(['jobs-1', 'jobs-50', 'get', 'set'] as const),
-];
+/** An application keeps its connections, so its runs can be shorter than those of a load generator. */
+const RUN_SECONDS = 0.25;
 
-const STORES = {
-  directory: (script: string) => startOnDirectory(findPackageEntry(script)),
-  cluster: startOnCluster,
-};
-
-export const APPLICATION_ROWS: readonly ReleaseRow[] = LOADS.flatMap((load) =>
-  Object.entries(STORES).map(([store, startApplication]): ReleaseRow => {
+function createRows(
+  store: string,
+  startApplication: (script: string) => Promise<ApplicationProcess>,
+  loads: readonly ApplicationLoadName[],
+): ReleaseRow[] {
+  return loads.map((load) => {
     const name = `${load}-${store}`;
     return {
       name,
       unit: '1/s',
+      runSeconds: RUN_SECONDS,
       async start({ script }) {
         const application = await startApplication(script);
         return { loads: [{ ...application.toLoad(load), name }], stop: () => application.stop() };
       },
     };
-  }),
-);
+  });
+}
+
+export const APPLICATION_ROWS: readonly ReleaseRow[] = [
+  ...createRows('directory', (script) => startOnDirectory(findPackageEntry(script)), [
+    ...(['get-1', 'row-1', 'unique', 'page', 'loop', 'set-many'] as const),
+    ...(['row', 'row-spaced', 'set-1', 'insert', 'transaction'] as const),
+  ]),
+  ...createRows('one-core', (script) => startOnDirectory(findPackageEntry(script), 'one'), [
+    'get-1',
+    'row-1',
+  ]),
+  ...createRows('cluster', startOnCluster, ['row']),
+];

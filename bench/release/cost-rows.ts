@@ -1,13 +1,13 @@
-/** The rows of the part `release` in which less is better: the time of a first start, the tail, and memory at rest. */
+/** The rows of the part `release` in which less is better: the time of a first start, and the CPU time at rest. */
 import { join } from 'node:path';
-import { setTimeout as delay } from 'node:timers/promises';
-import { findPackageEntry } from '../application/application-process.js';
+import { findPackageEntry, startOnDirectory } from '../application/application-process.js';
 import { runProcess } from '../support/processes.js';
-import { readPrivateBytes } from '../support/single-node.js';
-import { StoredNode } from '../support/stored-node.js';
 import { temporaryDirectory } from '../support/temporary-directory.js';
-import { createSteadyWriter } from '../tail/steady-writes.js';
 import type { ReleaseRow, RowLoad, RowSample } from './row.js';
+
+const READING_SECONDS = 0.5;
+/** V8 goes on compiling and collecting garbage for a while after a start and a load. */
+const SETTLING_SECONDS = 3;
 
 const OPENING_PROGRAM = `
   const startedMs = performance.now();
@@ -21,7 +21,7 @@ const OPENING_PROGRAM = `
 const firstOpen: ReleaseRow = {
   name: 'open',
   unit: 'ms',
-  maxRounds: 20,
+  maxRounds: 10,
   start({ script }) {
     const entry = findPackageEntry(script);
     const run: RowLoad = async () => {
@@ -35,41 +35,24 @@ const firstOpen: ReleaseRow = {
   },
 };
 
-const steadyTail: ReleaseRow = {
-  name: 'tail',
-  unit: 'ms',
-  maxRounds: 3,
-  // A pause would leave a checkpoint little to write.
-  isSequential: true,
-  async start(build, { tail: { keys, checkpointSeconds } }) {
-    const writer = await createSteadyWriter(build, keys, checkpointSeconds).start();
-    const load = writer.loads[0]!;
-    const run: RowLoad = async () => {
-      const { latencyMs, errors } = await load.run(checkpointSeconds);
-      if (errors > 0) throw new Error(`${errors} writes have failed`);
-      return { amount: latencyMs.p999, weight: 1 };
-    };
-    return { ...writer, loads: [{ ...load, name: 'tail', run }] };
-  },
-};
-
-const memoryAtRest: ReleaseRow = {
-  name: 'memory',
-  unit: 'MB',
+/** The application has just read in a loop, so whatever keeps polling or spinning after the last call is counted. */
+const idleApplication: ReleaseRow = {
+  name: 'idle',
+  unit: 'ms/s',
   maxRounds: 2,
-  start({ script }, { tail: { restSeconds } }) {
+  start({ script }, { seconds }) {
     const run: RowLoad = async () => {
-      const node = await StoredNode.create();
+      const application = await startOnDirectory(findPackageEntry(script));
       try {
-        await node.start({ script });
-        await delay(restSeconds * 1000);
-        return { amount: readPrivateBytes(node.pid) / 1e6, weight: 1 };
+        await application.toLoad('row-1').run(READING_SECONDS);
+        await application.toLoad('idle').run(SETTLING_SECONDS);
+        return await application.toLoad('idle').run(seconds);
       } finally {
-        await node.remove();
+        await application.stop();
       }
     };
-    return Promise.resolve({ loads: [{ name: 'memory', run }], stop: () => Promise.resolve() });
+    return Promise.resolve({ loads: [{ name: 'idle', run }], stop: () => Promise.resolve() });
   },
 };
 
-export const COST_ROWS: readonly ReleaseRow[] = [firstOpen, steadyTail, memoryAtRest];
+export const COST_ROWS: readonly ReleaseRow[] = [firstOpen, idleApplication];

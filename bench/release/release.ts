@@ -4,7 +4,7 @@ import { join, resolve } from 'node:path';
 import type { Part, Run } from '../compare/part.js';
 import { computeChargedRate, measureTotals, type Usage } from '../compare/totals.js';
 import { QUOIN } from '../support/checkout.js';
-import { findReleasePackage, readRelease, unpackRelease } from '../support/releases.js';
+import { findReleasePackage, LAST_RELEASE, readRelease, unpackRelease } from '../support/releases.js';
 import { temporaryDirectory } from '../support/temporary-directory.js';
 import type { Build } from '../tail/builds.js';
 import { APPLICATION_ROWS } from './application-rows.js';
@@ -12,7 +12,6 @@ import { COST_ROWS } from './cost-rows.js';
 import { RATE_ROWS } from './rate-rows.js';
 import type { ReleaseRow, RowSample } from './row.js';
 
-const LAST_RELEASE = '0.6.0';
 const ROWS = [...APPLICATION_ROWS, ...RATE_ROWS, ...COST_ROWS];
 export const RELEASE_ROW_NAMES = ROWS.map(({ name }) => name);
 
@@ -28,20 +27,17 @@ export interface ReleaseFigures {
 
 async function measureRow(run: Run, row: ReleaseRow, builds: readonly Build[]): Promise<RowFigures> {
   const { options } = run;
-  const { maxRounds } = row;
+  const { maxRounds, runSeconds } = row;
   const schedule =
     maxRounds === undefined
-      ? options.shortRuns
+      ? { ...options.shortRuns, runSeconds }
       : { rounds: Math.min(options.shortRuns.rounds, maxRounds), writeSeconds: 0 };
   const contenders = builds.map((build) => ({
     name: build.name,
     warmUpSeconds: maxRounds === undefined ? options.seconds : 0,
     start: () => row.start(build, options),
   }));
-  const quietRun = { ...run, say: () => {} };
-  const byBuild: Record<string, Record<string, RowSample & Usage>> = {};
-  for (const together of row.isSequential === true ? contenders.map((one) => [one]) : [contenders])
-    Object.assign(byBuild, await measureTotals(quietRun, together, schedule));
+  const byBuild = await measureTotals({ ...run, say: () => {} }, contenders, schedule);
   const totals = builds.map(({ name }) => {
     const total = byBuild[name]?.[row.name];
     if (total === undefined) throw new Error(`${name} has not completed all rounds`);

@@ -17,11 +17,11 @@ export type RowLoad = (seconds: number) => Promise<RowSample>;
 export interface ReleaseRow {
   readonly name: string;
   /** More is better only for `1/s`. */
-  readonly unit: '1/s' | 'ms' | 'MB';
+  readonly unit: '1/s' | 'ms' | 'ms/s';
   /** A row with this limit on its rounds has no warm-up, and is not charged for background work. */
   readonly maxRounds?: number;
-  /** Whether one build runs all its rounds before the other starts. */
-  readonly isSequential?: boolean;
+  /** Divides each round into runs of this length. */
+  readonly runSeconds?: number;
   start(build: Build, options: CompareOptions): ReturnType<Contender<RowSample>['start']>;
 }
 

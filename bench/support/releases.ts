@@ -19,6 +19,9 @@ export function readRelease(folder: string): Release {
 
 type Version = '0.3.0' | '0.4.0' | '0.5.0' | '0.6.0' | '0.7.0';
 
+/** The release from which users come to this build. */
+export const LAST_RELEASE: Version = '0.7.0';
+
 /** Only a checkout has this file. */
 export const findReleasePackage = (version: Version): string =>
   join(ROOT, `test/process/fixtures/release-${version}.tar.br`);

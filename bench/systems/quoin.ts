@@ -60,7 +60,7 @@ export const quoinDefault: System = {
 export async function startEventual(
   replicas: number,
   sync: SyncMode,
-  options: Pick<ClusterOptions, 'script' | 'environment'> = {},
+  options: Pick<ClusterOptions, 'environment'> = {},
 ): Promise<QuoinCluster> {
   const cluster = await QuoinCluster.start({
     ...options,
