@@ -8,7 +8,7 @@ import { PodDisruptionBudget } from 'kubernetes-models/policy/v1';
 import { ConfigMap, Service } from 'kubernetes-models/v1';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { ROOT } from '../../bench/support/checkout.js';
-import { type Release, unpackRelease } from '../../bench/support/releases.js';
+import { LAST_RELEASE, type Release, unpackRelease } from '../../bench/support/releases.js';
 import { waitFor } from '../../bench/support/wait.js';
 import { HIGHEST_LEVEL } from '../../src/base/levels.js';
 import { readVariableOverrides } from '../../src/cli/start/variable-overrides.js';
@@ -135,7 +135,7 @@ describe('the way back after an update', () => {
 
   beforeAll(() => {
     directory = mkdtempSync(join(tmpdir(), 'quoin-way-back-'));
-    earlier = unpackRelease('0.6.0', join(directory, 'earlier'));
+    earlier = unpackRelease(LAST_RELEASE, join(directory, 'earlier'));
   });
   afterAll(() => rmSync(directory, { recursive: true, force: true }));
 

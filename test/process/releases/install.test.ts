@@ -62,7 +62,7 @@ const runNode = (...args: string[]): Promise<string> => runIn(project, process.e
 const runTool = (directory: string, name: string, ...args: string[]): Promise<string> =>
   runIn(directory, join(directory, 'node_modules/.bin', name), ...args);
 
-test('the package serves strict TypeScript, CommonJS without ES modules, and a program of version 0.2', async () => {
+test('the installed package works with strict TypeScript, with CommonJS alone, and with a program written for 0.2', async () => {
   writeFileSync(join(project, 'example.mts'), embeddedExample());
   writeFileSync(join(project, 'required.cts'), COMMONJS_PROGRAM);
   cpSync(join(ROOT, 'test/process/fixtures/program-0.2.mts'), join(project, 'released.mts'));
@@ -81,7 +81,7 @@ test('the package serves strict TypeScript, CommonJS without ES modules, and a p
   expect(await runNode('released.mjs')).toBe('all of it works\n');
 });
 
-test('the package has its command', async () => {
+test('the installed package provides the command `quoin`', async () => {
   expect(await runTool(project, 'quoin', 'put', '--help')).toContain('quoin put greeting');
 });
 
@@ -93,7 +93,7 @@ async function runBundled(entry: string): Promise<string> {
   return await runNode(outfile, store.url);
 }
 
-test('esbuild bundles the client', async () => {
+test('the installed client can be bundled with esbuild', async () => {
   const entry = join(project, 'client.mjs');
   const code = `import { open } from 'quoin/client';
     open(process.argv[2]).then((store) => store.bucket().increment('n').then(console.log).then(() => store.close()));`;

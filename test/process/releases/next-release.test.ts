@@ -13,7 +13,7 @@ import { ELECTION_TIMEOUT_MS, Fleet, portOf, TIMEOUT_MS } from '../../support/pr
 
 const TOO_LOW = `command 'quoin.next' needs level ${NEXT_LEVEL}, and the cluster is at level ${HIGHEST_LEVEL}`;
 
-test('a command of the next release is refused until the level has risen; then the older one refuses the directory', async () => {
+test('a command of the next release is rejected until the level is raised, after which this release refuses the directory', async () => {
   const nextQuoin = join(await buildNextRelease(), 'bin', 'quoin');
   const fleet = await Fleet.prepare({
     keys: 'spread',

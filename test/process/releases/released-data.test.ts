@@ -155,7 +155,7 @@ async function expectUser(fleet: Fleet): Promise<void> {
   expect(await Promise.all(statuses)).toEqual([200, 403]);
 }
 
-test('a cluster of version 0.1', async () => {
+test('the directories of a 0.1 cluster open with all keys and bucket ids', async () => {
   await openDirectories(
     { cluster: { name: 'released' } },
     (directory) => unpack('version-0.1', directory),
@@ -179,14 +179,14 @@ test('a cluster of version 0.1', async () => {
   );
 });
 
-test('a managed cluster of version 0.2, each replication on each engine', async () => {
+test('a managed 0.2 cluster opens with its user and the keys of each replication on each engine', async () => {
   await openDirectories({ cluster: { name: 'managed' } }, copyOf('managed'), async (reader, fleet) => {
     await reader.expectContent(content.managed, 'newer');
     await expectUser(fleet);
   });
 });
 
-test('one node of that cluster, after `quoin recover`', async () => {
+test('one node of a 0.2 cluster serves its keys alone after `quoin recover`', async () => {
   const recover = (directory: string): void => {
     copyOf('managed')(directory);
     execFileSync(process.execPath, [QUOIN, 'recover', join(directory, 'n1'), '--yes']);
@@ -205,7 +205,7 @@ test('one node of that cluster, after `quoin recover`', async () => {
   );
 });
 
-test('a cluster of version 0.2 that was killed while a slot of 30 MB moved', async () => {
+test('a 0.2 cluster that was killed during a slot migration keeps all keys and completes the migration', async () => {
   const options = { nodes: 2, cluster: { name: 'moving', replicas: 1 } };
   await openDirectories(
     options,
@@ -225,7 +225,7 @@ test('a cluster of version 0.2 that was killed while a slot of 30 MB moved', asy
   );
 });
 
-test('a ring of version 0.2', async () => {
+test('a 0.2 ring opens with all keys and its user', async () => {
   const options = { cluster: { name: 'ring', topology: 'chord' }, sections: { buckets: [] } };
   await openDirectories(options, copyOf('ring'), async (reader, fleet) => {
     await reader.expectContent(content.ring);
@@ -233,7 +233,7 @@ test('a ring of version 0.2', async () => {
   });
 });
 
-test('a sharded store of version 0.2', async () => {
+test('a 0.2 sharded store opens with all keys', async () => {
   const port = (await freeBasePort(quoinPortOffsets(1))) + 1000;
   const nodes = { shard0: '127.0.0.2', 'shard0-replica': '127.0.0.22', shard1: '127.0.0.3' };
   const file = join(released, 'shards.yaml');
@@ -269,7 +269,7 @@ test('a sharded store of version 0.2', async () => {
   }
 });
 
-test('a backup and an archive of version 0.2', async () => {
+test('a backup and an archive of 0.2 are restored, also to a point in time', async () => {
   const fleet = await Fleet.start({ nodes: 1 });
   try {
     const reader = new Reader([fleet.nodes[0]!.http]);

@@ -11,6 +11,15 @@ import { requireTools } from '../../support/tools.js';
 
 requireTools('tar');
 
+/** Each release is listed with its highest level. */
+const RELEASES = [
+  ['0.3.0', 1],
+  ['0.4.0', 2],
+  ['0.5.0', 3],
+  ['0.6.0', 4],
+  ['0.7.0', 5],
+] as const;
+
 /** Level 1 runs the script on every replica. Level 2 logs its effects, and stores a new hash inline. */
 const WRITE = `
   redis.call('RPUSH', 'steps', ARGV[1])
@@ -51,13 +60,8 @@ async function fetchLevel(fleet: Fleet): Promise<number> {
 
 // These vary `update.test.ts`.
 if (IS_CAMPAIGN)
-  test.each([
-    ['0.4.0', 2],
-    ['0.5.0', 3],
-    ['0.6.0', 4],
-    ['0.7.0', 5],
-  ] as const)(
-    'a cluster of %s is updated node by node at level %i and goes back, after a crash of each node',
+  test.each(RELEASES.slice(1))(
+    'a cluster of %s at level %i keeps its data when each node is killed and upgraded, then killed and rolled back',
     async (version, level) => {
       const fleet = await prepareFleet('never');
       const writeAndRead = trackSteps(fleet);
@@ -74,9 +78,9 @@ if (IS_CAMPAIGN)
     },
   );
 
-test.each(['0.3.0', '0.4.0', '0.5.0', '0.6.0', '0.7.0'] as const)(
-  'the directories of crashed nodes of %s open, and rise to the highest level',
-  async (version) => {
+test.each(RELEASES)(
+  'the directories of killed nodes of %s open and rise to the highest level, which locks out the level below',
+  async (version, level) => {
     const fleet = await prepareFleet('0s');
     const writeAndRead = trackSteps(fleet);
     const { program } = unpackRelease(version, join(fleet.directory, 'released'));
@@ -88,5 +92,10 @@ test.each(['0.3.0', '0.4.0', '0.5.0', '0.6.0', '0.7.0'] as const)(
     await writeAndRead(ids.at(-1)!, 'opened');
     await expect.poll(() => fetchLevel(fleet), { timeout: TIMEOUT_MS, interval: 200 }).toBe(HIGHEST_LEVEL);
     await writeAndRead('n1', 'raised');
+    if (level !== HIGHEST_LEVEL - 1) return;
+    await fleet.kill('n1');
+    const earlier = fleet.startNode('n1', { program });
+    expect(await earlier.end()).toEqual({ code: 1, signal: null });
+    expect(earlier.stderr).toContain('quoin: LOG_TOO_NEW: the data directory ');
   },
 );

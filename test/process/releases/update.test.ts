@@ -2,26 +2,26 @@
  * A real cluster is updated node by node, goes back, and is updated for good, while clients work on strings and collections, run
  * scripts, watch keys and process the jobs of BullMQ. Clients of both releases work on tables and queues.
  *
- * `fixtures/release-0.6.0.tar.br` is the package of the earlier release (`scripts/release-fixture.mjs`). Nodes n1 and n2 are
- * servers, and n3 is inside an application. As `docs/operate/updates.md` says, only `/readyz` decides when the next node stops.
- * Queues work at one node. The campaign adds queues behind HAProxy and Sentinel, more load, and the shipped election timers.
+ * The earlier release is a package in `fixtures` (`scripts/release-fixture.mjs`). Nodes n1 and n2 are servers, and n3 is inside an
+ * application. As `docs/operate/updates.md` says, only `/readyz` decides when the next node stops. Queues work at one node.
+ * The campaign adds queues behind HAProxy and Sentinel, more load, the shipped election timers, and an update that raises the level.
  */
 import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { crc32 } from 'node:zlib';
 import { Redis } from 'ioredis';
-import { afterAll, afterEach, beforeAll, expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import { ROOT } from '../../../bench/support/checkout.js';
 import { freeBasePort } from '../../../bench/support/ports.js';
-import { type RunningProcess, startProcess } from '../../../bench/support/processes.js';
-import { type Release, readRelease, unpackRelease } from '../../../bench/support/releases.js';
+import { startProcess } from '../../../bench/support/processes.js';
+import { LAST_RELEASE, type Release, readRelease, unpackRelease } from '../../../bench/support/releases.js';
 import { waitFor } from '../../../bench/support/wait.js';
 import { HIGHEST_LEVEL } from '../../../src/base/levels.js';
 import * as Client from '../../../src/client/index.js';
 import { quoin } from '../../cli/memory-io.js';
 import { STRUCTURES } from '../../support/drills/structures.js';
-import { IS_CAMPAIGN } from '../../support/effort.js';
+import { IS_CAMPAIGN, variants } from '../../support/effort.js';
 import {
   ELECTION_TIMEOUT_MS,
   Fleet,
@@ -29,6 +29,7 @@ import {
   type QuoinProcess,
   TIMEOUT_MS,
 } from '../../support/processes/fleet.js';
+import { useMixedClients } from '../../support/processes/mixed-clients.js';
 import { buildProgram } from '../../support/processes/program.js';
 import { SteadyClients } from '../../support/processes/steady-clients.js';
 import { SteadyQueues } from '../../support/processes/steady-queues.js';
@@ -49,7 +50,11 @@ const BUCKETS = [
   { name: 'quorum', replication: 'quorum' },
   { name: 'spread', replication: 'raft', keys: 'spread' },
 ];
-const EARLIER_LEVEL = 4;
+/** Each release is listed with its highest level. The second is the latest one whose cluster has a level to raise. */
+const EARLIER_RELEASES = [
+  [LAST_RELEASE, 5],
+  ['0.6.0', 4],
+] as const;
 /** The files in `deploy/` have this setting. */
 const KEEP_LEVEL = ['--set', 'cluster.raiseLevelAfter=24h'];
 const EMBEDDED = 'n3';
@@ -65,15 +70,14 @@ interface Status {
 let fleet: Fleet;
 let clients: SteadyClients;
 let queuesAtNode: SteadyQueues;
-const queues: SteadyQueues[] = [];
-let haproxy: RunningProcess;
+let queues: SteadyQueues[];
 let redis: Redis;
 let checks: readonly FinalCheck[];
 let earlier: Release;
-let earlierClient: typeof Client;
+let earlierLevel: number;
 let next: Release;
 let application: string;
-const applications: QuoinProcess[] = [];
+let applications: QuoinProcess[];
 
 function start(id: string, { folder, program }: Release, ...words: readonly string[]): QuoinProcess {
   if (id !== EMBEDDED) return fleet.startNode(id, { program, words });
@@ -124,9 +128,9 @@ async function status(): Promise<{ readonly level: number; readonly versions: re
   return { level, versions: nodes.map(({ version, levels }) => `${version} up to ${levels.highest}`) };
 }
 
-/** Until it is released, a build has the version of the last release, and only its highest level tells it apart. */
+/** Until it is released, a build has the version of the last release, and at most its highest level tells it apart. */
 function listVersions(...releases: readonly Release[]): string[] {
-  return releases.map((each) => `${each.version} up to ${each === next ? HIGHEST_LEVEL : EARLIER_LEVEL}`);
+  return releases.map((each) => `${each.version} up to ${each === next ? HIGHEST_LEVEL : earlierLevel}`);
 }
 
 /** Every file of a directory, with the time of its last change and a checksum. */
@@ -158,8 +162,16 @@ async function startHaproxy(): Promise<string> {
   const path = join(fleet.directory, 'haproxy.cfg');
   writeFileSync(path, configuration);
   const address = `127.0.0.1:${await freeBasePort([0])}`;
-  haproxy = await startProcess('haproxy', ['-f', path], { environment: { QUOIN_BIND: address } });
+  const haproxy = await startProcess('haproxy', ['-f', path], { environment: { QUOIN_BIND: address } });
+  onTestFinished(() => haproxy.stop());
   return address;
+}
+
+async function startQueues(...route: Parameters<typeof SteadyQueues.start>): Promise<SteadyQueues> {
+  const started = await SteadyQueues.start(...route);
+  onTestFinished(() => started.stop());
+  queues.push(started);
+  return started;
 }
 
 async function startWorkloads(): Promise<void> {
@@ -170,31 +182,35 @@ async function startWorkloads(): Promise<void> {
     await useWatch(loops, clients.bucket('default')),
   ];
   const { resp } = fleet.node(REDIS_NODE);
-  queuesAtNode = await SteadyQueues.start('node', resp);
-  queues.push(queuesAtNode);
+  queuesAtNode = await startQueues('node', resp);
   if (IS_CAMPAIGN) {
-    queues.push(await SteadyQueues.start('HAProxy', await startHaproxy()));
-    queues.push(await SteadyQueues.start('Sentinel', ...fleet.nodes.map((node) => node.resp)));
+    await startQueues('HAProxy', await startHaproxy());
+    await startQueues('Sentinel', ...fleet.nodes.map((node) => node.resp));
   }
   redis = new Redis(`redis://${resp}`, { maxRetriesPerRequest: null, retryStrategy: () => RECONNECT_MS });
   // A connection that breaks is not a failure. A call that fails rejects.
   redis.on('error', () => undefined);
+  onTestFinished(() => redis.disconnect());
   clients.count('default');
   checks = [...watches, useCollections(loops, clients.bucket('spread')), useScript(loops, redis)];
 }
 
-/** The client of this release begins with its fallbacks, and leaves them when the level rises. */
-async function startStructures(connect: typeof Client.connect): Promise<void> {
-  const { nodes } = fleet;
-  const client = connect({ nodes: nodes.map(({ http }) => `http://${http}`), timeoutMs: TIMEOUT_MS });
+function connectClient(connect: typeof Client.connect): ReturnType<typeof Client.connect> {
+  const client = connect({ nodes: fleet.nodes.map(({ http }) => `http://${http}`), timeoutMs: TIMEOUT_MS });
   onTestFinished(() => client.close());
+  return client;
+}
+
+async function startStructures(client: ReturnType<typeof Client.connect>): Promise<void> {
+  const { nodes } = fleet;
   for (const workload of Object.values(STRUCTURES)) {
     const check = await workload({ fleet, nodes, client, linearizable: 'default', loops: clients.loops });
     checks = [...checks, check ?? expect.fail('the bucket keeps its keys together')];
   }
 }
 
-beforeAll(async () => {
+async function startEarlierCluster(version: typeof LAST_RELEASE, level: number): Promise<void> {
+  [earlierLevel, queues, applications] = [level, [], []];
   fleet = await Fleet.prepare({
     hasElections: true,
     cluster: {
@@ -203,34 +219,31 @@ beforeAll(async () => {
     },
     sections: { buckets: BUCKETS },
   });
-  earlier = unpackRelease('0.6.0', join(fleet.directory, 'earlier'));
+  onTestFinished(async ({ task }) => {
+    if (task.result?.state === 'fail') process.stderr.write(`the nodes' output:\n${fleet.output()}\n`);
+    await fleet.stop();
+  });
+  earlier = unpackRelease(version, join(fleet.directory, 'earlier'));
   next = readRelease(ROOT);
   application = await buildProgram(new URL('../programs/embedding-application.ts', import.meta.url));
   for (const { id } of fleet.nodes) start(id, earlier);
   await fleet.untilReady();
   // Applications are updated later than their cluster.
   const client = pathToFileURL(join(earlier.folder, 'dist/src/client/index.js')).href;
-  earlierClient = (await import(client)) as typeof Client;
+  const { connect } = (await import(client)) as typeof Client;
   const buckets = BUCKETS.map(({ name }) => name);
-  clients = new SteadyClients({ nodes: fleet.nodes, buckets, connect: earlierClient.connect });
-  await startWorkloads().catch((error: unknown) => {
-    process.stderr.write(`the nodes' output:\n${fleet.output()}\n`);
-    throw error;
-  });
+  clients = new SteadyClients({ nodes: fleet.nodes, buckets, connect });
+  onTestFinished(() => clients.close());
+  await startWorkloads();
+  const [earlierClient, nextClient] = [connectClient(connect), connectClient(Client.connect)];
+  await startStructures(earlierClient);
+  // At a lower level, the client of this release begins with its fallbacks, and leaves them when the level rises.
+  if (IS_CAMPAIGN) await startStructures(nextClient);
+  // Tables of 0.6 have no versions.
+  if (version === LAST_RELEASE)
+    checks = [...checks, await useMixedClients(clients.loops, earlierClient.bucket(), nextClient.bucket())];
   await untilAllWork();
-});
-
-afterEach(({ task }) => {
-  if (task.result?.state === 'fail') process.stderr.write(`the nodes' output:\n${fleet.output()}\n`);
-});
-
-afterAll(async () => {
-  clients?.close();
-  redis?.disconnect();
-  await Promise.all(queues.map((each) => each.stop()));
-  await haproxy?.stop();
-  await fleet?.stop();
-});
+}
 
 /** Reads a range in a transaction of this release's client. Resolves with the list that it writes to. */
 async function pushInTransaction(element: string): Promise<string[]> {
@@ -246,7 +259,7 @@ async function pushInTransaction(element: string): Promise<string[]> {
   }
 }
 
-/** The releases fill a new collection in different ways, and `checkReplicas` compares the results. Some members come twice. */
+/** Releases may fill a new collection in different ways, and `checkReplicas` compares the results. Some members come twice. */
 async function fillCollections(): Promise<void> {
   const pairs = Array.from({ length: 1200 }, (_, index) => [(index * 7) % 900, index % 1000]).flat();
   for (const [name, count] of Object.entries({ ZADD: 1000, HSET: 900, SADD: 1000 })) {
@@ -260,7 +273,7 @@ async function updateOnTrial(): Promise<void> {
   await queuesAtNode.park('earlier');
   await install(next, 'n1', 'n3');
   expect(await status()).toEqual({
-    level: EARLIER_LEVEL,
+    level: earlierLevel,
     versions: listVersions(next, earlier, next),
   });
   expect(await pushInTransaction('mixed')).toEqual(['mixed']);
@@ -269,7 +282,7 @@ async function updateOnTrial(): Promise<void> {
   await bringBack('n2', next, ...KEEP_LEVEL);
   await queuesAtNode.park('next');
   await untilAllWork();
-  expect(await status()).toEqual({ level: EARLIER_LEVEL, versions: listVersions(next, next, next) });
+  expect(await status()).toEqual({ level: earlierLevel, versions: listVersions(next, next, next) });
 }
 
 /** The earlier release opens what the next one has written, also after a crash. */
@@ -278,7 +291,7 @@ async function killOneAndGoBack(): Promise<void> {
   await untilApplicationWorks();
   await bringBack('n1', earlier);
   await install(earlier, 'n3', 'n2');
-  expect(await status()).toEqual({ level: EARLIER_LEVEL, versions: listVersions(earlier, earlier, earlier) });
+  expect(await status()).toEqual({ level: earlierLevel, versions: listVersions(earlier, earlier, earlier) });
 }
 
 async function updateForGood(): Promise<void> {
@@ -290,7 +303,7 @@ async function updateForGood(): Promise<void> {
 
 async function raiseLevel(): Promise<void> {
   const { out } = await quoin(['cluster', 'raise-level', '--url', `http://${fleet.node('n1').http}`]);
-  expect(out).toBe(`the level has risen from ${EARLIER_LEVEL} to ${HIGHEST_LEVEL}\n`);
+  expect(out).toBe(`the level has risen from ${earlierLevel} to ${HIGHEST_LEVEL}\n`);
   await expect
     .poll(status, { timeout: TIMEOUT_MS, interval: 200 })
     .toEqual({ level: HIGHEST_LEVEL, versions: listVersions(next, next, next) });
@@ -342,13 +355,17 @@ async function checkReplicas(): Promise<void> {
   await expect.poll(countStates, { timeout: TIMEOUT_MS, interval: 200 }).toBe(1);
 }
 
-test('a cluster is updated, goes back, is updated for good and raised: no call fails, no answer is wrong, and no write is lost', async () => {
-  for (const connect of [earlierClient.connect, Client.connect]) await startStructures(connect);
-  await updateOnTrial();
-  await killOneAndGoBack();
-  await updateForGood();
-  await raiseLevel();
-  await checkClients();
-  await checkReplicas();
-  await tryEarlierRelease();
-});
+test.each(variants(EARLIER_RELEASES))(
+  'a cluster of %s at level %i is upgraded, rolled back and upgraded again, without a failed call or a lost write',
+  async (version, level) => {
+    await startEarlierCluster(version, level);
+    const hasNewLevel = earlierLevel < HIGHEST_LEVEL;
+    await updateOnTrial();
+    await killOneAndGoBack();
+    await updateForGood();
+    if (hasNewLevel) await raiseLevel();
+    await checkClients();
+    await checkReplicas();
+    if (hasNewLevel) await tryEarlierRelease();
+  },
+);

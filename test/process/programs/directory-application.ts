@@ -1,0 +1,75 @@
+/**
+ * An application on a directory, for `releases/directory.test.ts`: `PACKAGE DIRECTORY VERSION [shared]`. PACKAGE is the folder of the
+ * release that it has installed, and VERSION that of its table. It prints `ready`, and then one line of JSON for each line of its input.
+ */
+import { join } from 'node:path';
+import { createInterface } from 'node:readline';
+import { setTimeout as delay } from 'node:timers/promises';
+import { pathToFileURL } from 'node:url';
+import { z } from 'zod';
+import type * as Quoin from '../../../src/index.js';
+
+const DAY_MS = 86_400_000;
+
+const [folder = '', directory = '', version, sharing] = process.argv.slice(2);
+const { open } = (await import(pathToFileURL(join(folder, 'dist/src/index.js')).href)) as typeof Quoin;
+const store = await open(directory, { shared: sharing === 'shared', timeoutMs: 240_000 });
+const bucket = store.bucket();
+
+const User = z.object({ name: z.string(), email: z.string() });
+const declaration = { key: ['name'], unique: { byEmail: ['email'] }, version: 1 } as const;
+const withTeams = bucket.table('users', User.extend({ team: z.string().default('none') }), {
+  ...declaration,
+  indexes: { byTeam: ['team'] },
+  version: 2,
+});
+const withoutTeams = bucket.table('users', User, declaration);
+const users = version === '2' ? withTeams : withoutTeams;
+const byEmail = version === '2' ? withTeams.index('byEmail') : withoutTeams.index('byEmail');
+const mails = bucket.queue('mails', z.string(), { leaseMs: 1000, attempts: 100, backoffMs: 10 });
+const reminders = bucket.queue('reminders', z.string());
+
+async function listNames(entries: AsyncIterable<{ value: { name: string } }>): Promise<string[]> {
+  const names: string[] = [];
+  for await (const { value } of entries) names.push(value.name);
+  return names;
+}
+
+const STEPS: Readonly<Record<string, (name: string) => Promise<unknown>>> = {
+  /** Adds a row, a job that is ready, and a delayed one. */
+  async add(name) {
+    await users.insert({ name, email: `${name}@example.com` });
+    await mails.add(name);
+    await reminders.add(name, { delayMs: DAY_MS });
+  },
+  /** Starts a job that never ends. */
+  start: () => new Promise((resolve) => mails.work(({ value }) => new Promise(() => resolve(value)))),
+  /** Completes all jobs, and returns those that any process has completed. */
+  async work() {
+    const worker = mails.work(({ value, complete }) => complete((tx) => tx.list('sent').push(value)));
+    for (let left = 1; left > 0; ) {
+      await delay(50);
+      const { ready, running, delayed } = await mails.counts();
+      left = ready + running + delayed;
+    }
+    await worker.stop();
+    return (await bucket.list('sent').slice()).sort();
+  },
+  list: async () => ({
+    rows: await listNames(users.entries()),
+    byEmail: await listNames(byEmail.entries()),
+    delayed: (await reminders.counts()).delayed,
+  }),
+  listTeam: () => listNames(withTeams.index('byTeam').entries({ prefix: ['none'] })),
+  rewrite: () => users.rewrite(),
+};
+
+await users.prepare();
+process.stdout.write('ready\n');
+for await (const line of createInterface({ input: process.stdin })) {
+  const [step = '', name = ''] = line.split(' ');
+  if (step === 'close') break;
+  process.stdout.write(`${JSON.stringify((await STEPS[step]!(name)) ?? null)}\n`);
+}
+await store.close();
+process.stdin.destroy();
