@@ -160,6 +160,7 @@ class Run {
     this.#applications = new Applications(
       { cluster: this.#cluster, scheduler: this.#scheduler, swarm, timeRules: this.#timeRules },
       this.#random.fork('applications'),
+      options.soughtChecker,
     );
     this.#workloads = new Workloads(this.#cluster, swarm, this.#random, this.#timeRules, this.#applications);
     this.#injectors = new FaultInjectors(this.#cluster, swarm, this.#random, this.#workloads);

@@ -141,6 +141,8 @@ export interface Swarm {
   readonly jobCallers: number;
   readonly lockCallers: number;
   readonly scheduleCallers: number;
+  /** The chance with which each tour of these applications runs on the healed cluster (`application/tours`). */
+  readonly tourRate: number;
   /** The `timeoutMs` of their calls. */
   readonly applicationTimeoutMs: number;
   /** An instance of each application is killed, paused or cut off, or gets its replies late. */

@@ -6,7 +6,6 @@ import type { SeededRandom } from '../env/random.js';
 import type { FinalRead, Workload } from '../workloads/workload.js';
 import type { Application, ApplicationOperation } from './application.js';
 import { ApplicationInstance } from './instance.js';
-import { Tour } from './tours/tour.js';
 import type { ApplicationWorld } from './world.js';
 import { DeliberateError } from './write-outcomes.js';
 
@@ -31,6 +30,39 @@ const UNEXPECTED_CODES: readonly ErrorCode[] = [
 interface StartedInstance {
   readonly instance: ApplicationInstance;
   readonly operate: ApplicationOperation;
+}
+
+/** Runs `work` in the instance's process. Resolves to whether it has succeeded. */
+async function runOperation(instance: ApplicationInstance, work: () => Promise<unknown>): Promise<boolean> {
+  try {
+    await instance.sleep(0);
+    await work();
+    return true;
+  } catch (error) {
+    const isExpected =
+      error instanceof DeliberateError ||
+      (error instanceof QuoinError && !UNEXPECTED_CODES.includes(error.code));
+    if (!isExpected)
+      instance.require(false, 'client errors', error instanceof Error ? `${error.stack}` : String(error));
+    return false;
+  }
+}
+
+/** Runs `work` on the healed cluster, where it must end in time. The instance ends with it. */
+export function runAudit(
+  world: ApplicationWorld,
+  instance: ApplicationInstance,
+  work: () => Promise<void>,
+  done: (succeeded: boolean) => void,
+): void {
+  const deadline = world.cluster.later(AUDIT_WITHIN_MS, () =>
+    world.fail('liveness', `the audit by ${instance.name} does not end`),
+  );
+  void runOperation(instance, work).then((succeeded) => {
+    deadline.cancel();
+    instance.kill();
+    world.cluster.later(0, () => done(succeeded));
+  });
 }
 
 export class ApplicationWorkload implements Workload {
@@ -58,7 +90,7 @@ export class ApplicationWorkload implements Workload {
     if (this.operations++ === 0) this.#injectFaults(this.#random.fork('faults'));
     const { instance, operate } = this.#findInstance(client);
     const forget = onAbort(instance.death, () => client.later(client.random.float() * MAX_RESTART_MS, done));
-    void this.#run(instance, () => operate(client.random)).then((isDone) => {
+    void runOperation(instance, () => operate(client.random)).then((isDone) => {
       if (!instance.isAlive) return;
       if (isDone) client.acknowledged++;
       forget();
@@ -99,40 +131,15 @@ export class ApplicationWorkload implements Workload {
     return this.#slots[slot];
   }
 
-  /** Runs `work` in the instance's process. Resolves to whether it has succeeded. */
-  async #run(instance: ApplicationInstance, work: () => Promise<unknown>): Promise<boolean> {
-    try {
-      await instance.sleep(0);
-      await work();
-      return true;
-    } catch (error) {
-      const isExpected =
-        error instanceof DeliberateError ||
-        (error instanceof QuoinError && !UNEXPECTED_CODES.includes(error.code));
-      if (!isExpected)
-        instance.require(false, 'client errors', error instanceof Error ? `${error.stack}` : String(error));
-      return false;
-    }
-  }
-
   #audit(done: (succeeded: boolean) => void): void {
-    const world = this.#world;
     this.killInstances();
     const instance = this.#createInstance();
-    const deadline = world.cluster.later(AUDIT_WITHIN_MS, () =>
-      world.fail('liveness', `the audit of ${this.name} does not end`),
-    );
     const audit = async (): Promise<void> => {
       // A call that was given up may still take effect.
-      while (world.disturbances.hasOpenCalls) await instance.sleep(20);
+      while (this.#world.disturbances.hasOpenCalls) await instance.sleep(20);
       await this.#application.audit(instance);
-      await new Tour(instance).run(this.#application.tour);
     };
-    void this.#run(instance, audit).then((succeeded) => {
-      deadline.cancel();
-      instance.kill();
-      world.cluster.later(0, () => done(succeeded));
-    });
+    runAudit(this.#world, instance, audit, done);
   }
 
   #injectFaults(random: SeededRandom): void {

@@ -2,7 +2,6 @@
 import type { StandardSchema } from '../../src/client/json/standard-schema.js';
 import type { SeededRandom } from '../env/random.js';
 import type { ApplicationInstance } from './instance.js';
-import type { TourScript } from './tours/tour.js';
 
 /** One operation of one caller. Each instance has two callers. */
 export type ApplicationOperation = (random: SeededRandom) => Promise<unknown>;
@@ -12,15 +11,16 @@ export interface Application {
   start(instance: ApplicationInstance): ApplicationOperation;
   /** Checks the healed cluster, after all other instances have ended. It is repeated if it rejects. */
   audit(instance: ApplicationInstance): Promise<void>;
-  /** Runs after the audit. */
-  readonly tour: TourScript;
 }
 
-/** Returns a schema that rejects a value for which `parse` returns undefined. */
-export function createSchema<Value>(parse: (input: Value) => Value | undefined): StandardSchema<Value> {
+/** Returns a schema that rejects a value for which `parse` returns undefined, and names the field at `path`. */
+export function createSchema<Value>(
+  parse: (input: Value) => Value | undefined,
+  path: readonly string[] = [],
+): StandardSchema<Value> {
   const validate = (input: unknown) => {
     const value = parse(input as Value);
-    return value === undefined ? { issues: [{ message: 'the value is too new' }] } : { value };
+    return value === undefined ? { issues: [{ message: 'the value is invalid', path }] } : { value };
   };
   return { '~standard': { version: 1, vendor: 'simulator', validate } };
 }

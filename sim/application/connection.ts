@@ -8,7 +8,13 @@
 import { QuoinError } from '../../src/base/errors.js';
 import { isTransientError } from '../../src/client/locks/lease.js';
 import { onAbort } from '../../src/client/signals.js';
-import { type CommandName, isWrite, JOIN_LOCK_QUEUE, WAIT_UNTIL_READY } from '../../src/embed/packet.js';
+import {
+  type CommandName,
+  isWrite,
+  JOIN_LOCK_QUEUE,
+  WAIT_UNTIL_READY,
+  WATCH,
+} from '../../src/embed/packet.js';
 import type { CallSender } from '../../src/embed/worker-transport.js';
 import type { SeededRandom } from '../env/random.js';
 import type { SimulatedProcess } from '../env/scheduler.js';
@@ -20,8 +26,10 @@ import type { ApplicationWorld } from './world.js';
 /** A node answers every call, at the latest when its own timeout ends. Faults of the node may delay that. */
 const ANSWERED_WITHIN_MS = 3_600_000;
 
-function findWaitMs(command: CommandName, args: readonly Buffer[]): number {
+export function findWaitMs(command: CommandName, args: readonly Buffer[]): number {
   if (command === WAIT_UNTIL_READY) return Number(args[0]);
+  // The first request of a watch only asks for a position.
+  if (command === WATCH) return args[1]!.length === 0 ? 0 : Number(args[2]);
   return command === JOIN_LOCK_QUEUE ? Number(args[3]) : 0;
 }
 

@@ -129,6 +129,13 @@ export class JobModel {
     this.#checkRepetition(run);
     this.#checkNeighbours(run);
     for (const other of job.runs) {
+      // Only a worker that stops returns an attempt.
+      const isRepeated = other.attempt === attempt && other.end === undefined;
+      instance.require(
+        !isRepeated,
+        'job attempts',
+        `attempt ${attempt} of ${job.id} is cut, but not counted`,
+      );
       if (other.attempt < attempt) other.overtakenAtMs ??= nowMs;
       if (other.attempt > attempt) run.overtakenAtMs = nowMs;
     }

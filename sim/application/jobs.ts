@@ -14,7 +14,6 @@ import {
   type ModelRun,
   type ModelWorker,
 } from './job-model.js';
-import { tourJobs } from './tours/jobs.js';
 import type { ApplicationWorld } from './world.js';
 import { DeliberateError, WriteOutcomes } from './write-outcomes.js';
 
@@ -44,7 +43,6 @@ function declareQueue({ bucket }: ApplicationInstance, isNew: boolean): KindQueu
 }
 
 export class JobApplication implements Application {
-  readonly tour = tourJobs;
   readonly #world: ApplicationWorld;
   readonly #model: JobModel;
   readonly #adds = new WriteOutcomes('job loss');

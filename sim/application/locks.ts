@@ -5,9 +5,8 @@ import type { SeededRandom } from '../env/random.js';
 import type { Application, ApplicationOperation } from './application.js';
 import { SLOW_CALL_MS } from './disturbances.js';
 import type { ApplicationInstance } from './instance.js';
-import { tourLocks } from './tours/locks.js';
 import type { ApplicationWorld } from './world.js';
-import { WriteOutcomes } from './write-outcomes.js';
+import { DeliberateError, WriteOutcomes } from './write-outcomes.js';
 
 const LOCK_NAME = 'app:lock';
 /** Holders append to this list under their token. */
@@ -28,15 +27,17 @@ interface LockCaller {
   readonly instance: ApplicationInstance;
   readonly sinceMs: number;
   readonly waitMs: number | undefined;
+  /** The option `signal`. */
+  readonly signal: AbortSignal | undefined;
 }
 
 interface LockHolder extends HeldLock {
+  readonly caller: LockCaller;
   readonly instance: ApplicationInstance;
   readonly sinceMs: number;
 }
 
 export class LockApplication implements Application {
-  readonly tour = tourLocks;
   readonly #world: ApplicationWorld;
   readonly #outcomes = new WriteOutcomes('fencing tokens');
   readonly #tokens = new Map<string, number>();
@@ -54,7 +55,8 @@ export class LockApplication implements Application {
     return async (random) => {
       const way = random.pick(['callback', 'callback', 'handle', 'elect'] as const);
       const waitMs = way !== 'elect' && random.chance(0.3) ? random.pick([0, 300]) : undefined;
-      const caller = { instance, sinceMs: this.#world.nowMs, waitMs };
+      const signal = random.chance(0.2) ? this.#abortLater(instance, random) : undefined;
+      const caller = { instance, sinceMs: this.#world.nowMs, waitMs, signal };
       this.#waiters.add(caller);
       try {
         await this.#lock(caller, way, random);
@@ -62,7 +64,7 @@ export class LockApplication implements Application {
         if (hasErrorCode(error, 'TIMEOUT')) this.#checkWait(caller, true);
         if (!hasErrorCode(error, 'LOCK_LOST')) throw error;
         instance.require(
-          way !== 'elect',
+          way !== 'elect' || signal?.aborted === true,
           'lock loss',
           'a leader that has lost its lock does not campaign again',
         );
@@ -84,18 +86,39 @@ export class LockApplication implements Application {
     this.#outcomes.verify(instance, writes);
   }
 
+  /** Returns a signal that must end its call's wait at once, or abort the signal of its work. */
+  #abortLater(instance: ApplicationInstance, random: SeededRandom): AbortSignal {
+    const ending = new AbortController();
+    const check = (): void => {
+      const isWaiting = [...this.#waiters].some(({ signal }) => signal === ending.signal);
+      const isWorking = [...this.#holders].some(
+        ({ caller, signal }) => caller.signal === ending.signal && !signal.aborted,
+      );
+      instance.require(
+        !isWaiting && !isWorking,
+        'lock signals',
+        `a call ${isWaiting ? 'waits' : 'works'} on despite its signal`,
+      );
+    };
+    instance.clock.startTimer(random.exponential(50), () => {
+      ending.abort(new DeliberateError('the caller has left'));
+      instance.clock.startTimer(0, check);
+    });
+    return ending.signal;
+  }
+
   async #lock(caller: LockCaller, way: 'callback' | 'handle' | 'elect', random: SeededRandom): Promise<void> {
-    const { instance, waitMs } = caller;
+    const { instance, waitMs, signal } = caller;
     const { bucket } = instance;
     let isLost = false;
     const work = async (held: HeldLock): Promise<void> => {
       await this.#hold(caller, held, random);
-      isLost = held.signal.aborted;
+      isLost = hasErrorCode(held.signal.reason, 'LOCK_LOST');
     };
-    if (way === 'elect') await bucket.elect(LOCK_NAME, work, { ttlMs: TTL_MS });
-    else if (way === 'callback') await bucket.lock(LOCK_NAME, work, { ttlMs: TTL_MS, waitMs });
+    if (way === 'elect') await bucket.elect(LOCK_NAME, work, { ttlMs: TTL_MS, signal });
+    else if (way === 'callback') await bucket.lock(LOCK_NAME, work, { ttlMs: TTL_MS, waitMs, signal });
     else {
-      const held = await bucket.lock(LOCK_NAME, { ttlMs: TTL_MS, waitMs });
+      const held = await bucket.lock(LOCK_NAME, { ttlMs: TTL_MS, waitMs, signal });
       await work(held).finally(() => held.release());
     }
     instance.require(!isLost, 'lock loss', `the ${way} succeeds although its lock was lost`);
@@ -104,11 +127,13 @@ export class LockApplication implements Application {
   /** The work ignores its signal, as that of a paused process does. */
   async #hold(caller: LockCaller, { signal, token }: HeldLock, random: SeededRandom): Promise<void> {
     const { instance } = caller;
-    const holder = { instance, signal, token, sinceMs: this.#world.nowMs };
+    const holder = { caller, instance, signal, token, sinceMs: this.#world.nowMs };
     if (this.#waiters.delete(caller)) this.#checkGrant(caller);
     if (!signal.aborted) this.#checkExclusion(holder);
-    const onLoss = (): void => this.#checkLoss(holder);
-    signal.addEventListener('abort', onLoss);
+    // The listener stays, because the release may find a loss too.
+    signal.addEventListener('abort', () => {
+      if (hasErrorCode(signal.reason, 'LOCK_LOST')) this.#checkLoss(holder);
+    });
     this.#holders.add(holder);
     try {
       await this.#write(holder, random);
@@ -117,7 +142,6 @@ export class LockApplication implements Application {
       await instance.sleep(isLong ? 1.2 * TTL_MS : random.exponential(30));
       if (random.chance(0.7)) await this.#write(holder, random);
     } finally {
-      signal.removeEventListener('abort', onLoss);
       this.#holders.delete(holder);
       this.#leftAtMs = this.#world.nowMs;
     }

@@ -2,7 +2,6 @@
 import type { JobRun } from '../../src/client/locks/options.js';
 import type { Application, ApplicationOperation } from './application.js';
 import type { ApplicationInstance } from './instance.js';
-import { tourSchedules } from './tours/locks.js';
 import type { ApplicationWorld } from './world.js';
 
 const PERIOD_MS = 3000;
@@ -24,7 +23,6 @@ interface ScheduledRun {
 }
 
 export class ScheduleApplication implements Application {
-  readonly tour = tourSchedules;
   readonly #world: ApplicationWorld;
   readonly #runs: Record<RunMode, ScheduledRun[]> = { 'at-least-once': [], 'at-most-once': [] };
 

@@ -5,7 +5,7 @@ import type { SeededRandom } from '../env/random.js';
 import { type Application, type ApplicationOperation, collectValues, createSchema } from './application.js';
 import type { ApplicationInstance } from './instance.js';
 import { type ModelRow, TableModel, type UserRow } from './table-model.js';
-import { tourTables } from './tours/tables.js';
+import { TableWatcher } from './table-watcher.js';
 import type { ApplicationWorld } from './world.js';
 import { DeliberateError } from './write-outcomes.js';
 
@@ -45,15 +45,16 @@ interface TableUser {
 }
 
 export class TableApplication implements Application {
-  readonly tour = tourTables;
   readonly #world: ApplicationWorld;
   readonly #model = new TableModel();
+  readonly #watcher: TableWatcher;
   #operations = 0;
   #emails = 0;
   #stage: 'old' | 'deployed' | 'migrating' = 'old';
 
   constructor(world: ApplicationWorld) {
     this.#world = world;
+    this.#watcher = new TableWatcher(world);
   }
 
   start(instance: ApplicationInstance): ApplicationOperation {
@@ -61,6 +62,7 @@ export class TableApplication implements Application {
     const user = { instance, users: declareUsers(instance, isNew), isNew };
     let startup: Promise<boolean> | undefined;
     return async (random) => {
+      this.#watch(user);
       startup ??= this.#prepare(user, random);
       let isPrepared = false;
       try {
@@ -74,6 +76,7 @@ export class TableApplication implements Application {
 
   async audit(instance: ApplicationInstance): Promise<void> {
     const user = { instance, users: declareUsers(instance, true), isNew: true };
+    this.#watch(user);
     if (!(await this.#prepare(user, instance.random))) throw new DeliberateError('the lock was lost');
     // The old code is gone, so that call has migrated whatever it has written, and has left no mark.
     for (const row of this.#model.rows) row.mustBeMigrated = true;
@@ -97,6 +100,11 @@ export class TableApplication implements Application {
       'check() finds faults in a sound table',
     );
     await this.#verifyExpiries(instance);
+    await this.#watcher.verify(instance, rows);
+  }
+
+  #watch({ instance, users }: TableUser): void {
+    this.#watcher.resume(instance, (after) => users.watch({ after }));
   }
 
   /** Resolves to false if the migration has lost its lock. */

@@ -6,7 +6,6 @@ import type { Transaction } from '../../src/client/transactions/types.js';
 import type { SeededRandom } from '../env/random.js';
 import type { Application, ApplicationOperation } from './application.js';
 import type { ApplicationInstance } from './instance.js';
-import { tourTransactions } from './tours/transactions.js';
 import { MEMBERS, type ObservedReads, TransactionHistory } from './transaction-history.js';
 import { APPLICATION_KEY, type ApplicationWorld } from './world.js';
 import { DeliberateError, WriteOutcomes } from './write-outcomes.js';
@@ -75,7 +74,6 @@ class WaitMeter {
 }
 
 export class TransactionApplication implements Application {
-  readonly tour = tourTransactions;
   readonly #world: ApplicationWorld;
   readonly #outcomes = new WriteOutcomes('atomic commits');
   readonly #history = new TransactionHistory();

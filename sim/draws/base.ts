@@ -194,6 +194,7 @@ export function drawSwarm(random: SeededRandom): Swarm {
     jobCallers: 0,
     lockCallers: 0,
     scheduleCallers: 0,
+    tourRate: 0.2,
     applicationTimeoutMs: random.fork('applications').pick([1000, 10_000]),
     instanceFaultEveryMs: 0,
     crashLoopRate: 0,

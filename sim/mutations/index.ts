@@ -45,7 +45,7 @@ import type { Focus } from '../swarm.js';
 import { JOB_MUTATIONS } from './application/jobs.js';
 import { HELD_LOCK_MUTATIONS } from './application/locks.js';
 import { TABLE_MUTATIONS } from './application/tables.js';
-import { TOUR_MUTATIONS } from './application/tours.js';
+import { TOUR_MUTATIONS } from './application/tours/index.js';
 import { TRANSACTION_MUTATIONS } from './application/transactions.js';
 import { MEMBER_MUTATIONS } from './chord-members.js';
 import { COLLECTION_MUTATIONS } from './collections.js';

@@ -6,12 +6,13 @@ import { findNearestWord } from '../base/suggestion.js';
 
 /** Each warning is emitted once per process, up to this many distinct warnings. */
 const MAX_WARNINGS = 100;
-const warned = new Set<string>();
+/** The simulator empties this for each run. */
+export const EMITTED_WARNINGS = new Set<string>();
 
 /** Emits a process warning, once for each message. */
 export function warn(message: string): void {
-  if (warned.has(message) || warned.size === MAX_WARNINGS) return;
-  warned.add(message);
+  if (EMITTED_WARNINGS.has(message) || EMITTED_WARNINGS.size === MAX_WARNINGS) return;
+  EMITTED_WARNINGS.add(message);
   emitProcessWarning(message);
 }
 

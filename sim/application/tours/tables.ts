@@ -1,6 +1,7 @@
-/** The tour of `docs/develop/tables.md`. */
+/** The tours of `docs/develop/tables.md`. */
 import { collectValues, createSchema } from '../application.js';
-import { catchCode, catchError, type Tour } from './tour.js';
+import { expectOwnKeys, expectUnsupported } from './structures.js';
+import { catchCode, catchError, type Tour, type TourScripts } from './tour.js';
 
 interface Item {
   readonly shelf: string;
@@ -9,7 +10,8 @@ interface Item {
   readonly size?: Readonly<Record<string, number>>;
 }
 
-const ITEM = createSchema<Item>((item) => (item.code === 'invalid' ? undefined : item));
+const ITEM = createSchema<Item>((item) => (item.code === 'invalid' ? undefined : item), ['code']);
+const PAGE_ROWS = 100;
 const KEY = ['shelf', 'id'] as const;
 /** The rows are in the order of their keys. Their codes descend, and the last two have none. */
 const ITEMS: readonly Item[] = [
@@ -22,30 +24,40 @@ const ITEMS: readonly Item[] = [
 
 const toIds = (rows: readonly (Item | undefined)[]) => rows.map((row) => row?.id);
 
-function declareItems({ bucket, name }: Tour) {
+function declareItems({ bucket, name }: Pick<Tour, 'bucket' | 'name'>) {
   return bucket.table(name, ITEM, { key: KEY, unique: { byCode: ['code'] }, version: 1 });
 }
 
 type Items = ReturnType<typeof declareItems>;
 
 async function readRanges(tour: Tour, items: Items): Promise<void> {
-  const expect = tour.expect.bind(tour, 'table ranges');
   const byCode = items.index('byCode');
   const bounds = { prefix: ['a'], from: [2], to: [10] } as const;
-  expect('all rows', await collectValues(items.entries()), ITEMS);
-  expect('a range', toIds(await collectValues(items.entries(bounds))), [2]);
-  expect('a reverse range', toIds((await items.page({ prefix: ['a'], reverse: true })).rows), [10, 2, -1]);
-  expect('a range of an index', toIds((await byCode.page({ from: ['x'], to: ['z'] })).rows), [10, 2]);
-  expect('the counts', [await items.count({ prefix: ['a'] }), await byCode.count()], [3, 3]);
+  tour.expect('all rows', await collectValues(items.entries()), ITEMS);
+  tour.expect('a range', toIds(await collectValues(items.entries(bounds))), [2]);
+  tour.expect(
+    'a reverse range',
+    toIds((await items.page({ prefix: ['a'], reverse: true })).rows),
+    [10, 2, -1],
+  );
+  tour.expect('a range of an index', toIds((await byCode.page({ from: ['x'], to: ['z'] })).rows), [10, 2]);
+  tour.expect('the counts', [await items.count({ prefix: ['a'] }), await byCode.count()], [3, 3]);
   const first = await byCode.page({ limit: 2, after: null });
   const last = await byCode.page({ limit: 1, after: first.next });
-  expect('the pages', [toIds(first.rows), toIds(last.rows), last.next], [[10, 2], [-1], undefined]);
+  tour.expect('the pages', [toIds(first.rows), toIds(last.rows), last.next], [[10, 2], [-1], undefined]);
   const keys = [4, 5].map((id) => ['b', id] as const);
-  expect('getMany', toIds(await items.getMany([...keys, ['a', 2]])), [4, undefined, 2]);
+  tour.expect('getMany', toIds(await items.getMany([...keys, ['a', 2]])), [4, undefined, 2]);
+  const strict = tour.bucket.table(
+    tour.name,
+    createSchema<Item>(() => undefined),
+    { key: KEY, version: 1 },
+  );
+  tour.expect('the count of invalid rows', await strict.count(), ITEMS.length);
+  await items.setMany(Array.from({ length: PAGE_ROWS }, (_, id) => ({ shelf: 'c', id })));
+  tour.expect('the default page', (await items.page()).rows.length, PAGE_ROWS);
 }
 
 async function rejectWrites(tour: Tour, items: Items): Promise<void> {
-  const expect = tour.expect.bind(tour, 'rejected rows');
   const before = await tour.listVersions(`table:${tour.name}:`);
   const valid = { shelf: 'c', id: 5 };
   const invalid = { shelf: 'c', id: 6, code: 'invalid' };
@@ -54,20 +66,24 @@ async function rejectWrites(tour: Tour, items: Items): Promise<void> {
     () => items.setMany([valid, invalid]),
     () => items.update(['a', 2], { code: 'invalid' }),
   ])
-    expect('the issues of an invalid row', (await catchError(write()))?.issues?.length, 1);
+    tour.expect('the issues of an invalid row', (await catchError(write()))?.issues, [
+      { message: 'the value is invalid', path: ['code'] },
+    ]);
   for (const [index, row] of [
     ['byCode', { ...valid, code: 'x' }],
     ['primary key', { shelf: 'b', id: 4 }],
   ] as const)
-    expect('a duplicate', (await catchError(items.insert(row)))?.duplicate, { table: tour.name, index });
-  expect('the keys after rejected writes', await tour.listVersions(`table:${tour.name}:`), before);
+    tour.expect('a duplicate', (await catchError(items.insert(row)))?.duplicate, { table: tour.name, index });
+  const inner = await tour.bucket.transaction((tx) => catchError(tx.table(items).insert(ITEMS[0]!)));
+  tour.expect('a duplicate in a transaction', inner?.duplicate?.index, 'primary key');
+  tour.expect('setIfAbsent', await items.setIfAbsent({ shelf: 'b', id: 4, code: 'w' }), false);
+  tour.expect('the keys after rejected writes', await tour.listVersions(`table:${tour.name}:`), before);
 }
 
 async function updateFields(tour: Tour, items: Items): Promise<void> {
-  const expect = tour.expect.bind(tour, 'table updates');
   await items.update(['a', 10], { code: undefined, size: { width: 3 } });
-  expect('an updated row', await items.get(['a', 10]), { ...ITEMS[2], size: { width: 3 } });
-  expect('the update of a missing row', await items.update(['a', 11], { code: 'w' }), undefined);
+  tour.expect('an updated row', await items.get(['a', 10]), { ...ITEMS[2], size: { width: 3 } });
+  tour.expect('the update of a missing row', await items.update(['a', 11], { code: 'w' }), undefined);
 }
 
 async function watchRows(tour: Tour, items: Items): Promise<void> {
@@ -89,49 +105,106 @@ async function watchRows(tour: Tour, items: Items): Promise<void> {
     else seen.push([type, key, value?.code]);
     if (value?.id === 22) break;
   }
-  tour.expect('table watches', 'the changes', seen, expected);
+  tour.expect('the changes', seen, expected);
 }
 
 /** The second index cannot be built, because rows share their shelf. */
 async function failMigration(tour: Tour, items: Items): Promise<void> {
-  const expect = tour.expect.bind(tour, 'failed migrations');
   const prefix = `table:${tour.name}:`;
   const unique = { byId: ['id'], byShelf: ['shelf'] } as const;
   const upgrade = (stored: unknown) => ({ ...(stored as object), size: undefined });
   const before = await tour.listVersions(prefix);
   const lossy = tour.bucket.table(tour.name, ITEM, { key: KEY, unique, upgrade, version: 2 });
   const { changed, duplicates, lostFields } = await lossy.prepare({ dryRun: true });
-  expect('the preview', [changed, duplicates, lostFields.map(({ field }) => field)], [1, 2, ['size']]);
-  expect('the keys after a dry run', await tour.listVersions(prefix), before);
+  tour.expect('the preview', [changed, duplicates, lostFields.map(({ field }) => field)], [1, 2, ['size']]);
+  tour.expect('the keys after a dry run', await tour.listVersions(prefix), before);
   const next = tour.bucket.table(tour.name, ITEM, { key: KEY, unique, version: 2 });
-  expect('the build', (await catchError(next.prepare()))?.duplicate?.index, 'byShelf');
-  expect('a read of the new code', await catchCode(next.index('byId').get(2)), 'NOT_SUPPORTED');
-  expect('the entries of the failed build', await tour.listVersions(`${prefix}index:byId:`), []);
-  expect('a write of the old code', await catchCode(items.insert({ shelf: 'a', id: 4 })), undefined);
+  tour.expect('the build', (await catchError(next.prepare()))?.duplicate?.index, 'byShelf');
+  tour.expect('a read of the new code', await catchCode(next.index('byId').get(2)), 'NOT_SUPPORTED');
+  tour.expect('the entries of the failed build', await tour.listVersions(`${prefix}index:byId:`), []);
+  tour.expect('a write of the old code', await catchCode(items.insert({ shelf: 'a', id: 4 })), undefined);
+}
+
+async function changeDeclaration(tour: Tour): Promise<void> {
+  const { bucket, name } = tour;
+  const rekeyed = bucket.table(name, ITEM, { key: ['id'], version: 2 });
+  const redefined = bucket.table(name, ITEM, { key: KEY, unique: { byCode: ['id'] }, version: 2 });
+  for (const table of [rekeyed, redefined])
+    tour.expect('other fields of a key or an index', await catchCode(table.prepare()), 'WRONG_ARGUMENTS');
+  const upgrade = ({ size: _size, ...row }: Record<string, unknown>) => row;
+  const plain = bucket.table(name, ITEM, { key: KEY });
+  await plain.set({ shelf: 'c', id: 5, code: 'w' });
+  const strict = createSchema<Item>((item) => (item.code === 'w' ? undefined : item));
+  const next = bucket.table(name, strict, { key: KEY, upgrade, version: 2 });
+  tour.expect('a migration of an invalid row', await catchCode(next.prepare()), 'WRONG_TYPE');
+  await plain.update(['c', 5], { code: 'v' });
+  await next.prepare();
+  tour.expect('a row without its removed field', await plain.get(['a', 10]), {
+    shelf: 'a',
+    id: 10,
+    code: 'x',
+  });
+}
+
+async function countRoundTrips(tour: Tour, items: Items): Promise<void> {
+  const byCode = items.index('byCode');
+  const calls = {
+    get: () => items.get(['a', 2]),
+    'get by an index': () => byCode.get('x'),
+    'page by an index': () => byCode.page(),
+    insert: () => items.insert({ shelf: 'c', id: 5, code: 'w' }),
+  };
+  await items.prepare();
+  for (const [method, call] of Object.entries(calls))
+    tour.expect(`the calls of ${method}`, (await tour.recordCommands(call)).length, 1);
+}
+
+async function keepToLimits(tour: Tour): Promise<void> {
+  const { name } = tour;
+  await expectOwnKeys(tour, `table:${name}:`, async (bucket) => {
+    const old = declareItems({ bucket, name });
+    const next = bucket.table(name, ITEM, { key: KEY, indexes: { byId: ['id'] }, version: 2 });
+    await next.prepare();
+    await old.update(['a', 2], { code: 'w' });
+    await Promise.all([next.index('byId').page(), next.count()]);
+    await next.drop();
+  });
+  await expectUnsupported(tour, ['spread', 'evicting'], () => declareItems(tour).prepare());
 }
 
 async function removeAll(tour: Tour, items: Items): Promise<void> {
-  const expect = tour.expect.bind(tour, 'table removals');
   const prefix = `table:${tour.name}:`;
   for (const range of [{ prefix: undefined }, { shelf: 'a' }] as object[])
-    expect('clear with a wrong option', await catchCode(items.clear(range)), 'WRONG_ARGUMENTS');
-  expect('the cleared rows', await items.clear({ prefix: ['a'], from: [2], to: [10] }), 2);
-  expect('the rows after clear', toIds((await items.page()).rows), [-1, 10, 3, 4, 22]);
-  expect('the entries after clear', (await tour.listVersions(`${prefix}index:`)).length, 2);
+    tour.expect('clear with a wrong option', await catchCode(items.clear(range)), 'WRONG_ARGUMENTS');
+  tour.expect('the cleared rows', await items.clear({ prefix: ['a'], from: [2], to: [10] }), 1);
+  tour.expect('the rows after clear', toIds((await items.page()).rows), [-1, 10, 3, 4]);
+  tour.expect('the entries after clear', (await tour.listVersions(`${prefix}index:`)).length, 2);
   const plain = tour.bucket.table(tour.name, ITEM, { key: KEY, version: 1 });
-  expect('dropIndex', await plain.dropIndex('byCode'), true);
+  tour.expect('dropIndex', await plain.dropIndex('byCode'), true);
   await plain.set({ shelf: 'c', id: 5, code: 'v' });
-  expect('the entries after dropIndex', await tour.listVersions(`${prefix}index:`), []);
-  expect('drop', await plain.drop(), true);
-  expect('the keys after drop', await tour.listVersions(prefix), []);
+  tour.expect('the entries after dropIndex', await tour.listVersions(`${prefix}index:`), []);
+  tour.expect('drop', await plain.drop(), true);
+  tour.expect('the keys after drop', await tour.listVersions(prefix), []);
   await items.set(ITEMS[0]!);
-  expect('a write after drop', await items.index('byCode').get('z'), ITEMS[0]);
+  tour.expect('a write after drop', await items.index('byCode').get('z'), ITEMS[0]);
 }
 
-export async function tourTables(tour: Tour): Promise<void> {
-  const items = declareItems(tour);
-  await items.prepare();
-  await items.setMany(ITEMS);
-  for (const part of [readRanges, rejectWrites, updateFields, watchRows, failMigration, removeAll])
-    await part(tour, items);
+function withItems(script: (tour: Tour, items: Items) => Promise<void>): TourScripts[string] {
+  return async (tour) => {
+    const items = declareItems(tour);
+    await items.setMany(ITEMS);
+    await script(tour, items);
+  };
 }
+
+export const TABLE_TOURS: TourScripts = {
+  'table ranges': withItems(readRanges),
+  'rejected rows': withItems(rejectWrites),
+  'table updates': withItems(updateFields),
+  'watched prefixes': withItems(watchRows),
+  'failed migrations': withItems(failMigration),
+  'table declarations': withItems(changeDeclaration),
+  'table removals': withItems(removeAll),
+  'round trips': withItems(countRoundTrips),
+  'table limits': withItems(keepToLimits),
+};

@@ -1,50 +1,120 @@
 /**
- * A tour calls the methods of a feature one after another on the healed cluster, and compares each result with the manual.
- * It checks the promises that do not depend on other callers. It has its own keys, and is repeated with new ones after a failed call.
+ * A tour calls methods one after another on the healed cluster, and compares each result with the manual. It has its own process,
+ * clock and keys, and meets the faults that it scripts. After any other failed call it is repeated with new keys.
  */
-import { isDeepStrictEqual } from 'node:util';
+import { inspect, isDeepStrictEqual } from 'node:util';
 import { QuoinError } from '../../../src/base/errors.js';
-import type { BucketHandle } from '../../../src/client/bucket/bucket-handle.js';
+import { BucketHandle } from '../../../src/client/bucket/bucket-handle.js';
 import { isTransientError } from '../../../src/client/locks/lease.js';
-import { WATCH } from '../../../src/embed/packet.js';
+import { unlessAborted } from '../../../src/client/signals.js';
+import type { CallResult, CommandName } from '../../../src/embed/packet.js';
+import { type CallSender, WorkerTransport } from '../../../src/embed/worker-transport.js';
+import { findWaitMs } from '../connection.js';
 import type { ApplicationInstance } from '../instance.js';
 import { DeliberateError } from '../write-outcomes.js';
+import { ManualClock } from './manual-clock.js';
 
-export type TourScript = (tour: Tour) => Promise<void>;
+export const HOUR_MS = 3_600_000;
+export const DAY_MS = 24 * HOUR_MS;
+const POLL_MS = 20;
+const REACHED_WITHIN_MS = 30_000;
+
+/** The scripts of tours, by the names of their checkers. */
+export type TourScripts = Readonly<Record<string, (tour: Tour) => Promise<void>>>;
 
 export class Tour {
   readonly instance: ApplicationInstance;
+  readonly clock: ManualClock;
   readonly bucket: BucketHandle;
   /** The names of the tour's keys, tables and queues begin with this. */
   readonly name: string;
-  #hasFailedCall = false;
+  /** Scripts a fault: it returns the outcome of a call in place of `send`. */
+  intercept: ((command: CommandName, send: () => Promise<CallResult>) => Promise<CallResult>) | undefined;
+  readonly #checker: string;
+  readonly #warnings: readonly string[];
+  /** The calls that do not ask the node to wait. */
+  readonly #commands: CommandName[] = [];
+  readonly #failure = new AbortController();
+  #openCalls = 0;
 
-  constructor(instance: ApplicationInstance) {
+  constructor(instance: ApplicationInstance, checker: string, warnings: readonly string[]) {
     this.instance = instance;
     this.name = `tour-${instance.random.hex(8)}`;
-    this.bucket = instance.openBucket((...call) =>
-      instance.connection.call(...call).catch((error: unknown) => {
-        if (!isTransientError(error)) throw error;
-        this.#hasFailedCall = true;
-        // A watch would pause on a real timer before it asks again.
-        throw call[1] === WATCH ? new DeliberateError('a watch has failed') : error;
-      }),
-    );
+    this.clock = new ManualClock(instance.clock);
+    this.bucket = this.openBucket();
+    this.#checker = checker;
+    this.#warnings = warnings;
   }
 
-  async run(script: TourScript): Promise<void> {
+  /** The process warnings that name the tour's table, queue or job. */
+  get warnings(): string[] {
+    return this.#warnings.filter((warning) => warning.includes(this.name));
+  }
+
+  /** Each handle is that of another client. */
+  openBucket(Transport = WorkerTransport): BucketHandle {
+    const caller: CallSender = (...call) =>
+      this.intercept?.(call[1], () => this.#send(...call)) ?? this.#send(...call);
+    return new BucketHandle(new Transport('default', caller, this.clock, this.instance.death));
+  }
+
+  readonly #send: CallSender = async (...call) => {
+    const isCounted = findWaitMs(call[1], call[2]) === 0;
+    if (isCounted) this.#commands.push(call[1]);
+    this.#openCalls += Number(isCounted);
     try {
-      await script(this);
+      return await this.instance.connection.call(...call);
     } catch (error) {
-      throw this.#hasFailedCall ? new DeliberateError('a call of the tour has failed') : error;
+      if (isTransientError(error)) this.#failure.abort(error);
+      throw error;
+    } finally {
+      this.#openCalls -= Number(isCounted);
+    }
+  };
+
+  async run(script: TourScripts[string]): Promise<void> {
+    try {
+      await unlessAborted(script(this), this.#failure.signal);
+    } catch (error) {
+      const message = error instanceof DeliberateError ? error.message : inspect(error);
+      this.instance.require(this.#failure.signal.aborted, this.#checker, message);
+      throw new DeliberateError('the tour has failed');
     }
   }
 
-  expect(checker: string, subject: string, actual: unknown, expected: unknown): void {
+  expect(subject: string, actual: unknown, expected: unknown): void {
     if (isDeepStrictEqual(actual, expected)) return;
-    const message = `${subject}: ${JSON.stringify(actual)}, not ${JSON.stringify(expected)}`;
-    this.instance.require(this.#hasFailedCall, checker, message);
-    throw new DeliberateError(message);
+    const [found, wanted] = [actual, expected].map((value) =>
+      inspect(value, { depth: 5, compact: true, breakLength: Number.POSITIVE_INFINITY }),
+    );
+    throw new DeliberateError(`${subject}: ${found}, not ${wanted}`);
+  }
+
+  /** Resolves when the client has done all that it can do before the clock moves or a wait at the node ends. */
+  async settle(): Promise<void> {
+    for (let sent = -1; sent < this.#commands.length; ) {
+      sent = this.#openCalls === 0 ? this.#commands.length : -1;
+      await this.instance.sleep(POLL_MS);
+    }
+  }
+
+  async advance(durationMs: number): Promise<void> {
+    await this.settle();
+    this.clock.advance(durationMs);
+    await this.settle();
+  }
+
+  async waitFor(state: string, isReached: () => boolean): Promise<void> {
+    for (let waitedMs = 0; !isReached(); waitedMs += POLL_MS) {
+      if (waitedMs > REACHED_WITHIN_MS) throw new DeliberateError(`not reached: ${state}`);
+      await this.instance.sleep(POLL_MS);
+    }
+  }
+
+  async recordCommands(work: () => Promise<unknown>): Promise<CommandName[]> {
+    const before = this.#commands.length;
+    await work();
+    return this.#commands.slice(before);
   }
 
   /** Returns the keys with their versions, so that two results differ after any write. */
@@ -68,4 +138,9 @@ export async function catchError(call: Promise<unknown>): Promise<QuoinError | u
 
 export async function catchCode(call: Promise<unknown>): Promise<string | undefined> {
   return (await catchError(call))?.code;
+}
+
+/** Stands for a handler that ignores its signal, or a call that gets no reply. */
+export function hang(): Promise<never> {
+  return new Promise(() => {});
 }

@@ -12,12 +12,10 @@ import { JOIN_TRANSACTION } from '../../../src/client/transactions/structures.js
 import type { Transaction } from '../../../src/client/transactions/types.js';
 import { patchHidden, patchMethod } from '../../patch.js';
 import type { Mutation } from '../mutation.js';
-import { aimBugs } from './focus.js';
+import { aimBugs, changeOptions } from './focus.js';
 
 function changeQueueOptions(changed: object): () => void {
-  return patchHidden(BucketHandle.prototype, 'queue', (_bucket, [name, schema, options], next) =>
-    next([name, schema, { ...(options as object), ...changed }]),
-  );
+  return changeOptions(BucketHandle.prototype, 'queue', 2, changed);
 }
 
 export const JOB_MUTATIONS: readonly Mutation[] = [
@@ -159,6 +157,21 @@ export const JOB_MUTATIONS: readonly Mutation[] = [
       apply: () =>
         patchHidden(CollectionKey.prototype, 'read', (_key, args, next) =>
           args[0] === 'XPENDING' ? Promise.resolve([]) : next(args),
+        ),
+    },
+    {
+      name: 'crash-costs-no-attempt',
+      sentence: 'A job that is taken from a dead worker keeps its attempt.',
+      checker: 'job attempts',
+      apply: () =>
+        patchMethod(
+          JobStore.prototype,
+          'start',
+          (original) =>
+            async function (this: JobStore, delivery) {
+              const attempt = await original.call(this, delivery);
+              return attempt?.claimedVersion === undefined ? attempt : { ...attempt, attempts: 1 };
+            },
         ),
     },
     {

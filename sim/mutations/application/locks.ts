@@ -10,7 +10,7 @@ import type { ElectionOptions, JobOptions } from '../../../src/client/locks/opti
 import { WorkerTransport } from '../../../src/embed/worker-transport.js';
 import { patchHidden, patchMethod } from '../../patch.js';
 import type { Mutation } from '../mutation.js';
-import { aimBugs } from './focus.js';
+import { aimBugs, changeOptions } from './focus.js';
 
 /** Changes the renewals of tokens that have been granted the lock. */
 function changeRenewals(
@@ -32,9 +32,7 @@ function changeRenewals(
 }
 
 function forceRuns(runs: JobOptions['runs']): () => void {
-  return patchHidden(BucketHandle.prototype, 'once', (_bucket, [name, times, job, options], next) =>
-    next([name, times, job, { ...(options as object), runs }]),
-  );
+  return changeOptions(BucketHandle.prototype, 'once', 3, { runs });
 }
 
 export const HELD_LOCK_MUTATIONS: readonly Mutation[] = [
@@ -61,6 +59,20 @@ export const HELD_LOCK_MUTATIONS: readonly Mutation[] = [
           (next(args) as Promise<unknown>).catch((error: unknown) => {
             if (typeof args[1] !== 'function' || !hasErrorCode(error, 'LOCK_LOST')) throw error;
           }),
+        ),
+    },
+    {
+      name: 'dead-holder-keeps-its-lock',
+      sentence: 'The lease of a holder that is gone lasts three times ttlMs.',
+      checker: 'lock progress',
+      apply: () =>
+        patchHidden(
+          WorkerTransport.prototype,
+          'joinLockQueue',
+          (_transport, [name, request, signal], next) => {
+            const { ttlMs } = request as LockQueueRequest;
+            return next([name, { ...(request as object), ttlMs: 3 * ttlMs }, signal]);
+          },
         ),
     },
     {
@@ -94,6 +106,21 @@ export const HELD_LOCK_MUTATIONS: readonly Mutation[] = [
         patchHidden(BucketHandle.prototype, 'lock', (_bucket, args, next) =>
           next([...args.slice(0, -1), { ...(args.at(-1) as object), waitMs: undefined }]),
         ),
+    },
+    {
+      name: 'lock-ignores-its-signal',
+      sentence: 'A call of lock waits on, or lets its work go on, after its signal is aborted.',
+      checker: 'lock signals',
+      apply: () =>
+        patchHidden(BucketHandle.prototype, 'lock', (_bucket, args, next) =>
+          next([...args.slice(0, -1), { ...(args.at(-1) as object), signal: undefined }]),
+        ),
+    },
+    {
+      name: 'election-ignores-its-signal',
+      sentence: 'A call of elect waits on, or lets its work go on, after its signal is aborted.',
+      checker: 'lock signals',
+      apply: () => changeOptions(BucketHandle.prototype, 'elect', 2, { signal: undefined }),
     },
     {
       name: 'waiter-loses-its-place',

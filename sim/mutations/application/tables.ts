@@ -8,9 +8,10 @@ import { UpdateQueue } from '../../../src/client/tables/update-queue.js';
 import { TableWriter } from '../../../src/client/tables/writer.js';
 import { TransactionBuffer } from '../../../src/client/transactions/buffer.js';
 import { isWritingStep } from '../../../src/client/transactions/step.js';
+import { WorkerTransport } from '../../../src/embed/worker-transport.js';
 import { patchHidden, patchMethod } from '../../patch.js';
 import type { Mutation } from '../mutation.js';
-import { aimBugs, changeCommits } from './focus.js';
+import { aimBugs, changeCommits, changeOptions } from './focus.js';
 
 /** Makes `insert` overwrite the keys that contain this text. */
 function insertBlindly(part: string): () => void {
@@ -64,6 +65,42 @@ export const TABLE_MUTATIONS: readonly Mutation[] = [
               });
             },
         ),
+    },
+    {
+      name: 'table-watch-ignores-its-position',
+      sentence: 'The watch of a table begins at the present instead of after its position.',
+      checker: 'table watches',
+      apply: () => changeOptions(BucketTable.prototype, 'watch', 0, { after: undefined }),
+    },
+    {
+      name: 'table-watch-ends-at-a-fault',
+      sentence: 'A watch ends when a request gets no reply.',
+      checker: 'table watches',
+      apply: () =>
+        patchHidden(WorkerTransport.prototype, 'readChanges', (_transport, args, next) =>
+          (next(args) as Promise<unknown>).catch((cause: unknown) => {
+            throw new Error('the watch has failed', { cause });
+          }),
+        ),
+    },
+    {
+      name: 'table-watch-repeats-after-a-fault',
+      sentence: 'After a request without a reply, a watch resumes at the position of the one before.',
+      checker: 'table watches',
+      apply: () => {
+        let [answered, hasFailed]: [unknown, boolean] = ['0', false];
+        return patchHidden(
+          WorkerTransport.prototype,
+          'readChanges',
+          async (_transport, [prefix, after, signal], next) => {
+            const position = hasFailed && after !== '0' ? answered : after;
+            hasFailed = true;
+            const page = await next([prefix, position, signal]);
+            [answered, hasFailed] = [position, false];
+            return page;
+          },
+        );
+      },
     },
   ]),
   ...aimBugs({ tableCallers: 4, thinkMeanMs: 10 }, 1200, [

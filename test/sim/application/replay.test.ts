@@ -27,7 +27,15 @@ const RUN: RunOptions = {
 it('a seed with the real client repeats in one process, and leaves no transaction behind', async () => {
   const first = await runSimulation(RUN);
   expect(first.violation).toBeUndefined();
-  for (const counter of ['checkedCommits', 'checkedRows', 'checkedJobs', 'checkedHolders', 'instanceFaults'])
+  for (const counter of [
+    'checkedCommits',
+    'checkedRows',
+    'checkedJobs',
+    'checkedHolders',
+    'watchedRows',
+    'checkedTours',
+    'instanceFaults',
+  ])
     expect(first.faults[counter], counter).toBeGreaterThan(0);
   expect(await runSimulation(RUN)).toEqual(first);
   expect(isAnyRunTracked()).toBe(false);
