@@ -473,6 +473,10 @@ export const LIMITS = {
   maxLoggedDenials: 128,
   /** Keys and values of calls that one client or embedded handle has in flight; past it OVERLOADED. */
   maxClientBytes: 512 * MIB,
+  /** The calls or responses that fit into the mailbox of an embedded node. Larger ones are transferred, which saves two copies. */
+  maxMailboxBytes: 128 * KIB,
+  /** The reads that an application waits for at the mailbox. A larger batch shares the cost of its message. */
+  maxMailboxCalls: 8,
   /**
    * Longest value that shares a connection with others in `quoin/client`; longer ones use connections of their own and hold up no
    * other call.

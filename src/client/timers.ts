@@ -9,6 +9,9 @@ const loadedSetImmediate: ((callback: () => void) => unknown) | undefined = glob
 /** A runner may install fake timers before any import. The fakes of vitest and jest have a `clock`. */
 const realSetImmediate = loadedSetImmediate && !('clock' in loadedSetImmediate) && loadedSetImmediate;
 
+/** Without a real `setImmediate`, `defer` uses a microtask, so a chain of deferred callbacks would starve timers and sockets. */
+export const DEFER_YIELDS = Boolean(realSetImmediate);
+
 /** Runs `callback` after the input of this loop iteration, so that all calls of one iteration are sent as one batch. */
 export function defer(callback: () => void): void {
   if (realSetImmediate) realSetImmediate(callback);

@@ -123,24 +123,34 @@ function prepareCommand(name: CommandName, args: readonly Buffer[] | ErrorReply)
   return command;
 }
 
+/** A faster path than `send`, which gets each packet of responses first. */
+export interface ResponseShortcut {
+  /** `frame` is undefined if the packet is too large. Returns whether the responses were delivered. */
+  respond(frame: Uint8Array | undefined, host: CallHost): boolean;
+}
+
 export class CallHost {
   readonly #node: NodeServer;
   readonly #clock: WaitClock;
   readonly #locks: LockQueue;
   readonly #limits: EntryLimits;
   readonly #send: (packet: Packet) => void;
+  readonly #shortcut: ResponseShortcut | undefined;
   readonly #responses = new ResponseWriter();
   /** One for each call that waits for a lock, an element or a change, by its id. */
   readonly #waits = new Map<number, AbortController>();
   /** The callers of reads that may be long, by the id of the call. */
   readonly #readers = new Map<number, { hasLeft: boolean }>();
+  #openCommands = 0;
 
   constructor(
     node: NodeServer,
     limits: EntryLimits,
     send: (packet: Packet) => void,
     clock = REAL_WAIT_CLOCK,
+    shortcut?: ResponseShortcut,
   ) {
+    this.#shortcut = shortcut;
     this.#clock = clock;
     this.#node = node;
     this.#locks = new LockQueue(node, clock);
@@ -149,13 +159,20 @@ export class CallHost {
     node.data.loop.addParticipant({ beginIteration: () => {}, endIteration: () => this.flush() });
   }
 
+  /** Whether a command of the store has not completed yet. Calls that wait for a lock, an element or a change do not count. */
+  get hasOpenCommands(): boolean {
+    return this.#openCommands > 0;
+  }
+
   receive(packet: Packet): void {
     readCalls(packet, (call) => this.#dispatch(call));
   }
 
   /** Sends the buffered responses without waiting for the end of the loop iteration. */
   flush(): void {
-    if (!this.#responses.empty) this.#send(this.#responses.take());
+    if (this.#responses.empty) return;
+    if (this.#shortcut?.respond(this.#responses.peek(), this) === true) this.#responses.clear();
+    else this.#send(this.#responses.take());
   }
 
   /** Completes all waiting calls as if they had timed out. The handles resend those that they still need. */
@@ -267,8 +284,10 @@ export class CallHost {
     };
     const { reads, writes } = this.#node.status.traffic.embedded;
     const startedAtMs = performance.now();
+    this.#openCommands++;
     startCommand(this.#node, bucket, command, options, {
       complete: (reply) => {
+        this.#openCommands--;
         (isWrite ? writes : reads).add(performance.now() - startedAtMs);
         if (caller !== undefined) this.#readers.delete(call.id);
         if (isCommit) this.#complete(call.id, toCommitOutcome(reply));

@@ -1,6 +1,6 @@
 /**
  * A node inside an application: runs on a worker thread of its own; calls are sent to it in batches, one message per loop
- * iteration.
+ * iteration. Sequences of reads from a node without ports go through shared memory instead (`mailbox/mailbox.ts`).
  *
  * States: starting → started (its servers are open) → ready (every group has a leader, and the node has caught up) → ended. It
  * ends when it is told to stop, when it has left its cluster, when a client sends SHUTDOWN, when it fails, or when its thread dies.
@@ -32,20 +32,24 @@ import { NearCaches } from '../client/near-cache/near-caches.js';
 import type { HandleOptions } from '../client/near-cache/options.js';
 import { onAbort, unlessAborted } from '../client/signals.js';
 import type { Store } from '../client/store.js';
-import { defer, SYSTEM_CLOCK } from '../client/timers.js';
+import { DEFER_YIELDS, defer, SYSTEM_CLOCK } from '../client/timers.js';
 import type { NodeConfiguration } from '../config/types.js';
 import { RealClock } from '../env/real/clock.js';
 import { freeLockOfDeadThread } from '../env/real/directory-lock.js';
 import type { QuorumChoice } from '../replication/request.js';
 import { EmbeddedChannelConnector } from './channel-connector.js';
+import { CallerMailbox } from './mailbox/caller-mailbox.js';
+import { createMailboxMemory, Mailbox } from './mailbox/mailbox.js';
 import {
   type CallResult,
   CallWriter,
   type CommandName,
+  isPlainRead,
   isWrite,
   listTransferables,
   type ResponseVisitor,
   readResponses,
+  toPacket,
   type WorkerFailure,
 } from './packet.js';
 import type { EmbeddedNodeRequest, FromWorker, ToWorker, WorkerStart } from './protocol.js';
@@ -108,7 +112,9 @@ export class EmbeddedNode implements Store {
   readonly #calls = new CallWriter();
   readonly #computations = new Computations();
   readonly #nearCaches = new NearCaches();
+  readonly #mailbox: CallerMailbox | undefined;
   #unsent: PendingCall[] = [];
+  #hasOnlyPlainReads = true;
   #waitingBytes = 0;
   #nextId = 1;
   #addresses: NodeAddresses | undefined;
@@ -142,12 +148,16 @@ export class EmbeddedNode implements Store {
     const { wantedBuckets, temporary, opensPorts = true } = options;
     this.#opensPorts = opensPorts;
     this.#scheme = configuration.security?.tls === undefined ? 'redis' : 'rediss';
+    // A node with ports may have peers, for which its reads wait.
+    const mailbox = opensPorts || !DEFER_YIELDS ? undefined : createMailboxMemory();
+    this.#mailbox = mailbox && new CallerMailbox(new Mailbox(mailbox));
     const thread: NodeThread = (options.startThread ?? startNodeWorker)({
       configuration,
       logLevel,
       wantedBuckets,
       opensPorts,
       sharedLock: options.sharedLock,
+      mailbox,
     });
     this.#thread = thread;
     thread.on('message', (message) => this.#receive(message));
@@ -290,7 +300,7 @@ export class EmbeddedNode implements Store {
   connectToThread(): Socket | undefined {
     if (this.#opensPorts) return undefined;
     const { port1, port2 } = new MessageChannel();
-    this.#thread.postMessage({ kind: 'connect', port: port2 }, [port2]);
+    this.#post({ kind: 'connect', port: port2 }, [port2]);
     return toThreadSocket(port1);
   }
 
@@ -313,7 +323,8 @@ export class EmbeddedNode implements Store {
     const id = this.#nextId++;
     const result = new Promise<CallResult>((resolve, reject) => {
       const waiting: PendingCall = { resolve, reject, isWrite: isWrite(command), sizeBytes, sent: false };
-      if (this.#calls.empty) defer(() => this.#flush());
+      if (this.#calls.empty) defer(this.#flushAndWait);
+      this.#hasOnlyPlainReads &&= isPlainRead(command);
       this.#calls.add({ id, bucket, command, args, quorum });
       this.#waiting.set(id, waiting);
       this.#waitingBytes += sizeBytes;
@@ -366,16 +377,28 @@ export class EmbeddedNode implements Store {
       warn(`node ${this.id} ${this.#ready ? 'cannot leave' : 'is not ready'} yet: ${reason}`);
   }
 
-  #flush(): void {
+  /** Only the deferred flush waits at the mailbox, so timers and sockets get a loop iteration between two reads. */
+  readonly #flushAndWait = (): void => this.#flush(true);
+
+  #flush(mayWait = false): void {
     if (this.#calls.empty || this.#failure !== undefined) return;
-    const packet = this.#calls.take();
+    const waits = mayWait && this.#hasOnlyPlainReads && this.#unsent.length <= LIMITS.maxMailboxCalls;
     for (const waiting of this.#unsent) waiting.sent = true;
     this.#unsent = [];
-    this.#post({ kind: 'calls', packet }, listTransferables(packet));
+    this.#hasOnlyPlainReads = true;
+    const responses = this.#mailbox?.exchange(waits ? this.#calls.peek() : undefined);
+    if (responses === undefined) {
+      const packet = this.#calls.take();
+      this.#post({ kind: 'calls', packet }, listTransferables(packet));
+    } else {
+      this.#calls.clear();
+      readResponses(toPacket(responses), this.#responses);
+    }
   }
 
-  #post(message: ToWorker, transfer: readonly ArrayBuffer[] = []): void {
+  #post(message: ToWorker, transfer: readonly (ArrayBuffer | MessagePort)[] = []): void {
     this.#thread.postMessage(message, transfer);
+    this.#mailbox?.notePosted();
   }
 
   #receive(message: FromWorker): void {
@@ -406,6 +429,7 @@ export class EmbeddedNode implements Store {
         return;
       case 'answers':
         readResponses(message.packet, this.#responses);
+        this.#mailbox?.noteResponses();
         return;
       case 'log':
         this.#logger[message.level](message.fields, message.message);

@@ -11,6 +11,7 @@
  */
 
 import { setTimeout as delay } from 'node:timers/promises';
+import { REAL_WAIT_CLOCK } from '../api/operations/wait-clock.js';
 import { type ServedNode, serveNode } from '../api/serve.js';
 import { isEphemeralId } from '../base/ephemeral-ids.js';
 import { type ErrorCode, QuoinError } from '../base/errors.js';
@@ -22,6 +23,9 @@ import { ensureBucket } from '../node/ensure-bucket.js';
 import type { Node } from '../node/node.js';
 import { writeBackupFile } from './backup-file.js';
 import { CallHost } from './call-host.js';
+import { Mailbox } from './mailbox/mailbox.js';
+import { MailboxListener } from './mailbox/mailbox-listener.js';
+import { NodeMailbox } from './mailbox/node-mailbox.js';
 import { listTransferables, type WorkerFailure } from './packet.js';
 import type { EmbeddedNodeRequest, FromWorker, ToWorker, WorkerStart } from './protocol.js';
 import { isRemoval, prepareRejoin } from './rejoin.js';
@@ -60,6 +64,7 @@ export class NodeRunner {
   readonly #opensPorts: boolean;
   readonly #sharedLock: WorkerStart['sharedLock'];
   readonly #offPool: OffPool | undefined;
+  readonly #mailbox: NodeMailbox | undefined;
   #admitAttached: ServedNode['admitAttached'];
   #acceptResp: ServedNode['acceptResp'];
   readonly #stopRequested: Promise<undefined>;
@@ -88,12 +93,13 @@ export class NodeRunner {
   };
 
   constructor(
-    { configuration, logLevel, wantedBuckets = [], opensPorts = true, sharedLock }: WorkerStart,
+    { configuration, logLevel, wantedBuckets = [], opensPorts = true, sharedLock, mailbox }: WorkerStart,
     post: Post,
     offPool?: OffPool,
   ) {
     this.#offPool = offPool;
     this.#post = post;
+    this.#mailbox = mailbox && new NodeMailbox(new Mailbox(mailbox));
     this.#opensPorts = opensPorts;
     this.#sharedLock = sharedLock;
     this.#logger = workerLogger(logLevel, (level, fields, message) =>
@@ -122,6 +128,11 @@ export class NodeRunner {
   }
 
   receive(message: ToWorker): void {
+    this.#mailbox?.noteReceived();
+    this.#handle(message);
+  }
+
+  #handle(message: ToWorker): void {
     if (message.kind === 'stop') {
       this.#isStopRequested = true;
       this.#requestStop();
@@ -163,15 +174,19 @@ export class NodeRunner {
     this.#acceptResp = served.acceptResp;
     this.#findExposure = served.findPasswordWarning;
     const { node, addresses } = served;
-    const host = new CallHost(node, configuration.limits, (packet) =>
-      this.#post({ kind: 'answers', packet }, listTransferables(packet)),
+    const host = new CallHost(
+      node,
+      configuration.limits,
+      (packet) => this.#post({ kind: 'answers', packet }, listTransferables(packet)),
+      REAL_WAIT_CLOCK,
+      this.#mailbox && new MailboxListener(this.#mailbox, node),
     );
     this.#node = node;
     this.#host = host;
     this.#isReady = false;
     this.#post({ kind: 'started', addresses });
     this.#startPolling(node);
-    for (const message of this.#early.splice(0)) this.receive(message);
+    for (const message of this.#early.splice(0)) this.#handle(message);
     const failure = await Promise.race([this.#stopRequested, served.ended]);
     this.#node = undefined;
     if (failure === undefined && this.#isEphemeral) await leaveQuickly(served);

@@ -15,6 +15,7 @@
 import { ByteReader, ByteWriter, DecodeError } from '../base/encoding/bytes.js';
 import type { PlainReply } from '../base/encoding/plain-reply.js';
 import { ERRORS, type ErrorCode } from '../base/errors.js';
+import { LIMITS } from '../base/limits.js';
 import type { QuorumChoice } from '../replication/request.js';
 
 /** Parts of at least this size are sent as buffers of their own. */
@@ -68,14 +69,27 @@ export const CALL_COMMANDS = [
 ];
 export type CommandName = (typeof CALL_COMMANDS)[number];
 
+/** Commands that a node without peers usually answers in the loop iteration in which it gets them. */
+const PLAIN_READS = new Set<CommandName>([
+  'quoin.get',
+  'quoin.list',
+  'quoin.range',
+  'exists',
+  READ_COLLECTION,
+]);
+
 /**
  * Commands whose loss leaves no unknown outcome. The lock commands count as reads, because a queue entry that its client does not
  * know of expires by itself.
  */
 const READS: ReadonlySet<CommandName> = new Set([
-  ...(['quoin.get', 'quoin.list', 'quoin.range', 'exists', READ_TRAITS] as const),
-  ...([WATCH, JOIN_LOCK_QUEUE, LEAVE_LOCK_QUEUE, CHANGED, READ_COLLECTION, WAIT_UNTIL_READY] as const),
+  ...PLAIN_READS,
+  ...([WATCH, JOIN_LOCK_QUEUE, LEAVE_LOCK_QUEUE, CHANGED, WAIT_UNTIL_READY, READ_TRAITS] as const),
 ]);
+
+export function isPlainRead(command: CommandName): boolean {
+  return PLAIN_READS.has(command);
+}
 
 export function isWrite(command: CommandName): boolean {
   return !READS.has(command);
@@ -104,6 +118,10 @@ export interface EmbeddedCall {
 /** A reply between the threads: bytes, numbers, null and lists of these. */
 export type CallResult = PlainReply;
 
+export function toPacket(frame: Uint8Array<ArrayBuffer>): Packet {
+  return { frame, attachments: [] };
+}
+
 /** The buffers of a packet, to be transferred with it. */
 export function listTransferables(packet: Packet): ArrayBuffer[] {
   return [packet.frame.buffer, ...packet.attachments.map((attachment) => attachment.buffer)];
@@ -116,14 +134,14 @@ function copyBytes(bytes: Uint8Array): Uint8Array<ArrayBuffer> {
 }
 
 class PacketWriter {
-  readonly writer = new ByteWriter(4096);
+  protected readonly writer = new ByteWriter(4096);
   #attachments: Uint8Array<ArrayBuffer>[] = [];
 
   get empty(): boolean {
     return this.writer.lengthBytes === 0;
   }
 
-  part(bytes: Uint8Array): void {
+  protected part(bytes: Uint8Array): void {
     const size = bytes.byteLength;
     if (size < ATTACHED_BYTES) {
       this.writer.varint(size * 2);
@@ -134,10 +152,20 @@ class PacketWriter {
     }
   }
 
-  take(): Packet {
-    const packet = { frame: copyBytes(this.writer.view()), attachments: this.#attachments };
+  /** Returns a view of the frame if the whole packet fits into the mailbox. It is valid until the next change. */
+  peek(): Buffer | undefined {
+    const fits = this.#attachments.length === 0 && this.writer.lengthBytes <= LIMITS.maxMailboxBytes;
+    return fits ? this.writer.view() : undefined;
+  }
+
+  clear(): void {
     this.writer.reset();
     this.#attachments = [];
+  }
+
+  take(): Packet {
+    const packet = { frame: copyBytes(this.writer.view()), attachments: this.#attachments };
+    this.clear();
     return packet;
   }
 }
@@ -148,7 +176,9 @@ class PacketReader {
   #next = 0;
 
   constructor({ frame, attachments }: Packet) {
-    this.reader = new ByteReader(Buffer.from(frame.buffer, frame.byteOffset, frame.byteLength));
+    this.reader = new ByteReader(
+      Buffer.isBuffer(frame) ? frame : Buffer.from(frame.buffer, frame.byteOffset, frame.byteLength),
+    );
     this.#attachments = attachments;
   }
 
@@ -169,26 +199,16 @@ class PacketReader {
   }
 }
 
-export class CallWriter {
-  readonly #packet = new PacketWriter();
-
-  get empty(): boolean {
-    return this.#packet.empty;
-  }
-
+export class CallWriter extends PacketWriter {
   add(call: EmbeddedCall): void {
-    const { writer } = this.#packet;
+    const { writer } = this;
     writer.varint(call.id);
     writer.u8(CALL_COMMANDS.indexOf(call.command));
     writer.string(call.bucket);
     writer.varint(call.quorum?.r ?? BUCKET_DEFAULT);
     writer.varint(call.quorum?.w ?? BUCKET_DEFAULT);
     writer.varint(call.args.length);
-    for (const bytes of call.args) this.#packet.part(bytes);
-  }
-
-  take(): Packet {
-    return this.#packet.take();
+    for (const bytes of call.args) this.part(bytes);
   }
 }
 
@@ -213,20 +233,14 @@ export function readCalls(packet: Packet, visit: (call: EmbeddedCall) => void): 
   }
 }
 
-export class ResponseWriter {
-  readonly #packet = new PacketWriter();
-
-  get empty(): boolean {
-    return this.#packet.empty;
-  }
-
+export class ResponseWriter extends PacketWriter {
   value(id: number, value: CallResult): void {
-    this.#packet.writer.varint(id);
+    this.writer.varint(id);
     this.#writeResult(value);
   }
 
   error(id: number, failure: WorkerFailure): void {
-    const { writer } = this.#packet;
+    const { writer } = this;
     writer.varint(id);
     writer.u8(ERROR);
     writer.string(failure.code);
@@ -234,23 +248,19 @@ export class ResponseWriter {
   }
 
   #writeResult(value: CallResult): void {
-    const { writer } = this.#packet;
+    const { writer } = this;
     if (value === null) writer.u8(NULL);
     else if (typeof value === 'number') {
       writer.u8(NUMBER);
       writer.f64(value);
     } else if (Buffer.isBuffer(value)) {
       writer.u8(PART);
-      this.#packet.part(value);
+      this.part(value);
     } else {
       writer.u8(LIST);
       writer.varint(value.length);
       for (const member of value) this.#writeResult(member);
     }
-  }
-
-  take(): Packet {
-    return this.#packet.take();
   }
 }
 

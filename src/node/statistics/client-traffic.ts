@@ -39,6 +39,8 @@ export class ServerTraffic {
   openConnections = 0;
   acceptedConnections = 0;
   refusedConnections = 0;
+  /** Only the Redis server counts its reads from connections. */
+  receivedChunks = 0;
 
   /** Counts a connection until it closes, or until the returned function is called. */
   accept(connection: Closing): () => void {

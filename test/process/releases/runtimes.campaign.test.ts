@@ -7,6 +7,7 @@ import { startProcess } from '../../../bench/support/processes.js';
 import { cleanUp, connect, newDirectory, ROOT, TIMEOUT_MS } from '../../support/processes/applications.js';
 import { INSTALL, INSTALL_TIMEOUT_MS, newProject, runIn } from '../../support/processes/installation.js';
 import { requireTools } from '../../support/tools.js';
+import { SEQUENCES } from '../data/read-sequences.js';
 
 requireTools('npm-registry');
 
@@ -104,5 +105,13 @@ test.each(RUNTIMES)(
     expect(await run('close')).toBe('1\n');
     await expect(run('kill')).rejects.toMatchObject({ stdout: '1,2\n' });
     expect(await run('others')).toBe('1,2,3\n1,2,3,4\n1\n');
+  },
+);
+
+test.each(RUNTIMES)(
+  'on %s sequences of reads use the mailbox, and starve no timer or message',
+  async (name, args) => {
+    writeFileSync(join(project, 'sequences.mjs'), SEQUENCES);
+    expect(await runTool(name, ...args, 'sequences.mjs', newDirectory())).toBe('done\n');
   },
 );

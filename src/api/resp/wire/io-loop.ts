@@ -99,6 +99,7 @@ export class IoLoop {
 
   /** Queues a chunk, to be processed together with the other chunks of this loop iteration. */
   arrived(client: LoopClient, chunk: Buffer): void {
+    this.#node.status.traffic.resp.receivedChunks++;
     this.#arrivedAt.push(client);
     this.#arrivedChunks.push(chunk);
     this.#arrivedBytes += chunk.length;
