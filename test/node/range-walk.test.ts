@@ -143,3 +143,11 @@ describe('a page of an ordered bucket', () => {
     await expect(pageOf(groups, {})).rejects.toThrow('TRYAGAIN');
   });
 });
+
+test('a page that one response completes is passed on without a loop iteration', () => {
+  const groups = new MachineGroups(() => 1);
+  groups.set('b', 'a');
+  const query = { keyHash: 0, range: toKeyRange({}), isReverse: false, limit: 5, withValues: true };
+  const page = parseRangeResponse(groups.run(['quoin.range', ...rangeArguments(query)]));
+  expect(page && keysOf(page)).toEqual(['a', 'b']);
+});

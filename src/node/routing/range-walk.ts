@@ -12,6 +12,7 @@ import { getKeyMapping } from '../../base/key-mapping.js';
 import { isEmptyRange, rangeBefore } from '../../base/key-range.js';
 import { LIMITS } from '../../base/limits.js';
 import { KEY_HASH_END, keyHashToSlot, slotToFirstKeyHash } from '../../base/slots.js';
+import { parseCursor } from '../../commands/cursor.js';
 import { RangePage } from '../../commands/internal/range-page.js';
 import {
   parseRangeResponse,
@@ -21,7 +22,7 @@ import {
   rangeReply,
 } from '../../commands/internal/range-query.js';
 import type { Clock } from '../../env/env.js';
-import type { Reply } from '../../keyspace/reply.js';
+import { isArrayReply, type Reply } from '../../keyspace/reply.js';
 import type { Completion, Request } from '../../replication/request.js';
 
 export interface RangeWalkHost {
@@ -29,11 +30,18 @@ export interface RangeWalkHost {
   toSlot(request: Request, slot: number): void;
 }
 
+/** Returns whether a reply is a range response that has reached the last key hash. */
+function endsScan(reply: Reply): boolean {
+  const cursor = isArrayReply(reply) ? reply[0] : undefined;
+  return Buffer.isBuffer(cursor) && parseCursor(cursor) === 0;
+}
+
 export class RangeWalk implements Completion {
   readonly #request: Request;
   readonly #query: RangeQuery;
   readonly #host: RangeWalkHost;
   readonly #page: RangePage<RangeEntry>;
+  #isFirstReply = true;
 
   constructor(request: Request, query: RangeQuery, host: RangeWalkHost) {
     this.#request = request;
@@ -72,7 +80,10 @@ export class RangeWalk implements Completion {
   }
 
   complete(reply: Reply): void {
-    const result = parseRangeResponse(reply);
+    // A single response that ends the scan is the page, so it is passed on in this loop iteration.
+    const isWholePage = this.#isFirstReply && endsScan(reply);
+    this.#isFirstReply = false;
+    const result = isWholePage ? undefined : parseRangeResponse(reply);
     if (result === undefined) {
       this.#request.completion.complete(reply);
       return;
