@@ -162,7 +162,7 @@ class Model {
       if (frame !== undefined) this.#run(decode(frame));
     }
     const mayHoldCalls = this.#node.isListenDue || this.#isServing;
-    invariant(mayHoldCalls || this.state === CLOSED, 'the mailbox is open, and nobody will listen');
+    invariant(mayHoldCalls || this.state === CLOSED, 'the mailbox is open, and the node will not listen');
   };
 
   #run(calls: readonly Call[]): void {
