@@ -488,3 +488,15 @@ describe('effects', () => {
 });
 
 testCaughtBugs({ 'votes-for-anyone': 'a vote is given to the first who asks' });
+
+describe('a late read index of a former leader', () => {
+  it('commits no entry of its successor, which may have replaced what a majority has lost', () => {
+    const bench = new Bench({ options: { mayForget: true } });
+    bench.step('n2', append(1, [0, 0], [entry(1, 1)]));
+    bench.core.requestRead(1, 0);
+    const [id] = bench.take().messages.flatMap(({ message }) => ('id' in message ? message.id : []));
+    bench.step('n3', append(2, [0, 0], [entry(1, 2)]));
+    bench.step('n2', { kind: 'read-index-response', term: 1, id: id!, index: 1 });
+    expect(bench.core.status()).toMatchObject({ commitIndex: 0, lastIndex: 1 });
+  });
+});

@@ -499,3 +499,16 @@ describe('a follower with an entry to sync', () => {
     expect(read.outcome).toBe('first');
   });
 });
+
+test('the votes that have elected a leader survive a power failure before its first entry', () => {
+  const world = new ReplicaWorld({ seed: 'votes' });
+  world.leader().crash();
+  const voters = world.running;
+  world.until('another leads', () => voters.some(({ replica }) => replica.leading));
+  const { term, member: votedFor, logNumber } = voters.find(({ replica }) => replica.leading)!.replica;
+  for (const voter of voters) voter.crash();
+  for (const voter of voters) {
+    voter.start();
+    expect(voter.life.log.group(logNumber).recovered.hardState).toEqual({ term, votedFor });
+  }
+});
