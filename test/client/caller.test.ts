@@ -2,6 +2,7 @@
 import { afterEach, describe, expect, test } from 'vitest';
 import { type ErrorCode, QuoinError } from '../../src/base/errors.js';
 import { LIMITS } from '../../src/base/limits.js';
+import { SOCKET_ADDRESS } from '../../src/base/network/socket-address.js';
 import { ClientCall, type Transports } from '../../src/client/calls/call.js';
 import { type NodeSelector, parseNodeUrl } from '../../src/client/discovery/node-selector.js';
 import type { Attempt } from '../../src/client/transport/attempts.js';
@@ -16,9 +17,9 @@ afterEach(() => {
   for (const caller of callers.splice(0)) caller.close();
 });
 
-function open(maxInflight?: number, timeoutMs = 10_000): CallDispatcher {
+function open(maxInflight?: number, timeoutMs = 10_000, nodes = NODES): CallDispatcher {
   const caller = new CallDispatcher({
-    nodes: NODES,
+    nodes,
     login: ANONYMOUS_LOGIN,
     timeoutMs,
     maxInflight,
@@ -127,4 +128,14 @@ describe('the caller', () => {
       code: 'OUTCOME_UNKNOWN',
     });
   });
+});
+
+test.each([
+  ['DIRECTORY_LOST if no attempt has arrived', [], 'DIRECTORY_LOST'],
+  ['OUTCOME_UNKNOWN after a lost reply', [LOST], 'OUTCOME_UNKNOWN'],
+])('a write to a shared directory that is lost fails with %s', async (_, earlier, code) => {
+  const gone = new NoResponseError('no socket', false, new QuoinError('DIRECTORY_LOST', 'it was removed'));
+  const call = new ScriptedCall([...earlier, gone], { isWrite: true, isRepeatable: true });
+  const caller = open(undefined, 120_000, [parseNodeUrl(`http://${SOCKET_ADDRESS}`)]);
+  await expect(caller.run(call)).rejects.toMatchObject({ code });
 });

@@ -5,12 +5,14 @@ import { WORKER_GROUP } from '../../src/base/job-record.js';
 import { parseNodeUrl } from '../../src/client/discovery/node-selector.js';
 import { acquireLock } from '../../src/client/locks/lock.js';
 import type { LockQueues } from '../../src/client/locks/lock-queue.js';
+import { LockPresence } from '../../src/client/locks/presence.js';
 import { JobDeliveries } from '../../src/client/queues/deliveries.js';
 import { JobStore } from '../../src/client/queues/job-store.js';
 import { parseJobPolicy } from '../../src/client/queues/options.js';
 import { SYSTEM_CLOCK } from '../../src/client/timers.js';
 import type { StructureBucket } from '../../src/client/transactions/structures.js';
 import { Coordinators } from '../../src/client/transport/proxy-redirects.js';
+import type { RespClient } from '../../src/client/transport/resp-client.js';
 import { ErrorReply } from '../../src/keyspace/reply.js';
 import { openWay } from '../support/bucket-ways.js';
 import type { FakeNode } from '../support/fakes/fake-node.js';
@@ -228,4 +230,78 @@ test.each([
   const held = await acquireLock(queues, NAME, undefined);
   nowMs += workMs;
   expect(await held.release().catch(({ code }: QuoinError) => code)).toBe(expected);
+});
+
+describe('a caller that waits for a lock of 10 s', () => {
+  function beginWaiting(joinLockQueue: LockQueues['joinLockQueue']) {
+    vi.useFakeTimers();
+    onTestFinished(() => void vi.useRealTimers());
+    const clock = {
+      ...SYSTEM_CLOCK,
+      runtime: { ...SYSTEM_CLOCK.runtime, startTimer: SYSTEM_CLOCK.startTimer },
+    };
+    const queues = { clock, closing: undefined, joinLockQueue, leaveLockQueue: async () => {} };
+    const outcomes: unknown[] = [];
+    acquireLock(queues, NAME, { ttlMs: 10_000, waitMs: 30_000 }).then(
+      (lock) => outcomes.push({ isLost: lock.signal.aborted }),
+      ({ code }: QuoinError) => outcomes.push(code),
+    );
+    return outcomes;
+  }
+
+  test('gets it as lost if each grant arrives after its lease', async () => {
+    const outcomes = beginWaiting(
+      () => new Promise((resolve) => setTimeout(resolve, 11_000, { token: 1, isHeld: true })),
+    );
+    await vi.advanceTimersByTimeAsync(60_000);
+    expect(outcomes).toEqual([{ isLost: true }]);
+  });
+
+  test('does not get it while its requests fail', async () => {
+    const outcomes = beginWaiting(async (_name, { token }) => {
+      if (token !== 0) throw new QuoinError('NO_LEADER', 'an election');
+      return { token: 1, isHeld: false };
+    });
+    await vi.advanceTimersByTimeAsync(60_000);
+    expect(outcomes).toEqual(['TIMEOUT']);
+  });
+});
+
+test('without a session, a renewal is retried after an unknown outcome, and a request for a lock is not', async () => {
+  const open = await openWay('HTTP', { session: false });
+  onTestFinished(() => open.close());
+  const { lockQueues } = open.bucket() as StructureBucket;
+  const join = (token: number) =>
+    lockQueues.joinLockQueue(NAME, { token, ttlMs: 3_600_000, waitMs: 0 }, signal);
+  const { token } = await join(0);
+  let losesReply = false;
+  for (const { data } of open.nodes) {
+    const submit = data.submit.bind(data);
+    data.submit = (request) => {
+      if (losesReply) request.completion.complete(ErrorReply.of('OUTCOME_UNKNOWN', 'the leader has failed'));
+      else submit(request);
+      losesReply = false;
+    };
+  }
+  losesReply = true;
+  expect(await join(token)).toEqual({ token, isHeld: true });
+  losesReply = true;
+  await expect(join(0)).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' });
+});
+
+test('a closed client keeps the connection that shows it alive until its last lock is released', async () => {
+  const close = vi.fn();
+  const command = vi.fn(() => new Promise<never>(() => {}));
+  const ended = new Promise<never>(() => {});
+  const connection: Partial<RespClient> = { usable: true, localAddress: '', ended, command, close };
+  const presence = new LockPresence({ connect: async () => connection as RespClient });
+  const [first, last] = [1, 2].map((token) => ({ bucket: 'default', name: NAME, token }));
+  presence.hold(first!);
+  presence.hold(last!);
+  await expect.poll(() => command.mock.calls.length, DEADLINE).toBe(2);
+  presence.close();
+  presence.forget(first!);
+  expect(close).not.toHaveBeenCalled();
+  presence.forget(last!);
+  expect(close).toHaveBeenCalledOnce();
 });

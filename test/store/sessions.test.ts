@@ -149,3 +149,12 @@ describe('the session table', () => {
     expect(moved.recall(12)).toBe(300);
   });
 });
+
+test('a restored session expires as late as its original', () => {
+  const table = new SessionTable();
+  const usedAtMs = 10 * LIMITS.sessionIdleMs;
+  table.use('aaaaaaaa', 0, usedAtMs).remember(0, 1, 7);
+  const copy = restored(table);
+  copy.advance(usedAtMs, usedAtMs + LIMITS.sessionIdleMs - 1);
+  expect(copy.hasOutcome('aaaaaaaa', 0)).toBe(true);
+});

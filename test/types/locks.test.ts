@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../sim/env/random.js';
 import { LIMITS } from '../../src/base/limits.js';
-import { toLockKey } from '../../src/commands/internal/locks.js';
+import { MAX_LEASE_MS, toLockKey } from '../../src/commands/internal/locks.js';
 import { encodeTransaction } from '../../src/commands/internal/transaction.js';
 import { ErrorReply, isArrayReply } from '../../src/keyspace/reply.js';
 import type { BucketDescription } from '../../src/keyspace/types.js';
@@ -180,4 +180,13 @@ describe('a write under a token', () => {
       expect(writes).toBeGreaterThan(0);
     }
   });
+});
+
+test('a lock that is renewed for days keeps its holder', () => {
+  const machine = new TestMachine({ buckets: [TOGETHER] });
+  const holder = new LockClient(machine);
+  for (let hours = 0; hours < 72; hours += 0.5) {
+    expect(holder.ask(MAX_LEASE_MS)).toBe('held');
+    machine.nowMs += MAX_LEASE_MS / 2;
+  }
 });

@@ -6,6 +6,7 @@ import { JobDeliveries } from '../../../src/client/queues/deliveries.js';
 import { JobExecution } from '../../../src/client/queues/execution.js';
 import { type JobAttempt, JobStore } from '../../../src/client/queues/job-store.js';
 import { parseJobPolicy } from '../../../src/client/queues/options.js';
+import type { QueueWorker } from '../../../src/client/queues/types.js';
 import { unlessAborted } from '../../../src/client/signals.js';
 import type { StructureBucket } from '../../../src/client/transactions/structures.js';
 import { openWay } from '../../support/bucket-ways.js';
@@ -33,7 +34,7 @@ async function openQueue() {
   const passLease = (): void => {
     nowMs += LEASE_MS;
   };
-  return { bucket, queue, jobs, deliveries, take, passLease };
+  return { store, bucket, queue, jobs, deliveries, take, passLease };
 }
 
 test('a lease that is renewed just before its claim stays with its worker', async () => {
@@ -95,7 +96,8 @@ test('a handler that returns because its signal is aborted does not complete its
   expect(await queue.get('a')).toMatchObject({ state: 'ready', attempts: 0 });
 });
 
-test('a long job survives a failed renewal, and is aborted once none has succeeded for a lease', async () => {
+/** Starts a worker in virtual time. It resolves when the handler, which never ends, has begun. */
+async function startLongJob() {
   const { bucket } = await openQueue();
   // Fake nodes cannot wait.
   vi.spyOn(bucket, 'waitUntilReady').mockImplementation((_command, _waitMs, signal) =>
@@ -107,15 +109,19 @@ test('a long job survives a failed renewal, and is aborted once none has succeed
     vi.useRealTimers();
     renew.mockRestore();
   });
-  const signal = await new Promise<AbortSignal>((onStart) => {
-    const worker = bucket
+  return await new Promise<{ worker: QueueWorker; signal: AbortSignal; renew: typeof renew }>((onStart) => {
+    const worker: QueueWorker = bucket
       .queue('q', z.number(), { leaseMs: LEASE_MS })
-      .work((job) => new Promise(() => onStart(job.signal)), { onError: () => {} });
+      .work(({ signal }) => new Promise(() => onStart({ worker, signal, renew })), { onError: () => {} });
     onTestFinished(async () => {
       vi.useRealTimers();
       await worker.stop({ waitMs: 0 });
     });
   });
+}
+
+test('a long job survives a failed renewal, and is aborted once none has succeeded for a lease', async () => {
+  const { signal, renew } = await startLongJob();
   const failure = new QuoinError('NO_LEADER', 'an election');
   await vi.advanceTimersByTimeAsync(2 * LEASE_MS);
   renew.mockRejectedValueOnce(failure);
@@ -124,4 +130,50 @@ test('a long job survives a failed renewal, and is aborted once none has succeed
   renew.mockRejectedValue(failure);
   await vi.advanceTimersByTimeAsync(1.1 * LEASE_MS);
   expect(signal.reason).toMatchObject({ code: 'LOCK_LOST' });
+});
+
+test('a worker that is stopping renews the leases of the jobs that it waits for', async () => {
+  const { worker, renew } = await startLongJob();
+  void worker.stop({ waitMs: 10 * LEASE_MS });
+  await vi.advanceTimersByTimeAsync(LEASE_MS);
+  renew.mockClear();
+  await vi.advanceTimersByTimeAsync(LEASE_MS);
+  expect(renew.mock.lastCall?.[0]).toHaveLength(1);
+});
+
+test('of two workers that start a job at once, only one gets an attempt', async () => {
+  const { jobs, deliveries, take, passLease } = await openQueue();
+  await take();
+  passLease();
+  const [claimed] = await deliveries.fetch(1, CLAIM_FIRST);
+  const attempts = await Promise.all([jobs.start(claimed!), jobs.start(claimed!)]);
+  expect(attempts.filter((attempt) => attempt !== undefined)).toHaveLength(1);
+});
+
+test('completions that share a command each get their own outcome', async () => {
+  const { queue, deliveries, take } = await openQueue();
+  await queue.add(2, { id: 'b' });
+  const attempts = [await take(), await take()];
+  await queue.delete('b');
+  const outcomes = await Promise.allSettled(attempts.map((attempt) => deliveries.complete(attempt)));
+  expect(outcomes).toMatchObject([{ status: 'fulfilled' }, { reason: { code: 'LOCK_LOST' } }]);
+});
+
+test('retry leaves a running job to its attempt', async () => {
+  const { queue, jobs, take } = await openQueue();
+  const attempt = await take();
+  expect([await queue.retry('a'), await jobs.isCurrent(attempt)]).toEqual([false, true]);
+});
+
+test('add, retry and delete change nothing under the fencing token of a lost lock', async () => {
+  const { bucket, queue, jobs, take } = await openQueue();
+  await jobs.markDead(await take(), { error: 'failed' });
+  const stale = await bucket.lock('door', ({ token }) => ({ token }));
+  for (const change of [
+    () => queue.add(2, stale),
+    () => queue.retry('a', stale),
+    () => queue.delete('a', stale),
+  ])
+    await expect(change()).rejects.toMatchObject({ code: 'LOCK_LOST' });
+  expect(await queue.counts()).toEqual({ ready: 0, running: 0, delayed: 0, dead: 1 });
 });

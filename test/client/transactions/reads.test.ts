@@ -73,6 +73,19 @@ describe.each(WAYS)('a transaction over %s', (way) => {
     expect(keys).toEqual(['r:b']);
   });
 
+  test('runs again if a range has listed a newer version of a key that it has read', async () => {
+    await bucket.set('r:a', 'old');
+    const overwrite = AsyncResource.bind(() => bucket.set('r:a', 'new'));
+    let runs = 0;
+    await bucket.transaction(async (tx) => {
+      const text = await tx.getText('r:a');
+      if (++runs === 1) await overwrite();
+      await collect(tx.entries({ prefix: 'r:' }));
+      tx.set('r:a', `${text}+`);
+    });
+    expect(await bucket.getText('r:a')).toBe('new+');
+  });
+
   test('reads missing and existing collections as the bucket does', async () => {
     const readAll = (from: Bucket | Transaction) => {
       const [hash, list, set, sorted, stream] = [

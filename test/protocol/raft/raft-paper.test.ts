@@ -500,3 +500,18 @@ describe('a late read index of a former leader', () => {
     expect(bench.core.status()).toMatchObject({ commitIndex: 0, lastIndex: 1 });
   });
 });
+
+describe('a leader whose longer log was replaced by a snapshot', () => {
+  it('counts itself only for entries that it has synced since', () => {
+    const bench = new Bench({ terms: [1, 1, 1, 1, 1], hardState: { term: 2, votedFor: '' } });
+    bench.log.resetTo(2, 2);
+    bench.core.restore(2, 2, plain(['n1', 'n2', 'n3']));
+    bench.lead();
+    bench.core.propose(Buffer.from('a'), bench.nowMs);
+    bench.take();
+    bench.core.step('n2', accepted(3, 4), bench.nowMs);
+    expect(bench.core.status().commitIndex).toBe(3);
+    bench.persist();
+    expect(bench.core.status().commitIndex).toBe(4);
+  });
+});

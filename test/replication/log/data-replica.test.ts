@@ -512,3 +512,22 @@ test('the votes that have elected a leader survive a power failure before its fi
     expect(voter.life.log.group(logNumber).recovered.hardState).toEqual({ term, votedFor });
   }
 });
+
+test('a follower measures the staleness of its state from the request for a read index, not from the reply', () => {
+  const world = new ReplicaWorld({ seed: 'late proof' });
+  world.run('SET', 'k', 'old');
+  const follower = followerOf(world);
+  follower.mayApply = false;
+  world.run('SET', 'k', 'new');
+  const read = (maxStalenessMs: number): TestRequest => {
+    const request = world.request(['GET', 'k']);
+    follower.replica.reads.readRecent(request, maxStalenessMs);
+    return request;
+  };
+  const first = read(100);
+  world.pass(500);
+  follower.mayApply = true;
+  follower.replica.markDirty();
+  world.until('it is answered', () => first.outcomes.length > 0);
+  expect([first.outcome, read(100).outcome, read(10_000).outcome]).toEqual(['new', undefined, 'new']);
+});

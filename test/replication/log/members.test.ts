@@ -120,3 +120,14 @@ describe('a group whose members change', () => {
     expect(world.member('n4').replica.status()).toMatchObject({ role: 'follower', term: 0, lastIndex: 0 });
   });
 });
+
+test('a newcomer takes no message before a checkpoint has recorded that it is no founder', () => {
+  const world = new ReplicaWorld({ seed: 'unrecorded', members: 4, firstMembers: 3 });
+  const newcomer = world.member('n4');
+  world.run('SET', 'k', 'v');
+  world.commitLatencyMs = 500;
+  const { commits } = newcomer;
+  change(world, ['n1', 'n2', 'n3'], ['n4']);
+  world.until('it knows the term', () => newcomer.replica.term > 0);
+  expect(newcomer.commits).toBeGreaterThan(commits);
+});

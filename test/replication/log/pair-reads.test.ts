@@ -3,7 +3,9 @@ import { describe, expect, test } from 'vitest';
 import { CALM_NETWORK } from '../../../sim/env/network-faults.js';
 import { THIS_RELEASE } from '../../../src/base/levels.js';
 import type { Node } from '../../../src/node/node.js';
+import { PendingReads } from '../../../src/replication/log/replica/reads/pending-reads.js';
 import type { ReadConsistency } from '../../../src/replication/request.js';
+import { ManualClock } from '../../support/fakes/manual-env.js';
 import { NodeWorld, SPREAD_BUCKET, type StartOptions } from '../../support/nodes/nodes.js';
 import { type Member, ReplicaWorld, type TestRequest } from '../../support/nodes/replica-world.js';
 import { plain } from '../../support/nodes/test-machine.js';
@@ -145,4 +147,29 @@ describe('a forwarded read with the term of its follower', () => {
     world.until('the leader has stepped down', () => first.outcome !== undefined);
     expect([first.outcome, second.outcome]).toEqual([{ refused: 'not-leader' }, { refused: 'not-leader' }]);
   });
+});
+
+test('a confirmed read waits for its own index, although an earlier one needs less', () => {
+  const served: string[] = [];
+  const server = { serveRead: (read: string) => void served.push(read), refuseRead: () => {} };
+  const reads = new PendingReads(new ManualClock(), server);
+  reads.addConfirmed('earlier', 'n2', 5);
+  reads.addConfirmed('later', 'n3', 6);
+  reads.serve(5);
+  expect(served).toEqual(['earlier']);
+  reads.serve(6);
+  expect(served).toEqual(['earlier', 'later']);
+});
+
+test('a follower that has failed confirms no read with its last term', () => {
+  const world = new ReplicaWorld({ seed: 'failed follower' });
+  world.run('SET', 'k', 'v');
+  world.agree();
+  const leader = world.leader();
+  const { replica } = world.members.find((member) => member !== leader)!;
+  expect(replica.reads.getFollowedTerm(leader.id)).toBe(leader.replica.term);
+  replica.guard(() => {
+    throw new Error('an entry cannot be applied');
+  });
+  expect(replica.reads.getFollowedTerm(leader.id)).toBeUndefined();
 });

@@ -21,6 +21,7 @@ class SentWrite {
   /** The route that has the write. */
   route: LogRoute;
   verdict: SendVerdict = 'send';
+  #known = {};
 
   constructor(session: Request['session']) {
     const env = manualEnv('outcomes');
@@ -49,7 +50,14 @@ class SentWrite {
 
   #createRoute(group: number): LogRoute {
     const { hub: peers, clock, buckets } = this;
-    return new LogRoute(group, routeGroups({ peers, clock, buckets }, { routeOfSlot: () => this.route }));
+    const groups = routeGroups({ peers, clock, buckets }, { routeOfSlot: () => this.route });
+    this.#known = groups.host.known;
+    return new LogRoute(group, groups);
+  }
+
+  /** A map that gives the write's slot to another group waits for a disk that hangs. */
+  blockMap(): void {
+    Object.assign(this.#known, { blocked: { slotOwners: [], groups: [] } });
   }
 
   reject(rejection: Rejection): void {
@@ -126,6 +134,7 @@ const rejectRetry =
 const ENDINGS: readonly (readonly [name: string, code: string, end: Step])[] = [
   ['the group has no leader', 'NO_LEADER', ({ route }) => route.noteLeader(undefined, 3)],
   ['the node stops', 'SHUTTING_DOWN', ({ route }) => route.stop()],
+  ['the node cannot store the next map', 'STARTING', (write) => write.blockMap()],
   ['its gate cancels it', 'TIMEOUT', (write) => write.recheck('cancel')],
   ['its gate fails it', 'NO_LEADER', (write) => write.recheck(ErrorReply.of('NO_LEADER', 'cut off'))],
   [

@@ -397,12 +397,26 @@ describe('a snapshot receiver', () => {
   });
 });
 
-/** Returns the metadata and end messages of a snapshot as of index 1. */
-function oldSnapshot(term: number, metadata: Buffer): Buffer[] {
+/** Returns the metadata and end messages of a snapshot, by default as of index 1. */
+function oldSnapshot(term: number, metadata: Buffer, baseIndex = 1): Buffer[] {
   const header = { snapshotId: 7, term };
   const configuration = { voters: ['n1', 'n2', 'n3'], outgoing: [], learners: [] };
   return [
-    encode(SNAPSHOT_MESSAGE, { ...header, kind: 'head', baseIndex: 1, baseTerm: 1, metadata, configuration }),
+    encode(SNAPSHOT_MESSAGE, { ...header, kind: 'head', baseIndex, baseTerm: 1, metadata, configuration }),
     encode(SNAPSHOT_MESSAGE, { ...header, kind: 'end' }),
   ];
 }
+
+test('a receiver ignores the snapshot of an earlier term', () => {
+  const world = new ReplicaWorld({ seed: 'earlier term' });
+  world.run('SET', 'k', 'v');
+  world.agree();
+  const leader = world.leader();
+  const { replica } = world.members.find((member) => member !== leader)!;
+  const offer = (term: number): boolean => {
+    const [head] = oldSnapshot(term, leader.replica.machine.encodeMetadata(), 1000);
+    replica.receiveSnapshot(leader.id, MESSAGE.snapshot, head!);
+    return replica.state.incoming !== undefined;
+  };
+  expect([offer(replica.term - 1), offer(replica.term)]).toEqual([false, true]);
+});
