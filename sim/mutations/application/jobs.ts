@@ -149,7 +149,7 @@ export const JOB_MUTATIONS: readonly Mutation[] = [
         ),
     },
   ]),
-  ...aimBugs({ jobCallers: 2, thinkMeanMs: 200, crashLoopRate: 0.1 }, 12_000, [
+  ...aimBugs({ jobCallers: 2, thinkMeanMs: 200, crashLoopRate: 0.1 }, 7000, [
     {
       name: 'cut-job-is-never-claimed',
       sentence: 'The jobs of a dead worker pass to no other.',

@@ -36,7 +36,7 @@ function forceRuns(runs: JobOptions['runs']): () => void {
 }
 
 export const HELD_LOCK_MUTATIONS: readonly Mutation[] = [
-  ...aimBugs({ lockCallers: 4, instanceFaultEveryMs: 10_000 }, 30_000, [
+  ...aimBugs({ lockCallers: 4, instanceFaultEveryMs: 10_000 }, 22_000, [
     {
       name: 'failed-renewal-extends-the-lease',
       sentence: 'A holder counts a renewal that has failed as one that has succeeded.',
@@ -85,7 +85,7 @@ export const HELD_LOCK_MUTATIONS: readonly Mutation[] = [
         ),
     },
   ]),
-  ...aimBugs({ lockCallers: 4, thinkMeanMs: 300 }, 12_000, [
+  ...aimBugs({ lockCallers: 4, thinkMeanMs: 300 }, 10_000, [
     {
       name: 'holder-does-not-renew',
       sentence: 'A holder sends no renewals.',
@@ -140,7 +140,7 @@ export const HELD_LOCK_MUTATIONS: readonly Mutation[] = [
         ),
     },
   ]),
-  ...aimBugs({ scheduleCallers: 4, crashLoopRate: 0.1 }, 15_000, [
+  ...aimBugs({ scheduleCallers: 4, crashLoopRate: 0.1 }, 8000, [
     {
       name: 'scheduled-run-is-not-recorded',
       sentence: 'A scheduled job runs in each process.',

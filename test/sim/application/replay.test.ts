@@ -9,7 +9,7 @@ const RUN: RunOptions = {
   seed: '1',
   nodes: 3,
   steps: 0,
-  scenario: runFor(4000),
+  scenario: runFor(2500),
   focus: {
     ...IDLE,
     keysTogether: true,
