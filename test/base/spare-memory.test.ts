@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { computeMaxSpareBytes } from '../../src/base/memory/budget.js';
 import { MemoryGuard } from '../../src/base/memory/guard.js';
-import { SEGMENT_BYTES, Segment, SpareMemory } from '../../src/base/memory/spare-memory.js';
+import { SEGMENT_BYTES, SpareMemory, SpareSegment } from '../../src/base/memory/spare-memory.js';
 import { FakeMemory } from '../support/fakes/fake-memory.js';
 import { seededRandom } from '../support/seeded-random.js';
 
@@ -16,7 +16,7 @@ function createNode() {
   memory.measureUnusedBytes = () => memory.unusedBytes - guard.spare.lentBytes;
   const detach = guard.attach(memory);
   // V8 writes zeros to all pages that it releases, which would be most of the work of these tests.
-  const free = vi.spyOn(Segment.prototype, 'free').mockReturnValue();
+  const free = vi.spyOn(SpareSegment.prototype, 'free').mockReturnValue();
   onTestFinished(() => free.mockRestore());
   const getLentMib = (): number => guard.spare.lentBytes / MIB;
   /** Borrows all that the guard lends, and returns it in MiB. */

@@ -14,7 +14,7 @@ const RETURNS_PAGES = !('bun' in process.versions);
 /** After segments were taken back, the limit does not rise for this long, so that the cache does not follow each wave of garbage. */
 const REGROWTH_DELAY_MS = 10_000;
 
-export class Segment {
+export class SpareSegment {
   readonly #memory = new ArrayBuffer(SEGMENT_BYTES, { maxByteLength: SEGMENT_BYTES });
   readonly #bytes = new Uint8Array(this.#memory);
   /** The borrower's function, which is called before the segment loses its bytes. */
@@ -37,7 +37,7 @@ export class Segment {
 
 export class SpareMemory {
   /** The oldest comes first. */
-  readonly #segments = new Set<Segment>();
+  readonly #segments = new Set<SpareSegment>();
   #maxBytes = 0;
   #growsFromMs = Number.NEGATIVE_INFINITY;
   #wasRequested = false;
@@ -58,11 +58,11 @@ export class SpareMemory {
   }
 
   /** Returns a new segment, if need be in place of the oldest. */
-  allocate(): Segment | undefined {
+  allocate(): SpareSegment | undefined {
     if (!this.requestCapacity()) this.#shrinkTo(this.#maxBytes - SEGMENT_BYTES);
     if (this.#maxBytes < SEGMENT_BYTES) return undefined;
     try {
-      const segment = new Segment();
+      const segment = new SpareSegment();
       this.#segments.add(segment);
       return segment;
     } catch {
@@ -72,7 +72,7 @@ export class SpareMemory {
     }
   }
 
-  release(segment: Segment): void {
+  release(segment: SpareSegment): void {
     segment.free();
     this.#segments.delete(segment);
   }

@@ -122,7 +122,7 @@ export async function encodeRows(
  * Runs `setMany` outside a transaction. While the rows are new, as those of an import are, it guesses that the next batch is new
  * too, and writes it without reading. The commit checks the guess, so a wrong one has no effect and costs one log entry.
  */
-export class BatchWriter {
+export class RowBatchWriter {
   readonly #table: TableParts;
   /** Counts the rows since a batch has last replaced one, was split, or was guessed wrongly. */
   #newRows = 0;

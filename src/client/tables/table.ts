@@ -15,7 +15,7 @@ import {
   type StructureBucket,
   transactOnBuffer,
 } from '../transactions/structures.js';
-import { BatchWriter, encodeRows } from './batches.js';
+import { encodeRows, RowBatchWriter } from './batches.js';
 import { CatalogCache } from './catalog-cache.js';
 import { checkTableRows } from './check.js';
 import { type StoredFields, type TableDeclaration, TableLayout } from './layout.js';
@@ -185,7 +185,7 @@ export class BucketTable<Shape extends TableShape> extends TableRows<Shape> impl
   readonly bucketName: string;
   readonly #schema: StandardSchema<unknown, object>;
   readonly #source: BucketRowSource;
-  readonly #batches: BatchWriter;
+  readonly #batches: RowBatchWriter;
 
   constructor(
     bucket: StructureBucket,
@@ -207,7 +207,7 @@ export class BucketTable<Shape extends TableShape> extends TableRows<Shape> impl
     this.bucketName = bucket.name;
     this.#schema = schema;
     this.#source = source;
-    this.#batches = new BatchWriter(parts);
+    this.#batches = new RowBatchWriter(parts);
   }
 
   [JOIN_TRANSACTION](buffer: TransactionBuffer): TransactionTable<Shape> {

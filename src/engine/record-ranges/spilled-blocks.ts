@@ -4,7 +4,7 @@
  *
  * Invariant: the owner of a copy learns of its loss before the bytes are gone.
  */
-import { SEGMENT_BYTES, type Segment, type SpareMemory } from '../../base/memory/spare-memory.js';
+import { SEGMENT_BYTES, type SpareMemory, type SpareSegment } from '../../base/memory/spare-memory.js';
 import { PackedRecords } from './packed-records.js';
 
 /** The objects of a copy and its owner are on the heap. Small copies count as this much, which bounds their number. */
@@ -18,7 +18,7 @@ interface CopyOwner {
 }
 
 interface FilledSegment {
-  readonly segment: Segment;
+  readonly segment: SpareSegment;
   readonly copies: Set<BlockCopy>;
   /** Where the next copy begins. */
   endBytes: number;
