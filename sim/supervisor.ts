@@ -35,7 +35,8 @@ function describeError(error: unknown): string {
 /** Returns whether the node ended because it has left the cluster. One that has lost its disk only finds that it is no member. */
 export function hasLeft({ failure, wiped }: Pick<ClusterNode, 'failure' | 'wiped'>): boolean {
   if (!(failure instanceof QuoinError)) return false;
-  return failure.code === 'NODE_REMOVED' || (wiped && failure.code === 'WRONG_CLUSTER');
+  const isNoMember = failure.code === 'WRONG_CLUSTER' && failure.message.includes('has formed without node');
+  return failure.code === 'NODE_REMOVED' || (wiped && isNoMember);
 }
 
 export interface ClusterCounters {
