@@ -13,6 +13,7 @@
  * are counted with the verification's.
  */
 
+import { asError } from '../src/base/errors.js';
 import { hasManualFailover } from '../src/cluster/map.js';
 import { canSpareNode } from './absence.js';
 import { Applications } from './application/applications.js';
@@ -405,9 +406,20 @@ class Run {
     testLastingFault.end();
   }
 
+  /** A run whose damage has taken all current copies ends early, but what its clients have seen until then must hold. */
+  #findViolation(): Error | undefined {
+    const { violation } = this.#cluster;
+    if (!(violation instanceof CurrentCopiesLost)) return violation;
+    try {
+      this.#verification.checkHistories();
+      return undefined;
+    } catch (error) {
+      return asError(error);
+    }
+  }
+
   #result(steps: number): RunResult {
-    const isLost = this.#cluster.violation instanceof CurrentCopiesLost;
-    const violation = isLost ? undefined : this.#cluster.violation;
+    const violation = this.#findViolation();
     const disks = { syncs: 0, syncFailures: 0, tornCrashes: 0, bitFlips: 0, refusedWrites: 0 };
     for (const { machine } of this.#cluster.nodes) {
       const { counters } = machine.disk;
@@ -435,7 +447,7 @@ class Run {
         cleanStops: this.#cluster.stops.completed,
         ...this.#counters,
         ...this.#workloads.counters,
-        lostCurrentCopies: isLost ? 1 : 0,
+        lostCurrentCopies: this.#cluster.violation instanceof CurrentCopiesLost ? 1 : 0,
         terms: this.#checkers.leaders.terms,
         entries: this.#checkers.logs.entries,
         convergedMs: Math.round(this.#verification.convergedMs),

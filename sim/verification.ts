@@ -109,6 +109,10 @@ export class Verification {
       () => `replicas do not catch up: ${describeNodes(this.#cluster)}`,
     );
     this.#compareDigests();
+    this.checkHistories();
+  }
+
+  checkHistories(): void {
     for (const { workload } of this.#workloads.all) workload.check();
   }
 

@@ -1,9 +1,9 @@
 /**
  * Checks "served or set aside": a member that decides for a snapshot has written the intact records of all slots that the snapshot
- * lacks to a file, unless its disk has failed it.
+ * lacks to a file, unless its disk was full during that snapshot, or has failed.
  *
  * If no member has such a slot any more, the damage has taken acknowledged writes, as the manual says it can. No history holds after
- * that, so the run ends.
+ * that, so the run ends, and only the history until then is checked.
  */
 import { ByteReader } from '../../../src/base/encoding/bytes.js';
 import { SET_ASIDE_FOLDER } from '../../../src/base/set-aside-folder.js';
@@ -39,6 +39,8 @@ function readRecords({ machine }: DataReplica): Map<number, Buffer[]> {
 
 export class SetAsideCopies {
   readonly #cluster: SimulatedCluster;
+  /** When each replica last received a message of a snapshot while it had none in progress. */
+  readonly #begunAtMs = new WeakMap<DataReplica, number>();
 
   constructor(cluster: SimulatedCluster) {
     this.#cluster = cluster;
@@ -48,6 +50,7 @@ export class SetAsideCopies {
   observe(): () => void {
     return patchHidden(Replica.prototype, 'receiveSnapshot', (replica, args, next) => {
       if (!(replica instanceof DataReplica)) return next(args);
+      if (replica.state.incoming === undefined) this.#begunAtMs.set(replica, this.#cluster.nowMs);
       if ((replica.state.incoming?.download?.progress?.lackedSlots ?? 0) === 0) return next(args);
       const records = readRecords(replica);
       next(args);
@@ -64,8 +67,9 @@ export class SetAsideCopies {
       .files.flatMap(({ path, bytes }) =>
         path.includes(`/${SET_ASIDE_FOLDER}/`) ? [Buffer.from(bytes)] : [],
       );
+    const begunAtMs = this.#begunAtMs.get(replica) ?? node.startedAtMs;
     const isExcused =
-      disk.lowOnSpaceUntilMs >= node.startedAtMs || disk.counters.syncFailures > node.excusedFailures;
+      disk.lowOnSpaceUntilMs >= begunAtMs || disk.counters.syncFailures > node.excusedFailures;
     const lacked = [...replica.machine.missingSlots];
     const erased = lacked.find((slot) =>
       records.get(slot)?.some((record) => !files.some((file) => file.includes(record))),

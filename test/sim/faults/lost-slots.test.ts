@@ -1,16 +1,47 @@
 /** The simulator loses a slot while another node has a copy of it, however old. */
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished } from 'vitest';
+import { History } from '../../../sim/history.js';
+import { mutationByName } from '../../../sim/mutations/index.js';
+import { patchMethod } from '../../../sim/patch.js';
 import { runSimulation } from '../../../sim/run.js';
+import type { Scenario } from '../../../sim/scenario.js';
 import { loseSlotWhileReplicaIsAway, SHARD_WITHOUT_LOG } from '../../../sim/scenarios/last-copy.js';
 
+function play(registerClients: number, scenario: Scenario = loseSlotWhileReplicaIsAway) {
+  const focus = { ...SHARD_WITHOUT_LOG, registerClients };
+  return runSimulation({ seed: '1', steps: 0, nodes: 2, focus, scenario });
+}
+
 it('a primary loses a slot while its replica is far behind, and the run ends when that sets its copy aside', async () => {
-  const { violation, faults } = await runSimulation({
-    seed: '1',
-    steps: 0,
-    nodes: 2,
-    focus: SHARD_WITHOUT_LOG,
-    scenario: loseSlotWhileReplicaIsAway,
-  });
+  const { violation, faults } = await play(2);
   expect(violation).toBeUndefined();
   expect(faults.lostCurrentCopies).toBe(1);
+});
+
+it('a run that ends there fails for a wrong read before its end', async () => {
+  onTestFinished(
+    patchMethod(
+      History.prototype,
+      'ok',
+      (original) =>
+        function (this: History, operation, result) {
+          original.call(this, operation, operation.kind === 'get' ? 'never written' : result);
+        },
+    ),
+  );
+  const { violation, faults } = await play(2);
+  expect(violation?.checker).toBe('linearizability');
+  expect(faults.lostCurrentCopies).toBe(1);
+});
+
+it('a disk that was full before the snapshot does not excuse an erased copy', async () => {
+  onTestFinished(mutationByName('snapshot-erases-last-copy')!.apply());
+  const { violation } = await play(0, async (cluster, until) => {
+    await loseSlotWhileReplicaIsAway(cluster, until);
+    const replica = cluster.nodes.find(({ state }) => state === 'down')!;
+    cluster.start(replica);
+    replica.machine.disk.freeBytes = 0;
+    replica.machine.disk.empty();
+  });
+  expect(violation?.checker).toBe('set aside');
 });
