@@ -275,6 +275,11 @@ export class SimulatedCluster implements ClusterGateway {
     this.#end(node, this.power.chooseCrashMode(node, mode, this.nowMs));
   }
 
+  /** Ends the machine of a node that has stopped cleanly. Whatever `storage.sync` is, any number may lose power, and it excuses nothing. */
+  switchOff(node: ClusterNode, mode: CrashMode): void {
+    this.#end(node, mode);
+  }
+
   /** Stops a node that has left and handed over its data. */
   stop(node: ClusterNode): void {
     this.#end(node, 'keep');

@@ -11,6 +11,7 @@ import { isDueToFullDisk, mayStopWith } from '../checkers/node-failures.js';
 import { SimulationViolation } from '../checkers/violation.js';
 import type { ClusterNode } from '../cluster-node.js';
 import type { CrashMode } from '../env/inode.js';
+import type { SimulatedProcess } from '../env/scheduler.js';
 import type { Swarm } from '../swarm.js';
 
 /** Besides the handover and the checkpoint, a stop closes its links and syncs a few files. */
@@ -26,6 +27,7 @@ interface StoppedCluster {
   later(delayMs: number, callback: () => void): void;
   within(id: string, work: () => void): void;
   kill(node: ClusterNode, mode: CrashMode): void;
+  switchOff(node: ClusterNode, mode: CrashMode): void;
   startLater(node: ClusterNode, delayMs: number): void;
   report(error: unknown): void;
 }
@@ -35,11 +37,17 @@ export class CleanStops {
   completed = 0;
   readonly #cluster: StoppedCluster;
   readonly #withinMs: number;
+  readonly #stopped = new WeakSet<SimulatedProcess>();
 
   constructor(cluster: StoppedCluster, { electionTimeoutMs, disk }: Swarm) {
     this.#cluster = cluster;
     this.#withinMs =
       electionTimeoutMs + LIMITS.stopCheckpointMs + CLOSING_MS + CLOSING_SYNCS * disk.syncMeanMs;
+  }
+
+  /** Returns whether the process has ended by a stop that has made all its data durable. */
+  hasStopped(process: SimulatedProcess): boolean {
+    return this.#stopped.has(process);
   }
 
   /**
@@ -59,6 +67,7 @@ export class CleanStops {
       end(mode);
       return;
     }
+    const wasServing = server.status.state().phase === 'serving';
     node.state = 'stopping';
     cluster.faults.record('crash', node.id);
     this.#checkProgress(node, cluster.nowMs, () => process.alive);
@@ -70,7 +79,13 @@ export class CleanStops {
         );
       this.completed++;
       // After a failed sync the machine restarts, so that no process reads from the cache what the disk lacks.
-      end(node.machine.disk.counters.syncFailures > node.excusedFailures ? 'lose' : mode);
+      if (node.machine.disk.counters.syncFailures > node.excusedFailures) end('lose');
+      else if (!wasServing || error !== undefined || node.failure !== undefined) end(mode);
+      else {
+        this.#stopped.add(process);
+        cluster.switchOff(node, mode);
+        cluster.startLater(node, downMs);
+      }
     };
     cluster.within(node.id, () => void server.stop().then(stopped, stopped));
   }
