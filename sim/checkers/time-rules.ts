@@ -63,11 +63,12 @@ export class TimeRules implements ExpiryRules {
   }
 
   get #wallRanges() {
-    const { nodes, faults, nowMs } = this.#cluster;
-    return nodes.map(({ id, machine: { clock } }) => {
+    const { nodes, damage, nowMs } = this.#cluster;
+    return nodes.map((node) => {
+      const { clock } = node.machine;
       const range = clock.getWallRange(nowMs);
-      // A damaged disk may have lost the sleeps that it had stored.
-      const lostMs = faults.has(id, ['damage'], 0) ? clock.storedSleepMs : 0;
+      // A disk that was emptied or rolled back may have lost the sleeps that it had stored. A damaged store has not.
+      const lostMs = damage.hasLostFiles(node) ? clock.storedSleepMs : 0;
       return { ...range, earliestMs: range.earliestMs - lostMs };
     });
   }

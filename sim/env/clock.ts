@@ -19,7 +19,7 @@ export class MachineClock {
   skewMs: number;
   /** Additional lead while the clock is wrong. */
   aheadMs = 0;
-  /** The length of all sleeps of the whole cluster, and the part of it that every node has had time to store (`faults/sleeps.ts`). */
+  /** The length of all sleeps of the whole cluster, and the part of it that this machine's node has stored (`faults/sleeps.ts`). */
   sleptMs = 0;
   storedSleepMs = 0;
   /** The range of skew and lead that the wall clock has shown so far. */

@@ -5,17 +5,31 @@
 import type { SimulatedCluster } from '../cluster.js';
 import type { SeededRandom } from '../env/random.js';
 
-/** Nodes that run undisturbed for this long after a sleep have stored it. Until then it counts as an error of the wall clocks. */
+/** A node that has run for this long after a sleep has stored it. Until then the sleep counts as an error of its wall clock. */
 export const STORED_WITHIN_MS = 2000;
+const RECHECK_MS = 250;
 
-/** `lengthMs` passes on all wall clocks. */
+/** `lengthMs` passes on all wall clocks. A pause only delays the storing of the sleep, and a clean stop stores it. */
 export function sleepCluster(cluster: SimulatedCluster, lengthMs: number): void {
-  const { nodes, faults, nowMs } = cluster;
+  const { nodes, faults, stops, nowMs: sleptAtMs } = cluster;
   for (const { machine } of nodes) machine.clock.sleptMs += lengthMs;
-  cluster.later(STORED_WITHIN_MS, () => {
-    if (nodes.some(({ id }) => faults.has(id, ['crash', 'down', 'pause', 'disk'], nowMs))) return;
-    for (const { machine } of nodes) machine.clock.storedSleepMs += lengthMs;
-  });
+  const storing = new Set(
+    nodes.flatMap(({ id, server, machine: { process, clock } }) =>
+      process !== undefined && server?.status.state().phase === 'serving' ? [{ id, process, clock }] : [],
+    ),
+  );
+  const check = (): void => {
+    for (const node of storing) {
+      const { id, process, clock } = node;
+      if (process.alive && cluster.nowMs < faults.findCalmEnd(id, ['pause'], sleptAtMs, STORED_WITHIN_MS))
+        continue;
+      storing.delete(node);
+      if ((process.alive || stops.hasStopped(process)) && !faults.has(id, ['disk'], sleptAtMs))
+        clock.storedSleepMs += lengthMs;
+    }
+    if (storing.size > 0) cluster.later(RECHECK_MS, check);
+  };
+  cluster.later(STORED_WITHIN_MS, check);
 }
 
 export class Sleeps {

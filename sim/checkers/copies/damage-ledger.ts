@@ -41,6 +41,7 @@ export class DamageLedger {
   readonly #unrepaired = new Map<ClusterNode, Unrepaired>();
   readonly #repairedAtMs = new Map<string, number>();
   readonly #emptiedAtMs = new Map<ClusterNode, number>();
+  readonly #withLostFiles = new Set<ClusterNode>();
   #polledAtMs = 0;
 
   constructor(cluster: LedgerCluster) {
@@ -54,6 +55,7 @@ export class DamageLedger {
     this.#unrepaired.set(node, damage);
     damage.whole = undefined;
     if (what === 'disk') this.#emptiedAtMs.set(node, this.#cluster.nowMs);
+    if (what === 'disk' || what === 'log') this.#withLostFiles.add(node);
     if (typeof what === 'string') damage.kinds.add(what);
     else for (const slot of what) damage.slots.add(slot);
   }
@@ -112,6 +114,11 @@ export class DamageLedger {
   /** Returns whether the node's disk was emptied at or after this time. */
   isEmptiedSince(node: ClusterNode, sinceMs: number): boolean {
     return (this.#emptiedAtMs.get(node) ?? -1) >= sinceMs;
+  }
+
+  /** Returns whether the node has ever had damage outside its store. */
+  hasLostFiles(node: ClusterNode): boolean {
+    return this.#withLostFiles.has(node);
   }
 
   /** Returns when the node had repaired its last damage, or 0. */
