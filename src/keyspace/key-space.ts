@@ -50,7 +50,12 @@ export interface KeySpace extends Undoable {
     isReverse: boolean,
     visitor: (key: Buffer, version: number) => boolean,
   ): boolean;
-  /** Works like `scanInOrder`, for a caller that needs the values too. An expired key is visited without its record. */
+  /** Whether any records are damaged or lost. */
+  readonly hasDamage?: boolean;
+  /**
+   * Works like `scanInOrder`, for a caller that needs the values too. An expired key is visited without its record. Unlike a scan,
+   * it throws at a lost record.
+   */
   readInOrder?(
     range: KeyRange,
     isReverse: boolean,

@@ -1,5 +1,7 @@
 /** Keys in order over the groups of a cluster, each a real state machine. */
-import { beforeEach, describe, expect, test, vi } from 'vitest';
+import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { SimulatedDiskContents } from '../../sim/env/disk-store.js';
+import { getKeyMapping } from '../../src/base/key-mapping.js';
 import { type KeyRangeOptions, restOfRange, toKeyRange } from '../../src/base/key-range.js';
 import { LIMITS } from '../../src/base/limits.js';
 import {
@@ -7,8 +9,10 @@ import {
   type RangeResponse,
   rangeArguments,
 } from '../../src/commands/internal/range-query.js';
+import { formatTableName } from '../../src/engine/disk/table-names.js';
 import { KeyOrder } from '../../src/engine/key-order/key-order.js';
 import { MemoryEngine } from '../../src/engine/memory/memory-engine.js';
+import { hosted, simulatedStores } from '../engine/support/hosted-engine.js';
 import { MachineGroups, thirds } from '../support/nodes/machine-groups.js';
 import { bucketOf, plain } from '../support/nodes/test-machine.js';
 
@@ -150,4 +154,36 @@ test('a page that one response completes is passed on without a loop iteration',
   const query = { keyHash: 0, range: toKeyRange({}), isReverse: false, limit: 5, withValues: true };
   const page = parseRangeResponse(groups.run(['quoin.range', ...rangeArguments(query)]));
   expect(page && keysOf(page)).toEqual(['a', 'b']);
+});
+
+describe('a page of an ordered bucket with a lost record', () => {
+  async function loseSecondKey(part: 'damage' | 'damageHeader'): Promise<MachineGroups> {
+    const bucket = { ...bucketOf(0), slot: 9000, engine: 'lmdb' } as const;
+    const disk = new SimulatedDiskContents();
+    const harness = hosted(bucket, simulatedStores(disk));
+    onTestFinished(() => harness.close());
+    const groups = new MachineGroups(() => 1, bucket, harness.engine);
+    // The ledger keeps the records of the last checkpoint, so only later ones leave a record to the disk.
+    for (const name of ['b', 'a', 'c']) {
+      groups.set(name);
+      await pageOf(groups, {});
+      harness.beginCheckpoint();
+      await harness.endCheckpoint();
+    }
+    const key = Buffer.from('b');
+    const keyHash = getKeyMapping(bucket).computeKeyHash(key);
+    disk[part](formatTableName(bucket), keyHash, key);
+    harness.engine().damage.addLost(keyHash, key);
+    return groups;
+  }
+
+  test('omits the key if its header is destroyed', async () => {
+    expect(keysOf(await pageOf(await loseSecondKey('damageHeader'), {}))).toEqual(['a', 'c']);
+  });
+
+  test('fails only if it includes the lost value', async () => {
+    const groups = await loseSecondKey('damage');
+    expect(keysOf(await pageOf(groups, {}, { limit: 1 }))).toEqual(['a']);
+    await expect(pageOf(groups, {})).rejects.toThrow('damaged on every replica');
+  });
 });

@@ -18,6 +18,8 @@ import {
   rangeReply,
 } from './range-query.js';
 
+type Page = Omit<RangeResponse, 'keyHash'>;
+
 /** Takes entries in their order, up to the limits of a page. */
 class OrderedPage<Found> {
   readonly entries: RangeEntry[] = [];
@@ -58,10 +60,18 @@ function createValuePage(keyspace: KeySpace, limit: number): OrderedPage<EngineR
   });
 }
 
+/** Reads the values of the keys that were found, up to the size limit of a page. */
+function readValues(keyspace: KeySpace, keys: Page): Page {
+  const page = createValuePage(keyspace, keys.entries.length);
+  for (const { key } of keys.entries) if (!page.visit(key, keyspace.find(key))) break;
+  return { next: page.next ?? keys.next, entries: page.entries };
+}
+
 /** Reads from an ordered index, with one look-up for each key. Returns undefined if the bucket has none. */
-function readInOrder(keyspace: KeySpace, query: RangeQuery): Omit<RangeResponse, 'keyHash'> | undefined {
-  const { range, isReverse, limit } = query;
-  if (query.withValues) {
+function readInOrder(keyspace: KeySpace, query: RangeQuery): Page | undefined {
+  const { range, isReverse, limit, withValues } = query;
+  // With damage the headers come first: a page omits a destroyed record, and must not fail at a lost value behind its end.
+  if (withValues && keyspace.hasDamage !== true) {
     const page = createValuePage(keyspace, limit);
     return keyspace.readInOrder?.(range, isReverse, (key, record) => page.visit(key, record)) === true
       ? page
@@ -71,7 +81,8 @@ function readInOrder(keyspace: KeySpace, query: RangeQuery): Omit<RangeResponse,
   const isKnown = keyspace.scanInOrder?.(range, isReverse, (key, version) =>
     page.visit(key, version > 0 ? version : undefined),
   );
-  return isKnown === true ? page : undefined;
+  if (isKnown !== true) return undefined;
+  return withValues ? readValues(keyspace, page) : page;
 }
 
 /** Scans a few thousand keys in hash order, and collects those in the range. */
@@ -83,10 +94,8 @@ function search(context: ExecutionContext, query: RangeQuery): RangeResponse {
     if (isInRange(query.range, key)) keys.add(toEntry(key, version));
     return true;
   });
-  if (!query.withValues) return { keyHash, next: keys.next, entries: keys.entries() };
-  const page = createValuePage(keyspace, limit);
-  for (const { key } of keys.entries()) if (!page.visit(key, keyspace.find(key))) break;
-  return { keyHash, next: page.next ?? keys.next, entries: page.entries };
+  const page = { next: keys.next, entries: keys.entries() };
+  return { keyHash, ...(query.withValues ? readValues(keyspace, page) : page) };
 }
 
 export const quoinRange = defineCommand({
