@@ -13,7 +13,7 @@ import { warnOfHiddenValues } from './hidden-values.js';
 import { InvalidValueError } from './invalid-value-error.js';
 import type { ValueOrigin } from './invalid-values.js';
 import type { JsonOptions, TextCodec } from './options.js';
-import { isSamePlainData, tryCopyPlainData } from './plain-data.js';
+import { isSamePlainData, sharesObject, tryCopyPlainData } from './plain-data.js';
 import { PLAIN_JSON } from './plain-json.js';
 import { formatSchemaIssues, type SchemaOutcome, type StandardSchema } from './standard-schema.js';
 import { alignWithOutput, findDifferingPath, type RetainedFields } from './values.js';
@@ -47,18 +47,21 @@ function whenValidated<Output, Result>(
   return 'then' in outcome ? Promise.resolve(outcome).then(next) : next(outcome);
 }
 
-/** `given` is a copy of the input from before the schema has run, because a schema may change its input. */
+/**
+ * `given` is a copy of the input from before the schema has run, because a schema may change its input. An object that the schema
+ * passes on may be accepted for its identity, which a read loses.
+ */
 function encodeIfUnchanged<Output>(
   given: unknown,
   input: unknown,
   output: Output,
 ): EncodedValue<Output> | undefined {
   if (given === undefined) return undefined;
-  // The output may share objects with the input, which its caller is free to change.
+  // The schema may keep its output.
   const value = tryCopyPlainData(output) as Output;
   const isUnchanged =
     isSamePlainData(given, value, false) && isSamePlainData(given, tryCopyPlainData(input), true);
-  return isUnchanged ? { text: undefined, stored: given, value } : undefined;
+  return isUnchanged && !sharesObject(input, output) ? { text: undefined, stored: given, value } : undefined;
 }
 
 function toWriteError(

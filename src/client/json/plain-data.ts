@@ -65,3 +65,12 @@ export function isSamePlainData(one: unknown, other: unknown, isOrdered: boolean
     )
   );
 }
+
+/** Returns whether two equal values of plain data have the same object at some path. */
+export function sharesObject(one: unknown, other: unknown): boolean {
+  if (typeof one !== 'object' || one === null) return false;
+  return (
+    one === other ||
+    Object.keys(one).some((name) => sharesObject((one as Fields)[name], (other as Fields)[name]))
+  );
+}

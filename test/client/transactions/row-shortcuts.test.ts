@@ -75,6 +75,14 @@ test('a plain row is validated once when it is written, and parsed once when it 
   expect(parse.mock.calls.filter(([text]) => text.includes('ada'))).toHaveLength(3);
 });
 
+test('a write is refused if its schema accepts an object for its identity, which a read would lose', async () => {
+  const admin = { name: 'admin' };
+  const Role = z.custom<typeof admin>((role) => role === admin);
+  const users = bucket.table('users', User.extend({ role: Role }), { key: ['id'] });
+  await expect(users.set({ id: 1, mail: 'ada', role: admin })).rejects.toThrow('could not be read back');
+  await expect(bucket.json(Role).set('role', admin)).rejects.toThrow('could not be read back');
+});
+
 test('a read warns of a stale row although upgrade changes the parsed row in place', async () => {
   const warnings = recordTableWarnings();
   await bucket.table('stale', User, { key: ['id'] }).set({ id: 1, mail: 'ADA' });
