@@ -6,6 +6,7 @@
 import { LIMITS } from '../../base/limits.js';
 import { InvalidValueError } from './invalid-value-error.js';
 import type { JsonOptions } from './options.js';
+import { isThenable } from './values.js';
 
 /** Says where in its key a value is, and whether the read has changed the key. */
 export type ValueOrigin = Pick<InvalidValueError, 'field' | 'index' | 'id' | 'position'> & {
@@ -68,7 +69,7 @@ export async function* decodePages<Item, Value>(open: () => PagedLoop<Item, Valu
         let value: Value;
         try {
           const decoded = decode(item);
-          value = decoded instanceof Promise ? await decoded : decoded;
+          value = isThenable(decoded) ? await decoded : decoded;
         } catch (error) {
           await invalid.add(error);
           continue;

@@ -38,6 +38,11 @@ export function hasFields(value: unknown): value is Fields {
   return getTypeTag(value) === 'Object' && typeof (value as Fields).toJSON !== 'function';
 }
 
+/** `instanceof` would miss the promises of async functions where a library such as Zone.js has replaced the global `Promise`. */
+export function isThenable<Value>(value: Value | Promise<Value>): value is Promise<Value> {
+  return typeof (value as Partial<Promise<Value>> | null | undefined)?.then === 'function';
+}
+
 export function getOwnField(fields: object, name: string): unknown {
   return Object.hasOwn(fields, name) ? (fields as Fields)[name] : undefined;
 }

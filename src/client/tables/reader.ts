@@ -10,6 +10,7 @@ import { checkBucketOptions, checkLimit, parseFlag } from '../bucket/arguments.j
 import type { CallOptions } from '../bucket/inputs.js';
 import { toCheckedArray } from '../collections/command-arguments.js';
 import { decodePages, InvalidValues } from '../json/invalid-values.js';
+import { isThenable } from '../json/values.js';
 import type { TransactionKeyedEntry } from '../transactions/types.js';
 import { INDEX_BATCH_ROWS, type TableScan } from './index-pages.js';
 import {
@@ -176,7 +177,7 @@ export class TableReader {
       const decode = ({ key, id, bytes, stored }: FoundRow): RowEntry<object> | Promise<RowEntry<object>> => {
         const position = toPosition(key, base);
         const row = this.#format.read(id, bytes, stored);
-        return row instanceof Promise
+        return isThenable(row)
           ? row.then((value: object) => ({ value, position }))
           : { value: row, position };
       };
@@ -196,7 +197,7 @@ export class TableReader {
     for (const { id, bytes, stored } of found.slice(0, limit))
       try {
         const row = this.#format.read(id, bytes, stored);
-        rows.push(row instanceof Promise ? await row : row);
+        rows.push(isThenable(row) ? await row : row);
       } catch (error) {
         await invalid.add(error);
       }

@@ -16,6 +16,7 @@ import {
   copyPlainData,
   findDifferingPath,
   hasFields,
+  isThenable,
   type RetainedFields,
   retainFields,
 } from '../json/values.js';
@@ -85,7 +86,7 @@ export class RowFormat {
     // The schema and `upgrade` may change their input.
     const indexed = indexedFields.map((field) => toKeyScalar(stored?.[field]));
     const value = this.#json.decodeAtOnce(rowPrefix + id, bytes, stored);
-    return value instanceof Promise
+    return isThenable(value)
       ? value.then((row: object) => this.#warnIfStale(indexed, row))
       : this.#warnIfStale(indexed, value);
   }

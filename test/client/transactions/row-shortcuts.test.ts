@@ -83,6 +83,20 @@ test('a write is refused if its schema accepts an object for its identity, which
   await expect(bucket.json(Role).set('role', admin)).rejects.toThrow('could not be read back');
 });
 
+test('loops and pages skip an invalid row where a library has replaced the global Promise', async () => {
+  await bucket.table('users', User, { key: ['id'] }).setMany(createUsers(0, 2));
+  const onInvalid = vi.fn();
+  const Strict = User.refine(({ id }) => id > 0);
+  const users = bucket.table('users', Strict, { key: ['id'], onInvalid });
+  const native = Promise;
+  vi.stubGlobal('Promise', class extends native<unknown> {});
+  onTestFinished(() => void vi.stubGlobal('Promise', native));
+  const valid = createUsers(1, 1);
+  expect((await users.page()).rows).toEqual(valid);
+  expect((await collect(users.entries())).map(({ value }) => value)).toEqual(valid);
+  expect(onInvalid).toHaveBeenCalledTimes(2);
+});
+
 test('a read warns of a stale row although upgrade changes the parsed row in place', async () => {
   const warnings = recordTableWarnings();
   await bucket.table('stale', User, { key: ['id'] }).set({ id: 1, mail: 'ADA' });
