@@ -18,7 +18,7 @@
  * - one wait asks for at most `MAX_WAIT_MS`, spinning included, and each thread waits once in a loop iteration.
  */
 import { availableParallelism } from 'node:os';
-import { performance } from 'node:perf_hooks';
+import { performance as realPerformance } from 'node:perf_hooks';
 import { invariant } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import { Backoff } from './backoff.js';
@@ -53,7 +53,7 @@ export interface MailboxThread {
 function createRealThread(): MailboxThread {
   const { load, store, compareExchange, wait, notify } = Atomics;
   // Fake timers replace the global `performance`, and leave this one alone.
-  const monotonicMs = (): number => performance.now();
+  const monotonicMs = (): number => realPerformance.now();
   return { load, store, compareExchange, wait, notify, monotonicMs, maySpin: availableParallelism() > 1 };
 }
 
