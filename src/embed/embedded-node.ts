@@ -63,6 +63,9 @@ const STOP_TIMEOUT_MS = 30_000;
 /** `RealClock` timers accept any duration, while Node.js timers are limited to 24 days. */
 const CLOCK = new RealClock();
 
+/** The number of flushes that the nodes of this thread have deferred, and that have not run yet. */
+let deferredFlushes = 0;
+
 /** The subset of a worker thread's interface that is used here. Tests supply their own implementation. */
 export interface NodeThread {
   postMessage(message: ToWorker, transfer?: readonly (ArrayBuffer | MessagePort)[]): void;
@@ -323,7 +326,7 @@ export class EmbeddedNode implements Store {
     const id = this.#nextId++;
     const result = new Promise<CallResult>((resolve, reject) => {
       const waiting: PendingCall = { resolve, reject, isWrite: isWrite(command), sizeBytes, sent: false };
-      if (this.#calls.empty) defer(this.#flushAndWait);
+      if (this.#calls.empty) this.#deferFlush();
       this.#hasOnlyPlainReads &&= isPlainRead(command);
       this.#calls.add({ id, bucket, command, args, quorum });
       this.#waiting.set(id, waiting);
@@ -377,8 +380,16 @@ export class EmbeddedNode implements Store {
       warn(`node ${this.id} ${this.#ready ? 'cannot leave' : 'is not ready'} yet: ${reason}`);
   }
 
-  /** Only the deferred flush waits at the mailbox, so timers and sockets get a loop iteration between two reads. */
-  readonly #flushAndWait = (): void => this.#flush(true);
+  #deferFlush(): void {
+    deferredFlushes++;
+    defer(this.#flushAndWait);
+  }
+
+  /**
+   * Only the last deferred flush of a loop iteration waits at a mailbox. So timers and sockets get an iteration between two waits,
+   * and the nodes of several directories work in parallel.
+   */
+  readonly #flushAndWait = (): void => this.#flush(--deferredFlushes === 0);
 
   #flush(mayWait = false): void {
     if (this.#calls.empty || this.#failure !== undefined) return;

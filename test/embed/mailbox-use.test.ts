@@ -110,6 +110,16 @@ describe('an application in a sequence of reads', () => {
     expect([thread.messages, waits]).toEqual([['calls'], 0]);
   });
 
+  test('waits once in a loop iteration in which it reads from two nodes', async () => {
+    const other = new ScriptedThread().createNode();
+    const callOther = () => other.call('default', 'quoin.get', []);
+    await callOther();
+    await callOther();
+    onWait = () => {};
+    expect(await Promise.all([call(), callOther()])).toEqual([1, 1]);
+    expect([thread.messages, waits]).toEqual([['calls'], 1]);
+  });
+
   test('posts an aborted read before its cancellation', async () => {
     const ending = new AbortController();
     const read = call('quoin.get', [], ending.signal);
