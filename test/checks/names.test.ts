@@ -134,6 +134,11 @@ describe('names', () => {
     ]);
   });
 
+  test('that the bundle injects are renamed when a source imports them, or a chunk may declare them twice', () => {
+    const plainImport = /import \{[^}]*\b(Buffer|performance)\s*[,}][^;]*'node:(buffer|perf_hooks)'/;
+    expect(paths.filter((path) => plainImport.test(readFileSync(`${ROOT}${path}`, 'utf8')))).toEqual([]);
+  });
+
   test('of a folder fit on one screen', () => {
     const folders = [...paths, ...listSources('test')].map((path) => dirname(path));
     expect(findFrequent(folders, MAX_FILES_IN_FOLDER)).toEqual([]);
