@@ -487,7 +487,7 @@ describe('effects', () => {
   });
 });
 
-testCaughtBugs({ 'votes-for-anyone': 'a vote is given to the first who asks' });
+testCaughtBugs({ 'votes-for-anyone': 'votes for the first candidate of a term' });
 
 describe('a late read index of a former leader', () => {
   it('commits no entry of its successor, which may have replaced what a majority has lost', () => {

@@ -254,9 +254,9 @@ test('the log keeps the entries that are applied while a checkpoint is written',
 });
 
 testCaughtBugs({
-  'primary-answers-alone': 'holds up no other',
-  'primary-answers-one-entry-early': 'holds up no other',
-  'primary-takes-all-for-stored': 'holds up no other',
-  'primary-acknowledges-when-replaced': 'a primary that is replaced',
+  'primary-answers-alone': 'does not block other buckets',
+  'primary-answers-one-entry-early': 'does not block other buckets',
+  'primary-takes-all-for-stored': 'does not block other buckets',
+  'primary-acknowledges-when-replaced': 'a deposed primary does not acknowledge',
   'compacts-beyond-checkpoint': 'while a checkpoint is written',
 });
