@@ -74,6 +74,7 @@ test('wall clocks affect the expiry of an eventual key until all processes have 
     nowMs: 5000,
     nodes: [{ machine: { clock } }],
     faults: { has: () => false },
+    damage: { hasLostFiles: () => false },
     areAllUpSince: () => true,
   };
   const rules = new TimeRules(
