@@ -100,7 +100,7 @@ export const EXPERIMENT_SECTIONS: readonly Section[] = [
     method: [
       `${SPS} (figure 6) loses little throughput to checkpoints, and much to persisting its log.`,
       'It turns disk writes off, whereas Quoin only skips fsync.',
-      'Unlike [beside etcd](../benchmarks.md), connecting is not timed.',
+      'Unlike the [etcd comparison](../benchmarks.md), this excludes connection time.',
     ],
     present: (points) => ({ conclusion: concludeDisk(points) }),
     conclusion: [
