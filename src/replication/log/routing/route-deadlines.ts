@@ -71,7 +71,7 @@ export class RouteDeadlines {
       const sinceMs = Math.max(this.tickedAtMs, routed.sentAtMs);
       const delayMs = Math.min(nowMs - sinceMs, MAX_POSTPONED_MS - routed.postponedMs);
       routed.postponedMs += delayMs;
-      routed.sentAtMs += delayMs;
+      if (!this.#mayBeRejected(routed)) routed.sentAtMs += delayMs;
     }
   }
 
@@ -129,13 +129,20 @@ export class RouteDeadlines {
     this.#rejected = { sequence, atMs: this.tickedAtMs };
   }
 
+  /**
+   * A leader that rejects later requests may be waiting for this one, whose rejection was lost (`forward-gate.ts`). Neither its
+   * replies to earlier requests nor its busy notices then show that the request is queued there.
+   */
+  #mayBeRejected(routed: RoutedRequest): boolean {
+    const { sequence, atMs } = this.#rejected;
+    return sequence > routed.sequence && atMs >= this.#window.advancedAtMs;
+  }
+
   isResendDue(routed: RoutedRequest, nowMs: number): boolean {
     const stalledMs = this.#measureStallsSince(routed.stalledBeforeSendMs, nowMs);
-    // A leader that rejects later requests may be waiting for this one, whose rejection was lost (`forward-gate.ts`). Replies to
-    // earlier requests then do not show that it is queued there.
-    const { sequence, atMs } = this.#rejected;
-    const mayBeRejected = sequence > routed.sequence && atMs >= this.#window.advancedAtMs;
-    const sinceMs = mayBeRejected ? routed.sentAtMs : Math.max(routed.sentAtMs, this.#waitingSinceMs);
+    const sinceMs = this.#mayBeRejected(routed)
+      ? routed.sentAtMs
+      : Math.max(routed.sentAtMs, this.#waitingSinceMs);
     const waitedMs = nowMs - stalledMs - sinceMs;
     // A large request gets more time, because a second copy would need as much space again, on the link and in the log.
     return waitedMs >= RESEND_MS + Math.max(this.#window.transferMs, routed.transferMs);

@@ -249,6 +249,23 @@ describe('a route to a group', () => {
     expect(fixture.sent().map(({ word }) => word)).toEqual(['b', 'c']);
   });
 
+  test('does not delay a resend for a busy leader while that leader rejects later requests', () => {
+    const fixture = new Fixture();
+    const groups = routeGroups({ peers: fixture.hub, clock: fixture.env.clock });
+    const busy = { ...groups.host.busy, delaysRequests: () => true };
+    const route = new LogRoute(1, { ...groups, host: { ...groups.host, busy, leaders: { of: () => 'n2' } } });
+    route.noteLeader('n2', 1);
+    // The leader rejects both requests, and the first rejection is lost.
+    for (const key of ['a', 'b']) route.submit(fixture.submit(set(key)).request);
+    for (let elapsedMs = 0; elapsedMs < 2000; elapsedMs += 100) {
+      fixture.sent();
+      route.replied('n2', 2, 'not-leader', null);
+      fixture.env.clock.advance(100);
+      route.tick(fixture.env.clock.nowMs);
+    }
+    expect(fixture.sent().map(({ word }) => word)).toEqual(['a', 'b']);
+  });
+
   test('queues requests while its leader is unreachable', () => {
     const fixture = new Fixture();
     fixture.route.noteLeader('n2', 1);
