@@ -3,9 +3,10 @@
  *
  * There are two kinds. A plain client gives up an operation whose outcome is unknown. A persistent client has a session, and
  * repeats the operation at another node under the same sequence number until it has an answer. Such an operation must happen
- * exactly once.
+ * exactly once. Like the real client, it stops repeating once cluster time has leapt beyond the lifetime of a request id.
  */
 import { ERRORS } from '../src/base/errors.js';
+import { LIMITS } from '../src/base/limits.js';
 import { ErrorReply, type Reply } from '../src/keyspace/reply.js';
 import type { RequestId } from '../src/keyspace/types.js';
 import { composeVersion, MAX_ORDINALS } from '../src/protocol/time/hybrid-clock.js';
@@ -34,6 +35,8 @@ export interface Attempt {
   readonly timeoutMs?: number;
   /** For eventual buckets. */
   readonly quorum?: QuorumChoice | undefined;
+  /** The attempt is not sent to a node whose cluster time has reached this. */
+  readonly expiresAtMs?: number;
 }
 
 /** What a client needs of the simulated cluster. */
@@ -45,8 +48,8 @@ export interface ClusterGateway {
   /** Sends an attempt to a running node. `done` is called once, and never before this method returns. */
   attempt(random: SeededRandom, attempt: Attempt, done: (result: AttemptResult) => void): void;
   later(delayMs: number, callback: () => void): void;
-  /** The cluster time that a running node reports; undefined: no node is running. */
-  clusterTimeMs(random: SeededRandom): number | undefined;
+  /** Returns the cluster time that a random running node reports, or else the first one. It is undefined if no node is running. */
+  clusterTimeMs(random?: SeededRandom): number | undefined;
 }
 
 const RETRY_MEAN_MS = 60;
@@ -217,9 +220,12 @@ export class SimulatedClient {
     };
     let indeterminate = false;
     let attemptsLeft = MAX_ATTEMPTS;
+    let beganAtMs: number | undefined;
     const attemptOnce = (): void => {
       attemptsLeft--;
-      this.#attempt(attempt, (result) => {
+      if (this.persistent) beganAtMs ??= this.#gateway.clusterTimeMs();
+      const lifetimeMs = indeterminate ? LIMITS.requestIdLifetimeMs : Number.POSITIVE_INFINITY;
+      this.#attempt({ ...attempt, expiresAtMs: (beganAtMs ?? 0) + lifetimeMs }, (result) => {
         if (result.kind === 'maybe') indeterminate = true;
         const repeat =
           this.persistent &&

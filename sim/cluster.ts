@@ -457,9 +457,10 @@ export class SimulatedCluster implements ClusterGateway {
     return this.nodes.filter((node) => node.state === 'running');
   }
 
-  clusterTimeMs(random: SeededRandom): number | undefined {
+  clusterTimeMs(random?: SeededRandom): number | undefined {
     const running = this.running();
-    return running.length === 0 ? undefined : random.pick(running).server?.status.clusterTimeMs();
+    if (running.length === 0) return undefined;
+    return (random?.pick(running) ?? running[0])?.server?.status.clusterTimeMs();
   }
 
   attempt(random: SeededRandom, attempt: Attempt, done: (result: AttemptResult) => void): void {

@@ -74,8 +74,9 @@ export class Gateway implements BucketAdministration {
     if (definition === undefined) throw new Error(`command ${attempt.command} is not registered`);
     this.#scheduler.schedule(CLIENT_LATENCY_MS, process, () => {
       const bucket = server.data.bucketByName(attempt.bucket);
+      const hasExpired = server.status.clusterTimeMs() >= (attempt.expiresAtMs ?? Number.POSITIVE_INFINITY);
       // An older node does not know a command of a later level.
-      if (bucket === undefined || getLevel(definition) > node.release.highestLevel) {
+      if (bucket === undefined || hasExpired || getLevel(definition) > node.release.highestLevel) {
         inFlight.end({ kind: 'failed', reply: undefined });
         return;
       }

@@ -239,6 +239,8 @@ export const LIMITS = {
   maxSessionsPerGroup: 10_000,
   /** A session that has been unused for this time (by the group's log time) is forgotten. */
   sessionIdleMs: 3_600_000,
+  /** A write that may have been applied is retried only for this time, which leaves a margin to `sessionIdleMs`. */
+  requestIdLifetimeMs: 1_800_000,
   /** Replies remembered for one session; must cover all requests that its client may have in flight. */
   maxRepliesPerSession: 65536,
   /** Bytes of remembered replies in one group; past it a new reply is kept as 'was applied' only. */

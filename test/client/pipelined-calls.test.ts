@@ -1,7 +1,8 @@
 /** Calls over the Redis protocol when connections break, nodes are silent, leaders change and others write the same keys. */
-import { afterEach, describe, expect, test } from 'vitest';
+import { afterEach, describe, expect, test, vi } from 'vitest';
 import { StoreRequest } from '../../src/api/resp/session/pending.js';
 import type { QuoinError } from '../../src/base/errors.js';
+import { LIMITS } from '../../src/base/limits.js';
 import type { Bucket } from '../../src/client/bucket/bucket.js';
 import type { ConnectOptions } from '../../src/client/index.js';
 import { ErrorReply } from '../../src/keyspace/reply.js';
@@ -14,6 +15,7 @@ import { RespClient } from '../support/resp-client.js';
 let open: OpenWay;
 
 afterEach(async () => {
+  vi.restoreAllMocks();
   for (const node of open.nodes) node.holding = false;
   await open.close();
 });
@@ -54,11 +56,12 @@ async function cut(node: FakeNode): Promise<void> {
 const leader = (): FakeNode => open.nodes[2]!;
 
 /** Lets the leader execute a call, and drops its reply. */
-async function losingAnswer<T>(call: () => Promise<T>): Promise<T> {
+async function losingAnswer<T>(call: () => Promise<T>, meanwhile?: () => void): Promise<T> {
   leader().holding = true;
   const outcome = call();
   await until(() => leader().held.length > 0);
   leader().holding = false;
+  meanwhile?.();
   await cut(leader());
   return outcome;
 }
@@ -84,6 +87,37 @@ describe('a call whose connection breaks', () => {
     expect(error).toMatchObject({ code: 'OUTCOME_UNKNOWN', definite: false });
     expect(requests()).toHaveLength(1);
   });
+
+  test('fails with OUTCOME_UNKNOWN if it is a write whose process has slept for as long as a session lives', async () => {
+    const bucket = await start();
+    const sleep = (): void => void vi.spyOn(Date, 'now').mockReturnValue(Date.now() + LIMITS.sessionIdleMs);
+    const error = await losingAnswer(() => rejection(bucket.increment('a')), sleep);
+    expect(error).toMatchObject({ code: 'OUTCOME_UNKNOWN', message: expect.stringContaining('forgotten') });
+    expect(requests().filter(({ session }) => session !== undefined)).toHaveLength(1);
+  });
+
+  test.each([
+    { leapMs: LIMITS.requestIdLifetimeMs - 600_000, outcome: 'success', attempts: 2 },
+    { leapMs: LIMITS.sessionIdleMs, outcome: 'OUTCOME_UNKNOWN', attempts: 1 },
+  ])(
+    'gives $outcome for a write if all nodes return with a cluster time $leapMs ms later',
+    async (expected) => {
+      const bucket = await start();
+      for (const node of open.nodes) node.holding = true;
+      const outcome = bucket.set('a', 'value').then(
+        () => 'success',
+        ({ code }: QuoinError) => code,
+      );
+      await until(() => leader().held.length > 0);
+      for (const node of open.nodes) {
+        node.holding = false;
+        vi.spyOn(node.status, 'clusterTimeMs').mockReturnValue(node.status.clusterTimeMs() + expected.leapMs);
+      }
+      for (const node of open.nodes) await cut(node);
+      expect(await outcome).toBe(expected.outcome);
+      expect(requests().filter(({ session }) => session !== undefined)).toHaveLength(expected.attempts);
+    },
+  );
 
   test('is retried if it is a read', async () => {
     const bucket = await start();

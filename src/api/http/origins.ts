@@ -102,7 +102,10 @@ export function corsHeaders(
   if (origin === undefined || !origins.includes(origin.toLowerCase())) return {};
   const allowed = { 'access-control-allow-origin': origin, vary: 'origin' };
   if (method !== 'OPTIONS')
-    return { ...allowed, 'access-control-expose-headers': 'etag, quoin-ttl, quoin-expires-at, location' };
+    return {
+      ...allowed,
+      'access-control-expose-headers': 'etag, quoin-ttl, quoin-expires-at, quoin-time, location',
+    };
   return {
     ...allowed,
     'access-control-allow-methods': 'GET, HEAD, PUT, POST, PATCH, DELETE',

@@ -164,8 +164,9 @@ class CallInFlight<Result> implements PendingRespRequest {
     else if (final !== undefined) this.#fail(final);
     else {
       links?.scheduleRefresh();
-      // Whether a write without a version may be retried depends on the bucket, which is looked up over HTTP.
-      if (isWrite && this.#attempts.requestId?.hasVersion !== true) this.#tryNodes();
+      // `RetryLoop` decides whether a write without a version, or with an expired id, may be retried.
+      const { requestId } = this.#attempts;
+      if (isWrite && (requestId?.hasVersion !== true || requestId.hasExpired())) this.#tryNodes();
       else this.#send();
     }
   }

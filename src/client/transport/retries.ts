@@ -3,8 +3,8 @@
  *
  * A write with an unknown outcome is retried under its idempotency key (`requestId`). Eventual buckets deduplicate by the version in
  * that key, but it may have none: a retry would then be a newer write and overwrite what others wrote in between. So before such
- * a write is retried, a node is asked for the kind of bucket. The result is not cached: a call without failures pays nothing for
- * it, and a bucket's name may be reused for another kind.
+ * a write is retried, a node is asked for the kind of bucket, and for the cluster's time, by which the key expires. The result is not
+ * cached: a call without failures pays nothing for it, a bucket's name may be reused for another kind, and a restart can move the time.
  *
  * A slow node looks like a hung one. So a *hedged* call leaves a silent attempt open while it tries the next node, and takes the
  * first response (Dean and Barroso, "The Tail at Scale", 2013).
@@ -20,7 +20,7 @@ import type { NodeAddress, NodeSelector } from '../discovery/node-selector.js';
 import { abortableDelay, unlessAborted } from '../signals.js';
 import { type Attempts, isNodeFault } from './attempts.js';
 import { parseJsonObject, parseProblemResponse } from './http-errors.js';
-import { NoResponseError, unreachable } from './http-exchange.js';
+import { type HttpResponse, NoResponseError, unreachable } from './http-exchange.js';
 
 const INITIAL_BACKOFF_MS = 20;
 const MAX_BACKOFF_MS = 500;
@@ -48,8 +48,6 @@ export class RetryLoop<Result> {
   readonly #tried = new Set<NodeAddress>();
   #pauseMs = INITIAL_BACKOFF_MS;
   #chosenAtMs = 0;
-  /** Whether the bucket is known to deduplicate retries, or the call is idempotent. */
-  #recognizesRepeats: boolean;
   #silentAttempts = 0;
   /** Settles a hedged call with the outcome of an attempt that the loop has left behind. */
   #hedge: { resolve(result: Result): void; reject(error: Error): void } | undefined;
@@ -59,7 +57,6 @@ export class RetryLoop<Result> {
     this.#attempts = attempts;
     this.#options = options;
     this.#nodes = call.selectNodes(options.transports);
-    this.#recognizesRepeats = call.isIdempotent;
   }
 
   /** Rejects with `QuoinError`. After a hedged call, the caller aborts the signal to end the other attempts. */
@@ -179,32 +176,33 @@ export class RetryLoop<Result> {
    */
   async #mayRetryOn(node: NodeAddress): Promise<boolean> {
     const { ambiguousFailure, requestId } = this.#attempts;
-    if (ambiguousFailure === undefined || this.#recognizesRepeats) return true;
+    if (ambiguousFailure === undefined || this.#call.isIdempotent) return true;
     const { bucket = '' } = this.#call;
-    const found = await this.#describe(bucket, node);
-    if (found instanceof QuoinError) {
-      if (found.code === 'UNKNOWN_BUCKET') throw unrepeatable(ambiguousFailure, found.message);
-      this.#attempts.last = found;
+    const response = await this.#describe(bucket, node);
+    if (response instanceof QuoinError) {
+      if (response.code === 'UNKNOWN_BUCKET') throw unrepeatable(ambiguousFailure, response.message);
+      this.#attempts.last = response;
       return false;
     }
+    const found = parseJsonObject(response.body);
     // Nodes of version 0.1 report only the bucket's `replication`.
     const isLinearizable = found?.linearizable === true || found?.replication === 'raft';
     if (!isLinearizable && !(found?.recognizesRepeats === true && requestId?.hasVersion === true))
       throw unrepeatable(ambiguousFailure, `a repeat in bucket '${bucket}' would be one more write`);
-    this.#recognizesRepeats = true;
+    // Nodes before version 0.8 do not report the time here.
+    const time = response.headers['quoin-time'];
+    if (requestId?.hasExpired(time === undefined ? undefined : Number(time)) === true)
+      throw unrepeatable(ambiguousFailure, 'it began so long ago that the cluster may have forgotten it');
     return true;
   }
 
   /** Returns a node's description of a bucket, or the error that prevented it. */
-  async #describe(
-    bucket: string,
-    node: NodeAddress,
-  ): Promise<Readonly<Record<string, unknown>> | QuoinError | undefined> {
+  async #describe(bucket: string, node: NodeAddress): Promise<HttpResponse | QuoinError> {
     const { transports, idleTimeoutMs, signal } = this.#options;
     const request = { method: 'GET', path: `/v1/buckets/${bucket}`, headers: {}, body: undefined } as const;
     try {
       const response = await transports.http.send(node, request, idleTimeoutMs, signal);
-      if (response.status < 300) return parseJsonObject(response.body);
+      if (response.status < 300) return response;
       const problem = parseProblemResponse(response, node.url);
       if (isNodeFault(problem)) this.#nodes.markFailed(node, performance.now());
       return problem;

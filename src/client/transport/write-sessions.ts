@@ -11,9 +11,13 @@
  * version above that, so that it replaces what was there before it began. This is not done if an earlier attempt may have been
  * applied, because the newer value may have been written after it.
  *
+ * Groups forget a session after `LIMITS.sessionIdleMs` of cluster time. A call's timeout does not rule that out, because it stands still
+ * while a laptop sleeps or a function is frozen, and because cluster time can leap. So a request id expires well before its session can.
+ *
  * Departure from the thesis: one stuck write would block the window for all others, so the client then continues under a new
  * session. The old session ends when its last write does.
  */
+import { VERSION_EPOCH_MS, VERSIONS_PER_MS } from '../../base/eventual-version.js';
 import { LIMITS } from '../../base/limits.js';
 import { encodeBulkString, type RequestWriter } from './resp-writer.js';
 import { VersionClock } from './version-clock.js';
@@ -62,6 +66,7 @@ export class WriteRequestId {
   readonly #session: WriteSession;
   readonly #sequence: number;
   readonly #versions: VersionClock;
+  readonly #beganAtWallMs = Date.now();
   #version: number | undefined;
 
   constructor(session: WriteSession, versions: VersionClock) {
@@ -74,6 +79,14 @@ export class WriteRequestId {
   /** Whether the write has a version, so that eventual buckets can recognize a retry too. */
   get hasVersion(): boolean {
     return this.#version !== undefined;
+  }
+
+  /** Returns whether the groups may have forgotten the write by the time of a retry. The cluster's time is given if a node has just reported it. */
+  hasExpired(clusterTimeMs?: number): boolean {
+    if (Date.now() - this.#beganAtWallMs >= LIMITS.requestIdLifetimeMs) return true;
+    if (clusterTimeMs === undefined || this.#version === undefined) return false;
+    const beganAtMs = VERSION_EPOCH_MS + this.#version / VERSIONS_PER_MS;
+    return clusterTimeMs - beganAtMs >= LIMITS.requestIdLifetimeMs;
   }
 
   /** Gives the next attempts a version above `version`. Called only if no earlier attempt was applied. */

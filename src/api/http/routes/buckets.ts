@@ -118,8 +118,16 @@ export const getBucket: HttpRoute = {
   needs: ANY_USER,
   tag: 'Buckets',
   summary: 'Describe a bucket',
-  responses: { 200: jsonResponse('The bucket.', schemaRef('Bucket')) },
-  handle: ({ gateway, path }) => bucketJson(requireBucket(gateway, path.name)),
+  responses: {
+    200: {
+      ...jsonResponse('The bucket.', schemaRef('Bucket')),
+      headers: { 'Quoin-Time': 'The cluster time in milliseconds, by which sessions expire.' },
+    },
+  },
+  handle({ gateway, path, reply }) {
+    const bucket = requireBucket(gateway, path.name);
+    return reply.header('quoin-time', gateway.node.status.clusterTimeMs()).send(bucketJson(bucket));
+  },
 };
 
 export const updateBucket: HttpRoute = {
