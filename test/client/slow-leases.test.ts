@@ -249,7 +249,7 @@ describe('a caller that waits for a lock of 10 s', () => {
     return outcomes;
   }
 
-  test('gets it as lost if each grant arrives after its lease', async () => {
+  test('gets a lock that is already lost if each grant arrives after its lease', async () => {
     const outcomes = beginWaiting(
       () => new Promise((resolve) => setTimeout(resolve, 11_000, { token: 1, isHeld: true })),
     );
@@ -257,7 +257,7 @@ describe('a caller that waits for a lock of 10 s', () => {
     expect(outcomes).toEqual([{ isLost: true }]);
   });
 
-  test('does not get it while its requests fail', async () => {
+  test('does not get the lock while its requests fail', async () => {
     const outcomes = beginWaiting(async (_name, { token }) => {
       if (token !== 0) throw new QuoinError('NO_LEADER', 'an election');
       return { token: 1, isHeld: false };
@@ -289,7 +289,7 @@ test('without a session, a renewal is retried after an unknown outcome, and a re
   await expect(join(0)).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' });
 });
 
-test('a closed client keeps the connection that shows it alive until its last lock is released', async () => {
+test('a closed client keeps its liveness connection until its last lock is released', async () => {
   const close = vi.fn();
   const command = vi.fn(() => new Promise<never>(() => {}));
   const ended = new Promise<never>(() => {});

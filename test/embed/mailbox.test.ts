@@ -269,7 +269,7 @@ describe('under seeded schedules', () => {
     for (const count of Object.values(totals)) expect(count).toBeGreaterThan(100);
   });
 
-  test('a node that hangs holds the application at most once, and gets all calls when it resumes', () => {
+  test('a node that hangs blocks the application at most once, and gets all calls when it resumes', () => {
     let held = 0;
     for (let seed = 0; seed < 200; seed++) {
       const model = new Model(`hang/${seed}`, seed % 2 === 0);

@@ -159,7 +159,7 @@ test('completions that share a command each get their own outcome', async () => 
   expect(outcomes).toMatchObject([{ status: 'fulfilled' }, { reason: { code: 'LOCK_LOST' } }]);
 });
 
-test('retry leaves a running job to its attempt', async () => {
+test('retry does not change a running job', async () => {
   const { queue, jobs, take } = await openQueue();
   const attempt = await take();
   expect([await queue.retry('a'), await jobs.isCurrent(attempt)]).toEqual([false, true]);

@@ -135,7 +135,7 @@ describe('setMany after a batch of new rows', () => {
     expect(await users.check()).toMatchObject({ rows: 350, missing: 0 });
   });
 
-  test('loses one commit to rows that exist, and a few new rows do not make it guess again', async () => {
+  test('retries one commit if a row exists, and then reads first, also after a few new rows', async () => {
     const users = await beginImport();
     expect(await countWrites(() => users.setMany(createUsers(50)))).toBe(2);
     for (const rows of [createUsers(0), createUsers(200, 2), createUsers(200, 2)])

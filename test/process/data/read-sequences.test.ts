@@ -53,7 +53,7 @@ test("with fake timers a loop of reads uses the mailbox, and ends with CLOSED wh
   expect(program.output()).toMatch(/^CLOSED$/m);
 });
 
-test('reads stay messages if timers were fake at the import, since a loop would never yield', async () => {
+test('reads bypass the mailbox if timers were fake at the import, since a loop would never yield', async () => {
   const program = await run(
     `${ENTER_MAILBOX}
     globalThis.setImmediate = Object.assign(() => {}, { clock: {} });

@@ -121,7 +121,7 @@ describe('a group whose members change', () => {
   });
 });
 
-test('a newcomer takes no message before a checkpoint has recorded that it is no founder', () => {
+test('a new member accepts no message before a checkpoint records that it is not a founder', () => {
   const world = new ReplicaWorld({ seed: 'unrecorded', members: 4, firstMembers: 3 });
   const newcomer = world.member('n4');
   world.run('SET', 'k', 'v');
