@@ -116,7 +116,8 @@ export class TableApplication implements Application {
       await this.#insert(user, row, random).catch((error: unknown) => {
         if (!hasErrorCode(error, 'NOT_SUPPORTED')) throw error;
       });
-      const isEarly = row.writes.length > 0 && this.#stage === 'deployed';
+      // Old code may insert the same row meanwhile, which does not set this flag.
+      const isEarly = row.mustBeMigrated && this.#stage === 'deployed';
       instance.require(!isEarly, 'migrations', 'version 2 writes before prepare()');
     }
     if (isNew && this.#stage !== 'migrating') {
