@@ -25,7 +25,22 @@ function isReady({ server }: ClusterNode): boolean {
 }
 
 function waitsForSpace({ server }: ClusterNode): boolean {
-  return server?.status.lifecycle.readinessReasons().some(({ text }) => text.includes('disk space')) === true;
+  return (
+    server?.status.lifecycle
+      .readinessReasons()
+      .some(({ text }) => text.includes('disk space for a snapshot')) === true
+  );
+}
+
+/**
+ * Returns whether the node is as ready as a full disk lets it be. It cannot take back records of eventual buckets that it has lost
+ * (`docs/reference/cluster-operations.md`).
+ */
+function hasCaughtUp(node: ClusterNode): boolean {
+  const [reason, ...others] = node.server?.status.lifecycle.readinessReasons() ?? [];
+  return (
+    isReady(node) || (reason?.text.includes('disk space for its records') === true && others.length === 0)
+  );
 }
 
 /** Returns whether the victim has met a snapshot that did not fit. A log that keeps its entries sends none. */
@@ -67,14 +82,16 @@ export async function sendOversizedSnapshot(
   };
   if (cluster.nodes.some(({ server }) => (server?.status.counters().dataBytes ?? 0) > MAX_OTHER_BYTES))
     return false;
-  await demand('a node is not ready', () => cluster.nodes.every(isReady));
+  await demand('a node is not ready', () =>
+    cluster.nodes.every((node) => (node === victim ? hasCaughtUp(node) : isReady(node))),
+  );
   cluster.kill(victim, 'keep');
   for (const key of KEYS) await write('set', [key, VALUE]);
   await until(() => false, TRUNCATION_MS);
   cluster.start(victim);
-  await demand('it neither serves nor says why', () => isReady(victim) || waitsForSpace(victim));
+  await demand('it neither serves nor says why', () => hasCaughtUp(victim) || waitsForSpace(victim));
   const hasWaited = waitsForSpace(victim);
   for (const key of KEYS) await write('del', [key]);
-  await demand('it does not catch up with data that has shrunk', () => isReady(victim));
+  await demand('it does not catch up with data that has shrunk', () => hasCaughtUp(victim));
   return hasWaited;
 }

@@ -8,7 +8,7 @@ import { EngineHost } from '../../src/engine/engine-host.js';
 import type { StoreFile } from '../../src/engine/types.js';
 import type { Node } from '../../src/node/node.js';
 import { Checkpointer } from '../../src/replication/checkpointer.js';
-import { EVENTUAL_BUCKET, NodeWorld } from '../support/nodes/nodes.js';
+import { EVENTUAL_BUCKET, NodeWorld, SPREAD_BUCKET, type StartOptions } from '../support/nodes/nodes.js';
 import { bytes, command } from '../support/nodes/test-machine.js';
 
 const LITTLE_BYTES = 2 ** 29;
@@ -98,6 +98,67 @@ describe('a cluster of three', () => {
     // Only the second and the third are left.
     await world.pass(30_000);
     expect(await world.run(second!, ['GET', 'key'], { ...options, quorum: { r: 1 } })).toBe('x');
+  });
+});
+
+describe('after a power loss with deferred syncs', () => {
+  const OPTIONS: StartOptions = { buckets: [SPREAD_BUCKET, EVENTUAL_BUCKET], sync: 'interval' };
+  const EVENTUAL = { bucket: 'eventual' };
+
+  /** Starts a cluster that has one eventual key on all disks, and then fills the disk of the first node. */
+  async function startWithFullDisk(): Promise<[NodeWorld, Node[]]> {
+    const world = new NodeWorld('power loss and a full disk', 3);
+    const nodes = await world.startAll(OPTIONS);
+    expect(await world.run(nodes[0]!, ['SET', 'old', 'x'], EVENTUAL)).toBe('+OK');
+    await fill(world, [nodes[0]!], [world.machines[0]!.disk]);
+    await world.pass(2000);
+    return [world, nodes];
+  }
+
+  test('a node with a full disk and without eventual buckets becomes ready', async () => {
+    const world = new NodeWorld('no eventual bucket', 3);
+    const [first] = await world.startAll({ sync: 'interval' });
+    await fill(world, [first!], [world.machines[0]!.disk]);
+    world.crash(0, 'lose');
+    const again = await world.start(0, { sync: 'interval' });
+    await world.until('it is ready', () => again.status.ready());
+    expect(again.status.disk().state).toBe('full');
+  });
+
+  test('a node with a full disk that lacks no record serves reads', async () => {
+    const [world] = await startWithFullDisk();
+    world.crash(0, 'lose');
+    const again = await world.start(0, OPTIONS);
+    await world.until('it is ready', () => again.status.ready());
+    expect(again.status.disk().state).toBe('full');
+    expect(await world.run(again, ['GET', 'old'], { ...EVENTUAL, quorum: { r: 3 } })).toBe('x');
+  });
+
+  test('a node becomes ready although the disk of another replica is full', async () => {
+    const [world, nodes] = await startWithFullDisk();
+    expect(await world.run(nodes[1]!, ['SET', 'new', 'y'], EVENTUAL)).toBe('+OK');
+    world.crash(1, 'lose');
+    const again = await world.start(1, OPTIONS);
+    await world.until('it is ready', () => again.status.ready());
+    expect(await world.run(again, ['GET', 'new'], EVENTUAL)).toBe('y');
+    expect(nodes[0]!.status.eventual.statistics()?.repair.keysMended).toBe(0);
+  });
+
+  test('a node with a full disk that lacks records says so, and takes them once it has space', async () => {
+    const [world, nodes] = await startWithFullDisk();
+    world.crash(0, 'lose');
+    const again = await world.start(0, OPTIONS);
+    await world.until('it has measured its disk', () => again.status.disk().state === 'full');
+    expect(await world.run(nodes[1]!, ['SET', 'new', 'y'], EVENTUAL)).toBe('+OK');
+    await world.until('it says why it is not ready', () =>
+      again.status.lifecycle
+        .readinessReasons()
+        .some(({ text }) => text.includes('disk space for its records')),
+    );
+    world.machines[0]!.disk.empty();
+    await world.until('it is ready', () => again.status.ready());
+    for (const number of [1, 2]) world.crash(number);
+    expect(await world.run(again, ['GET', 'new'], { ...EVENTUAL, quorum: { r: 1 } })).toBe('y');
   });
 });
 

@@ -9,7 +9,8 @@
  * Invariants:
  * - a node has one session of its own at a time, rate-limited in bytes per second; it responds to any number of sessions;
  * - every session ends: done, unanswered for `responseTimeoutMs`, or with the peer unreachable;
- * - merging is by version, so lost, repeated and late messages do no harm.
+ * - merging is by version, so lost, repeated and late messages do no harm;
+ * - a node whose disk is full merges and purges nothing. It is compared only to fill a replica, which must not wait for its space.
  *
  * Differences from the paper: Dynamo keeps a tree for each key range up to date; here only the leaves are kept (the slots'
  * digests, which all replications keep anyway), and the tree is computed during the comparison. The order within a pair is fixed,
@@ -68,6 +69,8 @@ export class AntiEntropy {
   #nextId: number;
   readonly #nextRequestId = (): number => this.#nextId++;
   #lastTickMs = 0;
+  #waitsForSpace = false;
+  readonly #isFull = (node = this.#options.self): boolean => this.#options.hasFreeSpace?.(node) === false;
 
   constructor(options: AntiEntropyOptions) {
     this.#options = options;
@@ -190,7 +193,7 @@ export class AntiEntropy {
    */
   step(from: NodeId, body: Buffer, nowMs: number, timeMs: number, isBehind = false): void {
     const message = decode(repairMessage, body);
-    if (isBehind && (message.kind === 'purge-query' || message.kind === 'purge')) return;
+    if ((message.kind === 'purge-query' || message.kind === 'purge') && (isBehind || this.#isFull())) return;
     this.#removals?.noteTime(nowMs);
     switch (message.kind) {
       case 'roots':
@@ -239,7 +242,14 @@ export class AntiEntropy {
     this.#options.filling?.tick(nowMs, (peer) => this.#reachable.has(peer));
     this.#options.refill?.tick(nowMs, (peer) => this.#reachable.has(peer));
     if (this.#session === undefined) this.#openSession(nowMs);
+    if (this.#isFull()) return;
+    this.#waitsForSpace = false;
     this.#purge.tick(nowMs, timeMs);
+  }
+
+  /** Whether another replica has newer records, which this node cannot take while its disk is full. */
+  get waitsForSpace(): boolean {
+    return this.#waitsForSpace;
   }
 
   /** Whether no comparison, purge or fill is in progress. */
@@ -258,6 +268,7 @@ export class AntiEntropy {
         : Number.POSITIVE_INFINITY;
       if (this.#fills(pair) && pair.dueMs > nowMs + FILL_AGAIN_MS) pair.dueMs = nowMs;
       if (pair.dueMs > earliestMs || !this.#reachable.has(pair.peer)) continue;
+      if ((this.#isFull() || this.#isFull(pair.peer)) && !this.#fills(pair)) continue;
       earliestMs = pair.dueMs;
       due = pair;
     }
@@ -280,6 +291,7 @@ export class AntiEntropy {
       responder: this.#responder,
       budget: this.#budget,
       hasTime: this.#options.hasTime,
+      isFull: this.#isFull,
       salt: Math.floor(random() * 2 ** 32),
       nextId: this.#nextRequestId,
     });
@@ -321,6 +333,7 @@ export class AntiEntropy {
     if (session.wasAbandoned) this.#outbox.counters.abandoned++;
     else {
       if (!session.foundDifferences) this.#outbox.counters.equal++;
+      if (session.lackedSpace) this.#waitsForSpace = true;
       this.#removals?.ended(session.peer, session.id, session.comparedBuckets);
       const comparison = {
         group: session.group,

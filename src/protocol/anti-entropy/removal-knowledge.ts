@@ -137,6 +137,12 @@ export class RemovalKnowledge {
     this.#applyAll();
   }
 
+  /** Called when records of the peer were neither merged nor refused, so that neither side learns from the comparison. */
+  cancelComparisons(peer: NodeId): void {
+    for (const pair of this.#pairs) if (pair.peer === peer) pair.begun = undefined;
+    this.#applyAll();
+  }
+
   /** A comparison requested by this node is complete for these buckets. */
   ended(peer: NodeId, id: number, bucketIds: readonly number[]): void {
     const pair = this.#findStartedPair(peer, id);

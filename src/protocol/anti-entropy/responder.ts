@@ -46,6 +46,7 @@ export class RepairResponder {
   readonly #findSlots: SlotLookup;
   readonly #maxRecordBytes: number;
   readonly #isFilling: () => boolean;
+  readonly #isFull: () => boolean;
 
   constructor(
     options: AntiEntropyOptions,
@@ -61,6 +62,7 @@ export class RepairResponder {
     this.#findSlots = findSlots;
     this.#maxRecordBytes = maxRecordBytes;
     this.#isFilling = () => options.filling?.isFilling() ?? false;
+    this.#isFull = () => options.hasFreeSpace?.(options.self) === false;
   }
 
   respond(from: NodeId, request: RepairRequest, timeMs: number): void {
@@ -94,6 +96,12 @@ export class RepairResponder {
         return;
       }
       case 'push':
+        if (this.#isFull()) {
+          // The sender may be waiting to be filled, so its session must end although the records are dropped.
+          this.#removals?.cancelComparisons(from);
+          this.#outbox.send(from, { kind: 'pushed', id, notes: [] });
+          return;
+        }
         this.applyNotes(request.notes);
         this.#outbox.send(from, { kind: 'pushed', id, notes: this.merge(from, request.batch, timeMs).notes });
         return;

@@ -89,6 +89,8 @@ export interface SessionOptions {
   readonly responder: RepairResponder;
   readonly budget: ByteBudget;
   readonly hasTime?: (() => boolean) | undefined;
+  /** Returns whether this node's disk is full. */
+  readonly isFull: () => boolean;
   readonly salt: number;
   /** Returns the id for the next request. */
   readonly nextId: () => number;
@@ -99,6 +101,8 @@ export class RepairSession {
   readonly group: number;
   /** The other side has lost its disk and is being filled. */
   peerIsFilling = false;
+  /** The session has ended at the first records that it received, because this node's disk is full. */
+  lackedSpace = false;
   startedAtMs = 0;
   /** Identifies the comparison at both replicas. */
   id = 0;
@@ -123,7 +127,7 @@ export class RepairSession {
 
   /** True once all differences have been dealt with. */
   get isDone(): boolean {
-    return this.#abandoned || (this.#pending.size === 0 && !this.#hasWork());
+    return this.#abandoned || this.lackedSpace || (this.#pending.size === 0 && !this.#hasWork());
   }
 
   get wasAbandoned(): boolean {
@@ -136,6 +140,7 @@ export class RepairSession {
 
   /** Buckets whose records were compared to the end. */
   get comparedBuckets(): readonly number[] {
+    if (this.lackedSpace) return [];
     return this.#options.buckets
       .map(({ bucketId }) => bucketId)
       .filter((bucketId) => !this.#incomplete.has(bucketId));
@@ -211,6 +216,10 @@ export class RepairSession {
       });
     } else if (message.kind === 'records' && (pending.kind === 'list' || pending.kind === 'want')) {
       counters.bytesCompared -= message.batch.bytes.length;
+      if (message.batch.count > 0 && this.#options.isFull()) {
+        this.lackedSpace = true;
+        return true;
+      }
       this.#merge(message.batch, timeMs);
       this.#resume(pending, message);
     } else if (message.kind === 'pushed' && pending.kind === 'push') {

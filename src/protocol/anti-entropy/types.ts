@@ -127,6 +127,8 @@ export interface AntiEntropyOptions {
   readonly random: () => number;
   /** Returns false when further scans must wait for a later tick. If it is absent, only counts and bytes limit them. */
   readonly hasTime?: () => boolean;
+  /** Returns false when the disk of that node, which may be this one, is full. If it is absent, no disk ever is. */
+  readonly hasFreeSpace?: (node: NodeId) => boolean;
   /** Time between two comparisons of one pair of replicas, and between two searches for records to purge. */
   readonly intervalMs: number;
   /** The rate limit for the sessions that this node starts, counting both sent and received bytes. */

@@ -282,6 +282,7 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
     const repairTime = new TimeBudget(env.clock, REPAIR_SHARE);
     const antiEntropy = new AntiEntropy({
       hasTime: repairTime.hasTime,
+      hasFreeSpace: (node) => diskSpace.hasFreeSpace(node),
       self,
       contents: store.contents,
       removals: store.contents,
@@ -390,7 +391,8 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
   readinessReasons(): ReadinessReason[] {
     const map = this.#map;
     const { self, membership } = this.#options;
-    const waiting = { text: 'waits for its records of eventual buckets', isCovered: true };
+    const awaited = this.#opened?.antiEntropy.waitsForSpace === true ? 'disk space for its' : 'its';
+    const waiting = { text: `waits for ${awaited} records of eventual buckets`, isCovered: true };
     if (this.isFilling) return [waiting];
     // If all former replicas work, they answer for the new ones until these have everything.
     const isMissed =

@@ -66,7 +66,7 @@ export interface QuorumReplicaOptions {
   /** Returns the journal entry about records that were removed without a tombstone, or undefined if there is none. */
   readonly takeRemovals: () => Buffer | undefined;
   readonly checkpointer: Pick<Checkpointer, 'mayApply'>;
-  /** Returns whether this node's disk is full. It then accepts only deletions, and takes no part in comparisons of replicas. */
+  /** Returns whether this node's disk is full. It then accepts only deletions. */
   readonly isFull: () => boolean;
 }
 
@@ -221,7 +221,7 @@ export class QuorumReplica implements Driven {
   }
 
   receiveRepair(from: NodeId, body: Buffer, isBehind = false): void {
-    if (this.#stopped || this.#isFull()) return;
+    if (this.#stopped) return;
     const nowMs = this.#env.clock.monotonicMs();
     const timeMs = this.#time.at(nowMs);
     this.#retention.noteTime(nowMs, timeMs);
@@ -262,7 +262,7 @@ export class QuorumReplica implements Driven {
     this.#core.tick(this.#env.clock.running.at(nowMs), timeMs);
     const mayHandOver = this.#repairTime.hasTime();
     this.#repairTime.run(() => {
-      if (!this.#isFull()) this.#antiEntropy.tick(nowMs, timeMs);
+      this.#antiEntropy.tick(nowMs, timeMs);
       if (mayHandOver) this.#handoff.tick(nowMs, timeMs);
     });
     this.#demandIteration();

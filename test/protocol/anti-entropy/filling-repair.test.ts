@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { Filling } from '../../../src/protocol/anti-entropy/filling.js';
 import type { RepairedBucket } from '../../../src/protocol/anti-entropy/repair-groups.js';
+import type { AntiEntropyOptions } from '../../../src/protocol/anti-entropy/types.js';
 import type { NodeId } from '../../../src/protocol/quorum/types.js';
 import { BUCKET, keyInSlot, RepairPair, versionAt } from './repair-pair.js';
 
@@ -13,9 +14,16 @@ interface World {
   readonly isFilling: () => NodeId[];
 }
 
+interface WorldOptions {
+  readonly bucket?: RepairedBucket;
+  readonly nodes?: number;
+  readonly evicts?: boolean;
+  readonly options?: Partial<AntiEntropyOptions>;
+}
+
 function world(
   lost: readonly NodeId[],
-  { bucket = BUCKET, nodes = 3 }: { bucket?: RepairedBucket; nodes?: number } = {},
+  { bucket = BUCKET, nodes = 3, evicts = false, options }: WorldOptions = {},
 ): World {
   const filling = new Map<NodeId, Filling>();
   for (const self of lost)
@@ -23,7 +31,7 @@ function world(
       self,
       new Filling({
         self,
-        buckets: [{ bucketId: bucket.bucketId, n: nodes, w: 2, evicts: false }],
+        buckets: [{ bucketId: bucket.bucketId, n: nodes, w: 2, evicts }],
         settledMs: SETTLED_MS,
         knowsBucket: () => true,
         filled: () => undefined,
@@ -34,7 +42,7 @@ function world(
     slots: SLOTS,
     filling,
     buckets: [{ ...bucket, n: nodes }],
-    options: { intervalMs: 60_000 },
+    options: { intervalMs: 60_000, ...options },
   });
   return { pair, isFilling: () => lost.filter((id) => filling.get(id)?.isFilling()) };
 }
@@ -103,6 +111,46 @@ describe('a node that has lost its disk', () => {
     pair.run(10_000);
     expect(isFilling()).toEqual([]);
     expect(pair.node('n3').contents.keyCountInSlot(BUCKET.bucketId, 5)).toBe(1);
+  });
+});
+
+describe('a node whose disk is full', () => {
+  const hasFreeSpace = (node: NodeId): boolean => node !== 'n1';
+
+  it('is left out of routine comparisons', () => {
+    const { pair } = world([], { options: { hasFreeSpace, intervalMs: 100 } });
+    pair.run(1000);
+    expect(new Set(pair.delivered.flatMap(({ from, to }) => [from, to]))).toEqual(new Set(['n2', 'n3']));
+  });
+
+  it('fills another node, and reports no knowledge after it has dropped the records of that node', () => {
+    const removals = {
+      removingBuckets: () => [{ bucketId: BUCKET.bucketId, n: 3, w: 2 }],
+      highestVersion: () => 0,
+      removedUsedMs: () => 0,
+      takenLateMs: () => 0,
+      noteKnowledge: () => {},
+      dropRecord: () => {},
+    };
+    const { pair, isFilling } = world(['n3'], { options: { hasFreeSpace, removals } });
+    put(pair, 'n1', 5, 1);
+    put(pair, 'n3', 6, 2);
+    pair.run(3000);
+    expect(isFilling()).toEqual([]);
+    expect(pair.node('n3').contents.keyCountInSlot(BUCKET.bucketId, 5)).toBe(1);
+    expect(pair.node('n1').journal).toEqual([]);
+    const reports = pair.delivered.filter(({ message }) => message.kind === 'compared-answer');
+    expect(reports.map(({ from }) => from)).not.toContain('n1');
+    expect(reports.map(({ from }) => from)).toContain('n2');
+  });
+
+  it.each([false, true])('is not filled while it lacks a record (the bucket evicts: %s)', (evicts) => {
+    const { pair, isFilling } = world(['n1'], { evicts, options: { hasFreeSpace } });
+    put(pair, 'n2', 5, 1);
+    pair.run(3000);
+    expect(isFilling()).toEqual(['n1']);
+    expect(pair.node('n1').core.waitsForSpace).toBe(true);
+    expect(pair.node('n1').journal).toEqual([]);
   });
 });
 
