@@ -4,6 +4,7 @@ import { computeSlot, SLOT_COUNT } from '../../src/base/slots.js';
 import type { Timer } from '../../src/env/env.js';
 import { ErrorReply, OK, type Reply } from '../../src/keyspace/reply.js';
 import type { Request, Route } from '../../src/replication/request.js';
+import { SLOT_MOVED } from '../../src/store/machine/roles.js';
 import { routerOf } from '../support/fakes/router.js';
 import { bucketOf, bytes, command, plain, type Word } from '../support/nodes/test-machine.js';
 
@@ -202,6 +203,21 @@ describe('a command over all groups', () => {
     fixture.submit('FLUSHDB');
     fixture.answer((_request, group) => (group === 2 ? ErrorReply.of('TIMEOUT', 'late') : OK));
     expect(fixture.replies).toEqual([expect.stringMatching(/^-UNKNOWN/)]);
+  });
+
+  test.each([
+    ['FLUSHDB', ErrorReply.of('NO_LEADER', 'no leader'), /^-UNKNOWN .*in part.*no leader/],
+    ['FLUSHDB', ErrorReply.of('OVERLOADED', 'busy'), /^-UNKNOWN .*in part.*busy/],
+    ['FLUSHDB', OK, /^\+OK/],
+    ['DBSIZE', ErrorReply.of('NO_LEADER', 'no leader'), /^-CLUSTERDOWN/],
+  ])('%s is repeated after a slot migration, and then gets %j from every group', (name, reply, expected) => {
+    const fixture = new Fixture();
+    fixture.submit(name);
+    fixture.answer((_request, group) => (group === 2 ? SLOT_MOVED : OK));
+    for (const { requests } of fixture.routes.values()) requests.length = 0;
+    fixture.postponed[0]!();
+    fixture.answer(() => reply);
+    expect(fixture.replies).toEqual([expect.stringMatching(expected)]);
   });
 
   test('needs a map', () => {

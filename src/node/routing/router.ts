@@ -5,7 +5,7 @@
  * A command on keys of several slots is executed key by key if its definition allows it (`split`). Each part is atomic, but the
  * whole command is not. Other commands are rejected with CROSSSLOT, as in Redis Cluster.
  */
-import { invariant } from '../../base/errors.js';
+import { ERRORS, invariant } from '../../base/errors.js';
 import { getKeyMapping } from '../../base/key-mapping.js';
 import { keyHashToSlot, SLOT_COUNT } from '../../base/slots.js';
 import type { KnownMap } from '../../cluster/known-map.js';
@@ -20,7 +20,7 @@ import { getReplication, type ReplicationName } from '../../keyspace/replication
 import { ErrorReply, type Reply } from '../../keyspace/reply.js';
 import type { BucketDescription } from '../../keyspace/types.js';
 import { combineReplies, ReplyCollector, toPartialError } from '../../replication/reply-collector.js';
-import { CANCELLED, MAP_NOT_STORED, type Request, type Route } from '../../replication/request.js';
+import { MAP_NOT_STORED, type Request, type Route } from '../../replication/request.js';
 import type { ReplicationRuntime } from '../../replication/runtime.js';
 import { unsupportedCommandError } from '../../store/eventual/commands.js';
 import { SLOT_MOVED } from '../../store/machine/roles.js';
@@ -302,10 +302,8 @@ export class Router implements Sender {
         definition.merge === undefined ? all : definition.merge(all, args),
       );
       // An earlier attempt has run in the groups whose slots did not move.
-      const isRejected = reply === CANCELLED || (reply === MAP_NOT_STORED && definition.isWrite);
-      completion.complete(
-        isRejected && tries > 1 && reply instanceof ErrorReply ? toPartialError(reply) : reply,
-      );
+      const isRejected = reply instanceof ErrorReply && ERRORS[reply.code].definite;
+      completion.complete(isRejected && definition.isWrite && tries > 1 ? toPartialError(reply) : reply);
     });
     const { linearizable } = getReplication(request.bucket);
     for (const [position, [group, route]] of routes.entries()) {
