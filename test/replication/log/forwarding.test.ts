@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import fc from 'fast-check';
-import { describe, expect, onTestFinished, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { changeLimits } from '../../../sim/limits.js';
 import { ByteReader, ByteWriter, DecodeError } from '../../../src/base/encoding/bytes.js';
 import { LIMITS } from '../../../src/base/limits.js';
@@ -243,6 +243,93 @@ describe('a forwarded request', () => {
   });
 });
 
+describe('the receiver of forwarded requests', () => {
+  function openHost() {
+    const fixture = new Fixture();
+    const host = shared(fixture.hub);
+    const arrive = (sequence: number, changes: Partial<ForwardedRequest> = {}): RemoteRequest =>
+      new RemoteRequest(host, 'n2', 1, encode({ ...REQUEST, sequence, acknowledgedBelow: 1, ...changes }));
+    return { fixture, arrive };
+  }
+
+  test.each([
+    ['not-leader', false, false],
+    ['leadership-lost', false, false],
+    ['behind', false, false],
+    ['moved', true, true],
+    ['missing', true, false],
+    ['overloaded', true, false],
+    ['no-room', true, false],
+    ['no-replicas', true, false],
+  ] as const)(
+    'after %s admits the next one: %s; holds its successor: %s',
+    (rejection, isAdmitted, isEarly) => {
+      const { fixture, arrive } = openHost();
+      arrive(1).refuse(rejection);
+      expect(decodeForwardedReply(fixture.replies()[0]!, BOOT)?.rejection).toBe(rejection);
+      expect(arrive(2, { predecessor: 1 })).toMatchObject({ isAdmitted, isEarly });
+    },
+  );
+
+  test('holds a request until its predecessor arrives, also after a late copy of another', () => {
+    const { arrive } = openHost();
+    expect(arrive(2, { predecessor: 1 }).isEarly).toBe(true);
+    arrive(1);
+    expect(arrive(3, { predecessor: 2 }).isEarly).toBe(false);
+    expect(arrive(2, { predecessor: 1 }).isEarly).toBe(false);
+  });
+
+  test('neither holds nor rejects the copy of a large request in progress, and runs one after its reply', () => {
+    onTestFinished(changeLimits({ maxFrameBytes: 1000 }));
+    const { arrive } = openHost();
+    const large = { args: [Buffer.alloc(1001)], predecessor: 1 };
+    const [earlier, rejected, first] = [arrive(1), arrive(2), arrive(3, large)];
+    earlier.refuse('moved');
+    rejected.refuse('not-leader');
+    expect(arrive(3, large)).toMatchObject({ isRepeat: true, isAdmitted: true, isEarly: false });
+    first.respond(1);
+    expect(arrive(3, large).isRepeat).toBe(false);
+  });
+
+  test('is not confused by the rejections of an earlier process', () => {
+    const { fixture, arrive } = openHost();
+    arrive(1).refuse('not-leader');
+    vi.spyOn(fixture.hub, 'getBootId').mockReturnValue('ffffffffffffffff');
+    arrive(5).refuse('not-leader');
+    expect([arrive(4).isAdmitted, arrive(6).isAdmitted]).toEqual([true, false]);
+    expect(arrive(7).requestId.session).toBe(routeSession('ffffffffffffffff', 1));
+  });
+
+  test('keeps the slots tag, and sends a write through the log without its flag', () => {
+    const request = openHost().arrive(1, { slotsTag: 5, throughLog: false });
+    expect(request).toMatchObject({ slotsTag: 5, throughLog: true });
+  });
+
+  test.each([
+    ['SET', LIMITS.maxFrameBytes + 1, 0, [undefined]],
+    ['GET', LIMITS.maxShortResponseBytes + 1, Number.POSITIVE_INFINITY, ['overloaded']],
+  ])(
+    'answers %s once if its reply has %i bytes, behind %d others',
+    (name, sizeBytes, queuedBytes, expected) => {
+      const { fixture, arrive } = openHost();
+      vi.spyOn(fixture.hub, 'queuedBytes').mockReturnValue(queuedBytes);
+      arrive(1, { definition: command(name) }).respond(Buffer.alloc(sizeBytes));
+      const replies = fixture.replies().map((body) => decodeForwardedReply(body, BOOT)!);
+      const final = replies.filter(({ backlogBytes }) => backlogBytes === undefined);
+      expect(final.map(({ rejection }) => rejection)).toEqual(expected);
+    },
+  );
+
+  test('remembers a rejection that cannot be sent for lack of a link', () => {
+    const { fixture, arrive } = openHost();
+    vi.spyOn(fixture.hub, 'beginMessage').mockReturnValue(undefined);
+    arrive(1).reportBacklog(1);
+    arrive(2).respond(1);
+    arrive(3).refuse('behind');
+    expect([fixture.replies(), arrive(4).isAdmitted]).toEqual([[], false]);
+  });
+});
+
 describe('a forwarded reply', () => {
   function reply(act: (remote: RemoteRequest) => void): Buffer[] {
     const fixture = new Fixture();
@@ -307,8 +394,10 @@ describe('a forwarded reply', () => {
   test('is not sent once the peer is known to have restarted', () => {
     const fixture = new Fixture();
     const remote = new RemoteRequest(shared(fixture.hub), 'n2', 1, encode(REQUEST));
-    fixture.hear('ffffffffffffffff');
+    vi.spyOn(fixture.hub, 'getBootId').mockReturnValue('ffffffffffffffff');
     remote.respond(Buffer.from('x'));
+    remote.respond(Buffer.alloc(LIMITS.maxFrameBytes + 1));
+    remote.reportBacklog(1);
     remote.refuse('behind');
     expect(fixture.replies()).toEqual([]);
   });

@@ -1,10 +1,12 @@
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { ByteReader, ByteWriter } from '../../../src/base/encoding/bytes.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import type { Reply } from '../../../src/keyspace/reply.js';
 import { writeReply } from '../../../src/keyspace/reply-codec.js';
 import type { RetentionPolicy } from '../../../src/keyspace/types.js';
 import { decodeFrameHeader, decodeMessages, MESSAGE } from '../../../src/peers/frame.js';
+import type { DataReplica } from '../../../src/replication/log/replica/data-replica.js';
+import { encodeForwardedRequest } from '../../../src/replication/log/routing/forwarding.js';
 import { ReplicaReads } from '../../../src/replication/log/routing/replica-reads.js';
 import type { Request } from '../../../src/replication/request.js';
 import { quietHub } from '../../support/fakes/hub.js';
@@ -26,10 +28,14 @@ class Fixture {
   readonly env = manualEnv('replica reads');
   readonly hub = quietHub(this.env);
   readonly toLeader: Request[] = [];
+  replica: DataReplica | undefined;
   readonly reads = new ReplicaReads(
     routeGroups(
       { peers: this.hub, clock: this.env.clock },
-      { routes: new Map([[GROUP, { submit: (request) => void this.toLeader.push(request) }]]) },
+      {
+        routes: new Map([[GROUP, { submit: (request) => void this.toLeader.push(request) }]]),
+        member: () => this.replica,
+      },
     ),
   );
 
@@ -151,4 +157,50 @@ test('a stale read is not retried while its large reply is in transfer', () => {
   expect([replies, fixture.toLeader]).toEqual([[], []]);
   fixture.answer(1, bytes('value'));
   expect(replies).toEqual(['value']);
+});
+
+test('a stale read leaves a member that is removed, and avoids one until it is reachable again', () => {
+  const fixture = new Fixture();
+  fixture.reads.setReachable('n2', false);
+  fixture.ask();
+  fixture.reads.setReachable('n2', true);
+  fixture.reads.follow([{ id: GROUP, members: ['n2'] }]);
+  expect(fixture.requests().map(({ to }) => to)).toEqual(['n3', 'n2']);
+});
+
+test.each<[string, (fixture: Fixture) => unknown]>([
+  ['this node has a replica', (fixture) => (fixture.replica = {} as DataReplica)],
+  ['no member is connected', ({ hub }) => vi.spyOn(hub, 'connected').mockReturnValue(false)],
+  ['the link is full', ({ hub }) => vi.spyOn(hub, 'endMessage').mockReturnValue(false)],
+  ['the group is unknown', ({ reads }) => reads.follow([])],
+])('a stale read is left to its route, once, if %s', (_, prepare) => {
+  const fixture = new Fixture();
+  prepare(fixture);
+  expect([fixture.ask().isAsked, fixture.toLeader, fixture.reads.isIdle]).toEqual([false, [], true]);
+});
+
+test.each([
+  ['GET', 500, ['within 500']],
+  ['GET', Number.POSITIVE_INFINITY, ['stale']],
+  ['DEL', Number.POSITIVE_INFINITY, []],
+])('a member serves %s with a staleness bound of %d ms as %j', (name, maxStalenessMs, expected) => {
+  const fixture = new Fixture();
+  const served: string[] = [];
+  const reads: Partial<DataReplica['reads']> = {
+    readStale: () => served.push('stale'),
+    readRecent: (_read: unknown, ageMs: number) => served.push(`within ${ageMs}`),
+  };
+  fixture.replica = { reads } as DataReplica;
+  const writer = new ByteWriter(64);
+  writer.f64(maxStalenessMs);
+  const header = {
+    sequence: 1,
+    acknowledgedBelow: 1,
+    clientBehindMs: 0,
+    throughLog: false,
+    session: undefined,
+  };
+  encodeForwardedRequest(writer, { ...header, bucketId: 0, definition: command(name), args: [bytes('k')] });
+  fixture.reads.serve('n2', GROUP, writer.take());
+  expect(served).toEqual(expected);
 });

@@ -29,6 +29,22 @@ describe('the gate for forwarded requests', () => {
     expect(admits(gate, 4)).toBe(true);
   });
 
+  test('still blocks later requests after an earlier one has passed', () => {
+    const gate = new ForwardGate();
+    givesBack(gate, 5);
+    expect([admits(gate, 4), admits(gate, 6)]).toEqual([true, false]);
+  });
+
+  test('blocks later requests again after a resent one is rejected again, also in a long queue', () => {
+    const gate = new ForwardGate();
+    for (let sequence = 1; sequence <= 2000; sequence++) givesBack(gate, sequence);
+    for (let sequence = 1; sequence < 1500; sequence++) {
+      admits(gate, sequence);
+      givesBack(gate, sequence);
+      if (admits(gate, sequence + 1) || !admits(gate, sequence)) expect.fail(`${sequence} is overtaken`);
+    }
+  });
+
   test('forgets rejected requests that the sender has acknowledged', () => {
     const gate = new ForwardGate();
     givesBack(gate, 5);
