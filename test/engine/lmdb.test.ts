@@ -3,8 +3,8 @@ import { readFileSync, statSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { open } from 'lmdb';
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import type { QuoinError } from '../../src/base/errors.js';
+import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
+import { QuoinError } from '../../src/base/errors.js';
 import { KEY_HASH_END } from '../../src/base/slots.js';
 import { LmdbDiskStore } from '../../src/engine/lmdb/lmdb-disk-store.js';
 import { lmdbError } from '../../src/engine/lmdb/lmdb-errors.js';
@@ -150,6 +150,33 @@ describe('the LMDB store', () => {
     expect(contents(next.openTable('t')).length).toBe(10_000);
     await next.close();
   });
+
+  test.each([
+    ['DIRECTORY_LOST', ['dropped']],
+    ['DISK_FULL', ['t']],
+  ] as const)(
+    'a commit that ends with %s changes nothing, and only a full disk allows another',
+    async (code, tables) => {
+      const disk = new RealDisk();
+      const store = new LmdbDiskStore({ directory, clock: new RealClock(), disk });
+      for (const name of ['dropped', 't']) store.openTable(name);
+      await commit(store, { tables: new Map([['dropped', [writeOf('x', '1')]]]) });
+      vi.spyOn(disk, 'checkLock').mockImplementationOnce(() => {
+        throw new QuoinError(code, 'planted');
+      });
+      store.dropTable('dropped');
+      const batch = {
+        tables: new Map([['t', [writeOf('x', '1')]]]),
+        notes: new Map([['n', Buffer.from('1')]]),
+      };
+      await expect(commit(store, batch)).rejects.toMatchObject({ code });
+      expect([store.tables(), store.note('n')]).toEqual([['dropped'], undefined]);
+
+      await Promise.allSettled([commit(store, batch)]);
+      expect(store.tables()).toEqual(tables);
+      await store.close();
+    },
+  );
 
   test('a damaged note is refused', async () => {
     const store = openLmdb(directory);
@@ -373,7 +400,9 @@ describe('the LMDB store', () => {
       ],
       { encoding: 'utf8' },
     );
-    expect(run.stdout).toBe('DISK_FULL; then durable; holds before\n');
+    expect(run.stdout).toBe(
+      'DISK_FULL; then durable; holds before\nthe dropped table had 1 record; tables: t\n',
+    );
     expect(run.status).toBe(0);
   });
 });

@@ -260,7 +260,7 @@ export class LmdbDiskStore implements DiskStore {
       await (this.#clock.holdLoop?.(transact) ?? transact(() => false));
     } catch (error) {
       const failure = this.#toCommitError(await resolveCause(error));
-      if (isTransientDiskError(failure)) for (const name of pendingDrops) this.#pendingDrops.add(name);
+      if (isTransientDiskError(failure)) this.#restoreDrops(pendingDrops);
       throw failure;
     }
     this.#root.resetReadTxn();
@@ -273,6 +273,18 @@ export class LmdbDiskStore implements DiskStore {
       this.#table(name).isDropping = false;
     }
     if (this.#compaction !== undefined) await this.#compaction.follow(batch, pendingDrops);
+  }
+
+  /** Leaves the drops of a rejected commit to the next one. LMDB has closed their handles, although the databases still exist. */
+  #restoreDrops(names: readonly string[]): void {
+    for (const name of names) {
+      this.#pendingDrops.add(name);
+      const table = this.#table(name);
+      if (!table.isDropping) continue;
+      table.database = this.#root.openDB<Buffer, Buffer>(toDatabaseName(name), BINARY);
+      table.isDropping = false;
+      this.#root.resetReadTxn();
+    }
   }
 
   #toCommitError(cause: unknown): QuoinError {
