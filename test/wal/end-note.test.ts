@@ -133,3 +133,22 @@ describe('the note of the end', () => {
     expect(named.readUInt32LE(24)).toBe(2);
   });
 });
+
+test('a start brings an outdated end marker up to date', () => {
+  const harness = logOf(3);
+  const older = Buffer.from(harness.disk.bytes(END_PATH));
+  append(harness, 4, 4);
+  harness.disk.tamper(END_PATH, () => older);
+  harness.restart();
+  harness.disk.tamper(ONE, (bytes) => bytes.subarray(0, -1));
+  expectRejection(harness, 'it reached batch 4');
+});
+
+test.each([0, 512])('a torn slot at offset %i of the end marker hides one batch at most', (at) => {
+  const harness = logOf(3);
+  const older = Buffer.from(harness.disk.bytes(ONE));
+  append(harness, 4, 5);
+  harness.disk.tamper(END_PATH, (bytes) => bytes.fill(0xff, at + 24, at + 28));
+  harness.disk.tamper(ONE, () => older);
+  expectRejection(harness, /it reached batch [45] /);
+});

@@ -1,5 +1,7 @@
 /** Logs that acknowledge commits before syncing them: what a process crash and a power failure may lose. */
-import { describe, expect, test } from 'vitest';
+
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { changeLimits } from '../../sim/limits.js';
 import { LIMITS } from '../../src/base/limits.js';
 import type { LogOptions } from '../../src/wal/write-ahead-log.js';
 import { END_PATH, entry, LogHarness, segmentPath } from './log-harness.js';
@@ -209,4 +211,72 @@ test('a segment is deleted only when the copy of its vote is durable', () => {
   expect(harness.disk.exists(ONE)).toBe(false);
   losePower(harness);
   expect(harness.reopen().group(2).recovered.hardState).toEqual(vote);
+});
+
+test('a log with sync: interval syncs in the next interval what it has written during a sync', () => {
+  const harness = logOf('interval');
+  commit(harness, 1);
+  harness.clock.elapse(LIMITS.logSyncIntervalMs);
+  commit(harness, 2);
+  harness.disk.completeSync();
+  harness.clock.elapse(LIMITS.logSyncIntervalMs);
+  harness.disk.completeSync();
+  losePower(harness);
+  expect(harness.reopen().group(1).lastIndex()).toBe(2);
+});
+
+test('a log with sync: never starts no sync by itself', () => {
+  const harness = logOf('never');
+  syncLog(harness);
+  expect(commit(harness, 1).answered).toBe(true);
+  harness.clock.elapse(10 * LIMITS.logSyncIntervalMs);
+  expect(harness.disk.pendingSyncs).toBe(0);
+});
+
+test('the end marker names no batch that was written during the sync', () => {
+  const harness = logOf('interval');
+  commit(harness, 1);
+  harness.clock.elapse(LIMITS.logSyncIntervalMs);
+  commit(harness, 2);
+  harness.disk.completeSync();
+  // Only the marker reaches the disk before the power fails.
+  harness.disk.tamper(END_PATH, (bytes) => bytes);
+  losePower(harness);
+  expect(harness.reopen().group(1).lastIndex()).toBe(1);
+});
+
+test('a commit that arrives during a background write is answered after it', () => {
+  const harness = logOf('never');
+  const outcomes = [commit(harness, 1, Buffer.alloc(LIMITS.maxEntryBytes + 1)), commit(harness, 2)];
+  harness.settle();
+  expect(outcomes).toEqual([{ answered: true }, { answered: true }]);
+});
+
+test('a vote in a batch that is written in the background is synced before its commit is answered', () => {
+  const harness = logOf('never');
+  harness.log.saveHardState(1, { term: 7, votedFor: 'n2' });
+  commit(harness, 1, Buffer.alloc(LIMITS.maxEntryBytes + 1));
+  harness.settle();
+  losePower(harness);
+  expect(harness.reopen().group(1).recovered.hardState).toEqual({ term: 7, votedFor: 'n2' });
+});
+
+test('a large entry is admitted once the one before is written, without a sync', () => {
+  const harness = logOf('never');
+  const admit = vi.fn();
+  onTestFinished(changeLimits({ maxWaitingLogBytes: 1000 }));
+  harness.log.append(1, [entry(1, 1, Buffer.alloc(2000))]);
+  harness.log.admitLargeEntry(admit);
+  harness.commit();
+  expect(admit).toHaveBeenCalledTimes(1);
+});
+
+test('a start writes all batches again whose sync had failed', () => {
+  const harness = logOf('never');
+  for (let index = 1; index <= 3; index++) commit(harness, index, Buffer.alloc(SECTOR_BYTES, index));
+  const written: Buffer[] = [];
+  harness.disk.onWrite = (_path, _position, bytes) => written.push(Buffer.from(bytes));
+  harness.restart();
+  for (let index = 1; index <= 3; index++)
+    expect(Buffer.concat(written).includes(Buffer.alloc(SECTOR_BYTES, index))).toBe(true);
 });

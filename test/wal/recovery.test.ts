@@ -1,6 +1,8 @@
 /** Recovery of logs that are torn by a crash, corrupted, or not logs at all. */
+
 import { describe, expect, it } from 'vitest';
 import { LIMITS } from '../../src/base/limits.js';
+import { BatchWriter } from '../../src/wal/batch-writer.js';
 import { checksum, encodeSegmentHeader } from '../../src/wal/format.js';
 import { type LogOptions, openLog } from '../../src/wal/write-ahead-log.js';
 import { contents, DIRECTORY, entry, LogHarness, REACH_PATH, segmentPath } from './log-harness.js';
@@ -380,4 +382,44 @@ describe('A repair that fails', () => {
     harness.restart();
     expect(entriesOf(harness)).toEqual(['1/1/first']);
   });
+});
+
+describe('Intact bytes in the wrong place', () => {
+  it('are damage if a batch stands where an earlier one should', () => {
+    const { harness, starts } = logOf(['one', 'two', 'six']);
+    harness.disk.tamper(ONE, (bytes) =>
+      Buffer.concat([bytes.subarray(0, starts[1]), bytes.subarray(starts[2])]),
+    );
+    expectDamage(harness, 'batch 3 stands where 2 should');
+  });
+
+  it('are not read back as another entry', () => {
+    const { harness, starts } = logOf(['one', 'two']);
+    const log = harness.restart();
+    harness.disk.tamper(ONE, (bytes) => bytes.copyWithin(starts[0]!, starts[1]!, starts[2]));
+    expect(() => log.group(1).entries(1, 2, 100)).toThrow(expect.objectContaining({ code: 'LOG_DAMAGED' }));
+  });
+
+  it.each<[string, (writer: BatchWriter) => unknown]>([
+    ['entry 2 of group 1 comes after 2 was dropped', (writer) => writer.entry(1, entry(2, 1))],
+    ['is compacted to 1 after it was to 2', (writer) => writer.compaction(1, 1, 1)],
+    ['is compacted to entry 3 of term 9', (writer) => writer.compaction(1, 3, 9)],
+  ])('are damage if %s', (problem, write) => {
+    const { harness } = logOf([]);
+    const writer = new BatchWriter();
+    writer.reset(1, 2, 1);
+    writer.entry(1, entry(3, 1));
+    write(writer);
+    harness.disk.tamper(ONE, (header) =>
+      Buffer.concat([header, ...writer.seal(1, checksum(header, 0, HEADER_BYTES - 4))]),
+    );
+    expectDamage(harness, problem);
+  });
+});
+
+it('A bad last batch is damage if the next segment had been begun', () => {
+  const { harness } = logOf(['first', 'second']);
+  harness.disk.tamper(ONE, (bytes) => bytes.subarray(0, -1));
+  harness.disk.replace(segmentPath(2), Buffer.alloc(0));
+  expectDamage(harness, 'batch 2 is bad in a closed segment');
 });

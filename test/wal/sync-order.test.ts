@@ -1,8 +1,14 @@
 /** Each step of the log waits for the writes and syncs that it relies on, and fails with them. */
+
 import { describe, expect, test, vi } from 'vitest';
 import { QuoinError } from '../../src/base/errors.js';
 import { LIMITS } from '../../src/base/limits.js';
-import { contents, END_PATH, entry, LogHarness, segmentPath } from './log-harness.js';
+import { readNewestMarker, writeEndMarker } from '../../src/wal/end-marker.js';
+import { rebuildLog } from '../../src/wal/rebuild.js';
+import { openLog } from '../../src/wal/write-ahead-log.js';
+import { ManualClock, quietDisk } from '../support/fakes/manual-env.js';
+import { FaultyDisk } from './faulty-disk.js';
+import { contents, DIRECTORY, END_PATH, entry, LogHarness, segmentPath } from './log-harness.js';
 
 const FAILURE = new QuoinError('DISK_FAILED', 'input/output error');
 
@@ -151,4 +157,93 @@ describe('a log that is opened in the background', () => {
     harness.disk.failSyncs = true;
     expect(harness.commit()).toMatchObject({ code: 'DISK_FAILED' });
   });
+});
+
+test.each([segmentPath(1), END_PATH, DIRECTORY, '/data'])(
+  'a new log that is opened in the background acknowledges nothing before %s is synced',
+  (slowPath) => {
+    const disk = new FaultyDisk();
+    const clock = new ManualClock();
+    const delayed: (() => void)[] = [];
+    const endSync = (path: string, callback: (error: undefined) => void): void => {
+      if (path === slowPath) delayed.push(() => callback(undefined));
+      else clock.defer(() => callback(undefined));
+    };
+    const open = disk.open.bind(disk);
+    disk.open = (path, options) =>
+      Object.assign(open(path, options), { sync: (callback: () => void) => endSync(path, callback) });
+    disk.syncDirectoryInBackground = endSync;
+    const options = { syncStrategy: 'blocking', endPath: END_PATH, opensInBackground: true } as const;
+    const log = openLog(disk, clock, DIRECTORY, options);
+    const onDurable = vi.fn();
+    log.append(1, [entry(1, 1)]);
+    log.commit(onDurable);
+    clock.run();
+    expect(onDurable).not.toHaveBeenCalled();
+    delayed.pop()!();
+    clock.run();
+    expect(onDurable.mock.calls).toEqual([[undefined]]);
+  },
+);
+
+test('a rebuilt log and its end marker survive a power failure, and no old segment returns', () => {
+  const disk = quietDisk();
+  const clock = new ManualClock();
+  const open = () => openLog(disk, clock, DIRECTORY, { syncStrategy: 'blocking', endPath: END_PATH });
+  const old = open();
+  old.append(1, [entry(1, 1)]);
+  old.commit(() => {});
+  clock.run();
+  const hardState = { term: 4, votedFor: 'n2' };
+  const end = rebuildLog(
+    { disk, clock, directory: DIRECTORY, owner: 0, reached: { segment: 1, sequence: 1 } },
+    [{ number: 1, base: { index: 5, term: 2 }, hardState, entries: [entry(6, 3)] }],
+  );
+  writeEndMarker(disk, END_PATH, end, true);
+  disk.machine.crash('lose');
+
+  expect(disk.exists(segmentPath(1))).toBe(false);
+  expect(readNewestMarker(END_PATH, disk.read(END_PATH))).toEqual({ ...end, syncsLater: true });
+  const log = open();
+  expect(contents(log, 1)).toEqual({ base: 5, baseTerm: 2, entries: ['6/3/entry 6'] });
+  expect(log.group(1).recovered.hardState).toEqual(hardState);
+});
+
+test('a vote that a restart has read is copied before its segment is removed', () => {
+  const harness = new LogHarness({ segmentBytes: 2048 });
+  const vote = { term: 3, votedFor: 'n1' };
+  harness.log.saveHardState(5, vote);
+  harness.log.resetTo(6, 9, 2);
+  harness.log.append(7, [entry(1, 4)]);
+  harness.log.compact(7, 1);
+  harness.commit();
+  harness.restart();
+  fillAndCompact(harness);
+  harness.commit();
+  expect(harness.disk.exists(segmentPath(1))).toBe(false);
+
+  const log = harness.restart();
+  expect([5, 6, 7].map((group) => log.group(group).recovered)).toMatchObject([
+    { hardState: vote },
+    { compactedIndex: 9, compactedTerm: 2 },
+    { compactedIndex: 1, compactedTerm: 4 },
+  ]);
+});
+
+test('a removed group does not return when its segment is removed', () => {
+  const harness = new LogHarness({ segmentBytes: 2048 });
+  harness.log.saveHardState(5, { term: 3, votedFor: 'n1' });
+  harness.log.resetTo(5, 9, 2);
+  harness.log.removeGroup(5);
+  fillAndCompact(harness);
+  harness.commit();
+  expect(harness.restart().groups()).toEqual([1]);
+});
+
+test('the position of a snapshot outlasts the segment that it was written to', () => {
+  const harness = new LogHarness({ segmentBytes: 2048 });
+  harness.log.resetTo(5, 9, 2);
+  fillAndCompact(harness);
+  harness.commit();
+  expect(contents(harness.restart(), 5)).toEqual({ base: 9, baseTerm: 2, entries: [] });
 });
