@@ -2,10 +2,12 @@
  * Large checkpoints, which reach the home store in several commits, and checkpoints that run out of space after they have been
  * decided.
  */
+
 import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { waitFor } from '../../bench/support/wait.js';
 import { SimulatedDiskContents, SimulatedDiskStore } from '../../sim/env/disk-store.js';
 import { SimulatedSideStore } from '../../sim/env/side-store.js';
+import { QuoinError } from '../../src/base/errors.js';
 import { KEY_HASH_END } from '../../src/base/slots.js';
 import { DiskStores } from '../../src/engine/disk/disk-stores.js';
 import { REDO_SYNC_BYTES, RedoFiles } from '../../src/engine/disk/redo-files.js';
@@ -265,4 +267,107 @@ describe('a disk that is full', () => {
     for (const kind of KINDS) expect(contents(next.openTable(kind, kind))).toEqual([['key', value]]);
     await next.close();
   });
+});
+
+describe('a checkpoint with a redo', () => {
+  const FULL = new QuoinError('DISK_FULL', 'no space left');
+  const FAILURE = new QuoinError('DISK_FAILED', 'input/output error');
+
+  async function open(home = new SimulatedDiskContents(), side = new SimulatedDiskContents()) {
+    const files = memoryDisk();
+    const store = new SimulatedDiskStore(home, { clock });
+    const redoFiles = new RedoFiles({ directory: '/redo', disk: files, clock });
+    const stores = new DiskStores({
+      clock,
+      home: store,
+      openSide: (kind) => new SimulatedSideStore(side, { clock, kind }),
+      existingSides: side.tables.size > 0 ? ['rocksdb'] : [],
+      redoFiles,
+      transactionSize: PORTION,
+    });
+    await stores.recover();
+    stores.openTable(TABLE);
+    /** Fails one commit of the home store, after this many others. */
+    const failCommit = (earlier: number, error: Error): void => {
+      const own = store.commit.bind(store);
+      let left = earlier;
+      store.commit = (batch, done) => (left-- === 0 ? clock.defer(() => done(error)) : own(batch, done));
+    };
+    return { home, side, files, redoFiles, stores, failCommit };
+  }
+
+  function writeToSide(stores: DiskStores): Promise<void> {
+    stores.openTable('side', 'rocksdb');
+    return commit(stores, { tables: new Map([['side', [writeOf('key', 'value')]]]) });
+  }
+
+  test.each([
+    ['at its commit point', 0, FAILURE],
+    ['after its commit point', 1, FAILURE],
+    ['after its commit point for lack of space', 1, FULL],
+    ['in its last transaction', 7, FAILURE],
+  ])('that fails %s keeps its files, and no other follows', async (_when, earlier, error) => {
+    const { files, stores, failCommit } = await open();
+    failCommit(earlier, error);
+    await expect(commit(stores, batchOf('new'))).rejects.toBe(error);
+    await expect(commit(stores, {})).rejects.toBe(error);
+    expect([stores.failure, files.list('/redo').length]).toEqual([error, 1]);
+  });
+
+  test.each(['content', 'name'])('is not committed if the sync of the %s of a file fails', async (what) => {
+    const { files, stores } = await open();
+    files.makeDirectory('/redo');
+    const fail = (callback: (error: Error) => void): void => clock.defer(() => callback(FAILURE));
+    const openFile = files.open.bind(files);
+    if (what === 'name') files.syncDirectoryInBackground = (_path, callback) => fail(callback);
+    else files.open = (path, options) => Object.assign(openFile(path, options), { sync: fail });
+    await expect(commit(stores, batchOf('new'))).rejects.toThrow('input/output error');
+    expect(stores.note('value')).toBeUndefined();
+  });
+
+  test('that finds the disk full leaves no file, and can be repeated with its drops', async () => {
+    const { files, stores } = await open();
+    await writeToSide(stores);
+    stores.dropTable('side');
+    files.machine.freeBytes = 0;
+    await expect(commit(stores, batchOf('new'))).rejects.toMatchObject({ code: 'DISK_FULL' });
+    expect(files.list('/redo')).toEqual([]);
+    files.machine.empty();
+    await commit(stores, batchOf('new'));
+    expect([stores.tables(), files.list('/redo')]).toEqual([[TABLE], []]);
+  });
+
+  test('syncs the name of a new folder, and the content of each of many files', async () => {
+    const files = memoryDisk();
+    const redoFiles = new RedoFiles({ directory: '/store/redo', disk: files, clock });
+    const syncNames = vi.spyOn(files, 'syncDirectoryInBackground');
+    const tables = new Map(Array.from({ length: 70 }, (_, table) => [`${table}`, [writeOf('key', 'value')]]));
+    const { note } = await redoFiles.write(tables, undefined);
+    files.machine.crash('lose');
+    const redo = redoFiles.open(note);
+    expect([...redo.values()].flatMap(({ writes }) => [...writes])).toHaveLength(70);
+    expect(syncNames.mock.calls.map(([path]) => path)).toEqual(['/store', '/store/redo']);
+  });
+
+  test('that ends during a copy of the store is in the copy, and is removed afterwards', async () => {
+    const { files, redoFiles } = await open();
+    const { remove } = await redoFiles.write(new Map([[TABLE, writesOf('new')]]), undefined);
+    const names = files.list('/redo');
+    await redoFiles.copyWith(async () => remove(), '/copy');
+    expect([files.list('/copy/redo'), files.list('/redo')]).toEqual([names, []]);
+  });
+
+  test.each(['an older side store', 'an older home store', 'a home store without a side'])(
+    'is not continued with %s',
+    async (what) => {
+      const { home, side, stores } = await open();
+      const empty = home.copy();
+      await writeToSide(stores);
+      const [oldHome, oldSide] = [home.copy(), side.copy()];
+      await writeToSide(stores);
+      if (what === 'an older side store') side.putBack(oldSide);
+      else home.putBack(what === 'an older home store' ? oldHome : empty);
+      await expect(open(home, side)).rejects.toMatchObject({ code: 'CHECKPOINT_DAMAGED' });
+    },
+  );
 });

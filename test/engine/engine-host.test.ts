@@ -6,6 +6,7 @@ import { getKeyMapping } from '../../src/base/key-mapping.js';
 import { computeKeyHash, KEY_HASH_END, keyHashToSlot } from '../../src/base/slots.js';
 import { formatOrderTableName } from '../../src/engine/disk/table-names.js';
 import { EngineHost } from '../../src/engine/engine-host.js';
+import { PageCache } from '../../src/engine/key-order/page-cache.js';
 import { RecordDamaged } from '../../src/engine/repair/damage.js';
 import type { Engine, EngineKind } from '../../src/engine/types.js';
 import { effort } from '../support/effort.js';
@@ -383,4 +384,58 @@ test('a load that only reads gets its pages of the key order into a full cache',
   const pageReads = vi.spyOn(machine.host.openInternal(formatOrderTableName(bucket.id)), 'get');
   readFrom(1990);
   expect(pageReads).not.toHaveBeenCalled();
+});
+
+describe('the engine host, when something fails,', () => {
+  const FAILURE = new Error('the disk is gone');
+
+  test('commits no checkpoint without the pages of its key orders', async () => {
+    const machine = new Machine();
+    write(machine.host.open(bucketOf(1)), 'a', '1');
+    const flush = vi.spyOn(PageCache.prototype, 'flush').mockImplementationOnce(() => {
+      throw FAILURE;
+    });
+    onTestFinished(() => flush.mockRestore());
+    await expect(machine.checkpoint()).rejects.toBe(FAILURE);
+    expect([machine.host.failure, machine.disk.tables.size]).toEqual([FAILURE, 0]);
+  });
+
+  test('rejects a change of notes that is not durable', async () => {
+    const machine = new Machine();
+    await machine.host.recover();
+    machine.store.failNextCommit(FAILURE);
+    await expect(machine.host.commitNotes(NO_NOTES)).rejects.toBe(FAILURE);
+  });
+
+  test('keeps counting the writes of a failed checkpoint as unwritten', async () => {
+    const machine = new Machine();
+    write(machine.host.open(bucketOf(1)), 'a', 'x'.repeat(1000));
+    machine.store.failNextCommit(FAILURE);
+    await expect(machine.checkpoint()).rejects.toBe(FAILURE);
+    expect(machine.host.failure).toBe(FAILURE);
+    expect(machine.host.ledgerBytes()).toBeGreaterThan(1000);
+  });
+});
+
+test('a dropped bucket counts as absent at once, and its checkpoint removes its key order too', async () => {
+  const machine = new Machine();
+  const bucket = { ...bucketOf(1), slot: 5 };
+  const key = Buffer.from('key');
+  machine.host.open(bucket).put(getKeyMapping(bucket).computeKeyHash(key), key, key, 1, 0);
+  await machine.checkpoint();
+  expect(machine.disk.tables.size).toBe(2);
+  machine.host.drop(bucket);
+  expect(machine.host.has(bucket)).toBe(false);
+  const durable = machine.checkpoint();
+  expect(machine.host.has(bucket)).toBe(false);
+  await durable;
+  expect(machine.disk.tables.size).toBe(0);
+});
+
+test('the engine host is closed only when its checkpoint has ended', async () => {
+  const machine = new Machine();
+  write(machine.host.open(bucketOf(1)), 'a', '1');
+  void machine.checkpoint();
+  await machine.host.close();
+  expect(machine.host.checkpointing).toBe(false);
 });

@@ -167,3 +167,39 @@ test('a background write fails when the system rejects one of its parts', async 
   await expect(writing).rejects.toMatchObject({ code: 'DISK_FAILED' });
   file.close();
 });
+
+test.each(['replace', 'replaceInBackground'])(
+  '%s keeps the old file, and no draft, if its sync fails',
+  async (name) => {
+    const { disk, directory } = createTracedDisk('sync map draft');
+    fs.writeFileSync(`${directory}/map`, 'old');
+    const [, , change] = CHANGES.find(([one]) => one === name)!;
+    await expect(async () => await change(disk, directory)).rejects.toThrow('input/output error');
+    expect([disk.list(directory), disk.read(`${directory}/map`).toString()]).toEqual([['map'], 'old']);
+  },
+);
+
+test.each(['sync', 'write'])(
+  'a file that is closed during a %s keeps its descriptor until that ends',
+  (work) => {
+    let inFlight: { descriptor: number; end: () => void } | undefined;
+    const disk = new RealDisk({
+      ...POOL_FILES,
+      fdatasync(descriptor, callback) {
+        inFlight = { descriptor, end: () => callback(null) };
+      },
+      write(descriptor, bytes, _position, callback) {
+        inFlight = { descriptor, end: () => callback(null, bytes.length) };
+      },
+    });
+    const file = disk.open(`${createTestDirectory()}/file`, { create: true });
+    if (work === 'sync') file.sync(() => {});
+    else file.writeInBackground(0, [BYTES], () => {});
+    const close = vi.spyOn(fs, 'closeSync');
+    syncBuiltinESMExports();
+    file.close();
+    expect(close).not.toHaveBeenCalled();
+    inFlight!.end();
+    expect(close.mock.calls).toEqual([[inFlight!.descriptor]]);
+  },
+);

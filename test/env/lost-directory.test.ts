@@ -1,18 +1,26 @@
 /** A disk whose locked directory is no longer at its path. */
+
 import {
+  closeSync,
   cpSync,
   mkdirSync,
+  openSync,
   readdirSync,
   readFileSync,
   renameSync,
   rmSync,
+  statSync,
   symlinkSync,
   utimesSync,
   writeFileSync,
 } from 'node:fs';
-import { expect, onTestFinished, test, vi } from 'vitest';
+import { performance as realPerformance } from 'node:perf_hooks';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { lockDirectory } from '../../src/env/real/directory-lock.js';
 import { RealDisk } from '../../src/env/real/disk.js';
+import { DirectoryGuard } from '../../src/env/real/locking/directory-guard.js';
+import { readLockIdentity } from '../../src/env/real/locking/held-lock.js';
+import { traceSyncs } from '../support/power/trace-syncs.js';
 import { createTestDirectory } from '../support/test-directory.js';
 import { until } from './until.js';
 
@@ -118,4 +126,91 @@ test('a borrowed lock still guards the directory after a start that is repeated 
   rmSync(`${data}/LOCK`);
   expect(lock.guard?.findLoss()).toEqual(LOST);
   expect(() => disk.replace(`${data}/new`, BYTES)).toThrow(LOST);
+});
+
+test('a blocking sync and a commit of a library fail once the directory is lost, even if it comes back', () => {
+  const { real, data, disk, guard } = lockLinked();
+  const file = disk.open(`${data}/segment`, { create: true });
+  onTestFinished(() => file.close());
+  renameSync(real, `${real}.old`);
+  expect(guard.findLoss()).toEqual(LOST);
+  renameSync(`${real}.old`, real);
+  expect(guard.findLoss()).toEqual(LOST);
+  expect(() => file.syncBlocking()).toThrow(LOST);
+  expect(() => disk.checkLock()).toThrow(LOST);
+});
+
+test.each(['blocking', 'in the background'])(
+  'a replacement (%s) is given up if the directory is lost during its sync',
+  async (how) => {
+    const { real, data, disk } = lockLinked();
+    writeFileSync(`${data}/map`, 'of another store');
+    const calls = await traceSyncs(real);
+    vi.spyOn(calls, 'push').mockImplementationOnce(() => {
+      rmSync(`${real}/LOCK`);
+      return 0;
+    });
+    if (how === 'blocking') expect(() => disk.replace(`${data}/map`, BYTES)).toThrow(LOST);
+    else
+      expect(await new Promise((resolve) => disk.replaceInBackground(`${data}/map`, BYTES, resolve))).toEqual(
+        LOST,
+      );
+    expect(readFileSync(`${data}/map`, 'utf8')).toBe('of another store');
+  },
+);
+
+test.each([
+  ['was overwritten by a copy', (path: string) => renameSync(`${path}.copy`, path)],
+  ['was taken over', (path: string) => writeFileSync(path, '1\nanother-boot/123\nsecond\nkernel\n')],
+])('a directory is lost if only the inode or only the text of its lock shows that it %s', (cause, change) => {
+  const { real, guard } = lockLinked();
+  cpSync(`${real}/LOCK`, `${real}/LOCK.copy`);
+  change(`${real}/LOCK`);
+  expect(guard.findLoss()?.message).toContain(cause);
+});
+
+describe('a guard whose thread renews nothing', () => {
+  function createGuard(isConfirmed: boolean) {
+    const directory = createTestDirectory();
+    const path = `${directory}/LOCK`;
+    writeFileSync(path, 'holder');
+    const descriptor = openSync(path, 'r+');
+    const now = vi.spyOn(realPerformance, 'now').mockReturnValue(0);
+    const wall = vi.spyOn(Date, 'now').mockReturnValue(Date.now());
+    onTestFinished(() => {
+      for (const spy of [now, wall]) spy.mockRestore();
+      closeSync(descriptor);
+    });
+    const guard = new DirectoryGuard({
+      ...readLockIdentity(directory),
+      descriptor,
+      modifiedSeconds: 1,
+      isConfirmed: new Int32Array(new SharedArrayBuffer(4)).fill(Number(isConfirmed)),
+    });
+    const pollAt = (nowMs: number) => {
+      now.mockReturnValue(nowMs);
+      return guard.pollLoss();
+    };
+    pollAt(0);
+    return { path, pollAt };
+  }
+
+  test.each([
+    [true, 1001],
+    [false, 100],
+  ])(
+    'finds a loss although the wall clock stands still (confirmed: %s, after %i ms)',
+    (isConfirmed, laterMs) => {
+      const { path, pollAt } = createGuard(isConfirmed);
+      rmSync(path);
+      expect(pollAt(laterMs)).toEqual(LOST);
+    },
+  );
+
+  test('renews the lock itself after a stall', () => {
+    const { path, pollAt } = createGuard(true);
+    utimesSync(path, 5, 5);
+    pollAt(2000);
+    expect(statSync(path).atimeMs).toBeGreaterThan(5000);
+  });
 });

@@ -1,13 +1,18 @@
 /** A log that is written to two directories, one of which fails for a while. */
-import { expect, test } from 'vitest';
+
+import { describe, expect, test, vi } from 'vitest';
 import type { DiskView } from '../../sim/env/disk.js';
 import { sealJson } from '../../src/base/encoding/sealed-json.js';
 import { QuoinError } from '../../src/base/errors.js';
 import { SILENT_LOGGER } from '../../src/base/logger.js';
+import type { Clock, Disk } from '../../src/env/env.js';
 import { MirrorCatchUp } from '../../src/recovery/mirror/catch-up.js';
-import { MirroredDisk, SIDES } from '../../src/recovery/mirror/mirrored-disk.js';
+import { DISK_TIMEOUT_MS, MirroredDisk, SIDES } from '../../src/recovery/mirror/mirrored-disk.js';
 import { reconcile } from '../../src/recovery/mirror/reconcile.js';
+import { newestCopy, StoreCopy } from '../../src/recovery/mirror/store-copy.js';
+import { writeEndMarker } from '../../src/wal/end-marker.js';
 import { openLog } from '../../src/wal/write-ahead-log.js';
+import { memoryDisk } from '../engine/support/machine.js';
 import { ManualClock, quietDisk } from '../support/fakes/manual-env.js';
 import { FaultyDisk } from '../wal/faulty-disk.js';
 
@@ -146,4 +151,172 @@ test('a store is restored whole, with its redo, although the first attempt found
 test('the first copy to a mirror continues after an interruption', () => {
   const disk = reconcileTwice({ '/data/node.json': IDENTITY, [`/data/${SEGMENT}`]: CONTENT }, 100);
   expect(disk.read(`/mirror/${SEGMENT}`).equals(CONTENT)).toBe(true);
+});
+
+const FAILURE = new QuoinError('DISK_FAILED', 'input/output error');
+const END = 'log.end';
+
+function writeFiles(files: Record<string, Uint8Array>): DiskView {
+  const disk = memoryDisk();
+  disk.replaceInBackground = (path, bytes, callback) => {
+    setImmediate(() => {
+      disk.replace(path, bytes);
+      callback(undefined);
+    });
+  };
+  for (const [path, bytes] of Object.entries(files)) {
+    disk.makeDirectory(path.slice(0, path.lastIndexOf('/')));
+    disk.replace(path, bytes);
+  }
+  return disk;
+}
+
+const mirror = (disk: Disk, clock: Clock = new ManualClock()): MirroredDisk =>
+  new MirroredDisk({ disk, clock, directories: DIRECTORIES, onChange: () => {} });
+
+test.each([
+  [undefined, undefined, undefined, undefined],
+  [FAILURE, undefined, undefined, 'primary'],
+  [undefined, FAILURE, undefined, 'mirror'],
+  [FAILURE, FAILURE, FAILURE, 'primary'],
+])('a sync waits for both directories, and fails only with both (%s, %s)', (first, second, outcome, lost) => {
+  const disk = new FaultyDisk();
+  const sync = vi.spyOn(disk, 'syncDirectoryInBackground').mockImplementation(() => {});
+  const mirrored = mirror(disk);
+  const onSynced = vi.fn();
+  mirrored.syncDirectoryInBackground('/data/log', onSynced);
+  expect(sync.mock.calls.map(([path]) => path)).toEqual(['/data/log', '/mirror/log']);
+  sync.mock.calls[0]![1](first);
+  expect(onSynced).not.toHaveBeenCalled();
+  sync.mock.calls[1]![1](second);
+  expect([onSynced.mock.calls, mirrored.lost]).toEqual([[[outcome]], lost]);
+});
+
+test('a sync fails if one directory fails and the other hangs', () => {
+  const disk = new FaultyDisk();
+  const clock = new ManualClock();
+  const onSynced = vi.fn();
+  mirror(disk, clock).open(`/data/${END}`, { create: true }).sync(onSynced);
+  disk.failSyncs = true;
+  disk.completeSync();
+  clock.elapse(DISK_TIMEOUT_MS);
+  expect(onSynced.mock.calls).toEqual([[expect.any(Error)]]);
+});
+
+test('blocking syncs reach both directories, and fail with the last one', () => {
+  const disk = writeFiles({ '/data/node.json': IDENTITY, '/mirror/node.json': IDENTITY });
+  const mirrored = mirror(disk);
+  const file = mirrored.open(`/data/${END}`, { create: true });
+  file.writeAt(0, CONTENT);
+  file.syncBlocking();
+  mirrored.syncDirectory('/data');
+  disk.machine.crash('lose');
+  for (const side of SIDES) expect(disk.read(`${DIRECTORIES[side]}/${END}`).equals(CONTENT)).toBe(true);
+  disk.machine.faults = { ...disk.machine.faults, syncFailureRate: 1 };
+  expect(() => file.syncBlocking()).toThrow('failed');
+});
+
+describe('a power failure loses nothing of a mirror', () => {
+  const FILES = { '/data/node.json': IDENTITY, [`/data/${SEGMENT}`]: CONTENT, [`/data/${END}`]: CONTENT };
+
+  function expectEqualAfterCrash(disk: DiskView, names = [SEGMENT, END, 'node.json']): void {
+    disk.machine.crash('lose');
+    for (const name of names)
+      expect(disk.read(`/mirror/${name}`).equals(disk.read(`/data/${name}`)), name).toBe(true);
+  }
+
+  test('that has got its first copy', () => {
+    const disk = writeFiles(FILES);
+    reconcile({ disk, logger: SILENT_LOGGER, directories: DIRECTORIES });
+    expectEqualAfterCrash(disk);
+  });
+
+  test('whose end marker has been brought up to date', () => {
+    const disk = writeFiles({ '/data/node.json': IDENTITY, '/mirror/node.json': IDENTITY });
+    for (const [sequence, directory] of ['/mirror', '/data'].entries()) {
+      writeEndMarker(disk, `${directory}/${END}`, { segment: 1, salt: 1, sequence }, false);
+      disk.syncDirectory(directory);
+    }
+    reconcile({ disk, logger: SILENT_LOGGER, directories: DIRECTORIES });
+    expectEqualAfterCrash(disk, [END]);
+  });
+
+  test('that has caught up', async () => {
+    const disk = writeFiles(FILES);
+    const open = disk.open.bind(disk);
+    disk.open = (path, options) => {
+      const file = open(path, options);
+      file.writeInBackground = (position, parts, callback) => {
+        file.writeAt(position, Buffer.concat(parts));
+        setImmediate(callback, undefined);
+      };
+      return file;
+    };
+    const mirrored = mirror(disk);
+    mirrored.lose('mirror', FAILURE);
+    await new Promise<void>((resolve) => {
+      const catchUp = new MirrorCatchUp(mirrored, { hold: () => () => resolve() }, async () => {});
+      for (const nowMs of [0, 60_000]) catchUp.tick(nowMs);
+    });
+    expect(mirrored.lost).toBeUndefined();
+    expectEqualAfterCrash(disk);
+  });
+});
+
+describe('the copy of the store in a mirror', () => {
+  function prepare() {
+    const disk = writeFiles({ '/mirror/node.json': IDENTITY });
+    const copyTo = vi.fn(async (_directory: string) => {});
+    const onOutcome = vi.fn();
+    const copy = new StoreCopy({ disk, clock: new ManualClock(), mirror: '/mirror', copyTo, onOutcome });
+    const makeCopy = async (): Promise<void> => {
+      const ended = new Promise((resolve) => onOutcome.mockImplementation(() => setImmediate(resolve)));
+      copy.tick(Number.MAX_SAFE_INTEGER);
+      await ended;
+    };
+    return { disk, copy, copyTo, makeCopy };
+  }
+
+  test('keeps the log from the checkpoint before its beginning, once it is complete', async () => {
+    const { disk, copy, copyTo, makeCopy } = prepare();
+    expect(copy.limit(1, 10, 10)).toBe(0);
+    const during: unknown[] = [];
+    copyTo.mockImplementation(async () => {
+      await new Promise(setImmediate);
+      during.push(copy.limit(1, 20, 20), newestCopy(disk, '/mirror'));
+    });
+    await makeCopy();
+    expect(during).toEqual([0, undefined]);
+    expect([copy.limit(1, 30, 30), copy.limit(1, 30, 5)]).toEqual([10, 5]);
+    expect(newestCopy(disk, '/mirror')).toBe('/mirror/store-1');
+  });
+
+  test('does not overwrite the complete copy, and is forgotten durably when it fails', async () => {
+    const { disk, copy, copyTo, makeCopy } = prepare();
+    copy.limit(1, 10, 10);
+    await makeCopy();
+    copyTo.mockRejectedValue(FAILURE);
+    copy.tick(Number.POSITIVE_INFINITY);
+    await copy.ended();
+    disk.machine.crash('lose');
+    expect(copyTo.mock.calls).toEqual([['/mirror/store-1'], ['/mirror/store-2']]);
+    expect([newestCopy(disk, '/mirror'), copy.limit(1, 30, 30)]).toEqual([undefined, 30]);
+  });
+});
+
+test.each([
+  ['a mirror that is newer', 'one', 3, 'LOST_DISK'],
+  ['the mirror of another directory', 'other', 2, 'FOREIGN_DIRECTORY'],
+])('%s is rejected, and not overwritten', (_what, incarnation, number, code) => {
+  const disk = writeFiles({
+    '/data/node.json': IDENTITY,
+    '/data/starts.json': sealJson({ number: 2 }),
+    '/mirror/node.json': sealJson({ incarnation }),
+    '/mirror/starts.json': sealJson({ number }),
+  });
+  const before = disk.machine.image();
+  expect(() => reconcile({ disk, logger: SILENT_LOGGER, directories: DIRECTORIES })).toThrow(
+    expect.objectContaining({ code }),
+  );
+  expect(disk.machine.image()).toEqual(before);
 });

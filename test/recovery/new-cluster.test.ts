@@ -8,6 +8,7 @@ import { computeSlot, SLOT_COUNT } from '../../src/base/slots.js';
 import type { BucketSpecification } from '../../src/cluster/map.js';
 import { EngineHost } from '../../src/engine/engine-host.js';
 import type { Env } from '../../src/env/env.js';
+import { RECOVERY_FILE } from '../../src/node/directory/new-cluster/marker.js';
 import { ClusterRecovery } from '../../src/node/directory/new-cluster/recovery.js';
 import type { RecoveryReport } from '../../src/node/directory/new-cluster/report.js';
 import type { Node } from '../../src/node/node.js';
@@ -338,4 +339,25 @@ test.each<[string, StartOptions, StartOptions]>([
   const { disk } = world.image(0);
   await expect(recover(world)).rejects.toThrow(reason);
   expect(world.image(0).disk).toEqual(disk);
+});
+
+test('removes its marker only when the old spools and histories cannot return', async () => {
+  const world = new NodeWorld('marker', 1);
+  await world.startAll();
+  crashAll(world);
+  const steps: string[] = [];
+  await recover(world, ({ disk }) => {
+    for (const method of ['remove', 'removeDirectory', 'syncDirectory'])
+      patchHidden(disk, method, (_, args, next) => {
+        steps.push(`${method} ${String(args[0])}`);
+        return next(args);
+      });
+  });
+  expect(steps.slice(-5)).toEqual([
+    'removeDirectory /data/history',
+    'removeDirectory /data/spool',
+    'syncDirectory /data',
+    `remove /data/${RECOVERY_FILE}`,
+    'syncDirectory /data',
+  ]);
 });

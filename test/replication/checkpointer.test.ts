@@ -45,7 +45,7 @@ class Fixture {
   readonly failures: Error[] = [];
   readonly checkpointer: Checkpointer;
 
-  constructor(phase = 0, log?: WriteAheadLog) {
+  constructor(phase = 0, log?: WriteAheadLog, mirror?: { limit: () => number }) {
     this.log = log ?? openLog(this.env.disk, this.env.clock, '/log', { syncStrategy: 'blocking' });
     this.checkpointer = new Checkpointer({
       clock: this.env.clock,
@@ -53,6 +53,7 @@ class Fixture {
       log: this.log,
       intervalMs: INTERVAL_MS,
       phase,
+      mirror,
       onFailure: (error) => this.failures.push(error),
     });
     this.checkpointer.include({
@@ -557,4 +558,140 @@ test('the redo of an interrupted checkpoint does not count as backlog', async ()
   expect(checkpointer.mayApplyNext()).toBe(true);
   engine.put(0, Buffer.from('new'), Buffer.alloc(200_000), 1, 0);
   expect(checkpointer.mayApplyNext()).toBe(false);
+});
+
+test('writes wait while the log is held, and continue with the next tick after it', () => {
+  const fixture = new Fixture();
+  const release = fixture.log.hold();
+  expect(fixture.checkpointer.mayApplyNext()).toBe(false);
+  fixture.pass(10);
+  expect([fixture.timesLetIn, fixture.checkpointer.stalledMs]).toEqual([0, 0]);
+  release();
+  fixture.pass(10);
+  expect(fixture.timesLetIn).toBe(1);
+});
+
+test('a pipeline waits before other writes do, and ends the throttling of the checkpoint', () => {
+  const fixture = new Fixture();
+  const throttle = fixture.beginSecond(100_000);
+  onTestFinished(changeLimits({ maxLedgerBytes: fixture.engines.ledgerBytes() + 1 }));
+  expect([fixture.checkpointer.mayApply(), fixture.checkpointer.mayApplyPipeline()]).toEqual([true, false]);
+  expect(throttle?.dueShare()).toBe(1);
+});
+
+test('a stop ends the throttling of the running checkpoint', () => {
+  const fixture = new Fixture();
+  const throttle = fixture.beginSecond(10);
+  fixture.checkpointer.stop();
+  expect(throttle?.dueShare()).toBe(1);
+});
+
+test('damage that the store finds by itself fails the node once, and no checkpoint follows', () => {
+  const fixture = new Fixture();
+  const failure = new Error('a page is damaged');
+  Object.assign(fixture.store, { failure });
+  fixture.pass(2 * INTERVAL_MS);
+  fixture.checkpointer.request(() => {});
+  fixture.pass(COMMIT_MS);
+  expect([fixture.failures, fixture.contents.notes.size]).toEqual([[failure], 0]);
+});
+
+test('a request for the journal is kept until its checkpoint begins, and counts for that one only', () => {
+  const fixture = new Fixture();
+  const readJournalIndex = () =>
+    decodeGroupNote(2, fixture.contents.notes.get(groupNoteName(2))!).appliedIndex;
+  fixture.mergedAreDue = false;
+  fixture.write(10);
+  for (const includesJournal of [false, true, false])
+    fixture.checkpointer.request(() => {}, { includesJournal });
+  fixture.pass(3 * COMMIT_MS);
+  expect(readJournalIndex()).toBe(1);
+  fixture.write(10);
+  fixture.pass(2 * INTERVAL_MS);
+  expect(readJournalIndex()).toBe(1);
+});
+
+test('a checkpoint keeps the entries that the copy of the store in the mirror needs', () => {
+  const fixture = new Fixture(0, undefined, { limit: () => 0 });
+  fixture.log.append(1, [entry(1, 1)]);
+  fixture.write(10);
+  fixture.compactTo = 1;
+  fixture.pass(INTERVAL_MS + COMMIT_MS);
+  expect([fixture.durable, fixture.log.group(1).firstIndex()]).toEqual([[1], 1]);
+});
+
+test('a checkpoint of an idle node frees the segments of its log', () => {
+  const harness = new LogHarness({ segmentBytes: 512 });
+  const fixture = new Fixture(0, harness.log);
+  for (const index of [1, 2]) {
+    harness.log.append(1, [entry(index, 1, Buffer.alloc(600))]);
+    harness.commit();
+    fixture.write(10);
+  }
+  fixture.compactTo = 2;
+  fixture.pass(INTERVAL_MS + COMMIT_MS);
+  harness.settle();
+  expect(harness.log.statistics().segments).toBe(1);
+});
+
+describe('a checkpoint that waits for the sync of the log', () => {
+  function prepare() {
+    const harness = new LogHarness({ sync: 'never' });
+    const fixture = new Fixture(0, harness.log);
+    harness.log.append(1, [entry(1, 1)]);
+    harness.commit();
+    fixture.write(10);
+    const endSync = (): void => {
+      harness.settle();
+      fixture.pass(COMMIT_MS);
+    };
+    return { harness, fixture, endSync };
+  }
+
+  test('writes nothing and fails the node if the sync fails', () => {
+    const { harness, fixture, endSync } = prepare();
+    fixture.checkpointer.request(() => {});
+    harness.disk.failSyncs = true;
+    endSync();
+    expect([fixture.failures, fixture.contents.notes.size]).toMatchObject([[{ code: 'SYNC_FAILED' }], 0]);
+  });
+
+  test('writes nothing after a stop', () => {
+    const { fixture, endSync } = prepare();
+    fixture.checkpointer.request(() => {});
+    fixture.checkpointer.stop();
+    endSync();
+    expect(fixture.contents.notes.size).toBe(0);
+  });
+
+  test.each([false, true])('ends a shutdown with the outcome of the sync (it fails: %s)', async (fails) => {
+    const { harness, fixture, endSync } = prepare();
+    const onEnd = vi.fn();
+    void fixture.checkpointer.finish(INTERVAL_MS).then(onEnd);
+    harness.disk.failSyncs = fails;
+    endSync();
+    await new Promise(setImmediate);
+    expect([onEnd.mock.calls, fixture.contents.notes.size]).toEqual([[[!fails]], fails ? 0 : 2]);
+    expect(fixture.env.clock.waitingMs).toEqual([]);
+  });
+});
+
+test('a shutdown begins no checkpoint on a full disk', () => {
+  const fixture = new Fixture();
+  Object.assign(fixture.store, { blockingError: new Error('full') });
+  void fixture.checkpointer.finish(INTERVAL_MS);
+  expect(fixture.checkpointer.isRunning).toBe(false);
+});
+
+test('the checkpoint metadata of a group keeps the spool that completes its state', () => {
+  const note: GroupNote = {
+    appliedIndex: 3,
+    appliedTerm: 2,
+    stateMissing: true,
+    metadata: Buffer.alloc(0),
+    configuration: { voters: ['n1'], outgoing: [], learners: [] },
+    snapshotIndex: 0,
+    spool: { name: 'spool', entriesPosition: 5, sizeBytes: 9, lastIndex: 4 },
+  };
+  expect(decodeGroupNote(1, encodeGroupNote(note))).toEqual(note);
 });

@@ -1,4 +1,4 @@
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import type { Disk, DiskFile } from '../../src/env/env.js';
 import { MESSAGE } from '../../src/peers/frame.js';
 import { type Driven, Driver } from '../../src/replication/driver.js';
@@ -286,4 +286,62 @@ describe('a stopped driver', () => {
     expect(fixture.events).toEqual(['sync']);
     expect(fixture.failures).toEqual([]);
   });
+});
+
+describe('a driver whose sync is slow', () => {
+  /** Runs an iteration that writes. Returns the function that ends its sync. */
+  function beginSync(fixture: Fixture, replica: Driven): () => void {
+    const commit = vi.spyOn(fixture.log, 'commit').mockImplementation(() => {});
+    fixture.driver.markDirty(replica);
+    fixture.env.clock.run();
+    const [onDurable] = commit.mock.lastCall!;
+    return () => onDurable(undefined);
+  }
+
+  test('counts the time since the last sync that has ended', () => {
+    const fixture = new Fixture();
+    const { driver } = fixture;
+    const [endFirst, endSecond] = ['a', 'b'].map((name, at) => beginSync(fixture, fixture.add(name, at + 1)));
+    const tick = (nowMs: number) => {
+      driver.tick(nowMs);
+      return [driver.isSyncing, driver.stalledMs];
+    };
+    expect([tick(50), tick(100)].at(-1)).toEqual([true, 100]);
+    endFirst!();
+    expect(tick(110)).toEqual([true, 10]);
+    endSecond!();
+    expect(tick(120)).toEqual([false, 0]);
+  });
+
+  test('tells only the replicas that have waited for this sync', () => {
+    const fixture = new Fixture();
+    fixture.driver.markDirty(fixture.add('idle', 3, false));
+    const endFirst = beginSync(fixture, fixture.add('a', 1));
+    beginSync(fixture, fixture.add('b', 2));
+    fixture.events.length = 0;
+    endFirst();
+    expect(fixture.events).toEqual(['a promises']);
+  });
+
+  test('applies deferred entries after a short delay, each time', () => {
+    const fixture = new Fixture();
+    beginSync(fixture, fixture.add('a', 1));
+    const follower = Object.assign(fixture.add('b', 2, false), { canApplyLater: true });
+    for (let round = 0; round < 2; round++) {
+      fixture.events.length = 0;
+      fixture.driver.markDirty(follower);
+      fixture.env.clock.run();
+      expect(fixture.events).not.toContain('b applies');
+      fixture.env.clock.advance(20);
+      fixture.env.clock.run();
+      expect(fixture.events).toContain('b applies');
+    }
+  });
+});
+
+test('a driver reports a failure of the log once, although no write waits for it', () => {
+  const { log, driver, failures } = new Fixture();
+  log.hold()(new Error('the disk is gone'));
+  for (const nowMs of [10, 20]) driver.tick(nowMs);
+  expect(failures).toEqual([log.failure]);
 });

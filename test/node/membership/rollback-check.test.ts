@@ -218,16 +218,21 @@ describe('what others say of a node', () => {
       logEnd: { term: 3, index: lastIndex },
       heardOfLog: (node: string, log: OtherLog) => heard.push({ node, ...log }),
     };
+    const eventual = {
+      highestVersion: 0,
+      isFilling: false,
+      observe: (version: number) => heard.push({ version }),
+    };
     const continuity = new RollbackCheck({
       self: MAP.nodes[0]!,
       starts,
       electionTimeoutMs: 100,
       known: { current: map },
       logs: { replicas: () => [replica] },
-      eventual: { highestVersion: 0, isFilling: false, observe: (version) => heard.push({ version }) },
+      eventual,
       peers: { introduce: () => {} },
     });
-    return { continuity, starts, heard };
+    return { continuity, starts, heard, replica, eventual };
   }
 
   function hello(changes: Partial<Hello> = {}): Hello {
@@ -323,6 +328,85 @@ describe('what others say of a node', () => {
       expect(isOpen).toBe(opens);
       expect(starts.isCopy).toBe(!opens);
     }
+  });
+
+  test.each([
+    ['a copy', { copied: true }, {}, 'LOST_DISK'],
+    ['a group that syncs each entry', {}, { mayForget: false }, 'LOST_DISK'],
+    ['a group that the node has left', {}, { mayForget: false, hasPromised: false }, undefined],
+  ])('about entries that a power failure has lost is judged for %s', (_what, options, changes, code) => {
+    const { continuity, replica } = fixture(6, { lostPower: true, ...options });
+    Object.assign(replica, changes);
+    expect(continuity.receive(hello(), true)?.code).toBe(code);
+  });
+
+  test('about an earlier term does not stop a node whose log was truncated since', () => {
+    const testimony = { ...hello().testimony!, promises: [{ group: 1, ...SEEN, term: 2 }] };
+    expect(fixture(6).continuity.receive(hello({ testimony }), true)).toBeUndefined();
+  });
+
+  test('about another group does not stop the node', () => {
+    const testimony = { ...hello().testimony!, promises: [{ group: 2, ...SEEN }] };
+    expect(fixture(6).continuity.receive(hello({ testimony }), true)).toBeUndefined();
+  });
+
+  test.each([
+    [0, undefined],
+    [1, 'LOST_DISK'],
+  ])('about another directory, with a map that is %i epochs ahead, gives %s', (lead, code) => {
+    const map = encodeMap({ ...MAP, epoch: MAP.epoch + lead }).toString();
+    expect(fixture(7).continuity.receive(hello({ map, knownIncarnation: 'other' }), true)?.code).toBe(code);
+  });
+
+  test('without a log of the group counts as a log that may lack entries', () => {
+    const { continuity, heard } = fixture(7, { lostPower: true });
+    continuity.receive(hello(), true);
+    expect(heard).toEqual([{ node: 'n2', term: 0, index: 0, mayLackEntries: true }]);
+  });
+
+  test('includes what they hold themselves, and whether they may lack entries', () => {
+    const { continuity, replica, eventual } = fixture(7);
+    replica.mayLackEntries = true;
+    eventual.highestVersion = 12;
+    continuity.receive(hello(), true);
+    expect(continuity.buildObservations('n2')).toMatchObject({
+      incarnation: 'n2',
+      start: { number: 1, id: '00000001' },
+      logs: [{ group: 1, term: 3, index: 7, isInDoubt: true }],
+      highestVersion: 12,
+    });
+  });
+
+  test.each(['entries', 'records'])('does not end the doubt of a node that still lacks %s', (what) => {
+    const { continuity, starts, replica, eventual } = fixture(6, { lostPower: true });
+    replica.mayLackEntries = what === 'entries';
+    eventual.isFilling = what === 'records';
+    continuity.settle();
+    expect(starts.isUnsettled).toBe(true);
+  });
+
+  test.each<[string, boolean, (check: RollbackCheck) => unknown]>([
+    ['it has responded', false, (check) => check.receive(hello(), false)],
+    ['it is unreachable', false, (check) => check.unreachable('n2:3')],
+    ['another address is unreachable', true, (check) => check.unreachable('n3:3')],
+    ['its hello says nothing yet', true, (check) => check.receive(hello({ testimony: undefined }), false)],
+    ['it has no map', false, (check) => check.receive(hello({ testimony: undefined, map: '' }), false)],
+    ['it is silent for less than two election timeouts', true, (check) => check.tick(199)],
+    ['it is silent for two election timeouts', false, (check) => check.tick(200)],
+  ])('is awaited from a peer when %s: %s', (_when, isHeld, act) => {
+    const { continuity } = fixture(7);
+    let proceedCount = 0;
+    continuity.hold(MAP, [], 0, () => proceedCount++);
+    act(continuity);
+    continuity.tick(1);
+    expect([continuity.isHeld, proceedCount]).toEqual([isHeld, Number(!isHeld)]);
+  });
+
+  test('does not record the start of a peer that is itself being checked', () => {
+    const { continuity, starts } = fixture(7);
+    continuity.hold(MAP, [], 0, () => {});
+    continuity.receive(hello(), false);
+    expect(starts.seen('n2', 'n2')).toBeUndefined();
   });
 });
 
