@@ -1,5 +1,6 @@
 /** One core, `n1`, with everything around it played by the test. */
 import { expect } from 'vitest';
+import { encodeConfiguration } from '../../../src/protocol/configuration-codec.js';
 import type { Configuration, HardState, LogEntry, NodeId } from '../../../src/protocol/log-core.js';
 import type { LogCoreOptions } from '../../../src/protocol/log-core-options.js';
 import { RaftCore } from '../../../src/protocol/raft/core.js';
@@ -69,6 +70,12 @@ export class Bench {
     return effects;
   }
 
+  /** Proposes an entry, and returns the effects. */
+  propose(text: string): RaftEffects {
+    expect(this.core.propose(Buffer.from(text), this.nowMs).accepted).toBe(true);
+    return this.take();
+  }
+
   persist(): void {
     this.core.persisted(this.log.lastIndex(), this.log.term(this.log.lastIndex()));
   }
@@ -98,10 +105,36 @@ export class Bench {
   lead(): void {
     this.elapse(ELECTION_TIMEOUT_MS);
     const { term } = this.core.status();
-    this.step('n2', { kind: 'pre-vote-response', term: term + 1, granted: true });
-    this.step('n2', { kind: 'vote-response', term: term + 1, granted: true });
+    const supporters = this.core.status().configuration.voters.filter((id) => id !== 'n1');
+    for (const kind of ['pre-vote-response', 'vote-response'] as const)
+      for (const id of supporters) this.step(id, { kind, term: term + 1, granted: true });
     expect(this.core.status().role).toBe('leader');
   }
+}
+
+/** Returns a leader whose term has begun, and whose followers keep up. */
+export function leadingBench(setup: Setup = {}): Bench {
+  const bench = new Bench(setup);
+  bench.lead();
+  const { term, lastIndex, matchIndexes } = bench.core.status();
+  for (const id of matchIndexes.keys()) bench.step(id, accepted(term, lastIndex));
+  expect(bench.core.status().commitIndex).toBe(lastIndex);
+  bench.take();
+  return bench;
+}
+
+/** Returns the messages of one kind in these effects, each with its receiver. */
+export function listSent(
+  effects: readonly RaftEffects[],
+  kind: RaftMessage['kind'],
+): (RaftMessage & { to: NodeId })[] {
+  return effects
+    .flatMap(({ messages, messagesAfterPersist }) => [...messages, ...messagesAfterPersist])
+    .flatMap(({ to, message }) => (message.kind === kind ? [{ ...message, to }] : []));
+}
+
+export function configured(index: number, term: number, configuration: Configuration): LogEntry {
+  return { index, term, payload: encodeConfiguration(configuration) };
 }
 
 export function plain(voters: readonly NodeId[]): Configuration {
@@ -134,4 +167,20 @@ export function accepted(term: number, index: number): RaftMessage {
 
 export function voteRequest(term: number, lastIndex: number, lastTerm: number, force = false): RaftMessage {
   return { kind: 'vote-request', term, lastIndex, lastTerm, force };
+}
+
+export function preVoteRequest(term: number, lastIndex: number, lastTerm: number): RaftMessage {
+  return { kind: 'pre-vote-request', term, lastIndex, lastTerm, force: false };
+}
+
+export function rejected(term: number, index: number, hintIndex: number, hintTerm: number): RaftMessage {
+  return { kind: 'append-response', term, success: false, index, hintIndex, hintTerm };
+}
+
+export function heartbeat(term: number, commitIndex = 0, readRound = 0): RaftMessage {
+  return { kind: 'heartbeat', term, commitIndex, readRound };
+}
+
+export function heartbeatResponse(term: number, readRound = 0): RaftMessage {
+  return { kind: 'heartbeat-response', term, readRound };
 }

@@ -220,3 +220,87 @@ describe('a gap in a log', () => {
     expect(planRepair(input(summary([1], false), []))).toEqual({ kind: 'lost', index: 2 });
   });
 });
+
+describe('a log whose end is lost', () => {
+  const plan = (others: RaftLogSummary[], changes: Partial<RepairInput> = {}) =>
+    planRepair({
+      own: summary([1], false),
+      state: { index: 0, term: 0 },
+      others,
+      haveAllResponded: true,
+      ...changes,
+    });
+
+  test('waits for every member, because any of them may have the only other copy of an entry', () => {
+    expect(plan([summary([1, 1])], { haveAllResponded: false })).toEqual({ kind: 'waits' });
+  });
+
+  test.each([
+    [[true, true], false],
+    [[true, false], true],
+    [[true, true, true, false], false],
+    [[true, true, false, false], true],
+  ])(
+    'takes the best log, and reports a possible loss if too few of the ends %j are known',
+    (ends, isWeak) => {
+      const found = plan(ends.map((isEndKnown, at) => summary(at === 1 ? [1, 2] : [1, 1, 1], isEndKnown)));
+      expect(found).toMatchObject({ kind: 'found', isWeak, log: { spans: spansOf([1, 2]) } });
+    },
+  );
+
+  test('begins after a state that is ahead of every log', () => {
+    expect(plan([summary([1, 1])], { state: { index: 5, term: 2 } })).toMatchObject({
+      log: { baseIndex: 5, baseTerm: 2, spans: [] },
+    });
+  });
+
+  test('keeps the entries that the best log has already dropped, if its own log leads up to them', () => {
+    const best = { ...summary([undefined, undefined, 2]), baseIndex: 2, baseTerm: 1 };
+    const findBase = (terms: number[]) => {
+      const found = plan([best], { own: summary(terms, false) });
+      return found.kind === 'found' ? [found.log.baseIndex, getLastEntry(found.log).index] : found.kind;
+    };
+    expect([findBase([1, 1, 1]), findBase([1])]).toEqual([
+      [0, 3],
+      [2, 3],
+    ]);
+  });
+});
+
+describe('an entry that no member can send', () => {
+  const missing = [{ index: 2, term: 2 }];
+  const plan = (others: RaftLogSummary[], haveAllResponded = true) =>
+    planRepair({ own: summary([1, 2]), state: { index: 0, term: 0 }, others, haveAllResponded, missing });
+
+  test('is given up only when all members have shown that no majority had it', () => {
+    const others = [summary([1]), summary([1, 1])];
+    expect(plan(others, false)).toEqual({ kind: 'waits' });
+    expect(plan(others)).toMatchObject({ kind: 'found', log: { spans: spansOf([1]) } });
+  });
+
+  test.each([
+    ['has lost its end', summary([1], false)],
+    ['has a gap there', summary([1, undefined, 3])],
+  ])('is not given up if another member %s', (_, other) => {
+    expect(plan([summary([1]), other]).kind).toBe('lost');
+  });
+
+  test('is left to the snapshot of a member that has dropped it', () => {
+    const compacted = { ...summary([]), baseIndex: 2, baseTerm: 2 };
+    expect(plan([summary([1]), compacted])).toMatchObject({
+      kind: 'found',
+      log: { baseIndex: 2, baseTerm: 2 },
+    });
+  });
+});
+
+test('a gap between two entries of one term has that term, although no other log has them', () => {
+  const input = {
+    own: summary([1, 2, undefined, 2]),
+    state: { index: 0, term: 0 },
+    others: [],
+    haveAllResponded: false,
+  };
+  const found = planRepair(input);
+  expect(found.kind === 'found' && termAt(found.log, 3)).toBe(2);
+});

@@ -9,29 +9,27 @@ import {
   encodeConfiguration,
   isConfigurationPayload,
 } from '../../../src/protocol/configuration-codec.js';
-import type { Configuration, LogEntry } from '../../../src/protocol/log-core.js';
+import type { Configuration } from '../../../src/protocol/log-core.js';
 import { ConfigurationHistory } from '../../../src/protocol/raft/configuration.js';
 import { VoterSet } from '../../../src/protocol/raft/quorum.js';
 import type { RaftMessage } from '../../../src/protocol/raft/types.js';
 import { BatchBuilder } from '../../../src/store/machine/batch.js';
-import { accepted, append, Bench, entry, plain, voteRequest } from './bench.js';
+import {
+  accepted,
+  append,
+  Bench,
+  configured,
+  entry,
+  heartbeat,
+  leadingBench,
+  listSent,
+  plain,
+  preVoteRequest,
+  voteRequest,
+} from './bench.js';
 
 const THREE = ['n1', 'n2', 'n3'];
 const JOINT: Configuration = { voters: ['n1', 'n2', 'n4'], outgoing: THREE, learners: ['n5'] };
-
-function configured(index: number, term: number, configuration: Configuration): LogEntry {
-  return { index, term, payload: encodeConfiguration(configuration) };
-}
-
-/** A leader of three whose term has begun; `n2` and `n3` keep up. */
-function leadingBench(): Bench {
-  const bench = new Bench();
-  bench.lead();
-  bench.step('n2', accepted(1, 1));
-  bench.step('n3', accepted(1, 1));
-  expect(bench.core.status().commitIndex).toBe(1);
-  return bench;
-}
 
 describe('a configuration in the log', () => {
   it('round-trips, and keeps its byte format', () => {
@@ -172,6 +170,13 @@ describe('a membership change is rejected', () => {
     expect(change(bench, THREE, [''])).toEqual(refused('invalid-members'));
     const many = Array.from({ length: LIMITS.maxReplicas + 1 }, (_, i) => `n${i + 1}`);
     expect(change(bench, many)).toEqual(refused('invalid-members'));
+    expect(
+      change(
+        bench,
+        THREE,
+        many.map((id) => `${id}l`),
+      ),
+    ).toEqual(refused('invalid-members'));
   });
 
   it('if too few of the new voters are up to date to form a quorum', () => {
@@ -186,8 +191,10 @@ describe('learners and non-members', () => {
     const bench = new Bench();
     const asLearner: Configuration = { voters: ['n2', 'n3'], outgoing: [], learners: ['n1'] };
     bench.step('n2', append(1, [0, 0], [configured(1, 1, asLearner)], 1));
+    expect(bench.core.isMember).toBe(true);
     bench.elapse(500);
     expect(bench.core.status()).toMatchObject({ role: 'follower', term: 1 });
+    expect(bench.core.isMember).toBe(false);
     expect(bench.answer('n3', voteRequest(2, 1, 1))).toMatchObject({ granted: true });
   });
 
@@ -230,4 +237,113 @@ describe('learners and non-members', () => {
     expect(bench.core.transferLeadership('n3', bench.nowMs)).toBe(false);
     expect(bench.core.transferLeadership('n2', bench.nowMs)).toBe(true);
   });
+});
+
+describe('a leader that leaves the group', () => {
+  function leave(isReserve: (id: string) => boolean, responding: readonly string[]): string[] {
+    const voters = ['n2', 'n3', 'n4'];
+    const bench = leadingBench({ voters: ['n1', ...voters], options: { isReserve } });
+    bench.core.changeMembers({ voters, learners: [] }, bench.nowMs);
+    bench.take();
+    bench.persist();
+    for (const id of voters) if (!responding.includes(id)) bench.core.peerConnectionLost(id, bench.nowMs);
+    const sent = responding.flatMap((id) => bench.step(id, accepted(1, 2)));
+    return sent.filter(({ message }) => message.kind === 'timeout-now').map(({ to }) => to);
+  }
+
+  it('does not hand over to a log replica', () => {
+    expect(leave((id) => id === 'n2', ['n2', 'n3'])).toEqual(['n3']);
+  });
+
+  it('ends the joint configuration itself if no member can take over', () => {
+    const bench = leadingBench({ options: { isReserve: (id) => id !== 'n1' } });
+    bench.core.changeMembers({ voters: ['n2', 'n3'], learners: [] }, bench.nowMs);
+    bench.take();
+    for (const id of ['n2', 'n3']) bench.step(id, accepted(1, 2));
+    expect(bench.core.status().configuration).toEqual(plain(['n2', 'n3']));
+  });
+});
+
+it('a new leader ends an inherited joint configuration only after it has committed an entry of its term', () => {
+  const bench = new Bench();
+  bench.step('n2', append(1, [0, 0], [configured(1, 1, JOINT)], 1));
+  bench.lead();
+  bench.elapse(10);
+  expect(bench.core.status().configuration).toEqual(JOINT);
+  bench.step('n2', accepted(2, 2));
+  expect(bench.core.status().configuration.outgoing).toEqual([]);
+});
+
+it('a silent voter does not count as up to date for a membership change', () => {
+  const bench = leadingBench();
+  bench.nowMs += 100;
+  bench.step('n2', accepted(1, 1));
+  const outcome = bench.core.changeMembers({ voters: ['n1', 'n3'], learners: [] }, bench.nowMs);
+  expect(outcome).toEqual({ accepted: false, reason: 'voters-behind' });
+});
+
+describe('a removed member', () => {
+  it.each([
+    [0, 'pre-vote-response'],
+    [1, 'removed'],
+  ])('is told of its removal only once that is committed (commit index %i)', (commitIndex, kind) => {
+    const bench = new Bench();
+    bench.step('n2', append(1, [0, 0], [configured(1, 1, plain(['n1', 'n2']))], commitIndex));
+    expect(bench.answer('n3', preVoteRequest(2, 0, 0))?.kind).toBe(kind);
+  });
+
+  it('gets a pre-vote from a member that hears no leader, because its log may be needed', () => {
+    expect(new Bench().answer('n9', preVoteRequest(1, 0, 0))).toMatchObject({ granted: true });
+  });
+
+  it('campaigns rarely, and is a member again when it hears a leader', () => {
+    const bench = new Bench();
+    bench.elapse(100);
+    bench.step('n2', { kind: 'removed', term: 0 });
+    expect([bench.core.isMember, listSent(bench.elapse(500), 'pre-vote-request')]).toEqual([false, []]);
+    bench.step('n2', heartbeat(1));
+    bench.step('n3', { kind: 'removed', term: 1 });
+    expect([bench.core.isMember, bench.core.status().leader]).toEqual([true, 'n2']);
+  });
+
+  it.each([
+    [0, 'pre-candidate'],
+    [1, 'follower'],
+  ])('campaigns only until its removal is committed (commit index %i)', (commitIndex, role) => {
+    const bench = new Bench();
+    bench.step('n2', append(1, [0, 0], [configured(1, 1, plain(['n2', 'n3']))], commitIndex));
+    bench.elapse(100);
+    expect(bench.core.status().role).toBe(role);
+  });
+});
+
+describe('a member that has lost its state', () => {
+  it('is told the members only by a log that has or has committed its first entry', () => {
+    const bench = new Bench({ terms: [1, 1, 1], appliedIndex: 2 });
+    const findIndex = (index: number, term: number) => bench.core.membersSince({ index, term })?.index;
+    expect([findIndex(1, 1), findIndex(3, 1), findIndex(3, 2), findIndex(4, 1)]).toEqual([
+      2,
+      3,
+      undefined,
+      undefined,
+    ]);
+    bench.log.compact(2);
+    expect(findIndex(1, 1)).toBe(2);
+    expect(new Bench({ voters: [] }).core.membersSince({ index: 0, term: 0 })).toBeUndefined();
+  });
+
+  it('leaves the first election to others, and follows later changes in its log', () => {
+    const bench = new Bench({ voters: [], terms: [1] });
+    bench.elapse(500);
+    bench.core.foundMembers({ index: 5, configuration: plain(THREE) });
+    expect([bench.core.isVoter, listSent(bench.elapse(50), 'pre-vote-request')]).toEqual([true, []]);
+    bench.step('n2', append(1, [1, 1], [configured(2, 1, JOINT)]));
+    expect(bench.core.status().configuration).toEqual(JOINT);
+  });
+});
+
+it('a checkpoint gets the configuration of its index, although two later ones are in the log', () => {
+  const bench = new Bench();
+  bench.step('n2', append(1, [0, 0], [configured(1, 1, JOINT), configured(2, 1, plain(JOINT.voters))]));
+  expect([0, 1].map((index) => bench.core.configurationAt(index))).toEqual([plain(THREE), JOINT]);
 });

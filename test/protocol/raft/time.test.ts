@@ -3,7 +3,15 @@ import { describe, expect, it, test, vi } from 'vitest';
 import { HeartbeatSchedule } from '../../../src/protocol/heartbeat-schedule.js';
 import type { ReadReady } from '../../../src/protocol/log-core.js';
 import { LeaderReads } from '../../../src/protocol/raft/reads.js';
-import { accepted, Bench, ELECTION_TIMEOUT_MS } from './bench.js';
+import {
+  accepted,
+  Bench,
+  ELECTION_TIMEOUT_MS,
+  heartbeat,
+  heartbeatResponse,
+  leadingBench,
+  listSent,
+} from './bench.js';
 
 describe('the lease of a suspended machine', () => {
   /** Reads after a suspension that the monotonic clock does not count; the lease began before it. */
@@ -66,6 +74,15 @@ describe('a leader that falls silent', () => {
     expect(missedAfterMs(followerOf(70, 5))).toBe(140);
   });
 
+  it('is detected within two election timeouts, however late its heartbeats were', () => {
+    const follower = followerOf(20, 5);
+    for (const silenceMs of [70, 130, 250]) {
+      follower.bench.elapse(silenceMs);
+      follower.bench.step('n2', heartbeat(1));
+    }
+    expect(missedAfterMs(follower)).toBe(400);
+  });
+
   it('is not suspected because the follower itself has stalled', () => {
     const follower = followerOf(20, 5);
     const { bench, pace } = follower;
@@ -80,4 +97,94 @@ describe('a leader that falls silent', () => {
     expect(bench.answer('n3', request)).toMatchObject({ granted: false });
     expect(missedAfterMs(follower)).toBeLessThan(80);
   });
+});
+
+describe('a leader that hears no follower', () => {
+  it('stays after its own stall until it has had a heartbeat interval to read its messages', () => {
+    const bench = leadingBench();
+    const roles = [5000, 5010, 5020].map((nowMs) => {
+      bench.core.tick(nowMs);
+      return bench.core.status().role;
+    });
+    expect(roles).toEqual(['leader', 'leader', 'follower']);
+  });
+
+  it('gets that time again after a later stall', () => {
+    const bench = leadingBench();
+    for (let stall = 0; stall < 2; stall++) {
+      bench.nowMs += 5000;
+      bench.elapse(10);
+      bench.step('n2', heartbeatResponse(1));
+      bench.elapse(50);
+      expect(bench.core.status().role).toBe('leader');
+    }
+  });
+
+  it.each([
+    ['without a break', [1000, 2000]],
+    ['with short breaks', [1000, 1001, 2000, 2001]],
+  ])('steps down although it stalls %s', (_, ticksMs) => {
+    const bench = leadingBench();
+    for (const nowMs of ticksMs) bench.core.tick(nowMs);
+    expect(bench.core.status().role).toBe('follower');
+  });
+
+  it('waits longer if the responses were late before', () => {
+    const bench = leadingBench({ options: { leaderSilenceMs: 100 } });
+    bench.elapse(70);
+    bench.step('n2', heartbeatResponse(1));
+    bench.elapse(150);
+    expect(bench.core.status().role).toBe('leader');
+  });
+});
+
+test.each(['leader', 'follower'])(
+  'a %s waits for a silent member only while its long work excuses it',
+  (role) => {
+    let isExcused = true;
+    const heardAtMs = new Set<number>();
+    const isSilenceExcused = (_id: string, awaited: string, atMs: number): boolean => {
+      heardAtMs.add(atMs);
+      return isExcused && awaited === (role === 'leader' ? 'response' : 'heartbeat');
+    };
+    const setup = { options: { isSilenceExcused } };
+    const bench = role === 'leader' ? leadingBench(setup) : new Bench(setup);
+    if (role === 'follower') bench.step('n2', heartbeat(1));
+    const { nowMs } = bench;
+    bench.elapse(500);
+    expect([bench.core.status().role, [...heardAtMs]]).toEqual([role, [nowMs]]);
+    isExcused = false;
+    bench.elapse(ELECTION_TIMEOUT_MS);
+    expect(bench.core.status().role).not.toBe(role);
+  },
+);
+
+describe('the response to a heartbeat', () => {
+  function follow(electionTimeoutMs: number): Bench {
+    const bench = new Bench({ options: { electionTimeoutMs, schedule: new HeartbeatSchedule(20) } });
+    bench.elapse(10);
+    return bench;
+  }
+
+  it('waits for the next heartbeats of the node, unless it is the first of its term or read round', () => {
+    const bench = follow(200);
+    const beats = [heartbeat(1), heartbeat(1, 0, 1), heartbeat(2), heartbeat(2)];
+    expect(beats.map((beat) => bench.step('n2', beat).length)).toEqual([1, 1, 1, 0]);
+    const counts = [10, 10, 20].map((ms) => listSent(bench.elapse(ms), 'heartbeat-response').length);
+    expect(counts).toEqual([0, 1, 0]);
+  });
+
+  it('does not wait if the election timeout is only a few heartbeat intervals', () => {
+    const bench = follow(100);
+    expect([heartbeat(1), heartbeat(1)].map((beat) => bench.step('n2', beat).length)).toEqual([1, 1]);
+  });
+});
+
+test('a lease that has ended does not return when a caller passes an earlier time', () => {
+  const bench = leadingBench({ options: { leaseReads: true } });
+  bench.elapse(20);
+  bench.step('n2', heartbeatResponse(1, 1));
+  bench.core.propose(Buffer.from('a'), bench.nowMs + ELECTION_TIMEOUT_MS);
+  bench.core.requestRead(1, bench.nowMs);
+  expect(bench.take().readsReady).toEqual([]);
 });

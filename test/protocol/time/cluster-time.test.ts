@@ -3,6 +3,7 @@ import { DecodeError } from '../../../src/base/encoding/bytes.js';
 import { decode, encode } from '../../../src/base/encoding/codec.js';
 import { ClusterTime, type TimeReport } from '../../../src/protocol/time/cluster-time.js';
 import { timeReport } from '../../../src/protocol/time/codec.js';
+import { RecentMaximum } from '../../../src/protocol/time/recent-maximum.js';
 
 const START_MS = 1_750_000_000_000;
 const HOUR_MS = 3_600_000;
@@ -230,4 +231,51 @@ describe('a report of the time', () => {
     for (const offsetMs of [Number.NaN, Number.POSITIVE_INFINITY, 2 ** 60])
       expect(() => decode(timeReport, encode(timeReport, { ...report, offsetMs }))).toThrow(DecodeError);
   });
+});
+
+describe('cluster time is not moved', () => {
+  test('by a minority, however long the others are silent', () => {
+    const net = new TimeNet([0, HOUR_MS, 0, 0, 0]);
+    net.exchange(15, [0, 1]);
+    expect([net.machines[0]!.time.isAgreed, Math.abs(net.aheadMs()[0]!)]).toEqual([false, 0]);
+  });
+
+  test('by a node outside the cluster, or by stored records once nodes have agreed', () => {
+    const net = new TimeNet([0, 0, 0]);
+    const machine = net.machines[0]!;
+    const nowMs = net.monotonicMs(machine);
+    const outsider = new ClusterTime('n9', 'boot', START_MS + HOUR_MS, 0);
+    outsider.setMembers(['n9'], 0);
+    machine.time.receive('n9', 'boot', outsider.reportTo('n1', 0), nowMs);
+    net.exchange(1, [0, 1]);
+    expect(machine.time.isAgreed).toBe(true);
+    machine.time.startFrom(START_MS + HOUR_MS, nowMs);
+    expect(Math.abs(net.aheadMs()[0]!)).toBeLessThan(50);
+  });
+
+  test('by one report that was delayed', () => {
+    const net = new TimeNet([0, 0]);
+    net.exchange(8);
+    net.delayMs = 900;
+    net.report(1, 0);
+    expect(Math.abs(net.aheadMs()[0]!)).toBeLessThan(50);
+  });
+});
+
+test('the greatest sample counts for one to two spans', () => {
+  const maximum = new RecentMaximum(100);
+  const samples = [
+    [5, 0],
+    [9, 50],
+    [1, 99],
+    [2, 100],
+    [1, 199],
+    [1, 200],
+    [0, 400],
+  ] as const;
+  const values = samples.map(([sample, nowMs]) => {
+    maximum.note(sample, nowMs);
+    return maximum.value;
+  });
+  expect(values).toEqual([5, 9, 9, 9, 9, 2, 0]);
 });
