@@ -7,6 +7,7 @@ import { UNLIMITED_DISK_SPACE } from '../../../src/replication/disk-space-status
 import { LeadershipTransfer } from '../../../src/replication/log/leadership/leadership-transfer.js';
 import { RAFT } from '../../../src/replication/log/raft-protocol.js';
 import { HeldMessages } from '../../../src/replication/log/replica/held-messages.js';
+import { append } from '../../protocol/raft/bench.js';
 import { ReplicaWorld } from '../../support/nodes/replica-world.js';
 
 const MEBIBYTE = 1024 * 1024;
@@ -99,4 +100,21 @@ test('large appends are admitted to the log in order, and votes and heartbeats b
   expect(stepped).toEqual(['n1 2', 'n1 3', 'n1 4']);
   expect(turns).toEqual([]);
   expect(held.takes('n1', append(7), 100)).toBe(false);
+});
+
+test('held messages are dropped beyond their limit, until the earlier ones are admitted', () => {
+  const admissions: (() => void)[] = [];
+  const terms: number[] = [];
+  const held = new HeldMessages({
+    log: { admitLargeEntry: (admit) => void admissions.push(admit) },
+    protocol: RAFT,
+    step: (_from, message) => terms.push((message as RaftMessage).term),
+  });
+  const receive = (term: number): boolean =>
+    held.takes('n2', append(term, [0, 0], []), LIMITS.maxUncommittedBytes);
+  for (const batch of [[1, 2], [3]]) {
+    expect(batch.every(receive)).toBe(true);
+    while (admissions.length > 0) admissions.shift()!();
+  }
+  expect(terms).toEqual([1, 3]);
 });

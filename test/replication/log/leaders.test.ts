@@ -188,3 +188,30 @@ describe('the known leader of a group', () => {
     expect(() => new Fixture().leaders.receive('n2', writer.take())).toThrow(DecodeError);
   });
 });
+
+test('a node announces at once that it has won an election, and names only the logs that it leads', () => {
+  const fixture = new Fixture();
+  const { leaders, env } = fixture;
+  leaders.tick(env.clock.nowMs);
+  fixture.announcements();
+  leaders.prependListener(() => fixture.told.push('first'));
+  fixture.join(1, 4, true);
+  fixture.join(2, 4, false);
+  for (let repeat = 0; repeat < 2; repeat++) leaders.note(1, 'self', 4);
+  leaders.tick(env.clock.nowMs);
+  expect([fixture.announcements().length, leaders.elections, fixture.told.slice(0, 2)]).toEqual([
+    1,
+    1,
+    ['first', '1 self 4'],
+  ]);
+  expect(leaders.listLed()).toEqual([{ logNumber: 1, term: 4 }]);
+  leaders.replicas.delete(1);
+  expect(leaders.of(1)).toBeUndefined();
+});
+
+test('announcements name no leader where claims arrive by gossip', () => {
+  const { leaders } = new Fixture();
+  leaders.isGossiped = true;
+  leaders.receive('n2', announcementOf(LED));
+  expect(leaders.of(2)).toBeUndefined();
+});

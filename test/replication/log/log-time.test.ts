@@ -47,3 +47,23 @@ describe('log time', () => {
     expect(time.nextTimestamp(1000)).toBe(START_MS + 1000);
   });
 });
+
+test('log time follows the cluster when that is ahead of the log, and does not go back with it', () => {
+  const cluster = { isAgreed: true, offsetMs: START_MS };
+  const time = new LogTime(cluster as ClusterTime, 0);
+  time.follow(START_MS - HOUR_MS, 0);
+  expect([time.canTimestamp(0), time.nextTimestamp(10)]).toEqual([true, START_MS + 10]);
+  cluster.offsetMs -= HOUR_MS;
+  time.follow(START_MS - 5, 10);
+  expect(time.at(20)).toBe(START_MS + 20);
+});
+
+test('log time goes on when it sees the same timestamp again, and never falls behind it', () => {
+  const time = new LogTime(clusterTime(START_MS - HOUR_MS), 0);
+  for (const nowMs of [0, 10_000]) time.follow(START_MS, nowMs);
+  expect([time.at(10_000), time.at(-5)]).toEqual([START_MS + 10_000, START_MS]);
+});
+
+test('a new log takes the wall clock, although no peer has confirmed it', () => {
+  expect(new LogTime(clusterTime(START_MS, ['n1', 'n2', 'n3']), 0).nextTimestamp(1000)).toBe(START_MS + 1000);
+});

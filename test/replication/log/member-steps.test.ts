@@ -106,3 +106,15 @@ test('membership steps reach any target without shrinking the group on the way',
     { seed: 3, numRuns: 200 },
   );
 });
+
+test.each<[string, string[], Partial<Configuration>, string[]]>([
+  ['is removed if it is not wanted any more', ['n1'], { learners: ['n2'] }, []],
+  ['is exchanged for another that is wanted', ['n1', 'n3'], { learners: ['n2'] }, ['n3']],
+  ['is removed while another one still catches up', ['n1', 'n3'], { learners: ['n2', 'n3'] }, ['n3']],
+])('a learner %s', (_, wanted, configuration, learners) => {
+  const status = statusOf(
+    { voters: ['n1'], ...configuration },
+    { behind: ['n3'], configurationIndex: COMMIT_INDEX },
+  );
+  expect(stepTo(wanted, status)).toEqual({ voters: ['n1'], learners });
+});

@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { SimulatedDiskContents, SimulatedDiskStore } from '../../../sim/env/disk-store.js';
 import { EngineHost } from '../../../src/engine/engine-host.js';
+import { LOST_NOTES_NOTE } from '../../../src/engine/repair/note-loss.js';
 import { EMPTY_CONFIGURATION } from '../../../src/protocol/configuration-codec.js';
 import { encodeGroupNote, type GroupNote, groupNoteName } from '../../../src/replication/group-note.js';
 import { recoverGroup } from '../../../src/replication/log/replica/recovery.js';
@@ -16,6 +17,7 @@ function found(options: {
   note?: Partial<GroupNote>;
   members?: readonly string[];
   loggers?: readonly string[] | undefined;
+  hasLostNotes?: boolean;
 }) {
   const env = manualEnv('recovery');
   const log = openLog(env.disk, env.clock, '/log', { syncStrategy: 'blocking' });
@@ -40,12 +42,14 @@ function found(options: {
     };
     contents.notes.set(groupNoteName(1), encodeGroupNote(note));
   }
+  if (options.hasLostNotes === true) contents.notes.set(LOST_NOTES_NOTE, Buffer.from('1'));
   const engines = new EngineHost({
     openDiskStore: () => new SimulatedDiskStore(contents, { clock: env.clock }),
     clock: env.clock,
   });
   const reopened = openLog(env.disk, env.clock, '/log', { syncStrategy: 'blocking' });
   const heads: string[] = [];
+  const interrupted: string[] = [];
   const recover = (self = 'n1') =>
     recoverGroup({
       self,
@@ -57,8 +61,9 @@ function found(options: {
       members: options.members ?? MEMBERS,
       wanted: [...(options.members ?? MEMBERS), ...(options.loggers ?? [])],
       restoreMetadata: (head) => heads.push(head.toString()),
+      restoreInterrupted: (metadata) => interrupted.push(metadata.toString()),
     });
-  return { recover, heads, log: reopened.group(1) };
+  return { recover, heads, interrupted, log: reopened.group(1) };
 }
 
 const failure = (code: string) => expect.objectContaining({ code });
@@ -204,4 +209,69 @@ describe('a starting replica', () => {
       expect(found({ ...damaged, members: ['n1'] }).recover).toThrow(failure('CHECKPOINT_DAMAGED'));
     },
   );
+});
+
+describe('a replica whose store is not whole', () => {
+  const configuration = { voters: MEMBERS, outgoing: [], learners: [] };
+  const note = { appliedIndex: 3, appliedTerm: 2, configuration };
+
+  test('does not replay its log over the records of a store that has lost its notes', () => {
+    expect(found({ last: 5, hasLostNotes: true }).recover()).toMatchObject({ stateMissing: true });
+  });
+
+  test.each([
+    ['older than its log', {}, { index: 3, term: 2 }],
+    ['being replaced', { stateMissing: true }, undefined],
+  ])('keeps the metadata of a state that is %s, but does not serve it', (_, changes, oldState) => {
+    const { recover, interrupted } = found({ last: 9, compacted: 4, note: { ...note, ...changes } });
+    const start = recover();
+    expect([start.stateMissing, start.oldState, interrupted]).toEqual([true, oldState, ['head']]);
+  });
+
+  test.each([[['n1', 'n2']], [['n1', 'n2', 'n4']]])(
+    'does not vote if the voters %j of its old state differ from the map',
+    (voters) => {
+      const old = { ...note, configuration: { ...configuration, voters } };
+      expect(
+        found({ last: 9, compacted: 4, note: old }).recover().configuration?.configuration.voters,
+      ).toEqual([]);
+    },
+  );
+
+  test('fails if it is the only member and its state is older than its log', () => {
+    const old = { ...note, configuration: { ...configuration, voters: ['n1'] } };
+    expect(found({ last: 9, compacted: 4, note: old, members: ['n1'] }).recover).toThrow(
+      failure('CHECKPOINT_DAMAGED'),
+    );
+  });
+
+  test.each([
+    ['continues the log', 6, 2, [5, 9], true],
+    ['is at the start of the log', 4, 2, [5, 9], true],
+    ['contradicts the log', 6, 3, [7, 6], true],
+    ['is before a log of an earlier term', 3, 3, [4, 3], true],
+    ['is before a log of its own term', 3, 2, [5, 9], false],
+  ])('recovers a decided snapshot that %s', (_, appliedIndex, appliedTerm, range, isReplayed) => {
+    const spool = { name: 'spool', entriesPosition: 0, sizeBytes: 0, lastIndex: appliedIndex };
+    const decided = {
+      snapshotIndex: appliedIndex,
+      appliedIndex,
+      appliedTerm,
+      configuration,
+      stateMissing: true,
+      spool,
+    };
+    const { recover, heads, log } = found({ last: 9, compacted: 4, note: decided });
+    const start = recover();
+    expect([start.stateMissing, log.firstIndex(), log.lastIndex()]).toEqual([true, ...range]);
+    expect([start.spool, start.appliedIndex, heads]).toEqual(
+      isReplayed ? [spool, appliedIndex, ['head']] : [undefined, 4, []],
+    );
+  });
+});
+
+test('a replica serves a state that is exactly as new as the start of its log', () => {
+  const note = { appliedIndex: 6, appliedTerm: 2 };
+  const { recover, log } = found({ last: 9, compacted: 6, note });
+  expect([recover().stateMissing, log.lastIndex()]).toEqual([false, 9]);
 });
