@@ -1,4 +1,10 @@
-/** Whether the cluster can be expected to serve without one of its nodes once faults have ended. */
+/** Whether the cluster can be expected to serve without one of its nodes, or without what that node has promised. */
+import { getVoters } from '../src/cluster/map.js';
+import { MenciusCore } from '../src/protocol/mencius/core.js';
+import { decodeState } from '../src/protocol/mencius/durable-state.js';
+import { GroupState } from '../src/wal/group-state.js';
+import type { SimulatedCluster } from './cluster.js';
+import type { ClusterNode } from './cluster-node.js';
 import type { Swarm } from './swarm.js';
 
 /** What has happened to the disks during a run. */
@@ -17,4 +23,29 @@ export function canSpareNode(
   // A Mencius member with a damaged log starts at once, so its damage cannot be undone when faults end. It needs the others to
   // recover (`src/protocol/mencius/promise-recovery.ts`): an entry that it has forgotten may be on the absent node alone.
   return logFaults === 0 || (replication !== 'mencius' && secondReplication !== 'mencius');
+}
+
+/**
+ * Returns whether Mencius logs survive the loss of this node's log or disk. Members with damaged logs recover with the help of all
+ * others, or of a majority that has forgotten nothing. A member that has lost its disk never responds again, so until it is replaced
+ * only the majority remains (`docs/operate/damage.md`).
+ */
+export function mayForgetPromises(
+  cluster: SimulatedCluster,
+  victim: ClusterNode,
+  what: 'log' | 'disk',
+): boolean {
+  const { nodes, damage, monitor } = cluster;
+  const members = monitor.replicas.filter(({ replica }) => replica.core instanceof MenciusCore);
+  if (members.length === 0 || (what === 'log' && !nodes.some((node) => damage.has(node, 'disk'))))
+    return true;
+  // A node is ready before the instances that it may have forgotten are decided.
+  const recovering = members.flatMap(({ node, replica: { groupLog } }) =>
+    groupLog instanceof GroupState && decodeState(groupLog.hardState).forgotten !== undefined ? [node] : [],
+  );
+  const forgetful = nodes.filter(
+    (node) =>
+      node === victim || damage.has(node, 'log') || damage.has(node, 'disk') || recovering.includes(node),
+  );
+  return cluster.layout.groups.every((group) => forgetful.length * 2 < getVoters(group).length);
 }

@@ -7,6 +7,7 @@
  */
 import { getVoters, toMemberId } from '../../src/cluster/map.js';
 import type { LogView } from '../../src/replication/log/group-status.js';
+import { mayForgetPromises } from '../absence.js';
 import type { SimulatedCluster } from '../cluster.js';
 import type { ClusterNode } from '../cluster-node.js';
 import type { SeededRandom } from '../env/random.js';
@@ -63,6 +64,7 @@ export class MajorityLoss {
     const founders = nodes.filter(({ wiped }) => !wiped);
     if (nodes.length - founders.length < 2 && random.chance(0.7)) {
       const replaced = random.pick(founders);
+      if (!mayForgetPromises(this.#cluster, replaced, 'disk')) return;
       this.#earlier.delete(replaced);
       this.#cluster.wipe(replaced);
       return;

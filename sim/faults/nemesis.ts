@@ -3,6 +3,7 @@
  * of fault has its own timer and its own generator, so that one does not affect another.
  */
 import { getVoters } from '../../src/cluster/map.js';
+import { mayForgetPromises } from '../absence.js';
 import type { SimulatedCluster } from '../cluster.js';
 import type { ClusterNode } from '../cluster-node.js';
 import type { CrashMode } from '../env/inode.js';
@@ -188,9 +189,12 @@ export class Nemesis {
     if (node.state === 'down') return;
     this.counters.crashes++;
     this.#cluster.kill(node, this.#crashMode(random));
-    if (random.chance(this.#swarm.bitFlipRate) && maySpareNode(this.#cluster, node))
-      this.#cluster.flipBit(node);
+    if (random.chance(this.#swarm.bitFlipRate) && this.#mayLose(node, 'log')) this.#cluster.flipBit(node);
     this.#cluster.startLater(node, random.exponential(this.#swarm.downMeanMs));
+  }
+
+  #mayLose(node: ClusterNode, what: 'log' | 'disk'): boolean {
+    return maySpareNode(this.#cluster, node) && mayForgetPromises(this.#cluster, node, what);
   }
 
   wipeNode(node: ClusterNode): void {
@@ -231,7 +235,7 @@ export class Nemesis {
     const { nodes } = this.#cluster;
     if (nodes.length === 1 || nodes.some(({ misplaced }) => misplaced.isPending)) return;
     const node = random.pick(nodes);
-    if (node.state === 'down' || !maySpareNode(this.#cluster, node)) return;
+    if (node.state === 'down' || !this.#mayLose(node, 'log')) return;
     this.counters.misplacedDisks++;
     this.#cluster.misplace(node, random.chance(0.25));
   }
@@ -270,7 +274,7 @@ export class Nemesis {
       if (
         (this.counters.rottenLogs > 0 && !nodes.every(isRepaired)) ||
         isAnotherEmpty ||
-        !maySpareNode(this.#cluster, node)
+        !this.#mayLose(node, 'disk')
       ) {
         this.#cluster.later(REPAIR_POLL_MS, () => wipe(node));
         return;

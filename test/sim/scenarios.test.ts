@@ -1,5 +1,6 @@
 /** Scripted runs of faults that seeds have found, in the nodes or in the checkers. */
 import { expect, it, onTestFinished } from 'vitest';
+import { mayForgetPromises } from '../../sim/absence.js';
 import { DISK_STAYS_FULL } from '../../sim/draws/faults.js';
 import { IDLE } from '../../sim/mutations/focus.js';
 import { findLeader, isolate, pickThree, reach, restartAll, wait } from '../../sim/mutations/scenarios.js';
@@ -10,6 +11,7 @@ import { runSimulation } from '../../sim/run.js';
 import type { Scenario } from '../../sim/scenario.js';
 import type { Focus } from '../../sim/swarm.js';
 import { ErrorReply } from '../../src/keyspace/reply.js';
+import { Promises } from '../../src/protocol/mencius/promises.js';
 import { LostEntries } from '../../src/recovery/log-repair/lost-entries.js';
 import { QuorumReplica } from '../../src/replication/quorum/quorum-replica.js';
 import { markCall } from './marks.js';
@@ -113,6 +115,25 @@ it('one of two data nodes loses its disk while engines lose slots', async () => 
   });
   expect(violation).toBeUndefined();
   expect(faults.lostSlots).toBeGreaterThan(0);
+});
+
+it('a Mencius member loses its disk as soon as another has recovered from a damaged log', async () => {
+  const focus: Focus = { replication: 'mencius', hasEventualBuckets: false, keysTogether: true };
+  const knowsBound = markCall(Promises.prototype, 'bound')();
+  const { violation } = await play(focus, async (cluster, until) => {
+    const [damaged, , wiped] = pickThree(cluster);
+    for (let i = 0; i < 9; i++) {
+      sendProbe(cluster, { node: damaged, bucket: 'default', key: 'key' }, 'set', () => {});
+      await wait(until, 15);
+    }
+    cluster.rot(damaged, undefined);
+    cluster.start(damaged);
+    await reach(until, 'a recovering member', () => knowsBound(cluster));
+    await reach(until, 'a recovered log', () => mayForgetPromises(cluster, wiped, 'disk'));
+    cluster.wipe(wiped);
+    expect(mayForgetPromises(cluster, damaged, 'log')).toBe(false);
+  });
+  expect(violation).toBeUndefined();
 });
 
 it('the replicas of eventual keys change while a disk hangs', async () => {
