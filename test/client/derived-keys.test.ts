@@ -52,6 +52,19 @@ describe('a job', () => {
     },
   );
 
+  test('keeps its key and records its run when the record of an earlier run arrives late', async () => {
+    const newYear = (yearsAgo: number): string =>
+      new Date(Date.UTC(new Date().getUTCFullYear() - yearsAgo, 0, 1)).toISOString();
+    await bucket.set('report:last', newYear(2));
+    const run = vi.fn(() => bucket.set('report:last', newYear(1)));
+    const job = bucket.once('report', '0 0 1 1 *', run);
+    await expect.poll(() => run, POLL).toHaveBeenCalled();
+    await expect.poll(() => bucket.has('{lock:report:last}'), POLL).toBe(false);
+    await job.stop();
+    expect([await bucket.getText('report:last'), warnings]).toEqual([newYear(0), []]);
+    expect(run).toHaveBeenCalledOnce();
+  });
+
   test('runs although NAME:last holds a collection', async () => {
     await bucket.list('report:last').push('a');
     const run = vi.fn();

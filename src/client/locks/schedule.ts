@@ -179,17 +179,23 @@ export class Schedule implements ScheduledJob {
     if (isAtMostOnce && !(await lastRun.write(record, dueMs))) return dueMs;
     if (!(await this.#work(held, dueMs))) return dueMs;
     if (!isAtMostOnce && (await lastRun.write(record, dueMs))) return dueMs;
-    if (!held.signal.aborted) await this.#moveIfOverwritten(dueMs);
+    if (!held.signal.aborted) await this.#checkRecord(isAtMostOnce ? dueMs : settledMs, dueMs);
     return dueMs;
   }
 
-  /** Moves the record if the run has written its key. A process that took the job over would have written a scheduled time. */
-  async #moveIfOverwritten(dueMs: number): Promise<void> {
-    const { key, timeMs } = await this.#lastRun.read(this.#nowMs);
-    const isDeleted = timeMs === undefined && key === this.#lastRun.key;
-    const isScheduled =
-      timeMs !== undefined && timeMs >= dueMs && this.#times.nextAfter(timeMs - 1) === timeMs;
-    if (!isDeleted && !isScheduled) await this.#lastRun.move(dueMs);
+  /**
+   * Moves the record if the run has written its key. Other processes write only scheduled times after `settledMs`: one that took the
+   * job over, or a former holder of the lock, whose record of an earlier run has arrived late.
+   */
+  async #checkRecord(settledMs: number, dueMs: number): Promise<void> {
+    const lastRun = this.#lastRun;
+    const record = await lastRun.read(this.#nowMs);
+    const { key, timeMs } = record;
+    const isDeleted = timeMs === undefined && key === lastRun.key;
+    if (isDeleted || timeMs === dueMs) return;
+    if (timeMs === undefined || timeMs <= settledMs || this.#times.nextAfter(timeMs - 1) !== timeMs)
+      await lastRun.move(dueMs);
+    else if (timeMs < dueMs) await lastRun.write(record, dueMs);
   }
 
   /** Runs the job. Returns false if it was interrupted. */
