@@ -1,6 +1,7 @@
 /**
- * A node with a full cache fills its container with a bucket in memory, and still serves large requests. The node reads its limit from
- * a replaced file, so that the test needs no privileges, and the test checks the memory for which the kernel would kill the node.
+ * A node with a full cache fills its container with a bucket in memory, and still serves large requests. The kernel enforces the limit
+ * if `QUOIN_CGROUP` names a cgroup for the node. Otherwise the node reads its limit from a replaced file, which needs no privileges, and
+ * only the test checks the memory for which the kernel would kill the node.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -24,6 +25,20 @@ fs.readFileSync = (path, ...rest) => (LIMIT_FILE.test(path) ? '${LIMIT_MIB * MIB
 require('node:module').syncBuiltinESMExports();
 `;
 
+/** Returns a command that runs the rest of its arguments under the limit. */
+function prepareLimit(directory: string): string[] {
+  const cgroup = process.env.QUOIN_CGROUP;
+  if (cgroup === undefined) {
+    const preload = join(directory, 'limit.cjs');
+    writeFileSync(preload, PRELOAD);
+    return ['env', `NODE_OPTIONS=--require=${preload}`];
+  }
+  // A directory that is no cgroup must fail the test, so these files are not created.
+  writeFileSync(join(cgroup, 'memory.max'), String(LIMIT_MIB * MIB), { flag: 'r+' });
+  writeFileSync(join(cgroup, 'memory.swap.max'), '0', { flag: 'r+' });
+  return ['sh', '-c', 'echo $$ > "$0/cgroup.procs" && exec "$@"', cgroup];
+}
+
 test.runIf(process.platform === 'linux')(
   'a full cache gives way to a bucket in memory and to a large value',
   { timeout: 600_000 },
@@ -32,10 +47,8 @@ test.runIf(process.platform === 'linux')(
     const fleet = await Fleet.prepare({ nodes: 1, sections });
     onTestFinished(() => fleet.stop());
     const node = fleet.node('n1');
-    const preload = join(dirname(node.configurationPath), 'limit.cjs');
-    writeFileSync(preload, PRELOAD);
     const tunables = buildNodeEnvironment().GLIBC_TUNABLES;
-    const wrapper = ['env', `NODE_OPTIONS=--require=${preload}`, `GLIBC_TUNABLES=${tunables}`];
+    const wrapper = [...prepareLimit(dirname(node.configurationPath)), 'env', `GLIBC_TUNABLES=${tunables}`];
     const { pid } = fleet.startNode('n1', { wrapper });
     await fleet.untilReady();
     const client = await connectRealClient('ioredis', portOf(node.resp));
