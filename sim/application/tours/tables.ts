@@ -1,4 +1,5 @@
 /** The tours of `docs/develop/tables.md`. */
+import { isWrite } from '../../../src/embed/packet.js';
 import { collectValues, createSchema } from '../application.js';
 import { expectOwnKeys, expectUnsupported } from './structures.js';
 import { catchCode, catchError, type Tour, type TourScripts } from './tour.js';
@@ -12,6 +13,7 @@ interface Item {
 
 const ITEM = createSchema<Item>((item) => (item.code === 'invalid' ? undefined : item), ['code']);
 const PAGE_ROWS = 100;
+const BATCH_ROWS = 100;
 const KEY = ['shelf', 'id'] as const;
 /** The rows are in the order of their keys. Their codes descend, and the last two have none. */
 const ITEMS: readonly Item[] = [
@@ -159,6 +161,64 @@ async function countRoundTrips(tour: Tour, items: Items): Promise<void> {
     tour.expect(`the calls of ${method}`, (await tour.recordCommands(call)).length, 1);
 }
 
+async function setBatches(tour: Tour): Promise<void> {
+  const items = tour.bucket.table(tour.name, ITEM, { key: KEY, version: 1 });
+  await items.prepare();
+  const fill = (shelf: string) =>
+    items.setMany(Array.from({ length: BATCH_ROWS }, (_, id) => ({ shelf, id })));
+  await fill('a');
+  tour.expect(
+    'the calls of a further batch of new rows',
+    (await tour.recordCommands(() => fill('b'))).length,
+    1,
+  );
+  await items.setMany(['first', 'last'].map((code) => ({ shelf: 'a', id: 0, code })));
+  tour.expect('a row that a batch has set twice', (await items.get(['a', 0]))?.code, 'last');
+}
+
+async function prepareIndex(tour: Tour): Promise<void> {
+  const { bucket, name } = tour;
+  await bucket.table(name, ITEM, { key: KEY }).setMany(ITEMS);
+  const items = bucket.table(name, ITEM, { key: KEY, unique: { byCode: ['code'] } });
+  await items.prepare();
+  const error = await catchError(items.insert({ shelf: 'c', id: 5, code: 'x' }));
+  tour.expect('a duplicate without a version', error?.duplicate?.index, 'byCode');
+  const upgrade = (stored: unknown) => ({ ...(stored as object), size: { width: 1 } });
+  const declare = () => bucket.table(name, ITEM, { key: KEY, upgrade, version: 1 });
+  await declare().prepare();
+  const prepared = await tour.recordCommands(() => declare().prepare());
+  tour.expect('the writes of a second prepare', prepared.filter(isWrite), []);
+}
+
+async function joinTransaction(tour: Tour, items: Items): Promise<void> {
+  const expected = [[undefined, 2, 5], [2, 5, -1], 'w', 4];
+  const read = async (table: Pick<Items, 'getMany' | 'index' | 'count'>) => [
+    toIds(
+      await table.getMany([
+        ['a', 10],
+        ['a', 2],
+        ['c', 5],
+      ]),
+    ),
+    toIds((await table.index('byCode').page()).rows),
+    (await table.index('byCode').get('w'))?.code,
+    await table.count(),
+  ];
+  const inside = await tour.bucket.transaction(async (tx) => {
+    const table = tx.table(items);
+    await table.setIfAbsent({ shelf: 'c', id: 5, code: 'y2' });
+    await table.update(['a', 2], { code: 'w' });
+    await table.delete(['a', 10]);
+    await table.delete(['b', 4]);
+    return await read(table);
+  });
+  tour.expect(
+    'the reads in the transaction, and after it',
+    [inside, await read(items)],
+    [expected, expected],
+  );
+}
+
 async function keepToLimits(tour: Tour): Promise<void> {
   const { name } = tour;
   await expectOwnKeys(tour, `table:${name}:`, async (bucket) => {
@@ -206,5 +266,8 @@ export const TABLE_TOURS: TourScripts = {
   'table declarations': withItems(changeDeclaration),
   'table removals': withItems(removeAll),
   'round trips': withItems(countRoundTrips),
+  'table batches': setBatches,
+  'prepared tables': prepareIndex,
+  'tables in transactions': withItems(joinTransaction),
   'table limits': withItems(keepToLimits),
 };

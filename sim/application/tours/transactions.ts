@@ -1,4 +1,5 @@
 /** The tours of `docs/develop/transactions.md`. */
+import { QuoinError } from '../../../src/base/errors.js';
 import type { TransactionRangeOptions } from '../../../src/client/transactions/types.js';
 import { collectValues, createSchema } from '../application.js';
 import { catchCode, catchError, DAY_MS, type Tour, type TourScripts } from './tour.js';
@@ -50,6 +51,12 @@ async function writeOutside(tour: Tour): Promise<void> {
   });
   const outcome = [await catchCode(conflicting), await bucket.getText(outer), await bucket.getText(inner)];
   tour.expect('a conflict with itself', outcome, ['CONDITION_FAILED', `${runs}`, undefined]);
+  const nested = bucket.transaction(async () => {
+    await bucket.transaction((tx) => tx.set(inner, 'nested'));
+    throw new QuoinError('WRONG_ARGUMENTS', 'the outer transaction rolls back');
+  });
+  await catchError(nested);
+  tour.expect('the write of a nested transaction', await bucket.getText(inner), 'nested');
 }
 
 async function keepExpiries(tour: Tour): Promise<void> {

@@ -131,10 +131,21 @@ async function completeAtTimeout(tour: Tour): Promise<void> {
   tour.expect('a job that times out during its commit', outcome, [undefined, 'done', []]);
 }
 
+async function ignoreTimeout(tour: Tour): Promise<void> {
+  const timeoutMs = 1000;
+  const queue = tour.bucket.queue(tour.name, ANY_JOB, { timeoutMs, attempts: 1 });
+  for (const id of ['first', 'second']) await queue.add('', { id });
+  const { jobs } = await startEndlessJob(tour, queue);
+  await tour.advance(timeoutMs);
+  await tour.waitFor('the next job runs beside the one that has timed out', () => jobs.length > 1);
+  tour.expect('the job that has timed out', (await queue.get('first'))?.state, 'dead');
+}
+
 export const WORKER_TOURS: TourScripts = {
   'job retries': retryJobs,
   'waiting jobs': awaitNewerWorker,
   'worker stops': stopWorkers,
   'worker outages': outliveOutage,
   'late completions': completeAtTimeout,
+  'ignored timeouts': ignoreTimeout,
 };

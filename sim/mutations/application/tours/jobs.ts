@@ -186,6 +186,21 @@ export const JOB_TOUR_MUTATIONS = aimAtTours(
           ),
       ],
     ],
+    'ignored timeouts': [
+      [
+        'timed-out-handler-keeps-its-slot',
+        'The next job waits for a handler that ignores its timeout.',
+        () =>
+          patchHidden(BucketQueue.prototype, 'work', (_queue, [handler, options], next) => {
+            let last: Promise<unknown> = Promise.resolve();
+            const runInSequence = (job: unknown): Promise<unknown> => {
+              last = last.then(() => (handler as (job: unknown) => unknown)(job));
+              return last;
+            };
+            return next([runInSequence, options]);
+          }),
+      ],
+    ],
     'late completions': [
       [
         'timeout-ends-the-commit',

@@ -5,6 +5,7 @@ import { JsonFormat } from '../../../../src/client/json/json-format.js';
 import { TableLayout } from '../../../../src/client/tables/layout.js';
 import { TableReader } from '../../../../src/client/tables/reader.js';
 import { RowFormat } from '../../../../src/client/tables/row-format.js';
+import { BucketRowSource } from '../../../../src/client/tables/row-sources.js';
 import { BucketTable } from '../../../../src/client/tables/table.js';
 import { TableWriter } from '../../../../src/client/tables/writer.js';
 import { TransactionBuffer } from '../../../../src/client/transactions/buffer.js';
@@ -260,6 +261,43 @@ export const TABLE_TOUR_MUTATIONS = aimAtTours(
         'insert-reads-first',
         'An insert reads its keys before it commits.',
         () => patchMethod(TransactionBuffer.prototype, 'setUnread', () => () => false),
+      ],
+    ],
+    'table batches': [
+      [
+        'import-reads-each-batch',
+        'A setMany reads each batch before it writes it, however many rows were new.',
+        () => patchMethod(TableWriter.prototype, 'insertUnread', () => async () => false),
+      ],
+      [
+        'batch-sets-in-reverse',
+        'Of two rows of a setMany with one key, the first one stays.',
+        () =>
+          patchHidden(TABLE, 'setMany', (_table, [rows], next) => next([(rows as unknown[]).toReversed()])),
+      ],
+    ],
+    'prepared tables': [
+      [
+        'prepare-needs-a-version',
+        'A prepare builds no index of a table without a version.',
+        () => patchMethod(TableLayout.prototype, 'listUnbuilt', () => () => []),
+      ],
+      [
+        'each-prepare-rewrites',
+        'A prepare rewrites the rows although the table has its version.',
+        () =>
+          patchHidden(TABLE, 'prepare', async (table, args, next) => {
+            await next(args);
+            const rows = table as Pick<BucketTable<never>, 'page' | 'setMany'>;
+            await rows.setMany((await rows.page()).rows);
+          }),
+      ],
+    ],
+    'tables in transactions': [
+      [
+        'table-reads-outside-its-transaction',
+        "The reads of a table in a transaction miss the transaction's writes.",
+        () => patchHidden(BucketRowSource.prototype, 'join', (source) => source),
       ],
     ],
     'table limits': [

@@ -37,6 +37,26 @@ export const TRANSACTION_TOUR_MUTATIONS = aimAtTours(
         'A transaction that conflicts with its own outer write runs again and again.',
         () => patchMethod(TrackedRun.prototype, 'findOverwrittenKey', () => async () => undefined),
       ],
+      [
+        'nested-transaction-joins',
+        'A nested transaction is rolled back with the one around it.',
+        () => {
+          const running = new WeakMap<object, unknown>();
+          return patchHidden(BucketHandle.prototype, 'transaction', (bucket, [given, options], next) => {
+            const work = given as (tx: unknown) => unknown;
+            if (running.has(bucket)) return Promise.resolve(work(running.get(bucket)));
+            const track = async (tx: unknown): Promise<unknown> => {
+              running.set(bucket, tx);
+              try {
+                return await work(tx);
+              } finally {
+                running.delete(bucket);
+              }
+            };
+            return next([track, options]);
+          });
+        },
+      ],
     ],
     'transaction expiries': [
       [
