@@ -2,6 +2,7 @@
  * A node whose disk stays full is away while more is written than it can spool. After its return those keys are deleted, and it must
  * catch up without getting any more space.
  */
+import { LIMITS } from '../../src/base/limits.js';
 import { LARGE_WRITE_BYTES } from '../../src/replication/disk-space-status.js';
 import { SimulationViolation } from '../checkers/violation.js';
 import type { SimulatedCluster } from '../cluster.js';
@@ -19,6 +20,8 @@ const MAX_OTHER_BYTES = LARGE_WRITE_BYTES / 4;
 const TRUNCATION_MS = 1500;
 const RETRY_MS = 100;
 const WITHIN_MS = 45_000;
+/** The chunks of a value are committed one after the other, and each may wait for the task of a busy node. */
+const CHUNK_MS = 200;
 
 function isReady({ server }: ClusterNode): boolean {
   return server?.status.ready() === true;
@@ -49,14 +52,15 @@ export async function sendOversizedSnapshot(
   victim: ClusterNode,
   until: RunUntil,
 ): Promise<boolean> {
-  const demand = async (failure: string, condition: () => boolean): Promise<void> => {
-    if (await until(condition, WITHIN_MS)) return;
+  const demand = async (failure: string, condition: () => boolean, withinMs = WITHIN_MS): Promise<void> => {
+    if (await until(condition, withinMs)) return;
     throw new SimulationViolation(
       'liveness',
       `the disk of ${victim.id} stays full, and ${failure}: ${describeNodes(cluster)}`,
     );
   };
   const writer = cluster.nodes.find((node) => node !== victim)!;
+  const writeMs = WITHIN_MS + CHUNK_MS * Math.floor(VALUE.length / LIMITS.valueChunkBytes);
   const write = async (command: 'set' | 'del', args: Buffer[]): Promise<void> => {
     let isDone = false;
     const attempt = (): void =>
@@ -70,7 +74,7 @@ export async function sendOversizedSnapshot(
           session: undefined,
           home: undefined,
           // With small chunks and slow syncs such a value takes longer than the seed's clients wait.
-          timeoutMs: WITHIN_MS,
+          timeoutMs: writeMs,
         },
         ({ kind }) => {
           if (kind === 'reply') isDone = true;
@@ -78,7 +82,7 @@ export async function sendOversizedSnapshot(
         },
       );
     attempt();
-    await demand('a write gets no reply', () => isDone);
+    await demand('a write gets no reply', () => isDone, writeMs);
   };
   if (cluster.nodes.some(({ server }) => (server?.status.counters().dataBytes ?? 0) > MAX_OTHER_BYTES))
     return false;
