@@ -9,6 +9,7 @@ import type { Swarm } from './swarm.js';
 
 /** What has happened to the disks during a run. */
 export interface DiskLosses {
+  /** Whether an empty disk is not refilled yet. */
   readonly isAnyWiped: boolean;
   /** Faults that may have damaged a log. */
   readonly logFaults: number;
@@ -18,7 +19,7 @@ export function canSpareNode(
   { replication, secondReplication }: Pick<Swarm, 'replication' | 'secondReplication'>,
   { isAnyWiped, logFaults }: DiskLosses,
 ): boolean {
-  // If a node has lost its disk, its groups need all other members.
+  // Until an empty disk is refilled, its groups need all other members.
   if (isAnyWiped) return false;
   // A Mencius member with a damaged log starts at once, so its damage cannot be undone when faults end. It needs the others to
   // recover (`src/protocol/mencius/promise-recovery.ts`): an entry that it has forgotten may be on the absent node alone.

@@ -11,6 +11,7 @@ import type { Checkers } from './checkers/checkers.js';
 import { DamageLedger } from './checkers/copies/damage-ledger.js';
 import { FaultLog } from './checkers/fault-log.js';
 import { Placements } from './checkers/placements.js';
+import { SleepLedger } from './checkers/sleep-ledger.js';
 import type { Attempt, AttemptResult, ClusterGateway } from './client.js';
 import type { ClusterNode } from './cluster-node.js';
 import { type DiskImage, SimulatedDisk } from './env/disk.js';
@@ -75,6 +76,11 @@ export class SimulatedCluster implements ClusterGateway {
   readonly stops: CleanStops;
   readonly faults = new FaultLog(this);
   readonly damage = new DamageLedger(this);
+  readonly sleeps = new SleepLedger(this);
+  /** The times for which single machines were suspended. */
+  readonly suspensions: { readonly lengthMs: number; readonly untilMs: number }[] = [];
+  /** When an operator's failover of each group last began or ended. */
+  readonly failoverOrders = new Map<number, number>();
   readonly placements = new Placements();
   closing = false;
   readonly lostDisks: LostDisk[] = [];
@@ -136,7 +142,7 @@ export class SimulatedCluster implements ClusterGateway {
         underWay: new Set(),
       };
     });
-    this.power = new Power(swarm, this.nodes);
+    this.power = new Power(swarm, this.nodes, this.damage);
     this.stops = new CleanStops(this, swarm);
     this.gateway = new Gateway(this, scheduler, swarm);
     this.supervisor = new Supervisor(this, swarm, this.checkers, this.#random);

@@ -71,7 +71,10 @@ export class Convergence {
     const { cluster, swarm } = this.#options;
     // When all nodes restart with clocks that were set back, cluster time continues from the latest time that most nodes have stored.
     const lostMs = swarm.clockJumpEveryMs > 0 && swarm.clockStepBackMs > 0 ? cluster.nowMs : 0;
-    const aheadMs = clockAheadMs(swarm, cluster.nowMs) + lostMs - swarm.quorum.maxClockDriftMs;
+    const suspendedMs = cluster.suspensions.reduce((sum, { lengthMs }) => sum + lengthMs, 0);
+    // Without clients only probes write, which need two replicas.
+    const sleptMs = cluster.hasEventualWrites ? cluster.sleeps.getUnstoredMs(0) + suspendedMs : 0;
+    const aheadMs = clockAheadMs(swarm, cluster.nowMs) + lostMs + sleptMs - swarm.quorum.maxClockDriftMs;
     const healedMs = Math.min(swarm.wrongClockMs, cluster.nowMs - cluster.clocksHealedAtMs);
     const offeredMs = swarm.quorum.hintedHandoff ? HINTS_OFFERED_MS : 0;
     return Math.max(0, aheadMs - healedMs) + offeredMs;

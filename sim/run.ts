@@ -328,7 +328,7 @@ class Run {
     const { rottenLogs, misplacedDisks } = this.#injectors.nemesis.counters;
     const bitFlips = nodes.reduce((sum, { machine }) => sum + machine.disk.counters.bitFlips, 0);
     const losses = {
-      isAnyWiped: nodes.some(({ wiped }) => wiped),
+      isAnyWiped: nodes.some((node) => this.#cluster.damage.has(node, 'disk')),
       logFaults: rottenLogs + misplacedDisks + bitFlips,
     };
     if (this.#swarm.healOnlyMajority && this.#toleratesFailure && canSpareNode(this.#swarm, losses)) {
@@ -337,6 +337,7 @@ class Run {
         dead.retired = true;
         this.#counters.deadNodes++;
         this.#cluster.kill(dead, 'keep');
+        this.#injectors.replacements.replaceNow(dead);
       }
     }
     for (const node of nodes) node.awayUntilMs = 0;
@@ -346,11 +347,7 @@ class Run {
         'liveness',
         `members do not change: ${this.#injectors.ringMembers.describe()}`,
       );
-    if (!(await this.#until(() => this.#injectors.replacements.isOver, this.#timeoutMs)))
-      throw new SimulationViolation(
-        'liveness',
-        `a node is not replaced: ${this.#injectors.replacements.describe()}`,
-      );
+    await this.#awaitReplacement();
     const withinMs = Math.min(
       this.#timeoutMs,
       LIVENESS_EXTRA_MS + LIVENESS_ELECTION_TIMEOUTS * this.#swarm.electionTimeoutMs,
@@ -376,10 +373,19 @@ class Run {
       );
   }
 
+  async #awaitReplacement(): Promise<void> {
+    const { replacements } = this.#injectors;
+    if (!(await this.#until(() => replacements.isOver, this.#timeoutMs)))
+      throw new SimulationViolation('liveness', `a node is not replaced: ${replacements.describe()}`);
+  }
+
   async #testLastingFault(): Promise<void> {
-    const { nodes } = this.#cluster;
+    const { nodes, damage } = this.#cluster;
     if (selectLastingFault(this.#swarm) === 'none' || !this.#toleratesFailure) return;
-    if (nodes.some(({ wiped, state }) => wiped || state !== 'running')) return;
+    if (nodes.some(({ state }) => state !== 'running')) return;
+    // Until an empty disk is refilled, its groups need all other members.
+    if (!(await this.#until(() => !nodes.some((node) => damage.has(node, 'disk')), this.#timeoutMs)))
+      throw new SimulationViolation('liveness', `a disk is not refilled: ${describeNodes(this.#cluster)}`);
     const testLastingFault = new LastingFaultTest(this.#cluster, this.#swarm, this.#random.fork('endurance'));
     const { healthy, full } = testLastingFault;
     if (nodes.some((node) => !healthy.includes(node) && !maySpareNode(this.#cluster, node))) return;
@@ -403,7 +409,15 @@ class Run {
       )
         this.#counters.oversizedSnapshots++;
     }
+    const { replacements } = this.#injectors;
+    for (const node of nodes) if (!healthy.includes(node)) replacements.replaceNow(node);
+    if (!(await this.#until(() => replacements.hasLeft, this.#timeoutMs)))
+      throw new SimulationViolation(
+        'liveness',
+        `${testLastingFault.describe()}, and it is not replaced: ${replacements.describe()}`,
+      );
     testLastingFault.end();
+    await this.#awaitReplacement();
   }
 
   /** A run whose damage has taken all current copies ends early, but what its clients have seen until then must hold. */

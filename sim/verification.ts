@@ -139,6 +139,10 @@ export class Verification {
       node.retired = false;
       this.#cluster.startLater(node, 0);
     }
+    await this.#require(
+      () => this.#injectors.replacements.isOver,
+      () => `a node is not replaced: ${this.#injectors.replacements.describe()}`,
+    );
     const serving = await this.#until(() => this.#areAllReady, this.#timeoutMs);
     if (!serving)
       throw new SimulationViolation(

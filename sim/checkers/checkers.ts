@@ -9,11 +9,12 @@ import { SlotOwnership } from './slot-ownership.js';
 export class Checkers {
   readonly logs: LogAgreement;
   readonly histories: HistoryGaps;
-  readonly leaders = new OneLeaderPerTerm();
+  readonly leaders: OneLeaderPerTerm;
   readonly ownership = new SlotOwnership();
   readonly slotImports = new ImportedSlots();
 
   constructor(clock: { readonly nowMs: number }) {
+    this.leaders = new OneLeaderPerTerm(clock);
     this.histories = new HistoryGaps(clock);
     this.logs = new LogAgreement((payload) => crc32(payload), clock);
   }

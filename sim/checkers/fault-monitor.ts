@@ -25,7 +25,7 @@ export class FaultMonitor {
 
   /** Called after each event. */
   tick(): void {
-    const { nodes, nowMs, faults, placements } = this.#cluster;
+    const { nodes, nowMs, faults, placements, sleeps } = this.#cluster;
     if (nowMs < this.#sampledAtMs + SAMPLE_EVERY_MS) return;
     const lasting = new Map<string, Fault>();
     for (const node of nodes) {
@@ -39,6 +39,7 @@ export class FaultMonitor {
     for (const [name, fault] of this.#lasting) if (!lasting.has(name)) fault.untilMs = nowMs;
     this.#lasting = lasting;
     this.#sampledAtMs = nowMs;
+    sleeps.update();
   }
 
   #sample({ index, server, machine }: ClusterNode, found: (kind: FaultKind, peer?: string) => void): void {

@@ -1,21 +1,38 @@
 /** Checks election safety (section 5.2 of the Raft paper): a group has at most one leader in a term. */
 import { SimulationViolation } from './violation.js';
 
+interface Election {
+  readonly node: string;
+  readonly logNumber: number;
+  readonly atMs: number;
+}
+
 export class OneLeaderPerTerm {
-  readonly #leaders = new Map<string, string>();
-  /** Number of terms with a leader. */
-  get terms(): number {
-    return this.#leaders.size;
+  readonly #clock: { readonly nowMs: number };
+  readonly #elections = new Map<string, Election>();
+
+  constructor(clock: { readonly nowMs: number }) {
+    this.#clock = clock;
   }
 
-  leads(node: string, group: number, term: number): void {
-    const key = `${group}/${term}`;
-    const known = this.#leaders.get(key);
-    if (known === undefined) this.#leaders.set(key, node);
+  /** Number of terms with a leader. */
+  get terms(): number {
+    return this.#elections.size;
+  }
+
+  /** Returns the elections of all logs, the earliest first. */
+  listElections(): Election[] {
+    return [...this.#elections.values()];
+  }
+
+  leads(node: string, logNumber: number, term: number): void {
+    const key = `${logNumber}/${term}`;
+    const known = this.#elections.get(key)?.node;
+    if (known === undefined) this.#elections.set(key, { node, logNumber, atMs: this.#clock.nowMs });
     else if (known !== node)
       throw new SimulationViolation(
         'one leader per term',
-        `group ${group}, term ${term}: both ${known} and ${node} lead`,
+        `group ${logNumber}, term ${term}: both ${known} and ${node} lead`,
       );
   }
 }

@@ -39,14 +39,14 @@ export class TimeRules implements ExpiryRules {
   ttlToleranceMs(key: string, writtenMs: number): number {
     const sinceMs = writtenMs - STARTED_FOR_MS;
     const isTimeKept = this.#cluster.isTimeKept(key, sinceMs) && this.#acceptedLaterClockAtMs < sinceMs;
-    return this.#computeToleranceMs(writtenMs) + (isTimeKept ? 0 : this.#clockDifferenceMs);
+    return this.#computeToleranceMs(writtenMs) + (isTimeKept ? 0 : this.#computeClockDifferenceMs(writtenMs));
   }
 
   /** Any node may coordinate a request, and one that has started uses its wall clock until it reaches another that has not. */
   eventualTtlToleranceMs(writtenMs: number): number {
     const haveAllMet =
       this.#cluster.areAllUpSince(writtenMs - STARTED_FOR_MS) && this.#firstReportAtMs < writtenMs;
-    return this.#computeToleranceMs(writtenMs) + (haveAllMet ? 0 : this.#clockDifferenceMs);
+    return this.#computeToleranceMs(writtenMs) + (haveAllMet ? 0 : this.#computeClockDifferenceMs(writtenMs));
   }
 
   checkVersion(version: number, w: number): void {
@@ -63,22 +63,24 @@ export class TimeRules implements ExpiryRules {
   }
 
   get #wallRanges() {
-    const { nodes, damage, nowMs } = this.#cluster;
-    return nodes.map((node) => {
-      const { clock } = node.machine;
-      const range = clock.getWallRange(nowMs);
-      // A disk that was emptied or rolled back may have lost the sleeps that it had stored. A damaged store has not.
-      const lostMs = damage.hasLostFiles(node) ? clock.storedSleepMs : 0;
-      return { ...range, earliestMs: range.earliestMs - lostMs };
-    });
+    const { nodes, nowMs } = this.#cluster;
+    return nodes.map(({ machine }) => machine.clock.getWallRange(nowMs));
   }
 
-  get #clockDifferenceMs(): number {
+  /** A sleep or a suspension that a start jumps over acts like a wall clock that is ahead. */
+  #computeClockDifferenceMs(writtenMs: number): number {
     const ranges = this.#wallRanges;
     return (
       Math.max(...ranges.map(({ latestMs }) => latestMs)) -
-      Math.min(...ranges.map(({ earliestMs }) => earliestMs))
+      Math.min(...ranges.map(({ earliestMs }) => earliestMs)) +
+      this.#cluster.sleeps.getUnstoredMs(writtenMs) +
+      this.#sumSuspensions(0)
     );
+  }
+
+  #sumSuspensions(sinceMs: number): number {
+    const { suspensions } = this.#cluster;
+    return suspensions.reduce((sum, { lengthMs, untilMs }) => sum + (untilMs >= sinceMs ? lengthMs : 0), 0);
   }
 
   /** Pauses and slow frames delay the reports by which all nodes agree on the time, but only those count that did occur. */
@@ -87,14 +89,18 @@ export class TimeRules implements ExpiryRules {
     const { network, pauseEveryMs } = this.#swarm;
     const hasOccurred = (kind: FaultKind): boolean =>
       nodes.some(({ id }) => faults.has(id, [kind], sinceMs - REPORTS_COUNT_MS));
-    return timeToleranceMs(
-      {
-        clockDriftMax: this.#swarm.clockDriftMax,
-        pauseMeanMs: this.#swarm.pauseMeanMs,
-        pauseEveryMs: hasOccurred('pause') ? pauseEveryMs : 0,
-        network: hasOccurred('link') ? network : { ...network, slowFrameRate: 0 },
-      },
-      nowMs - sinceMs,
+    // A machine that wakes is behind by its suspension until it has adopted the time of the others.
+    return (
+      this.#sumSuspensions(sinceMs - REPORTS_COUNT_MS) +
+      timeToleranceMs(
+        {
+          clockDriftMax: this.#swarm.clockDriftMax,
+          pauseMeanMs: this.#swarm.pauseMeanMs,
+          pauseEveryMs: hasOccurred('pause') ? pauseEveryMs : 0,
+          network: hasOccurred('link') ? network : { ...network, slowFrameRate: 0 },
+        },
+        nowMs - sinceMs,
+      )
     );
   }
 }

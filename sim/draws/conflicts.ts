@@ -94,8 +94,8 @@ const CONFLICTS: readonly Conflict[] = [
   [['spread keys'], ['locks'], 'a fenced write needs its key in the slot of its lock'],
   [
     ['deferred sync'],
-    [...DISK_LOSSES, 'failed syncs', 'damaged stores', 'node stays dead'],
-    'an unsynced write survives a power loss only if all other copies do',
+    ['failed syncs'],
+    'a failed sync restarts its machine, and unsynced writes survive that on only one machine at a time',
   ],
   [
     ['blackouts'],
@@ -104,29 +104,10 @@ const CONFLICTS: readonly Conflict[] = [
   ],
   [
     ['blackouts'],
-    ['slow syncs', 'disk stalls', 'lost slots'],
+    [...DISK_LOSSES, 'damaged stores', 'slow syncs', 'disk stalls', 'lost slots'],
     'the loss in a blackout is bounded only on sound disks',
   ],
-  [
-    ['wrong clock'],
-    ['blackouts', 'damaged stores'],
-    'nodes that all start at once may agree on the wrong time',
-  ],
-  [
-    ['suspended machines'],
-    ['expiry', 'lease reads', 'stale reads', ...EVENTUAL_CLIENTS],
-    'TTLs, leases and bounds of staleness rely on a monotonic clock that keeps running',
-  ],
-  [
-    ['sleeps'],
-    EVENTUAL_CLIENTS,
-    'a node that is killed as it wakes may write versions that are hours ahead, and no run lasts until they are accepted',
-  ],
-  [
-    ['quorums of one'],
-    ['damaged stores', 'damaged logs'],
-    'an acknowledged write may be on the damaged disk alone',
-  ],
+  [['quorums of one'], ['damaged stores'], 'an acknowledged write may be on the damaged disk alone'],
   [
     ['maxIdle'],
     ['damaged stores'],
@@ -174,15 +155,11 @@ const CONFLICTS: readonly Conflict[] = [
       'backup and restore',
       'slot migrations',
       'member changes',
+      'replaced nodes',
       'lost slots',
       'wiped disk',
     ],
     'this fault reassigns slots without their logs; slot migrations move both',
-  ],
-  [
-    ['replaced nodes'],
-    ['member changes', 'replica changes', 'lasting fault', 'node stays dead'],
-    'the simulated operator waits for groups that have all their members',
   ],
   [
     ['log replicas'],
@@ -191,8 +168,8 @@ const CONFLICTS: readonly Conflict[] = [
   ],
   [
     ['disk stays full'],
-    ['wiped disk', 'node stays dead'],
-    'a lasting fault is tested only when all nodes are whole',
+    ['node stays dead'],
+    'a group of three with two such members has no healthy majority',
   ],
   [['ring changes'], ['wiped disk', 'node stays dead'], 'a ring survives the loss of one disk at a time'],
 ];

@@ -19,9 +19,8 @@ export class MachineClock {
   skewMs: number;
   /** Additional lead while the clock is wrong. */
   aheadMs = 0;
-  /** The length of all sleeps of the whole cluster, and the part of it that this machine's node has stored (`faults/sleeps.ts`). */
+  /** The length of all sleeps of the whole cluster (`faults/sleeps.ts`). */
   sleptMs = 0;
-  storedSleepMs = 0;
   /** The range of skew and lead that the wall clock has shown so far. */
   #minOffsetMs: number;
   #maxOffsetMs: number;
@@ -55,7 +54,7 @@ export class MachineClock {
   getWallRange(virtualMs: number): { readonly earliestMs: number; readonly latestMs: number } {
     const wallMs = EPOCH_WALL_MS + virtualMs * this.rate;
     return {
-      earliestMs: wallMs + this.#minOffsetMs + this.storedSleepMs,
+      earliestMs: wallMs + this.#minOffsetMs + this.sleptMs,
       latestMs: wallMs + this.#maxOffsetMs + this.sleptMs,
     };
   }

@@ -21,7 +21,7 @@ import type { SimulatedDiskContents } from '../env/disk-store.js';
 import type { SeededRandom } from '../env/random.js';
 import { isOfBucket } from '../env/salvage.js';
 import type { Swarm } from '../swarm.js';
-import { mayDamageEventualSlot, mayDamageSlot, mayLoseNode } from './last-copies.js';
+import { mayDamageEventualSlot, mayDamageSlot, mayLoseStore } from './last-copies.js';
 import { type EarlierStore, MajorityLoss } from './majority-loss.js';
 
 /** Slots that are damaged on the same node. */
@@ -79,7 +79,7 @@ export class DamagedStores {
       for (const node of damaged) this.#whileDown(node, isStopped, () => this.#corruptAll(node));
     } else if (random.chance(0.5))
       this.#whileDown(victim, random.chance(0.5), () => this.#corruptAll(victim));
-    else if (mayLoseNode(this.#cluster, victim))
+    else if (mayLoseStore(this.#cluster, victim))
       this.#whileDown(victim, true, () => {
         const earlier = this.#earlier;
         this.#earlier = { image: victim.storage.image(), atMs: this.#cluster.nowMs };

@@ -78,11 +78,14 @@ export class FailoverOperator {
     const electing = groups.filter((group) => !hasManualFailover(group));
     const { id, members } = random.pick(electing.length > 0 ? electing : groups);
     const to = random.chance(0.8) ? random.pick(members) : undefined;
+    const noteOrder = (): void => void this.#cluster.failoverOrders.set(id, this.#cluster.nowMs);
+    noteOrder();
     this.#cluster.gateway.administer(
       random,
       async ({ admin: { failovers } }) => {
         const before = failovers.getPrimary(id);
         if ((await failovers.order(id, to)) !== before) this.failovers++;
+        noteOrder();
       },
       () => this.start(),
       this.#isManual ? random.exponential(this.#everyMs) : undefined,

@@ -1,15 +1,19 @@
 /**
- * The rule for faults that meet damaged stores: strike unless it takes the last copy. It is decided at the time of the fault, from
+ * The rule for faults that meet damaged stores or unsynced writes: strike unless it takes the last copy. It is decided at the time of the fault, from
  * the replicas and from the damage that is not repaired yet.
  *
  * A copy that is further behind than the logs reach counts when a slot is damaged, since its node must then set it aside. It does not
  * count when a whole node is lost, because its group could not go on.
  */
+import { getVoters } from '../../src/cluster/map.js';
 import { DataReplica } from '../../src/replication/log/replica/data-replica.js';
 import type { SimulatedCluster } from '../cluster.js';
 import type { ClusterNode } from '../cluster-node.js';
 
-type Cluster = Pick<SimulatedCluster, 'nodes' | 'damage' | 'monitor' | 'hasEventualWrites'>;
+type Cluster = Pick<
+  SimulatedCluster,
+  'nodes' | 'damage' | 'monitor' | 'placements' | 'power' | 'hasEventualWrites'
+>;
 
 interface Copy {
   readonly node: ClusterNode;
@@ -31,6 +35,7 @@ function isIntact({ damage }: Cluster, { node, replica }: Copy, slot: number | u
 
 /** Returns whether every log that has the slot on this node has another intact copy of it. */
 export function mayDamageSlot(cluster: Cluster, node: ClusterNode, slot: number): boolean {
+  if (cluster.power.isOtherWeak(node)) return false;
   const copies = listCopies(cluster);
   return copies
     .filter((copy) => copy.node === node && copy.replica.machine.slotTable.isHeld(slot))
@@ -43,23 +48,19 @@ export function mayDamageSlot(cluster: Cluster, node: ClusterNode, slot: number)
 }
 
 /** A write of an eventual bucket may be on any two replicas, so its slot is damaged on one node at a time. */
-export function mayDamageEventualSlot({ nodes, damage }: Cluster, node: ClusterNode, slot: number): boolean {
-  return nodes.every((other) => other === node || damage.isSound(other, slot));
+export function mayDamageEventualSlot(
+  { nodes, damage, power }: Cluster,
+  node: ClusterNode,
+  slot: number,
+): boolean {
+  return !power.isOtherWeak(node) && nodes.every((other) => other === node || damage.isSound(other, slot));
 }
 
-/** Returns whether the node may lose its store, its log or its disk, or stay away for good. */
-export function mayLoseNode(cluster: Cluster, node: ClusterNode): boolean {
-  const { nodes, damage } = cluster;
-  const others = nodes.filter((other) => other !== node);
-  // Their logs may be the only other ones with an entry, and their votes the only other ones of a majority.
-  if (
-    others.some(
-      (other) => damage.has(other, 'log') || damage.has(other, 'disk') || damage.has(other, 'store'),
-    )
-  )
-    return false;
-  const damagedSlots = others.flatMap((other) => damage.listSlots(other));
-  if (cluster.hasEventualWrites && damagedSlots.length > 0) return false;
+/** Returns whether the node may lose its store. It keeps its logs and its votes, so one current copy of each slot is enough. */
+export function mayLoseStore(cluster: Cluster, node: ClusterNode): boolean {
+  const { nodes, damage, power, hasEventualWrites } = cluster;
+  if (power.isOtherWeak(node)) return false;
+  if (hasEventualWrites && nodes.some((other) => other !== node && !damage.isSound(other))) return false;
   const copies = listCopies(cluster);
   return copies
     .filter((copy) => copy.node === node)
@@ -77,8 +78,22 @@ export function mayLoseNode(cluster: Cluster, node: ClusterNode): boolean {
     });
 }
 
-/** Like `mayLoseNode`, for faults that have their own rules among themselves, and only have to mind the damage of other stores. */
+/** Returns whether the node may lose its log or its disk, or stay away for good. */
+function mayLoseNode(cluster: Cluster, node: ClusterNode): boolean {
+  const { nodes, damage, placements } = cluster;
+  const groups = placements.listMaps(0).flatMap((map) => map.groups.map(getVoters));
+  const sharesGroup = (other: ClusterNode): boolean =>
+    groups.some((voters) => voters.includes(node.id) && voters.includes(other.id));
+  // Their logs may be the only other ones with an entry, and their votes the only other ones of a majority.
+  const lacksLog = (other: ClusterNode): boolean => damage.has(other, 'log') || damage.has(other, 'disk');
+  return (
+    !nodes.some((other) => other !== node && lacksLog(other) && sharesGroup(other)) &&
+    mayLoseStore(cluster, node)
+  );
+}
+
+/** Like `mayLoseNode`, for faults that have their own rules among themselves, and only have to mind the damage of other stores, and power losses. */
 export function maySpareNode(cluster: Cluster, node: ClusterNode): boolean {
   const meetsDamage = cluster.nodes.some((other) => other !== node && cluster.damage.hasStoreDamage(other));
-  return !meetsDamage || mayLoseNode(cluster, node);
+  return meetsDamage ? mayLoseNode(cluster, node) : !cluster.power.isOtherWeak(node);
 }

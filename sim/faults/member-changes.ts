@@ -95,8 +95,12 @@ export class MemberChanges {
   #exchangeLater(): void {
     this.#cluster.later(this.#random.exponential(this.#everyMs), () => {
       if (this.#isStopped) return;
-      const { id: group, members } = this.#random.pick(this.#cluster.layout.groups);
-      const outside = this.#cluster.nodes.map(({ id }) => id).filter((id) => !members.includes(id));
+      const { groups, nodes } = this.#cluster.layout;
+      const { id: group, members } = this.#random.pick(groups);
+      const outside = this.#cluster.nodes
+        .map(({ id }) => id)
+        .filter((id) => !members.includes(id))
+        .filter((id) => nodes.some((node) => node.id === id && node.spare !== true && node.leaving !== true));
       const joining = this.#random.shuffle(outside).slice(0, 1 + this.#random.integer(members.length - 1));
       const staying = this.#random.shuffle([...members]).slice(joining.length);
       this.#requestExchange(group, this.#random.chance(0.5) ? members : [...staying, ...joining]);
@@ -114,7 +118,7 @@ export class MemberChanges {
     });
   }
 
-  /** From now on all groups return to their original members. */
+  /** From now on all groups return to their original members. Where nodes are replaced, the layout follows the map, and they stay. */
   restoreOriginalMembers(): void {
     this.#isStopped = true;
     if (this.#everyMs === 0) return;

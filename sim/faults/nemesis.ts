@@ -244,9 +244,8 @@ export class Nemesis {
   #rot(random: SeededRandom): void {
     const { nodes } = this.#cluster;
     const isWhole = nodes.every(({ undoFlip, misplaced }) => undoFlip === undefined && !misplaced.isPending);
-    if (nodes.length === 1 || !isWhole || this.#cluster.lostDisks.length > 0) return;
-    // A write that a single replica has acknowledged may exist on only one disk.
-    if (this.#swarm.looseClients > 0) return;
+    if (nodes.length === 1 || !isWhole || nodes.some((node) => this.#cluster.damage.has(node, 'disk')))
+      return;
     const running = nodes.filter(({ state }) => state === 'running');
     const victims = random.shuffle(running).slice(0, random.pick([1, 1, 2, nodes.length]));
     const isMuch = victims.length === 1 && random.chance(0.6);
@@ -373,9 +372,13 @@ export class Nemesis {
     const pauseMs = random.exponential(this.#swarm.pauseMeanMs);
     const busyMs = Math.max(nowMs, process.busyUntilMs);
     process.pauseUntil(nowMs + pauseMs);
-    if (this.#swarm.suspendsMachines) {
+    const { suspendsMachines, clockJumpEveryMs, leaseReads, recentReadClients } = this.#swarm;
+    // Leases and bounds of staleness need one clock that runs forward (`docs/internals/decisions/replication/lease-reads-off.md`).
+    if (suspendsMachines && (clockJumpEveryMs === 0 || !(leaseReads || recentReadClients > 0))) {
+      const lengthMs = process.busyUntilMs - busyMs;
       this.counters.suspensions++;
-      victim.machine.clock.suspend(process.busyUntilMs - busyMs);
+      victim.machine.clock.suspend(lengthMs);
+      this.#cluster.suspensions.push({ lengthMs, untilMs: process.busyUntilMs });
     }
     if (!random.chance(this.#swarm.isolatedPauseRate)) return;
     this.counters.partitions++;

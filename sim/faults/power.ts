@@ -3,11 +3,13 @@
  *
  * Two guarantees are then weaker, and are tested separately:
  * - nothing is lost as long as a majority keeps its power. So only one machine at a time loses power, and the next one only after
- *   the first has caught up. Meanwhile other processes die, but their machines keep running. All checkers apply as usual;
+ *   the first has caught up, and none while another has unrepaired damage. Meanwhile other processes die, but their machines keep running.
+ *   All checkers apply as usual;
  * - when all machines lose power at once (a blackout), the last writes may be lost. Runs with blackouts have only clients whose
  *   results can still be judged: replicas agree, existing data is intact, and older writes exist.
  */
 import { LIMITS } from '../../src/base/limits.js';
+import type { DamageLedger } from '../checkers/copies/damage-ledger.js';
 import type { ClusterNode } from '../cluster-node.js';
 import type { CrashMode } from '../env/inode.js';
 import { isInShardOfTwo } from '../shards.js';
@@ -19,12 +21,14 @@ const LONGEST_SYNC = 30;
 export class Power {
   readonly #swarm: Swarm;
   readonly #nodes: readonly ClusterNode[];
+  readonly #damage: DamageLedger;
   /** Nodes that have lost power and have not caught up since. */
   readonly #weak = new Set<ClusterNode>();
   readonly #blackoutsMs: number[] = [];
   readonly losses: { readonly node: string; readonly atMs: number }[] = [];
 
-  constructor(swarm: Swarm, nodes: readonly ClusterNode[]) {
+  constructor(swarm: Swarm, nodes: readonly ClusterNode[], damage: DamageLedger) {
+    this.#damage = damage;
     this.#swarm = swarm;
     this.#nodes = nodes;
   }
@@ -32,8 +36,8 @@ export class Power {
   /** Returns the crash mode that is allowed for a node now, given the intended one. */
   chooseCrashMode(node: ClusterNode, wanted: CrashMode, nowMs: number): CrashMode {
     if (this.#swarm.sync === 'always' || wanted === 'keep') return wanted;
-    for (const weak of this.#weak) if (hasCaughtUp(weak)) this.#weak.delete(weak);
-    const isAlone = [...this.#weak].every((weak) => weak === node);
+    const isAlone =
+      !this.isOtherWeak(node) && this.#nodes.every((other) => other === node || this.#damage.isSound(other));
     // Of a shard of two nodes, no majority would keep its power. That preserves its writes, but not what was read.
     const isInPair = this.#swarm.topology === 'static' && isInShardOfTwo(node.index, this.#nodes.length);
     const lacksMajority = isInPair || this.#nodes.length < 3;
@@ -41,6 +45,12 @@ export class Power {
     this.#weak.add(node);
     this.losses.push({ node: node.id, atMs: nowMs });
     return wanted;
+  }
+
+  /** Returns whether another node may lack acknowledged writes, of which this one may then have the last copy. */
+  isOtherWeak(node: ClusterNode): boolean {
+    for (const weak of this.#weak) if (hasCaughtUp(weak)) this.#weak.delete(weak);
+    return [...this.#weak].some((weak) => weak !== node);
   }
 
   blackout(nowMs: number): void {

@@ -51,11 +51,16 @@ export class Replacements {
         this.#replaceLater();
         return;
       }
-      const node = this.#pick();
-      node.isLeaving = true;
-      this.#leaving = node;
-      this.#follow(node);
+      this.replaceNow(this.#pick());
     });
+  }
+
+  /** Replaces the node, which may be dead or have a broken disk, if the run has replacements and the spare is free. */
+  replaceNow(node: ClusterNode): void {
+    if (this.#everyMs === 0 || !this.isOver || node === this.#spare) return;
+    node.isLeaving = true;
+    this.#leaving = node;
+    this.#follow(node);
   }
 
   /** Often picks the node that has replaced the spare, because the spare then meets members that knew its previous incarnation. */
@@ -102,9 +107,15 @@ export class Replacements {
     return this.#cluster.layout;
   }
 
-  /** Whether no node is leaving or joining. */
+  /** Whether the node that was replaced last is out of the map. */
+  get hasLeft(): boolean {
+    return this.#leaving === undefined || this.#known(this.#leaving) === undefined;
+  }
+
+  /** Whether no node is leaving or joining, or the spare stays dead, without which neither can end. */
   get isOver(): boolean {
-    return this.#everyMs === 0 || (this.#leaving === undefined && this.#known(this.#spare)?.spare === true);
+    if (this.#everyMs === 0 || this.#spare.retired) return true;
+    return this.#leaving === undefined && this.#known(this.#spare)?.spare === true;
   }
 
   /** Describes the state for the message of a failed run. */

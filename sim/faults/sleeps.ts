@@ -5,31 +5,17 @@
 import type { SimulatedCluster } from '../cluster.js';
 import type { SeededRandom } from '../env/random.js';
 
-/** A node that has run for this long after a sleep has stored it. Until then the sleep counts as an error of its wall clock. */
-export const STORED_WITHIN_MS = 2000;
-const RECHECK_MS = 250;
+const LENGTHS_MS = [5000, 60_000, 8 * 3_600_000];
+/**
+ * A node that is killed as it wakes may write versions that are a whole sleep ahead, and the run must last until they are accepted.
+ * These lie on both sides of the 10 s within which clocks count as agreeing.
+ */
+const EVENTUAL_LENGTHS_MS = [5000, 15_000];
 
-/** `lengthMs` passes on all wall clocks. A pause only delays the storing of the sleep, and a clean stop stores it. */
-export function sleepCluster(cluster: SimulatedCluster, lengthMs: number): void {
-  const { nodes, faults, stops, nowMs: sleptAtMs } = cluster;
+/** `lengthMs` passes on all wall clocks. */
+export function sleepCluster({ nodes, sleeps }: SimulatedCluster, lengthMs: number): void {
   for (const { machine } of nodes) machine.clock.sleptMs += lengthMs;
-  const storing = new Set(
-    nodes.flatMap(({ id, server, machine: { process, clock } }) =>
-      process !== undefined && server?.status.state().phase === 'serving' ? [{ id, process, clock }] : [],
-    ),
-  );
-  const check = (): void => {
-    for (const node of storing) {
-      const { id, process, clock } = node;
-      if (process.alive && cluster.nowMs < faults.findCalmEnd(id, ['pause'], sleptAtMs, STORED_WITHIN_MS))
-        continue;
-      storing.delete(node);
-      if ((process.alive || stops.hasStopped(process)) && !faults.has(id, ['disk'], sleptAtMs))
-        clock.storedSleepMs += lengthMs;
-    }
-    if (storing.size > 0) cluster.later(RECHECK_MS, check);
-  };
-  cluster.later(STORED_WITHIN_MS, check);
+  sleeps.record(lengthMs);
 }
 
 export class Sleeps {
@@ -48,12 +34,13 @@ export class Sleeps {
   /** The first sleep comes at once, so that most other faults follow one. */
   start(): void {
     if (this.#everyMs === 0 || this.#isStopped) return;
+    const cluster = this.#cluster;
     // For a node that is down, a sleep is downtime like any other.
-    if (this.#cluster.areAllUpSince(this.#cluster.nowMs)) {
+    if (cluster.areAllUpSince(cluster.nowMs)) {
       this.count++;
-      sleepCluster(this.#cluster, this.#random.pick([5000, 60_000, 8 * 3_600_000]));
+      sleepCluster(cluster, this.#random.pick(cluster.hasEventualWrites ? EVENTUAL_LENGTHS_MS : LENGTHS_MS));
     }
-    this.#cluster.later(this.#random.exponential(this.#everyMs), () => this.start());
+    cluster.later(this.#random.exponential(this.#everyMs), () => this.start());
   }
 
   stop(): void {

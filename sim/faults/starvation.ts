@@ -2,7 +2,8 @@
  * A machine that gives its node a few per cent of a core, for some seconds. Simulated events take no CPU time, so the node runs for
  * its share of each period, and waits for the rest.
  *
- * Checks that a leader which starves alone, in a cluster without other faults, loses the lead.
+ * Checks that a starved leader loses the lead, if its group has no other fault and a member that may take over
+ * (`docs/internals/decisions/replication/starved-leaders.md`).
  */
 import { APPLIED_INDEX_LEVEL } from '../../src/replication/log/leadership/member-lag.js';
 import { listDisturbances } from '../checkers/disturbances.js';
@@ -28,6 +29,22 @@ const HANDOVER_WITHIN_MS = 6000;
 const CALM_BEFORE_MS = 5000;
 /** Simulated work runs at full speed, so a node that has more than this has not starved. */
 const MAX_PROCESSOR_MS = 200;
+/** Starvation that returns within this time has not ended. */
+const CALM_MS = 10_000;
+/** A member that has lost the lead while it starved declines it for this long, and longer each further time. */
+const FIRST_BACKOFF_MS = 20_000;
+const BACKOFF_FACTOR = 4;
+/** A node stays if it starves this soon after it has taken over from a member that declines. */
+const TAKEOVER_MS = 6000;
+/** The time in which a node notices the end of its starvation, and reports it. */
+const REPORT_MS = 2000;
+
+interface PastStarvation {
+  readonly untilMs: number;
+  /** How often the node has starved. */
+  readonly backoffs: number;
+  readonly mayBlameLoad: boolean;
+}
 
 interface StarvationOptions {
   readonly kind: StarvationKind;
@@ -67,9 +84,15 @@ export class StarvedMachines {
   readonly #everyMs: number;
   /** The fault log cannot tell the pauses of the nemesis from starvation. */
   readonly #mayCheck: boolean;
+  /** The latest starvation of each node. */
+  readonly #latest = new Map<string, PastStarvation>();
   #isStopped = false;
 
-  constructor(cluster: SimulatedCluster, random: SeededRandom, swarm: Swarm) {
+  constructor(
+    cluster: SimulatedCluster,
+    random: SeededRandom,
+    swarm: Pick<Swarm, 'starveEveryMs' | 'pauseEveryMs'>,
+  ) {
     this.#cluster = cluster;
     this.#random = random;
     this.#everyMs = swarm.starveEveryMs;
@@ -92,15 +115,23 @@ export class StarvedMachines {
     const victim = isServing && random.chance(0.7) ? findLeader(cluster, 'key') : random.pick(cluster.nodes);
     const victims = random.chance(ALL_RATE) ? cluster.nodes : [victim];
     const durationMs = random.between(...DURATION_MS);
+    this.starve(victims, durationMs);
+    cluster.later(durationMs, () => this.start());
+  }
+
+  /** The next starvation must not begin before this one has ended. */
+  starve(victims: readonly ClusterNode[], durationMs: number): void {
+    const cluster = this.#cluster;
+    const random = this.#random;
     const untilMs = cluster.nowMs + durationMs;
-    // After an earlier starvation, members may still decline the lead.
-    if (
-      this.counters.starvations++ === 0 &&
-      victims.length === 1 &&
-      durationMs > HANDOVER_WITHIN_MS &&
-      this.#mayCheck
-    )
-      this.#expectHandover(victim);
+    this.counters.starvations++;
+    for (const [victim, mayBlameLoad] of victims.map((node) => [node, this.#mayBlameLoad(node)] as const)) {
+      if (victims.length === 1 && durationMs > HANDOVER_WITHIN_MS && this.#mayCheck && !mayBlameLoad)
+        this.#expectHandover(victim);
+      // Nearly every node leads some log, or is elected before its starvation is forgotten.
+      const backoffs = (this.#latest.get(victim.id)?.backoffs ?? 0) + 1;
+      this.#latest.set(victim.id, { untilMs, backoffs, mayBlameLoad });
+    }
     starve(cluster, {
       kind: random.pick(['quota', 'neighbours'] as const),
       share: random.pick(SHARES),
@@ -110,7 +141,33 @@ export class StarvedMachines {
           ? undefined
           : victims.flatMap(({ machine }) => machine.process ?? []),
     });
-    cluster.later(durationMs, () => this.start());
+  }
+
+  #mayDecline(id: string, atMs: number): boolean {
+    const past = this.#latest.get(id);
+    if (past === undefined) return false;
+    return atMs < past.untilMs + REPORT_MS + FIRST_BACKOFF_MS * BACKOFF_FACTOR ** (past.backoffs - 1);
+  }
+
+  /** Returns whether the node may conclude that it starves because of the load that has come with the lead. */
+  #mayBlameLoad({ id }: ClusterNode): boolean {
+    const { nowMs } = this.#cluster;
+    const past = this.#latest.get(id);
+    if (past?.mayBlameLoad === true && nowMs < past.untilMs + REPORT_MS + CALM_MS) return true;
+    return this.#hasTakenOver(id, nowMs - TAKEOVER_MS);
+  }
+
+  /** Returns whether the node was elected since then, while another one may have declined. */
+  #hasTakenOver(id: string, sinceMs: number): boolean {
+    const { nodes, checkers } = this.#cluster;
+    return checkers.leaders
+      .listElections()
+      .some(
+        ({ node, atMs }) =>
+          node === id &&
+          atMs > sinceMs &&
+          nodes.some((other) => other.id !== id && this.#mayDecline(other.id, atMs)),
+      );
   }
 
   #expectHandover(victim: ClusterNode): void {
@@ -118,6 +175,8 @@ export class StarvedMachines {
     const sinceMs = cluster.nowMs - CALM_BEFORE_MS;
     const epoch = victim.server?.status.map()?.epoch;
     const { process } = victim.machine;
+    const declining = cluster.nodes.map(({ id }) => id).filter((id) => this.#mayDecline(id, cluster.nowMs));
+    const startedAtMs = cluster.nowMs;
     const processorMs = process?.getProcessorMs(cluster.nowMs) ?? 0;
     const led = [...cluster.monitor.replicas]
       .filter(({ node, life, replica }) => node === victim && life === node.lives && replica.leading)
@@ -126,15 +185,20 @@ export class StarvedMachines {
     cluster.later(HANDOVER_WITHIN_MS, () => {
       const { status } = victim.server ?? {};
       if (this.#isStopped || status === undefined || status.level.inUse < APPLIED_INDEX_LEVEL) return;
-      // The fault log shows starvation as short pauses.
-      const isDisturbed = listDisturbances(cluster, sinceMs).some(
-        ({ kind, node }) => node !== victim.id || kind !== 'pause',
-      );
       const hasWorked = (process?.getProcessorMs(cluster.nowMs) ?? 0) - processorMs > MAX_PROCESSOR_MS;
-      if (isDisturbed || hasWorked || status.map()?.epoch !== epoch) return;
+      if (hasWorked || this.#hasTakenOver(victim.id, startedAtMs) || status.map()?.epoch !== epoch) return;
+      // The fault log shows starvation as short pauses.
+      const faults = listDisturbances(cluster, sinceMs).filter(
+        ({ kind, node }) => kind !== 'pause' || !(node === victim.id || declining.includes(node)),
+      );
       for (const { replica, term } of led) {
+        const members = [victim.id, ...replica.otherMembers()];
+        const isDisturbed = faults.some(
+          ({ node, peer = node }) => members.includes(node) && members.includes(peer),
+        );
+        if (isDisturbed || replica.otherMembers().every((id) => declining.includes(id))) continue;
         this.counters.checkedStarvations++;
-        if (replica.leading && replica.term === term && replica.otherMembers().length > 0)
+        if (replica.leading && replica.term === term)
           throw new SimulationViolation(
             'starved leader',
             `${victim.id} has starved for ${HANDOVER_WITHIN_MS} ms, and still leads group ${replica.group}`,

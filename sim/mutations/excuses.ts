@@ -1,13 +1,20 @@
 /** Planted bugs that show only beside a fault. A checker finds them only if that fault excuses no more than it has touched. */
 import { QuoinError } from '../../src/base/errors.js';
 import { ErrorReply } from '../../src/keyspace/reply.js';
+import { ClockFile } from '../../src/node/directory/clock-file.js';
 import { NodeLifecycle } from '../../src/node/lifecycle.js';
 import { QuorumCore } from '../../src/protocol/quorum/core.js';
 import { RaftCore } from '../../src/protocol/raft/core.js';
 import { VoterSet } from '../../src/protocol/raft/quorum.js';
 import { ClusterTime } from '../../src/protocol/time/cluster-time.js';
+import { MemberLag } from '../../src/replication/log/leadership/member-lag.js';
 import { ReplyGate } from '../../src/replication/log/primary/reply-gate.js';
+import { Starvation } from '../../src/replication/starvation.js';
 import { ChangeFeed } from '../../src/store/feed/change-feed.js';
+import { STORED_WITHIN_MS } from '../checkers/sleep-ledger.js';
+import { SeededRandom } from '../env/random.js';
+import { sleepCluster } from '../faults/sleeps.js';
+import { StarvedMachines } from '../faults/starvation.js';
 import { patchMethod } from '../patch.js';
 import { COUNTER_KEYS } from '../workloads/counters.js';
 import { IDLE } from './focus.js';
@@ -15,6 +22,7 @@ import type { Mutation } from './mutation.js';
 import { findLeader, isolate, reach, restartAll, runFor, wait } from './scenarios.js';
 
 const KEY = COUNTER_KEYS[0]!;
+const RAFT_ALONE = { ...IDLE, keysTogether: true, replication: 'raft', hasEventualBuckets: false } as const;
 
 export const EXCUSE_MUTATIONS: readonly Mutation[] = [
   {
@@ -155,6 +163,59 @@ export const EXCUSE_MUTATIONS: readonly Mutation[] = [
         (original) =>
           function (this: ClusterTime, timeMs, monotonicMs) {
             original.call(this, timeMs + 60_000, monotonicMs);
+          },
+      ),
+  },
+  {
+    name: 'start-jumps-over-an-old-sleep',
+    sentence: 'A start begins at the wall clock, long after a sleep at whose end one node was killed.',
+    checker: 'expiry',
+    nodes: 3,
+    focus: { ...RAFT_ALONE, expiryClients: 2, thinkMeanMs: 150 },
+    scenario: async (cluster, until) => {
+      const node = cluster.nodes[0]!;
+      sleepCluster(cluster, 8 * 3_600_000);
+      cluster.kill(node, 'keep');
+      cluster.start(node);
+      await restartAll('lose', 2 * STORED_WITHIN_MS)(cluster, until);
+    },
+    apply: () => patchMethod(ClockFile.prototype, 'computeStartMs', () => (wallMs) => wallMs),
+  },
+  {
+    name: 'long-reads-move-the-last-majority',
+    sentence: 'While a follower is dead, a leader hands over because entries wait for long reads.',
+    checker: 'repeated writes',
+    nodes: 3,
+    focus: { ...RAFT_ALONE, sentinelClients: 3, longReadsEveryMs: 100 },
+    scenario: async (cluster, until) => {
+      cluster.kill(cluster.nodes.findLast((node) => node !== findLeader(cluster, KEY))!, 'keep');
+      await wait(until, 8000);
+    },
+    apply: () => patchMethod(MemberLag.prototype, 'excuse', () => () => {}),
+  },
+  {
+    name: 'successor-always-blames-the-load',
+    sentence: 'A node that has once taken over from a starved leader stays whenever it starves itself.',
+    checker: 'starved leader',
+    nodes: 3,
+    focus: RAFT_ALONE,
+    scenario: async (cluster, until) => {
+      const machines = new StarvedMachines(cluster, new SeededRandom('starvation'), {
+        starveEveryMs: 0,
+        pauseEveryMs: 0,
+      });
+      for (const nextAfterMs of [12_000, 6500]) {
+        machines.starve([findLeader(cluster, KEY)], 6500);
+        await wait(until, nextAfterMs);
+      }
+    },
+    apply: () =>
+      patchMethod(
+        Starvation.prototype,
+        'noteTakeover',
+        (original) =>
+          function (this: Starvation) {
+            original.call(this, Number.POSITIVE_INFINITY);
           },
       ),
   },

@@ -3,13 +3,13 @@
  *
  * Checks:
  * - an acknowledged call has run, and not more often than it was sent;
- * - it has run once, unless a fault or an operator has given a reason for another master (`docs/start/guarantees.md`). Load is none.
+ * - it has run once, unless the client had a cause to leave its master (`resp/master-changes.ts`).
  */
 import { computeRecoveryMs } from '../checkers/availability.js';
-import { listDisturbances } from '../checkers/disturbances.js';
 import { SimulationViolation } from '../checkers/violation.js';
 import { expectText, type SimulatedClient } from '../client.js';
 import type { SimulatedCluster } from '../cluster.js';
+import { mayHaveLostMaster } from '../resp/master-changes.js';
 import { SentinelClient, type SentinelSite } from '../resp/sentinel-client.js';
 import type { Swarm } from '../swarm.js';
 import type { FinalRead, Workload } from './workload.js';
@@ -33,7 +33,8 @@ export class SentinelWorkload implements Workload {
   readonly #clients = new Map<SimulatedClient, SentinelClient>();
   /** The calls that were sent more than once. Their first copy may run after the second. */
   readonly #resent: Increment[] = [];
-  #map = { epoch: 0, seenAtMs: 0 };
+  /** When a client last used each node as its master. */
+  readonly #usedAtMs = new Map<string, number>();
 
   constructor(cluster: SimulatedCluster, swarm: Swarm) {
     this.#cluster = cluster;
@@ -53,12 +54,14 @@ export class SentinelWorkload implements Workload {
     const redis = this.#clients.get(client) ?? new SentinelClient(this.#site);
     this.#clients.set(client, redis);
     const key = `${SENTINEL_TAG}${this.operations++}`;
-    const sinceMs = client.nowMs - this.#recoveryMs;
-    const masterCount = redis.masters.length;
-    this.#noteMap();
+    const sentAtMs = client.nowMs;
+    const firstMaster = Math.max(0, redis.masters.length - 1);
     redis.send(`INCR ${key}`, (reply, sends) => {
+      for (const machine of redis.masters.slice(firstMaster))
+        this.#usedAtMs.set(this.#cluster.nodes[machine]!.id, client.nowMs);
       if (typeof reply === 'number') {
-        const mayRunTwice = sends > 1 && this.#hasCause(sinceMs, redis.masters.slice(masterCount));
+        const mayRunTwice =
+          sends > 1 && mayHaveLostMaster(this.#cluster, key, sentAtMs, this.#recoveryMs, this.#usedAtMs);
         const increment = { key, sends, acknowledgedMs: client.nowMs, mayRunTwice };
         client.acknowledged++;
         this.counters.sentinelWrites++;
@@ -69,33 +72,11 @@ export class SentinelWorkload implements Workload {
     });
   }
 
-  #noteMap(): void {
-    const { nodes, nowMs } = this.#cluster;
-    const epoch = Math.max(...nodes.map(({ server }) => server?.status.map()?.epoch ?? 0));
-    if (epoch > this.#map.epoch)
-      this.#map = { epoch, seenAtMs: this.#map.epoch === 0 ? Number.NEGATIVE_INFINITY : nowMs };
-  }
-
-  /** The lead also returns to the preferred member, however long ago a fault has taken it from there. */
-  #hasCause(sinceMs: number, newMasters: readonly number[]): boolean {
-    const { nodes, monitor } = this.#cluster;
-    this.#noteMap();
-    if (this.#map.seenAtMs >= sinceMs || listDisturbances(this.#cluster, sinceMs).length > 0) return true;
-    const master = nodes[newMasters.at(-1) ?? -1];
-    const bucket = master?.server?.data.bucketByName('default');
-    if (bucket === undefined || newMasters.length > 1) return false;
-    const logNumber = master?.server?.status.isolation.getLogNumber(bucket, bucket.slot ?? 0);
-    return [...monitor.replicas].some(
-      ({ node, replica }) =>
-        node === master && replica.logNumber === logNumber && replica.members[0] === node.id,
-    );
-  }
-
   #checkRuns({ key, sends, mayRunTwice }: Increment, runs: number): void {
     if (runs < 1 || runs > (mayRunTwice ? sends : 1))
       throw new SimulationViolation(
         'repeated writes',
-        `the increment of ${key} has run ${runs} times, and was sent ${sends} times${mayRunTwice ? '' : ' although no node had failed'}`,
+        `the increment of ${key} has run ${runs} times, and was sent ${sends} times${mayRunTwice ? '' : ' although its master had no cause to fail'}`,
       );
   }
 

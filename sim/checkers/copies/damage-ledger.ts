@@ -41,7 +41,6 @@ export class DamageLedger {
   readonly #unrepaired = new Map<ClusterNode, Unrepaired>();
   readonly #repairedAtMs = new Map<string, number>();
   readonly #emptiedAtMs = new Map<ClusterNode, number>();
-  readonly #withLostFiles = new Set<ClusterNode>();
   #polledAtMs = 0;
 
   constructor(cluster: LedgerCluster) {
@@ -55,7 +54,6 @@ export class DamageLedger {
     this.#unrepaired.set(node, damage);
     damage.whole = undefined;
     if (what === 'disk') this.#emptiedAtMs.set(node, this.#cluster.nowMs);
-    if (what === 'disk' || what === 'log') this.#withLostFiles.add(node);
     if (typeof what === 'string') damage.kinds.add(what);
     else for (const slot of what) damage.slots.add(slot);
   }
@@ -83,6 +81,8 @@ export class DamageLedger {
     else if (damage.whole?.life !== lives) damage.whole = { life: lives, checkpoints };
     if (damage.whole === undefined) return false;
     // A node is ready only when its log is rewritten, and the snapshots that refill a disk are durable.
+    damage.kinds.delete('log');
+    damage.kinds.delete('disk');
     const isInStore = damage.slots.size > 0 || damage.kinds.has('store');
     return !isInStore || checkpoints >= damage.whole.checkpoints + DURABLE_AFTER_CHECKPOINTS;
   }
@@ -114,11 +114,6 @@ export class DamageLedger {
   /** Returns whether the node's disk was emptied at or after this time. */
   isEmptiedSince(node: ClusterNode, sinceMs: number): boolean {
     return (this.#emptiedAtMs.get(node) ?? -1) >= sinceMs;
-  }
-
-  /** Returns whether the node has ever had damage outside its store. */
-  hasLostFiles(node: ClusterNode): boolean {
-    return this.#withLostFiles.has(node);
   }
 
   /** Returns when the node had repaired its last damage, or 0. */

@@ -74,7 +74,8 @@ test('wall clocks affect the expiry of an eventual key until all processes have 
     nowMs: 5000,
     nodes: [{ machine: { clock } }],
     faults: { has: () => false },
-    damage: { hasLostFiles: () => false },
+    sleeps: { getUnstoredMs: () => 0 },
+    suspensions: [],
     areAllUpSince: () => true,
   };
   const rules = new TimeRules(

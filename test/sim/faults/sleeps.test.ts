@@ -1,10 +1,11 @@
 /** A whole cluster sleeps beside TTLs, and its nodes then crash one by one or all at once. */
 import { describe, expect, onTestFinished, test } from 'vitest';
+import { STORED_WITHIN_MS } from '../../../sim/checkers/sleep-ledger.js';
 import type { SimulatedCluster } from '../../../sim/cluster.js';
-import { STORED_WITHIN_MS, sleepCluster } from '../../../sim/faults/sleeps.js';
+import { sleepCluster } from '../../../sim/faults/sleeps.js';
 import { IDLE } from '../../../sim/mutations/focus.js';
 import { mutationByName } from '../../../sim/mutations/index.js';
-import { restartAll, wait } from '../../../sim/mutations/scenarios.js';
+import { reach, restartAll, wait } from '../../../sim/mutations/scenarios.js';
 import { runSimulation } from '../../../sim/run.js';
 
 test('keys live as long as they were given', async () => {
@@ -25,6 +26,7 @@ const DISTURBANCES: Record<string, (cluster: SimulatedCluster) => void> = {
   'a clean stop of all nodes': ({ nodes, stops }) => {
     for (const node of nodes) stops.restart(node, 'lose', 50);
   },
+  'an emptied disk': (cluster) => cluster.wipe(cluster.nodes[0]!),
   'damage to a store': ({ nodes, damage }) => damage.record(nodes[0]!, [0]),
 };
 
@@ -38,6 +40,7 @@ describe.each(Object.entries(DISTURBANCES))('after a sleep and %s', (_name, dist
       scenario: async (cluster, until) => {
         sleepCluster(cluster, 8 * 3_600_000);
         disturb(cluster);
+        await reach(until, 'all disks are whole', () => !cluster.damage.has(cluster.nodes[0]!, 'disk'));
         await restartAll('lose', STORED_WITHIN_MS + 1000)(cluster, until);
         beforeStart();
       },

@@ -1,0 +1,63 @@
+/**
+ * The causes for which a client that follows the Sentinels may lose its master, and repeat a write (`docs/internals/stalls.md`): the
+ * master has a fault or lacks a majority, the preferred member returns, or an operator moves the lead. Load is none, and neither is a
+ * fault of a minority of followers, or of another group.
+ */
+import { type ClusterMap, type GroupDescription, getVoters } from '../../src/cluster/map.js';
+import { listDisturbances } from '../checkers/disturbances.js';
+import type { Fault } from '../checkers/fault-log.js';
+import type { SimulatedCluster } from '../cluster.js';
+
+function findGroup({ groups, slotOwners }: ClusterMap, slot: number): GroupDescription {
+  return groups.find(({ id }) => id === slotOwners[slot])!;
+}
+
+function lacksMajority(master: string, group: GroupDescription, faults: readonly Fault[]): boolean {
+  const voters = getVoters(group);
+  const lost = voters.filter((id) =>
+    faults.some(({ node, peer = master }) => node === id && peer === master),
+  );
+  return 2 * lost.length >= voters.length;
+}
+
+/** `usedAtMs` has the last time at which a client used each node as its master. `withinMs` is the time for which a cause acts. */
+export function mayHaveLostMaster(
+  cluster: SimulatedCluster,
+  key: string,
+  sentAtMs: number,
+  withinMs: number,
+  usedAtMs: ReadonlyMap<string, number>,
+): boolean {
+  const { checkers, failoverOrders, layout, monitor, placements } = cluster;
+  // A Sentinel that was paused or cut off announces the changes that it has missed.
+  const absences = listDisturbances(cluster, sentAtMs - withinMs).filter(({ kind }) => kind !== 'down');
+  const sinceMs = Math.min(sentAtMs, ...absences.map(({ fromMs }) => fromMs)) - withinMs;
+  const masterSlot = layout.buckets.find(({ name }) => name === 'default')?.slot ?? 0;
+  const maps = placements.listMaps(sinceMs);
+  const groups = maps.map((map) => findGroup(map, masterSlot));
+  const { id: groupId } = groups[0] ?? findGroup(layout, masterSlot);
+  if (new Set(groups.map((group) => JSON.stringify(group))).size > 1) return true;
+  if (maps.some(({ moves = [] }) => moves.some((move) => move.from === groupId))) return true;
+  if ((failoverOrders.get(groupId) ?? Number.NEGATIVE_INFINITY) >= sinceMs) return true;
+
+  const server = cluster.running().find((node) => node.server?.data.bucketByName('default'))?.server;
+  const logNumber = server?.status.isolation.getLogNumber(server.data.bucketByName('default')!, masterSlot);
+  const terms = checkers.leaders.listElections().filter((election) => election.logNumber === logNumber);
+  const elections = terms.slice(1).filter(({ atMs }) => atMs >= sinceMs);
+  // The lead returns to the preferred member, however long ago a fault has taken it from there.
+  const isPreferred = (id: string): boolean =>
+    monitor.replicas.some(({ replica }) => replica.logNumber === logNumber && replica.members[0] === id);
+  if (elections.length > 0 && elections.every(({ node }) => isPreferred(node))) return true;
+
+  const masters = [
+    ...terms.slice(-elections.length - 1).map(({ node }) => node),
+    ...[...usedAtMs].flatMap(([node, atMs]) => (atMs >= sinceMs ? node : [])),
+  ];
+  const faults = listDisturbances(cluster, sinceMs);
+  const needed = [...groups, ...maps.map((map) => findGroup(map, cluster.slotOfKey(key)))];
+  return masters.some(
+    (master) =>
+      faults.some(({ node, kind }) => node === master && kind !== 'link') ||
+      needed.some((group) => lacksMajority(master, group, faults)),
+  );
+}
