@@ -147,3 +147,42 @@ describe('with syncs after the acknowledgement', () => {
     expect([leader.replica.appliedIndex, findCompactable()]).toEqual([writtenIndex + 1, writtenIndex + 1]);
   });
 });
+
+test('a replica compacts no entry that a log replica or its protocol still needs', () => {
+  onTestFinished(changeLimits({ retainedLogEntries: 0 }));
+  const { replica } = startGroup({ checkpointIntervalMs: 600_000 }).follower;
+  vi.spyOn(replica.keptLog, 'compactableIndex').mockReturnValue(2);
+  expect(replica.checkpointed(replica.note())).toBe(2);
+  vi.spyOn(replica.policy, 'compactableIndex', 'get').mockReturnValue(1);
+  expect(replica.checkpointed(replica.note())).toBe(1);
+});
+
+test('a replica takes a break from applying a backlog after 50 ms, and continues without a message', () => {
+  const { world, follower, isolate } = startGroup();
+  const { replica, life } = follower;
+  follower.mayApply = false;
+  const { appliedIndex } = replica;
+  for (let i = 0; i < 3; i++) world.run('SET', 'k', i);
+  world.pass(50);
+  isolate(follower);
+  const readClock = life.env.clock.monotonicMs.bind(life.env.clock);
+  vi.spyOn(life.env.clock, 'monotonicMs').mockImplementation(
+    () => readClock() + 50 * (replica.appliedIndex - appliedIndex),
+  );
+  follower.mayApply = true;
+  // The first call ends with the entries in memory, and reads the others from the log.
+  for (let call = 0; call < 2; call++) replica.applyCommitted();
+  expect(replica.appliedIndex).toBe(appliedIndex + 2);
+  world.until('it has applied all', () => replica.appliedIndex === appliedIndex + 3, 1);
+});
+
+test.each([
+  [false, 'pre-candidate'],
+  [true, 'follower'],
+])('where logs may lose entries, a member campaigns only with a state (lost: %s)', (isLost, role) => {
+  const { world, follower, isolate } = startGroup({ sync: 'never' });
+  isolate(follower);
+  if (isLost) follower.replica.state.discard();
+  world.pass(700);
+  expect(follower.replica.status().role).toBe(role);
+});

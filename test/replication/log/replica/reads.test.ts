@@ -1,5 +1,6 @@
 /** When a replica may answer a read from its own state, and when it must wait or reject it. */
 import { describe, expect, test, vi } from 'vitest';
+import { MESSAGE } from '../../../../src/peers/frame.js';
 import { PendingReads } from '../../../../src/replication/log/replica/reads/pending-reads.js';
 import { ManualClock } from '../../../support/fakes/manual-env.js';
 import type { Member, TestRequest } from '../../../support/nodes/replica-world.js';
@@ -92,6 +93,12 @@ describe('a read with a bound on staleness', () => {
     expect(read('recent').outcome).toBeUndefined();
   });
 
+  test('asks the leader about a bucket that the state does not have yet', () => {
+    const { world, read, awaitOutcome } = start();
+    awaitOutcome(read('recent'));
+    expect(read('recent', world.request(['GET', 'k'], { bucketId: 5 })).outcome).toBeUndefined();
+  });
+
   test('is not made recent by a request that the leader has not confirmed', () => {
     const { follower, read, isolate, awaitOutcome } = start();
     isolate(follower);
@@ -141,6 +148,37 @@ describe('reads that take long', () => {
     expect([awaitOutcome(write), ...reads.map(({ outcome }) => outcome)]).toEqual([1, [], [], []]);
   });
 
+  test.each([[['GET', 'k']], [['LRANGE', '{k}list', 0, -1]]])(
+    'such as %j see no later write whose commit has confirmed them',
+    (words) => {
+      const { world, leader, slow, submit, awaitOutcome } = startSlow();
+      world.filter = ({ kind }) => kind !== MESSAGE.heartbeat;
+      const reads = [1, 2, 3].map(() => slow(leader, words));
+      for (const read of reads) leader.replica.enqueue(read);
+      const isList = words[0] === 'LRANGE';
+      awaitOutcome(isList ? submit('RPUSH', '{k}list', 'a') : submit('SET', 'k', 'new'));
+      expect(reads.map(({ outcome }) => outcome)).toEqual(reads.map(() => (isList ? [] : 'old')));
+    },
+  );
+
+  test('that are stale let the entries pass that were committed before them, and no later ones', () => {
+    const { world, follower, slow, read, awaitOutcome } = startSlow();
+    const { replica } = follower;
+    follower.mayApply = false;
+    world.run('RPUSH', '{k}list', 'a');
+    world.until('the follower has a backlog', () => replica.applyBacklog);
+    const reads = [1, 2, 3].map(() => read('stale', slow(follower)));
+    follower.mayApply = true;
+    world.leader().replica.enqueue(world.request(['RPUSH', '{k}list', 'b']));
+    expect([reads[0]!, reads[2]!].map(awaitOutcome)).toEqual([[], ['a']]);
+  });
+
+  test('are dropped if their client has left', () => {
+    const { follower, slow, read } = startSlow();
+    vi.spyOn(follower.replica.host.busy.abandoned, 'has').mockReturnValue(true);
+    expect(JSON.stringify(read('stale', slow(follower)).outcome)).toContain('no answer in time');
+  });
+
   test('keep later stale reads behind them', () => {
     const { follower, slow, read, awaitOutcome } = startSlow();
     const reads = [read('stale', slow(follower)), read('stale', slow(follower)), read('stale')];
@@ -187,3 +225,18 @@ test('a barrier passes once its index is applied, or is rejected, and ends only 
   reads.serve(6);
   expect([events, reads.isNoneReady]).toEqual([['5 passed'], true]);
 });
+
+test.each([false, true])(
+  'a barrier of a leader passes only if a majority confirms it (cut off: %s)',
+  (isCutOff) => {
+    const { world, leader, isolate } = start();
+    if (isCutOff) isolate(leader);
+    const events: string[] = [];
+    leader.replica.awaitUpToDate({
+      passed: () => events.push('passed'),
+      refused: () => events.push('rejected'),
+    });
+    world.pass(isCutOff ? 1000 : 5);
+    expect(events).toEqual([isCutOff ? 'rejected' : 'passed']);
+  },
+);

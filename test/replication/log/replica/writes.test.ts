@@ -15,6 +15,7 @@ describe('a leader that is deposed', () => {
   test('rejects each waiting write once, as not run unless it was proposed, and never proposes it later', () => {
     onTestFinished(changeLimits({ maxEntryBytes: 100, maxUncommittedBytes: 200, maxDelayedBytes: 600 }));
     const { world, leader, submit, isolate, heal, awaitOutcome } = startGroup();
+    const { backlogBytes } = leader.replica;
     for (const round of ['first', 'second']) {
       isolate(leader);
       const writes = [LONG, LONG, LONG].map((value) => submit('APPEND', 'k', value));
@@ -27,7 +28,17 @@ describe('a leader that is deposed', () => {
       world.until('it leads again', () => leader.replica.leading);
       expect([world.run('APPEND', 'k', '!'), world.run('GET', 'k')]).toEqual([round.length + 1, `${round}!`]);
       expect(writes.map(({ outcomes }) => outcomes.length)).toEqual([1, 1, 1, 1]);
+      expect(leader.replica.backlogBytes).toBe(backlogBytes);
     }
+  });
+
+  test('does not wait for the entry of a script when it leads again', () => {
+    const { world, leader, submit, isolate, heal, awaitOutcome } = startGroup();
+    isolate(leader);
+    expect(awaitOutcome(submit(...SCRIPT))).toEqual(LEADERSHIP_LOST);
+    heal();
+    world.until('it leads again', () => leader.replica.leading);
+    expect(awaitOutcome(submit('SET', 'k', 'later'))).toBe('+OK');
   });
 
   test('forgets the commands that it had collected, and opens their bucket again', () => {
@@ -95,6 +106,73 @@ describe('a write that has waited for capacity in the log', () => {
     world.pass(400);
     expect([write.outcome, awaitOutcome(write)]).toEqual([undefined, '+OK']);
   });
+});
+
+describe('a script keeps its place among the writes', () => {
+  const APPEND = evalWords('return redis.call("APPEND", KEYS[1], "s")', 'k');
+
+  test.each([0, 1, 10])('that arrive %i ms apart while no entry is committed', (pauseMs) => {
+    const { world, leader, submit, isolate, heal, awaitOutcome } = startGroup();
+    isolate(leader);
+    const writes = ['a', 'b', 'c', 's', 'd', 's', 'e'].map((letter) => {
+      const write = letter === 's' ? submit(...APPEND) : submit('APPEND', 'k', letter);
+      if (pauseMs > 0) world.pass(pauseMs);
+      return write;
+    });
+    heal();
+    expect([...writes.map(awaitOutcome), world.run('GET', 'k')]).toEqual([
+      4,
+      5,
+      6,
+      7,
+      8,
+      9,
+      10,
+      'oldabcsdse',
+    ]);
+  });
+
+  test('after an earlier trial was rejected', () => {
+    const { world, leader, submit, awaitOutcome } = startGroup();
+    vi.spyOn(leader.replica.core, 'propose').mockReturnValueOnce({ accepted: false, reason: 'transferring' });
+    expect(awaitOutcome(submit(...APPEND))).toEqual(NOT_LEADER);
+    const script = submit(...APPEND);
+    world.pass(1);
+    expect([submit('APPEND', 'k', 'a'), script].map(awaitOutcome)).toEqual([5, 4]);
+  });
+});
+
+test('a large entry waits each time until the log admits it', () => {
+  onTestFinished(changeLimits({ maxEntryBytes: 100 }));
+  const { world, leader, submit, awaitOutcome } = startGroup();
+  const admissions: (() => void)[] = [];
+  vi.spyOn(leader.life.log, 'admitLargeEntry').mockImplementation((admit) => void admissions.push(admit));
+  for (let round = 0; round < 2; round++) {
+    const write = submit('SET', 'k', LONG);
+    world.pass(50);
+    expect([write.outcome, admissions.length]).toEqual([undefined, 1]);
+    admissions.pop()!();
+    expect(awaitOutcome(write)).toBe('+OK');
+  }
+});
+
+test('a large write that does not fit on the disk is rejected, and a small one is not', () => {
+  const { leader, submit, awaitOutcome } = startGroup();
+  leader.hasDiskSpace = false;
+  const writes = [Buffer.alloc(1 << 20), 'small'].map((value) => submit('SET', 'k', value));
+  expect(writes.map(awaitOutcome)).toEqual([{ refused: 'no-room' }, '+OK']);
+});
+
+test('a bucket is opened again if the log has rejected the batch that opened it', () => {
+  const { world, leader, awaitOutcome } = startGroup();
+  leader.buckets.set(5, bucketOf(5));
+  vi.spyOn(leader.replica.core, 'propose').mockReturnValueOnce({ accepted: false, reason: 'transferring' });
+  const outcomes = [1, 2].map(() => {
+    const write = world.request(['INCR', 'k'], { bucketId: 5 });
+    leader.replica.enqueue(write);
+    return awaitOutcome(write);
+  });
+  expect(outcomes).toEqual([NOT_LEADER, 1]);
 });
 
 test('a third batch follows two that have been in flight for 100 ms', () => {

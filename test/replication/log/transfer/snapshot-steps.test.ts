@@ -8,6 +8,8 @@ import {
   SNAPSHOT_ACKNOWLEDGEMENT,
   SNAPSHOT_MESSAGE,
 } from '../../../../src/replication/log/transfer/snapshot-codec.js';
+import { append, entry } from '../../../protocol/raft/bench.js';
+import { bucketOf } from '../../../support/nodes/test-machine.js';
 import { failReplica, startGroup } from '../replica/small-group.js';
 
 /** Returns a group whose follower has missed compacted entries, and has got this far with its snapshot. */
@@ -16,6 +18,8 @@ function beginSnapshot(phase: 'fetching' | 'fetched', losesState = false) {
   const group = startGroup({ checkpointIntervalMs: 50 });
   const { world, leader, follower } = group;
   group.isolate(follower);
+  leader.buckets.set(5, bucketOf(5));
+  world.until('a bucket is open', () => leader.replica.machine.buckets.has(5));
   for (const value of ['missed', 'new']) world.run('SET', 'k', value);
   const { replica } = follower;
   world.until('the log is compacted', () => leader.replica.groupLog.firstIndex() > replica.appliedIndex + 1);
@@ -134,6 +138,69 @@ describe('a receiver', () => {
     },
   );
 
+  test('accepts no entry between its decision and the end of the installation', () => {
+    const { world, replica, tell } = beginSnapshot('fetched');
+    world.commitLatencyMs = 1000;
+    tell('end');
+    const { term, lastIndex, leader } = replica.status();
+    replica.core.step(
+      leader!,
+      append(term, [lastIndex, replica.getTerm(lastIndex)], [entry(lastIndex + 1, term)]),
+      0,
+    );
+    expect(replica.status().lastIndex).toBe(lastIndex);
+  });
+
+  test('keeps the acknowledged entries that follow the snapshot in its log', () => {
+    const { world, leader, follower, untilApplied } = startGroup();
+    const { replica } = follower;
+    world.commitLatencyMs = 100;
+    replica.state.discard();
+    world.until('it installs a snapshot', () => replica.state.current.name === 'installing');
+    world.run('SET', 'k', 'new');
+    world.pass(10);
+    world.filter = () => false;
+    world.until('the snapshot is installed', () => replica.state.current.name === 'whole');
+    expect(replica.groupLog.lastIndex()).toBe(leader.replica.appliedIndex);
+    world.filter = () => true;
+    untilApplied();
+  });
+
+  test('still lacks its state if it has become the leader before the snapshot is durable', () => {
+    const { world, replica, tell } = beginSnapshot('fetched', true);
+    vi.spyOn(replica.core, 'planRestore').mockReturnValueOnce('ignore');
+    tell('end');
+    world.until('the checkpoint has ended', () => replica.state.current.name !== 'installing');
+    expect([replica.stateMissing, replica.note().stateMissing]).toEqual([true, true]);
+  });
+
+  test.each([false, true])(
+    'tells the sender when the snapshot is durable, and removes its spool (state lost: %s)',
+    (losesState) => {
+      const { world, leader, follower, snapshot, tell } = beginSnapshot('fetched', losesState);
+      const finished = vi.spyOn(leader.replica.core, 'snapshotFinished');
+      tell('end');
+      world.pass(200);
+      expect([finished.mock.calls, follower.spoolPaths]).toEqual([[[follower.id, snapshot.baseIndex]], []]);
+    },
+  );
+
+  test('keeps one snapshot alive for as long as its slots take, and gets its buckets with it', () => {
+    const { world, replica, heal, untilApplied } = beginSnapshot('fetching');
+    const { incoming } = replica.state;
+    world.pass(3500);
+    expect(replica.state.incoming === incoming).toBe(true);
+    heal();
+    untilApplied();
+    expect(replica.machine.buckets.has(5)).toBe(true);
+  });
+
+  test('removes its spool when it leaves the group', () => {
+    const { replica, follower } = beginSnapshot('fetched');
+    replica.retire(() => {});
+    expect(follower.spoolPaths).toEqual([]);
+  });
+
   test('does not continue its log if it has failed before that checkpoint', () => {
     const { world, replica, follower, tell } = beginSnapshot('fetched', true);
     const lastIndex = replica.groupLog.lastIndex();
@@ -155,6 +222,34 @@ describe('a sender', () => {
     core.transferLeadership(other.id, leader.life.env.clock.monotonicMs());
     world.until('its log is compacted', () => groupLog.firstIndex() > snapshot.baseIndex + 1, 500);
   });
+
+  test('reports a failure if the receiver stays silent', () => {
+    const { leader, follower } = beginSnapshot('fetching');
+    const finished = vi.spyOn(leader.replica.core, 'snapshotFinished');
+    follower.crash();
+    leader.replica.tick(leader.life.env.clock.monotonicMs() + 15_001);
+    expect(finished.mock.calls).toEqual([[follower.id, undefined]]);
+  });
+
+  test.each(['needs', 'requests'])(
+    'sends nothing to a member that %s a snapshot, if that would destroy its last copy of a slot',
+    (reason) => {
+      onTestFinished(changeLimits({ retainedLogEntries: 0 }));
+      const { world, leader, follower, isolate, heal, untilApplied } = startGroup({
+        checkpointIntervalMs: 50,
+      });
+      const hasAllData = vi.spyOn(leader.replica, 'hasAllDataFor').mockReturnValue(false);
+      isolate(follower);
+      for (const value of ['missed', 'new']) world.run('SET', 'k', value);
+      world.pass(200);
+      if (reason === 'requests') follower.replica.state.discard();
+      heal();
+      world.pass(500);
+      expect(follower.replica.state.current.name).toBe(reason === 'needs' ? 'whole' : 'missing');
+      hasAllData.mockRestore();
+      untilApplied();
+    },
+  );
 
   test('does not take the report of another snapshot for the end of its own', () => {
     const { leader, follower, collect } = beginSnapshot('fetching');
