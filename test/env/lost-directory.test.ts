@@ -211,6 +211,7 @@ describe('a guard whose thread renews nothing', () => {
     const { path, pollAt } = createGuard(true);
     utimesSync(path, 5, 5);
     pollAt(2000);
-    expect(statSync(path).atimeMs).toBeGreaterThan(5000);
+    // A renewal restores the modification time of the lock.
+    expect(statSync(path).mtimeMs).toBe(1000);
   });
 });

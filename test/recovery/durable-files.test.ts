@@ -20,7 +20,9 @@ import { RealDisk } from '../../src/env/real/disk.js';
 import { makeOwnedDirectory, writeDurableFile } from '../../src/env/real/permissions.js';
 import { writeSecret, writeSecretInBackground } from '../../src/security/authority.js';
 import { BackupEncoder } from '../../src/services/backup/format.js';
+import { commit, writeOf } from '../engine/support/disk-writes.js';
 import { openLmdb } from '../engine/support/lmdb.js';
+import { openStoresFor } from '../engine/support/stores.js';
 import { traceSyncs } from '../support/power/trace-syncs.js';
 import { createTestDirectory } from '../support/test-directory.js';
 
@@ -143,4 +145,14 @@ test('an archive syncs each moment, and has a durable name before the first is r
     'reported',
     'sync file',
   ]);
+});
+
+test('the first checkpoint of a memory bucket syncs its folder, its file and the name of that file', async () => {
+  const directory = createTestDirectory();
+  const stores = await openStoresFor(directory, 'memory');
+  onTestFinished(() => stores.close());
+  stores.openTable('1');
+  const calls = await traceSyncs(directory);
+  await commit(stores, { tables: new Map([['1', [writeOf('key', 'value')]]]) });
+  expect(calls).toEqual(['sync .', expect.stringContaining('sync memory/'), 'sync memory']);
 });

@@ -4,6 +4,7 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { DiskView } from '../../../sim/env/disk.js';
 import { SimulatedDiskStore } from '../../../sim/env/disk-store.js';
 import { QuoinError } from '../../../src/base/errors.js';
+import type { DiskFile } from '../../../src/env/env.js';
 import { ErrorReply } from '../../../src/keyspace/reply.js';
 import { ClockFile } from '../../../src/node/directory/clock-file.js';
 import { DirectoryFiles } from '../../../src/node/directory/directory-files.js';
@@ -89,12 +90,22 @@ test.each([
 
 test('a node that stops keeps its lock while its log is being synced', async () => {
   const { world, node, lifecycle, disk, release } = await startCluster(1, { sync: 'never' });
-  disk.hang();
+  const file = disk.view(world.machines[0]!.process!).open('/data/log.end', { create: false });
+  const prototype = Object.getPrototypeOf(file) as DiskFile;
+  let endSync = (): void => {};
+  vi.spyOn(prototype, 'sync').mockImplementation(function (this: DiskFile, callback) {
+    if (this.path.startsWith('/data/log/')) endSync = () => callback(undefined);
+    else queueMicrotask(() => callback(undefined));
+  });
   lifecycle.fail(FAILURE);
   const stopping = node.stop();
-  await world.pass(1000);
+  // A failed node has no ticks, so time alone would pass before the steps of its stop have run.
+  for (let round = 0; round < 10; round++) {
+    await world.pass(100);
+    await new Promise(setImmediate);
+  }
   expect(release).not.toHaveBeenCalled();
-  disk.resume();
+  endSync();
   await world.settled(stopping);
 });
 
