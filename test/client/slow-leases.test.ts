@@ -12,7 +12,7 @@ import { parseJobPolicy } from '../../src/client/queues/options.js';
 import { SYSTEM_CLOCK } from '../../src/client/timers.js';
 import type { StructureBucket } from '../../src/client/transactions/structures.js';
 import { Coordinators } from '../../src/client/transport/proxy-redirects.js';
-import type { RespClient } from '../../src/client/transport/resp-client.js';
+import { RespClient } from '../../src/client/transport/resp-client.js';
 import { ErrorReply } from '../../src/keyspace/reply.js';
 import { openWay } from '../support/bucket-ways.js';
 import type { FakeNode } from '../support/fakes/fake-node.js';
@@ -304,4 +304,17 @@ test('a closed client keeps its liveness connection until its last lock is relea
   expect(close).not.toHaveBeenCalled();
   presence.forget(last!);
   expect(close).toHaveBeenCalledOnce();
+});
+
+test('the connection that shows a holder alive stays open when replies are late', async () => {
+  const open = await openWay('the Redis protocol');
+  const connect = vi.spyOn(RespClient, 'connect');
+  onTestFinished(() => {
+    connect.mockRestore();
+    return open.close();
+  });
+  await using _held = await open.bucket().lock('gate', { ttlMs: 3_600_000 });
+  await expect
+    .poll(() => connect.mock.calls.find(([{ listener }]) => listener)?.[0], DEADLINE)
+    .toMatchObject({ toleratesLateReplies: true });
 });

@@ -36,7 +36,7 @@ export interface OpenWay {
 }
 
 /** Calls as an application's thread makes them. */
-function embeddedCaller(node: FakeNode): CallSender {
+export function embeddedCaller(node: FakeNode): CallSender {
   const waiting = new Map<number, PromiseWithResolvers<CallResult>>();
   let calls = 0;
   const take = (id: number): PromiseWithResolvers<CallResult> => {

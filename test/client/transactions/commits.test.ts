@@ -60,3 +60,24 @@ test('a waiting job and the time of a scheduled run do not take a TTL that their
   );
   expect(entries.map((entry) => entry!.expiresAt !== undefined)).toEqual([true, false, false]);
 });
+
+test('the catalog of a table does not expire in a bucket with a TTL, and its rows do', async () => {
+  const store = new FakeStore();
+  store.update('default', { ttlMs: 3_600_000 });
+  const bucket = await openBucket(store);
+  await bucket.table('t', z.object({ id: z.int() }), { key: ['id'] }).insert({ id: 1 }, { keepTtl: true });
+  const expiring: string[] = [];
+  for await (const key of bucket.scan())
+    if ((await bucket.getEntry(key))?.expiresAt !== undefined) expiring.push(key);
+  expect(expiring).toEqual([expect.stringContaining('table:t:row:')]);
+});
+
+test('the first write of a table is rejected by a bucket that evicts keys', async () => {
+  const store = new FakeStore();
+  store.create({ name: 'cache', replication: 'raft', engine: 'memory', ttlMs: 0, keys: 'together' });
+  store.update('cache', { maxIdleMs: 3_600_000 });
+  const open = await openWay('an embedded node', {}, store);
+  onTestFinished(() => open.close());
+  const table = open.bucket('cache').table('t', z.object({ id: z.int() }), { key: ['id'] });
+  await expect(table.set({ id: 1 })).rejects.toThrow('evicts keys');
+});
