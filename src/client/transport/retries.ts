@@ -192,7 +192,7 @@ export class RetryLoop<Result> {
     // Nodes before version 0.8 do not report the time here.
     const time = response.headers['quoin-time'];
     if (requestId?.hasExpired(time === undefined ? undefined : Number(time)) === true)
-      throw unrepeatable(ambiguousFailure, 'it began so long ago that the cluster may have forgotten it');
+      throw unrepeatable(ambiguousFailure, 'it is old enough for the cluster to have forgotten it');
     return true;
   }
 

@@ -51,7 +51,7 @@ describe('a forwarded request', () => {
     expect(predecessors).toEqual([undefined, undefined, undefined, first, second, undefined]);
   });
 
-  test('does not name a predecessor that is answered, which a new leader would wait for in vain', () => {
+  test('does not name a predecessor that is answered, which a new leader would never receive', () => {
     const routes = new ScriptedRoutes();
     const client = {};
     for (const line of ['set b 1', 'set a 1']) routes.submit(line, { client });
