@@ -1,4 +1,5 @@
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
+import { changeLimits } from '../../sim/limits.js';
 import { LIMITS } from '../../src/base/limits.js';
 import { needsSpace } from '../../src/commands/definition.js';
 import { estimateReplyBytes } from '../../src/keyspace/reply-size.js';
@@ -96,6 +97,8 @@ test('invalid requests are rejected', () => {
     take(-1),
     take(1, '1-1'),
     take(1, 'x', 'a', 1),
+    take(1, '1-1', 'a'.repeat(LIMITS.maxJobIdBytes + 1), 1),
+    machine.run('quoin.take-jobs', READY, 1, 'x'),
     machine.run('quoin.take-jobs', 'q', 1, 1),
   ])
     expect(reply).toMatchObject({ code: 'WRONG_ARGUMENTS' });
@@ -103,4 +106,27 @@ test('invalid requests are rejected', () => {
     text: expect.stringContaining('consumer group'),
   });
   expect(openQueue(new TestMachine({ keys: 'spread' })).take(1)).toMatchObject({ code: 'NOT_SUPPORTED' });
+});
+
+test('a queue whose consumer group is gone gives an error, and stops no replica', () => {
+  const { machine, take } = openQueue();
+  machine.run('xgroup', 'destroy', READY, 'workers');
+  expect(take(1)).toMatchObject({ text: expect.stringContaining('consumer group') });
+});
+
+test('a started job loses the TTL of its key, and is delivered once', () => {
+  const { machine, add, take } = openQueue();
+  add('a');
+  machine.run('pexpire', 'queue:q:job:a', 1000);
+  expect([take(5)[1].length, take(5)[1].length, machine.run('pttl', 'queue:q:job:a')]).toEqual([1, 0, -1]);
+});
+
+test('a job that fits into the reply only before its start is left to the worker', () => {
+  const job = encodeJob({ raw: 'x'.repeat(500) });
+  for (let maxBytes = job.length; maxBytes < 2 * job.length; maxBytes += 14) {
+    onTestFinished(changeLimits({ maxRememberedReplyBytes: maxBytes }));
+    const { add, take } = openQueue();
+    add('a', job);
+    expect(estimateReplyBytes(take(1))).toBeLessThanOrEqual(maxBytes);
+  }
 });

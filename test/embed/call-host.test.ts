@@ -8,6 +8,7 @@ import {
   type EmbeddedCall,
   type Packet,
   READ_COLLECTION,
+  READ_TRAITS,
   readResponses,
   WAIT_UNTIL_READY,
   type WorkerFailure,
@@ -85,6 +86,29 @@ describe('calls of an application', () => {
     host.cancel(1);
     expect(end).toHaveBeenCalledOnce();
   });
+
+  test('all stop waiting when the waits are ended', () => {
+    const end = vi.fn();
+    node.data.wait = () => ({ end, endUnlessAvailable: end, isBlocked: true, slot: 0 });
+    send({ id: 1, bucket: 'default', command: WAIT_UNTIL_READY, args: ['10000', 'blpop', 'l', '0'] });
+    host.endWaits();
+    expect(end).toHaveBeenCalledOnce();
+  });
+
+  test.each([
+    [0, 'noeviction', 0],
+    [0, 'lru', 1],
+    [1000, 'noeviction', 1],
+  ] as const)(
+    'learn whether a bucket with maxIdleMs %i and %s evicts: %i',
+    async (maxIdleMs, eviction, evicts) => {
+      const retention = { maxIdleMs, maxMemoryBytes: 2 ** 30, eviction };
+      node.store.buckets = [{ ...node.store.bucket('default'), retention, ttlMs: 5 }];
+      send({ id: 1, bucket: 'default', command: READ_TRAITS, args: [] });
+      await turn();
+      expect(outcomes.get(1)).toEqual([1, evicts, 5]);
+    },
+  );
 
   test('are rejected with an error code, without the Redis error prefix', async () => {
     send(put(1, 'a'), put(2, 'a', 'v', 'absent'));

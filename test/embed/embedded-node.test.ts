@@ -2,7 +2,8 @@
 import { EventEmitter, once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { beforeEach, describe, expect, test, vi } from 'vitest';
+import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { changeLimits } from '../../sim/limits.js';
 import { LIMITS } from '../../src/base/limits.js';
 import type { LogFields, Logger } from '../../src/base/logger.js';
 import { defaultConfiguration } from '../../src/config/index.js';
@@ -134,6 +135,32 @@ describe('calls to an embedded node', () => {
     await turn();
     thread.answer(thread.calls.at(-1)?.id ?? 0);
     await next;
+  });
+
+  test('are rejected with OVERLOADED at the limit of bytes, and accepted again after a reply', async () => {
+    onTestFinished(changeLimits({ maxClientBytes: 100 }));
+    const node = newNode();
+    const call = () => node.call('default', 'quoin.get', [Buffer.alloc(60)], { r: 2 });
+    for (const id of [1, 2]) {
+      const result = call();
+      await expect(call()).rejects.toMatchObject({ code: 'OVERLOADED' });
+      thread.answer(id);
+      await result;
+    }
+    await turn();
+    expect(thread.calls[0]?.quorum).toMatchObject({ r: 2 });
+  });
+
+  test('that change the cluster get its reply, or an unknown outcome when the thread dies', async () => {
+    const node = newNode();
+    const create = () => outcome(node.createBucket({ name: 'orders' }));
+    const results = [create(), create()];
+    await expect.poll(() => thread.messages.length).toBe(2);
+    thread.say({ kind: 'reply', id: 1, error: { code: 'BUCKET_EXISTS', message: 'exists' } });
+    thread.emit('exit');
+    expect(await Promise.all([...results, create()])).toMatchObject(
+      ['BUCKET_EXISTS', 'OUTCOME_UNKNOWN', 'CLOSED'].map((code) => ({ code })),
+    );
   });
 
   test('all settle when the thread dies: the outcome is unknown only for writes in flight', async () => {

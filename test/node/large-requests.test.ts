@@ -8,6 +8,7 @@ import { LargeRequests } from '../../src/node/routing/large-requests.js';
 import type { Request } from '../../src/replication/request.js';
 import { testCaughtBugs } from '../support/caught-bugs.js';
 import { manualEnv } from '../support/fakes/manual-env.js';
+import { CLIENT_SESSION } from '../support/fakes/scripted-routes.js';
 import { EVENTUAL_BUCKET, NodeWorld, SPREAD_BUCKET } from '../support/nodes/nodes.js';
 import { bucketOf, bytes, command, plain, type Word } from '../support/nodes/test-machine.js';
 
@@ -31,10 +32,14 @@ class Way {
   readonly env = manualEnv('large');
   readonly large = new LargeRequests({ clock: this.env.clock, env: this.env }, this);
   readonly answers: unknown[] = [];
+  /** The session of the requests that are submitted. */
+  session: Request['session'];
+  readonly history: Request[] = [];
   #sent: Request[] = [];
 
   send(request: Request): void {
     this.#sent.push(request);
+    this.history.push(request);
   }
 
   getGroup(): number {
@@ -49,7 +54,7 @@ class Way {
       completion: { complete: (reply) => this.answers.push(plain(reply)) },
       consistency: 'linearizable',
       ordered: false,
-      session: undefined,
+      session: this.session,
       client,
     };
     if (!this.large.holds(request, 0)) this.send(request);
@@ -132,6 +137,131 @@ describe('on the way to a group', () => {
     way.large.stop();
     expect(way.rounds()).toEqual([]);
     expect(way.answers).toEqual(Array(2).fill('-TRYAGAIN the node is stopping'));
+  });
+});
+
+describe('a write in chunks', () => {
+  const VALUE = LONG.slice(0, 2 * KIB + 1);
+  const INTERRUPTED = ErrorReply.of('WRITE_INTERRUPTED', 'the chunks are gone');
+  const listNames = ({ history }: Way): string[] => history.map(({ definition }) => definition.name);
+
+  function begin(session?: Request['session'], client: object = {}): Way {
+    const way = new Way();
+    way.session = session;
+    way.submit(client, 'SET', 'a', VALUE);
+    return way;
+  }
+
+  /** Answers the reservation and the chunks, so that the last request is in flight. */
+  function sendChunks(way: Way): void {
+    for (let round = 0; round < 2; round++) way.answer();
+    way.env.clock.run();
+  }
+
+  test('has the session of its client in the last request alone, and its gate in all', () => {
+    const client = {};
+    const way = begin(CLIENT_SESSION, client);
+    way.rounds();
+    expect(way.history.map(({ session, caller, isPreparation }) => [session, caller, isPreparation])).toEqual(
+      [
+        ...Array(4).fill([undefined, client, true]),
+        [CLIENT_SESSION, client, undefined],
+        // An earlier attempt of the client may have succeeded, and left these chunks unused.
+        [undefined, undefined, undefined],
+      ],
+    );
+  });
+
+  test('keeps the unknown outcome of its last request, also when the node stops meanwhile', () => {
+    const way = begin();
+    sendChunks(way);
+    way.large.stop();
+    way.answer(ErrorReply.of('OUTCOME_UNKNOWN', 'no reply'));
+    expect(way.answers).toEqual(['-UNKNOWN no reply']);
+  });
+
+  test('is not failed for certain while its last request is in flight, when others time out', () => {
+    const way = begin();
+    sendChunks(way);
+    way.submit({}, 'SET', 'b', MEDIUM);
+    way.submit({}, 'SET', 'c', VALUE);
+    way.env.clock.run();
+    way.env.clock.advance(LIMITS.requestTimeoutMs);
+    const other = way.history.find(({ definition }) => definition.name === 'set')!;
+    other.completion.complete(ErrorReply.of('OUTCOME_UNKNOWN', 'no reply'));
+    way.env.clock.run();
+    expect(way.answers).toEqual(['-UNKNOWN no reply']);
+  });
+
+  test('waits behind slow writes for as long as these get replies', () => {
+    const way = begin();
+    way.submit({}, 'SET', 'b', LONG);
+    for (let count = 0; count < 5; count++) way.submit({}, 'SET', 'c', MEDIUM);
+    do way.env.clock.advance(LIMITS.requestTimeoutMs);
+    while (way.answer().length > 0);
+    expect(way.answers).toEqual(Array(7).fill('+OK'));
+  });
+
+  test('names its chunks for removal if its last request fails', () => {
+    const way = begin();
+    sendChunks(way);
+    way.answer(ErrorReply.of('WRONG_TYPE', 'not a string'));
+    way.rounds();
+    expect(way.history.at(-1)?.args).toEqual(way.history[1]?.args.slice(0, 2));
+  });
+
+  test('ends with the error of a chunk, and does not run', () => {
+    const way = begin();
+    way.answer();
+    way.answer(ErrorReply.of('NO_LEADER', 'no leader'));
+    expect([way.rounds(), way.answers]).toEqual([[['quoin.drop-pieces a']], ['-CLUSTERDOWN no leader']]);
+  });
+
+  test('asks the log whether an earlier attempt has run, if the bucket is full', () => {
+    const way = begin(CLIENT_SESSION);
+    way.answer(ErrorReply.of('OUT_OF_MEMORY', 'full'));
+    expect([way.rounds(), way.answers]).toEqual([[['quoin.deny a']], ['+OK']]);
+    expect(way.history.at(-1)?.session).toBe(CLIENT_SESSION);
+  });
+
+  test.each([
+    [3, undefined],
+    [1, CLIENT_SESSION],
+  ])('whose chunks vanish makes %i attempts with the session %j', (attempts, session) => {
+    const way = begin(session);
+    for (let attempt = 0; attempt < attempts; attempt++) {
+      expect(way.answers).toEqual([]);
+      sendChunks(way);
+      way.answer(INTERRUPTED);
+    }
+    expect([way.rounds(), way.answers]).toEqual([[['quoin.drop-pieces a']], [plain(INTERRUPTED)]]);
+  });
+
+  test.each([
+    ['no gate', {}, false],
+    ['a gate that decides', { gate: { stopsLateWrites: true } }, true],
+  ])('goes on after a stall that outlasts its timeout only with a gate: %s', (_, client, goesOn) => {
+    const way = begin(undefined, client);
+    for (const name of ['INCR', 'GET']) way.submit(client, name, 'a');
+    way.answer();
+    const { clock } = way.env;
+    clock.running.planTick(clock.nowMs);
+    clock.advance(2 * LIMITS.requestTimeoutMs);
+    way.rounds();
+    const sent = ['quoin.with-pieces', 'incr', 'get'].map((name) => listNames(way).includes(name));
+    expect([sent, way.answers.length]).toEqual([[goesOn, goesOn, true], 3]);
+  });
+
+  test('is not cancelled for a stall before it, and frees its share of the queue', () => {
+    onTestFinished(changeLimits({ maxWaitingRequestBytes: 3 * KIB }));
+    const way = new Way();
+    way.env.clock.running.planTick(way.env.clock.nowMs);
+    way.env.clock.advance(2 * LIMITS.requestTimeoutMs);
+    for (let count = 0; count < 2; count++) {
+      way.submit({}, 'SET', 'a', VALUE);
+      way.rounds();
+    }
+    expect(way.answers).toEqual(['+OK', '+OK']);
   });
 });
 

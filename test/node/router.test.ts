@@ -220,6 +220,34 @@ describe('a command over all groups', () => {
     expect(fixture.replies).toEqual([expect.stringMatching(expected)]);
   });
 
+  test('names the current slots of each group, under the session of the node', () => {
+    const fixture = new Fixture();
+    fixture.submit('FLUSHDB');
+    fixture.owners = fixture.owners!.slice().fill(2, 0, 1);
+    fixture.submit('FLUSHDB');
+    const tags = fixture.held().map(({ request }) => request.slotsTag);
+    // Only group 3 has kept its slots.
+    expect([new Set(tags).size, tags[4] === tags[5], tags.includes(undefined)]).toEqual([5, true, false]);
+    expect(fixture.held().filter(({ request }) => request.session !== undefined)).toEqual([]);
+  });
+
+  test('fails definitely if every group rejects its first attempt', () => {
+    const fixture = new Fixture();
+    fixture.submit('FLUSHDB');
+    fixture.answer(() => ErrorReply.of('NO_LEADER', 'no leader'));
+    expect(fixture.replies).toEqual(['-CLUSTERDOWN no leader']);
+  });
+
+  test('ends if its slots never stop moving', () => {
+    const fixture = new Fixture();
+    fixture.submit('DBSIZE');
+    for (let attempts = 0; attempts < 1000; attempts++) {
+      for (const { requests } of fixture.routes.values()) requests.pop()?.completion.complete(SLOT_MOVED);
+      fixture.postponed.pop()?.();
+    }
+    expect(fixture.replies).toEqual([plain(SLOT_MOVED)]);
+  });
+
   test('needs a map', () => {
     const fixture = new Fixture();
     fixture.routes.clear();

@@ -1,5 +1,6 @@
 import fc from 'fast-check';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { changeLimits } from '../../sim/limits.js';
 import { ByteReader, ByteWriter } from '../../src/base/encoding/bytes.js';
 import { LIMITS } from '../../src/base/limits.js';
 import { ErrorReply, MapReply, PairsReply, SetReply } from '../../src/keyspace/reply.js';
@@ -157,4 +158,83 @@ test('a restored session expires as late as its original', () => {
   const copy = restored(table);
   copy.advance(usedAtMs, usedAtMs + LIMITS.sessionIdleMs - 1);
   expect(copy.hasOutcome('aaaaaaaa', 0)).toBe(true);
+});
+
+test('a session keeps its replies and their slots while its window grows, and as time passes', () => {
+  const table = new SessionTable();
+  const session = table.use('aaaaaaaa', 5, 0);
+  const sequences = [5, 6, 13, 14, 100];
+  for (const sequence of sequences) session.remember(sequence, sequence % 2, Buffer.from([sequence]));
+  for (let nowMs = 0; nowMs < 10_000; nowMs += 2000) table.advance(nowMs, nowMs + 2000);
+  table.forgetSlots(new Set([0]));
+  expect(sequences.map((sequence) => session.recall(sequence))).toEqual(
+    sequences.map((sequence) => (sequence % 2 === 0 ? undefined : Buffer.from([sequence]))),
+  );
+});
+
+test('a session takes no new write for a known one that shares its position in the window', () => {
+  const session = new SessionTable().use('aaaaaaaa', 0, 0);
+  session.remember(0, 0, 1);
+  expect([8, 16].map((sequence) => session.recall(sequence))).toEqual([undefined, undefined]);
+});
+
+test('a write far below a new floor counts as applied', () => {
+  const session = new SessionTable().use('aaaaaaaa', 0, 0);
+  session.acknowledge(100);
+  expect([99, 100].map((sequence) => session.recall(sequence))).toEqual([APPLIED, undefined]);
+});
+
+test('a group without memory for replies still deduplicates writes, within the granted window', () => {
+  onTestFinished(changeLimits({ maxRememberedBytesPerGroup: 10 }));
+  const table = new SessionTable();
+  const session = table.use('aaaaaaaa', 0, 0);
+  session.remember(0, 0, Buffer.alloc(11));
+  session.remember(1, 0, 7);
+  expect([session.recall(0), session.recall(1)]).toEqual([APPLIED, 7]);
+  expect([-1, 0].map((offset) => session.admits(LIMITS.maxSessionWindow + offset))).toEqual([true, false]);
+  session.acknowledge(5);
+  expect(table.rememberedBytes).toBe(0);
+});
+
+test('replicas evict the same eighth of their sessions, in whatever order they have got them', () => {
+  const keys = [...'abcdefghijklmnop'].map((letter) => letter.repeat(8));
+  const [one, other] = [keys, keys.toReversed()].map((order) => {
+    const table = new SessionTable(16);
+    for (const key of [...order, 'newcomer']) table.use(key, 0, 0);
+    return table;
+  });
+  expect([encode(one!), one!.size]).toEqual([encode(other!), 15]);
+});
+
+test('a restored table has nothing of the state that it replaces', () => {
+  const table = new SessionTable();
+  table.use('aaaaaaaa', 0, 0).remember(0, 0, 1);
+  table.read(new ByteReader(Buffer.from(encode(new SessionTable()), 'hex')));
+  expect([table.hasOutcome('aaaaaaaa', 0), table.rememberedBytes]).toEqual([false, 0]);
+});
+
+test('a group that imports a slot learns what was acknowledged, and keeps its session as long', () => {
+  const [source, target] = [new SessionTable(), new SessionTable()];
+  source.use('aaaaaaaa', 10, 0);
+  target.use('aaaaaaaa', 0, LIMITS.sessionIdleMs);
+  const writer = new ByteWriter();
+  source.writeFloors(writer);
+  target.importSlot(new ByteReader(writer.take()));
+  target.advance(0, LIMITS.sessionIdleMs);
+  expect([9, 10].map((sequence) => target.hasOutcome('aaaaaaaa', sequence))).toEqual([true, false]);
+});
+
+test('a repaired slot corrects only the replies that the session has for it', () => {
+  const table = new SessionTable();
+  const session = table.use('aaaaaaaa', 8, 0);
+  session.remember(8, 0, APPLIED);
+  session.remember(10, 1, APPLIED);
+  session.remember(11, 0, APPLIED);
+  for (const sequence of [11, 0, 16, 9, 10]) table.amend('aaaaaaaa', sequence, 0, sequence);
+  expect([8, 9, 10, 11].map((sequence) => session.recall(sequence))).toEqual([
+    APPLIED,
+    undefined,
+    APPLIED,
+    11,
+  ]);
 });

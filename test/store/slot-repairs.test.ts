@@ -3,13 +3,22 @@ import { patchMethod } from '../../sim/patch.js';
 import { ByteReader } from '../../src/base/encoding/bytes.js';
 import { PartsWriter } from '../../src/base/encoding/parts-writer.js';
 import { computeKeyHash, computeSlot } from '../../src/base/slots.js';
+import { encodeTransaction } from '../../src/commands/internal/transaction.js';
 import { SLOT_MISSING } from '../../src/store/machine/roles.js';
 import { SessionTable } from '../../src/store/sessions/sessions.js';
 import { LateSlots } from '../../src/store/slots/late-slots.js';
 import { encodeForget, encodeFreeze } from '../../src/store/slots/slot-entries.js';
 import { SlotRepairs } from '../../src/store/slots/slot-repairs.js';
 import { testCaughtBugs } from '../support/caught-bugs.js';
-import { bucketOf, bytes, copySlot, plain, recordsOf, TestMachine } from '../support/nodes/test-machine.js';
+import {
+  bucketOf,
+  bytes,
+  command,
+  copySlot,
+  plain,
+  recordsOf,
+  TestMachine,
+} from '../support/nodes/test-machine.js';
 import { evalWords, TrialMachine } from '../support/nodes/trial-machine.js';
 import { encodeAdopt } from './earlier-entries.js';
 import { problemOf } from './slot-world.js';
@@ -122,6 +131,24 @@ describe('a slot that is missing', () => {
       ['1', 'v', null],
     ]);
     expect(other.machine.encodeMetadata()).toEqual(whole.machine.encodeMetadata());
+  });
+
+  test('replays a transaction with the version and time of its entry, and gives its retry the reply', () => {
+    const pair = new Pair();
+    const { whole, other } = pair;
+    other.machine.declareMissing([SLOT]);
+    other.machine.awaitMissing(other.index);
+    const late = new Content(whole);
+    const put = { bucketId: 0, definition: command('quoin.put'), args: ['k', 'v', 5000, 'any'].map(bytes) };
+    const args = encodeTransaction(bytes('k'), [], [put]);
+    const requestId = { session: '00000000000000c1', sequence: 1, acknowledgedBelow: 1 };
+    const write = (replica: TestMachine) => replica.write(command('quoin.exec'), args, requestId);
+    const [reply] = [whole, other].map(write);
+    for (const replica of [whole, other]) replica.nowMs += 1000;
+    pair.run('SET', 'elsewhere', 'v');
+    late.giveTo(other);
+    expect(other.machine.lastChange).toEqual(whole.machine.lastChange);
+    expect([write(other), other.digests()]).toEqual([reply, whole.digests()]);
   });
 
   test('leaves out an entry from an outdated trial when it catches up', () => {

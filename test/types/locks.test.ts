@@ -2,6 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { SeededRandom } from '../../sim/env/random.js';
 import { LIMITS } from '../../src/base/limits.js';
+import { computeSlot } from '../../src/base/slots.js';
 import { MAX_LEASE_MS, toLockKey } from '../../src/commands/internal/locks.js';
 import { encodeTransaction } from '../../src/commands/internal/transaction.js';
 import { ErrorReply, isArrayReply } from '../../src/keyspace/reply.js';
@@ -105,6 +106,39 @@ describe.each([
     ]);
     holder.leave();
     expect(next.ask()).toBe('held');
+  });
+
+  test('is not released by a former holder, and makes a waiter follow the nearest live lease', () => {
+    const machine = machineOf();
+    const [former, holder, next] = clientsOf(machine, 3) as [LockClient, LockClient, LockClient];
+    former.ask();
+    former.leave();
+    holder.ask();
+    next.ask(5000);
+    expect(former.leave()).toBe(false);
+    machine.nowMs += 100;
+    const [, key, endsInMs] = machine.run('quoin.lock', next.lock, 0, LEASE_MS) as [number, Buffer, number];
+    expect([String(key).endsWith(String(next.token)), endsInMs, holder.ask()]).toEqual([true, 4900, 'held']);
+    // A lease migrates with its queue.
+    expect(bucket.slot ?? computeSlot(key)).toBe(bucket.slot ?? computeSlot(next.lock));
+  });
+
+  test.each([[['123']], [['text', 'PX', 1000]]])(
+    'does not overwrite the value %j of an application',
+    (value) => {
+      const machine = machineOf();
+      const { lock } = new LockClient(machine);
+      machine.run('SET', lock, ...value);
+      expect(machine.run('quoin.lock', lock, 0, LEASE_MS)).toMatchObject({ code: 'WRONG_TYPE' });
+    },
+  );
+
+  test.each([
+    [0, 0],
+    [0, MAX_LEASE_MS + 1],
+    ['x', LEASE_MS],
+  ])('rejects the token %s with a lease of %i ms', (token, leaseMs) => {
+    expect(machineOf().run('quoin.lock', 'lock', token, leaseMs)).toMatchObject({ code: 'WRONG_ARGUMENTS' });
   });
 
   test('leaves nothing behind', () => {

@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { ErrorReply } from '../../../src/keyspace/reply.js';
 import { node, openServerForEachTest, server } from './http-fixture.js';
 
 openServerForEachTest({ maxValueBytes: 1000, maxKeyBytes: 100 });
@@ -117,6 +118,29 @@ describe('a posted list of operations', () => {
     expect(json.detail).toContain('[0] and [1]');
     expect(stored('{a}1')).toBeUndefined();
   });
+
+  test.each([
+    ['put', 'NO_LEADER', 'NO_LEADER'],
+    ['put', 'OUTCOME_UNKNOWN', 'OUTCOME_UNKNOWN'],
+    ['put', undefined, 'OUTCOME_UNKNOWN'],
+    ['get', undefined, 'NO_LEADER'],
+  ] as const)(
+    'in an eventual bucket, with a rejected write and a %s that gets %s, fails with %s',
+    async (op, error, code) => {
+      node.store.drop('default');
+      node.store.create({ name: 'default', replication: 'quorum', engine: 'memory', ttlMs: 0 });
+      const replies = [
+        ErrorReply.of('NO_LEADER', 'failed'),
+        error === undefined ? null : ErrorReply.of(error, 'failed'),
+      ];
+      node.store.execute = () => replies.shift() ?? null;
+      const { json } = await post([
+        { op: 'delete', key: 'a' },
+        { op, key: 'b', ...(op === 'put' && { value: 'v' }) },
+      ]);
+      expect(json.code).toBe(code);
+    },
+  );
 
   test('carries a session', async () => {
     node.recording = true;

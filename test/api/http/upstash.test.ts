@@ -1,7 +1,8 @@
 /** The wire format, rights and limits of Upstash's REST API. `test/process/data/upstash.test.ts` runs its packages. */
 import { once } from 'node:events';
 import { request } from 'node:http';
-import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
+import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from 'vitest';
+import { changeLimits } from '../../../sim/limits.js';
 import type { ServedNode } from '../../../src/api/serve.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import { ErrorReply } from '../../../src/keyspace/reply.js';
@@ -183,3 +184,11 @@ test.each(['flags=allow-key-locking', 'script_name=limit'])(
     expect(parseShebang(source, 4)).toEqual(new Set(['no-writes']));
   },
 );
+
+test('a pipeline whose connection is killed after a write has an unknown outcome', async () => {
+  onTestFinished(changeLimits({ maxConsoleBlockMs: 600_000 }));
+  const pipeline = post('/pipeline', split('INCR n', 'BLPOP list 0'));
+  await expect.poll(() => run('GET', 'n')).toBe('1');
+  await run('CLIENT', 'KILL', 'TYPE', 'normal');
+  expect((await pipeline)[1]).toMatchObject({ code: 'OUTCOME_UNKNOWN' });
+});
