@@ -8,5 +8,7 @@ test.each([
 ] as const)('the details of %s say that definite is %s', (code, isDefinite) => {
   const { metadata } = toServiceError(ErrorReply.of(code, 'failed'));
   // A tag and a length lie between the key and its value.
-  expect(String(metadata.get('grpc-status-details-bin')[0])).toMatch(new RegExp(`definite..${isDefinite}`, 's'));
+  expect(String(metadata.get('grpc-status-details-bin')[0])).toMatch(
+    new RegExp(`definite..${isDefinite}`, 's'),
+  );
 });
