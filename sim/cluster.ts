@@ -328,7 +328,7 @@ export class SimulatedCluster implements ClusterGateway {
       this.#end(node, mode);
       restart(node);
     }
-    this.power.blackout(this.nowMs);
+    this.power.blackout(this.nowMs, this.faults);
     this.checkers.logs.forget((committedMs) => this.mayHaveLost(committedMs));
   }
 

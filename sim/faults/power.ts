@@ -10,6 +10,7 @@
  */
 import { LIMITS } from '../../src/base/limits.js';
 import type { DamageLedger } from '../checkers/copies/damage-ledger.js';
+import type { FaultLog } from '../checkers/fault-log.js';
 import type { ClusterNode } from '../cluster-node.js';
 import type { CrashMode } from '../env/inode.js';
 import { isInShardOfTwo } from '../shards.js';
@@ -24,7 +25,7 @@ export class Power {
   readonly #damage: DamageLedger;
   /** Nodes that have lost power and have not caught up since. */
   readonly #weak = new Set<ClusterNode>();
-  readonly #blackoutsMs: number[] = [];
+  readonly #blackouts: { readonly atMs: number; readonly syncedBeforeMs: number }[] = [];
   readonly losses: { readonly node: string; readonly atMs: number }[] = [];
 
   constructor(swarm: Swarm, nodes: readonly ClusterNode[], damage: DamageLedger) {
@@ -53,23 +54,31 @@ export class Power {
     return [...this.#weak].some((weak) => weak !== node);
   }
 
-  blackout(nowMs: number): void {
-    this.#blackoutsMs.push(nowMs);
-    for (const node of this.#nodes) this.#weak.add(node);
-  }
-
-  get hasHadBlackout(): boolean {
-    return this.#blackoutsMs.length > 0;
-  }
-
-  /** Returns whether a blackout may have lost a write that was acknowledged at this time. */
-  mayHaveLost(acknowledgedMs: number): boolean {
+  /**
+   * A process that is paused or computes cannot begin its sync. Its writes may then be on one other disk alone, and are lost if that
+   * node is absent when the others recover (`docs/develop/consistency.md`).
+   */
+  blackout(nowMs: number, faults: FaultLog): void {
     const { sync, disk } = this.#swarm;
     const unsyncedMs =
       sync === 'never'
         ? Number.POSITIVE_INFINITY
         : LIMITS.logSyncIntervalMs + 2 * LONGEST_SYNC * disk.syncMeanMs;
-    return this.#blackoutsMs.some((atMs) => atMs >= acknowledgedMs && atMs - acknowledgedMs <= unsyncedMs);
+    const pauses = this.#nodes.flatMap(({ id }) => faults.list(id, ['pause', 'task'], nowMs - unsyncedMs));
+    const syncedBeforeMs = Math.min(nowMs, ...pauses.map(({ fromMs }) => fromMs)) - unsyncedMs;
+    this.#blackouts.push({ atMs: nowMs, syncedBeforeMs });
+    for (const node of this.#nodes) this.#weak.add(node);
+  }
+
+  get hasHadBlackout(): boolean {
+    return this.#blackouts.length > 0;
+  }
+
+  /** Returns whether a blackout may have lost a write that was acknowledged at this time. */
+  mayHaveLost(acknowledgedMs: number): boolean {
+    return this.#blackouts.some(
+      ({ atMs, syncedBeforeMs }) => acknowledgedMs <= atMs && acknowledgedMs >= syncedBeforeMs,
+    );
   }
 }
 

@@ -1,9 +1,11 @@
 /** Scripted runs of faults that seeds have found, in the nodes or in the checkers. */
 import { expect, it, onTestFinished } from 'vitest';
 import { mayForgetPromises } from '../../sim/absence.js';
+import type { ClusterNode } from '../../sim/cluster-node.js';
 import { DISK_STAYS_FULL } from '../../sim/draws/faults.js';
 import { IDLE } from '../../sim/mutations/focus.js';
 import { findLeader, isolate, pickThree, reach, restartAll, wait } from '../../sim/mutations/scenarios.js';
+import { knowsLeaders } from '../../sim/node-status.js';
 import { observeTime } from '../../sim/observe.js';
 import { patchMethod } from '../../sim/patch.js';
 import { Probes, sendProbe } from '../../sim/probes.js';
@@ -132,6 +134,33 @@ it('a Mencius member loses its disk as soon as another has recovered from a dama
     await reach(until, 'a recovered log', () => mayForgetPromises(cluster, wiped, 'disk'));
     cluster.wipe(wiped);
     expect(mayForgetPromises(cluster, damaged, 'log')).toBe(false);
+  });
+  expect(violation).toBeUndefined();
+});
+
+it('a paused follower misses its sync before a blackout, and the leader returns last', async () => {
+  const focus: Focus = { sync: 'interval', hasEventualBuckets: false, keysTogether: true };
+  const { violation } = await play(focus, async (cluster, until) => {
+    const leader = findLeader(cluster, 'key');
+    const [paused, behind] = cluster.nodes.filter((node) => node !== leader);
+    const write = async (node: ClusterNode): Promise<void> => {
+      let isDone = false;
+      sendProbe(cluster, { node, bucket: 'default', key: 'key' }, 'set', () => {
+        isDone = true;
+      });
+      await reach(until, 'a write', () => isDone);
+    };
+    await wait(until, 500);
+    isolate(cluster, behind!);
+    await write(leader);
+    paused!.machine.process!.pauseUntil(cluster.nowMs + 5000);
+    await wait(until, 2000);
+    cluster.blackout('lose', () => {});
+    cluster.fabric.healAll();
+    for (const node of [paused!, behind!]) cluster.start(node);
+    await reach(until, 'a new leader', () => knowsLeaders(paused!) && knowsLeaders(behind!));
+    await write(paused!);
+    cluster.start(leader);
   });
   expect(violation).toBeUndefined();
 });
