@@ -119,6 +119,24 @@ describe('a call whose connection breaks', () => {
     },
   );
 
+  test('is retried if it is a write that began just after its process had slept', async () => {
+    const bucket = await start({ attemptTimeoutMs: 500, timeoutMs: 120_000 });
+    for (const node of open.nodes) {
+      node.holding = true;
+      const timeMs = node.status.clusterTimeMs() + LIMITS.sessionIdleMs;
+      vi.spyOn(node.status, 'clusterTimeMs').mockReturnValue(timeMs);
+    }
+    vi.spyOn(Date, 'now').mockReturnValue(Date.now() + LIMITS.sessionIdleMs);
+    const outcome = bucket.set('a', 'value').then(
+      () => 'success',
+      ({ message }: QuoinError) => message,
+    );
+    await until(() => open.nodes.some(({ held }) => held.length > 0));
+    for (const node of open.nodes) node.holding = false;
+    for (const node of open.nodes) await cut(node);
+    expect(await outcome).toBe('success');
+  });
+
   test('is retried if it is a read', async () => {
     const bucket = await start();
     await bucket.set('a', 'value');

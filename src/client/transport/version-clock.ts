@@ -18,9 +18,16 @@ export class VersionClock {
   #aheadMs: { readonly least: number; readonly most: number } | undefined;
   /** The last version assigned, without the client's bits. */
   #latest = 0;
+  #aheadOfWallMs = Number.NEGATIVE_INFINITY;
+
+  /** The offset of cluster time from `Date.now` at the latest report. It still holds after a sleep, which stops `performance.now`. */
+  get aheadOfWallMs(): number {
+    return this.#aheadOfWallMs;
+  }
 
   /** Records that the cluster time was `timeMs` at some point between `sentAtMs` and `receivedAtMs`, both by `performance.now`. */
   learn(timeMs: number, sentAtMs: number, receivedAtMs: number): void {
+    this.#aheadOfWallMs = timeMs - Date.now();
     const least = timeMs - receivedAtMs;
     const most = timeMs - sentAtMs;
     const known = this.#aheadMs;

@@ -67,12 +67,14 @@ export class WriteRequestId {
   readonly #sequence: number;
   readonly #versions: VersionClock;
   readonly #beganAtWallMs = Date.now();
+  readonly #aheadOfWallMs: number;
   #version: number | undefined;
 
   constructor(session: WriteSession, versions: VersionClock) {
     this.#session = session;
     this.#sequence = session.begin();
     this.#versions = versions;
+    this.#aheadOfWallMs = versions.aheadOfWallMs;
     this.#version = versions.next();
   }
 
@@ -85,7 +87,9 @@ export class WriteRequestId {
   hasExpired(clusterTimeMs?: number): boolean {
     if (Date.now() - this.#beganAtWallMs >= LIMITS.requestIdLifetimeMs) return true;
     if (clusterTimeMs === undefined || this.#version === undefined) return false;
-    const beganAtMs = VERSION_EPOCH_MS + this.#version / VERSIONS_PER_MS;
+    // After a sleep, versions lag behind by its length until a node reports the time again.
+    const versionMs = VERSION_EPOCH_MS + this.#version / VERSIONS_PER_MS;
+    const beganAtMs = Math.max(versionMs, this.#beganAtWallMs + this.#aheadOfWallMs);
     return clusterTimeMs - beganAtMs >= LIMITS.requestIdLifetimeMs;
   }
 
