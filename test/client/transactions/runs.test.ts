@@ -23,14 +23,10 @@ describe('a transaction', () => {
       await interfere('hot');
       tx.set('result', '1');
     });
-    let endedAtMs = 0;
-    const call = observe(
-      bucket.transaction(work).finally(() => {
-        endedAtMs = performance.now();
-      }),
-    );
+    const call = observe(bucket.transaction(work));
+    await settle();
+    expect(work).toHaveBeenCalledTimes(2);
     await pass(10_000);
-    expect(endedAtMs).toBeGreaterThan(1000);
     expect([call.outcome, work.mock.calls.length, await bucket.has('result')]).toEqual([
       'CONDITION_FAILED',
       100,
