@@ -1,5 +1,6 @@
 /** The writes and the maintenance of a table when they meet other writers, expiry, lost locks and outages. */
 import { AsyncResource } from 'node:async_hooks';
+import { setTimeout } from 'node:timers/promises';
 import { beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { z } from 'zod';
 import { type ErrorCode, QuoinError } from '../../../src/base/errors.js';
@@ -209,6 +210,13 @@ describe('a transaction', () => {
             ),
           )
           .add(1),
+    ],
+    [
+      'a row whose schema waits for a timer',
+      (tx) => {
+        const SlowUser = User.refine(() => setTimeout(50, true));
+        return tx.table(bucket.table('users', SlowUser, { key: ['id'] })).set({ id: 1, name: 'Ada' });
+      },
     ],
     [
       'a write long after a read',
