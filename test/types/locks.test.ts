@@ -58,6 +58,13 @@ describe.each([
   ['are spread', SPREAD],
 ])('a lock in a bucket whose keys %s', (_, bucket) => {
   const machineOf = (): TestMachine => new TestMachine({ buckets: [bucket] });
+
+  test('is reported as lost by a release after its lease has ended', () => {
+    const client = new LockClient(machineOf());
+    expect(client.ask()).toBe('held');
+    client.machine.nowMs += LEASE_MS + 1;
+    expect(client.leave()).toBe(false);
+  });
   const clientsOf = (machine: TestMachine, count: number, name?: string): LockClient[] =>
     Array.from({ length: count }, () => new LockClient(machine, name));
 

@@ -60,6 +60,19 @@ describe('a transaction', () => {
     expect(runs).toBe(2);
   });
 
+  test('runs again if a key that it has read and deleted is changed meanwhile', async () => {
+    const { bucket, interfere } = openBucket();
+    await bucket.set('k', '0');
+    let runs = 0;
+    const taken = await bucket.transaction(async (tx) => {
+      const value = await tx.getText('k');
+      tx.delete('k');
+      if (runs++ === 0) await interfere('k');
+      return value;
+    });
+    expect(taken).toBe('1');
+  });
+
   test('runs again if a collection whose existence it has checked is deleted', async () => {
     const { bucket, other } = openBucket();
     await bucket.list('k').push('a');

@@ -67,6 +67,13 @@ describe('a session', () => {
     expect(new Log().append([id(1)], [undefined], [undefined])).toEqual([1, 2, 3]);
   });
 
+  test('does not run a copy of a write that was rejected, although it would succeed now', () => {
+    const log = new Log();
+    const [, rejection, , copy] = log.append([id(1), 'set n text'], [id(2)], [id(3), 'set n 1'], [id(2)]);
+    expect(rejection).toHaveProperty('code');
+    expect(copy).toEqual(rejection);
+  });
+
   test('runs an open write that arrives after later ones', () => {
     const log = new Log();
     expect([...log.append([id(3)]), ...log.append([id(1)])]).toEqual([1, 2]);
