@@ -171,4 +171,26 @@ describe.each(['HTTP', 'the Redis protocol', 'an embedded node'] as const)('an i
       for (const name of ['someRows', 'noEntries', 'noScan'] as const)
         await expect(logIn(name).index('byTeam').count()).rejects.toMatchObject(denied);
     });
+
+  if (way === 'the Redis protocol')
+    test('is built by a user with the keys of the table alone, whose ranges need the right to scan', async () => {
+      const rules = { owner: '+@all ~table:users:*', noScan: '+@all -scan ~*' };
+      store.users = Object.entries(rules).map(([name, text]) => userWith(name, 'secret', text));
+      const logIn = (username: keyof typeof rules) => {
+        const client = connect({ nodes: urls, username, password: 'secret' });
+        onTestFinished(() => client.close());
+        return client.bucket(bucket.name);
+      };
+      const next = logIn('owner').table('users', User, {
+        key: ['id'],
+        indexes: { byId: ['id'] },
+        version: 2,
+      });
+      await next.prepare();
+      expect(await next.index('byId').count()).toBe(3);
+      const list = (username: keyof typeof rules) =>
+        logIn(username).transaction((tx) => collect(tx.entries({ prefix: 'table:users:row:' })));
+      expect(await list('owner')).toHaveLength(3);
+      await expect(list('noScan')).rejects.toMatchObject({ code: 'NOT_PERMITTED' });
+    });
 });
