@@ -69,8 +69,8 @@ export class Verification {
   async run(): Promise<void> {
     this.#cluster.closing = true;
     await this.#require(
-      () => this.#workloads.clientsBusy === 0,
-      () => `${this.#workloads.clientsBusy} operations have not ended`,
+      () => this.#workloads.busyClients.size === 0,
+      () => `operations have not ended: ${[...this.#workloads.busyClients].join(', ')}`,
     );
     await this.#bringBackLast();
     this.#injectors.slotMoves.stop();

@@ -45,7 +45,8 @@ export class Workloads {
   readonly #timeRules: TimeRules;
   readonly #random: SeededRandom;
   readonly #clients: SimulatedClient[] = [];
-  clientsBusy = 0;
+  /** The ids of the clients whose operations have not ended. */
+  readonly busyClients = new Set<string>();
   #thinkMeanMs: number;
 
   constructor(
@@ -169,9 +170,9 @@ export class Workloads {
         this.#clients.push(client);
         const next = (): void => {
           if (this.#cluster.closing) return;
-          this.clientsBusy++;
+          this.busyClients.add(id);
           workload.operate(client, () => {
-            this.clientsBusy--;
+            this.busyClients.delete(id);
             this.#cluster.later(random.exponential(this.#thinkMeanMs), next);
           });
         };
