@@ -8,6 +8,7 @@
 import { QuoinError } from '../../src/base/errors.js';
 import { isTransientError } from '../../src/client/locks/lease.js';
 import { onAbort } from '../../src/client/signals.js';
+import { isNodeFault } from '../../src/client/transport/attempts.js';
 import {
   type CommandName,
   isWrite,
@@ -70,6 +71,11 @@ export class ApplicationConnection {
     if (!['CONDITION_FAILED', 'LOCK_LOST', 'WRONG_TYPE'].includes(reply.code))
       this.#world.disturbances.recordFault(this.#process);
     if (isTransientError(reply)) this.#endpoint = undefined;
+    // The real transport does not report the failure of one node, but tries the others.
+    if (isNodeFault(reply) && reply.definite && !reply.retriable) {
+      this.#endpoint = undefined;
+      throw new QuoinError('UNREACHABLE', reply.message, { cause: reply });
+    }
     if (reply.code === 'INTERNAL') this.#world.fail('replies', reply.message);
     throw reply;
   };

@@ -124,6 +124,8 @@ describe('a client', () => {
     'SYNC_FAILED',
     'DISK_FULL',
     'LOST_DISK',
+    'LOG_TOO_NEW',
+    'WRONG_VERSION',
   ])('retries on another node when one responds with %s', async (code) => {
     const troubled = await fakeHttp((_request, response) => problem(response, 503, code));
     const bucket = client([troubled, doorUrl()]).bucket();

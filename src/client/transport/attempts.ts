@@ -19,6 +19,8 @@ const NODE_FAULT_CODES: ReadonlySet<ErrorCode> = new Set([
   'DISK_FAILED',
   'LOST_DISK',
   'DIRECTORY_LOST',
+  'LOG_TOO_NEW',
+  'WRONG_VERSION',
 ]);
 
 /** These errors arise before a node looks for the reply of an earlier attempt, so they say nothing about that attempt. */
