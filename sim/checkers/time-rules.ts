@@ -39,14 +39,18 @@ export class TimeRules implements ExpiryRules {
   ttlToleranceMs(key: string, writtenMs: number): number {
     const sinceMs = writtenMs - STARTED_FOR_MS;
     const isTimeKept = this.#cluster.isTimeKept(key, sinceMs) && this.#acceptedLaterClockAtMs < sinceMs;
-    return this.#computeToleranceMs(writtenMs) + (isTimeKept ? 0 : this.#computeClockDifferenceMs(writtenMs));
+    return (
+      this.#computeTtlToleranceMs(writtenMs) + (isTimeKept ? 0 : this.#computeClockDifferenceMs(writtenMs))
+    );
   }
 
   /** Any node may coordinate a request, and one that has started uses its wall clock until it reaches another that has not. */
   eventualTtlToleranceMs(writtenMs: number): number {
     const haveAllMet =
       this.#cluster.areAllUpSince(writtenMs - STARTED_FOR_MS) && this.#firstReportAtMs < writtenMs;
-    return this.#computeToleranceMs(writtenMs) + (haveAllMet ? 0 : this.#computeClockDifferenceMs(writtenMs));
+    return (
+      this.#computeTtlToleranceMs(writtenMs) + (haveAllMet ? 0 : this.#computeClockDifferenceMs(writtenMs))
+    );
   }
 
   checkVersion(version: number, w: number): void {
@@ -83,24 +87,28 @@ export class TimeRules implements ExpiryRules {
     return suspensions.reduce((sum, { lengthMs, untilMs }) => sum + (untilMs >= sinceMs ? lengthMs : 0), 0);
   }
 
+  /**
+   * A machine that wakes is behind by its suspension until it has adopted the time of the others. Meanwhile it sees keys for too long,
+   * and those that it stamps expire early.
+   */
+  #computeTtlToleranceMs(writtenMs: number): number {
+    return this.#sumSuspensions(writtenMs - REPORTS_COUNT_MS) + this.#computeToleranceMs(writtenMs);
+  }
+
   /** Pauses and slow frames delay the reports by which all nodes agree on the time, but only those count that did occur. */
   #computeToleranceMs(sinceMs: number): number {
     const { nodes, faults, nowMs } = this.#cluster;
     const { network, pauseEveryMs } = this.#swarm;
     const hasOccurred = (kind: FaultKind): boolean =>
       nodes.some(({ id }) => faults.has(id, [kind], sinceMs - REPORTS_COUNT_MS));
-    // A machine that wakes is behind by its suspension until it has adopted the time of the others.
-    return (
-      this.#sumSuspensions(sinceMs - REPORTS_COUNT_MS) +
-      timeToleranceMs(
-        {
-          clockDriftMax: this.#swarm.clockDriftMax,
-          pauseMeanMs: this.#swarm.pauseMeanMs,
-          pauseEveryMs: hasOccurred('pause') ? pauseEveryMs : 0,
-          network: hasOccurred('link') ? network : { ...network, slowFrameRate: 0 },
-        },
-        nowMs - sinceMs,
-      )
+    return timeToleranceMs(
+      {
+        clockDriftMax: this.#swarm.clockDriftMax,
+        pauseMeanMs: this.#swarm.pauseMeanMs,
+        pauseEveryMs: hasOccurred('pause') ? pauseEveryMs : 0,
+        network: hasOccurred('link') ? network : { ...network, slowFrameRate: 0 },
+      },
+      nowMs - sinceMs,
     );
   }
 }

@@ -3,6 +3,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { RecoverableWrites } from '../../../sim/checkers/copies/recoverable-writes.js';
 import { TimeRules } from '../../../sim/checkers/time-rules.js';
 import { ClusterTime } from '../../../src/protocol/time/cluster-time.js';
+import { composeVersion } from '../../../src/protocol/time/hybrid-clock.js';
 import type { PendingRequest } from '../../../src/replication/log/replica/pending.js';
 import { UNANSWERED } from '../../../src/replication/request.js';
 import { bucketOf, bytes, command } from '../../support/nodes/test-machine.js';
@@ -91,4 +92,21 @@ test('wall clocks affect the expiry of an eventual key until all processes have 
   time.receive('n2', 'b', report, 0);
   expect(rules.eventualTtlToleranceMs(4999)).toBeGreaterThan(60_000);
   expect(rules.eventualTtlToleranceMs(5001)).toBeLessThan(1000);
+});
+
+test('a suspension excuses a wrong time to live, but no version that is ahead of the wall clocks', () => {
+  const wallMs = Date.UTC(2030, 0);
+  const clock = { getWallRange: () => ({ earliestMs: wallMs, latestMs: wallMs }) };
+  const cluster = {
+    nowMs: 70_000,
+    nodes: [{ machine: { clock } }, { machine: { clock } }],
+    faults: { has: () => false },
+    suspensions: [{ lengthMs: 60_000, untilMs: 65_000 }],
+    isTimeKept: () => true,
+  };
+  const swarm = { clockDriftMax: 0, network: { meanExtraLatencyMs: 0 }, quorum: { maxClockDriftMs: 2000 } };
+  const rules = new TimeRules(cluster as never, swarm as never);
+  expect(rules.ttlToleranceMs('key', 65_000)).toBeGreaterThan(60_000);
+  expect(() => rules.checkVersion(composeVersion(wallMs + 2000, 0, 0), 2)).not.toThrow();
+  expect(() => rules.checkVersion(composeVersion(wallMs + 3000, 0, 0), 2)).toThrow('3000 ms ahead');
 });
