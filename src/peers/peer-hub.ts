@@ -202,6 +202,9 @@ export class PeerHub {
         if (this.#peers.get(id)?.peer.outbox.connected === true) this.#handlers.onPeerUp(id);
         else this.#handlers.onPeerDown?.(id);
       },
+      followed: (id) => {
+        if (!this.#closed && this.#peers.get(id)?.peer.outbox.connected === true) this.#handlers.onPeerUp(id);
+      },
     });
   }
 

@@ -69,6 +69,8 @@ interface LinkState {
   /** When the link was last seen to work, noted at the moment when it looked broken. */
   suspectedSinceMs: number | undefined;
   detour: Detour | undefined;
+  /** When a frame of the peer last arrived through a relay. */
+  relayedAtMs: number;
 }
 
 export interface RelaysHost {
@@ -86,6 +88,8 @@ export interface RelaysHost {
    * direct link.
    */
   rerouted(peer: NodeId, relay: NodeId | undefined): void;
+  /** The peer has taken its detour after this node, so its responses to what came by the detour may be lost. */
+  followed(peer: NodeId): void;
 }
 
 /** The link to a peer through another one. */
@@ -94,8 +98,11 @@ class Detour implements Link {
   readonly relay: LinkedPeer;
   readonly #target: NodeId;
   isFull = false;
+  /** Whether the target still sends over its direct link. */
+  awaitsTarget: boolean;
 
-  constructor(target: NodeId, relay: LinkedPeer) {
+  constructor(target: NodeId, relay: LinkedPeer, awaitsTarget: boolean) {
+    this.awaitsTarget = awaitsTarget;
     this.#target = target;
     this.relay = relay;
     this.remoteAddress = relay.address;
@@ -145,6 +152,7 @@ export class Relays {
       reportedAtMs: Number.NEGATIVE_INFINITY,
       suspectedSinceMs: undefined,
       detour: undefined,
+      relayedAtMs: Number.NEGATIVE_INFINITY,
     });
   }
 
@@ -199,7 +207,12 @@ export class Relays {
 
   #deliver(frame: Buffer, link: Link): void {
     const sender = this.#linkStates.get(tryDecodeHeader(frame)?.from ?? '');
-    if (sender !== undefined) this.#host.receive(frame, link, sender.assembler);
+    if (sender === undefined) return;
+    sender.relayedAtMs = this.#host.monotonicMs();
+    this.#host.receive(frame, link, sender.assembler);
+    if (sender.detour?.awaitsTarget !== true) return;
+    sender.detour.awaitsTarget = false;
+    this.#host.followed(sender.peer.id);
   }
 
   tick(nowMs: number): void {
@@ -274,7 +287,8 @@ export class Relays {
     state.suspectedSinceMs = isSilent ? workedAtMs : undefined;
     const relay = isBroken ? this.#relayTo(state, nowMs) : undefined;
     if (relay === detour?.relay) return;
-    state.detour = relay === undefined ? undefined : new Detour(peer.id, relay);
+    const awaitsTarget = nowMs - state.relayedAtMs >= HEALTHY_MS;
+    state.detour = relay === undefined ? undefined : new Detour(peer.id, relay, awaitsTarget);
     peer.detour(state.detour);
     this.#host.rerouted(peer.id, relay?.id);
   }

@@ -27,6 +27,8 @@ class World {
   readonly received: string[] = [];
   /** The route changes to the last node that the first node has reported. */
   readonly detours: (string | undefined)[] = [];
+  /** `node peer` for each time that a node was told to send its open requests to a peer again. */
+  readonly resets: string[] = [];
 
   constructor() {
     const random = new SeededRandom('relays');
@@ -59,6 +61,7 @@ class World {
           onDetour: (node, relay) => {
             if (id === 'n1' && node === 'n3') this.detours.push(relay);
           },
+          onPeerUp: (peer) => this.resets.push(`${id} ${peer}`),
           onMessage: (from, _kind, _group, body) => this.received.push(`${from} ${id} ${body.length}`),
         }),
       );
@@ -98,6 +101,17 @@ class World {
 }
 
 describe('two nodes that do not reach each other', () => {
+  test('resend once more when the second has taken the detour, because its responses were lost until then', () => {
+    const world = new World();
+    world.resets.length = 0;
+    world.fabric.block(0, 2);
+    world.cut(2, 0);
+    for (let round = 0; round < 3; round++) world.exchange();
+    // Each node has resent for its own detour, and at least the earlier one has done so again.
+    expect(world.resets.length).toBeGreaterThan(2);
+    expect(world.resets.length).toBeLessThanOrEqual(4);
+  });
+
   test('talk through a third one that reaches both, one way or both ways', () => {
     for (const cuts of [
       [
@@ -165,6 +179,7 @@ class Sights {
       needs: () => true,
       receive: () => {},
       rerouted: (_peer, relay) => this.rerouted.push(relay),
+      followed: () => {},
     });
     // It takes one frame at a time.
     const link: Link = { remoteAddress: '', send: () => false, close: () => {} };
