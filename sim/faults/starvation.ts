@@ -34,6 +34,9 @@ const CALM_MS = 10_000;
 /** A member that has lost the lead while it starved declines it for this long, and longer each further time. */
 const FIRST_BACKOFF_MS = 20_000;
 const BACKOFF_FACTOR = 4;
+const MAX_BACKOFF_MS = 15 * 60_000;
+/** Starvation that begins later than this after the end of a backoff gets the first backoff again. */
+const RELAPSE_MS = 60_000;
 /** A node stays if it starves this soon after it has taken over from a member that declines. */
 const TAKEOVER_MS = 6000;
 /** The time in which a node notices the end of its starvation, and reports it. */
@@ -41,8 +44,8 @@ const REPORT_MS = 2000;
 
 interface PastStarvation {
   readonly untilMs: number;
-  /** How often the node has starved. */
-  readonly backoffs: number;
+  /** The longest time for which the node may decline the lead afterwards. */
+  readonly backoffMs: number;
   readonly mayBlameLoad: boolean;
 }
 
@@ -82,7 +85,7 @@ export class StarvedMachines {
   readonly #cluster: SimulatedCluster;
   readonly #random: SeededRandom;
   readonly #everyMs: number;
-  /** The fault log cannot tell the pauses of the nemesis from starvation. */
+  /** The fault log cannot tell the pauses of the nemesis from starvation, and a node may take a series of them for it. */
   readonly #mayCheck: boolean;
   /** The latest starvation of each node. */
   readonly #latest = new Map<string, PastStarvation>();
@@ -128,9 +131,7 @@ export class StarvedMachines {
     for (const [victim, mayBlameLoad] of victims.map((node) => [node, this.#mayBlameLoad(node)] as const)) {
       if (victims.length === 1 && durationMs > HANDOVER_WITHIN_MS && this.#mayCheck && !mayBlameLoad)
         this.#expectHandover(victim);
-      // Nearly every node leads some log, or is elected before its starvation is forgotten.
-      const backoffs = (this.#latest.get(victim.id)?.backoffs ?? 0) + 1;
-      this.#latest.set(victim.id, { untilMs, backoffs, mayBlameLoad });
+      this.#latest.set(victim.id, { untilMs, backoffMs: this.#computeBackoffMs(victim.id), mayBlameLoad });
     }
     starve(cluster, {
       kind: random.pick(['quota', 'neighbours'] as const),
@@ -143,10 +144,18 @@ export class StarvedMachines {
     });
   }
 
+  /** Each starvation counts, because nearly every node leads some log, or is elected before its starvation is forgotten. */
+  #computeBackoffMs(id: string): number {
+    const past = this.#latest.get(id);
+    if (past === undefined || !this.#mayDecline(id, this.#cluster.nowMs - RELAPSE_MS))
+      return FIRST_BACKOFF_MS;
+    return Math.min(BACKOFF_FACTOR * past.backoffMs, MAX_BACKOFF_MS);
+  }
+
   #mayDecline(id: string, atMs: number): boolean {
     const past = this.#latest.get(id);
     if (past === undefined) return false;
-    return atMs < past.untilMs + REPORT_MS + FIRST_BACKOFF_MS * BACKOFF_FACTOR ** (past.backoffs - 1);
+    return atMs < past.untilMs + REPORT_MS + past.backoffMs;
   }
 
   /** Returns whether the node may conclude that it starves because of the load that has come with the lead. */

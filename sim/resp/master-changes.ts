@@ -1,7 +1,8 @@
 /**
  * The causes for which a client that follows the Sentinels may lose its master, and repeat a write (`docs/internals/stalls.md`): the
  * master has a fault or lacks a majority, the preferred member returns, or an operator moves the lead. Load is none, and neither is a
- * fault of a minority of followers, or of another group.
+ * fault of a minority of followers, or of another group. The fault log shows starvation as pauses, so a master that starves has a
+ * fault, even if all nodes starve alike.
  */
 import { type ClusterMap, type GroupDescription, getVoters } from '../../src/cluster/map.js';
 import { listDisturbances } from '../checkers/disturbances.js';
@@ -29,7 +30,7 @@ export function mayHaveLostMaster(
   usedAtMs: ReadonlyMap<string, number>,
 ): boolean {
   const { checkers, failoverOrders, layout, monitor, placements } = cluster;
-  // A Sentinel that was paused or cut off announces the changes that it has missed.
+  // A Sentinel announces the changes that it has missed, also those of a map that its disk could not store.
   const absences = listDisturbances(cluster, sentAtMs - withinMs).filter(({ kind }) => kind !== 'down');
   const sinceMs = Math.min(sentAtMs, ...absences.map(({ fromMs }) => fromMs)) - withinMs;
   const masterSlot = layout.buckets.find(({ name }) => name === 'default')?.slot ?? 0;
@@ -37,7 +38,8 @@ export function mayHaveLostMaster(
   const groups = maps.map((map) => findGroup(map, masterSlot));
   const { id: groupId } = groups[0] ?? findGroup(layout, masterSlot);
   if (new Set(groups.map((group) => JSON.stringify(group))).size > 1) return true;
-  if (maps.some(({ moves = [] }) => moves.some((move) => move.from === groupId))) return true;
+  const migrations = maps.flatMap(({ moves = [] }) => moves);
+  if (migrations.some(({ first, last }) => first <= masterSlot && masterSlot <= last)) return true;
   if ((failoverOrders.get(groupId) ?? Number.NEGATIVE_INFINITY) >= sinceMs) return true;
 
   const server = cluster.running().find((node) => node.server?.data.bucketByName('default'))?.server;
