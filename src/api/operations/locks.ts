@@ -1,11 +1,13 @@
 /** Queues clients for locks, in the same way for all protocols. Locks are defined in `src/commands/internal/locks.ts`. */
 
-import { toLockKey } from '../../commands/internal/locks.js';
+import { QuoinError } from '../../base/errors.js';
+import { getKeyMapping } from '../../base/key-mapping.js';
+import { LOCK_QUEUE_FULL, toLeaseKey, toLockKey } from '../../commands/internal/locks.js';
 import { isArrayReply, type Reply } from '../../keyspace/reply.js';
 import type { BucketDescription, RequestId } from '../../keyspace/types.js';
 import type { NodeServer } from '../../node/types.js';
 import type { RightsGuard } from '../auth/rights-guard.js';
-import { submit, unexpectedReply } from './gateway.js';
+import { submit, toQuoinError, unexpectedReply } from './gateway.js';
 import { REAL_WAIT_CLOCK, type WaitClock } from './wait-clock.js';
 import { EventStream } from './watch.js';
 
@@ -68,7 +70,15 @@ export class LockQueue {
   async take(request: LockRequest, signal: AbortSignal): Promise<LockQueueEntry> {
     const { leaseMs, waitMs, session } = request;
     const untilMs = this.#clock.monotonicMs() + waitMs;
-    let entry = await this.#submitLock(request, request.fencingToken, session);
+    let entry: QueueState;
+    try {
+      entry = await this.#submitLock(request, request.fencingToken, session);
+    } catch (error) {
+      const isFull = error instanceof QuoinError && error.message === toQuoinError(LOCK_QUEUE_FULL).message;
+      if (!isFull || !(await this.#removeExpiredLast(request))) throw error;
+      // The session remembers the rejection. Without it, a lost reply leaves an entry behind for one lease.
+      entry = await this.#submitLock(request, 0, undefined);
+    }
     while (entry.ahead !== undefined && this.#clock.monotonicMs() < untilMs && !signal.aborted) {
       // Wake up in time to renew the waiter's own lease.
       const renewAtMs = this.#clock.monotonicMs() + leaseMs / 3;
@@ -77,6 +87,22 @@ export class LockQueue {
       entry = await this.#submitLock(request, entry.fencingToken, undefined);
     }
     return { fencingToken: entry.fencingToken, isHeld: entry.isHeld };
+  }
+
+  /**
+   * Makes room in a full queue whose last lease has ended, and returns whether it has. Only joins and renewals remove expired
+   * entries, so a queue that is full of them would otherwise stay so until its record expires.
+   */
+  async #removeExpiredLast({ bucket, name }: LockRequest): Promise<boolean> {
+    const gateway = { node: this.#node };
+    const lock = toLockKey(name);
+    const queue = await submit(gateway, 'get', bucket, [lock]);
+    if (!Buffer.isBuffer(queue)) return true;
+    const last = Number(queue.toString('latin1', queue.lastIndexOf(' ') + 1));
+    const lease = toLeaseKey(getKeyMapping(bucket).areTogether ? undefined : lock, last);
+    if ((await submit(gateway, 'quoin.version', bucket, [lease])) !== 0) return false;
+    await this.leave(bucket, name, last);
+    return true;
   }
 
   async #checkRights(

@@ -30,10 +30,16 @@ const QUEUE_KEPT_MS = 86_400_000;
 export const MAX_LEASE_MS = 3_600_000;
 
 export const LOCK_LOST = ErrorReply.of('LOCK_LOST', 'the token does not hold its lock any more');
+export const LOCK_QUEUE_FULL = ErrorReply.of('OVERLOADED', 'too many wait for this lock');
 
 /** Returns the key of a lock's queue. All records of a lock are in the same slot. */
 export function toLockKey(name: Buffer): Buffer {
   return Buffer.concat([Buffer.from('{lock:'), name, Buffer.from('}')]);
+}
+
+/** Returns the key of a lease. `lock` is undefined where the bucket's keys are kept together. */
+export function toLeaseKey(lock: Buffer | undefined, fencingToken: number): Buffer {
+  return Buffer.concat([lock ?? Buffer.from('{lock}'), Buffer.from(String(fencingToken))]);
 }
 
 export interface LockQueuePosition {
@@ -111,9 +117,7 @@ export class Locks {
   }
 
   #toLeaseKey(lock: Buffer | undefined, fencingToken: number): Buffer {
-    const isTogether = this.#keyspace.keyMapping?.areTogether === true;
-    const prefix = lock === undefined || isTogether ? Buffer.from('{lock}') : lock;
-    return Buffer.concat([prefix, Buffer.from(String(fencingToken))]);
+    return toLeaseKey(this.#keyspace.keyMapping?.areTogether === true ? undefined : lock, fencingToken);
   }
 
   /** Reads a lock's queue. A malformed record, which a user has written by hand, counts as an empty queue. */

@@ -9,10 +9,9 @@ import { parseCount, quoteArg } from '../../keyspace/arguments.js';
 import { ErrorReply } from '../../keyspace/reply.js';
 import { defineCommand, FULL_BUCKET_CLEANUP_LEVEL } from '../definition.js';
 import { ONE_KEY } from '../shapes.js';
-import { LOCK_LOST, Locks, MAX_LEASE_MS } from './locks.js';
+import { LOCK_LOST, LOCK_QUEUE_FULL, Locks, MAX_LEASE_MS } from './locks.js';
 
 const WRONG = ErrorReply.of('WRONG_ARGUMENTS', `a lease lasts from 1 to ${MAX_LEASE_MS} ms`);
-const FULL = ErrorReply.of('OVERLOADED', 'too many wait for this lock');
 
 export const quoinLock = defineCommand({
   ...ONE_KEY,
@@ -42,7 +41,7 @@ export const quoinLock = defineCommand({
       );
     const queueEntry =
       fencingToken === 0 ? locks.join(lock, leaseMs) : locks.renew(lock, fencingToken, leaseMs);
-    if (queueEntry === undefined) return fencingToken === 0 ? FULL : LOCK_LOST;
+    if (queueEntry === undefined) return fencingToken === 0 ? LOCK_QUEUE_FULL : LOCK_LOST;
     const { ahead } = queueEntry;
     return ahead === undefined
       ? [queueEntry.fencingToken, 0]

@@ -3,6 +3,8 @@ import { setImmediate as nextIteration } from 'node:timers/promises';
 import { expect, test, vi } from 'vitest';
 import { LockQueue, type LockRequest } from '../../../src/api/operations/locks.js';
 import { QuoinError } from '../../../src/base/errors.js';
+import { LIMITS } from '../../../src/base/limits.js';
+import { FakeStore } from '../../support/fake-store.js';
 import { FakeNode } from '../../support/fakes/fake-node.js';
 import { ManualClock } from '../../support/fakes/manual-env.js';
 import { CLIENT_SESSION } from '../../support/fakes/scripted-routes.js';
@@ -55,6 +57,25 @@ async function openContest() {
     },
   };
 }
+
+test.each(['together', 'spread'] as const)(
+  'a full queue rejects a client only until its leases have ended (keys: %s)',
+  async (keys) => {
+    const [node, clock] = [
+      new FakeNode({ store: new FakeStore(keys === 'spread' ? { keys } : {}) }),
+      new ManualClock(),
+    ];
+    node.store.nowMs = () => clock.nowMs;
+    const locks = new LockQueue(node, clock);
+    const [bucket, name] = [node.store.bucket('default'), Buffer.from('gate')];
+    const join = () =>
+      locks.take({ bucket, name, fencingToken: 0, leaseMs: 10_000, waitMs: 0 }, new AbortController().signal);
+    for (let count = 0; count < LIMITS.maxLockQueue; count++) await join();
+    await expect(join()).rejects.toMatchObject({ code: 'OVERLOADED' });
+    clock.advance(10_000);
+    expect(await join()).toMatchObject({ isHeld: true });
+  },
+);
 
 test('a waiter gets the lock when the lease ahead ends, and keeps its own short lease meanwhile', async () => {
   const { node, wait, settle } = await openContest();
