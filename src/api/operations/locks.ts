@@ -2,6 +2,7 @@
 
 import { QuoinError } from '../../base/errors.js';
 import { getKeyMapping } from '../../base/key-mapping.js';
+import { LIMITS } from '../../base/limits.js';
 import { LOCK_QUEUE_FULL, toLeaseKey, toLockKey } from '../../commands/internal/locks.js';
 import { isArrayReply, type Reply } from '../../keyspace/reply.js';
 import type { BucketDescription, RequestId } from '../../keyspace/types.js';
@@ -75,7 +76,7 @@ export class LockQueue {
       entry = await this.#submitLock(request, request.fencingToken, session);
     } catch (error) {
       const isFull = error instanceof QuoinError && error.message === toQuoinError(LOCK_QUEUE_FULL).message;
-      if (!isFull || !(await this.#removeExpiredLast(request))) throw error;
+      if (!isFull || !(await this.#makeRoom(request))) throw error;
       // The session remembers the rejection. Without it, a lost reply leaves an entry behind for one lease.
       entry = await this.#submitLock(request, 0, undefined);
     }
@@ -90,15 +91,17 @@ export class LockQueue {
   }
 
   /**
-   * Makes room in a full queue whose last lease has ended, and returns whether it has. Only joins and renewals remove expired
+   * Makes room in a full queue whose last lease has ended, and returns whether there is room. Only joins and renewals remove expired
    * entries, so a queue that is full of them would otherwise stay so until its record expires.
    */
-  async #removeExpiredLast({ bucket, name }: LockRequest): Promise<boolean> {
+  async #makeRoom({ bucket, name }: LockRequest): Promise<boolean> {
     const gateway = { node: this.#node };
     const lock = toLockKey(name);
     const queue = await submit(gateway, 'get', bucket, [lock]);
-    if (!Buffer.isBuffer(queue)) return true;
-    const last = Number(queue.toString('latin1', queue.lastIndexOf(' ') + 1));
+    const tokens = Buffer.isBuffer(queue) ? queue.toString('latin1').split(' ') : [];
+    // Another client may have made room since the rejection.
+    if (tokens.length < LIMITS.maxLockQueue) return true;
+    const last = Number(tokens.at(-1));
     const lease = toLeaseKey(getKeyMapping(bucket).areTogether ? undefined : lock, last);
     if ((await submit(gateway, 'quoin.version', bucket, [lease])) !== 0) return false;
     await this.leave(bucket, name, last);

@@ -4,6 +4,7 @@ import { expect, test, vi } from 'vitest';
 import { LockQueue, type LockRequest } from '../../../src/api/operations/locks.js';
 import { QuoinError } from '../../../src/base/errors.js';
 import { LIMITS } from '../../../src/base/limits.js';
+import type { Reply } from '../../../src/keyspace/reply.js';
 import { FakeStore } from '../../support/fake-store.js';
 import { FakeNode } from '../../support/fakes/fake-node.js';
 import { ManualClock } from '../../support/fakes/manual-env.js';
@@ -73,7 +74,19 @@ test.each(['together', 'spread'] as const)(
     for (let count = 0; count < LIMITS.maxLockQueue; count++) await join();
     await expect(join()).rejects.toMatchObject({ code: 'OVERLOADED' });
     clock.advance(10_000);
+    // The rejection of one client is delayed until another has made room and joined.
+    const { submit } = node.data;
+    let deliver = (): void => {};
+    vi.spyOn(node.data, 'submit').mockImplementationOnce((request) => {
+      const complete = (reply: Reply): void => {
+        deliver = () => request.completion.complete(reply);
+      };
+      submit.call(node.data, { ...request, completion: { complete } });
+    });
+    const late = join();
     expect(await join()).toMatchObject({ isHeld: true });
+    deliver();
+    expect(await late).toMatchObject({ isHeld: false });
   },
 );
 
