@@ -26,6 +26,8 @@ const LONG_JOB_MS = 1.8 * JOB_POLICY.leaseMs;
 const LOSS_NOTICED_WITHIN_MS = 0.8 * JOB_POLICY.leaseMs;
 /** Producers pause while this many jobs have not started. */
 const MAX_BACKLOG = 10;
+/** They also pause after this many adds with an unknown outcome, since each may have added a job that the audit has to run. */
+const MAX_UNKNOWN_BACKLOG = 100;
 const DRAINED_WITHIN_MS = 45_000;
 /** This job never becomes due, so its id stays taken. */
 const PARKED = { id: 'parked', delayMs: 86_400_000 };
@@ -72,7 +74,7 @@ export class JobApplication implements Application {
         working = this.#startWorker(instance, consumer);
       } else if (kind < 0.06) await this.#park(instance, queue);
       else if (kind < 0.1) await this.#deleteRunning(queue);
-      else if (this.#backlog >= MAX_BACKLOG) await instance.sleep(100);
+      else if (this.#isBacklogFull) await instance.sleep(100);
       else if (random.chance(this.#world.swarm.crashLoopRate))
         await Promise.all(CRASH_LOOP.map((one) => this.#add(instance, queue, one, random)));
       else await this.#add(instance, queue, random.pick(random.chance(0.1) ? RARE_KINDS : KINDS), random);
@@ -100,9 +102,12 @@ export class JobApplication implements Application {
     this.#verify(instance, await bucket.list(ADDED).slice(), await bucket.list(COMPLETED).slice());
   }
 
-  get #backlog(): number {
-    const jobs = [...this.#model.jobs.values()];
-    return jobs.filter(({ id, hasRun }) => !hasRun && this.#adds.isAcknowledged(id)).length;
+  get #isBacklogFull(): boolean {
+    const waiting = [...this.#model.jobs.values()].filter(({ hasRun }) => !hasRun);
+    return (
+      waiting.filter(({ id }) => this.#adds.isAcknowledged(id)).length >= MAX_BACKLOG ||
+      waiting.filter(({ id }) => this.#adds.isUnknown(id)).length >= MAX_UNKNOWN_BACKLOG
+    );
   }
 
   #verify(instance: ApplicationInstance, added: readonly string[], completions: readonly string[]): void {

@@ -26,6 +26,10 @@ export class WriteOutcomes {
     return this.#outcomes.get(id) === 'acknowledged';
   }
 
+  isUnknown(id: string): boolean {
+    return this.#outcomes.get(id) === 'unknown';
+  }
+
   /** Records the outcome of a write, and passes it on. `hasWritten` tells whether a result means that something was written. */
   async track<Result>(
     instance: ApplicationInstance,
