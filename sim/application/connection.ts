@@ -26,6 +26,8 @@ import type { ApplicationWorld } from './world.js';
 
 /** A node answers every call, at the latest when its own timeout ends. Faults of the node may delay that. */
 const ANSWERED_WITHIN_MS = 3_600_000;
+/** Audits and tours do not use the short timeout that a seed may draw, which a request of many chunks on busy nodes cannot meet. */
+const AUDIT_TIMEOUT_MS = 10_000;
 
 export function findWaitMs(command: CommandName, args: readonly Buffer[]): number {
   if (command === WAIT_UNTIL_READY) return Number(args[0]);
@@ -96,7 +98,7 @@ export class ApplicationConnection {
     signal: AbortSignal | undefined,
     resolve: (reply: CallReply) => void,
   ): void {
-    const { scheduler, disturbances, swarm } = this.#world;
+    const { cluster, scheduler, disturbances, swarm } = this.#world;
     const process = this.#process;
     const endpoint = this.#chooseEndpoint();
     const waitMs = findWaitMs(call.command, call.args);
@@ -115,8 +117,8 @@ export class ApplicationConnection {
       end(new QuoinError(mayHaveRun ? 'OUTCOME_UNKNOWN' : 'UNREACHABLE', 'no reply has come'));
     };
     const abandon = (): void => (process.alive ? void scheduler.schedule(0, process, giveUp) : giveUp());
-    const timeoutMs =
-      endpoint === undefined ? this.#random.between(1, 50) : waitMs + swarm.applicationTimeoutMs;
+    const callTimeoutMs = cluster.closing ? AUDIT_TIMEOUT_MS : swarm.applicationTimeoutMs;
+    const timeoutMs = endpoint === undefined ? this.#random.between(1, 50) : waitMs + callTimeoutMs;
     const timeout = scheduler.schedule(timeoutMs, process, giveUp);
     const forget = signal && onAbort(signal, () => cancel());
     this.#open.add(abandon);
