@@ -76,7 +76,7 @@ export class LockQueue {
       entry = await this.#submitLock(request, request.fencingToken, session);
     } catch (error) {
       const isFull = error instanceof QuoinError && error.message === toQuoinError(LOCK_QUEUE_FULL).message;
-      if (!isFull || !(await this.#makeRoom(request))) throw error;
+      if (!isFull || !(await this.#freeCapacity(request))) throw error;
       // The session remembers the rejection. Without it, a lost reply leaves an entry behind for one lease.
       entry = await this.#submitLock(request, 0, undefined);
     }
@@ -91,15 +91,15 @@ export class LockQueue {
   }
 
   /**
-   * Makes room in a full queue whose last lease has ended, and returns whether there is room. Only joins and renewals remove expired
-   * entries, so a queue that is full of them would otherwise stay so until its record expires.
+   * Removes the last entry of a full queue if its lease has ended, and returns whether a client can join. Only joins and renewals
+   * remove expired entries, so a queue that is full of them would otherwise stay so until its record expires.
    */
-  async #makeRoom({ bucket, name }: LockRequest): Promise<boolean> {
+  async #freeCapacity({ bucket, name }: LockRequest): Promise<boolean> {
     const gateway = { node: this.#node };
     const lock = toLockKey(name);
     const queue = await submit(gateway, 'get', bucket, [lock]);
     const tokens = Buffer.isBuffer(queue) ? queue.toString('latin1').split(' ') : [];
-    // Another client may have made room since the rejection.
+    // Another client may have removed entries since the rejection.
     if (tokens.length < LIMITS.maxLockQueue) return true;
     const last = Number(tokens.at(-1));
     const lease = toLeaseKey(getKeyMapping(bucket).areTogether ? undefined : lock, last);

@@ -74,7 +74,7 @@ test.each(['together', 'spread'] as const)(
     for (let count = 0; count < LIMITS.maxLockQueue; count++) await join();
     await expect(join()).rejects.toMatchObject({ code: 'OVERLOADED' });
     clock.advance(10_000);
-    // The rejection of one client is delayed until another has made room and joined.
+    // The rejection of one client is delayed until another has joined.
     const { submit } = node.data;
     let deliver = (): void => {};
     vi.spyOn(node.data, 'submit').mockImplementationOnce((request) => {
