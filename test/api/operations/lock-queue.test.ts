@@ -75,13 +75,13 @@ test.each(['together', 'spread'] as const)(
     await expect(join()).rejects.toMatchObject({ code: 'OVERLOADED' });
     clock.advance(10_000);
     // The rejection of one client is delayed until another has joined.
-    const { submit } = node.data;
+    const submit = node.data.submit.bind(node.data);
     let deliver = (): void => {};
     vi.spyOn(node.data, 'submit').mockImplementationOnce((request) => {
       const complete = (reply: Reply): void => {
         deliver = () => request.completion.complete(reply);
       };
-      submit.call(node.data, { ...request, completion: { complete } });
+      submit({ ...request, completion: { complete } });
     });
     const late = join();
     expect(await join()).toMatchObject({ isHeld: true });
