@@ -20,6 +20,7 @@ import {
   getGroupSize,
   getOrdinals,
   getVoters,
+  listPossibleVoters,
   type NodeDescription,
   plannedOwners,
   toMemberId,
@@ -229,7 +230,7 @@ export function pruneMap(map: ClusterMap): Partial<ClusterMap> {
   const groups = map.groups.filter(
     ({ id, members }) => id === 0 || owners.has(id) || awaiting.has(id) || staying.has(members[0]!),
   );
-  const holding = new Set(groups.flatMap((group) => [...getVoters(group), ...(group.departing ?? [])]));
+  const holding = new Set(groups.flatMap(listPossibleVoters));
   // Replicas of eventual buckets stay until others have their records.
   for (const { before } of map.replicas?.slots ?? []) for (const id of before) holding.add(id);
   const nodes = map.nodes.filter(({ id, leaving }) => leaving !== true || holding.has(id));

@@ -269,6 +269,11 @@ export function getVoters({
   return loggers === undefined ? members : [...members, ...loggers];
 }
 
+/** Returns the nodes that may vote in the group. Departing ones do until its leader has removed them. */
+export function listPossibleVoters(group: GroupDescription): NodeId[] {
+  return [...getVoters(group), ...(group.departing ?? [])];
+}
+
 /** Returns the node id in a member id (see `toMemberId`). */
 export function toNodeId(member: string): NodeId {
   const end = member.indexOf('@');

@@ -36,6 +36,13 @@ async function expectAll(world: NodeWorld, count: number): Promise<void> {
         );
 }
 
+function loseLog(world: NodeWorld, number: number): void {
+  world.crash(number, 'keep');
+  const { disk } = world.machines[number]!;
+  const { directories, files } = disk.image();
+  disk.putBack({ directories, files: files.filter(({ path }) => !path.endsWith('.log')) }, { copied: false });
+}
+
 describe('a log with damaged records', () => {
   test.each(variants([0.5, 0.999, 0.2, 0.8], 2))('is repaired from running nodes (at %d)', async (share) => {
     const world = new NodeWorld(`one ${share}`, 3);
@@ -95,6 +102,27 @@ test('a node that cannot repair its log while another one is away starts empty, 
   for (let i = 0; i < 10; i++) expect(await world.run(returned, ['GET', `k${i}`])).toBe('v');
 });
 
+test('a departing member that has lost its log does not start before all members have reported theirs', async () => {
+  const world = new NodeWorld('departing', 4);
+  const options = { buckets: [SPREAD_BUCKET], checkpointIntervalMs: 3_600_000 };
+  const [first, , departing] = await world.startAll(options);
+  // The change cannot complete while the new member is away.
+  world.crash(3, 'keep');
+  await world.settled(first!.admin.nodes.remove('n3'));
+  await world.pass(3000);
+  const groups = departing!.status.map()!.groups.filter(({ members }) => members.includes('n2'));
+  expect(groups.flatMap(({ members }) => members)).not.toContain('n3');
+  expect(groups.flatMap((group) => group.departing ?? [])).toContain('n3');
+  world.crash(1, 'keep');
+  loseLog(world, 2);
+  const starting = [world.start(2, options), world.start(3, options)];
+  await world.pass(5000);
+  expect(world.nodes.has(2)).toBe(false);
+  await world.settled(Promise.all([...starting, world.start(1, options)]));
+  await world.until('the node has left', () => world.failures.has(2));
+  expect(world.failures.get(2)).toMatchObject({ code: 'NODE_REMOVED' });
+});
+
 describe('a small file that is damaged', () => {
   const files = ['node.json', 'log.json', 'log.end', 'starts.json', 'cluster.json'];
 
@@ -135,15 +163,6 @@ test('a log is repaired from a log replica, and that one from the data nodes', a
   const options = { buckets: [SPREAD_BUCKET], checkpointIntervalMs: 3_600_000 };
   const start = (number: number) =>
     world.start(number, number === 2 ? { ...options, roles: ['log'] } : options);
-  const loseLog = (number: number): void => {
-    world.crash(number, 'keep');
-    const { disk } = world.machines[number]!;
-    const { directories, files } = disk.image();
-    disk.putBack(
-      { directories, files: files.filter(({ path }) => !path.endsWith('.log')) },
-      { copied: false },
-    );
-  };
   const untilAllServe = (): Promise<void> =>
     world.until(
       'all serve',
@@ -155,13 +174,13 @@ test('a log is repaired from a log replica, and that one from the data nodes', a
   for (const number of [0, 1, 2]) await start(number);
   await untilAllServe();
   for (let number = 0; number < 10; number++) await put(`on all ${number}`);
-  loseLog(2);
+  loseLog(world, 2);
   await world.settled(start(2));
   await untilAllServe();
 
   world.crash(1, 'keep');
   for (let number = 0; number < 10; number++) await put(`on two ${number}`);
-  loseLog(0);
+  loseLog(world, 0);
   await world.settled(Promise.all([start(0), start(1)]));
   await untilAllServe();
   for (const key of ['on all 9', 'on two 0', 'on two 9'])

@@ -21,7 +21,12 @@
 import { QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
 import type { Logger } from '../../base/logger.js';
-import { type ClusterMap, getVoters, hasManualFailover, type NodeDescription } from '../../cluster/map.js';
+import {
+  type ClusterMap,
+  hasManualFailover,
+  listPossibleVoters,
+  type NodeDescription,
+} from '../../cluster/map.js';
 import type { Env } from '../../env/env.js';
 import type { HardState, LastEntry, LogEntry, NodeId } from '../../protocol/log-core.js';
 import { toRecoveredHardState } from '../../protocol/primary/appointment.js';
@@ -178,7 +183,7 @@ class LogRepair implements LogSource {
     const { map, self, note, protocols } = this.#options;
     const logs = new Set([...this.#salvage.groups.keys()].filter((logNumber) => logNumber !== JOURNAL_LOG));
     for (const group of map?.groups ?? [])
-      if (getVoters(group).includes(self.id))
+      if (listPossibleVoters(group).includes(self.id))
         for (const logNumber of listGroupLogs(map ?? {}, group.id, protocols)) logs.add(logNumber);
     return [...logs]
       .sort((a, b) => a - b)
@@ -192,7 +197,7 @@ class LogRepair implements LogSource {
           ? { index: state.appliedIndex, term: state.appliedTerm }
           : { index: salvaged.markIndex, term: salvaged.markTerm };
         const known = map?.groups.find(({ id }) => id === group);
-        const members = known === undefined ? [] : [...getVoters(known), ...(known.departing ?? [])];
+        const members = known === undefined ? [] : listPossibleVoters(known);
         return {
           logNumber,
           protocol: protocols.find(({ number }) => number === toProtocolNumber(logNumber)),

@@ -10,7 +10,13 @@ import { LIMITS } from '../../base/limits.js';
 import type { Logger } from '../../base/logger.js';
 import type { KnownMap } from '../../cluster/known-map.js';
 import { getFoundingSlots, getLogFounders, getMapReplication, keepsLogsFor } from '../../cluster/logs.js';
-import { type ClusterMap, type GroupDescription, getVoters, hasManualFailover } from '../../cluster/map.js';
+import {
+  type ClusterMap,
+  type GroupDescription,
+  getVoters,
+  hasManualFailover,
+  listPossibleVoters,
+} from '../../cluster/map.js';
 import type { ArrivedSlots, MigrationReport } from '../../cluster/map-change.js';
 import type { EngineHost } from '../../engine/engine-host.js';
 import type { ReplicationName } from '../../keyspace/replication-kinds/index.js';
@@ -391,7 +397,7 @@ export class LogGroups implements ReplicationRuntime {
 
   /** Returns whether this node may belong to the group, according to the map. */
   #isWanted(group: GroupDescription | undefined): boolean {
-    return group !== undefined && [...getVoters(group), ...(group.departing ?? [])].includes(this.host.self);
+    return group !== undefined && listPossibleVoters(group).includes(this.host.self);
   }
 
   #retire(replica: DataReplica | Replica<never>): void {

@@ -13,7 +13,7 @@
  */
 import { hash32 } from '../../base/slots.js';
 import { usesOverlay } from '../../cluster/cluster-size.js';
-import { type ClusterMap, getVoters } from '../../cluster/map.js';
+import { type ClusterMap, getVoters, listPossibleVoters } from '../../cluster/map.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import type { TopologyHost } from '../topology.js';
 
@@ -47,7 +47,7 @@ export class Overlay {
     this.#nodes = nodes;
     membership.setMonitored(this.#findMonitored(map));
     this.#groupPeers = map.groups
-      .map((group) => [...getVoters(group), ...(group.departing ?? [])])
+      .map(listPossibleVoters)
       .filter((members) => members.includes(self.id))
       .flat();
     if (usesOverlay(map)) this.#keepLinks();
