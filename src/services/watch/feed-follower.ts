@@ -5,6 +5,9 @@
  * The order is exact for each slot, even across a migration: the target group's changes of the slot are held back until the
  * source group's have been read (`SlotImportEntry`).
  *
+ * The groups report their start positions at different times, and a slot may migrate in between. A member that has restarted does
+ * not know earlier migrations. So the follower first aligns the positions: it runs a sync, and delivers nothing of what that reads.
+ *
  * When a group's history does not reach back to the position, the reader is reset, and gets a snapshot, which is read in key hash
  * order. A change is delivered only once the snapshot has passed its key hash. A response with snapshot records also has all
  * changes before them, so none is missed and none comes twice.
@@ -130,6 +133,8 @@ export class FeedFollower {
   /** The key hash up to which the snapshot has been read. */
   #readTo: number;
   #isStarted: boolean;
+  /** The sync that aligns the start positions, while it runs. */
+  #aligningSync: number | undefined;
   /** Whether a reset and a snapshot follow once the follower has begun. */
   #resets = false;
   #isClosed = false;
@@ -164,11 +169,19 @@ export class FeedFollower {
 
   /** The number of the latest sync that has completed. */
   get completedSync(): number {
-    if (!this.#isStarted || this.#readTo < KEY_HASH_END) return 0;
+    return !this.#isStarted || this.#readTo < KEY_HASH_END ? 0 : this.#findLowestSync();
+  }
+
+  #findLowestSync(): number {
     let lowest = this.#syncs;
     for (const { completedSync } of this.#cursors.values())
       if (completedSync < lowest) lowest = completedSync;
     return lowest;
+  }
+
+  /** Whether the cursors have their positions, so that responses are read. */
+  get #isReading(): boolean {
+    return this.#isStarted || this.#aligningSync !== undefined;
   }
 
   /** Returns whether every group has a request in flight, so that nothing depends on the next ticks. */
@@ -191,7 +204,7 @@ export class FeedFollower {
     for (const group of groups)
       if (!this.#cursors.has(group)) this.#cursors.set(group, new GroupCursor(group, undefined));
     for (const [group, { position, response }] of this.#cursors) {
-      if (groups.has(group) || (this.#isStarted && response !== undefined)) continue;
+      if (groups.has(group) || (this.#isReading && response !== undefined)) continue;
       this.#cursors.delete(group);
       this.#former.set(group, position?.version ?? 0);
     }
@@ -216,47 +229,46 @@ export class FeedFollower {
     // The reader may call back while it gets changes.
     if (this.#isWorking || this.#isClosed) return;
     this.#isWorking = true;
-    if (!this.#isStarted) this.#begin();
-    for (let hasMoved = this.#isStarted; hasMoved; ) {
+    if (!this.#isReading) this.#align();
+    for (let hasMoved = this.#isReading; hasMoved; ) {
       hasMoved = false;
       for (const cursor of this.#cursors.values())
         if (cursor.response !== undefined && this.#read(cursor, cursor.response)) hasMoved = true;
     }
+    if (this.#aligningSync !== undefined && this.#findLowestSync() >= this.#aligningSync) this.#begin();
     this.#reader.moved();
     this.#isWorking = false;
     if (!this.#isClosed) for (const cursor of this.#cursors.values()) this.#sendRequest(cursor);
   }
 
-  /** Begins once all groups have reported their positions, and no source group's position is before one of its slot migrations. */
-  #begin(): void {
+  /** Starts to align the positions once all groups have reported them. */
+  #align(): void {
     const cursors = [...this.#cursors.values()];
     if (cursors.length === 0 || cursors.some(({ response }) => response === undefined)) return;
-    let isBehind = false;
-    for (const { response } of cursors)
-      for (const { source, sourceVersion } of response!.slotImports) {
-        const cursor = this.#cursors.get(source);
-        if (cursor === undefined || cursor.response!.position.version >= sourceVersion) continue;
-        isBehind = true;
-        cursor.isHurried = true;
-      }
-    for (const cursor of cursors) if (cursor.isHurried) cursor.response = undefined;
-    if (isBehind) return;
     for (const cursor of cursors) {
       cursor.position = cursor.response!.position;
       this.#finish(cursor);
     }
+    this.#readTo = 0;
+    this.#aligningSync = cursors.length === 1 ? 0 : this.requestSync();
+  }
+
+  #begin(): void {
+    this.#aligningSync = undefined;
     this.#isStarted = true;
-    if (this.#resets) {
-      this.#readTo = 0;
-      this.#reader.reset();
-    } else this.#reader.begun();
+    if (this.#resets) this.#reader.reset();
+    else {
+      this.#readTo = KEY_HASH_END;
+      this.#reader.begun();
+    }
     this.#resets = false;
   }
 
-  /** Starts over with a snapshot, because the position is lost. */
+  /** Starts over, because the position is lost. A reader that has begun gets a snapshot. */
   #restart(): void {
+    this.#resets ||= this.#isStarted;
     this.#isStarted = false;
-    this.#resets = true;
+    this.#aligningSync = undefined;
     for (const group of this.#cursors.keys()) this.#cursors.set(group, new GroupCursor(group, undefined));
     this.#former.clear();
   }
