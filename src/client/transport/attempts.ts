@@ -10,7 +10,7 @@ import type { NodeAddress } from '../discovery/node-selector.js';
 import type { HttpRequest } from './http-exchange.js';
 import type { WriteRequestId } from './write-sessions.js';
 
-/** Errors caused by the node rather than by the request, so that another node may succeed. */
+/** Errors caused by the node rather than by the request, so that another node may succeed. A failed node replies with its failure. */
 const NODE_FAULT_CODES: ReadonlySet<ErrorCode> = new Set([
   'STARTING',
   'SHUTTING_DOWN',
@@ -19,6 +19,9 @@ const NODE_FAULT_CODES: ReadonlySet<ErrorCode> = new Set([
   'DISK_FAILED',
   'LOST_DISK',
   'DIRECTORY_LOST',
+  'DIRECTORY_DAMAGED',
+  'LOG_DAMAGED',
+  'CHECKPOINT_DAMAGED',
   'LOG_TOO_NEW',
   'WRONG_VERSION',
 ]);

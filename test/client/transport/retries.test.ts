@@ -34,6 +34,9 @@ const NODE_FAULTS = [
   'DISK_FAILED',
   'LOST_DISK',
   'DIRECTORY_LOST',
+  'DIRECTORY_DAMAGED',
+  'LOG_DAMAGED',
+  'CHECKPOINT_DAMAGED',
 ];
 
 type Outcome = HttpResponse | Error | undefined;
