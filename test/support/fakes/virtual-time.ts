@@ -1,4 +1,5 @@
 /** Virtual time for tests of a client whose cluster is a script, or a fake node without sockets. */
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { onTestFinished, vi } from 'vitest';
 import { QuoinError } from '../../../src/base/errors.js';
 import { REAL_RUNTIME, SYSTEM_CLOCK } from '../../../src/client/timers.js';
@@ -6,17 +7,33 @@ import { REAL_RUNTIME, SYSTEM_CLOCK } from '../../../src/client/timers.js';
 /** A call to a fake node takes two iterations of the event loop, and no test chains this many without a timer. */
 const SETTLING_ITERATIONS = 200;
 
+type StartTimer = (callback: () => void, delayMs?: number) => unknown;
+
 /** Until the test ends, time starts at the beginning of 2030, and passes only in `pass`. Random pauses have their middle value. */
 export function useVirtualTime(): void {
+  const { setTimeout, setInterval } = globalThis;
   vi.useFakeTimers({
     toFake: ['setTimeout', 'clearTimeout', 'setInterval', 'clearInterval', 'Date', 'performance'],
     now: Date.UTC(2030, 0, 1),
+    shouldClearNativeTimers: true,
+  });
+  // Files share a process. What an earlier one has left running, such as a client that reconnects, must not get this test's timers.
+  const ownWork = new AsyncLocalStorage<true>();
+  ownWork.enterWith(true);
+  const fakes = { setTimeout: globalThis.setTimeout, setInterval: globalThis.setInterval };
+  const choose = (fake: StartTimer, real: StartTimer): StartTimer =>
+    Object.assign((...args: Parameters<StartTimer>) => (ownWork.getStore() ? fake : real)(...args), fake);
+  Object.assign(globalThis, {
+    setTimeout: choose(fakes.setTimeout, setTimeout),
+    setInterval: choose(fakes.setInterval, setInterval),
   });
   const real = { ...REAL_RUNTIME };
   Object.assign(REAL_RUNTIME, { startTimer: SYSTEM_CLOCK.startTimer, random: () => 0.5 });
   onTestFinished(() => {
     Object.assign(REAL_RUNTIME, real);
+    Object.assign(globalThis, fakes);
     vi.useRealTimers();
+    ownWork.disable();
   });
 }
 
