@@ -6,6 +6,7 @@
 import { getKeyMapping } from '../src/base/key-mapping.js';
 import { computeSlot } from '../src/base/slots.js';
 import type { ClusterMap } from '../src/cluster/map.js';
+import { BlackoutLedger } from './checkers/blackout-ledger.js';
 import { checkBlockingSync } from './checkers/blocking-syncs.js';
 import type { Checkers } from './checkers/checkers.js';
 import { DamageLedger } from './checkers/copies/damage-ledger.js';
@@ -42,6 +43,7 @@ export interface LostDisk {
   readonly atMs: number;
   /** The replicas of keys change, so the disk may have held any key. */
   readonly heldAny?: boolean;
+  readonly isDeath?: boolean;
 }
 
 export interface ClusterOptions {
@@ -73,6 +75,7 @@ export class SimulatedCluster implements ClusterGateway {
   readonly gateway: Gateway;
   readonly supervisor: Supervisor;
   readonly power: Power;
+  readonly blackouts: BlackoutLedger;
   readonly stops: CleanStops;
   readonly faults = new FaultLog(this);
   readonly damage = new DamageLedger(this);
@@ -142,7 +145,8 @@ export class SimulatedCluster implements ClusterGateway {
         underWay: new Set(),
       };
     });
-    this.power = new Power(swarm, this.nodes, this.damage);
+    this.power = new Power(swarm, this);
+    this.blackouts = new BlackoutLedger(this);
     this.stops = new CleanStops(this, swarm);
     this.gateway = new Gateway(this, scheduler, swarm);
     this.supervisor = new Supervisor(this, swarm, this.checkers, this.#random);
@@ -155,6 +159,15 @@ export class SimulatedCluster implements ClusterGateway {
 
   get clientTimeoutMs(): number {
     return this.#swarm.clientTimeoutMs;
+  }
+
+  get electionTimeoutMs(): number {
+    return this.#swarm.electionTimeoutMs;
+  }
+
+  /** Whether an acknowledged record may be on one replica alone: it was written with w = 1, or the others have evicted it. */
+  get hasSingleCopies(): boolean {
+    return this.#swarm.looseClients + this.#swarm.evictingClients > 0;
   }
 
   get hasEventualWrites(): boolean {
@@ -278,7 +291,7 @@ export class SimulatedCluster implements ClusterGateway {
   }
 
   kill(node: ClusterNode, mode: CrashMode): void {
-    this.#end(node, this.power.chooseCrashMode(node, mode, this.nowMs));
+    this.#end(node, this.power.chooseCrashMode(node, mode));
   }
 
   /** Ends the machine of a node that has stopped cleanly. Whatever `storage.sync` is, any number may lose power, and it excuses nothing. */
@@ -298,8 +311,10 @@ export class SimulatedCluster implements ClusterGateway {
     this.damage.record(node, 'disk');
     node.retired = true;
     node.isLeaving = true;
-    // Only the latest lost disk counts, because `sim/chord/members.ts` waits until others hold the data of the one before.
-    this.lostDisks.splice(0, 1, { node: node.id, atMs: this.nowMs, heldAny: true });
+    // Only the latest death counts, because `sim/chord/members.ts` waits until others hold the data of the one before.
+    const earlier = this.lostDisks.findIndex(({ isDeath }) => isDeath);
+    if (earlier >= 0) this.lostDisks.splice(earlier, 1);
+    this.lostDisks.push({ node: node.id, atMs: this.nowMs, heldAny: true, isDeath: true });
   }
 
   /** Another node takes over the machine and joins the cluster. */
@@ -323,13 +338,12 @@ export class SimulatedCluster implements ClusterGateway {
   /** All machines lose power at once. */
   blackout(mode: CrashMode, restart: (node: ClusterNode) => void): void {
     this.rememberLayout();
+    this.blackouts.record(this.power.blackout());
     for (const node of this.nodes) {
       if (node.state === 'down') continue;
       this.#end(node, mode);
       restart(node);
     }
-    this.power.blackout(this.nowMs, this.faults);
-    this.checkers.logs.forget((committedMs) => this.mayHaveLost(committedMs));
   }
 
   get lostPower(): Power['losses'] {
@@ -337,7 +351,7 @@ export class SimulatedCluster implements ClusterGateway {
   }
 
   mayHaveLost(acknowledgedMs: number): boolean {
-    return this.power.mayHaveLost(acknowledgedMs);
+    return this.blackouts.mayHaveLost(acknowledgedMs);
   }
 
   #end(node: ClusterNode, mode: CrashMode): void {
@@ -356,7 +370,11 @@ export class SimulatedCluster implements ClusterGateway {
     this.kill(node, 'lose');
     this.#empty(node);
     node.wiped = true;
-    this.lostDisks.push({ node: node.id, atMs: this.nowMs });
+    this.lostDisks.push({
+      node: node.id,
+      atMs: this.nowMs,
+      ...(this.#swarm.ringChangesEveryMs > 0 && { heldAny: true }),
+    });
     this.startLater(node, RESTART_MS);
   }
 
@@ -383,7 +401,10 @@ export class SimulatedCluster implements ClusterGateway {
 
   /** Enables failures of syncs. They begin only after the cluster has formed. */
   beginDiskFaults(): void {
-    for (const node of this.nodes) node.machine.disk.faults = this.#swarm.disk;
+    for (const node of this.nodes) {
+      node.machine.disk.faults = this.#swarm.disk;
+      node.machine.disk.admitSyncFailure = () => this.power.admitLoss(node);
+    }
   }
 
   endDiskFaults(): void {

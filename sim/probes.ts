@@ -11,6 +11,8 @@ import type { ClusterNode } from './cluster-node.js';
 import { EVENTUAL_BUCKET } from './node.js';
 
 const RETRY_MS = 100;
+/** The checkers bound the time until a probe succeeds. A seed's short timeout for clients would end each one on busy nodes. */
+const TIMEOUT_MS = 3000;
 /** Limit of keys for one node. Without it the number of writes would grow with the square of the nodes. */
 const MAX_KEYS_OF_NODE = 12;
 
@@ -41,7 +43,15 @@ export function sendProbe(
   const args = (command === 'set' ? [key, node.id] : [key]).map((text) => Buffer.from(text));
   cluster.attemptAt(
     node,
-    { command, bucket, args, consistency: 'linearizable', session: undefined, home: undefined },
+    {
+      command,
+      bucket,
+      args,
+      consistency: 'linearizable',
+      session: undefined,
+      home: undefined,
+      timeoutMs: TIMEOUT_MS,
+    },
     done,
   );
 }

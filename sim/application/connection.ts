@@ -74,7 +74,7 @@ export class ApplicationConnection {
       this.#world.disturbances.recordFault(this.#process);
     if (isTransientError(reply)) this.#endpoint = undefined;
     // The real transport does not report the failure of one node, but tries the others.
-    if (isNodeFault(reply) && reply.definite && !reply.retriable) {
+    if (isNodeFault(reply) && !reply.retriable && (reply.definite || !isWrite(command))) {
       this.#endpoint = undefined;
       throw new QuoinError('UNREACHABLE', reply.message, { cause: reply });
     }

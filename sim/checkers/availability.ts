@@ -14,7 +14,7 @@ import { patchMethod } from '../patch.js';
 import { probeKeys, selectKeys, sendProbe } from '../probes.js';
 import type { RunUntil } from '../scenario.js';
 import type { Swarm } from '../swarm.js';
-import type { Fault, FaultKind } from './fault-log.js';
+import { type Fault, type FaultKind, HALTS } from './fault-log.js';
 import { findGroupQuorum, findQuorums, type GroupViews, type Quorum } from './quorums.js';
 import { SimulationViolation } from './violation.js';
 
@@ -30,7 +30,7 @@ const RECOVERY_STEPS = 50;
 const THIRD_CLOCK_MS = 10_000;
 /** These rejections come from a quorum that works, and other checkers judge them. */
 const SERVED_CODES: readonly unknown[] = ['CLOCK_DRIFT', 'OUT_OF_MEMORY'];
-const DISRUPTIONS: readonly FaultKind[] = ['crash', 'pause', 'disk', 'link', 'damage'];
+const DISRUPTIONS: readonly FaultKind[] = ['crash', ...HALTS, 'disk', 'link', 'damage'];
 
 export function computeRecoveryMs({ electionTimeoutMs, network, disk }: Swarm): number {
   const stepMs = network.minimumLatencyMs + network.meanExtraLatencyMs + disk.syncMeanMs;
@@ -176,7 +176,7 @@ export class Availability {
       state === 'stopping' ||
       failure !== undefined ||
       isLeaving ||
-      faults.has(id, ['pause', 'disk'], nowMs)
+      faults.has(id, [...HALTS, 'disk'], nowMs)
     )
       return false;
     // A node that has lost data, or has never had any, may need more than a majority to get it.

@@ -7,12 +7,16 @@
  * - `crash`: the process ended, and lost its memory.
  * - `down`: the node does not serve, because it is dead or still starting.
  * - `pause`: the process executes nothing.
+ * - `starvation`: the process executes nothing for a moment, because its machine gives it almost no processor time.
  * - `task`: the process computes for a moment, and executes nothing else.
  * - `disk`: the disk stalls, hangs or is full.
  * - `link`: frames between the node and `peer` are blocked, lost or late.
  * - `damage`: stored data was destroyed or replaced.
  */
-export type FaultKind = 'crash' | 'down' | 'pause' | 'task' | 'disk' | 'link' | 'damage';
+export type FaultKind = 'crash' | 'down' | 'pause' | 'starvation' | 'task' | 'disk' | 'link' | 'damage';
+
+/** In these faults a process is ready to run, and does not. */
+export const HALTS: readonly FaultKind[] = ['pause', 'starvation'];
 
 export interface Fault {
   readonly kind: FaultKind;

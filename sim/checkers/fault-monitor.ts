@@ -6,6 +6,7 @@
  */
 import type { SimulatedCluster } from '../cluster.js';
 import type { ClusterNode } from '../cluster-node.js';
+import type { SimulatedProcess } from '../env/scheduler.js';
 import type { Fault, FaultKind } from './fault-log.js';
 
 const SAMPLE_EVERY_MS = 10;
@@ -13,6 +14,13 @@ const SAMPLE_EVERY_MS = 10;
 const MIN_PAUSE_MS = 50;
 /** Longer work counts as a pause. */
 const MAX_TASK_MS = 200;
+
+function classifyDelay(process: SimulatedProcess, nowMs: number): FaultKind {
+  const freeMs = Math.max(nowMs, process.starvedUntilMs);
+  const workMs = process.getProcessorMs(freeMs + MAX_TASK_MS) - process.getProcessorMs(nowMs);
+  if (process.busyUntilMs > freeMs + Math.min(workMs, MAX_TASK_MS) + MIN_PAUSE_MS) return 'pause';
+  return freeMs > nowMs + MIN_PAUSE_MS ? 'starvation' : 'task';
+}
 
 export class FaultMonitor {
   readonly #cluster: SimulatedCluster;
@@ -25,7 +33,7 @@ export class FaultMonitor {
 
   /** Called after each event. */
   tick(): void {
-    const { nodes, nowMs, faults, placements, sleeps } = this.#cluster;
+    const { nodes, nowMs, faults, placements, sleeps, power, blackouts } = this.#cluster;
     if (nowMs < this.#sampledAtMs + SAMPLE_EVERY_MS) return;
     const lasting = new Map<string, Fault>();
     for (const node of nodes) {
@@ -40,6 +48,8 @@ export class FaultMonitor {
     this.#lasting = lasting;
     this.#sampledAtMs = nowMs;
     sleeps.update();
+    power.update();
+    blackouts.update();
   }
 
   #sample({ index, server, machine }: ClusterNode, found: (kind: FaultKind, peer?: string) => void): void {
@@ -47,10 +57,8 @@ export class FaultMonitor {
     const sinceMs = this.#sampledAtMs;
     if (server?.status.state().phase !== 'serving') found('down');
     const { process } = machine;
-    if (process !== undefined && process.busyUntilMs > nowMs + MIN_PAUSE_MS) {
-      const workMs = process.getProcessorMs(nowMs + MAX_TASK_MS) - process.getProcessorMs(nowMs);
-      found(process.busyUntilMs > nowMs + workMs + MIN_PAUSE_MS ? 'pause' : 'task');
-    }
+    if (process !== undefined && process.busyUntilMs > nowMs + MIN_PAUSE_MS)
+      found(classifyDelay(process, nowMs));
     if (Math.max(machine.disk.slowUntilMs, machine.disk.lowOnSpaceUntilMs) > sinceMs) found('disk');
     for (const peer of nodes)
       if (fabric.isDisturbed(index, peer.index, sinceMs) || fabric.isDisturbed(peer.index, index, sinceMs))

@@ -1,7 +1,7 @@
 /** Decides whether a crash explains what a key of an eventual bucket has lost. */
 import { computeSlot } from '../../src/base/slots.js';
 import { versionOrdinal } from '../../src/protocol/time/hybrid-clock.js';
-import type { FaultLog } from './fault-log.js';
+import { type FaultLog, HALTS } from './fault-log.js';
 import type { Placements } from './placements.js';
 
 /** A record reaches the disk within about 100 ms. The rest is for the sync in progress and its own, on the slowest simulated disk. */
@@ -26,7 +26,7 @@ export function mayHaveForgotten(
   return placements.listHolders(computeSlot(Buffer.from(key))).some((holder) => {
     const durableMs = faults.findCalmEnd(
       holder,
-      ['down', 'pause', 'task', 'disk'],
+      ['down', ...HALTS, 'task', 'disk'],
       returnedMs,
       DURABLE_WITHIN_MS,
     );

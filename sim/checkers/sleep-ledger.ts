@@ -8,7 +8,7 @@
 import type { ClusterNode } from '../cluster-node.js';
 import type { SimulatedProcess } from '../env/scheduler.js';
 import type { DamageLedger } from './copies/damage-ledger.js';
-import type { FaultLog } from './fault-log.js';
+import { type FaultLog, HALTS } from './fault-log.js';
 
 /** A node that has run for this long has stored the distance of its wall clock. A pause delays that, and a clean stop completes it. */
 export const STORED_WITHIN_MS = 2000;
@@ -90,7 +90,7 @@ export class SleepLedger {
     for (const [id, process] of storing.processes) {
       if (faults.has(id, ['disk'], storing.sinceMs) || !(process.alive || stops.hasStopped(process)))
         return true;
-      if (!process.alive || nowMs >= faults.findCalmEnd(id, ['pause'], storing.sinceMs, STORED_WITHIN_MS))
+      if (!process.alive || nowMs >= faults.findCalmEnd(id, HALTS, storing.sinceMs, STORED_WITHIN_MS))
         storing.processes.delete(id);
     }
     return false;

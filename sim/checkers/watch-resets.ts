@@ -2,9 +2,11 @@
  * Checks that a watcher is reset only for a reason that `docs/reference/library.md` names. Only what has happened since the watcher was
  * last up to date counts, and it must have cost every member of one group that holds watched keys the changes.
  */
+
 import type { WatchPosition } from '../../src/services/watch/position.js';
 import type { SimulatedCluster } from '../cluster.js';
 import type { Swarm } from '../swarm.js';
+import { HALTS } from './fault-log.js';
 import { SimulationViolation } from './violation.js';
 
 /** A node waits five seconds for an absent member, and keeps a burst of changes as long. It counts them in ticks of a second. */
@@ -35,7 +37,7 @@ export function checkReset(cluster: SimulatedCluster, swarm: Swarm, reset: Watch
   // No run writes enough to fill a history of the usual size.
   if (hasWaited && swarm.limits.maxChangeHistoryBytes !== undefined) return;
   const wasOutOfReach = (member: string): boolean =>
-    faults.list(member, ['pause', 'task', 'link'], syncedAtMs).some(({ peer = node }) => peer === node);
+    faults.list(member, [...HALTS, 'task', 'link'], syncedAtMs).some(({ peer = node }) => peer === node);
   const mayLackChanges = (member: string, group: number): boolean =>
     faults.has(member, ['crash', 'down', 'damage'], syncedAtMs) ||
     checkers.histories.hasGap(member, group, syncedAtMs) ||

@@ -68,7 +68,7 @@ export class RingMembers {
   }
 
   #change(): void {
-    const { nodes } = this.#cluster;
+    const { damage, nodes } = this.#cluster;
     const members = nodes.filter((node) => !this.#states.has(node));
     const outside = nodes.filter((node) => this.#states.get(node) === 'outside');
     if (outside.length > 0 && this.#random.chance(0.5)) this.#join(this.#random.pick(outside));
@@ -76,8 +76,9 @@ export class RingMembers {
       const node = this.#random.pick(members);
       // A node that has not joined yet has nothing to hand over.
       if (!this.#maps.some((map) => isMember(map, node))) return;
-      // A dead node stays in the map until others hold its data.
-      const isThin = [...this.#states.values()].includes('dead');
+      // A dead node stays in the map until others hold its data, and an empty disk counts until it is refilled.
+      const isThin =
+        [...this.#states.values()].includes('dead') || members.some((other) => damage.has(other, 'disk'));
       if (isThin || this.#random.chance(0.5)) this.#dismiss(node);
       else this.#die(node);
     }

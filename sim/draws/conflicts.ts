@@ -93,30 +93,14 @@ const CONFLICTS: readonly Conflict[] = [
   [['spread keys'], APPLICATIONS, 'tables, queues and ranges need keys that live together'],
   [['spread keys'], ['locks'], 'a fenced write needs its key in the slot of its lock'],
   [
-    ['deferred sync'],
-    ['failed syncs'],
-    'a failed sync restarts its machine, and unsynced writes survive that on only one machine at a time',
-  ],
-  [
     ['blackouts'],
     [...EXACT_CLIENTS, 'maxIdle'],
     'a blackout may lose acknowledged writes, which this checker cannot tell from a defect',
   ],
   [
-    ['blackouts'],
-    [...DISK_LOSSES, 'damaged stores', 'slow syncs', 'disk stalls', 'lost slots'],
-    'the loss in a blackout is bounded only on sound disks',
-  ],
-  [['quorums of one'], ['damaged stores'], 'an acknowledged write may be on the damaged disk alone'],
-  [
-    ['maxIdle'],
-    ['damaged stores'],
-    'replicas evict by themselves, so a record may be on the damaged disk alone',
-  ],
-  [
     ['most stores lost'],
-    ['quorums of two', 'log replicas'],
-    'the lost stores may hold all copies of a record',
+    [...EVENTUAL_CLIENTS, 'log replicas'],
+    'this fault takes two stores at once, and here no record needs to be in a third',
   ],
   [
     ['hints alone'],
@@ -171,7 +155,7 @@ const CONFLICTS: readonly Conflict[] = [
     ['node stays dead'],
     'a group of three with two such members has no healthy majority',
   ],
-  [['ring changes'], ['wiped disk', 'node stays dead'], 'a ring survives the loss of one disk at a time'],
+  [['ring changes'], ['node stays dead'], 'the operators of a ring remove a node that is dead'],
 ];
 
 /** Returns why two switches are never on together, or undefined if they can be. */

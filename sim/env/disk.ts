@@ -64,6 +64,8 @@ export class SimulatedDisk {
     refusedWrites: 0,
   };
   faults: DiskFaults;
+  /** Called when a sync is about to fail. It succeeds after all if this returns false. */
+  admitSyncFailure = (): boolean => true;
   /** Called for each sync on the event loop. */
   onBlockingSync: ((path: string) => void) | undefined;
   #files = new Map<string, Inode>();
@@ -87,6 +89,10 @@ export class SimulatedDisk {
     this.scheduler = scheduler;
     this.random = random;
     this.faults = faults;
+  }
+
+  drawSyncFailure(): boolean {
+    return this.random.chance(this.faults.syncFailureRate) && this.admitSyncFailure();
   }
 
   /** The disk as one process sees it. */
@@ -404,7 +410,7 @@ export class DiskView implements Disk {
     const { machine, process } = this;
     machine.finishLater(machine.syncDelayMs(), process, () => {
       machine.counters.syncs++;
-      if (machine.random.chance(machine.faults.syncFailureRate)) {
+      if (machine.drawSyncFailure()) {
         machine.counters.syncFailures++;
         callback(new QuoinError('SYNC_FAILED', `sync of ${path} failed`));
         return;
@@ -557,7 +563,7 @@ class SimulatedFile implements DiskFile {
     machine.counters.syncs++;
     this.#view.block(this.path, machine.syncDelayMs());
     const pending = this.#inode.beginSync();
-    if (machine.random.chance(machine.faults.syncFailureRate)) {
+    if (machine.drawSyncFailure()) {
       machine.counters.syncFailures++;
       this.#inode.failSync(pending, machine.random);
       throw new QuoinError('SYNC_FAILED', `sync of ${this.path} failed`);
@@ -570,7 +576,7 @@ class SimulatedFile implements DiskFile {
     const { machine, process } = this.#view;
     machine.counters.syncs++;
     const pending = this.#inode.beginSync();
-    const failed = machine.random.chance(machine.faults.syncFailureRate);
+    const failed = machine.drawSyncFailure();
     machine.finishLater(machine.syncDelayMs(), process, () => {
       if (failed) {
         machine.counters.syncFailures++;

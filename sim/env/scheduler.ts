@@ -20,6 +20,8 @@ export class SimulatedProcess {
   busyUntilMs = 0;
   /** The total time for which the event loop has waited in the run queue. */
   queuedMs = 0;
+  /** When a process that starves may next run. */
+  starvedUntilMs = 0;
   /** The pulse thread has events of its own, which continue while the event loop is busy. */
   pulseThread: SimulatedProcess | undefined;
   readonly #time: { readonly nowMs: number };

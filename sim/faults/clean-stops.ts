@@ -6,7 +6,7 @@
  */
 import { asError } from '../../src/base/errors.js';
 import { LIMITS } from '../../src/base/limits.js';
-import type { FaultKind, FaultLog } from '../checkers/fault-log.js';
+import { type FaultKind, type FaultLog, HALTS } from '../checkers/fault-log.js';
 import { isDueToFullDisk, mayStopWith } from '../checkers/node-failures.js';
 import { SimulationViolation } from '../checkers/violation.js';
 import type { ClusterNode } from '../cluster-node.js';
@@ -18,7 +18,7 @@ import type { Swarm } from '../swarm.js';
 const CLOSING_MS = 2000;
 const CLOSING_SYNCS = 50;
 /** A process that does not run, or whose disk does not answer, cannot stop. */
-const DELAYS: readonly FaultKind[] = ['pause', 'disk'];
+const DELAYS: readonly FaultKind[] = [...HALTS, 'disk'];
 
 /** What a stop needs of a `SimulatedCluster`. */
 interface StoppedCluster {

@@ -20,6 +20,7 @@ import type { ClusterNode } from '../cluster-node.js';
 import type { SimulatedDiskContents } from '../env/disk-store.js';
 import type { SeededRandom } from '../env/random.js';
 import { isOfBucket } from '../env/salvage.js';
+import { EVENTUAL_BUCKET } from '../node.js';
 import type { Swarm } from '../swarm.js';
 import { mayDamageEventualSlot, mayDamageSlot, mayLoseStore } from './last-copies.js';
 import { type EarlierStore, MajorityLoss } from './majority-loss.js';
@@ -79,7 +80,7 @@ export class DamagedStores {
       for (const node of damaged) this.#whileDown(node, isStopped, () => this.#corruptAll(node));
     } else if (random.chance(0.5))
       this.#whileDown(victim, random.chance(0.5), () => this.#corruptAll(victim));
-    else if (mayLoseStore(this.#cluster, victim))
+    else if (!this.#cluster.hasSingleCopies && mayLoseStore(this.#cluster, victim))
       this.#whileDown(victim, true, () => {
         const earlier = this.#earlier;
         this.#earlier = { image: victim.storage.image(), atMs: this.#cluster.nowMs };
@@ -162,10 +163,10 @@ export class DamagedStores {
   #mayDamage(node: ClusterNode, tableName: string, slot: number): boolean {
     const bucketId = toOwnerBucketId(parseBucketId(tableName)!);
     // Buckets that are created during a run have logs.
-    const isEventual = this.#cluster.layout.buckets.some(
-      ({ id, quorum }) => id === bucketId && quorum !== undefined,
-    );
-    return (isEventual ? mayDamageEventualSlot : mayDamageSlot)(this.#cluster, node, slot);
+    const bucket = this.#cluster.layout.buckets.find(({ id }) => id === bucketId);
+    if (bucket?.quorum === undefined) return mayDamageSlot(this.#cluster, node, slot);
+    // In the other eventual buckets any record may be the last copy.
+    return bucket.name === EVENTUAL_BUCKET && mayDamageEventualSlot(this.#cluster, node, slot);
   }
 
   /** Returns whether this part of the key space is damaged on this node. Each node has its own parts, so that all can be damaged at once. */

@@ -52,7 +52,7 @@ export class FaultInjectors {
     this.sleeps = new Sleeps(cluster, random.fork('sleeps'), swarm.sleepEveryMs);
     this.slowEntries = new SlowEntries(cluster, random.fork('slow entries'), swarm.slowEntryRate);
     this.longReads = new LongReads(cluster, random.fork('long reads'), swarm);
-    this.starvedMachines = new StarvedMachines(cluster, random.fork('starved machines'), swarm);
+    this.starvedMachines = new StarvedMachines(cluster, random.fork('starved machines'), swarm.starveEveryMs);
     this.ringMembers = new RingMembers(cluster, random.fork('ring members'), swarm.ringChangesEveryMs);
     this.replacements = new Replacements(cluster, random.fork('replacements'), swarm.replaceNodesEveryMs);
     this.updates = new Updates(cluster, random.fork('updates'), swarm.updateEveryMs);

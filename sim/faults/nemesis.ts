@@ -273,6 +273,7 @@ export class Nemesis {
       if (
         (this.counters.rottenLogs > 0 && !nodes.every(isRepaired)) ||
         isAnotherEmpty ||
+        (this.#swarm.topology === 'chord' && node.isLeaving) ||
         !this.#mayLose(node, 'disk')
       ) {
         this.#cluster.later(REPAIR_POLL_MS, () => wipe(node));

@@ -84,8 +84,9 @@ export async function sendOversizedSnapshot(
     attempt();
     await demand('a write gets no reply', () => isDone, writeMs);
   };
-  if (cluster.nodes.some(({ server }) => (server?.status.counters().dataBytes ?? 0) > MAX_OTHER_BYTES))
-    return false;
+  const hasMuchData = (): boolean =>
+    cluster.nodes.some(({ server }) => (server?.status.counters().dataBytes ?? 0) > MAX_OTHER_BYTES);
+  if (hasMuchData()) return false;
   await demand('a node is not ready', () =>
     cluster.nodes.every((node) => (node === victim ? hasCaughtUp(node) : isReady(node))),
   );
@@ -96,6 +97,8 @@ export async function sendOversizedSnapshot(
   await demand('it neither serves nor says why', () => hasCaughtUp(victim) || waitsForSpace(victim));
   const hasWaited = waitsForSpace(victim);
   for (const key of KEYS) await write('del', [key]);
-  await demand('it does not catch up with data that has shrunk', () => hasCaughtUp(victim));
+  // The other clients go on writing, so the data may have grown again.
+  if (!(await until(() => hasCaughtUp(victim), WITHIN_MS)))
+    await demand('it does not catch up with data that has shrunk', hasMuchData, 0);
   return hasWaited;
 }

@@ -2,83 +2,115 @@
  * Power losses in runs whose nodes acknowledge writes before they sync them (`storage.sync` is `interval` or `never`).
  *
  * Two guarantees are then weaker, and are tested separately:
- * - nothing is lost as long as a majority keeps its power. So only one machine at a time loses power, and the next one only after
- *   the first has caught up, and none while another has unrepaired damage. Meanwhile other processes die, but their machines keep running.
- *   All checkers apply as usual;
- * - when all machines lose power at once (a blackout), the last writes may be lost. Runs with blackouts have only clients whose
- *   results can still be judged: replicas agree, existing data is intact, and older writes exist.
+ * - nothing is lost as long as a majority keeps its power. So only one machine at a time loses power or fails a sync, and the next
+ *   one only after the first has caught up, and none while another has unrepaired damage. Meanwhile other processes die, but their
+ *   machines keep running. All checkers apply as usual;
+ * - when all machines lose power at once (a blackout), the last writes may be lost (`checkers/blackout-ledger.ts`). Runs with
+ *   blackouts have only clients whose results can still be judged: replicas agree, existing data is intact, and older writes exist.
  */
 import { LIMITS } from '../../src/base/limits.js';
-import type { DamageLedger } from '../checkers/copies/damage-ledger.js';
-import type { FaultLog } from '../checkers/fault-log.js';
+import { type FaultKind, HALTS } from '../checkers/fault-log.js';
+import type { SimulatedCluster } from '../cluster.js';
 import type { ClusterNode } from '../cluster-node.js';
 import type { CrashMode } from '../env/inode.js';
 import { isInShardOfTwo } from '../shards.js';
 import type { Swarm } from '../swarm.js';
 
-/** No sync takes longer than this multiple of the mean, except on stalled disks. */
+/** No sync takes longer than this multiple of the mean, unless the fault log shows it. */
 const LONGEST_SYNC = 30;
+/** A process that does not run cannot begin its sync, and a slow disk does not end it. */
+const SYNC_DELAYS: readonly FaultKind[] = ['down', ...HALTS, 'task', 'disk'];
+
+/** A node that has lost unsynced writes, and has not caught up since. */
+interface WeakNode {
+  /** The number of the process that has acknowledged them. */
+  readonly life: number;
+  /** The node still has what it had written before this time. */
+  readonly syncedBeforeMs: number;
+}
+
+type PoweredCluster = Pick<SimulatedCluster, 'nodes' | 'damage' | 'faults' | 'nowMs'>;
 
 export class Power {
   readonly #swarm: Swarm;
-  readonly #nodes: readonly ClusterNode[];
-  readonly #damage: DamageLedger;
-  /** Nodes that have lost power and have not caught up since. */
-  readonly #weak = new Set<ClusterNode>();
-  readonly #blackouts: { readonly atMs: number; readonly syncedBeforeMs: number }[] = [];
+  readonly #cluster: PoweredCluster;
+  readonly #weak = new Map<ClusterNode, WeakNode>();
+  readonly #recoveredAtMs = new Map<string, number>();
   readonly losses: { readonly node: string; readonly atMs: number }[] = [];
 
-  constructor(swarm: Swarm, nodes: readonly ClusterNode[], damage: DamageLedger) {
-    this.#damage = damage;
+  constructor(swarm: Swarm, cluster: PoweredCluster) {
     this.#swarm = swarm;
-    this.#nodes = nodes;
+    this.#cluster = cluster;
   }
 
   /** Returns the crash mode that is allowed for a node now, given the intended one. */
-  chooseCrashMode(node: ClusterNode, wanted: CrashMode, nowMs: number): CrashMode {
-    if (this.#swarm.sync === 'always' || wanted === 'keep') return wanted;
+  chooseCrashMode(node: ClusterNode, wanted: CrashMode): CrashMode {
+    return wanted === 'keep' || this.admitLoss(node) ? wanted : 'keep';
+  }
+
+  /** Returns whether the node may lose its unsynced writes now. If so, it counts as having lost them. */
+  admitLoss(node: ClusterNode): boolean {
+    const { nodes, damage, nowMs } = this.#cluster;
+    if (this.#swarm.sync === 'always') return true;
     const isAlone =
-      !this.isOtherWeak(node) && this.#nodes.every((other) => other === node || this.#damage.isSound(other));
+      !this.isOtherWeak(node) && nodes.every((other) => other === node || damage.isSound(other));
     // Of a shard of two nodes, no majority would keep its power. That preserves its writes, but not what was read.
-    const isInPair = this.#swarm.topology === 'static' && isInShardOfTwo(node.index, this.#nodes.length);
-    const lacksMajority = isInPair || this.#nodes.length < 3;
-    if (!isAlone || (lacksMajority && !this.#swarm.hasManualFailover)) return 'keep';
-    this.#weak.add(node);
+    const isInPair = this.#swarm.topology === 'static' && isInShardOfTwo(node.index, nodes.length);
+    const lacksMajority = isInPair || nodes.length < 3;
+    if (!isAlone || (lacksMajority && !this.#swarm.hasManualFailover)) return false;
+    this.#weaken(node);
     this.losses.push({ node: node.id, atMs: nowMs });
-    return wanted;
+    return true;
+  }
+
+  /** Returns for each node the time before which it still has all that it has written. */
+  blackout(): Map<ClusterNode, number> {
+    const { nodes, damage } = this.#cluster;
+    return new Map(
+      nodes.map((node) => {
+        const syncedBeforeMs = this.#weaken(node);
+        return [node, damage.isSound(node) ? syncedBeforeMs : Number.NEGATIVE_INFINITY];
+      }),
+    );
+  }
+
+  #weaken(node: ClusterNode): number {
+    const earlierMs = this.#weak.get(node)?.syncedBeforeMs ?? Number.POSITIVE_INFINITY;
+    const syncedBeforeMs = Math.min(earlierMs, this.#computeSyncedBeforeMs(node));
+    this.#weak.set(node, { life: node.lives, syncedBeforeMs });
+    return syncedBeforeMs;
+  }
+
+  #computeSyncedBeforeMs({ id }: ClusterNode): number {
+    const { sync, disk } = this.#swarm;
+    if (sync === 'never') return Number.NEGATIVE_INFINITY;
+    const { faults, nowMs } = this.#cluster;
+    const dueMs = LIMITS.logSyncIntervalMs + 2 * LONGEST_SYNC * disk.syncMeanMs;
+    const delays = faults.list(id, SYNC_DELAYS, nowMs - dueMs);
+    return Math.min(nowMs, ...delays.map(({ fromMs }) => fromMs)) - dueMs;
+  }
+
+  /** Notes which nodes have caught up. */
+  update(): void {
+    for (const [node, { life }] of this.#weak) {
+      if (node.lives === life || !hasCaughtUp(node)) continue;
+      this.#weak.delete(node);
+      this.#recoveredAtMs.set(node.id, this.#cluster.nowMs);
+    }
+  }
+
+  isWeak(node: ClusterNode): boolean {
+    return this.#weak.has(node);
   }
 
   /** Returns whether another node may lack acknowledged writes, of which this one may then have the last copy. */
   isOtherWeak(node: ClusterNode): boolean {
-    for (const weak of this.#weak) if (hasCaughtUp(weak)) this.#weak.delete(weak);
-    return [...this.#weak].some((weak) => weak !== node);
+    return [...this.#weak.keys()].some((weak) => weak !== node);
   }
 
-  /**
-   * A process that is paused or computes cannot begin its sync. Its writes may then be on one other disk alone, and are lost if that
-   * node is absent when the others recover (`docs/develop/consistency.md`).
-   */
-  blackout(nowMs: number, faults: FaultLog): void {
-    const { sync, disk } = this.#swarm;
-    const unsyncedMs =
-      sync === 'never'
-        ? Number.POSITIVE_INFINITY
-        : LIMITS.logSyncIntervalMs + 2 * LONGEST_SYNC * disk.syncMeanMs;
-    const pauses = this.#nodes.flatMap(({ id }) => faults.list(id, ['pause', 'task'], nowMs - unsyncedMs));
-    const syncedBeforeMs = Math.min(nowMs, ...pauses.map(({ fromMs }) => fromMs)) - unsyncedMs;
-    this.#blackouts.push({ atMs: nowMs, syncedBeforeMs });
-    for (const node of this.#nodes) this.#weak.add(node);
-  }
-
-  get hasHadBlackout(): boolean {
-    return this.#blackouts.length > 0;
-  }
-
-  /** Returns whether a blackout may have lost a write that was acknowledged at this time. */
-  mayHaveLost(acknowledgedMs: number): boolean {
-    return this.#blackouts.some(
-      ({ atMs, syncedBeforeMs }) => acknowledgedMs <= atMs && acknowledgedMs >= syncedBeforeMs,
-    );
+  /** Returns when the node had last caught up, or 0. */
+  getRecoveryTime(id: string): number {
+    return this.#recoveredAtMs.get(id) ?? 0;
   }
 }
 

@@ -5,20 +5,25 @@
  * Checks that a starved leader loses the lead, if its group has no other fault and a member that may take over
  * (`docs/internals/decisions/replication/starved-leaders.md`).
  */
+
 import { APPLIED_INDEX_LEVEL } from '../../src/replication/log/leadership/member-lag.js';
 import { listDisturbances } from '../checkers/disturbances.js';
+import { HALTS } from '../checkers/fault-log.js';
 import { SimulationViolation } from '../checkers/violation.js';
 import type { SimulatedCluster } from '../cluster.js';
 import type { ClusterNode } from '../cluster-node.js';
 import type { SeededRandom } from '../env/random.js';
 import type { SimulatedProcess } from '../env/scheduler.js';
 import { findLeader } from '../mutations/scenarios.js';
-import type { Swarm } from '../swarm.js';
 
 /** `quota`: all threads stop together, as in a cgroup. `neighbours`: the event loop waits in the run queue, and the pulse thread does not. */
 export type StarvationKind = 'quota' | 'neighbours';
 
 const PERIOD_MS = 100;
+/** A process that exceeds its share waits longer afterwards. */
+const PERIOD_FACTORS = [0.9, 1.4] as const;
+/** A process that starves runs at least this often. */
+export const LONGEST_PERIOD_MS = PERIOD_MS * PERIOD_FACTORS[1];
 const SHARES = [0.01, 0.02, 0.05];
 const DURATION_MS = [3000, 10_000] as const;
 /** The probability that all machines starve alike. */
@@ -41,6 +46,8 @@ const RELAPSE_MS = 60_000;
 const TAKEOVER_MS = 6000;
 /** The time in which a node notices the end of its starvation, and reports it. */
 const REPORT_MS = 2000;
+/** A node may take pauses for starvation if it runs for less than this between them (`src/env/starvation-meter.ts`). */
+const SERIES_GAP_MS = 1000;
 
 interface PastStarvation {
   readonly untilMs: number;
@@ -67,10 +74,10 @@ export function starve(timeline: Timeline, starvation: StarvationOptions): void 
   const { kind, share, random } = starvation;
   const victims = starvation.listVictims();
   if (victims === undefined) return;
-  // A process that exceeds its share waits longer afterwards.
-  const periodMs = PERIOD_MS * random.between(0.9, 1.4);
+  const periodMs = PERIOD_MS * random.between(...PERIOD_FACTORS);
   const untilMs = timeline.nowMs + (1 - share) * periodMs;
   for (const process of victims) {
+    process.starvedUntilMs = untilMs;
     if (kind === 'quota') process.pauseUntil(untilMs);
     else if (untilMs > process.busyUntilMs) {
       process.queuedMs += untilMs - Math.max(timeline.nowMs, process.busyUntilMs);
@@ -85,21 +92,14 @@ export class StarvedMachines {
   readonly #cluster: SimulatedCluster;
   readonly #random: SeededRandom;
   readonly #everyMs: number;
-  /** The fault log cannot tell the pauses of the nemesis from starvation, and a node may take a series of them for it. */
-  readonly #mayCheck: boolean;
   /** The latest starvation of each node. */
   readonly #latest = new Map<string, PastStarvation>();
   #isStopped = false;
 
-  constructor(
-    cluster: SimulatedCluster,
-    random: SeededRandom,
-    swarm: Pick<Swarm, 'starveEveryMs' | 'pauseEveryMs'>,
-  ) {
+  constructor(cluster: SimulatedCluster, random: SeededRandom, everyMs: number) {
     this.#cluster = cluster;
     this.#random = random;
-    this.#everyMs = swarm.starveEveryMs;
-    this.#mayCheck = swarm.pauseEveryMs === 0;
+    this.#everyMs = everyMs;
   }
 
   start(): void {
@@ -129,7 +129,7 @@ export class StarvedMachines {
     const untilMs = cluster.nowMs + durationMs;
     this.counters.starvations++;
     for (const [victim, mayBlameLoad] of victims.map((node) => [node, this.#mayBlameLoad(node)] as const)) {
-      if (victims.length === 1 && durationMs > HANDOVER_WITHIN_MS && this.#mayCheck && !mayBlameLoad)
+      if (victims.length === 1 && durationMs > HANDOVER_WITHIN_MS && !mayBlameLoad)
         this.#expectHandover(victim);
       this.#latest.set(victim.id, { untilMs, backoffMs: this.#computeBackoffMs(victim.id), mayBlameLoad });
     }
@@ -154,8 +154,22 @@ export class StarvedMachines {
 
   #mayDecline(id: string, atMs: number): boolean {
     const past = this.#latest.get(id);
-    if (past === undefined) return false;
-    return atMs < past.untilMs + REPORT_MS + past.backoffMs;
+    const untilMs = past === undefined ? Number.NEGATIVE_INFINITY : past.untilMs + past.backoffMs;
+    return atMs < Math.max(untilMs, this.#findLastSeriesEnd(id) + MAX_BACKOFF_MS) + REPORT_MS;
+  }
+
+  /** Returns the end of the node's last series of pauses, or of a pause that has prolonged its starvation. */
+  #findLastSeriesEnd(id: string): number {
+    const halts = this.#cluster.faults.list(id, HALTS, 0);
+    const last = halts.findLast(({ kind, fromMs }, at) => {
+      const before = halts[at - 1];
+      return (
+        before !== undefined &&
+        [kind, before.kind].includes('pause') &&
+        fromMs - before.untilMs < SERIES_GAP_MS
+      );
+    });
+    return last?.untilMs ?? Number.NEGATIVE_INFINITY;
   }
 
   /** Returns whether the node may conclude that it starves because of the load that has come with the lead. */
@@ -163,6 +177,7 @@ export class StarvedMachines {
     const { nowMs } = this.#cluster;
     const past = this.#latest.get(id);
     if (past?.mayBlameLoad === true && nowMs < past.untilMs + REPORT_MS + CALM_MS) return true;
+    if (nowMs < this.#findLastSeriesEnd(id) + REPORT_MS + CALM_MS) return true;
     return this.#hasTakenOver(id, nowMs - TAKEOVER_MS);
   }
 
@@ -196,9 +211,8 @@ export class StarvedMachines {
       if (this.#isStopped || status === undefined || status.level.inUse < APPLIED_INDEX_LEVEL) return;
       const hasWorked = (process?.getProcessorMs(cluster.nowMs) ?? 0) - processorMs > MAX_PROCESSOR_MS;
       if (hasWorked || this.#hasTakenOver(victim.id, startedAtMs) || status.map()?.epoch !== epoch) return;
-      // The fault log shows starvation as short pauses.
       const faults = listDisturbances(cluster, sinceMs).filter(
-        ({ kind, node }) => kind !== 'pause' || !(node === victim.id || declining.includes(node)),
+        ({ kind, node }) => kind !== 'starvation' || !(node === victim.id || declining.includes(node)),
       );
       for (const { replica, term } of led) {
         const members = [victim.id, ...replica.otherMembers()];

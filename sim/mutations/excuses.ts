@@ -200,10 +200,7 @@ export const EXCUSE_MUTATIONS: readonly Mutation[] = [
     nodes: 3,
     focus: RAFT_ALONE,
     scenario: async (cluster, until) => {
-      const machines = new StarvedMachines(cluster, new SeededRandom('starvation'), {
-        starveEveryMs: 0,
-        pauseEveryMs: 0,
-      });
+      const machines = new StarvedMachines(cluster, new SeededRandom('starvation'), 0);
       for (const nextAfterMs of [12_000, 6500]) {
         machines.starve([findLeader(cluster, KEY)], 6500);
         await wait(until, nextAfterMs);

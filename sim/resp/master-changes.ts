@@ -1,13 +1,16 @@
 /**
  * The causes for which a client that follows the Sentinels may lose its master, and repeat a write (`docs/internals/stalls.md`): the
  * master has a fault or lacks a majority, the preferred member returns, or an operator moves the lead. Load is none, and neither is a
- * fault of a minority of followers, or of another group. The fault log shows starvation as pauses, so a master that starves has a
- * fault, even if all nodes starve alike.
+ * fault of a minority of followers, a fault of another group, or starvation, unless the master starves alone.
  */
 import { type ClusterMap, type GroupDescription, getVoters } from '../../src/cluster/map.js';
 import { listDisturbances } from '../checkers/disturbances.js';
-import type { Fault } from '../checkers/fault-log.js';
+import { type Fault, HALTS } from '../checkers/fault-log.js';
 import type { SimulatedCluster } from '../cluster.js';
+import { LONGEST_PERIOD_MS } from '../faults/starvation.js';
+
+/** A heartbeat and its reply wait for one period each, and the next heartbeat is due a period later. */
+const STARVED_SILENCE_MS = 3 * LONGEST_PERIOD_MS;
 
 function findGroup({ groups, slotOwners }: ClusterMap, slot: number): GroupDescription {
   return groups.find(({ id }) => id === slotOwners[slot])!;
@@ -19,6 +22,21 @@ function lacksMajority(master: string, group: GroupDescription, faults: readonly
     faults.some(({ node, peer = master }) => node === id && peer === master),
   );
   return 2 * lost.length >= voters.length;
+}
+
+function starvesAlone({ nodes, faults }: SimulatedCluster, { fromMs, untilMs }: Fault): boolean {
+  return nodes.some(
+    ({ id }) => !faults.list(id, ['down', ...HALTS], fromMs).some((other) => other.fromMs <= untilMs),
+  );
+}
+
+/** Returns the faults that may cost this master its lead. With a short election timeout, a node that starves seems to hang. */
+function listCauses(cluster: SimulatedCluster, master: string, sinceMs: number): Fault[] {
+  const faults = listDisturbances(cluster, sinceMs);
+  if (cluster.electionTimeoutMs < STARVED_SILENCE_MS) return faults;
+  return faults.filter(
+    (fault) => fault.kind !== 'starvation' || (fault.node === master && starvesAlone(cluster, fault)),
+  );
 }
 
 /** `usedAtMs` has the last time at which a client used each node as its master. `withinMs` is the time for which a cause acts. */
@@ -55,11 +73,12 @@ export function mayHaveLostMaster(
     ...terms.slice(-elections.length - 1).map(({ node }) => node),
     ...[...usedAtMs].flatMap(([node, atMs]) => (atMs >= sinceMs ? node : [])),
   ];
-  const faults = listDisturbances(cluster, sinceMs);
   const needed = [...groups, ...maps.map((map) => findGroup(map, cluster.slotOfKey(key)))];
-  return masters.some(
-    (master) =>
+  return masters.some((master) => {
+    const faults = listCauses(cluster, master, sinceMs);
+    return (
       faults.some(({ node, kind }) => node === master && kind !== 'link') ||
-      needed.some((group) => lacksMajority(master, group, faults)),
-  );
+      needed.some((group) => lacksMajority(master, group, faults))
+    );
+  });
 }

@@ -237,6 +237,42 @@ it('a large write may outlast the timeout of clients while a disk stays full', a
   expect(faults.oversizedSnapshots).toBe(1);
 });
 
+it('a node with a full disk stays behind if other clients have written more than it can spool', async () => {
+  const focus: Focus = { ...DISK_STAYS_FULL, keysTogether: true, hasEventualBuckets: false };
+  const { violation, faults } = await play(focus, (cluster, until) => {
+    // The data stays as large as if others had written what is deleted.
+    patchMethod(cluster, 'attemptAt', (original) => (node, attempt, done) => {
+      const command = attempt.command === 'del' ? 'exists' : attempt.command;
+      original.call(cluster, node, { ...attempt, command }, done);
+    });
+    return wait(until, 100);
+  });
+  expect(violation).toBeUndefined();
+  expect(faults.oversizedSnapshots).toBe(1);
+});
+
+it('the probes of busy nodes may outlast the timeout of clients', async () => {
+  const focus: Focus = { keysTogether: true, hasEventualBuckets: false, busyNodeRate: 1, clientTimeoutMs: 1 };
+  expect((await play(focus, (_cluster, until) => wait(until, 100))).violation).toBeUndefined();
+});
+
+it('the watch of a table outlasts the failed sync of its node', async () => {
+  const focus: Focus = { keysTogether: true, hasEventualBuckets: false, tableCallers: 1, thinkMeanMs: 50 };
+  const scenario: Scenario = async (cluster, until) => {
+    const { disk } = cluster.nodes[0]!.machine;
+    const { faults } = disk;
+    // The watch must ask in the short time before the failed node is restarted.
+    for (let round = 0; round < 5; round++) {
+      await wait(until, 1500);
+      const { syncFailures } = disk.counters;
+      disk.faults = { ...faults, syncFailureRate: 1 };
+      await reach(until, 'a failed sync', () => disk.counters.syncFailures > syncFailures);
+      disk.faults = faults;
+    }
+  };
+  expect((await play(focus, scenario, 1)).violation).toBeUndefined();
+});
+
 it('the founders start at new addresses after a node that has joined has done so', async () => {
   const scenario: Scenario = async (cluster, until) => {
     await restartAll('keep', 300)(cluster, until);

@@ -33,19 +33,23 @@ export class DiskLosses {
         this.#refilledAtMs.set(node, nowMs);
   }
 
-  /** Damage counts until it is repaired. A loss of writes that were acknowledged before their sync counts too. */
+  /** Damage counts until it is repaired, and a loss of unsynced writes until the node has caught up. */
   isDamaged(id: string): boolean {
-    const { damage, lostPower, nodes, power } = this.#cluster;
-    return (
-      power.hasHadBlackout ||
-      lostPower.some(({ node }) => node === id) ||
-      nodes.some((node) => node.id === id && (damage.has(node, 'log') || damage.hasStoreDamage(node)))
+    const { damage, nodes, power } = this.#cluster;
+    return nodes.some(
+      (node) =>
+        node.id === id && (power.isWeak(node) || damage.has(node, 'log') || damage.hasStoreDamage(node)),
     );
   }
 
   /** Returns whether the node may have lost data that it stored at this time. */
   mayHaveLost(id: string, storedAtMs: number): boolean {
-    const wholeAtMs = Math.max(this.#refilledAtMs.get(id) ?? 0, this.#cluster.damage.getRepairTime(id));
+    const { damage, power } = this.#cluster;
+    const wholeAtMs = Math.max(
+      this.#refilledAtMs.get(id) ?? 0,
+      damage.getRepairTime(id),
+      power.getRecoveryTime(id),
+    );
     return storedAtMs < wholeAtMs || this.isDamaged(id) || this.#isReplaced(id);
   }
 

@@ -1,0 +1,78 @@
+/**
+ * Decides which acknowledged writes a blackout may have lost (`docs/develop/consistency.md`): those that no node had to sync yet, and
+ * those that only a node has which is absent while the others recover.
+ *
+ * Invariant: it schedules no event and draws no random number, so it does not change a run.
+ */
+import type { SimulatedCluster } from '../cluster.js';
+import type { ClusterNode } from '../cluster-node.js';
+import type { FaultKind } from './fault-log.js';
+
+/** A write is acknowledged by two nodes, if there are two. Writes with w = 1 have a rule of their own (`replica-crashes.ts`). */
+const HOLDERS = 2;
+/** In these faults a running node may not answer the others. */
+const SILENCES: readonly FaultKind[] = ['pause', 'starvation', 'disk', 'link'];
+
+interface Blackout {
+  readonly atMs: number;
+  /** Each node has synced what it had written before its time. */
+  readonly syncedBeforeMs: ReadonlyMap<ClusterNode, number>;
+  readonly absent: Set<ClusterNode>;
+}
+
+type LedgerCluster = Pick<
+  SimulatedCluster,
+  'nodes' | 'nowMs' | 'faults' | 'power' | 'checkers' | 'electionTimeoutMs'
+>;
+
+export class BlackoutLedger {
+  readonly #cluster: LedgerCluster;
+  readonly #blackouts: Blackout[] = [];
+  /** The blackouts from which some node has not recovered yet. */
+  #recent: Blackout[] = [];
+  /** When the first node was running again. */
+  #returnedAtMs: number | undefined;
+
+  constructor(cluster: LedgerCluster) {
+    this.#cluster = cluster;
+  }
+
+  record(syncedBeforeMs: Blackout['syncedBeforeMs']): void {
+    const blackout = { atMs: this.#cluster.nowMs, syncedBeforeMs, absent: new Set<ClusterNode>() };
+    this.#blackouts.push(blackout);
+    this.#recent.push(blackout);
+    this.#returnedAtMs = undefined;
+    this.#forgetEntries();
+  }
+
+  /** Notes the nodes that are absent. The others wait two election timeouts for them, of which connecting may take one. */
+  update(): void {
+    if (this.#recent.length === 0) return;
+    const { nodes, nowMs, faults, power, electionTimeoutMs } = this.#cluster;
+    if (nodes.some(({ state }) => state === 'running')) this.#returnedAtMs ??= nowMs;
+    if (this.#returnedAtMs === undefined || nowMs < this.#returnedAtMs + electionTimeoutMs) return;
+    for (const node of nodes) {
+      if (node.state === 'running' && !faults.has(node.id, SILENCES, nowMs)) continue;
+      if (this.#recent.every(({ absent }) => absent.has(node))) continue;
+      for (const { absent } of this.#recent) absent.add(node);
+      this.#forgetEntries();
+    }
+    if (nodes.every((node) => node.retired || !power.isWeak(node))) this.#recent = [];
+  }
+
+  #forgetEntries(): void {
+    this.#cluster.checkers.logs.forget((committedMs) => this.mayHaveLost(committedMs));
+  }
+
+  /** Returns whether a write that was acknowledged at this time may have had only holders without a synced copy, or absent ones. */
+  mayHaveLost(acknowledgedMs: number): boolean {
+    return this.#blackouts.some(({ atMs, syncedBeforeMs, absent }) => {
+      if (acknowledgedMs > atMs) return false;
+      const unsynced = [...syncedBeforeMs].flatMap(([node, beforeMs]) =>
+        acknowledgedMs >= beforeMs ? node : [],
+      );
+      const holders = Math.min(HOLDERS, syncedBeforeMs.size);
+      return unsynced.length > 0 && new Set([...unsynced, ...absent]).size >= holders;
+    });
+  }
+}
