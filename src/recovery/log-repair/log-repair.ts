@@ -434,9 +434,13 @@ class LogRepair implements LogSource {
     const isNeeded = this.#repairs.some(({ logNumber }) => this.#isDecidedByHand(logNumber));
     if (this.#hasEventualRecords || isNeeded) return false;
     const repairClient = await this.#open();
-    for (const { logNumber, others } of this.#repairs) {
+    const hasEntries = (log: RaftLogSummary): boolean => getLastEntry(log).index > 0;
+    for (const { logNumber, others, own, state } of this.#repairs) {
       const responses = await Promise.all(others.map((node) => repairClient.request(node, logNumber)));
-      const whole = responses.filter((given) => given?.kind === 'outline' && isLogComplete(given.summary));
+      const logs = responses.flatMap((given) => (given?.kind === 'outline' ? [given.summary] : []));
+      // The map names new members before they have received anything.
+      const isUsed = state.index > 0 || [own, ...logs].some(hasEntries);
+      const whole = logs.filter((log) => isLogComplete(log) && (hasEntries(log) || !isUsed));
       if (whole.length <= (others.length + 1) / 2) return false;
     }
     return true;
