@@ -187,6 +187,45 @@ describe('a watcher misses nothing', () => {
   });
 });
 
+test('a watcher begins on a node whose hanging disk keeps it from storing a newer map', async () => {
+  const scene = await Scene.start();
+  const { world } = scene;
+  world.machines[1]!.disk.hang();
+  await world.pass(3000);
+  await world.settled(scene.node(0).admin.buckets.create({ ...SPREAD_BUCKET, name: 'newer' }));
+  await world.pass(500);
+  expect(scene.node(1).status.map()!.epoch).toBeLessThan(scene.node(0).status.map()!.epoch);
+  const watcher = Watcher.on(scene.node(1), { prefix: 'count:' });
+  await world.until('the watch begins', () => watcher.isBegun, 10_000);
+});
+
+test('a watcher gets all keys if its position is older than a group that has given its slots away and restarted', async () => {
+  const scene = await Scene.start();
+  const { world } = scene;
+  const first = scene.node(0);
+  const after = toPositionText(scene.node(2), scene.watcher.events.at(-1)!);
+  const untilOwned = (isOwner: boolean): Promise<void> =>
+    world.until('the migrations end', () => {
+      const { slotOwners, moves = [] } = first.status.map()!;
+      return moves.length === 0 && slotOwners.includes(4) === isOwner;
+    });
+  await world.start(3, scene.options);
+  await untilOwned(true);
+  await scene.count(0);
+  const owned = [...first.status.map()!.slotOwners].flatMap((group, slot) => (group === 4 ? slot : []));
+  const firsts = owned.filter((slot, at) => owned[at - 1] !== slot - 1);
+  const lasts = owned.filter((slot, at) => owned[at + 1] !== slot + 1);
+  await world.settled(
+    first.admin.slots.plan(firsts.map((slot, at) => ({ first: slot, last: lasts[at]!, group: 1 }))),
+  );
+  await untilOwned(false);
+  await world.pass(2000);
+  await scene.restart(3, 'kill');
+  await world.pass(5000);
+  const watcher = Watcher.on(first, { prefix: 'count:', after });
+  await world.until('it has all keys', () => new Set(watcher.changes).size >= COUNTERS.length, 20_000);
+});
+
 describe('with small histories', () => {
   const VALUE_BYTES = 40_000;
   const SMALL: LimitChanges = {

@@ -47,7 +47,7 @@ export interface FeedResponse {
   readonly outcome: (typeof OUTCOMES)[number];
   /** The position that was read up to. With `gone`, it is the end of the reader's term if the reader is beyond that, or else zeros. */
   readonly position: FeedPosition;
-  /** Whether the group owns any slots. */
+  /** Whether the group owns any slots, or has imported some. Up to 0.7 only the former counts. */
   readonly ownsSlots: boolean;
   /**
    * False if there were more changes than fit in the response. With `gone`, true means that the bucket was emptied, so no member

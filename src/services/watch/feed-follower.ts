@@ -6,7 +6,8 @@
  * source group's have been read (`SlotImportEntry`).
  *
  * The groups report their start positions at different times, and a slot may migrate in between. A member that has restarted does
- * not know earlier migrations. So the follower first aligns the positions: it runs a sync, and delivers nothing of what that reads.
+ * not know earlier migrations. So the follower first aligns the positions: once it has them all, it reads each group up to date, and
+ * delivers nothing of that.
  *
  * When a group's history does not reach back to the position, the reader is reset, and gets a snapshot, which is read in key hash
  * order. A change is delivered only once the snapshot has passed its key hash. A response with snapshot records also has all
@@ -53,12 +54,12 @@ export interface FollowedGroups {
   countMembers(group: number): number;
   /** Returns the members that can be queried now. The first one is preferred. */
   listMembers(group: number): readonly NodeId[];
-  /** Sends a request and returns its number. `onResponse` is called later, or never. */
+  /** Sends a request and returns its number. `onResponse` is called later, or never, and is told if the member has a newer map. */
   sendRequest(
     node: NodeId,
     group: number,
     request: Omit<FeedRequest, 'bucketId' | 'number'>,
-    onResponse: (response: FeedResponse) => void,
+    onResponse: (response: FeedResponse, isMapStale?: boolean) => void,
   ): number;
 }
 
@@ -85,6 +86,8 @@ interface PendingRequest {
   readonly waits: boolean;
   /** The sync that the response satisfies: it has everything acknowledged before that sync. 0 if it may lack some. */
   readonly sync: number;
+  /** Whether the request was sent to align the cursor. */
+  readonly aligns: boolean;
   number: number;
 }
 
@@ -102,6 +105,8 @@ class GroupCursor {
   response: FeedResponse | undefined;
   /** The value that `present` takes once the response has been consumed. */
   responseSync = 0;
+  /** Whether the cursor still has to be aligned. That ends with a response that may not have been consumed yet. */
+  isUnaligned = false;
   change = 0;
   slotImport = 0;
   record = 0;
@@ -133,8 +138,7 @@ export class FeedFollower {
   /** The key hash up to which the snapshot has been read. */
   #readTo: number;
   #isStarted: boolean;
-  /** The sync that aligns the start positions, while it runs. */
-  #aligningSync: number | undefined;
+  #isAligning = false;
   /** Whether a reset and a snapshot follow once the follower has begun. */
   #resets = false;
   #isClosed = false;
@@ -169,10 +173,7 @@ export class FeedFollower {
 
   /** The number of the latest sync that has completed. */
   get completedSync(): number {
-    return !this.#isStarted || this.#readTo < KEY_HASH_END ? 0 : this.#findLowestSync();
-  }
-
-  #findLowestSync(): number {
+    if (!this.#isStarted || this.#readTo < KEY_HASH_END) return 0;
     let lowest = this.#syncs;
     for (const { completedSync } of this.#cursors.values())
       if (completedSync < lowest) lowest = completedSync;
@@ -181,7 +182,7 @@ export class FeedFollower {
 
   /** Whether the cursors have their positions, so that responses are read. */
   get #isReading(): boolean {
-    return this.#isStarted || this.#aligningSync !== undefined;
+    return this.#isStarted || this.#isAligning;
   }
 
   /** Returns whether every group has a request in flight, so that nothing depends on the next ticks. */
@@ -235,7 +236,7 @@ export class FeedFollower {
       for (const cursor of this.#cursors.values())
         if (cursor.response !== undefined && this.#read(cursor, cursor.response)) hasMoved = true;
     }
-    if (this.#aligningSync !== undefined && this.#findLowestSync() >= this.#aligningSync) this.#begin();
+    if (this.#isAligning) this.#begin();
     this.#reader.moved();
     this.#isWorking = false;
     if (!this.#isClosed) for (const cursor of this.#cursors.values()) this.#sendRequest(cursor);
@@ -247,14 +248,18 @@ export class FeedFollower {
     if (cursors.length === 0 || cursors.some(({ response }) => response === undefined)) return;
     for (const cursor of cursors) {
       cursor.position = cursor.response!.position;
+      cursor.isUnaligned = cursors.length > 1;
       this.#finish(cursor);
     }
     this.#readTo = 0;
-    this.#aligningSync = cursors.length === 1 ? 0 : this.requestSync();
+    this.#isAligning = true;
   }
 
+  /** Begins once all cursors are aligned. */
   #begin(): void {
-    this.#aligningSync = undefined;
+    for (const { isUnaligned, response } of this.#cursors.values())
+      if (isUnaligned || response !== undefined) return;
+    this.#isAligning = false;
     this.#isStarted = true;
     if (this.#resets) this.#reader.reset();
     else {
@@ -268,7 +273,7 @@ export class FeedFollower {
   #restart(): void {
     this.#resets ||= this.#isStarted;
     this.#isStarted = false;
-    this.#aligningSync = undefined;
+    this.#isAligning = false;
     for (const group of this.#cursors.keys()) this.#cursors.set(group, new GroupCursor(group, undefined));
     this.#former.clear();
   }
@@ -384,7 +389,8 @@ export class FeedFollower {
   #sendRequest(cursor: GroupCursor): void {
     const { nowMs } = this.#groups;
     const wantsRecords = this.#isStarted && this.#ownsSnapshotPosition(cursor);
-    const wantsSync = cursor.completedSync < this.#syncs;
+    const aligns = cursor.isUnaligned;
+    const wantsSync = aligns || cursor.completedSync < this.#syncs;
     if ((wantsRecords || wantsSync) && cursor.pending?.waits === true) {
       cursor.replaced = cursor.pending.number;
       cursor.pending = undefined;
@@ -405,7 +411,7 @@ export class FeedFollower {
     const node = left[cursor.attempts % left.length]!;
     const sync = wantsSync || position === undefined ? this.#syncs : 0;
     const untilMs = nowMs + waitMs + TIMEOUT_MS * 2 ** Math.min(cursor.timeouts, MAX_BACKOFFS);
-    const pending: PendingRequest = { node, waits, sync, untilMs, number: 0 };
+    const pending: PendingRequest = { node, waits, sync, aligns, untilMs, number: 0 };
     cursor.pending = pending;
     const request = {
       after: position,
@@ -415,10 +421,15 @@ export class FeedFollower {
       replaces: cursor.replaced,
     };
     cursor.replaced = 0;
-    pending.number = this.#groups.sendRequest(node, cursor.group, request, (response) => {
+    pending.number = this.#groups.sendRequest(node, cursor.group, request, (response, isMapStale) => {
       if (this.#cursors.get(cursor.group) !== cursor) return;
       if (cursor.pending !== pending && !this.#isStillUseful(cursor, request, response)) return;
-      this.#onResponse(cursor, pending, response);
+      // In a newer map slots may belong to a group that is not followed yet. That concerns syncs, but not the alignment.
+      this.#onResponse(cursor, pending, isMapStale ? { ...response, isComplete: false } : response);
+      if (pending.aligns && response.isComplete && cursor.response !== undefined) {
+        cursor.isUnaligned = false;
+        cursor.notBeforeMs = 0;
+      }
       this.proceed();
     });
   }

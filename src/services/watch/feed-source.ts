@@ -197,7 +197,7 @@ export class FeedSource {
       number,
       outcome: 'read',
       isComplete,
-      ownsSlots: machine.slotTable.slots.ranges.length > 0,
+      ownsSlots: machine.slotTable.slots.ranges.length > 0 || machine.slotTable.hasImported,
       snapshot: mayReadRecords ? this.#readSnapshot(replica, bucketId, recordsFrom) : undefined,
     };
   }

@@ -111,15 +111,13 @@ class BucketGroups implements FollowedGroups {
     node: NodeId,
     group: number,
     request: Omit<FeedRequest, 'bucketId' | 'number'>,
-    onResponse: (response: FeedResponse) => void,
+    onResponse: (response: FeedResponse, isMapStale: boolean) => void,
   ): number {
     const { known, peers } = this.#watches.host;
     const pending = { ...request, bucketId: this.#bucket.id };
-    return this.#watches.sendRequest(node, this.#getLogNumber(group), pending, (response) => {
-      // In a newer map slots may belong to a group that is not followed yet.
-      const isMapCurrent = peers.getEpoch(node) <= (known.current?.epoch ?? 0);
-      onResponse(isMapCurrent ? response : { ...response, isComplete: false });
-    });
+    return this.#watches.sendRequest(node, this.#getLogNumber(group), pending, (response) =>
+      onResponse(response, peers.getEpoch(node) > (known.current?.epoch ?? 0)),
+    );
   }
 
   #getLogNumber(group: number): number {
