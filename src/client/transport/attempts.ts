@@ -24,6 +24,7 @@ const NODE_FAULT_CODES: ReadonlySet<ErrorCode> = new Set([
   'CHECKPOINT_DAMAGED',
   'LOG_TOO_NEW',
   'WRONG_VERSION',
+  'WRONG_CLUSTER',
 ]);
 
 /** These errors arise before a node looks for the reply of an earlier attempt, so they say nothing about that attempt. */

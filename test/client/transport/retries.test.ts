@@ -37,6 +37,7 @@ const NODE_FAULTS = [
   'DIRECTORY_DAMAGED',
   'LOG_DAMAGED',
   'CHECKPOINT_DAMAGED',
+  'WRONG_CLUSTER',
 ];
 
 type Outcome = HttpResponse | Error | undefined;
