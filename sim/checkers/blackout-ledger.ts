@@ -13,10 +13,14 @@ const HOLDERS = 2;
 /** In these faults a running node may not answer the others. */
 const SILENCES: readonly FaultKind[] = ['pause', 'starvation', 'disk', 'link'];
 
+/** The times of acknowledgement of the writes that a node may have confirmed without a lasting copy. */
+export interface UnsyncedSpan {
+  readonly fromMs: number;
+  readonly untilMs: number;
+}
+
 interface Blackout {
-  readonly atMs: number;
-  /** Each node has synced what it had written before its time. */
-  readonly syncedBeforeMs: ReadonlyMap<ClusterNode, number>;
+  readonly spans: ReadonlyMap<ClusterNode, UnsyncedSpan>;
   readonly absent: Set<ClusterNode>;
 }
 
@@ -37,8 +41,8 @@ export class BlackoutLedger {
     this.#cluster = cluster;
   }
 
-  record(syncedBeforeMs: Blackout['syncedBeforeMs']): void {
-    const blackout = { atMs: this.#cluster.nowMs, syncedBeforeMs, absent: new Set<ClusterNode>() };
+  record(spans: Blackout['spans']): void {
+    const blackout = { spans, absent: new Set<ClusterNode>() };
     this.#blackouts.push(blackout);
     this.#recent.push(blackout);
     this.#returnedAtMs = undefined;
@@ -66,13 +70,11 @@ export class BlackoutLedger {
 
   /** Returns whether a write that was acknowledged at this time may have had only holders without a synced copy, or absent ones. */
   mayHaveLost(acknowledgedMs: number): boolean {
-    return this.#blackouts.some(({ atMs, syncedBeforeMs, absent }) => {
-      if (acknowledgedMs > atMs) return false;
-      const unsynced = [...syncedBeforeMs].flatMap(([node, beforeMs]) =>
-        acknowledgedMs >= beforeMs ? node : [],
-      );
-      const holders = Math.min(HOLDERS, syncedBeforeMs.size);
-      return unsynced.length > 0 && new Set([...unsynced, ...absent]).size >= holders;
+    return this.#blackouts.some(({ spans, absent }) => {
+      const holders = [...spans].filter(([, { untilMs }]) => acknowledgedMs <= untilMs);
+      const isUnsynced = ([, { fromMs }]: (typeof holders)[number]): boolean => acknowledgedMs >= fromMs;
+      const failed = holders.filter((holder) => isUnsynced(holder) || absent.has(holder[0]));
+      return failed.some(isUnsynced) && failed.length >= Math.min(HOLDERS, spans.size);
     });
   }
 }

@@ -9,6 +9,7 @@
  *   blackouts have only clients whose results can still be judged: replicas agree, existing data is intact, and older writes exist.
  */
 import { LIMITS } from '../../src/base/limits.js';
+import type { UnsyncedSpan } from '../checkers/blackout-ledger.js';
 import { type FaultKind, HALTS } from '../checkers/fault-log.js';
 import type { SimulatedCluster } from '../cluster.js';
 import type { ClusterNode } from '../cluster-node.js';
@@ -20,6 +21,9 @@ import type { Swarm } from '../swarm.js';
 const LONGEST_SYNC = 30;
 /** A process that does not run cannot begin its sync, and a slow disk does not end it. */
 const SYNC_DELAYS: readonly FaultKind[] = ['down', ...HALTS, 'task', 'disk'];
+
+/** A write that a node has confirmed is acknowledged to its client once the cluster has been calm for this long. */
+const ACKNOWLEDGED_WITHIN_MS = 1000;
 
 /** A node that has lost unsynced writes, and has not caught up since. */
 interface WeakNode {
@@ -63,13 +67,14 @@ export class Power {
     return true;
   }
 
-  /** Returns for each node the time before which it still has all that it has written. */
-  blackout(): Map<ClusterNode, number> {
+  /** Returns for each node the writes that it may have confirmed and lost. */
+  blackout(): Map<ClusterNode, UnsyncedSpan> {
     const { nodes, damage } = this.#cluster;
     return new Map(
       nodes.map((node) => {
-        const syncedBeforeMs = this.#weaken(node);
-        return [node, damage.isSound(node) ? syncedBeforeMs : Number.NEGATIVE_INFINITY];
+        const fromMs = this.#weaken(node);
+        const untilMs = this.#computeLastAcknowledgementMs(node);
+        return [node, { fromMs: damage.isSound(node) ? fromMs : Number.NEGATIVE_INFINITY, untilMs }];
       }),
     );
   }
@@ -79,6 +84,21 @@ export class Power {
     const syncedBeforeMs = Math.min(earlierMs, this.#computeSyncedBeforeMs(node));
     this.#weak.set(node, { life: node.lives, syncedBeforeMs });
     return syncedBeforeMs;
+  }
+
+  /** A node that is dead or paused confirms nothing, so it has no part in later writes. */
+  #computeLastAcknowledgementMs(node: ClusterNode): number {
+    const { nodes, faults, nowMs } = this.#cluster;
+    const stop =
+      node.state === 'down'
+        ? faults.list(node.id, ['crash'], 0).at(-1)
+        : faults.list(node.id, ['pause'], nowMs)[0];
+    if (stop === undefined) return nowMs;
+    const others = nodes.filter((other) => other !== node);
+    const calmEnds = others.map(({ id }) =>
+      faults.findCalmEnd(id, [...SYNC_DELAYS, 'link'], stop.fromMs, ACKNOWLEDGED_WITHIN_MS),
+    );
+    return Math.min(nowMs, Math.max(stop.fromMs + ACKNOWLEDGED_WITHIN_MS, ...calmEnds));
   }
 
   #computeSyncedBeforeMs({ id }: ClusterNode): number {

@@ -42,6 +42,11 @@ export class DiskLosses {
     );
   }
 
+  /** Returns whether a blackout may have taken a write of this time from all nodes. Later entries then reuse its index. */
+  isUndone(acknowledgedMs: number): boolean {
+    return this.#cluster.mayHaveLost(acknowledgedMs);
+  }
+
   /** Returns whether the node may have lost data that it stored at this time. */
   mayHaveLost(id: string, storedAtMs: number): boolean {
     const { damage, power } = this.#cluster;

@@ -82,6 +82,7 @@ export class RecoverableWrites {
     const arrival = machine.slotTable.getArrival(slot);
     const acknowledge = (reply: Reply): Reply => {
       const written = this.#getSlot(host.protocol.replication, slot);
+      if (this.#losses.isUndone(written.acknowledgedMs)) written.spans.clear();
       const { firstIndex = index, lastIndex = 0 } = written.spans.get(arrival) ?? {};
       if (index > lastIndex)
         written.spans.set(arrival, { logNumber, arrival, firstIndex, lastIndex: index, lastTerm: term });

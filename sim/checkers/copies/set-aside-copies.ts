@@ -97,6 +97,10 @@ export class SetAsideCopies {
         replica.state.rules.hasCopy &&
         replica.machine.slotTable.isHeld(slot),
     );
-    return holders.length > 0 && holders.every(({ node }) => !damage.isSound(node, slot));
+    const damaged = holders.filter(({ node }) => !damage.isSound(node, slot));
+    // Another member that was behind may have taken such a snapshot a moment ago.
+    const lacks = ({ replica }: (typeof holders)[number]): boolean =>
+      replica instanceof DataReplica && replica.machine.missingSlots.has(slot);
+    return damaged.length > 0 && holders.every((holder) => damaged.includes(holder) || lacks(holder));
   }
 }

@@ -197,10 +197,11 @@ test.each<{ stopped: string[]; fault: FaultKind; absent: string[]; isExcused: bo
     clock.nowMs = 8000;
     blackouts.record(power.blackout());
     for (clock.nowMs of [8100, 9100]) blackouts.update();
-    const acknowledgedMs = [4000, 4950, 7950, 8050];
+    const acknowledgedMs = [4000, 4950, 7000, 7950, 8050];
     expect(acknowledgedMs.map((atMs) => blackouts.mayHaveLost(atMs))).toEqual([
       false,
       isExcused,
+      isExcused && fault === 'disk',
       true,
       false,
     ]);
