@@ -5,6 +5,7 @@ import type { BucketSpecification } from '../../src/cluster/map.js';
 import { encodeTransaction } from '../../src/commands/internal/transaction.js';
 import type { Reply } from '../../src/keyspace/reply.js';
 import { CommandBatches } from '../../src/replication/log/replica/command-batches.js';
+import { variants } from '../support/effort.js';
 import { ELECTION_TIMEOUT_MS, NodeWorld, SPREAD_BUCKET } from '../support/nodes/nodes.js';
 import { bytes, command, plain, type Word } from '../support/nodes/test-machine.js';
 
@@ -46,7 +47,7 @@ function toTransaction(...commands: readonly (readonly Word[])[]): Word[] {
   return ['quoin.exec', ...encodeTransaction(bytes('s'), [], queued)];
 }
 
-test.each(['raft', 'mencius', 'primary'] as const)(
+test.each(variants(['raft', 'mencius', 'primary'] as const))(
   'long reads and writes cost no election in a %s bucket',
   async (replication) => {
     const { world, nodes, listTerms } = await startCluster(replication);

@@ -3,6 +3,7 @@ import { SeededRandom } from '../../sim/env/random.js';
 import { computeSlot } from '../../src/base/slots.js';
 import type { BucketSpecification } from '../../src/cluster/map.js';
 import type { Node } from '../../src/node/node.js';
+import { IS_CAMPAIGN } from '../support/effort.js';
 import { NodeWorld, SPREAD_BUCKET, type StartOptions } from '../support/nodes/nodes.js';
 import { bytes } from '../support/nodes/test-machine.js';
 
@@ -28,9 +29,11 @@ class Load {
   readonly #random: SeededRandom;
   readonly #counts = new Map<string, number>();
   readonly #clients: Promise<void>[] = [];
+  readonly #pauseMs: number;
   #isEnding = false;
 
-  constructor(world: NodeWorld, nodes: readonly Node[]) {
+  constructor(world: NodeWorld, nodes: readonly Node[], pauseMs = 0) {
+    this.#pauseMs = pauseMs;
     this.#world = world;
     this.#nodes = nodes;
     this.#random = new SeededRandom('load');
@@ -50,6 +53,7 @@ class Load {
       if (typeof count !== 'number') throw new Error(`${name}: ${String(count)}`);
       expect(count).toBeGreaterThan(before);
       this.#counts.set(name, Math.max(this.#counts.get(name) ?? 0, count));
+      if (this.#pauseMs > 0) await this.#world.pass(this.#pauseMs);
     }
   }
 
@@ -139,7 +143,8 @@ describe('several log protocols on each node', () => {
     await world.until('all know the buckets', () =>
       nodes.every((node) => NAMES.every((name) => node.data.bucketByName(name) !== undefined)),
     );
-    const load = new Load(world, [nodes[0]!, nodes[2]]);
+    // The replacement takes seconds, so outside a campaign the clients pause between their writes.
+    const load = new Load(world, [nodes[0]!, nodes[2]], IS_CAMPAIGN ? 0 : 40);
     const spare = await world.start(3, { ...options, spare: true });
     await world.until('a spare has joined', () => nodes[0]!.status.map()?.nodes.length === 4);
     await world.settled(nodes[0]!.admin.nodes.replace('n2', 'n4'));

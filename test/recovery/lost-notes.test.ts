@@ -1,4 +1,5 @@
 /** Whole nodes in virtual time whose stores have lost both copies of their lists of damage, and with them all trace of one key. */
+
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { SimulatedDiskStore } from '../../sim/env/disk-store.js';
 import { changeLimits } from '../../sim/limits.js';
@@ -14,6 +15,7 @@ import { DAMAGE_NOTE, DamageTracker } from '../../src/engine/repair/damage.js';
 import { FILES_NOTE } from '../../src/engine/sequential/files-note.js';
 import { acceptLosses, listUnknownLosses } from '../../src/recovery/lost-notes.js';
 import { testCaughtBugs } from '../support/caught-bugs.js';
+import { variants } from '../support/effort.js';
 import { EVENTUAL_BUCKET, NodeWorld, SPREAD_BUCKET, type StartOptions } from '../support/nodes/nodes.js';
 
 const DAMAGED: unknown = expect.stringMatching(/^-ERR .*damaged/);
@@ -88,7 +90,10 @@ class Scene {
 }
 
 const KINDS = ['together', 'memory', 'primary', 'eventual'] as const;
-const KINDS_AT_LEVELS = KINDS.flatMap((kind) => [4, 5].map((level) => [kind, level] as const));
+const KINDS_AT_LEVELS = [
+  ...variants(KINDS).map((kind) => [kind, 4] as const),
+  ...KINDS.map((kind) => [kind, 5] as const),
+];
 
 test.each(KINDS_AT_LEVELS)(
   'a sole copy (%s) at level %i serves what it has, and doubts the rest until the loss is accepted',

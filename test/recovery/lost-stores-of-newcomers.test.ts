@@ -7,7 +7,7 @@ import type { BucketSpecification } from '../../src/cluster/map.js';
 import type { Node } from '../../src/node/node.js';
 import { decodeGroupNote } from '../../src/replication/group-note.js';
 import { testCaughtBugs } from '../support/caught-bugs.js';
-import { IS_CAMPAIGN } from '../support/effort.js';
+import { IS_CAMPAIGN, variants } from '../support/effort.js';
 import { NodeWorld, SPREAD_BUCKET, type StartOptions } from '../support/nodes/nodes.js';
 import { bytes } from '../support/nodes/test-machine.js';
 
@@ -106,12 +106,14 @@ class Cluster {
   }
 }
 
-test.each([
+const CASES = [
   { size: 3, first: 'raft', loss: 'gone', retainedLogEntries: 2000 },
   { size: 3, first: 'mencius', loss: 'gone', retainedLogEntries: 0 },
   { size: 3, first: 'raft', loss: 'older than their membership', retainedLogEntries: 0 },
   { size: 5, first: 'raft', loss: 'gone', retainedLogEntries: 0 },
-] as const)(
+] as const;
+
+test.each(variants(CASES, 3))(
   '$size nodes with a $first bucket first recover when two stores are $loss',
   async ({ size, first, loss, retainedLogEntries }) => {
     onTestFinished(changeLimits({ retainedLogEntries }));

@@ -2,10 +2,12 @@
  * Nodes that acknowledge writes before syncing them, and then lose power. A single node recovers by itself, and nothing is lost
  * while a majority keeps power. If all lose power, the last writes may be lost, and the replicas agree on the rest.
  */
+
 import { describe, expect, test } from 'vitest';
 import { LIMITS } from '../../src/base/limits.js';
 import { SLOT_COUNT } from '../../src/base/slots.js';
 import type { Node } from '../../src/node/node.js';
+import { variants } from '../support/effort.js';
 import { EVENTUAL_BUCKET, NodeWorld, SPREAD_BUCKET, type StartOptions } from '../support/nodes/nodes.js';
 
 const OPTIONS: StartOptions = { buckets: [SPREAD_BUCKET, EVENTUAL_BUCKET], sync: 'never' };
@@ -38,7 +40,7 @@ async function expectEqualReplicas(world: NodeWorld): Promise<void> {
   expect(differing()).toBeUndefined();
 }
 
-describe.each(['interval', 'never'] as const)('with storage.sync: %s', (sync) => {
+describe.each(variants(['interval', 'never'] as const))('with storage.sync: %s', (sync) => {
   const options = { ...OPTIONS, sync };
 
   test('a node that loses power comes back by itself, and all has what was acknowledged', async () => {

@@ -1,9 +1,11 @@
 /** A member that is late in applying its log neither takes nor keeps the lead. The nodes have the shipped election timeout. */
+
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { patchGetter, patchMethod } from '../../sim/patch.js';
 import { THIS_RELEASE } from '../../src/base/levels.js';
 import { DeferredTakeover } from '../../src/replication/log/leadership/deferred-takeover.js';
 import { MemberLag } from '../../src/replication/log/leadership/member-lag.js';
+import { variants } from '../support/effort.js';
 import { NodeWorld, SPREAD_BUCKET, type StartOptions } from '../support/nodes/nodes.js';
 
 type Replication = 'raft' | 'primary' | 'mencius';
@@ -76,7 +78,10 @@ async function hangLeader(replication: Replication, level: number) {
 }
 
 describe.each([5, 4])('at level %i', (level) => {
-  test.each(['raft', 'mencius'] as const)(
+  // Outside a campaign, only the shipped replication runs at the older level.
+  const count = level === 5 ? Number.POSITIVE_INFINITY : 1;
+
+  test.each(variants(['raft', 'mencius'] as const, count))(
     'a returning %s leader leads once it has applied its backlog',
     async (replication) => {
       const { world, first, second, waitMs, leaders, findLeader } = await returnWithBacklog(
@@ -90,7 +95,7 @@ describe.each([5, 4])('at level %i', (level) => {
     },
   );
 
-  test.each(['raft', 'primary', 'mencius'] as const)(
+  test.each(variants(['raft', 'primary', 'mencius'] as const, count))(
     'a %s leader whose read hangs is replaced',
     async (replication) => {
       const { second, third, waitMs, findLeader } = await hangLeader(replication, level);

@@ -19,7 +19,7 @@ import { Journal } from '../../src/replication/quorum/journal.js';
 import { StoredBucket } from '../../src/store/eventual/stored-bucket.js';
 import { SlotRepairs } from '../../src/store/slots/slot-repairs.js';
 import { SalvagedGroup } from '../../src/wal/salvaged-group.js';
-import { effort, IS_CAMPAIGN } from '../support/effort.js';
+import { effort, IS_CAMPAIGN, variants } from '../support/effort.js';
 import { CRASH, type Mark, MEMBER_CHANGE, markCall, markSequence, markState, SLOT_IMPORT } from './marks.js';
 
 /** How long faults continue after the mark. */
@@ -58,12 +58,9 @@ const LONG_ABSENCE = markState(({ nodes, faults, nowMs }) =>
   nodes.some(({ id }) => faults.list(id, ['down'], nowMs).some(({ fromMs }) => nowMs - fromMs > 1000)),
 );
 
-const AIMED: readonly (readonly [name: string, mark: Mark, focus: Focus])[] = [
-  [
-    'when one node loses its disk again and again',
-    markState(({ lostDisks }) => lostDisks.length > 1),
-    { wipeWithinMs: 1500, wipeAgainMeanMs: 1500, eventualClients: 8, thinkMeanMs: 5 },
-  ],
+type AimedRun = readonly [name: string, mark: Mark, focus: Focus];
+
+const AIMED: readonly AimedRun[] = [
   [
     'when records are written back all the time, and power is lost meanwhile',
     markSequence(markCall(Journal.prototype, 'checkpointed'), CRASH),
@@ -105,22 +102,6 @@ const AIMED: readonly (readonly [name: string, mark: Mark, focus: Focus])[] = [
     DAMAGED_STORES,
   ],
   [
-    'when damaged stores meet migrations and full disks',
-    markSequence(
-      markState(({ nodes, damage }) => nodes.some((node) => damage.hasStoreDamage(node))),
-      SLOT_IMPORT,
-    ),
-    {
-      ...DAMAGED_STORES,
-      ...WITHOUT_EVENTUAL,
-      engine: 'lmdb',
-      keysTogether: false,
-      lostStoreRate: 0,
-      moveSlotsEveryMs: 300,
-      fullDiskEveryMs: 3000,
-    },
-  ],
-  [
     'when most members of a group lose their stores at once',
     markState(
       ({ nodes, faults, nowMs }) => nodes.filter(({ id }) => faults.has(id, ['damage'], nowMs)).length > 1,
@@ -142,11 +123,6 @@ const AIMED: readonly (readonly [name: string, mark: Mark, focus: Focus])[] = [
     },
   ],
   ['when keys of eventual buckets get other replicas', REPLICA_CHANGE, CHANGING_REPLICAS],
-  [
-    'when members of groups are exchanged, and with them replicas of eventual buckets',
-    REPLICA_CHANGE,
-    { exchangeEveryMs: 500, crashEveryMs: 400, eventualClients: 6 },
-  ],
   [
     'when members of a ring leave, die and join',
     markState(({ nodes }) => nodes.some(({ isLeaving }) => isLeaving)),
@@ -191,35 +167,9 @@ const AIMED: readonly (readonly [name: string, mark: Mark, focus: Focus])[] = [
     { sync: 'interval', blackoutEveryMs: 1000, downMeanMs: 50, thinkMeanMs: 10 },
   ],
   [
-    'when members are exchanged, and all machines lose power before they have synced',
-    markSequence(MEMBER_CHANGE, BLACKOUT),
-    {
-      ...WITHOUT_EVENTUAL,
-      sync: 'never',
-      blackoutEveryMs: 1500,
-      exchangeEveryMs: 150,
-      limits: { retainedLogEntries: 0 },
-    },
-  ],
-  [
     'when slots move between groups whose members are exchanged',
     markSequence(MEMBER_CHANGE, SLOT_IMPORT),
     { ...WITHOUT_EVENTUAL, moveSlotsEveryMs: 300, exchangeEveryMs: 300, crashEveryMs: 500, powerLossRate: 1 },
-  ],
-  [
-    'when replicas of a primary bucket fall behind and leave their groups while slots move',
-    markSequence(MEMBER_CHANGE, SLOT_IMPORT),
-    {
-      ...WITHOUT_EVENTUAL,
-      topology: 'managed',
-      replication: 'primary',
-      secondReplication: '',
-      thinkMeanMs: 20,
-      moveSlotsEveryMs: IS_CAMPAIGN ? 50 : 300,
-      exchangeEveryMs: IS_CAMPAIGN ? 200 : 600,
-      crashEveryMs: 2500,
-      partitionEveryMs: 2000,
-    },
   ],
   [
     'when engines lose slots, or hold other values than replicas elsewhere',
@@ -267,6 +217,62 @@ const AIMED: readonly (readonly [name: string, mark: Mark, focus: Focus])[] = [
   ],
 ];
 
+/** These runs repeat or combine faults that `AIMED`, `test/recovery` and `test/node` have one by one, so only a campaign makes them. */
+const COMBINED: readonly AimedRun[] = [
+  [
+    'when one node loses its disk again and again',
+    markState(({ lostDisks }) => lostDisks.length > 1),
+    { wipeWithinMs: 1500, wipeAgainMeanMs: 1500, eventualClients: 8, thinkMeanMs: 5 },
+  ],
+  [
+    'when damaged stores meet migrations and full disks',
+    markSequence(
+      markState(({ nodes, damage }) => nodes.some((node) => damage.hasStoreDamage(node))),
+      SLOT_IMPORT,
+    ),
+    {
+      ...DAMAGED_STORES,
+      ...WITHOUT_EVENTUAL,
+      engine: 'lmdb',
+      keysTogether: false,
+      lostStoreRate: 0,
+      moveSlotsEveryMs: 300,
+      fullDiskEveryMs: 3000,
+    },
+  ],
+  [
+    'when members of groups are exchanged, and with them replicas of eventual buckets',
+    REPLICA_CHANGE,
+    { exchangeEveryMs: 500, crashEveryMs: 400, eventualClients: 6 },
+  ],
+  [
+    'when members are exchanged, and all machines lose power before they have synced',
+    markSequence(MEMBER_CHANGE, BLACKOUT),
+    {
+      ...WITHOUT_EVENTUAL,
+      sync: 'never',
+      blackoutEveryMs: 1500,
+      exchangeEveryMs: 150,
+      limits: { retainedLogEntries: 0 },
+    },
+  ],
+  [
+    'when replicas of a primary bucket fall behind and leave their groups while slots move',
+    markSequence(MEMBER_CHANGE, SLOT_IMPORT),
+    {
+      ...WITHOUT_EVENTUAL,
+      topology: 'managed',
+      replication: 'primary',
+      secondReplication: '',
+      thinkMeanMs: 20,
+      moveSlotsEveryMs: 50,
+      exchangeEveryMs: 200,
+      crashEveryMs: 2500,
+      partitionEveryMs: 2000,
+    },
+  ],
+];
+
 /** Outside a campaign, clients are slow and unrelated faults are few, so that a run reaches its mark in few steps. */
 function toFocus(aim: Focus): Focus {
   const focus = { crashEveryMs: 1000, ...aim };
@@ -284,7 +290,9 @@ function chooseNodes({
   return exchangeEveryMs + moveSlotsEveryMs + replicaChangesEveryMs > 0 ? 4 : 3;
 }
 
-it.each(AIMED)('a simulated cluster keeps its promises %s', async (_name, mark, aim) => {
+const RUNS = [...AIMED, ...variants(COMBINED, 0)];
+
+it.each(RUNS)('a simulated cluster keeps its promises %s', async (_name, mark, aim) => {
   let isReached = (): boolean => false;
   const { violation } = await runSimulation({
     ...{ seed: '1', steps: 0, nodes: chooseNodes(aim), focus: toFocus(aim) },

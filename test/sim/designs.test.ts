@@ -1,10 +1,12 @@
 /** Short seeds: what they draw, and that each design keeps its guarantees under them. */
+
 import { describe, expect, it } from 'vitest';
 import { DESIGNS, type DesignName, drawShortRun } from '../../sim/draws/designs.js';
 import { drawPlainSwarm } from '../../sim/draws/plain.js';
 import { SeededRandom } from '../../sim/env/random.js';
 import { runSimulation } from '../../sim/run.js';
 import { defaultConfiguration } from '../../src/config/types.js';
+import { variants } from '../support/effort.js';
 
 const OTHER_DESIGNS = (Object.keys(DESIGNS) as DesignName[]).filter((name) => name !== 'product');
 
@@ -53,12 +55,14 @@ it.each(['mencius', 'primary'] as const)('every seed of the design %s has that r
 });
 
 describe('a short seed keeps every guarantee', () => {
-  it.each([
+  const setups = [
     { nodes: 1, updates: false },
     { nodes: 3, updates: false },
     { nodes: 3, updates: true },
     { nodes: 5, updates: false },
-  ])('of the product on $nodes nodes, with updates: $updates', async (setup) => {
+  ];
+
+  it.each(variants(setups, 3))('of the product on $nodes nodes, with updates: $updates', async (setup) => {
     const result = await runSimulation({ seed: '1', design: 'product', steps: 10_000, ...setup });
     expect(result.violation).toBeUndefined();
     expect(result.operations).toBeGreaterThan(0);

@@ -1,8 +1,10 @@
 /** Clusters of two releases keep their promises while nodes are updated and taken back; and planted bugs in levels are caught. */
+
 import { expect, it } from 'vitest';
 import { NEWER_RELEASE } from '../../sim/faults/updates.js';
 import { LEVEL_MUTATIONS, UPDATED } from '../../sim/mutations/levels.js';
 import type { Focus } from '../../sim/swarm.js';
+import { variants } from '../support/effort.js';
 import { expectPromisesKept } from './feature-runs.js';
 import { markState } from './marks.js';
 import { describeCatching } from './planted-bugs.js';
@@ -11,14 +13,19 @@ const HALF_UPDATED = markState(
   (cluster) => cluster.running().filter(({ release }) => release === NEWER_RELEASE).length >= 2,
 );
 
-it.each<[string, Focus]>([
+const CLUSTERS: [string, Focus][] = [
   ['raft, with slots that move', { moveSlotsEveryMs: 300, eventualClients: 0, looseClients: 0 }],
+  ['a ring', { topology: 'chord' }],
   ['mencius', { replication: 'mencius' }],
   ['primaries', { replication: 'primary' }],
-  ['a ring', { topology: 'chord' }],
-])('an update ends at the newer level and breaks no promise: %s', async (_name, focus) => {
-  for (const { faults } of await expectPromisesKept({ ...UPDATED, ...focus }, HALF_UPDATED))
-    expect(faults.updatedNodes).toBeGreaterThanOrEqual(4);
-});
+];
+
+it.each(variants(CLUSTERS, 2))(
+  'an update ends at the newer level and breaks no promise: %s',
+  async (_name, focus) => {
+    for (const { faults } of await expectPromisesKept({ ...UPDATED, ...focus }, HALF_UPDATED))
+      expect(faults.updatedNodes).toBeGreaterThanOrEqual(4);
+  },
+);
 
 describeCatching(LEVEL_MUTATIONS);

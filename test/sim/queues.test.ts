@@ -5,7 +5,8 @@ import { variants } from '../support/effort.js';
 import { expectPromisesKept } from './feature-runs.js';
 import { describeCatching } from './planted-bugs.js';
 
-it.each(variants(['mencius', 'raft', 'primary'] as const))(
+// Outside a campaign, the controls of the planted bugs below check the queues.
+it.each(variants(['mencius', 'raft', 'primary'] as const, 0))(
   'queues in a %s bucket deliver each element once',
   async (replication) => {
     await expectPromisesKept({ ...QUEUES, replication });

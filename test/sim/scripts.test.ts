@@ -12,9 +12,9 @@ it.each<[string, Focus]>([
   ['mencius', { replication: 'mencius', queueClients: 3 }],
   ['primaries', { replication: 'primary' }],
   ['an update from level 1', { replication: 'raft', updateEveryMs: 150 }],
-])('scripts break no promise: %s', async (name, focus) => {
-  // Migrations take most of a run's time, so outside a campaign only one run has them.
-  if (IS_CAMPAIGN || name === 'raft') await expectPromisesKept({ ...SCRIPTS, ...focus });
+])('scripts break no promise: %s', async (_name, focus) => {
+  // Migrations take most of a run's time, so only a campaign has them.
+  if (IS_CAMPAIGN) await expectPromisesKept({ ...SCRIPTS, ...focus });
   else await expectPromisesKept({ ...SCRIPTS, ...focus, moveSlotsEveryMs: 0 }, CRASH, 3);
 });
 

@@ -20,10 +20,14 @@ describe('a simulated cluster', () => {
     expect(result.violation).toBeUndefined();
   });
 
-  it('keeps its promises under faults during snapshots', async () => {
-    const result = await runSimulation({ seed: '1115', steps: 6000, ...drawSnapshotRun('1115') });
-    expect(result.violation).toBeUndefined();
-  });
+  // Outside a campaign, the controls of planted bugs and `test/replication/log/transfer` have faults during snapshots.
+  it.each(variants(['1115'], 0))(
+    'keeps its promises under faults during snapshots, with seed %s',
+    async (seed) => {
+      const result = await runSimulation({ seed, steps: 6000, ...drawSnapshotRun(seed) });
+      expect(result.violation).toBeUndefined();
+    },
+  );
 
   it('keeps its promises while entries take long to apply', async () => {
     const result = await runSimulation({ seed: '1', steps: STEPS, nodes: 3, focus: { slowEntryRate: 0.2 } });

@@ -10,7 +10,7 @@ import { RunningClock } from '../../../src/base/running-clock.js';
 import { defaultConfiguration } from '../../../src/config/types.js';
 import { RoutedRequest } from '../../../src/replication/log/routing/routed-request.js';
 import { SilentSenders } from '../../../src/replication/log/routing/silent-senders.js';
-import { effort } from '../../support/effort.js';
+import { effort, IS_CAMPAIGN } from '../../support/effort.js';
 import { NodeWorld, type StartOptions } from '../../support/nodes/nodes.js';
 import { VirtualRedisClient } from './redis-client.js';
 
@@ -238,8 +238,24 @@ async function checkOutcome(roleName: string, faultName: string, seed: number): 
   if (outcome === 'kept' && role.nodes > 2) expect(countElections()).toEqual(electionsBefore);
 }
 
+/** These roles are those of a cluster with the defaults. */
+const DEFAULT_ROLES = ['a leader of three', 'a follower'];
+/** Each of these faults has the outcomes of the one before it. */
+const SIMILAR_FAULTS = ['has a blocked event loop', 'is paused with all others beyond the request timeout'];
+
+/** Outside a campaign, the other roles get a pause, and the faults whose outcome differs from that of a leader of three. */
+function listFaults(roleName: string): string[] {
+  const names = Object.keys(FAULTS);
+  if (IS_CAMPAIGN || DEFAULT_ROLES.includes(roleName)) return names;
+  const differs = (name: string): boolean =>
+    findOutcome(ROLES[roleName]!, name) !== findOutcome(ROLES['a leader of three']!, name);
+  return names.filter(
+    (name) => name === 'is paused alone' || (differs(name) && !SIMILAR_FAULTS.includes(name)),
+  );
+}
+
 describe.each(Object.entries(ROLES))('%s', (roleName, role) => {
-  test.each(Object.keys(FAULTS).map((name) => [name, findOutcome(role, name)]))(
+  test.each(listFaults(roleName).map((name) => [name, findOutcome(role, name)]))(
     '%s: %s',
     async (faultName) => {
       for (let seed = 0; seed < effort(1); seed++) await checkOutcome(roleName, faultName, seed);

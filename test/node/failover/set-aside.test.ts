@@ -1,4 +1,5 @@
 /** A node sets aside what may be the last copy of an acknowledged write, and an ordinary failover pays for no copy. */
+
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { changeLimits } from '../../../sim/limits.js';
 import { LIMITS } from '../../../src/base/limits.js';
@@ -6,6 +7,7 @@ import { SILENT_LOGGER } from '../../../src/base/logger.js';
 import { getTableKeyMapping, getTableRange } from '../../../src/engine/disk/table-names.js';
 import { emptyDirectory } from '../../../src/node/directory/empty-directory.js';
 import { readBackup } from '../../../src/services/backup/format.js';
+import { variants } from '../../support/effort.js';
 import { NodeWorld, type StartOptions } from '../../support/nodes/nodes.js';
 import { BUCKETS, shardsOn } from '../../support/nodes/shards.js';
 
@@ -96,31 +98,36 @@ describe('the last node is away for longer than the logs reach, and the stores o
     await write(0, 'served again', ['later']);
   }
 
-  test.each([
-    ['a shard of two', 2, PAIR],
+  const clusters: [string, number, StartOptions][] = [
     ['three nodes with the bucket default', 3, {}],
-  ])('in %s its keys are set aside, and outlive a power loss and its data', async (_, count, options) => {
-    const cluster = await startCluster(count, options);
-    const { world, node, errors, start, write, readAside } = cluster;
-    const away = count - 1;
-    await write(0, 'intact');
-    await world.pass(2500);
-    await damageOthers(cluster);
-    const files = node(away).status.listSetAsideFiles();
-    expect(files).toHaveLength(1);
-    expect(errors.map(({ fields }) => fields)).toContainEqual(expect.objectContaining({ file: files[0] }));
-    expect(await world.run(node(0), ['GET', 'k0'])).not.toBe('intact');
+    ['a shard of two', 2, PAIR],
+  ];
 
-    world.crash(away, 'lose');
-    const { env } = world.machines[away]!.start();
-    emptyDirectory(env.disk, '/data');
-    world.crash(away, 'keep');
-    world.contents[away]!.wipe();
-    await start(away);
-    expect(await readAside(away, 'intact')).toEqual(SORTED_KEYS);
-    viewDisk(world, away).remove(files[0]!);
-    expect(node(away).status.listSetAsideFiles()).toEqual([]);
-  });
+  test.each(variants(clusters))(
+    'in %s its keys are set aside, and outlive a power loss and its data',
+    async (_, count, options) => {
+      const cluster = await startCluster(count, options);
+      const { world, node, errors, start, write, readAside } = cluster;
+      const away = count - 1;
+      await write(0, 'intact');
+      await world.pass(2500);
+      await damageOthers(cluster);
+      const files = node(away).status.listSetAsideFiles();
+      expect(files).toHaveLength(1);
+      expect(errors.map(({ fields }) => fields)).toContainEqual(expect.objectContaining({ file: files[0] }));
+      expect(await world.run(node(0), ['GET', 'k0'])).not.toBe('intact');
+
+      world.crash(away, 'lose');
+      const { env } = world.machines[away]!.start();
+      emptyDirectory(env.disk, '/data');
+      world.crash(away, 'keep');
+      world.contents[away]!.wipe();
+      await start(away);
+      expect(await readAside(away, 'intact')).toEqual(SORTED_KEYS);
+      viewDisk(world, away).remove(files[0]!);
+      expect(node(away).status.listSetAsideFiles()).toEqual([]);
+    },
+  );
 
   test('a replica also sets aside the writes since its last checkpoint', async () => {
     const cluster = await startCluster(2, PAIR);

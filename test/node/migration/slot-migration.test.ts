@@ -12,7 +12,7 @@ import { DataReplica } from '../../../src/replication/log/replica/data-replica.j
 import { ReplicaSlots } from '../../../src/replication/log/replica/replica-slots.js';
 import { isSlotEntry } from '../../../src/store/slots/slot-entries.js';
 import { MapReplica } from '../../../src/topology/managed/map-replica.js';
-import { variants } from '../../support/effort.js';
+import { IS_CAMPAIGN, variants } from '../../support/effort.js';
 import { NodeWorld } from '../../support/nodes/nodes.js';
 import { bytes } from '../../support/nodes/test-machine.js';
 
@@ -32,6 +32,8 @@ class Load {
   readonly #clients: Promise<void>[] = [];
   isEnding = false;
   slowestMs = 0;
+  /** Each client waits this long after a reply. */
+  pauseMs = 0;
 
   /** The node that receives all requests. By default any running node does. */
   readonly #entrance: number | undefined;
@@ -61,6 +63,7 @@ class Load {
       this.counts.set(key, Math.max(this.counts.get(key) ?? 0, answer));
       this.#total++;
       this.slowestMs = Math.max(this.slowestMs, this.#world.scheduler.nowMs - startMs);
+      if (this.pauseMs > 0) await this.#world.pass(this.pauseMs);
     }
   }
 
@@ -106,6 +109,7 @@ describe('slots that move while the cluster serves', () => {
       const world = new NodeWorld('fetched slots', 5, { keys: 'spread' });
       const nodes = await world.startAll();
       const load = new Load(world, 'large load', 2);
+      if (!IS_CAMPAIGN) load.pauseMs = 20;
       const last = computeSlot(bytes(KEYS[0]!));
       const others = Array.from({ length: 200 }, (_, i) => `{${KEYS[0]!}}${i}`);
       for (const key of others) await world.run(nodes[0]!, ['SET', key, key]);

@@ -1,4 +1,5 @@
 /** A replica keeps its copy until the snapshot or repair that replaces it is whole. */
+
 import { beforeEach, describe, expect, test } from 'vitest';
 import { changeLimits } from '../../../../sim/limits.js';
 import { computeSlot } from '../../../../src/base/slots.js';
@@ -7,6 +8,7 @@ import type { LogProtocol } from '../../../../src/replication/log/log-protocol.j
 import { MENCIUS } from '../../../../src/replication/log/mencius-protocol.js';
 import { PRIMARY } from '../../../../src/replication/log/primary/primary-protocol.js';
 import { RAFT } from '../../../../src/replication/log/raft-protocol.js';
+import { variants } from '../../../support/effort.js';
 import { type Member, ReplicaWorld } from '../../../support/nodes/replica-world.js';
 import { bytes } from '../../../support/nodes/test-machine.js';
 
@@ -48,7 +50,7 @@ function untilHalfSpooled(world: ReplicaWorld, member: Member): void {
   world.until('half is spooled', () => measureSpool(member) > (KEYS.length / 2) * VALUE_BYTES);
 }
 
-describe.each([RAFT, PRIMARY, MENCIUS])('in a $replication log', (protocol) => {
+describe.each(variants([RAFT, PRIMARY, MENCIUS]))('in a $replication log', (protocol) => {
   test('the old state survives the loss of the sender, and a crash', () => {
     const { world, leader, follower, third, oldDigests } = startBehind(protocol);
     untilHalfSpooled(world, follower);
