@@ -163,10 +163,12 @@ export class StoredHistory {
     return undefined;
   }
 
-  /** See `ChangeHistory.between`. Returns undefined if an entry is damaged, and drops the history up to that entry. */
+  /** See `ChangeHistory.between`. Returns undefined if changes are missing. A damaged entry is dropped with all before it. */
   between(version: number, through: number, maxBytes: number): HistoryPart | undefined {
     this.#resetIfRestarted();
     this.#write(undefined);
+    // That write may have pushed the oldest changes out, or failed.
+    if (version < this.since) return undefined;
     const changes: KeyChangeRecord[] = [];
     let sizeBytes = 0;
     const last = this.#entries.lastIndex();

@@ -100,6 +100,15 @@ describe('a history on disk', () => {
     expect(replica.after(101, 2)).toBe('gone');
   });
 
+  test('reports a gap if the read itself makes it drop the changes', () => {
+    const replica = new Replica();
+    replica.feed.store({ ...BUCKET, historyBytes: 4096 });
+    replica.put('a', 1000);
+    replica.store('state');
+    for (const key of ['b', 'c', 'd', 'e']) replica.put(key, 900);
+    expect(replica.after(100)).toBe('gone');
+  });
+
   test('begins again with a state to which it does not lead', () => {
     const replica = new Replica();
     replica.put('a');
