@@ -30,6 +30,12 @@ import { SNAPSHOT_KINDS } from './transfer/snapshot-codec.js';
 /** How often a leaving node checks whether other nodes have taken over its leadership. */
 const HAND_OVER_POLL_MS = 20;
 
+/** Returns whether the member's vote counts in every majority. In a joint configuration the former voters need one of their own. */
+function isAdmitted(replica: DataReplica | Replica<never>): boolean {
+  const { outgoing } = replica.status().configuration;
+  return replica.isVoter && (outgoing.length === 0 || outgoing.includes(replica.member));
+}
+
 export class ReplicatedLogs implements MessageReceiver, CheckpointParticipant {
   readonly messageKinds = [
     MESSAGE.raft,
@@ -216,9 +222,11 @@ export class ReplicatedLogs implements MessageReceiver, CheckpointParticipant {
             : replica?.memberLookup.quorumLoss,
       };
     if (!getVoters(group).includes(this.#host.self)) return undefined;
-    const isVoter = replica?.isVoter === true;
-    const text = isVoter ? replica.shortfall : this.#vacancy(map, group);
-    return text === undefined ? undefined : { group: group.id, replication, text, isCovered: !isVoter };
+    const shortfall = replica?.isVoter === true ? replica.shortfall : undefined;
+    if (shortfall !== undefined) return { group: group.id, replication, text: shortfall, isCovered: false };
+    const text = this.#vacancy(map, group);
+    if (text === undefined || (replica !== undefined && isAdmitted(replica))) return undefined;
+    return { group: group.id, replication, text, isCovered: true };
   }
 
   /**

@@ -156,3 +156,25 @@ test('a spare replaces a node that stays silent, by itself', async () => {
   );
   await expectAll(world, spare, 10);
 });
+
+test('a node that has lost its disk is ready only when no group needs the vote of its former self', async () => {
+  const world = new NodeWorld('joint configuration', 3);
+  await world.startAll();
+  world.crash(2);
+  world.machines[2]!.disk.wipe();
+  world.contents[2]!.wipe();
+  // Slow syncs prolong the joint configuration.
+  for (const { disk } of world.machines.slice(0, 2)) disk.faults = { ...disk.faults, syncMeanMs: 30 };
+  const returned = await world.start(2);
+  const joint = new Set<number>();
+  await world.until('it is ready', () => {
+    const awaited = returned.status.lifecycle.readinessReasons().map(({ group }) => group);
+    for (const { group, local } of returned.status.groupStatus()) {
+      if (local?.voters.includes('n3') !== true || !local.voters.includes(local.member)) continue;
+      joint.add(group);
+      expect(awaited).toContain(group);
+    }
+    return returned.status.ready();
+  });
+  expect(joint.size).toBeGreaterThan(0);
+});
