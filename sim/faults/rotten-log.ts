@@ -12,6 +12,7 @@ import {
   readU64,
   SEGMENT_HEADER_BYTES,
 } from '../../src/wal/format.js';
+import { batchEnd } from '../../src/wal/scan.js';
 import type { DiskImage } from '../env/disk.js';
 import type { SeededRandom } from '../env/random.js';
 
@@ -28,7 +29,8 @@ export function rot(bytes: Buffer, node: number, nodes: number): number {
   let at = SEGMENT_HEADER_BYTES;
   for (;;) {
     const batch = readBatchHeader(bytes, at, header.salt);
-    if (batch === undefined) return changed;
+    // A full disk leaves a part of a batch behind.
+    if (batch === undefined || batchEnd(bytes, at, batch.lengthBytes) === -1) return changed;
     at += BATCH_HEADER_BYTES;
     for (const end = at + batch.lengthBytes; at < end; ) {
       const length = 8 + bytes.readUInt32LE(at);

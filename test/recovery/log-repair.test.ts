@@ -44,6 +44,18 @@ function loseLog(world: NodeWorld, number: number): void {
   disk.putBack({ directories, files: files.filter(({ path }) => !path.endsWith('.log')) }, { copied: false });
 }
 
+test('the simulator damages only the whole batches of a segment that a full disk has cut short', async () => {
+  const world = new NodeWorld('cut short', 1);
+  const [node] = await world.startAll();
+  for (const key of ['a', 'b']) expect(await world.run(node!, ['SET', key, 'v'])).toBe('+OK');
+  const { disk } = world.machines[0]!;
+  const path = segmentsOf(disk)[0]!;
+  const { bytes } = disk.image().files.find((file) => file.path === path)!;
+  const tail = tailOf(disk, path);
+  for (let end = tail - 40; end < tail; end++)
+    expect(rot(Buffer.from(bytes.subarray(0, end)), 0, 1)).toBeGreaterThan(0);
+});
+
 describe('a log with damaged records', () => {
   test.each(variants([0.5, 0.999, 0.2, 0.8], 2))('is repaired from running nodes (at %d)', async (share) => {
     const world = new NodeWorld(`one ${share}`, 3);
