@@ -4,6 +4,7 @@ import { LIMITS } from '../../../src/base/limits.js';
 import { splitAddress } from '../../../src/base/network/address.js';
 import { defaultConfiguration } from '../../../src/config/types.js';
 import type { Node } from '../../../src/node/node.js';
+import { variants } from '../../support/effort.js';
 import { SPREAD_BUCKET } from '../../support/nodes/nodes.js';
 import { RespError, textOf } from '../../support/resp-socket.js';
 import { openSimulatedCluster } from './simulated-cluster.js';
@@ -59,7 +60,7 @@ test.each(['leader', 'follower'])('a %s that is cut off closes only what needs a
   expect(await run(operator, 'GET k')).toBe('after');
 });
 
-test.each(['raft', 'mencius', 'primary'] as const)(
+test.each(variants(['raft', 'mencius', 'primary'] as const))(
   'the minority of five nodes closes the connections to a spread %s bucket',
   async (replication) => {
     const { world, nodes, run, connect, cutOff } = await openSimulatedCluster(

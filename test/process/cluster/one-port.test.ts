@@ -6,6 +6,7 @@ import type { RunningProcess } from '../../../bench/support/processes.js';
 import { unpackRelease } from '../../../bench/support/releases.js';
 import { waitFor } from '../../../bench/support/wait.js';
 import { quoin } from '../../cli/memory-io.js';
+import { variants } from '../../support/effort.js';
 import { APPLICATION_HOST, DEADLINE_MS, POLL_MS, SERVERS, Site } from '../../support/failover/site.js';
 import { buildProgram } from '../../support/processes/program.js';
 import { requireTools } from '../../support/tools.js';
@@ -149,7 +150,7 @@ test('behind HAProxy, the client and the command line survive a killed node', { 
   expect(await run(BALANCER, 'cluster status')).toMatch(/n2 .*down/);
 });
 
-test.each(['of 0.6', 'that serves no HTTP there'])(
+test.each(variants(['of 0.6', 'that serves no HTTP there']))(
   'with a node %s, the error names the missing port',
   { timeout },
   async (kind) => {

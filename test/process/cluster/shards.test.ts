@@ -8,6 +8,7 @@ import { freeBasePort, quoinPortOffsets } from '../../../bench/support/ports.js'
 import { waitFor } from '../../../bench/support/wait.js';
 import { computeSlot } from '../../../src/base/slots.js';
 import { quoin } from '../../cli/memory-io.js';
+import { IS_CAMPAIGN } from '../../support/effort.js';
 import { fetchMetric, QuoinProcess, TIMEOUT_MS } from '../../support/processes/fleet.js';
 import { requireTools } from '../../support/tools.js';
 
@@ -126,54 +127,56 @@ test('bucket create names the file to edit, and a bucket added there leaves the 
   expect(await (await ask('127.0.0.22', '/get?key=key1')).text()).toBe('of-key1');
 });
 
-test('an old primary that starts first leads only by force, and its successor saves discarded writes', async () => {
-  const failover = (...words: readonly string[]) =>
-    quoin(['cluster', 'failover', 'shard0', '--http', `127.0.0.3:${port}`, ...words]);
-  const restart = (name: string, ...words: readonly string[]): QuoinProcess =>
-    start('--config', configuration, '--db-location', join(directory, name), '--shard', 'shard0', ...words);
-  const kill = async (one: QuoinProcess): Promise<void> => {
-    one.signal('SIGKILL');
-    await one.exited;
-  };
-  // The last test has started the nodes in the order of their keys, in which numbers come first.
-  const [primary, , replica] = processes;
-  const key = ['a', 'b', 'c', 'd'].find((name) => computeSlot(Buffer.from(name)) % 2 === 0)!;
-  await kill(primary!);
-  expect((await failover()).out).toContain('shard0-replica1 is the primary');
-  expect((await ask('127.0.0.3', `/put?key=${key}&value=lost`)).ok).toBe(true);
-  await kill(replica!);
-  restart('0');
-  await waitFor(
-    'the former primary to know of its successor',
-    TIMEOUT_MS,
-    async () => (await (await ask('127.0.0.2', '/readyz')).text()).includes('--force') || undefined,
-  );
-  expect((await failover()).err).toContain('shard0-replica1 may have the only copies');
-  expect((await failover('--to', 'shard0', '--force')).out).toContain('shard0 is the primary');
-  restart('0r', '--replica');
-  await untilReady('127.0.0.22');
-  await expect
-    .poll(() => fetchMetric(`127.0.0.22:${port}`, 'quoin_discarded_writes_total'), { timeout: TIMEOUT_MS })
-    .toBe(1);
-  const http = ['--http', `127.0.0.3:${port}`];
-  const aside = await waitFor(
-    'the status to name the file',
-    TIMEOUT_MS,
-    async () => /set aside in (\S+):/.exec((await quoin(['cluster', 'status', ...http])).out)?.[1],
-  );
-  expect(statSync(aside).mode & 0o007).toBe(0);
-  const url = ['--url', `redis://127.0.0.3:${port - 1000}`];
-  const restore = new QuoinProcess([
-    'restore',
-    aside,
-    '--bucket',
-    'default=orders',
-    '--replace',
-    ...url,
-    ...http,
-  ]);
-  expect((await restore.end()).code, restore.stderr).toBe(0);
-  expect(await (await ask('127.0.0.3', `/v1/kv/orders/${key}`)).text()).toBe('lost');
-  rmSync(aside);
-  expect((await quoin(['cluster', 'status', ...http])).out).not.toContain('set aside');
-});
+// `test/node/topologies/manual-failover.test.ts` and `test/node/failover/set-aside.test.ts` prove this in virtual time.
+if (IS_CAMPAIGN)
+  test('an old primary that starts first leads only by force, and its successor saves discarded writes', async () => {
+    const failover = (...words: readonly string[]) =>
+      quoin(['cluster', 'failover', 'shard0', '--http', `127.0.0.3:${port}`, ...words]);
+    const restart = (name: string, ...words: readonly string[]): QuoinProcess =>
+      start('--config', configuration, '--db-location', join(directory, name), '--shard', 'shard0', ...words);
+    const kill = async (one: QuoinProcess): Promise<void> => {
+      one.signal('SIGKILL');
+      await one.exited;
+    };
+    // The last test has started the nodes in the order of their keys, in which numbers come first.
+    const [primary, , replica] = processes;
+    const key = ['a', 'b', 'c', 'd'].find((name) => computeSlot(Buffer.from(name)) % 2 === 0)!;
+    await kill(primary!);
+    expect((await failover()).out).toContain('shard0-replica1 is the primary');
+    expect((await ask('127.0.0.3', `/put?key=${key}&value=lost`)).ok).toBe(true);
+    await kill(replica!);
+    restart('0');
+    await waitFor(
+      'the former primary to know of its successor',
+      TIMEOUT_MS,
+      async () => (await (await ask('127.0.0.2', '/readyz')).text()).includes('--force') || undefined,
+    );
+    expect((await failover()).err).toContain('shard0-replica1 may have the only copies');
+    expect((await failover('--to', 'shard0', '--force')).out).toContain('shard0 is the primary');
+    restart('0r', '--replica');
+    await untilReady('127.0.0.22');
+    await expect
+      .poll(() => fetchMetric(`127.0.0.22:${port}`, 'quoin_discarded_writes_total'), { timeout: TIMEOUT_MS })
+      .toBe(1);
+    const http = ['--http', `127.0.0.3:${port}`];
+    const aside = await waitFor(
+      'the status to name the file',
+      TIMEOUT_MS,
+      async () => /set aside in (\S+):/.exec((await quoin(['cluster', 'status', ...http])).out)?.[1],
+    );
+    expect(statSync(aside).mode & 0o007).toBe(0);
+    const url = ['--url', `redis://127.0.0.3:${port - 1000}`];
+    const restore = new QuoinProcess([
+      'restore',
+      aside,
+      '--bucket',
+      'default=orders',
+      '--replace',
+      ...url,
+      ...http,
+    ]);
+    expect((await restore.end()).code, restore.stderr).toBe(0);
+    expect(await (await ask('127.0.0.3', `/v1/kv/orders/${key}`)).text()).toBe('lost');
+    rmSync(aside);
+    expect((await quoin(['cluster', 'status', ...http])).out).not.toContain('set aside');
+  });

@@ -7,7 +7,7 @@ import { splitAddress } from '../../../src/base/network/address.js';
 import { FaultProxy } from '../../../src/cli/faults/fault-proxy.js';
 import type { Faults } from '../../../src/cli/faults/faults.js';
 import { Drill } from '../../support/drills/drill.js';
-import { IS_CAMPAIGN } from '../../support/effort.js';
+import { IS_CAMPAIGN, variants } from '../../support/effort.js';
 import { type Fleet, portOf } from '../../support/processes/fleet.js';
 import { requireTools } from '../../support/tools.js';
 
@@ -59,7 +59,7 @@ describe('with reads through a read index', () => {
   const proxies: { readonly id: string; readonly proxy: FaultProxy }[] = [];
   afterAll(() => Promise.all(proxies.map(({ proxy }) => proxy.close())));
   const drill = new Drill({
-    buckets: ['default', 'raft'],
+    buckets: variants(['default', 'raft']),
     settings: (node) =>
       (['resp', 'grpc'] as const).map(
         (server) => `listen.${server}=${HOST_BEHIND_PROXIES}:${portOf(node[server])}`,

@@ -5,6 +5,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { afterEach, expect, test } from 'vitest';
 import type { RunningProcess } from '../../../bench/support/processes.js';
 import { waitFor } from '../../../bench/support/wait.js';
+import { variants } from '../../support/effort.js';
 import {
   cleanUp,
   end,
@@ -78,13 +79,16 @@ async function readCount(directory: string, key: string): Promise<number> {
 test('commands from another mount get DIRECTORY_IN_USE while an application writes, without loss', async () => {
   const directory = join(newDirectory(), 'data');
   const writer = await startWriter(directory, 'count');
-  for (const args of [
-    ['get', 'count', '--url'],
-    ['verify'],
-    ['compact', '--dir'],
-    ['recover', '--yes'],
-    ['start', '--db-location'],
-  ]) {
+  for (const args of variants(
+    [
+      ['get', 'count', '--url'],
+      ['recover', '--yes'],
+      ['verify'],
+      ['compact', '--dir'],
+      ['start', '--db-location'],
+    ],
+    2,
+  )) {
     const command = await runCli([...args, directory], behindMount());
     expect(await end(command)).not.toBe(0);
     expect(command.output()).toContain('DIRECTORY_IN_USE');

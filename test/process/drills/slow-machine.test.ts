@@ -63,7 +63,8 @@ test('commands of waiting clients run exactly once through pauses, fsync stalls 
 
 test('commands of waiting clients run exactly once through a rolling restart', () =>
   runWithQuota(async () => {
-    for (const id of drill.ids) {
+    const leader = await drill.fleet.leaderOf(await drill.fleet.findGroup('key'), 'n1');
+    for (const id of variants([leader, ...drill.ids.filter((other) => other !== leader)])) {
       await drill.terminate(id);
       await drill.start(id);
       await drill.bystanders.untilAllWork(1);

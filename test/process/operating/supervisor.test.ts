@@ -12,6 +12,7 @@ import { waitFor } from '../../../bench/support/wait.js';
 import { SupervisorClient } from '../../../src/cli/supervisor/client.js';
 import { ANONYMOUS_LOGIN } from '../../../src/client/transport/login.js';
 import { TestAuthority } from '../../support/certificates.js';
+import { IS_CAMPAIGN } from '../../support/effort.js';
 import { QuoinProcess, TIMEOUT_MS } from '../../support/processes/fleet.js';
 import { Hosts } from '../../support/processes/hosts.js';
 import { requireTools } from '../../support/tools.js';
@@ -86,7 +87,7 @@ test('a supervisor restarts a crashed node, leaves a killed one down, and counts
   await expect(supervisor.kill('n1')).rejects.toMatchObject({ code: 'NOT_FOUND' });
 });
 
-test('a multi-host benchmark starts a cluster, loads it from all hosts, and cleans up', async () => {
+test('a multi-host benchmark needs a permitted user, then loads a cluster from all hosts and cleans up', async () => {
   const hosts = await Hosts.start(3);
   onTestFinished(() => hosts.stop());
   const authority = new TestAuthority();
@@ -116,6 +117,8 @@ test('a multi-host benchmark starts a cluster, loads it from all hosts, and clea
   };
   await expect(bench('reader', 'only reads')).rejects.toThrow(/NOT_PERMITTED.*\+quoin\.supervisor/);
   await expect(bench('bench', 'guessed')).rejects.toThrow('NOT_AUTHENTICATED');
+  // The test above has a supervisor start and remove a node.
+  if (!IS_CAMPAIGN) return;
 
   const load = ['--ycsb', 'a', '--keys', '200', '--clients', '4', '--duration', '2s', '--json'];
   const result = JSON.parse(await bench('bench', 'load of bricks', ...load));

@@ -33,10 +33,12 @@ async function copySources(): Promise<string> {
 }
 
 beforeAll(async () => {
-  const sources = await copySources();
-  symlinkSync(join(ROOT, 'node_modules'), join(sources, 'node_modules'));
-  const packed = await runIn(sources, 'npm', 'pack', '--silent');
-  tarball = join(sources, packed.trim().split('\n').at(-1)!);
+  // `npm ci` has built the checkout with the script that `npm pack` would run in a copy.
+  const sources = IS_CAMPAIGN ? await copySources() : ROOT;
+  if (IS_CAMPAIGN) symlinkSync(join(ROOT, 'node_modules'), join(sources, 'node_modules'));
+  const destination = newDirectory();
+  const packed = await runIn(sources, 'npm', 'pack', '--silent', '--pack-destination', destination);
+  tarball = join(destination, packed.trim().split('\n').at(-1)!);
   project = newProject();
   const { devDependencies } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as Manifest;
   await runIn(project, 'npm', ...INSTALL, tarball, `@types/node@${devDependencies['@types/node']}`);

@@ -1,14 +1,13 @@
-/** A cluster shrinks and grows while all workloads run. */
+/** A cluster shrinks and grows while all workloads run. This varies `cluster/rejoin.test.ts` and `programs/documented-examples.test.ts`. */
 import { expect, test } from 'vitest';
 import { Drill } from '../../support/drills/drill.js';
-import { IS_CAMPAIGN, variants } from '../../support/effort.js';
 import { TIMEOUT_MS } from '../../support/processes/fleet.js';
 
 const POLLING = { timeout: TIMEOUT_MS, interval: 1000 };
 // A node of little weight has few slots to migrate.
 const settings = ['node.weight=0.02'];
 const drill = new Drill({
-  buckets: variants(['default', 'raft', 'mencius', 'quorum'], 2),
+  buckets: ['default', 'raft', 'mencius', 'quorum'],
   settings: ({ id }) => (id === 'n2' ? settings : []),
 });
 
@@ -31,5 +30,5 @@ test('the other nodes serve while a node is removed and rejoins under its id', (
     await expect
       .poll(() => drill.quoin('cluster', 'status', '--check', '--without', 'n2'), POLLING)
       .toContain('may be taken down');
-    if (IS_CAMPAIGN) await drill.kill('n2');
+    await drill.kill('n2');
   }));
