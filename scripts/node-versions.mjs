@@ -12,11 +12,21 @@ import { ROOT, runScript, SetupError } from './ensure.mjs';
 /** Oldest first. `docs/operate/production.md` names them. */
 export const TESTED_VERSIONS = ['22', '24', '26'];
 
-/** The path of `node` in this version. */
-export function nodeOfVersion(version) {
+function locateNode(version) {
   const name = `node-${process.platform}-${process.arch}`;
   const folder = join(ROOT, 'node_modules', '.cache', `node-${version}`);
-  const program = join(folder, 'node_modules', name, 'bin', 'node');
+  return { name, folder, program: join(folder, 'node_modules', name, 'bin', 'node') };
+}
+
+/** Returns the path of the newest tested `node` if it is installed, and otherwise that of the running one. */
+export function findNewestNode() {
+  const { program } = locateNode(TESTED_VERSIONS.at(-1));
+  return existsSync(program) ? program : process.execPath;
+}
+
+/** The path of `node` in this version. */
+export function nodeOfVersion(version) {
+  const { name, folder, program } = locateNode(version);
   if (existsSync(program)) return program;
   mkdirSync(folder, { recursive: true });
   writeFileSync(join(folder, 'package.json'), '{ "private": true }\n');

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { PassThrough } from 'node:stream';
 import { finished } from 'node:stream/promises';
 import { ensureBuilt, ensureInstalled, ROOT, runScript, SetupError } from './ensure.mjs';
+import { findNewestNode } from './node-versions.mjs';
 import { readProcessorSeconds } from './processor-time.mjs';
 import { runChild } from './run-child.mjs';
 
@@ -13,9 +14,9 @@ import { runChild } from './run-child.mjs';
 const COVERED_PROJECTS = ['quick:in-process', 'full:in-process', 'virtual:in-process'];
 const RUNNER = join(ROOT, 'node_modules', 'vitest', 'vitest.mjs');
 
-function runProjects(projects, args, onOutput) {
+function runProjects(projects, args, onOutput, program = process.execPath) {
   const selection = projects.map((name) => `--project=${name}`);
-  return runChild(process.execPath, [RUNNER, 'run', ...selection, ...args], onOutput);
+  return runChild(program, [RUNNER, 'run', ...selection, ...args], onOutput);
 }
 
 /**
@@ -28,7 +29,8 @@ async function runFullAndVirtual(args) {
     if (output.readableFlowing === null) output.pipe(process.stdout);
   };
   const runVirtual = async () => {
-    const code = await runProjects(['virtual:*'], args, (chunk) => output.write(chunk));
+    // Simulations take about a third less processor time on the newest Node.js than on the oldest.
+    const code = await runProjects(['virtual:*'], args, (chunk) => output.write(chunk), findNewestNode());
     if (code === 0) showOutput();
     return code;
   };
