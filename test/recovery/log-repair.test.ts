@@ -3,6 +3,7 @@ import { describe, expect, test } from 'vitest';
 import { rot } from '../../sim/faults/rotten-log.js';
 import { LIMITS } from '../../src/base/limits.js';
 import type { BucketSpecification } from '../../src/cluster/map.js';
+import type { Node } from '../../src/node/node.js';
 import { variants } from '../support/effort.js';
 import { segmentsOf, spoil, tailOf, tamper } from '../support/nodes/damage.js';
 import { EVENTUAL_BUCKET, NodeWorld, SPREAD_BUCKET } from '../support/nodes/nodes.js';
@@ -115,29 +116,43 @@ test('a node that cannot repair its log while another one is away starts empty, 
   for (let i = 0; i < 10; i++) expect(await world.run(returned, ['GET', `k${i}`])).toBe('v');
 });
 
-test('a node that cannot repair its log keeps it while the other members are new and have nothing', async () => {
-  const world = new NodeWorld('newcomers', 5);
-  const options = { replicas: 5, join: [world.machines[0]!.address], heartbeatIntervalMs: 100 };
-  const first = await world.start(0, options);
-  await world.until('it is ready', () => first.status.ready());
-  expect(await world.run(first, ['SET', 'k', 'v'])).toBe('+OK');
-  const newcomers = await Promise.all([1, 2, 3, 4].map((number) => world.start(number, options)));
-  await world.until('all know the new members', () =>
-    [first, ...newcomers].every(({ status }) => status.map()?.groups[1]?.members.length === 5),
-  );
-  world.crash(0, 'keep');
-  world.crash(4, 'keep');
-  const { disk } = world.machines[0]!;
-  const path = segmentsOf(disk)[0]!;
-  const tail = tailOf(disk, path);
-  tamper(disk, path, (bytes) => bytes.fill(0, tail - 10));
-  const starting = world.start(0, options);
-  await world.pass(LIMITS.powerLossTimeoutMs + 10_000);
-  expect(world.nodes.has(0)).toBe(false);
-  await world.settled(Promise.all([starting, world.start(4, options)]));
-  await world.until('it is ready again', () => world.nodes.get(0)!.status.ready());
-  expect(await world.run(world.nodes.get(0)!, ['GET', 'k'])).toBe('v');
-});
+test.each(['nothing', 'only its first entries'])(
+  'a node that cannot repair its log keeps it while the other members have %s',
+  async (what) => {
+    const world = new NodeWorld('newcomers', 5);
+    const options = { replicas: 5, join: [world.machines[0]!.address], heartbeatIntervalMs: 100 };
+    const first = await world.start(0, options);
+    await world.until('it is ready', () => first.status.ready());
+    expect(await world.run(first, ['SET', 'k', 'v'])).toBe('+OK');
+    const newcomers = await Promise.all([1, 2, 3, 4].map((number) => world.start(number, options)));
+    await world.until('all know the new members', () =>
+      [first, ...newcomers].every(({ status }) => status.map()?.groups[1]?.members.length === 5),
+    );
+    if (what !== 'nothing') {
+      const hasEntries = ({ status }: Node): boolean =>
+        status.groupStatus().every(({ local }) => (local?.lastIndex ?? 0) > 0);
+      await world.until('the new members have entries', () => newcomers.slice(0, 3).every(hasEntries));
+      world.separate([0], [1, 2, 3, 4]);
+      for (const key of ['a', 'b', 'c']) {
+        world.submit(first, ['SET', key, 'v']);
+        await world.pass(10);
+      }
+    }
+    world.crash(0, 'keep');
+    world.crash(4, 'keep');
+    world.fabric.healAll();
+    const { disk } = world.machines[0]!;
+    const path = segmentsOf(disk)[0]!;
+    const tail = tailOf(disk, path);
+    tamper(disk, path, (bytes) => bytes.fill(0, tail - 10));
+    const starting = world.start(0, options);
+    await world.pass(LIMITS.powerLossTimeoutMs + 10_000);
+    expect(world.nodes.has(0)).toBe(false);
+    await world.settled(Promise.all([starting, world.start(4, options)]));
+    await world.until('it is ready again', () => world.nodes.get(0)!.status.ready());
+    expect(await world.run(world.nodes.get(0)!, ['GET', 'k'])).toBe('v');
+  },
+);
 
 test('a departing member that has lost its log does not start before all members have reported theirs', async () => {
   const world = new NodeWorld('departing', 4);

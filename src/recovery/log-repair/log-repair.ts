@@ -434,13 +434,14 @@ class LogRepair implements LogSource {
     const isNeeded = this.#repairs.some(({ logNumber }) => this.#isDecidedByHand(logNumber));
     if (this.#hasEventualRecords || isNeeded) return false;
     const repairClient = await this.#open();
-    const hasEntries = (log: RaftLogSummary): boolean => getLastEntry(log).index > 0;
     for (const { logNumber, others, own, state } of this.#repairs) {
       const responses = await Promise.all(others.map((node) => repairClient.request(node, logNumber)));
       const logs = responses.flatMap((given) => (given?.kind === 'outline' ? [given.summary] : []));
-      // The map names new members before they have received anything.
-      const isUsed = state.index > 0 || [own, ...logs].some(hasEntries);
-      const whole = logs.filter((log) => isLogComplete(log) && (hasEntries(log) || !isUsed));
+      // The map names new members before they have caught up, so only those count that have reached every known entry.
+      const lastIndex = Math.max(state.index, getLastEntry(own).index);
+      const isUsed = logs.some((log) => getLastEntry(log).index > 0);
+      const neededIndex = Math.max(lastIndex, isUsed ? 1 : 0);
+      const whole = logs.filter((log) => isLogComplete(log) && getLastEntry(log).index >= neededIndex);
       if (whole.length <= (others.length + 1) / 2) return false;
     }
     return true;
