@@ -110,6 +110,8 @@ class GroupCursor {
   change = 0;
   slotImport = 0;
   record = 0;
+  /** The key hash from which the response has snapshot records. */
+  recordsFrom: number | undefined;
   /** Whether other groups wait for changes that this group should already have, so that its next request must not long-poll. */
   isHurried = false;
   heldSinceMs: number | undefined;
@@ -331,8 +333,10 @@ export class FeedFollower {
   }
 
   /** Delivers the snapshot records of a response. Returns whether the response has been consumed completely. */
-  #readRecords(cursor: GroupCursor, { snapshot, position }: FeedResponse): boolean {
-    cursor.position = position;
+  #readRecords(cursor: GroupCursor, response: FeedResponse): boolean {
+    cursor.position = response.position;
+    // While a slot migrates, both of its groups may have been asked for the same records.
+    const snapshot = cursor.recordsFrom === this.#readTo ? response.snapshot : undefined;
     const records = snapshot?.records ?? [];
     while (cursor.record < records.length) {
       if (this.#isStopped) return false;
@@ -340,6 +344,7 @@ export class FeedFollower {
       const { keyHash } = records[first]!;
       while (records[cursor.record]?.keyHash === keyHash) cursor.record++;
       this.#readTo = keyHash + 1;
+      cursor.recordsFrom = this.#readTo;
       this.#reader.changed(records.slice(first, cursor.record), cursor.group);
     }
     if (snapshot !== undefined) this.#readTo = snapshot.nextKeyHash;
@@ -424,6 +429,7 @@ export class FeedFollower {
     pending.number = this.#groups.sendRequest(node, cursor.group, request, (response, isMapStale) => {
       if (this.#cursors.get(cursor.group) !== cursor) return;
       if (cursor.pending !== pending && !this.#isStillUseful(cursor, request, response)) return;
+      cursor.recordsFrom = request.recordsFrom;
       // In a newer map slots may belong to a group that is not followed yet. That concerns syncs, but not the alignment.
       this.#onResponse(cursor, pending, isMapStale ? { ...response, isComplete: false } : response);
       if (pending.aligns && response.isComplete && cursor.response !== undefined) {

@@ -117,6 +117,8 @@ export class WatchedBucket implements FeedReader {
     const current = this.position;
     if (current === undefined || position.readTo < KEY_HASH_END || !areInSameTerms(position, current))
       return position;
+    // The follower cannot tell what has happened in a group that it no longer reads, or not yet.
+    if (position.groups.some(({ group }) => getGroupVersion(current, group) < 0)) return position;
     const groups = current.groups.map((known) => {
       const version = getGroupVersion(position, known.group);
       return version > known.version ? { ...known, version } : known;
