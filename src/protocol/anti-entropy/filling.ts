@@ -25,7 +25,7 @@
  * filled cannot wait for each other. Replicas that report that they are being filled too are left out: `need` is at most the
  * number of the remaining ones. When all are being filled it is 0, and all begin again with the records that they have. Two
  * replicas that report it at different times may never have been in that state together; so each report must span a common moment
- * (`claims`).
+ * (`claims`). A dead replica that an operator removes is left out too (`absences.ts`), since its removal waits for this node.
  *
  * A replica that has lost only its latest records, in a power failure, is filled by the same rule, but with a time limit: after
  * that timeout the reachable replicas are enough (`timeoutMs`).
@@ -36,6 +36,7 @@
  */
 
 import type { FillingState, NodeId } from '../quorum/types.js';
+import { Absences, type Departures } from './absences.js';
 import type { RepairGroup } from './repair-groups.js';
 
 export interface BucketToFill {
@@ -86,7 +87,7 @@ interface Claim {
 }
 
 /** The progress of the fill for one bucket in one group. */
-interface Task {
+interface Task extends Departures {
   readonly group: number;
   readonly bucketId: number;
   readonly others: readonly NodeId[];
@@ -101,6 +102,7 @@ export class Filling implements FillingState {
   #tasks: Task[] = [];
   #hasGroups = false;
   readonly #claims = new Map<NodeId, Claim>();
+  readonly #absences = new Absences();
   #settledAtMs: number | undefined;
   #isBeforeTimeout = true;
 
@@ -127,8 +129,9 @@ export class Filling implements FillingState {
         if (!replicas.includes(self)) continue;
         const others = replicas.filter((member) => member !== self);
         const need = replicas.length - Math.max(w, 2) + 1;
-        const task = { group, bucketId, others, evicts, need, compared: new Set<NodeId>() };
-        this.#tasks.push(before.get(formatKey(task)) ?? task);
+        const { leaving = [], givenUp = [] } = changing ?? {};
+        const task = { group, bucketId, others, leaving, givenUp, evicts, need, compared: new Set<NodeId>() };
+        this.#tasks.push({ ...task, compared: before.get(formatKey(task))?.compared ?? task.compared });
       }
     }
   }
@@ -171,6 +174,7 @@ export class Filling implements FillingState {
   tick(nowMs: number, isReachable: (peer: NodeId) => boolean): void {
     if (!this.#isFilling) return;
     this.#settledAtMs ??= nowMs + this.#options.settledMs;
+    this.#absences.update(nowMs, new Set(this.#tasks.flatMap(({ leaving }) => leaving)), isReachable);
     if (!this.#hasGroups || nowMs < this.#settledAtMs) return;
     const { timeoutMs = Number.POSITIVE_INFINITY } = this.#options;
     this.#isBeforeTimeout = nowMs < this.#settledAtMs + timeoutMs;
@@ -183,11 +187,9 @@ export class Filling implements FillingState {
   }
 
   /** Returns whether the rule in the opening comment is met for one bucket in one group. */
-  isEnough(
-    { others, need, compared }: Pick<Task, 'others' | 'need' | 'compared'>,
-    isReachable: (peer: NodeId) => boolean,
-  ): boolean {
-    const missing = others.filter((peer) => !compared.has(peer));
+  isEnough(task: Task, isReachable: (peer: NodeId) => boolean): boolean {
+    const { others, need, compared } = task;
+    const missing = others.filter((peer) => !compared.has(peer) && !this.#absences.isGone(peer, task));
     const claims: Claim[] = [];
     for (const peer of missing) {
       const claim = this.#claims.get(peer);
@@ -195,7 +197,7 @@ export class Filling implements FillingState {
       else if (isReachable(peer)) return false;
     }
     if (compared.size >= need || !this.#isBeforeTimeout) return true;
-    return compared.size >= others.length - claims.length && areSimultaneous(claims);
+    return missing.length === claims.length && areSimultaneous(claims);
   }
 }
 

@@ -5,7 +5,7 @@
  * The rule. For every bucket in every part of a group that changes, this node is done when
  * 1. it has compared all its records with `need` of the old replicas, not counting itself, and taken everything that was newer
  *    there; and
- * 2. it has done so with every old replica that can be reached, or could be within `GIVEN_UP_MS`.
+ * 2. it has done so with every old replica that can be reached, or could be a moment ago.
  *
  * `need` is n - min(r, w) + 1, less one if this node is itself an old replica, with the former r, w and n. Then a write that w
  * old replicas have acknowledged is at one of the compared ones, and fewer than r old replicas remain that do not know of the
@@ -16,19 +16,15 @@
  * An old replica that has lost its disk counts once it is filled itself (`filling.ts`).
  *
  * When too many old replicas have died `need` cannot be reached. Then the node waits until the missing ones are back, or no
- * longer count: because they were down when they were told to leave, by an operator who gives up the data that only they have, or
- * because they were told before and have been unreachable for `GONE_MS` since. `waitsFor` names them.
+ * longer count (`absences.ts`). `waitsFor` names them.
  *
  * Complete slots wait at most `PARTIAL_REPORT_DELAY_MS` for the incomplete ones, and are then reported separately.
  */
 import type { NodeId } from '../quorum/types.js';
+import { Absences } from './absences.js';
 import type { FinishedComparison } from './filling.js';
 import type { RepairGroup } from './repair-groups.js';
 
-/** An old replica is no longer waited for once it has been unreachable for this time. */
-const GIVEN_UP_MS = 10_000;
-/** How long to wait for a node that was told to leave. It may only be disconnected, and hold writes that no other node has. */
-const GONE_MS = 600_000;
 const PARTIAL_REPORT_DELAY_MS = 3000;
 
 export interface RefillOptions {
@@ -61,7 +57,7 @@ export class Refill {
   #tasks = new Map<string, Task>();
   /** The time since which some slots have been ready to report while others are incomplete. */
   #partlySinceMs: number | undefined;
-  readonly #unreachableSinceMs = new Map<NodeId, number>();
+  readonly #absences = new Absences();
 
   constructor(options: RefillOptions) {
     this.#options = options;
@@ -119,14 +115,8 @@ export class Refill {
   /** Reports the filled slots once all are complete, or once some have been complete for `PARTIAL_REPORT_DELAY_MS`. */
   tick(nowMs: number, isReachable: (peer: NodeId) => boolean): void {
     const open = [...this.#tasks.values()].filter(({ isReported }) => !isReported);
-    const concerned = new Set(open.flatMap(({ others }) => others));
-    // Forget peers that no open task involves: their reachability is not tracked, so they may come back unnoticed.
-    for (const peer of this.#unreachableSinceMs.keys())
-      if (!concerned.has(peer) || isReachable(peer)) this.#unreachableSinceMs.delete(peer);
-    for (const peer of concerned)
-      if (!isReachable(peer) && !this.#unreachableSinceMs.has(peer))
-        this.#unreachableSinceMs.set(peer, nowMs);
-    const lacking = open.filter((task) => !this.isEnough(task, nowMs));
+    this.#absences.update(nowMs, new Set(open.flatMap(({ others }) => others)), isReachable);
+    const lacking = open.filter((task) => !this.isEnough(task));
     if (lacking.length === open.length) return;
     if (lacking.length > 0) {
       this.#partlySinceMs ??= nowMs;
@@ -151,20 +141,19 @@ export class Refill {
     for (const { others, givenUp, need, compared, isReported } of this.#tasks.values()) {
       if (isReported || compared.size >= need) continue;
       const missing = others.filter((peer) => !compared.has(peer) && !givenUp.includes(peer));
-      if (missing.every((peer) => this.#unreachableSinceMs.has(peer)))
+      if (missing.every((peer) => this.#absences.isAway(peer, 0)))
         for (const peer of missing) awaited.add(peer);
     }
     return [...awaited];
   }
 
   /** Returns whether the rule in the opening comment is met for one bucket in one part of a group. */
-  isEnough({ others, leaving, givenUp, need, compared }: Task, nowMs: number): boolean {
-    const missing = others.filter((peer) => !compared.has(peer));
-    const isAwayFor = (peer: NodeId, ms: number): boolean =>
-      nowMs - (this.#unreachableSinceMs.get(peer) ?? Number.POSITIVE_INFINITY) >= ms;
-    if (compared.size >= need) return missing.every((peer) => isAwayFor(peer, GIVEN_UP_MS));
-    return missing.every(
-      (peer) => leaving.includes(peer) && isAwayFor(peer, givenUp.includes(peer) ? GIVEN_UP_MS : GONE_MS),
+  isEnough(task: Task): boolean {
+    const { others, need, compared } = task;
+    return others.every(
+      (peer) =>
+        compared.has(peer) ||
+        (compared.size >= need ? this.#absences.isAway(peer) : this.#absences.isGone(peer, task)),
     );
   }
 }

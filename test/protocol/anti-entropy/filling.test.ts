@@ -260,4 +260,25 @@ describe('the rule', () => {
   });
 });
 
+it.each([
+  ['was removed when it was dead', ['n3'], 10_000],
+  ['died after it was told to leave', [], 600_000],
+])(
+  'a replica stops waiting for one that %s, whose removal waits for it in turn',
+  (_name, givenUp, waitMs) => {
+    const members = MEMBERS.slice(0, 3);
+    const bench = new Bench([bucket(3, 2)], [members]);
+    bench.unreachable.add('n3');
+    bench.compare('n2');
+    const changing = { since: 2, begun: 2, before: members, leaving: ['n3'], givenUp, buckets: new Map() };
+    bench.filling.setGroups([{ group: 1, members, slots: [0], changing }]);
+    const isFillingAfter = (laterMs: number): boolean => {
+      bench.nowMs += laterMs;
+      bench.tick();
+      return bench.isFilling;
+    };
+    expect([0, waitMs - 1, 1].map(isFillingAfter)).toEqual([true, true, false]);
+  },
+);
+
 testCaughtBugs({ 'wiped-replica-answers': 'is filled once it was compared with all others' });
