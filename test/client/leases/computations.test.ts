@@ -3,7 +3,9 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { QuoinError } from '../../../src/base/errors.js';
 import { Computations } from '../../../src/client/bucket/computations.js';
 import { openTimedBucket } from '../../support/fakes/timed-bucket.js';
-import { observe, pass, settle, sleep } from '../../support/fakes/virtual-time.js';
+import { observe, pass, separateTimers, settle, sleep } from '../../support/fakes/virtual-time.js';
+
+separateTimers();
 
 const compute = (value: string, delayMs: number) => vi.fn(() => sleep(delayMs).then(() => value));
 

@@ -9,7 +9,17 @@ import { LockPresence } from '../../../src/client/locks/presence.js';
 import { startRenewals } from '../../../src/client/locks/renewals.js';
 import { SYSTEM_CLOCK } from '../../../src/client/timers.js';
 import type { RespClient } from '../../../src/client/transport/resp-client.js';
-import { hang, observe, pass, settle, sleep, useVirtualTime } from '../../support/fakes/virtual-time.js';
+import {
+  hang,
+  observe,
+  pass,
+  separateTimers,
+  settle,
+  sleep,
+  useVirtualTime,
+} from '../../support/fakes/virtual-time.js';
+
+separateTimers();
 
 const fail = (code: ErrorCode) => (): Promise<never> => Promise.reject(new QuoinError(code, 'failed'));
 const grant =

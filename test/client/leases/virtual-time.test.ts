@@ -1,18 +1,22 @@
 /** The virtual time of these tests, in a process that other files have used before. */
-import { expect, onTestFinished, test, vi } from 'vitest';
-import { sleep, useVirtualTime } from '../../support/fakes/virtual-time.js';
+import { afterAll, expect, test, vi } from 'vitest';
+import { separateTimers, sleep, useVirtualTime } from '../../support/fakes/virtual-time.js';
 
-test('a loop that began before virtual time keeps its real timers', async () => {
-  let rounds = 0;
-  let timer: ReturnType<typeof setTimeout> | undefined;
-  const repeat = (): void => {
-    rounds++;
-    timer = setTimeout(repeat, 1);
-  };
-  repeat();
-  onTestFinished(() => clearTimeout(timer));
+separateTimers();
+
+const earlier = { rounds: 0, isOver: false };
+const loop = (async () => {
+  for (; !earlier.isOver; earlier.rounds++) await sleep(1);
+})();
+afterAll(() => {
+  earlier.isOver = true;
+  return loop;
+});
+
+test('a loop that began before the test keeps its real timers', async () => {
   useVirtualTime();
   void sleep(1000);
-  while (rounds < 2) await new Promise(setImmediate);
+  const { rounds } = earlier;
+  while (earlier.rounds < rounds + 3 && vi.getTimerCount() === 1) await new Promise(setImmediate);
   expect(vi.getTimerCount()).toBe(1);
 });

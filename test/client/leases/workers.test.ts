@@ -9,7 +9,9 @@ import { computeJobBackoffMs, parseJobPolicy } from '../../../src/client/queues/
 import type { QueueOptions, RunningJob } from '../../../src/client/queues/types.js';
 import { abortableDelay } from '../../../src/client/signals.js';
 import { openTimedBucket } from '../../support/fakes/timed-bucket.js';
-import { hang, observe, pass, settle, sleep } from '../../support/fakes/virtual-time.js';
+import { hang, observe, pass, separateTimers, settle, sleep } from '../../support/fakes/virtual-time.js';
+
+separateTimers();
 
 const LEASE_MS = 3000;
 const POLL_MS = 250;

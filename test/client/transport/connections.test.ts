@@ -13,7 +13,9 @@ import { RespClient, type RespClientOptions } from '../../../src/client/transpor
 import { RespReader } from '../../../src/client/transport/resp-reader.js';
 import { RedisTransport } from '../../../src/client/transport/resp-transport.js';
 import { RequestWriter } from '../../../src/client/transport/resp-writer.js';
-import { observe, pass, settle, useVirtualTime } from '../../support/fakes/virtual-time.js';
+import { observe, pass, separateTimers, settle, useVirtualTime } from '../../support/fakes/virtual-time.js';
+
+separateTimers();
 
 const OK = '+OK\r\n';
 

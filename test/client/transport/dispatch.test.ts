@@ -3,7 +3,7 @@ import { getEventListeners } from 'node:events';
 import { describe, expect, test, vi } from 'vitest';
 import { JsonCall } from '../../../src/client/calls/json-call.js';
 import type { TransactionStep } from '../../../src/client/transactions/step.js';
-import { observe, pass, settle } from '../../support/fakes/virtual-time.js';
+import { observe, pass, separateTimers, settle } from '../../support/fakes/virtual-time.js';
 import {
   BROKEN,
   DONE,
@@ -17,6 +17,8 @@ import {
   toProblem,
   toResponse,
 } from './scripted-cluster.js';
+
+separateTimers();
 
 const DELETION: TransactionStep = {
   key: Buffer.from('k'),

@@ -1,6 +1,6 @@
 /** Virtual time for tests of a client whose cluster is a script, or a fake node without sockets. */
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { onTestFinished, vi } from 'vitest';
+import { afterAll, aroundEach, onTestFinished, vi } from 'vitest';
 import { QuoinError } from '../../../src/base/errors.js';
 import { REAL_RUNTIME, SYSTEM_CLOCK } from '../../../src/client/timers.js';
 
@@ -8,6 +8,17 @@ import { REAL_RUNTIME, SYSTEM_CLOCK } from '../../../src/client/timers.js';
 const SETTLING_ITERATIONS = 200;
 
 type StartTimer = (callback: () => void, delayMs?: number) => unknown;
+
+const ownWork = new AsyncLocalStorage<true>();
+
+/**
+ * A file that counts timers calls this first. Files share a process, and what an earlier one has left running, such as a client that
+ * reconnects, then keeps its real timers.
+ */
+export function separateTimers(): void {
+  aroundEach((runTest) => ownWork.run(true, runTest));
+  afterAll(() => ownWork.disable());
+}
 
 /** Until the test ends, time starts at the beginning of 2030, and passes only in `pass`. Random pauses have their middle value. */
 export function useVirtualTime(): void {
@@ -17,12 +28,13 @@ export function useVirtualTime(): void {
     now: Date.UTC(2030, 0, 1),
     shouldClearNativeTimers: true,
   });
-  // Files share a process. What an earlier one has left running, such as a client that reconnects, must not get this test's timers.
-  const ownWork = new AsyncLocalStorage<true>();
-  ownWork.enterWith(true);
   const fakes = { setTimeout: globalThis.setTimeout, setInterval: globalThis.setInterval };
+  const isSeparated = ownWork.getStore() === true;
   const choose = (fake: StartTimer, real: StartTimer): StartTimer =>
-    Object.assign((...args: Parameters<StartTimer>) => (ownWork.getStore() ? fake : real)(...args), fake);
+    Object.assign(
+      (...args: Parameters<StartTimer>) => (isSeparated && !ownWork.getStore() ? real : fake)(...args),
+      fake,
+    );
   Object.assign(globalThis, {
     setTimeout: choose(fakes.setTimeout, setTimeout),
     setInterval: choose(fakes.setInterval, setInterval),
@@ -33,7 +45,6 @@ export function useVirtualTime(): void {
     Object.assign(REAL_RUNTIME, real);
     Object.assign(globalThis, fakes);
     vi.useRealTimers();
-    ownWork.disable();
   });
 }
 
