@@ -63,7 +63,7 @@ export class LmdbTable extends StoredTable {
     return sliceBytes(shared.subarray(0, shared.length));
   }
 
-  /** LMDB can return large values without a copy. Copying a hundred megabytes blocks the event loop for as long as writing them does. */
+  /** The package's builds for Node.js 20 and 22 return large values without a copy. The others copy them into a buffer that they reuse. */
   protected peek(storedKey: Buffer): Uint8Array | undefined {
     if (this.isDropping) return undefined;
     const beganMs = this.fileCache.beginLookup();
