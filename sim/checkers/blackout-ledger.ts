@@ -4,9 +4,9 @@
  *
  * Invariant: it schedules no event and draws no random number, so it does not change a run.
  */
-import type { SimulatedCluster } from '../cluster.js';
 import type { ClusterNode } from '../cluster-node.js';
-import type { FaultKind } from './fault-log.js';
+import type { FaultKind, FaultLog } from './fault-log.js';
+import type { LogAgreement } from './log-agreement.js';
 
 /** A write is acknowledged by two nodes, if there are two. Writes with w = 1 have a rule of their own (`replica-crashes.ts`). */
 const HOLDERS = 2;
@@ -24,10 +24,14 @@ interface Blackout {
   readonly absent: Set<ClusterNode>;
 }
 
-type LedgerCluster = Pick<
-  SimulatedCluster,
-  'nodes' | 'nowMs' | 'faults' | 'power' | 'checkers' | 'electionTimeoutMs'
->;
+interface LedgerCluster {
+  readonly nodes: readonly ClusterNode[];
+  readonly nowMs: number;
+  readonly electionTimeoutMs: number;
+  readonly faults: FaultLog;
+  readonly power: { isWeak(node: ClusterNode): boolean };
+  readonly checkers: { readonly logs: Pick<LogAgreement, 'forget'> };
+}
 
 export class BlackoutLedger {
   readonly #cluster: LedgerCluster;

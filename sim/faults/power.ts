@@ -10,8 +10,8 @@
  */
 import { LIMITS } from '../../src/base/limits.js';
 import type { UnsyncedSpan } from '../checkers/blackout-ledger.js';
-import { type FaultKind, HALTS } from '../checkers/fault-log.js';
-import type { SimulatedCluster } from '../cluster.js';
+import type { DamageLedger } from '../checkers/copies/damage-ledger.js';
+import { type FaultKind, type FaultLog, HALTS } from '../checkers/fault-log.js';
 import type { ClusterNode } from '../cluster-node.js';
 import type { CrashMode } from '../env/inode.js';
 import { isInShardOfTwo } from '../shards.js';
@@ -33,7 +33,12 @@ interface WeakNode {
   readonly syncedBeforeMs: number;
 }
 
-type PoweredCluster = Pick<SimulatedCluster, 'nodes' | 'damage' | 'faults' | 'nowMs'>;
+interface PoweredCluster {
+  readonly nodes: readonly ClusterNode[];
+  readonly damage: DamageLedger;
+  readonly faults: FaultLog;
+  readonly nowMs: number;
+}
 
 export class Power {
   readonly #swarm: Swarm;

@@ -3,6 +3,7 @@
  * two nodes.
  */
 
+import { readNewestMarker } from '../../src/wal/end-marker.js';
 import {
   BATCH_HEADER_BYTES,
   decodeSegmentHeader,
@@ -20,9 +21,14 @@ const JOURNAL = 0xffff;
 
 /**
  * Changes a byte in each entry that is assigned to this node, one of `nodes`. Journal entries are assigned to the first one.
- * Returns the number of changed entries.
+ * Batches after `lastBatch` stay intact. Returns the number of changed entries.
  */
-export function rot(bytes: Buffer, node: number, nodes: number): number {
+export function rot(
+  bytes: Buffer,
+  node: number,
+  nodes: number,
+  lastBatch = Number.POSITIVE_INFINITY,
+): number {
   const header = decodeSegmentHeader(bytes);
   if (header === undefined) throw new Error('this is no segment');
   let changed = 0;
@@ -31,6 +37,7 @@ export function rot(bytes: Buffer, node: number, nodes: number): number {
     const batch = readBatchHeader(bytes, at, header.salt);
     // A full disk leaves a part of a batch behind.
     if (batch === undefined || batchEnd(bytes, at, batch.lengthBytes) === -1) return changed;
+    if (batch.sequence > lastBatch) return changed;
     at += BATCH_HEADER_BYTES;
     for (const end = at + batch.lengthBytes; at < end; ) {
       const length = 8 + bytes.readUInt32LE(at);
@@ -53,10 +60,14 @@ const isSegment = ({ path }: File): boolean => path.endsWith('.log');
 
 /** Damages the entries in all segments that are assigned to this node, one of `nodes`. */
 export function withRottenEntries(image: DiskImage, node: number, nodes: number): DiskImage {
+  // Damage after the last sync looks like a power loss, and takes all later entries with it (`docs/internals/formats/log.md`).
+  const marker = image.files.find(({ path }) => path.endsWith('/log.end'));
+  const end = marker && readNewestMarker(marker.path, marker.bytes);
+  const lastBatch = end?.syncsLater === true ? end.sequence : undefined;
   const files = image.files.map((file) => {
     if (!isSegment(file)) return file;
     const bytes = Buffer.from(file.bytes);
-    rot(bytes, node, nodes);
+    rot(bytes, node, nodes, lastBatch);
     return { ...file, bytes };
   });
   return { ...image, files };

@@ -251,6 +251,17 @@ it('a node with a full disk stays behind if other clients have written more than
   expect(faults.oversizedSnapshots).toBe(1);
 });
 
+it('the logs of all nodes are damaged before their deferred syncs', async () => {
+  const focus: Focus = { sync: 'never', hasEventualBuckets: false, writeOnceClients: 4, thinkMeanMs: 5 };
+  const { violation } = await play(focus, async (cluster, until) => {
+    await wait(until, 200);
+    for (const node of cluster.nodes) cluster.rot(node, undefined);
+    for (const node of cluster.nodes) cluster.start(node);
+    await wait(until, 1000);
+  });
+  expect(violation).toBeUndefined();
+});
+
 it('the probes of busy nodes may outlast the timeout of clients', async () => {
   const focus: Focus = { keysTogether: true, hasEventualBuckets: false, busyNodeRate: 1, clientTimeoutMs: 1 };
   expect((await play(focus, (_cluster, until) => wait(until, 100))).violation).toBeUndefined();
