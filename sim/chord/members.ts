@@ -76,9 +76,9 @@ export class RingMembers {
       const node = this.#random.pick(members);
       // A node that has not joined yet has nothing to hand over.
       if (!this.#maps.some((map) => isMember(map, node))) return;
-      // A dead node stays in the map until others hold its data, and an empty disk counts until it is refilled.
+      // A dead node stays in the map until others hold its data, and damage counts until it is repaired.
       const isThin =
-        [...this.#states.values()].includes('dead') || members.some((other) => damage.has(other, 'disk'));
+        [...this.#states.values()].includes('dead') || members.some((other) => !damage.isSound(other));
       if (isThin || this.#random.chance(0.5)) this.#dismiss(node);
       else this.#die(node);
     }

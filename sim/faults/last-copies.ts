@@ -94,6 +94,9 @@ function mayLoseNode(cluster: Cluster, node: ClusterNode): boolean {
 
 /** Like `mayLoseNode`, for faults that have their own rules among themselves, and only have to mind the damage of other stores, and power losses. */
 export function maySpareNode(cluster: Cluster, node: ClusterNode): boolean {
+  // A write of a ring may have been on this node and on one that has died for good, until its machine has a new member.
+  if (cluster.nodes.some((other) => other !== node && other.retired && cluster.damage.has(other, 'disk')))
+    return false;
   const meetsDamage = cluster.nodes.some((other) => other !== node && cluster.damage.hasStoreDamage(other));
   return meetsDamage ? mayLoseNode(cluster, node) : !cluster.power.isOtherWeak(node);
 }

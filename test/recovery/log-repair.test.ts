@@ -1,6 +1,6 @@
 /** Nodes whose logs have lost records: they get them back from each other before they take part in anything. */
 import { describe, expect, test } from 'vitest';
-import { rot } from '../../sim/faults/rotten-log.js';
+import { rot, withRottenEntries } from '../../sim/faults/rotten-log.js';
 import { LIMITS } from '../../src/base/limits.js';
 import type { BucketSpecification } from '../../src/cluster/map.js';
 import type { Node } from '../../src/node/node.js';
@@ -55,6 +55,20 @@ test('the simulator damages only the whole batches of a segment that a full disk
   const tail = tailOf(disk, path);
   for (let end = tail - 40; end < tail; end++)
     expect(rot(Buffer.from(bytes.subarray(0, end)), 0, 1)).toBeGreaterThan(0);
+});
+
+test('the simulator damages no entry after the last deferred sync', async () => {
+  const world = new NodeWorld('unsynced', 1);
+  const [node] = await world.startAll({ sync: 'never', checkpointIntervalMs: 3_600_000 });
+  const { disk } = world.machines[0]!;
+  const path = segmentsOf(disk)[0]!;
+  const tail = tailOf(disk, path);
+  for (const key of ['a', 'b']) expect(await world.run(node!, ['SET', key, 'v'])).toBe('+OK');
+  const [intact, rotten] = [disk.image(), withRottenEntries(disk.image(), 0, 1)].map(({ files }) =>
+    files.find((file) => file.path === path)!.bytes.subarray(tail, tailOf(disk, path)),
+  );
+  expect(intact!.length).toBeGreaterThan(0);
+  expect(rotten).toEqual(intact);
 });
 
 describe('a log with damaged records', () => {

@@ -1,8 +1,10 @@
 /** Scripted runs of faults that seeds have found, in the nodes or in the checkers. */
 import { expect, it, onTestFinished } from 'vitest';
 import { mayForgetPromises } from '../../sim/absence.js';
+import { CurrentCopiesLost } from '../../sim/checkers/copies/set-aside-copies.js';
 import type { ClusterNode } from '../../sim/cluster-node.js';
 import { DISK_STAYS_FULL } from '../../sim/draws/faults.js';
+import { maySpareNode } from '../../sim/faults/last-copies.js';
 import { IDLE } from '../../sim/mutations/focus.js';
 import { findLeader, isolate, pickThree, reach, restartAll, wait } from '../../sim/mutations/scenarios.js';
 import { knowsLeaders } from '../../sim/node-status.js';
@@ -251,15 +253,16 @@ it('a node with a full disk stays behind if other clients have written more than
   expect(faults.oversizedSnapshots).toBe(1);
 });
 
-it('the logs of all nodes are damaged before their deferred syncs', async () => {
-  const focus: Focus = { sync: 'never', hasEventualBuckets: false, writeOnceClients: 4, thinkMeanMs: 5 };
-  const { violation } = await play(focus, async (cluster, until) => {
-    await wait(until, 200);
-    for (const node of cluster.nodes) cluster.rot(node, undefined);
-    for (const node of cluster.nodes) cluster.start(node);
-    await wait(until, 1000);
-  });
-  expect(violation).toBeUndefined();
+it('no log of a ring is damaged while a member is dead, because both may have been the copies of a write', async () => {
+  const scenario: Scenario = (cluster) => {
+    const [dead, other] = pickThree(cluster);
+    expect(maySpareNode(cluster, other)).toBe(true);
+    cluster.lose(dead);
+    expect(maySpareNode(cluster, other)).toBe(false);
+    // The scenario has no operator who would remove the member.
+    throw new CurrentCopiesLost();
+  };
+  expect((await play({ topology: 'chord', eventualClients: 1 }, scenario, 4)).violation).toBeUndefined();
 });
 
 it('the probes of busy nodes may outlast the timeout of clients', async () => {
