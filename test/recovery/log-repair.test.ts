@@ -118,12 +118,19 @@ test('a node that cannot repair its log while another one is away starts empty, 
   const options = { buckets: [SPREAD_BUCKET], replicas: 5 };
   const [first] = await world.startAll(options);
   for (let i = 0; i < 10; i++) expect(await world.run(first!, ['SET', `k${i}`, 'v'])).toBe('+OK');
+  // The node is deposed with a log that is longer than the others'.
+  world.separate([4], [0, 1, 2, 3]);
+  for (let i = 0; i < 100; i++) {
+    world.submit(world.nodes.get(4)!, ['SET', `lost${i}`, 'v']);
+    await world.pass(2);
+  }
   world.crash(3, 'keep');
   world.crash(4, 'keep');
+  world.fabric.healAll();
   const { disk } = world.machines[4]!;
   const path = segmentsOf(disk)[0]!;
   const tail = tailOf(disk, path);
-  tamper(disk, path, (bytes) => bytes.fill(0, Math.floor(tail / 2)));
+  tamper(disk, path, (bytes) => bytes.fill(0, tail - 10));
   const returned = await world.settled(world.start(4, options));
   await world.until('the node is back', () => returned.status.ready());
   expect(returned.status.map()?.nodes.find(({ id }) => id === 'n5')?.forgot).toBe(true);

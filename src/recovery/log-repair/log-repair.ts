@@ -434,14 +434,11 @@ class LogRepair implements LogSource {
     const isNeeded = this.#repairs.some(({ logNumber }) => this.#isDecidedByHand(logNumber));
     if (this.#hasEventualRecords || isNeeded) return false;
     const repairClient = await this.#open();
-    for (const { logNumber, others, own, state } of this.#repairs) {
+    for (const repair of this.#repairs) {
+      const { logNumber, others } = repair;
       const responses = await Promise.all(others.map((node) => repairClient.request(node, logNumber)));
       const logs = responses.flatMap((given) => (given?.kind === 'outline' ? [given.summary] : []));
-      // The map names new members before they have caught up, so only those count that have reached every known entry.
-      const lastIndex = Math.max(state.index, getLastEntry(own).index);
-      const isUsed = logs.some((log) => getLastEntry(log).index > 0);
-      const neededIndex = Math.max(lastIndex, isUsed ? 1 : 0);
-      const whole = logs.filter((log) => isLogComplete(log) && getLastEntry(log).index >= neededIndex);
+      const whole = logs.filter((log) => isLogComplete(log) && hasCaughtUp(log, repair, logs));
       if (whole.length <= (others.length + 1) / 2) return false;
     }
     return true;
@@ -532,6 +529,20 @@ class LogRepair implements LogSource {
     }
     return this.#salvage.read(logNumber, found);
   }
+}
+
+/** The map names new members before they have the log. Returns whether this one has all that the damaged log may have committed. */
+function hasCaughtUp(
+  log: RaftLogSummary,
+  { own, state, protocol }: Repair,
+  all: readonly RaftLogSummary[],
+): boolean {
+  const { index, term } = getLastEntry(log);
+  if (index === 0 && all.some((other) => getLastEntry(other).index > 0)) return false;
+  // The leader of a later term had every committed entry, while a deposed one may have many others.
+  return [state, getLastEntry(own)].every(
+    (last) => index >= last.index || (term > last.term && protocol?.ownedIndexes === undefined),
+  );
 }
 
 function describeDamage({ path, offset, held }: DamagedRegion): string {
