@@ -203,6 +203,8 @@ export class Nemesis {
   }
 
   #blackout(random: SeededRandom): void {
+    // The other copy of what is damaged may not be synced yet.
+    if (!this.#cluster.nodes.every((node) => this.#cluster.damage.isSound(node))) return;
     this.counters.blackouts++;
     this.#cluster.blackout(random.chance(this.#swarm.tornWriteRate) ? 'tear' : 'lose', (node) =>
       this.#cluster.startLater(node, random.exponential(this.#swarm.downMeanMs)),

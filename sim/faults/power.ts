@@ -74,13 +74,11 @@ export class Power {
 
   /** Returns for each node the writes that it may have confirmed and lost. */
   blackout(): Map<ClusterNode, UnsyncedSpan> {
-    const { nodes, damage } = this.#cluster;
     return new Map(
-      nodes.map((node) => {
-        const fromMs = this.#weaken(node);
-        const untilMs = this.#computeLastAcknowledgementMs(node);
-        return [node, { fromMs: damage.isSound(node) ? fromMs : Number.NEGATIVE_INFINITY, untilMs }];
-      }),
+      this.#cluster.nodes.map((node) => [
+        node,
+        { fromMs: this.#weaken(node), untilMs: this.#computeLastAcknowledgementMs(node) },
+      ]),
     );
   }
 

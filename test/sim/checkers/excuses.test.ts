@@ -187,7 +187,6 @@ test.each<{ stopped: string[]; fault: FaultKind; absent: string[]; isExcused: bo
     const cluster = Object.assign(clock, {
       nodes,
       faults: new FaultLog(clock),
-      damage: { isSound: () => true },
       checkers: { logs: { forget: () => {} } },
       electionTimeoutMs: 1000,
     });
