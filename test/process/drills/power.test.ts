@@ -3,7 +3,6 @@
  * there afterwards. Meanwhile `sync-order.ts` looks for the missing syncs that ext4 would hide.
  */
 import { expect, test } from 'vitest';
-import { IS_CAMPAIGN, variants } from '../../support/effort.js';
 import { PowerDrill, type PowerOptions } from '../../support/power/power-drill.js';
 import { requireTools } from '../../support/tools.js';
 
@@ -51,9 +50,10 @@ async function runDrill(options: PowerOptions, cuts: readonly Cut[]): Promise<vo
 
 test('a directory keeps every acknowledged row, job and key across each power loss', async () => {
   await runDrill({ nodes: 1, storage: STORAGE, engines: ['memory', 'rocksdb'] }, [
-    ...variants<Cut>(['in the redo of a checkpoint', 'after the commit of a checkpoint']),
+    'in the redo of a checkpoint',
+    'after the commit of a checkpoint',
     'after the removal of a segment',
-    ...variants<Cut>(['in the copy of a compaction'], 0),
+    'in the copy of a compaction',
     'after a compaction',
     'in a backup that replaces another',
   ]);
@@ -61,20 +61,19 @@ test('a directory keeps every acknowledged row, job and key across each power lo
 
 test('three nodes keep every acknowledged row and job when all lose power at once', async () => {
   await runDrill({ nodes: 3, storage: STORAGE }, [
-    ...variants<Cut>(['before the commit of a checkpoint', 'in the copy of a compaction'], 0),
+    'before the commit of a checkpoint',
+    'in the copy of a compaction',
     'in a backup that replaces another',
   ]);
 });
 
-// This varies the first test.
-if (IS_CAMPAIGN)
-  test('a directory with blocking fsync keeps its writes across a power loss', async () => {
-    const drill = await PowerDrill.prepare({ nodes: 1, storage: { syncStrategy: 'blocking' } });
-    await drill.boot();
-    await drill.write();
-    await drill.losePower();
-    expect(drill.listLost(await drill.boot())).toEqual([]);
-  });
+test('a directory with blocking fsync keeps its writes across a power loss', async () => {
+  const drill = await PowerDrill.prepare({ nodes: 1, storage: { syncStrategy: 'blocking' } });
+  await drill.boot();
+  await drill.write();
+  await drill.losePower();
+  expect(drill.listLost(await drill.boot())).toEqual([]);
+});
 
 test('with `sync: never` the drill detects the loss of acknowledged writes', async () => {
   const drill = await PowerDrill.prepare({ nodes: 1, storage: { sync: 'never' } });
