@@ -13,7 +13,7 @@ function setUpWrite(lostDisks: readonly string[] = []) {
   const writes = new RecoverableWrites(
     { nowMs: 0 },
     { replicas: [] } as never,
-    { mayHaveLost: (node: string) => lostDisks.includes(node) } as never,
+    { mayHaveLost: (node: string) => lostDisks.includes(node), isUndone: () => false } as never,
   );
   const replica = {
     machine: { buckets: new Map([[0, bucketOf(0)]]), slotTable: { getArrival: () => 0 } },
