@@ -187,6 +187,28 @@ describe('a watcher misses nothing', () => {
   });
 });
 
+test('a watcher of keys that live together is not reset when all members of another group restart', async () => {
+  const world = new NodeWorld('other group', 4);
+  const [first] = await world.startAll();
+  await world.settled(first!.admin.buckets.create({ ...SPREAD_BUCKET, name: 'spread' }));
+  const earlier = Watcher.on(first!, { prefix: '' });
+  await world.until('the watch begins', () => earlier.isBegun);
+  const after = toPositionText(first!, earlier.events.at(-1)!);
+  const { groups, slotOwners } = first!.status.map()!;
+  const owner = slotOwners[first!.data.bucketByName('default')!.slot!];
+  expect(groups.find(({ id }) => id === owner)!.members).toContain('n1');
+  for (let i = 0; i < 20; i++) await world.run(first!, ['SET', `k${i}`, 'v'], { bucket: 'spread' });
+  expect(await world.run(first!, ['SET', 'k', 'v'])).toBe('+OK');
+  const others = [1, 2, 3];
+  await world.pass(2500);
+  for (const number of others) world.crash(number, 'keep');
+  const restarted = await Promise.all(others.map((number) => world.start(number)));
+  await world.until('all are ready', () => [first!, ...restarted].every(({ status }) => status.ready()));
+  const watcher = Watcher.on(first!, { prefix: '', after });
+  await world.pass(2000);
+  expect(watcher.events.map(({ kind }) => kind)).toEqual(['begun', 'changes']);
+});
+
 test('a watcher begins on a node whose hanging disk keeps it from storing a newer map', async () => {
   const scene = await Scene.start();
   const { world } = scene;

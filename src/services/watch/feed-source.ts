@@ -81,6 +81,12 @@ function hasChanges(
   return feed.hasAfter(bucketId, after) || (slotTable.hasLeaving && feed.hasMovedSince(after));
 }
 
+/** Returns whether the bucket's keys live together in a slot that this group has never had, so that it has no change of them. */
+function isUnrelated({ machine: { buckets, slotTable } }: DataReplica, bucketId: number): boolean {
+  const slot = buckets.get(bucketId)?.slot;
+  return slot !== undefined && !slotTable.slots.owns(slot) && slotTable.getLatestMigration(slot) === 0;
+}
+
 interface Waiting {
   readonly logNumber: number;
   readonly request: FeedRequest;
@@ -177,13 +183,15 @@ export class FeedSource {
     const maxBytes = Math.ceil(
       LIMITS.maxChangesReadBytes * (this.#time.hasTime() ? 1 : MIN_CHANGES_FRACTION),
     );
-    const read =
+    const found =
       after === undefined
         ? feed.end()
         : feed.read(bucketId, after, maxBytes, {
             findValue: createValueFinder(replica, bucketId),
             takesOmittedValues: this.#level.inUse >= OMITTED_VALUES_LEVEL,
           });
+    const read =
+      found === 'gone' && isUnrelated(replica, bucketId) ? { ...feed.end(), slotImports: [] } : found;
     if (read === 'gone') {
       const gone = toRejection(number, 'gone');
       const position = feed.findDivergence(after!) ?? gone.position;
