@@ -4,10 +4,12 @@
  */
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { changeLimits } from '../../sim/limits.js';
+import { computeSlot } from '../../src/base/slots.js';
 import type { BucketSpecification } from '../../src/cluster/map.js';
 import type { RetentionPolicy } from '../../src/keyspace/types.js';
 import type { Node } from '../../src/node/node.js';
 import { testCaughtBugs } from '../support/caught-bugs.js';
+import { segmentsOf, tailOf, tamper } from '../support/nodes/damage.js';
 import { EVENTUAL_BUCKET, NodeWorld, SPREAD_BUCKET, type StartOptions } from '../support/nodes/nodes.js';
 
 const NAME = 'eventual';
@@ -67,6 +69,35 @@ function expectEqual(world: NodeWorld): void {
     expect([slot, digests.size]).toEqual([slot, 1]);
   }
 }
+
+test.each(EACH)(
+  'a deleted key stays deleted if replica %i loses the end of its journal after the purge',
+  async (at) => {
+    const world = new NodeWorld('purged', 3);
+    const options = {
+      ...startOptions({}),
+      buckets: [SPREAD_BUCKET, EVENTUAL_BUCKET],
+      checkpointIntervalMs: 60_000,
+    };
+    const nodes = await world.startAll(options);
+    await set(world, nodes[0]!, 'k', 'old');
+    await world.pass(200);
+    const { disk } = world.machines[at]!;
+    const path = segmentsOf(disk)[0]!;
+    const tail = tailOf(disk, path);
+    await world.run(nodes[0]!, ['DEL', 'k'], { bucket: NAME });
+    const slot = computeSlot(Buffer.from('k'));
+    await world.pass(200);
+    await world.until('the purge', () =>
+      nodes.every(({ status }) => status.eventual.digestOfSlot(slot) === 0),
+    );
+    world.crash(at, 'keep');
+    tamper(disk, path, (bytes) => bytes.fill(0, tail));
+    const returned = await world.settled(world.start(at, options));
+    await world.until('it is ready', () => returned.status.ready());
+    expect(await answersOf(world, 'k', 300)).toEqual(new Set([null]));
+  },
+);
 
 describe('a value that was replaced while a replica was away', () => {
   for (const [what, life] of [

@@ -201,9 +201,13 @@ export class AntiEntropy {
       case 'list':
       case 'want':
       case 'push':
-      case 'purge-query':
         this.#responder.respond(from, message, timeMs);
         return;
+      case 'purge-query': {
+        const { whenWrittenBack = (respond) => respond() } = this.#options;
+        whenWrittenBack(() => this.#responder.respond(from, message, timeMs));
+        return;
+      }
       case 'purge':
         this.#purge.execute(message.bucketId, message.throughMs, message.slots, message.digests);
         return;

@@ -9,8 +9,9 @@
  * 1. Digests cover all records of a slot, including dead ones, so at the time of the responses every replica held exactly the same
  *    records: for each dead key its tombstone, and no older value. (Two different sets of records have equal 32-bit digests once
  *    in four billion.)
- * 2. The request and every response are sent only after the journal is synced, so the reported records survive a crash. A replica
- *    that loses its disk comes back empty, not older.
+ * 2. The request and every response are sent only after the journal is synced, so the reported records survive a crash. Responses
+ *    and the command also wait until the old ones are written back, since a damaged journal can lack a tombstone and keep the value
+ *    before it. A replica that loses its disk comes back empty, not older.
  * 3. Records only ever get newer, so a replica whose digest has changed since holds for each of those keys the tombstone or
  *    something newer. It does not take part in this purge, and drops the remaining tombstones when it learns of the purge (5).
  * 4. Messages in flight are younger. A write lives no longer than its time-out, a hint no longer than `maxHintAge`, which is at
@@ -190,7 +191,11 @@ export class PurgeDriver {
     const round = this.#round;
     if (round === undefined || round.id !== id || !round.waiting.delete(from)) return;
     for (const position of equal) if (position < round.agreeing.length) round.agreeing[position]!++;
-    if (round.waiting.size === 0) this.#order();
+    if (round.waiting.size > 0) return;
+    const { whenWrittenBack = (order) => order() } = this.#options;
+    whenWrittenBack(() => {
+      if (this.#round === round) this.#order();
+    });
   }
 
   /** Abandons the purges that involve an unreachable replica: it may miss the purge command, or have other records when it is back. */

@@ -137,6 +137,8 @@ export interface AntiEntropyOptions {
   readonly responseTimeoutMs: number;
   /** Dead records are kept for at least this time. It exceeds the maximum age of hints and the timeout of any request. */
   readonly graceMs: number;
+  /** Calls back once this replica's old records no longer depend on its journal. Default: at once. */
+  readonly whenWrittenBack?: (callback: () => void) => void;
   /** A version further ahead of this node's time is refused. */
   readonly maxClockDriftMs: number;
   /**

@@ -54,6 +54,7 @@ import { FirstContact } from './first-contact.js';
 import { HintedHandoff } from './hinted-handoff.js';
 import { Journal } from './journal.js';
 import { PipelineBrake } from './pipeline-brake.js';
+import { PurgeGate } from './purge-gate.js';
 import { QuorumReplica } from './quorum-replica.js';
 import { QuorumRoute } from './quorum-route.js';
 import { RemoteQueries } from './remote-queries.js';
@@ -280,6 +281,11 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
       hasFreeSpace: (peer) => diskSpace.hasFreeSpace(peer),
     });
     const repairTime = new TimeBudget(env.clock, REPAIR_SHARE);
+    const purgeGate = new PurgeGate({
+      store,
+      checkpointer,
+      getThroughMs: () => this.timeMs - settings.tombstoneGraceMs - REPAIR_RESPONSE_TIMEOUT_MS,
+    });
     const antiEntropy = new AntiEntropy({
       hasTime: repairTime.hasTime,
       hasFreeSpace: (node) => diskSpace.hasFreeSpace(node),
@@ -291,6 +297,7 @@ export class EventualBuckets implements ReplicationRuntime, MessageReceiver, Che
       maxBytesPerSecond: settings.repairBytesPerSecond,
       responseTimeoutMs: REPAIR_RESPONSE_TIMEOUT_MS,
       graceMs: settings.tombstoneGraceMs,
+      whenWrittenBack: (callback) => purgeGate.pass(callback),
       maxClockDriftMs: settings.maxClockDriftMs,
       filling,
       refill: transition.refill,

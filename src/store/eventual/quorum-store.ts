@@ -301,6 +301,16 @@ export class QuorumStore implements VersionedRecords {
     return result;
   }
 
+  /** Returns the lowest version that was merged or replayed since the last call, or infinity. */
+  takeOldestChange(): number {
+    let oldest = Number.POSITIVE_INFINITY;
+    for (const bucket of this.#stored.values()) {
+      oldest = Math.min(oldest, bucket.oldestChange);
+      bucket.oldestChange = Number.POSITIVE_INFINITY;
+    }
+    return oldest;
+  }
+
   /** Merges a batch of mutations from the journal. Malformed bytes throw `DecodeError`. */
   replay(batch: Buffer, nowMs: number): void {
     forEachMutation(batch, (bucketId, key, value, version, expiresAtMs) => {

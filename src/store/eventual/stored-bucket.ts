@@ -47,6 +47,8 @@ function isDeletion(version: number, expiresAtMs: number): boolean {
 }
 
 export class StoredBucket {
+  /** The lowest version that was merged since the store last took this value. */
+  oldestChange = Number.POSITIVE_INFINITY;
   readonly engine: Engine;
   readonly flushed: FlushedRecords;
   readonly #dead = new DeadRecords();
@@ -350,6 +352,7 @@ export class StoredBucket {
       if (!isDead({ expiresAtMs }, nowMs) && !bounds.admits(keyHash, key, value.length, version))
         return 'refused';
     }
+    if (version < this.oldestChange) this.oldestChange = version;
     const result = engine.merge(keyHash, key, value, version, expiresAtMs);
     this.previousVersion = engine.previousVersion;
     this.previousExpiresAtMs = engine.previousExpiresAtMs;
