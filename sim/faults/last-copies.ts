@@ -3,7 +3,7 @@
  * the replicas and from the damage that is not repaired yet.
  *
  * A copy that is further behind than the logs reach counts when a slot is damaged, since its node must then set it aside. It does not
- * count when a whole node is lost, because its group could not go on.
+ * count when a whole node is lost, because its group could not go on. Neither does the copy of a former primary that has diverged.
  */
 import { getVoters } from '../../src/cluster/map.js';
 import { DataReplica } from '../../src/replication/log/replica/data-replica.js';
@@ -68,7 +68,8 @@ export function mayLoseStore(cluster: Cluster, node: ClusterNode): boolean {
       const members = copies.filter(({ replica }) => replica.logNumber === logNumber);
       const baseIndex = Math.max(...members.map(({ replica }) => replica.groupLog.firstIndex() - 1));
       const current = members.filter(
-        (other) => other.node !== node && other.replica.groupLog.lastIndex() >= baseIndex,
+        ({ node: other, replica }) =>
+          other !== node && replica.groupLog.lastIndex() >= baseIndex && !replica.state.hasDiverged,
       );
       if (current.some((other) => isIntact(cluster, other, undefined))) return true;
       const slots = machine.slotTable.heldSlots();
