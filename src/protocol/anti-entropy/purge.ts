@@ -49,7 +49,7 @@ interface Round {
   /** For each slot, the number of responses with the same digest. */
   readonly agreeing: number[];
   readonly waiting: Set<NodeId>;
-  readonly deadlineMs: number;
+  deadlineMs: number;
 }
 
 /** One bucket in one group of which this node is the first replica. */
@@ -192,6 +192,8 @@ export class PurgeDriver {
     if (round === undefined || round.id !== id || !round.waiting.delete(from)) return;
     for (const position of equal) if (position < round.agreeing.length) round.agreeing[position]!++;
     if (round.waiting.size > 0) return;
+    // This replica's own write-back gets as much time as the others'.
+    round.deadlineMs += this.#options.responseTimeoutMs;
     const { whenWrittenBack = (order) => order() } = this.#options;
     whenWrittenBack(() => {
       if (this.#round === round) this.#order();

@@ -28,15 +28,14 @@ export class PurgeGate {
     this.#options = options;
   }
 
+  /** The callback is dropped if further old records arrive during the checkpoint. The next sweep asks again. */
   pass(callback: () => void): void {
-    const { store, checkpointer, getThroughMs } = this.#options;
     if (this.#waiting !== undefined) {
-      // A purge without consent is tried again later, so a disk that hangs need not collect them all.
+      // A disk that hangs need not collect them all.
       if (this.#waiting.length < MAX_WAITING) this.#waiting.push(callback);
       return;
     }
-    this.#oldestVersion = Math.min(this.#oldestVersion, store.takeOldestChange());
-    if (versionMs(this.#oldestVersion) > getThroughMs()) {
+    if (this.#isOpen()) {
       callback();
       return;
     }
@@ -45,8 +44,14 @@ export class PurgeGate {
     this.#oldestVersion = Number.POSITIVE_INFINITY;
     const resume = (): void => {
       this.#waiting = undefined;
-      for (const next of waiting) this.pass(next);
+      if (this.#isOpen()) for (const next of waiting) next();
     };
-    checkpointer.request(resume, { includesJournal: true });
+    this.#options.checkpointer.request(resume, { includesJournal: true });
+  }
+
+  #isOpen(): boolean {
+    const { store, getThroughMs } = this.#options;
+    this.#oldestVersion = Math.min(this.#oldestVersion, store.takeOldestChange());
+    return versionMs(this.#oldestVersion) > getThroughMs();
   }
 }
