@@ -8,11 +8,14 @@ import { MAP_NOT_STORED } from '../src/replication/request.js';
 import type { AttemptResult } from './client.js';
 import type { SimulatedCluster } from './cluster.js';
 import type { ClusterNode } from './cluster-node.js';
+import type { ScheduledEvent } from './env/scheduler.js';
 import { EVENTUAL_BUCKET } from './node.js';
 
 const RETRY_MS = 100;
-/** The checkers bound the time until a probe succeeds. A seed's short timeout for clients would end each one on busy nodes. */
-const TIMEOUT_MS = 3000;
+/** The checkers bound the time until a probe succeeds, so a probe has no shorter timeout: in a busy group each one would end by it. */
+const TIMEOUT_MS = 60_000;
+/** A probe without a reply is sent again after this time. Its late reply still counts. */
+const REPEAT_MS = 3100;
 /** Limit of keys for one node. Without it the number of writes would grow with the square of the nodes. */
 const MAX_KEYS_OF_NODE = 12;
 
@@ -97,11 +100,18 @@ export class Probes {
   #probe(node: ClusterNode, bucket: string, key: string): void {
     const name = `${bucket}/${key} at ${node.id}`;
     this.waiting.add(name);
-    const attempt = (): void =>
+    let next: ScheduledEvent | undefined;
+    const attempt = (): void => {
+      const repeat = this.#cluster.later(REPEAT_MS, attempt);
+      next = repeat;
       sendProbe(this.#cluster, { node, bucket, key }, 'set', (result) => {
-        if (result.kind === 'reply' || sendsClientAway(node, result)) this.waiting.delete(name);
-        else this.#cluster.later(RETRY_MS, attempt);
+        const isServed = result.kind === 'reply' || sendsClientAway(node, result);
+        if (!isServed && next !== repeat) return;
+        next?.cancel();
+        next = isServed ? undefined : this.#cluster.later(RETRY_MS, attempt);
+        if (isServed) this.waiting.delete(name);
       });
+    };
     attempt();
   }
 }

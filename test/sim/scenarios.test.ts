@@ -265,6 +265,23 @@ it('no log of a ring is damaged while a member is dead, because both may have be
   expect((await play({ topology: 'chord', eventualClients: 1 }, scenario, 4)).violation).toBeUndefined();
 });
 
+it('the late reply of a probe counts, although the probe has been sent again', async () => {
+  const { violation } = await play({ hasEventualBuckets: false }, async (cluster, until) => {
+    const probes = new Probes(cluster, ['default']);
+    const restore = patchMethod(cluster, 'attemptAt', (original) => (node, attempt, done) => {
+      cluster.later(Math.min(5000, attempt.timeoutMs!), () => {
+        if (attempt.timeoutMs! < 5000) done({ kind: 'maybe' });
+        else original.call(cluster, node, attempt, done);
+      });
+    });
+    probes.start(cluster.nodes);
+    await wait(until, 6000);
+    restore();
+    expect(probes.waiting.size).toBe(0);
+  });
+  expect(violation).toBeUndefined();
+});
+
 it('the probes of busy nodes may outlast the timeout of clients', async () => {
   const focus: Focus = { keysTogether: true, hasEventualBuckets: false, busyNodeRate: 1, clientTimeoutMs: 1 };
   expect((await play(focus, (_cluster, until) => wait(until, 100))).violation).toBeUndefined();
