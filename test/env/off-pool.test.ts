@@ -2,8 +2,10 @@
 import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import dns from 'node:dns';
-import fs, { closeSync, openSync, readdirSync, writeFileSync } from 'node:fs';
+import fs, { closeSync, fstatSync, openSync, readdirSync, writeFileSync } from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
+import { promisify } from 'node:util';
+import { Worker } from 'node:worker_threads';
 import { afterEach, expect, test, vi } from 'vitest';
 import { replaceDurably, syncFile } from '../../src/env/background-syncs.js';
 import { FileThreads } from '../../src/env/real/background/file-threads.js';
@@ -68,6 +70,45 @@ test('a call that stalls holds up no other, and the additional thread ends when 
   await (await stalled).close();
   vi.advanceTimersByTime(20_000);
   expect(threads.threadCount).toBe(1);
+});
+
+/** The first thread stalls until a second one has started, and has opened the other end of a pipe. */
+async function openOnTwoThreads() {
+  vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
+  const [threads, pipe] = [new FileThreads(), `${createTestDirectory()}/pipe`];
+  execFileSync('mkfifo', [pipe]);
+  const opening = Promise.all([threads.open(pipe, 'r'), threads.open(pipe, 'w')]);
+  await until(() => {
+    vi.advanceTimersByTime(10);
+    return threads.threadCount === 2;
+  });
+  const [first, second] = await opening;
+  return { threads, pipe, first, second };
+}
+
+test('an additional thread does not end while a file that it has opened is in use', async () => {
+  const { threads, first, second } = await openOnTwoThreads();
+  vi.advanceTimersByTime(20_000);
+  expect(threads.threadCount).toBe(2);
+  await Promise.all([first.close(), second.close()]);
+});
+
+test('a thread that ends does not close a descriptor whose number has been reused', async () => {
+  const { threads, pipe, first, second } = await openOnTwoThreads();
+  const reader = openSync(pipe, 'r');
+  await second.close();
+  // The read returns once the writing end is closed.
+  await promisify(fs.read)(reader, Buffer.alloc(1), 0, 1, null);
+  const reused = Array.from({ length: 32 }, () => openSync('/dev/null', 'r'));
+  const terminate = vi.spyOn(Worker.prototype, 'terminate');
+  await until(() => {
+    vi.advanceTimersByTime(10_000);
+    return threads.threadCount === 1;
+  });
+  await Promise.all(terminate.mock.results.map(({ value }) => value));
+  for (const descriptor of reused) expect(fstatSync(descriptor).isCharacterDevice()).toBe(true);
+  for (const descriptor of [reader, ...reused]) closeSync(descriptor);
+  await first.close();
 });
 
 test("while the pool is late, a peer's name is found by getent, or else by its last addresses", async () => {

@@ -2,7 +2,12 @@
  * A thread that makes blocking calls of `node:fs`, one at a time. Calls on a descriptor pass through shared memory, since two messages
  * would cost a sync more than the thread pool does. Paths, errors and objects go through a port.
  *
- * Invariant: each call that the thread has taken gets one callback, with an error if the thread has died.
+ * When a thread ends, Node.js closes each descriptor that it has opened and has not closed itself, even if the number belongs to
+ * another file by then. `trackUnmanagedFds: false` does not prevent that, because a worker inherits the tracking of its parent.
+ *
+ * Invariants:
+ * - each call that the thread has taken gets one callback, with an error if the thread has died;
+ * - the thread closes the files that it has opened, and is not ended before.
  */
 import { MessageChannel, type MessagePort, receiveMessageOnPort, Worker } from 'node:worker_threads';
 import { invariant } from '../../../base/errors.js';
@@ -75,6 +80,8 @@ export class FileThread {
   readonly #numbers = new Float64Array(new SharedArrayBuffer(4 * Float64Array.BYTES_PER_ELEMENT));
   readonly #bytes = new Uint8Array(new SharedArrayBuffer(SHARED_BYTES));
   readonly #events: FileThreadEvents;
+  readonly #descriptors = new Set<number>();
+  readonly #pendingCloses: FileCall[] = [];
   #call: FileCall | undefined;
 
   constructor(events: FileThreadEvents) {
@@ -89,8 +96,6 @@ export class FileThread {
       workerData: { state: this.#state, numbers: this.#numbers, bytes: this.#bytes, port },
       transferList: [port],
       resourceLimits: { maxYoungGenerationSizeMb: 1 },
-      // One thread may close what another has opened, and must not close that descriptor again when it ends.
-      trackUnmanagedFds: false,
     });
     let cause: unknown;
     this.#worker.once('message', () => {
@@ -108,6 +113,22 @@ export class FileThread {
 
   get isIdle(): boolean {
     return !this.isStarting && this.#call === undefined;
+  }
+
+  get mayEnd(): boolean {
+    return this.isIdle && this.#descriptors.size === 0;
+  }
+
+  owns(descriptor: number): boolean {
+    return this.#descriptors.has(descriptor);
+  }
+
+  /** Closes a file as soon as the current call has ended. */
+  close(descriptor: number): void {
+    invariant(this.owns(descriptor), 'a thread closes only the files that it has opened');
+    this.#descriptors.delete(descriptor);
+    this.#pendingCloses.push({ name: 'close', args: [descriptor], bytes: undefined, callback: () => {} });
+    if (this.isIdle) this.#becomeIdle();
   }
 
   run(call: FileCall): void {
@@ -128,7 +149,7 @@ export class FileThread {
   }
 
   end(): void {
-    invariant(this.isIdle, 'only an idle thread is ended');
+    invariant(this.mayEnd, 'only an idle thread without open files is ended');
     void this.#worker.terminate();
   }
 
@@ -153,13 +174,16 @@ export class FileThread {
     const { result, error }: FileReply =
       state === DONE ? { result: length } : (receiveMessageOnPort(this.#port)!.message as FileReply);
     if (call.name === 'read' && error === undefined) call.bytes?.set(this.#bytes.subarray(0, length));
+    if (call.name === 'open' && typeof result === 'number') this.#descriptors.add(result);
     this.#call = undefined;
     this.#becomeIdle();
     call.callback(error === undefined ? null : Object.assign(new Error(error.message), error), result);
   };
 
   #becomeIdle(): void {
-    this.#events.onIdle();
+    const close = this.#pendingCloses.shift();
+    if (close === undefined) this.#events.onIdle();
+    else this.run(close);
     if (this.isIdle) this.#worker.unref();
   }
 }

@@ -6,9 +6,11 @@
  *
  * Invariants:
  * - calls begin in the order in which they were made, and each gets one callback;
- * - a call goes to the pool of Node.js only while no thread can be started.
+ * - a call goes to the pool of Node.js only while no thread can be started;
+ * - a file is closed where it was opened: by the same thread (`file-thread.ts` says why), or in the pool.
  */
 import fs, { type StatsFs } from 'node:fs';
+import { promisify } from 'node:util';
 import { probeDescriptors } from '../open-files.js';
 import type { BackgroundFile, BackgroundFiles, FileCallback } from './background-files.js';
 import { type FileCall, FileThread } from './file-thread.js';
@@ -61,6 +63,7 @@ export class FileThreads implements BackgroundFiles {
 
   async open(path: string, flags: 'r' | 'w', mode?: number): Promise<BackgroundFile> {
     const descriptor = await this.#call<number>('open', [path, flags, mode]);
+    const owner = this.#threads.find((thread) => thread.owns(descriptor));
     return {
       writeFile: async (bytes) => {
         for (let done = 0; done < bytes.length; )
@@ -68,7 +71,11 @@ export class FileThreads implements BackgroundFiles {
       },
       datasync: () => this.#call('fdatasync', [descriptor]),
       sync: () => this.#call('fsync', [descriptor]),
-      close: () => this.#call('close', [descriptor]),
+      close: async () => {
+        if (owner === undefined) await promisify(fs.close)(descriptor);
+        // The caller does not wait, since the owner may be stalled in another call. A sync has reported any failed write.
+        else owner.close(descriptor);
+      },
     };
   }
 
@@ -140,7 +147,7 @@ export class FileThreads implements BackgroundFiles {
   #maintain(): void {
     if (this.#threads.length === 0) this.#addThread();
     for (const thread of this.#threads.slice(1)) {
-      if (thread.isIdle && !thread.wasUsed) {
+      if (thread.mayEnd && !thread.wasUsed) {
         this.#forget(thread);
         thread.end();
       }
