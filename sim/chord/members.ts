@@ -76,9 +76,9 @@ export class RingMembers {
       const node = this.#random.pick(members);
       // A node that has not joined yet has nothing to hand over.
       if (!this.#maps.some((map) => isMember(map, node))) return;
-      // A dead node stays in the map until others hold its data, and damage counts until it is repaired.
-      const isThin =
-        [...this.#states.values()].includes('dead') || members.some((other) => !damage.isSound(other));
+      // A dead or leaving node stays a replica until others hold its data, and damage counts until it is repaired.
+      const holders = nodes.filter((other) => this.#states.get(other) !== 'outside');
+      const isThin = holders.some((other) => this.#states.get(other) === 'dead' || !damage.isSound(other));
       if (isThin || this.#random.chance(0.5)) this.#dismiss(node);
       else this.#die(node);
     }

@@ -1,9 +1,11 @@
 /** Scripted runs of faults that seeds have found, in the nodes or in the checkers. */
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { mayForgetPromises } from '../../sim/absence.js';
 import { CurrentCopiesLost } from '../../sim/checkers/copies/set-aside-copies.js';
+import { RingMembers } from '../../sim/chord/members.js';
 import type { ClusterNode } from '../../sim/cluster-node.js';
 import { DISK_STAYS_FULL } from '../../sim/draws/faults.js';
+import { SeededRandom } from '../../sim/env/random.js';
 import { maySpareNode } from '../../sim/faults/last-copies.js';
 import { IDLE } from '../../sim/mutations/focus.js';
 import { findLeader, isolate, pickThree, reach, restartAll, wait } from '../../sim/mutations/scenarios.js';
@@ -280,6 +282,24 @@ it('the late reply of a probe counts, although the probe has been sent again', a
     expect(probes.waiting.size).toBe(0);
   });
   expect(violation).toBeUndefined();
+});
+
+it('no member of a ring dies while a leaving one has lost its disk', async () => {
+  const scenario: Scenario = async (cluster, until) => {
+    const [wiped, other] = pickThree(cluster);
+    const random = new SeededRandom('changes');
+    vi.spyOn(random, 'chance').mockReturnValue(false);
+    vi.spyOn(random, 'exponential').mockReturnValue(10);
+    vi.spyOn(random, 'pick').mockImplementation((nodes) => (nodes.includes(wiped) ? wiped : other));
+    const members = new RingMembers(cluster, random, 10);
+    cluster.wipe(wiped);
+    members.start();
+    await wait(until, 50);
+    expect([wiped.isLeaving, other.isLeaving, members.counters.deaths]).toEqual([true, true, 0]);
+    // The run has not drawn changes of members, so nothing would complete them.
+    throw new CurrentCopiesLost();
+  };
+  expect((await play({ topology: 'chord', eventualClients: 1 }, scenario, 5)).violation).toBeUndefined();
 });
 
 it('the probes of busy nodes may outlast the timeout of clients', async () => {
