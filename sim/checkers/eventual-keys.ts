@@ -14,7 +14,8 @@
  *
  * A replica that has lost its disk, or the latest writes in a power failure, has forgotten which versions it accepted before: for
  * the order of writes each such loss counts as one replica less among the w of earlier writes. A write with w = 1 is kept in
- * memory by a single replica, so a crash of a replica soon after it excuses its loss, unless the bucket is durable.
+ * memory by a single replica, so a crash of a replica soon after it excuses its loss, unless the bucket is durable. With deferred
+ * syncs, a power failure of that replica can take it from a durable bucket too.
  *
  * A bucket that evicts may have lost any key, so there only found records are checked.
  *
@@ -22,7 +23,7 @@
  * one that the read must find: a deletion, or a value that may have expired, with such a version, or with an unknown one because
  * its outcome is unknown.
  */
-import { type CrashHistory, mayAssignAgain, mayHaveForgotten } from './replica-crashes.js';
+import { type CrashHistory, hasHolderLostPower, mayAssignAgain, mayHaveForgotten } from './replica-crashes.js';
 import { SimulationViolation } from './violation.js';
 
 interface LostReplica {
@@ -219,6 +220,7 @@ export class EventualKeys {
     if (history.mayHaveLost(write.returnedMs)) return 0;
     const isInMemory = write.w === 1 && key.members.length > 1 && this.#options.isDurable !== true;
     if (isInMemory && mayHaveForgotten(history, write.key, write)) return 0;
+    if (write.w === 1 && hasHolderLostPower(history, write.key, write.calledMs)) return 0;
     // A node that loses its disk again had no other copy to lose.
     const lost = new Set<string>();
     for (const { node, atMs, heldAny = key.members.includes(node) } of [...history.lostDisks, ...alsoLost])

@@ -16,13 +16,24 @@ export interface CrashHistory {
   readonly mayHaveLost: (acknowledgedMs: number) => boolean;
 }
 
+/** Returns whether a replica of the key has lost its unsynced writes since then. */
+export function hasHolderLostPower(
+  { placements, lostPower }: CrashHistory,
+  key: string,
+  sinceMs: number,
+): boolean {
+  const holders = placements.listHolders(computeSlot(Buffer.from(key)));
+  return lostPower.some(({ node, atMs }) => atMs >= sinceMs && holders.includes(node));
+}
+
 /** Returns whether a replica may have lost a record that it took into its memory during this operation. */
 export function mayHaveForgotten(
   history: CrashHistory,
   key: string,
   { calledMs, returnedMs }: { readonly calledMs: number; readonly returnedMs: number },
 ): boolean {
-  const { faults, placements, lostPower } = history;
+  if (hasHolderLostPower(history, key, calledMs)) return true;
+  const { faults, placements } = history;
   return placements.listHolders(computeSlot(Buffer.from(key))).some((holder) => {
     const durableMs = faults.findCalmEnd(
       holder,
@@ -33,7 +44,6 @@ export function mayHaveForgotten(
     return (
       faults.list(holder, ['crash'], calledMs).some(({ fromMs }) => fromMs <= durableMs) ||
       faults.has(holder, ['damage'], calledMs) ||
-      lostPower.some(({ node, atMs }) => node === holder && atMs >= calledMs) ||
       history.mayHaveLost(durableMs)
     );
   });

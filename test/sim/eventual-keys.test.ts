@@ -34,10 +34,11 @@ beforeEach(() => {
   keys = create(true, 0);
 });
 
-function create(readRepair: boolean, toleranceMs: number): EventualKeys {
+function create(readRepair: boolean, toleranceMs: number, isDurable = false): EventualKeys {
   return new EventualKeys({
     bucket: 'b',
     readRepair,
+    isDurable,
     history,
     getMembers: () => MEMBERS,
     ttlToleranceMs: () => toleranceMs,
@@ -78,6 +79,16 @@ describe('a read whose quorum overlaps that of an acknowledged write', () => {
     expect(read(2, null, 0)).toThrow(/found nothing and missed 'a'/);
     keys.callWrite('k', null, 0, 2);
     expect(read(2, null, 0)).not.toThrow();
+  });
+
+  it('may miss a durable write with w = 1 after a replica has lost unsynced writes, but not after a crash', () => {
+    keys = create(false, 0, true);
+    written('a', 10, 1);
+    history.nowMs++;
+    history.faults.record('crash', 'n1');
+    expect(read(3, null, 0)).toThrow(/missed 'a'/);
+    history.lostPower.push({ node: 'n1', atMs: history.nowMs });
+    expect(read(3, null, 0)).not.toThrow();
   });
 
   it('must not take an older deletion for an explanation', () => {
