@@ -53,13 +53,14 @@ export class SetAsideCopies {
       if (replica.state.incoming === undefined) this.#begunAtMs.set(replica, this.#cluster.nowMs);
       if ((replica.state.incoming?.download?.progress?.lackedSlots ?? 0) === 0) return next(args);
       const records = readRecords(replica);
+      const { hasDiverged } = replica.state;
       next(args);
-      if (replica.state.rules.snapshot === 'decided') this.#check(replica, records);
+      if (replica.state.rules.snapshot === 'decided') this.#check(replica, records, hasDiverged);
       return undefined;
     });
   }
 
-  #check(replica: DataReplica, records: ReadonlyMap<number, readonly Buffer[]>): void {
+  #check(replica: DataReplica, records: ReadonlyMap<number, readonly Buffer[]>, hadDiverged: boolean): void {
     const node = this.#cluster.nodes.find(({ id }) => id === replica.host.self)!;
     const { disk } = node.machine;
     const files = disk
@@ -81,12 +82,12 @@ export class SetAsideCopies {
           `${node.id} has erased records of slot ${erased}, which its snapshot lacks (log ${replica.logNumber})`,
         ),
       );
-    if (lacked.some((slot) => this.#isLost(replica.logNumber, slot, node)))
+    if (lacked.some((slot) => this.#isLost(replica.logNumber, slot, node, hadDiverged)))
       this.#cluster.report(new CurrentCopiesLost());
   }
 
   /** Returns whether injected damage has left no other member with the slot. */
-  #isLost(logNumber: number, slot: number, behind: ClusterNode): boolean {
+  #isLost(logNumber: number, slot: number, behind: ClusterNode, hadDiverged: boolean): boolean {
     const { monitor, damage } = this.#cluster;
     const others = monitor.replicas.filter(
       ({ node, replica }) => node !== behind && replica.logNumber === logNumber,
@@ -101,6 +102,13 @@ export class SetAsideCopies {
     // Another member that was behind may have taken such a snapshot a moment ago.
     const lacks = ({ replica }: (typeof holders)[number]): boolean =>
       replica instanceof DataReplica && replica.machine.missingSlots.has(slot);
-    return damaged.length > 0 && holders.every((holder) => damaged.includes(holder) || lacks(holder));
+    // A former primary that has diverged had the last current copy if no log reaches back to the other one.
+    const isOutdated = ({ replica }: (typeof holders)[number]): boolean =>
+      hadDiverged &&
+      damaged.every((ahead) => replica.groupLog.lastIndex() < ahead.replica.groupLog.firstIndex() - 1);
+    return (
+      damaged.length > 0 &&
+      holders.every((holder) => damaged.includes(holder) || lacks(holder) || isOutdated(holder))
+    );
   }
 }
