@@ -147,7 +147,7 @@ export class Formation {
       : 'a majority is up, and forms the cluster without the others soon';
   }
 
-  /** Returns why the node that responds at an address cannot admit this one, or undefined if it may. */
+  /** Returns why the node that responds at an address neither admits this one nor forms a cluster with it, or undefined if it may. */
   readinessReasonAt(address: string): string | undefined {
     return this.#waiting.get(address);
   }
@@ -214,8 +214,8 @@ export class Formation {
       return this.#take(hello);
     }
     const { node } = hello;
+    const isFirst = hello.join.includes(node.grpc);
     if (this.#joinsOthers) {
-      const isFirst = hello.join.includes(node.grpc);
       this.#waiting.set(
         node.grpc,
         isFirst ? 'its cluster has not formed yet' : 'it waits to join a cluster itself',
@@ -229,6 +229,11 @@ export class Formation {
       return false;
     }
     if (!this.#join.includes(node.grpc)) return false;
+    // The sender forms no cluster, so its list may differ. This node may have lost its disk while that one joins their cluster.
+    if (!isFirst) {
+      this.#waiting.set(node.grpc, 'it joins a cluster, because its own address is not in its cluster.join');
+      return false;
+    }
     if (hello.join.join(',') !== this.#join.join(',')) {
       this.#fail(
         new QuoinError(

@@ -181,7 +181,7 @@ export class ManagedTopology implements Topology {
     if (this.#formation.lostDisk)
       return `this node has lost its data directory and waits for ${this.#deciders} of the others to let it in again`;
     const missing = this.#formation.missing.map((address) => {
-      const problem = this.#host.peers.problemAt(address);
+      const problem = this.#host.peers.problemAt(address) ?? this.#formation.readinessReasonAt(address);
       return problem === undefined ? address : `${address} (${problem})`;
     });
     return missing.length > 0 ? `waiting for ${missing.join(', ')}; ${this.#formation.outlook}` : undefined;

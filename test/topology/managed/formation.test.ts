@@ -155,6 +155,17 @@ describe('forming a cluster', () => {
     );
   });
 
+  test('lets a node that has lost its disk return while a node of its list is still joining', () => {
+    const wiped = new Fixture('n1', { self: nodeOf('n1', { incarnation: 'new' }) });
+    expect(wiped.formation.receive(new Fixture('n3', { join: JOIN.slice(0, 2) }).hello())).toBe(false);
+    expect(wiped.formation.missing).toEqual(['n2:9001', 'n3:9001']);
+    expect(wiped.formation.readinessReasonAt('n3:9001')).toContain('not in its cluster.join');
+    const [first, member] = ['n1', 'n2'].map((id) => new Fixture(id, { join: JOIN.slice(0, 2) }));
+    member!.formation.receive(first!.hello());
+    wiped.formation.receive(member!.hello());
+    expect([wiped.outcome, wiped.formation.lostDisk]).toEqual(['waiting', true]);
+  });
+
   test('fails where two nodes would make different maps, naming what differs', () => {
     for (const changes of [
       { replicas: 1 },
