@@ -342,11 +342,7 @@ class Run {
     }
     for (const node of nodes) node.awayUntilMs = 0;
     for (const node of nodes) if (node.state === 'down') this.#cluster.startLater(node, 100);
-    if (!(await this.#until(() => this.#injectors.ringMembers.isHealed, this.#timeoutMs)))
-      throw new SimulationViolation(
-        'liveness',
-        `members do not change: ${this.#injectors.ringMembers.describe()}`,
-      );
+    await this.#injectors.ringMembers.awaitHealing((isDone, ms) => this.#until(isDone, ms), this.#timeoutMs);
     await this.#awaitReplacement();
     const withinMs = Math.min(
       this.#timeoutMs,

@@ -23,7 +23,12 @@
  * one that the read must find: a deletion, or a value that may have expired, with such a version, or with an unknown one because
  * its outcome is unknown.
  */
-import { type CrashHistory, hasHolderLostPower, mayAssignAgain, mayHaveForgotten } from './replica-crashes.js';
+import {
+  type CrashHistory,
+  hasHolderLostPower,
+  mayAssignAgain,
+  mayHaveForgotten,
+} from './replica-crashes.js';
 import { SimulationViolation } from './violation.js';
 
 interface LostReplica {

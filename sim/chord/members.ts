@@ -9,9 +9,11 @@
  */
 import type { ClusterMap } from '../../src/cluster/map.js';
 import { computeRingPosition } from '../../src/placement/ring.js';
+import { SimulationViolation } from '../checkers/violation.js';
 import type { SimulatedCluster } from '../cluster.js';
 import type { ClusterNode } from '../cluster-node.js';
 import type { SeededRandom } from '../env/random.js';
+import type { RunUntil } from '../scenario.js';
 import { hasLeft } from '../supervisor.js';
 
 /** The ring keeps at least this number of members, the number of a key's replicas. */
@@ -19,6 +21,8 @@ const MIN_MEMBERS = 3;
 const POLL_MS = 250;
 /** A node that has left keeps responding for a while, until it is stopped. */
 const STOPPED_MEAN_MS = 300;
+/** A ring waits this long for a leaving replica that it needs and cannot reach. */
+const DEPARTED_WAIT_MS = 600_000;
 
 type MemberState = 'leaving' | 'dead' | 'outside';
 
@@ -144,8 +148,28 @@ export class RingMembers {
     return this.#cluster.running().flatMap(({ server }) => server?.status.map() ?? []);
   }
 
+  /** Runs the cluster until the ring is healed, and throws if that takes longer than the manual says. */
+  async awaitHealing(until: RunUntil, timeoutMs: number): Promise<void> {
+    const isHealed = (): boolean => this.#isHealed;
+    if (await until(isHealed, timeoutMs)) return;
+    if (this.#waitsForDeparted && (await until(isHealed, DEPARTED_WAIT_MS))) return;
+    throw new SimulationViolation('liveness', `members do not change: ${this.describe()}`);
+  }
+
+  /** Whether a merge has brought back a node that had left, while another replica lacks data. Both may have been the copies of a write. */
+  get #waitsForDeparted(): boolean {
+    const { nodes, damage } = this.#cluster;
+    const isGone = ({ id }: { readonly id: string }): boolean =>
+      nodes.every((node) => node.id !== id || node.retired);
+    return (
+      this.counters.forks > 0 &&
+      this.#maps.some((map) => map.nodes.some(isGone)) &&
+      nodes.some((node) => !node.retired && !damage.isSound(node))
+    );
+  }
+
   /** Whether every machine has a member of the ring, all nodes know the same members, and each key has all its replicas. */
-  get isHealed(): boolean {
+  get #isHealed(): boolean {
     if (this.#everyMs === 0) return true;
     const { nodes } = this.#cluster;
     const epoch = nodes[0]?.server?.status.map()?.epoch;
