@@ -5,6 +5,7 @@
 import type { DiskImage } from '../env/disk.js';
 import type { SimulatedMachine } from '../env/env.js';
 import type { NodeStorage, StorageImage } from '../env/storage.js';
+import { takesOnlyUnsynced } from './rotten-log.js';
 
 interface Image {
   readonly disk: DiskImage;
@@ -42,9 +43,11 @@ export class MisplacedDisk {
   cutLog(): void {
     this.#newest ??= this.#image();
     const { disk } = this.#machine;
-    const segments = disk.image().files.flatMap(({ path }) => (path.endsWith('.log') ? [path] : []));
+    const intact = disk.image();
+    const segments = intact.files.flatMap(({ path }) => (path.endsWith('.log') ? [path] : []));
     const newest = segments.sort().at(-1);
     if (newest !== undefined) disk.halve(newest);
+    if (takesOnlyUnsynced(intact, disk.image())) disk.putBack(intact, { copied: false });
   }
 
   restoreNewest(): void {

@@ -3,7 +3,7 @@
  * two nodes.
  */
 
-import { readNewestMarker } from '../../src/wal/end-marker.js';
+import { type KnownEnd, readNewestMarker } from '../../src/wal/end-marker.js';
 import {
   BATCH_HEADER_BYTES,
   decodeSegmentHeader,
@@ -58,11 +58,37 @@ type File = DiskImage['files'][number];
 
 const isSegment = ({ path }: File): boolean => path.endsWith('.log');
 
+function readEnd({ files }: DiskImage): KnownEnd | undefined {
+  const marker = files.find(({ path }) => path.endsWith('/log.end'));
+  return marker && readNewestMarker(marker.path, marker.bytes);
+}
+
+/** Returns the number of the log's last whole batch, or 0. */
+function findLastBatch({ files }: DiskImage): number {
+  let last = 0;
+  for (const { bytes } of files.filter(isSegment)) {
+    const salt = decodeSegmentHeader(bytes)?.salt;
+    for (let at = SEGMENT_HEADER_BYTES; salt !== undefined && at !== -1; ) {
+      const batch = readBatchHeader(bytes, at, salt);
+      at = batch === undefined ? -1 : batchEnd(bytes, at, batch.lengthBytes);
+      if (at !== -1) last = Math.max(last, batch!.sequence);
+    }
+  }
+  return last;
+}
+
+/** Returns whether the damage has shortened the log, but only after its last deferred sync. No node can notice that without a reboot. */
+export function takesOnlyUnsynced(intact: DiskImage, damaged: DiskImage): boolean {
+  const end = readEnd(intact);
+  if (end?.syncsLater !== true) return false;
+  const last = findLastBatch(damaged);
+  return last >= end.sequence && last < findLastBatch(intact);
+}
+
 /** Damages the entries in all segments that are assigned to this node, one of `nodes`. */
 export function withRottenEntries(image: DiskImage, node: number, nodes: number): DiskImage {
   // Damage after the last sync looks like a power loss, and takes all later entries with it (`docs/internals/formats/log.md`).
-  const marker = image.files.find(({ path }) => path.endsWith('/log.end'));
-  const end = marker && readNewestMarker(marker.path, marker.bytes);
+  const end = readEnd(image);
   const lastBatch = end?.syncsLater === true ? end.sequence : undefined;
   const files = image.files.map((file) => {
     if (!isSegment(file)) return file;
@@ -102,5 +128,6 @@ export function withLostSegments(image: DiskImage, older: DiskImage, random: See
         ];
     }
   };
-  return { ...image, files: [...others, ...changed()] };
+  const damaged = { ...image, files: [...others, ...changed()] };
+  return takesOnlyUnsynced(image, damaged) ? image : damaged;
 }

@@ -1,6 +1,6 @@
 /** Nodes whose logs have lost records: they get them back from each other before they take part in anything. */
 import { describe, expect, test } from 'vitest';
-import { rot, withRottenEntries } from '../../sim/faults/rotten-log.js';
+import { rot, takesOnlyUnsynced, withRottenEntries } from '../../sim/faults/rotten-log.js';
 import { LIMITS } from '../../src/base/limits.js';
 import type { BucketSpecification } from '../../src/cluster/map.js';
 import type { Node } from '../../src/node/node.js';
@@ -69,6 +69,25 @@ test('the simulator damages no entry after the last deferred sync', async () => 
   );
   expect(intact!.length).toBeGreaterThan(0);
   expect(rotten).toEqual(intact);
+});
+
+test.each([
+  ['never', true],
+  ['always', false],
+] as const)('with sync %s, the simulator spares a log that would lose its last write: %s', async (sync, isSpared) => {
+  const world = new NodeWorld('cut', 1);
+  const [node] = await world.startAll({ sync, checkpointIntervalMs: 3_600_000 });
+  const { disk } = world.machines[0]!;
+  const path = segmentsOf(disk)[0]!;
+  expect(await world.run(node!, ['SET', 'a', 'v'])).toBe('+OK');
+  const image = disk.image();
+  const takesOnlyUnsyncedFrom = (end: number): boolean =>
+    takesOnlyUnsynced(image, {
+      ...image,
+      files: image.files.map((file) => (file.path === path ? { ...file, bytes: file.bytes.subarray(0, end) } : file)),
+    });
+  expect(takesOnlyUnsyncedFrom(tailOf(disk, path) - 20)).toBe(isSpared);
+  expect(takesOnlyUnsyncedFrom(0)).toBe(false);
 });
 
 describe('a log with damaged records', () => {
