@@ -3,7 +3,7 @@
  * the one that is most up to date. Writes wait for one replica, so none that was acknowledged may be lost. In shards with
  * manual failover some orders reach their member late, and the operator does not always wait before the next one.
  */
-import { hasManualFailover } from '../../src/cluster/map.js';
+import { type GroupDescription, hasManualFailover } from '../../src/cluster/map.js';
 import type { Clock } from '../../src/env/env.js';
 import { TakeoverResponder } from '../../src/replication/log/primary/failover/takeover-responder.js';
 import type { SimulatedCluster } from '../cluster.js';
@@ -13,6 +13,11 @@ import type { Swarm } from '../swarm.js';
 
 const LATE_ORDER_RATE = 0.15;
 const LATE_ORDER_MEAN_MS = 1000;
+
+/** A manual failover may discard a write that a read has returned. Only runs that have drawn it have no clients that check reads. */
+export function mayFailOver(swarm: Swarm, group: GroupDescription): boolean {
+  return swarm.hasManualFailover || !hasManualFailover(group);
+}
 
 /** Passes each order for a member to `intercept`, which decides when it arrives. Returns a function that ends this. */
 export function interceptOrders(
@@ -38,6 +43,7 @@ export class FailoverOperator {
   lateOrders = 0;
   readonly #cluster: SimulatedCluster;
   readonly #random: SeededRandom;
+  readonly #swarm: Swarm;
   readonly #everyMs: number;
   readonly #isManual: boolean;
   #isStopped = false;
@@ -45,6 +51,7 @@ export class FailoverOperator {
   constructor(cluster: SimulatedCluster, random: SeededRandom, swarm: Swarm) {
     this.#cluster = cluster;
     this.#random = random;
+    this.#swarm = swarm;
     this.#everyMs = swarm.failoverEveryMs;
     this.#isManual = swarm.hasManualFailover;
   }
@@ -74,9 +81,9 @@ export class FailoverOperator {
   #order(): void {
     const random = this.#random;
     const groups = this.#cluster.layout.groups.filter(({ id }) => id !== 0);
-    // Beside shards with elections, clients check their reads, which a manual failover does not preserve.
-    const electing = groups.filter((group) => !hasManualFailover(group));
-    const { id, members } = random.pick(electing.length > 0 ? electing : groups);
+    const eligible = groups.filter((group) => mayFailOver(this.#swarm, group));
+    if (eligible.length === 0) return;
+    const { id, members } = random.pick(eligible);
     const to = random.chance(0.8) ? random.pick(members) : undefined;
     const noteOrder = (): void => void this.#cluster.failoverOrders.set(id, this.#cluster.nowMs);
     noteOrder();

@@ -8,6 +8,7 @@ import type { ClusterNode } from '../cluster-node.js';
 import type { SeededRandom } from '../env/random.js';
 import type { CopyChange } from '../replica-monitor.js';
 import type { Swarm } from '../swarm.js';
+import { mayFailOver } from './failovers.js';
 import type { Nemesis } from './nemesis.js';
 import { SlowTransfers } from './slow-transfers.js';
 
@@ -77,7 +78,9 @@ export class TransferFaults {
     );
     if (fullDiskEveryMs > 0) faults.push(() => this.#fillDisk(node));
     if (losesDiskInTransfer && lostDisks.length === 0) faults.push(() => this.#nemesis.wipeNode(leader));
-    if (failoverEveryMs > 0 && replica.policy.mayDiverge && leader !== node)
+    const group = this.#cluster.layout.groups.find(({ id }) => id === replica.group);
+    const mayAppoint = failoverEveryMs > 0 && (group === undefined || mayFailOver(this.#swarm, group));
+    if (mayAppoint && replica.policy.mayDiverge && leader !== node)
       faults.push(() => {
         this.#nemesis.crashNode(leader, random);
         this.#cluster.later(APPOINT_AFTER_MS, () => this.#appoint(node, replica.group));

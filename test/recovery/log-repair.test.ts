@@ -74,21 +74,26 @@ test('the simulator damages no entry after the last deferred sync', async () => 
 test.each([
   ['never', true],
   ['always', false],
-] as const)('with sync %s, the simulator spares a log that would lose its last write: %s', async (sync, isSpared) => {
-  const world = new NodeWorld('cut', 1);
-  const [node] = await world.startAll({ sync, checkpointIntervalMs: 3_600_000 });
-  const { disk } = world.machines[0]!;
-  const path = segmentsOf(disk)[0]!;
-  expect(await world.run(node!, ['SET', 'a', 'v'])).toBe('+OK');
-  const image = disk.image();
-  const takesOnlyUnsyncedFrom = (end: number): boolean =>
-    takesOnlyUnsynced(image, {
-      ...image,
-      files: image.files.map((file) => (file.path === path ? { ...file, bytes: file.bytes.subarray(0, end) } : file)),
-    });
-  expect(takesOnlyUnsyncedFrom(tailOf(disk, path) - 20)).toBe(isSpared);
-  expect(takesOnlyUnsyncedFrom(0)).toBe(false);
-});
+] as const)(
+  'with sync %s, the simulator spares a log that would lose its last write: %s',
+  async (sync, isSpared) => {
+    const world = new NodeWorld('cut', 1);
+    const [node] = await world.startAll({ sync, checkpointIntervalMs: 3_600_000 });
+    const { disk } = world.machines[0]!;
+    const path = segmentsOf(disk)[0]!;
+    expect(await world.run(node!, ['SET', 'a', 'v'])).toBe('+OK');
+    const image = disk.image();
+    const takesOnlyUnsyncedFrom = (end: number): boolean =>
+      takesOnlyUnsynced(image, {
+        ...image,
+        files: image.files.map((file) =>
+          file.path === path ? { ...file, bytes: file.bytes.subarray(0, end) } : file,
+        ),
+      });
+    expect(takesOnlyUnsyncedFrom(tailOf(disk, path) - 20)).toBe(isSpared);
+    expect(takesOnlyUnsyncedFrom(0)).toBe(false);
+  },
+);
 
 describe('a log with damaged records', () => {
   test.each(variants([0.5, 0.999, 0.2, 0.8], 2))('is repaired from running nodes (at %d)', async (share) => {

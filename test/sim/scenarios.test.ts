@@ -302,6 +302,16 @@ it('no member of a ring dies while a leaving one has lost its disk', async () =>
   expect((await play({ topology: 'chord', eventualClients: 1 }, scenario, 5)).violation).toBeUndefined();
 });
 
+it.each([false, true])(
+  'a shard of two gets failover orders only in a run with manual failovers: %s',
+  async (hasManualFailover) => {
+    const focus: Focus = { topology: 'static', awaitsReplica: true, failoverEveryMs: 50, hasManualFailover };
+    const { violation, faults } = await play(focus, (_cluster, until) => wait(until, 1000), 2);
+    expect(violation).toBeUndefined();
+    expect(faults.failovers !== 0).toBe(hasManualFailover);
+  },
+);
+
 it('the probes of busy nodes may outlast the timeout of clients', async () => {
   const focus: Focus = { keysTogether: true, hasEventualBuckets: false, busyNodeRate: 1, clientTimeoutMs: 1 };
   expect((await play(focus, (_cluster, until) => wait(until, 100))).violation).toBeUndefined();
