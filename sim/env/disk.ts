@@ -406,8 +406,9 @@ export class DiskView implements Disk {
   }
 
   replaceInBackground(path: string, bytes: Uint8Array, callback: (error: Error | undefined) => void): void {
-    this.guard();
     const { machine, process } = this;
+    // Callers expect errors only in the callback, which a killed process never gets.
+    if (!process.alive) return;
     machine.finishLater(machine.syncDelayMs(), process, () => {
       machine.counters.syncs++;
       if (machine.drawSyncFailure()) {
@@ -427,7 +428,6 @@ export class DiskView implements Disk {
 
   removeInBackground(path: string, callback: (error: Error | undefined) => void): void {
     const { machine, process } = this;
-    // Callers expect errors only in the callback, which a killed process never gets.
     if (!process.alive) return;
     this.remove(path);
     machine.finishLater(machine.syncDelayMs(), process, () => {

@@ -84,6 +84,16 @@ describe('a simulated disk', () => {
     expect(machine.view(process).read('/data/log').toString()).toBe('\0abc');
   });
 
+  it('ignores what a killed process still begins in the background', () => {
+    const { machine, disk } = build();
+    disk.replace('/data/old', Buffer.from('old'));
+    process.alive = false;
+    disk.replaceInBackground('/data/new', Buffer.from('new'), () => expect.fail('replaced'));
+    disk.removeInBackground('/data/old', () => expect.fail('removed'));
+    while (scheduler.step());
+    expect(machine.view(new SimulatedProcess(1)).list('/data')).toEqual(['old']);
+  });
+
   it('makes durable with a background sync only what was written before it began', () => {
     const { machine, disk } = build();
     const file = disk.open('/data/log', { create: true });
