@@ -41,6 +41,9 @@ export const SHARD_WITH_SNAPSHOTS: Focus = {
   ...WITH_PRIMARIES,
   topology: 'static',
   awaitsReplica: true,
+  hasManualFailover: true,
+  // A read may return a write that a failover then discards.
+  registerClients: 0,
 };
 
 const CLUSTERS: readonly (readonly [nodes: number, focus: Focus])[] = [
