@@ -9,6 +9,7 @@ import { describeReadinessReasons } from '../../src/replication/readiness-reason
 import type { SimulatedCluster } from '../cluster.js';
 import type { ClusterNode } from '../cluster-node.js';
 import { CALM_NETWORK } from '../env/network-faults.js';
+import { awaitsAbsentCopy } from '../faults/last-copies.js';
 import { EVENTUAL_BUCKET, SECOND_BUCKET } from '../node.js';
 import { patchMethod } from '../patch.js';
 import { probeKeys, selectKeys, sendProbe } from '../probes.js';
@@ -169,7 +170,8 @@ export class Availability {
     this.#checkedAtMs = nowMs;
   }
 
-  #isHealthy({ id, state, failure, isLeaving }: ClusterNode, statuses: GroupViews['statuses']): boolean {
+  #isHealthy(node: ClusterNode, statuses: GroupViews['statuses']): boolean {
+    const { id, state, failure, isLeaving } = node;
     const { faults, nowMs } = this.#cluster;
     if (
       state === 'down' ||
@@ -182,6 +184,8 @@ export class Availability {
     // A node that has lost data, or has never had any, may need more than a majority to get it.
     const readyAtMs = this.#readyAtMs.get(id);
     if (readyAtMs === undefined || faults.has(id, ['damage'], readyAtMs)) return false;
+    // A node is ready while it repairs single slots.
+    if (awaitsAbsentCopy(this.#cluster, node)) return false;
     return statuses.every((status) =>
       [status, ...(status.furtherLogs ?? [])].every(({ local }) => local?.isInDoubt !== true),
     );

@@ -33,6 +33,29 @@ function isIntact({ damage }: Cluster, { node, replica }: Copy, slot: number | u
   return slot === undefined ? missingSlots.size === 0 : slotTable.isHeld(slot) && !missingSlots.has(slot);
 }
 
+/** Returns the members of a log that can catch up without a snapshot. */
+function listCurrent(copies: readonly Copy[], logNumber: number): Copy[] {
+  const members = copies.filter(({ replica }) => replica.logNumber === logNumber);
+  const baseIndex = Math.max(...members.map(({ replica }) => replica.groupLog.firstIndex() - 1));
+  return members.filter(
+    ({ replica }) => replica.groupLog.lastIndex() >= baseIndex && !replica.state.hasDiverged,
+  );
+}
+
+/** Returns whether damage has taken a slot from this node, and no other running node has a current copy of it. */
+export function awaitsAbsentCopy(cluster: Cluster, node: ClusterNode): boolean {
+  if (!cluster.damage.hasStoreDamage(node)) return false;
+  const copies = listCopies(cluster);
+  return copies
+    .filter((copy) => copy.node === node)
+    .some(({ replica: { logNumber, machine } }) => {
+      const running = listCurrent(copies, logNumber).filter((other) => other.node.state === 'running');
+      return [...machine.missingSlots].some(
+        (slot) => !running.some((other) => isIntact(cluster, other, slot)),
+      );
+    });
+}
+
 /** Returns whether every log that has the slot on this node has another intact copy of it. */
 export function mayDamageSlot(cluster: Cluster, node: ClusterNode, slot: number): boolean {
   if (cluster.power.isOtherWeak(node)) return false;
@@ -65,12 +88,7 @@ export function mayLoseStore(cluster: Cluster, node: ClusterNode): boolean {
   return copies
     .filter((copy) => copy.node === node)
     .every(({ replica: { logNumber, machine } }) => {
-      const members = copies.filter(({ replica }) => replica.logNumber === logNumber);
-      const baseIndex = Math.max(...members.map(({ replica }) => replica.groupLog.firstIndex() - 1));
-      const current = members.filter(
-        ({ node: other, replica }) =>
-          other !== node && replica.groupLog.lastIndex() >= baseIndex && !replica.state.hasDiverged,
-      );
+      const current = listCurrent(copies, logNumber).filter((other) => other.node !== node);
       if (current.some((other) => isIntact(cluster, other, undefined))) return true;
       const slots = machine.slotTable.heldSlots();
       return (

@@ -1,5 +1,6 @@
 /** The simulator loses a slot while another node has a copy of it, however old. */
 import { expect, it, onTestFinished } from 'vitest';
+import { awaitsAbsentCopy } from '../../../sim/faults/last-copies.js';
 import { History } from '../../../sim/history.js';
 import { mutationByName } from '../../../sim/mutations/index.js';
 import { patchMethod } from '../../../sim/patch.js';
@@ -18,7 +19,17 @@ it('a primary loses a slot while its replica is far behind, and the run ends whe
   expect(faults.lostCurrentCopies).toBe(1);
 });
 
-it('a run that ends there fails for a wrong read before its end', async () => {
+it('a node that has lost a slot need not serve while no running node has a current copy', async () => {
+  const { violation } = await play(0, async (cluster, until) => {
+    const listWaiting = () => cluster.nodes.filter((node) => awaitsAbsentCopy(cluster, node));
+    expect(listWaiting()).toEqual([]);
+    await loseSlotWhileReplicaIsAway(cluster, until);
+    expect(listWaiting().map(({ state }) => state)).toEqual(['running']);
+  });
+  expect(violation).toBeUndefined();
+});
+
+it('a run that ends with a lost last copy fails for a wrong read before its end', async () => {
   onTestFinished(
     patchMethod(
       History.prototype,
