@@ -73,7 +73,16 @@ export class Salvage {
     this.#end = this.#readEnd();
     const { disk, directory } = options;
     const numbers = disk.list(directory).flatMap((name) => parseSegmentName(name) ?? []);
-    for (const number of numbers) this.#scanSegment(number, number === numbers.at(-1));
+    this.#scanSegments(numbers);
+    const [oldest = 1] = numbers;
+    const lacksOldest =
+      oldest > 1 && [...this.groups.values()].some(({ beginsAfterMark }) => beginsAfterMark);
+    // Old segments are deleted in normal operation, so their absence shows only at the end. Each group must count it before its first record.
+    if (this.regions.length === 0 && lacksOldest) {
+      this.groups.clear();
+      this.#lose(`${directory}/${segmentName(oldest - 1)}`, 0, 0, UNKNOWN_RECORDS, 'the oldest segments');
+      this.#scanSegments(numbers);
+    }
     for (let isNew = true; isNew; ) {
       isNew = false;
       for (const group of this.groups.values()) if (group.explain()) isNew = true;
@@ -141,6 +150,11 @@ export class Salvage {
   #add(loss: Loss): void {
     this.losses.push(loss);
     this.regions.push(loss);
+  }
+
+  #scanSegments(numbers: readonly number[]): void {
+    this.#next = 0;
+    for (const number of numbers) this.#scanSegment(number, number === numbers.at(-1));
   }
 
   #scanSegment(number: number, isLast: boolean): void {

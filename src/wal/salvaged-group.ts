@@ -173,6 +173,11 @@ export class SalvagedGroup {
       );
   }
 
+  /** Whether entries are missing between the last compaction or reset and all that were found. */
+  get beginsAfterMark(): boolean {
+    return this.#runs.length > 0 && this.#runs.every(({ first }) => first > this.markIndex + 1);
+  }
+
   /** Whether all remaining entries can be read. */
   get isReadable(): boolean {
     return this.lastUnreadable(Number.POSITIVE_INFINITY) === 0;

@@ -1,6 +1,7 @@
 /** Nodes whose logs have lost records: they get them back from each other before they take part in anything. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test } from 'vitest';
 import { rot, takesOnlyUnsynced, withRottenEntries } from '../../sim/faults/rotten-log.js';
+import { changeLimits } from '../../sim/limits.js';
 import { LIMITS } from '../../src/base/limits.js';
 import type { BucketSpecification } from '../../src/cluster/map.js';
 import type { Node } from '../../src/node/node.js';
@@ -218,6 +219,44 @@ test('a departing member that has lost its log does not start before all members
   await world.settled(Promise.all([...starting, world.start(1, options)]));
   await world.until('the node has left', () => world.failures.has(2));
   expect(world.failures.get(2)).toMatchObject({ code: 'NODE_REMOVED' });
+});
+
+describe('a log whose oldest segment is missing', () => {
+  const options = { checkpointIntervalMs: 3_600_000 };
+
+  /** Only that segment has the first write, and the terms and votes. */
+  async function startAndLoseOldest(nodes: number): Promise<NodeWorld> {
+    onTestFinished(changeLimits({ logSegmentBytes: 16_384, logFillBytes: 4096, logRelocationBytes: 0 }));
+    const world = new NodeWorld('oldest segment', nodes);
+    const [node] = await world.startAll(options);
+    expect(await world.run(node!, ['SET', 'first', 'v'])).toBe('+OK');
+    const { disk } = world.machines[0]!;
+    while (segmentsOf(disk).length < 3) await world.run(node!, ['SET', 'large', 'x'.repeat(2000)]);
+    world.crash(0, 'keep');
+    const { directories, files } = disk.image();
+    const [oldest] = segmentsOf(disk);
+    disk.putBack({ directories, files: files.filter(({ path }) => path !== oldest) }, { copied: false });
+    return world;
+  }
+
+  test('is repaired when all members have reported, since each may have the only other copy of an entry', async () => {
+    const world = await startAndLoseOldest(3);
+    world.crash(1, 'keep');
+    const starting = world.start(0, options);
+    await world.pass(5000);
+    expect(world.nodes.has(0)).toBe(false);
+    const [repaired] = await world.settled(Promise.all([starting, world.start(1, options)]));
+    await world.until('all are ready', () => [...world.nodes.values()].every(({ status }) => status.ready()));
+    expect(await world.run(repaired, ['GET', 'first'])).toBe('v');
+  });
+
+  test('keeps an only node from starting, and is named', async () => {
+    const world = await startAndLoseOldest(1);
+    await expect(world.settled(world.start(0, options))).rejects.toMatchObject({
+      code: 'LOG_DAMAGED',
+      message: expect.stringContaining('0000000001.log at offset 0: the oldest segments'),
+    });
+  });
 });
 
 describe('a small file that is damaged', () => {
