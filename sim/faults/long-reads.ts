@@ -29,30 +29,36 @@ export function observeLongReads(getProcess: () => SimulatedProcess | undefined)
   });
 }
 
-/** Must be called in an event of the node's process. */
-export function submitLongReads({ data }: NodeServer, readMs: number, totalMs: number): void {
+/** Must be called in an event of the node's process. Returns a function that tells whether all the reads have ended. */
+export function submitLongReads({ data }: NodeServer, readMs: number, totalMs: number): () => boolean {
   const bucket = data.bucketByName('default');
-  if (bucket === undefined || HVALS === undefined) return;
-  for (let doneMs = 0; doneMs < totalMs; doneMs += readMs)
+  if (bucket === undefined || HVALS === undefined) return () => true;
+  const count = Math.ceil(totalMs / readMs);
+  let endedCount = 0;
+  for (let number = 0; number < count; number++)
     data.submit({
       definition: HVALS,
       bucket,
       args: [Buffer.from(`${KEY_PREFIX}${readMs}`)],
-      completion: { complete: () => {} },
+      completion: { complete: () => void endedCount++ },
       consistency: 'linearizable',
       ordered: false,
       session: undefined,
     });
+  return () => endedCount === count;
 }
+
+type LongReadsSwarm = Pick<Swarm, 'longReadsEveryMs' | 'electionTimeoutMs'>;
 
 export class LongReads {
   bursts = 0;
   readonly #cluster: SimulatedCluster;
   readonly #random: SeededRandom;
-  readonly #swarm: Swarm;
+  readonly #swarm: LongReadsSwarm;
   #isStopped = false;
+  #hasBurstEnded = (): boolean => true;
 
-  constructor(cluster: SimulatedCluster, random: SeededRandom, swarm: Swarm) {
+  constructor(cluster: SimulatedCluster, random: SeededRandom, swarm: LongReadsSwarm) {
     this.#cluster = cluster;
     this.#random = random;
     this.#swarm = swarm;
@@ -74,12 +80,17 @@ export class LongReads {
   #strike(): void {
     if (this.#isStopped) return;
     const cluster = this.#cluster;
-    const { id, server } = this.#random.pick(cluster.nodes);
+    const node = this.#random.pick(cluster.nodes);
+    const { id, server } = node;
     const readMs = Math.round(this.#random.between(...READ_MS));
     const totalMs = this.#swarm.electionTimeoutMs * this.#random.between(...BURST_ELECTION_TIMEOUTS);
-    if (server !== undefined) {
+    // Bursts that wait for a paused node or for a leader would add up, and last far beyond the faults.
+    if (server !== undefined && this.#hasBurstEnded()) {
       this.bursts++;
-      cluster.within(id, () => submitLongReads(server, readMs, totalMs));
+      cluster.within(id, () => {
+        const haveEnded = submitLongReads(server, readMs, totalMs);
+        this.#hasBurstEnded = () => node.server !== server || haveEnded();
+      });
     }
     // The cluster gets at least as much time for its other clients.
     cluster.later(2 * totalMs, () => this.start());

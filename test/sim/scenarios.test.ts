@@ -7,6 +7,7 @@ import type { ClusterNode } from '../../sim/cluster-node.js';
 import { DISK_STAYS_FULL } from '../../sim/draws/faults.js';
 import { SeededRandom } from '../../sim/env/random.js';
 import { maySpareNode } from '../../sim/faults/last-copies.js';
+import { LongReads } from '../../sim/faults/long-reads.js';
 import { IDLE } from '../../sim/mutations/focus.js';
 import { findLeader, isolate, pickThree, reach, restartAll, wait } from '../../sim/mutations/scenarios.js';
 import { knowsLeaders } from '../../sim/node-status.js';
@@ -311,6 +312,21 @@ it.each([false, true])(
     expect(faults.failovers !== 0).toBe(hasManualFailover);
   },
 );
+
+it('a burst of long reads begins only after the one before has ended', async () => {
+  const { violation } = await play({}, async (cluster, until) => {
+    const reads = new LongReads(cluster, new SeededRandom('reads'), {
+      longReadsEveryMs: 10,
+      electionTimeoutMs: 100,
+    });
+    for (const node of cluster.nodes) isolate(cluster, node);
+    reads.start();
+    await wait(until, 4000);
+    reads.stop();
+    expect(reads.bursts).toBe(1);
+  });
+  expect(violation).toBeUndefined();
+});
 
 it('the probes of busy nodes may outlast the timeout of clients', async () => {
   const focus: Focus = { keysTogether: true, hasEventualBuckets: false, busyNodeRate: 1, clientTimeoutMs: 1 };
