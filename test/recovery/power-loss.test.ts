@@ -3,10 +3,13 @@
  * while a majority keeps power. If all lose power, the last writes may be lost, and the replicas agree on the rest.
  */
 
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import { changeLimits } from '../../sim/limits.js';
 import { LIMITS } from '../../src/base/limits.js';
 import { SLOT_COUNT } from '../../src/base/slots.js';
 import type { Node } from '../../src/node/node.js';
+import { DurableIndexTracker } from '../../src/replication/log/replica/durable-index-tracker.js';
+import { SlotServer } from '../../src/replication/log/transfer/slot-server.js';
 import { variants } from '../support/effort.js';
 import { EVENTUAL_BUCKET, NodeWorld, SPREAD_BUCKET, type StartOptions } from '../support/nodes/nodes.js';
 
@@ -71,6 +74,40 @@ describe.each(variants(['interval', 'never'] as const))('with storage.sync: %s',
     expect(await world.run(world.nodes.get(2)!, ['SET', 'key', 'value'])).toBe('+OK');
     expect(world.failures.size).toBe(0);
   });
+
+  test.each(['before', 'during'])(
+    'a member that needs a snapshot completes the majority, with a write from %s the transfer that the third member loses',
+    async (moment) => {
+      onTestFinished(changeLimits({ retainedLogEntries: 0 }));
+      const behind = { sync, checkpointIntervalMs: 300 };
+      const { world, nodes } = await worldOf(`snapshot ${sync}`, behind);
+      const write = async (value: string): Promise<void> =>
+        expect(await world.run(nodes[0]!, ['SET', 'key', value])).toBe('+OK');
+      world.crash(2, 'keep');
+      for (let round = 0; round < 8; round++) {
+        await write('compacted');
+        await world.pass(5000);
+      }
+      // The leader sends its metadata, but no slots yet.
+      const requests = vi.spyOn(SlotServer.prototype, 'handleRequest').mockImplementation(() => {});
+      onTestFinished(() => requests.mockRestore());
+      const settling = vi.spyOn(DurableIndexTracker.prototype, 'isDue').mockReturnValue(false);
+      onTestFinished(() => settling.mockRestore());
+      if (moment === 'before') await write('unsynced');
+      await world.start(2, behind);
+      await world.until('the transfer has begun', () => requests.mock.calls.length > 0);
+      if (moment === 'during') await write('unsynced');
+      world.crash(1, 'lose');
+      requests.mockRestore();
+      settling.mockRestore();
+      await world.until('the member has its state', () => world.nodes.get(2)!.status.ready());
+      world.crash(0, 'lose');
+      await Promise.all([0, 1].map((number) => world.start(number, behind)));
+      await world.until('all serve', () => [...world.nodes.values()].every(({ status }) => status.ready()));
+      expect(await world.run(world.nodes.get(1)!, ['GET', 'key'])).toBe('unsynced');
+      await expectEqualReplicas(world);
+    },
+  );
 
   test('all that a killed process had acknowledged is there', async () => {
     const { world, nodes } = await worldOf(`killed ${sync}`, options);

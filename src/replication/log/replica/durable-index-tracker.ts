@@ -9,14 +9,19 @@
  * acknowledged. Once such an entry is committed, a majority has it on disk together with all earlier ones. The log is settled up
  * to there. A leader proposes an entry without data when a member waits for it.
  *
+ * No such entry commits while the majority needs a member that waits for a snapshot. That member then counts as a holder of the
+ * entries that the snapshot replaces, since it has them on disk before it votes again.
+ *
  * If nothing may be lost, all entries are synced first. This applies to group 0, and to protocols that do not tolerate such
  * losses.
  */
 
 import { isConfigurationPayload } from '../../../protocol/configuration-codec.js';
-import type { LogEntry } from '../../../protocol/log-core.js';
+import type { LogEntry, LogStatus } from '../../../protocol/log-core.js';
+import { VoterSet } from '../../../protocol/raft/quorum.js';
 import { isSlotEntry } from '../../../store/slots/slot-entries.js';
-import type { WriteAheadLog } from '../../../wal/types.js';
+import type { GroupLog, WriteAheadLog } from '../../../wal/types.js';
+import type { MemberId } from '../leadership/member-ids.js';
 
 export interface DurableIndexTrackerOptions {
   readonly log: WriteAheadLog;
@@ -26,12 +31,23 @@ export interface DurableIndexTrackerOptions {
   readonly mayForget: boolean;
 }
 
+/** A leader that sends a snapshot. */
+interface SendingLeader {
+  readonly member: MemberId;
+  readonly groupLog: Pick<GroupLog, 'term'>;
+  readonly appliedIndex: number;
+  readonly isSynced: boolean;
+  status(): Pick<LogStatus, 'term' | 'configuration' | 'matchIndexes' | 'activePeers'>;
+}
+
 export class DurableIndexTracker {
   readonly #log: WriteAheadLog;
   readonly mayForget: boolean;
   #index: number;
   #wanted = 0;
   #proposed = 0;
+  /** The last appended entry that members sync before they acknowledge it. */
+  #syncingIndex = 0;
 
   constructor({ log, baseIndex, mayForget }: DurableIndexTrackerOptions) {
     this.#log = log;
@@ -41,7 +57,11 @@ export class DurableIndexTracker {
 
   /** Called when entries have been appended. Demands a sync if they must be durable before the next commit acknowledges them. */
   appended(entries: readonly LogEntry[]): void {
-    if (this.#log.syncsLater && (!this.mayForget || entries.some(settles))) this.#log.demandSync();
+    if (!this.#log.syncsLater) return;
+    const last = this.mayForget ? entries.findLast(settles) : entries.at(-1);
+    if (last === undefined) return;
+    this.#syncingIndex = last.index;
+    this.#log.demandSync();
   }
 
   applied(entry: LogEntry): void {
@@ -59,6 +79,21 @@ export class DurableIndexTracker {
     return this.index >= index;
   }
 
+  /** Returns whether the log cannot settle without the receiver of a snapshot, and is settled up to `index` once that has a snapshot as of there. */
+  reachesOnlyWith(receiver: MemberId, index: number, leader: SendingLeader): boolean {
+    const { term, configuration, matchIndexes, activePeers } = leader.status();
+    const voters = new VoterSet(configuration.voters, configuration.outgoing);
+    if (voters.hasMajority((id) => id === leader.member || (id !== receiver && activePeers.has(id))))
+      return false;
+    const hasSynced = (id: MemberId): boolean =>
+      id === leader.member ? leader.isSynced : (matchIndexes.get(id) ?? 0) >= this.#syncingIndex;
+    return (
+      index <= Math.min(this.#syncingIndex, leader.appliedIndex) &&
+      voters.hasMajority((id) => id === receiver || hasSynced(id)) &&
+      hasEveryTerm(leader.groupLog, index, term)
+    );
+  }
+
   /** Returns whether an entry without data should be proposed now. */
   isDue(appliedIndex: number): boolean {
     return this.index < this.#wanted && this.#proposed <= appliedIndex;
@@ -67,6 +102,16 @@ export class DurableIndexTracker {
   proposed(index: number): void {
     this.#proposed = index;
   }
+}
+
+/**
+ * Returns whether the log has entries of each term from that of `index` to `lastTerm`. The leader of a missing term may have lost the
+ * entry, and could still be elected by a member that has it (figure 8 of the Raft paper).
+ */
+function hasEveryTerm(log: Pick<GroupLog, 'term'>, index: number, lastTerm: number): boolean {
+  for (let at = index, term = log.term(at); term < lastTerm; term = log.term(++at))
+    if (log.term(at + 1) !== term && log.term(at + 1) !== term + 1) return false;
+  return true;
 }
 
 function settles({ payload }: LogEntry): boolean {

@@ -166,6 +166,9 @@ export abstract class Replica<Read>
       groupLog,
       isReserve: options.isReserve,
       isSettled: (index) => this.#durableIndexTracker.reaches(index),
+      isSettledOnlyWith: (node, index) =>
+        !policy.mayDiverge &&
+        this.#durableIndexTracker.reachesOnlyWith(host.memberIds.getMemberId(node), index, this),
       isComplete: () => this.isComplete,
       isWithheld: () => this.isStateWithheld,
       hasAllDataFor: (node) => this.hasAllDataFor(node),

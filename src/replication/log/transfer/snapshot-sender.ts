@@ -30,6 +30,8 @@ export interface SendingReplica {
   readonly host: ReplicaHost;
   /** Returns whether the log up to this index is safe from a power failure. */
   isSettled(index: number): boolean;
+  /** Returns whether the log cannot become safe without the peer, and is so up to this index once the peer's log begins there. */
+  isSettledOnlyWith(peer: NodeId, index: number): boolean;
   /**
    * Returns whether the peer has none of the data that is missing or damaged here. The peer loses its old content with its old
    * state.
@@ -108,7 +110,15 @@ export class SnapshotSender {
     const fetched = this.#fetched;
     if (fetched === undefined || (fetched.lackedSlots > 0 && !this.#replica.hasAllDataFor(this.#peer)))
       return;
-    if (!this.#replica.isSettled(Math.max(fetched.reflectsIndex, this.baseIndex))) return;
+    const index = Math.max(fetched.reflectsIndex, this.baseIndex);
+    if (!this.#replica.isSettled(index)) {
+      if (!this.#replica.isSettledOnlyWith(this.#peer, index)) return;
+      // The member's log would lack entries that its slots reflect. Nothing commits now, so the next snapshot has none of those.
+      if (index > this.baseIndex) {
+        this.state = 'failed';
+        return;
+      }
+    }
     this.#fetched = undefined;
     this.#send({ kind: 'end', snapshotId: this.snapshotId, term: this.#term });
   }

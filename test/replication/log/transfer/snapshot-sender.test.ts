@@ -19,6 +19,7 @@ describe('the sender of a snapshot as of entry 10', () => {
         logNumber: 1,
         host,
         isSettled: (index) => index <= state.settledIndex,
+        isSettledOnlyWith: () => false,
         hasAllDataFor: () => state.hasAllData,
       },
       'n2',
