@@ -78,8 +78,9 @@ export class Salvage {
     const lacksOldest =
       oldest > 1 && [...this.groups.values()].some(({ beginsAfterMark }) => beginsAfterMark);
     // Old segments are deleted in normal operation, so their absence shows only at the end. Each group must count it before its first record.
-    if (this.regions.length === 0 && lacksOldest) {
+    if (this.losses.length === 0 && lacksOldest) {
       this.groups.clear();
+      this.regions.length = 0;
       this.#lose(`${directory}/${segmentName(oldest - 1)}`, 0, 0, UNKNOWN_RECORDS, 'the oldest segments');
       this.#scanSegments(numbers);
     }

@@ -250,13 +250,21 @@ describe('a log whose oldest segment is missing', () => {
     expect(await world.run(repaired, ['GET', 'first'])).toBe('v');
   });
 
-  test('keeps an only node from starting, and is named', async () => {
-    const world = await startAndLoseOldest(1);
-    await expect(world.settled(world.start(0, options))).rejects.toMatchObject({
-      code: 'LOG_DAMAGED',
-      message: expect.stringContaining('0000000001.log at offset 0: the oldest segments'),
-    });
-  });
+  test.each([false, true])(
+    'keeps an only node from starting, and is named (beside a changed byte: %s)',
+    async (isChanged) => {
+      const world = await startAndLoseOldest(1);
+      const { disk } = world.machines[0]!;
+      if (isChanged)
+        tamper(disk, segmentsOf(disk)[0]!, (bytes) => {
+          bytes[bytes.indexOf('xxxx')] = 0;
+        });
+      await expect(world.settled(world.start(0, options))).rejects.toMatchObject({
+        code: 'LOG_DAMAGED',
+        message: expect.stringContaining('0000000001.log at offset 0: the oldest segments'),
+      });
+    },
+  );
 });
 
 describe('a small file that is damaged', () => {
