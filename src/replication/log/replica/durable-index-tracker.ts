@@ -10,7 +10,7 @@
  * to there. A leader proposes an entry without data when a member waits for it.
  *
  * No such entry commits while the majority needs a member that waits for a snapshot. That member then counts as a holder of the
- * entries that the snapshot replaces, since it has them on disk before it votes again.
+ * entries that the snapshot replaces, since it votes with them from its next checkpoint on.
  *
  * If nothing may be lost, all entries are synced first. This applies to group 0, and to protocols that do not tolerate such
  * losses.
@@ -79,11 +79,19 @@ export class DurableIndexTracker {
     return this.index >= index;
   }
 
-  /** Returns whether the log cannot settle without the receiver of a snapshot, and is settled up to `index` once that has a snapshot as of there. */
-  reachesOnlyWith(receiver: MemberId, index: number, leader: SendingLeader): boolean {
+  /**
+   * Returns whether the log cannot settle without the receivers of snapshots, and is settled up to `index` once this receiver has a
+   * snapshot as of there.
+   */
+  reachesOnlyWith(
+    receiver: MemberId,
+    index: number,
+    leader: SendingLeader,
+    isReceiving: (member: MemberId) => boolean,
+  ): boolean {
     const { term, configuration, matchIndexes, activePeers } = leader.status();
     const voters = new VoterSet(configuration.voters, configuration.outgoing);
-    if (voters.hasMajority((id) => id === leader.member || (id !== receiver && activePeers.has(id))))
+    if (voters.hasMajority((id) => id === leader.member || (activePeers.has(id) && !isReceiving(id))))
       return false;
     const hasSynced = (id: MemberId): boolean =>
       id === leader.member ? leader.isSynced : (matchIndexes.get(id) ?? 0) >= this.#syncingIndex;

@@ -166,9 +166,7 @@ export abstract class Replica<Read>
       groupLog,
       isReserve: options.isReserve,
       isSettled: (index) => this.#durableIndexTracker.reaches(index),
-      isSettledOnlyWith: (node, index) =>
-        !policy.mayDiverge &&
-        this.#durableIndexTracker.reachesOnlyWith(host.memberIds.getMemberId(node), index, this),
+      isSettledOnlyWith: (node, index) => this.#isSettledOnlyWith(node, index),
       isComplete: () => this.isComplete,
       isWithheld: () => this.isStateWithheld,
       hasAllDataFor: (node) => this.hasAllDataFor(node),
@@ -548,6 +546,18 @@ export abstract class Replica<Read>
   heardOfLog(node: NodeId, log: OtherLog): void {
     const member = this.host.memberIds.getMemberId(node);
     if (!this.#failed) this.policy.losses.heardOfLog(member, log, this.host.env.clock.monotonicMs());
+  }
+
+  #isSettledOnlyWith(node: NodeId, index: number): boolean {
+    const { memberIds } = this.host;
+    const isReceiving = (member: MemberId): boolean => {
+      const peer = memberIds.getNodeId(member);
+      return peer !== undefined && this.#outgoing.isSendingTo(peer);
+    };
+    return (
+      !this.policy.mayDiverge &&
+      this.#durableIndexTracker.reachesOnlyWith(memberIds.getMemberId(node), index, this, isReceiving)
+    );
   }
 
   #settle(nowMs: number): void {
