@@ -391,10 +391,12 @@ export class Nemesis {
 
   #jump(random: SeededRandom): void {
     const { nodes } = this.#cluster;
-    const { clockSkewMaxMs, clockJumpMaxMs, clockStepBackMs } = this.#swarm;
+    const { clockSkewMaxMs, clockJumpMaxMs, clockStepBackMs, logNodes, wipeWithinMs } = this.#swarm;
     this.counters.clockJumps++;
     const bound = clockSkewMaxMs + clockJumpMaxMs;
-    const stepMs = random.chance(0.5) ? clockStepBackMs : 0;
+    // A log replica and an empty disk would outvote the stored time, and eventual records would stay ahead of it for the whole step.
+    const mayStepBack = !this.#cluster.hasEventualWrites || logNodes === 0 || wipeWithinMs === 0;
+    const stepMs = random.chance(0.5) && mayStepBack ? clockStepBackMs : 0;
     const jumping = random.chance(0.3)
       ? nodes.filter(() => random.chance(MASS_CRASH_SHARE))
       : [random.pick(nodes)];
