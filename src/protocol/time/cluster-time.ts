@@ -104,6 +104,12 @@ export class ClusterTime {
     return this.#isAgreed;
   }
 
+  /** Before an agreement, the latest offset that the clocks of two nodes have reached. One clock that is ahead cannot raise it. */
+  get witnessedOffsetMs(): number {
+    const votes = [this.#voteMs, ...[...this.#peers.values()].map(({ voteMs }) => voteMs)];
+    return votes.sort(ascending).at(-2) ?? Number.NEGATIVE_INFINITY;
+  }
+
   /** Makes the time start no earlier than `timeMs`, at which this node's stored records were written. Other nodes may overrule that. */
   startFrom(timeMs: number, monotonicMs: number): void {
     if (this.#isAgreed && this.#members.size > 1) return;

@@ -46,6 +46,17 @@ describe('log time', () => {
     expect(time.canTimestamp(1000)).toBe(true);
     expect(time.nextTimestamp(1000)).toBe(START_MS + 1000);
   });
+
+  test.each([
+    ['its own', START_MS + 5000, START_MS + HOUR_MS],
+    ['that of the peer', START_MS + HOUR_MS, START_MS + 5000],
+  ])('counts the downtime by the earlier of two clocks, %s, before most nodes have started', (_clock, ownMs, peerMs) => {
+    const cluster = clusterTime(ownMs, ['n1', 'n2', 'n3', 'n4', 'n5']);
+    const time = new LogTime(cluster, 0);
+    time.follow(START_MS, 0);
+    cluster.receive('n2', 'peer', new ClusterTime('n2', 'peer', peerMs, 0).reportTo('n1', 0), 0);
+    expect([cluster.isAgreed, time.nextTimestamp(1000)]).toEqual([false, START_MS + 6000]);
+  });
 });
 
 test('log time follows the cluster when that is ahead of the log, and does not go back with it', () => {

@@ -3,7 +3,7 @@
  * monotonic clock since this node received it. The leader timestamps entries with it. The other members advance it too, so that a
  * new leader starts from the previous one's time. It is never behind cluster time, and ahead of it only if the log already is.
  *
- * Invariant: it does not depend on a wall clock without the agreement of other nodes, except in a log without a timestamp.
+ * Invariant: it does not depend on a wall clock without the agreement of another node, except in a log without a timestamp.
  */
 import type { ClusterTime } from '../../../../protocol/time/cluster-time.js';
 import { RecentMaximum } from '../../../../protocol/time/recent-maximum.js';
@@ -58,6 +58,7 @@ export class LogTime {
   #offsetMs(monotonicMs: number): number {
     const carriedOn = Math.max(this.#offset.value, this.#timestampMs - monotonicMs);
     const isUsable = this.#cluster.isAgreed || this.#timestampMs === 0;
-    return isUsable ? Math.max(carriedOn, this.#cluster.offsetMs) : carriedOn;
+    // A group can serve while most of the cluster is still down. Its keys and locks would lose the downtime when the others return.
+    return Math.max(carriedOn, isUsable ? this.#cluster.offsetMs : this.#cluster.witnessedOffsetMs);
   }
 }
