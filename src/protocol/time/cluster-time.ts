@@ -104,10 +104,10 @@ export class ClusterTime {
     return this.#isAgreed;
   }
 
-  /** Before an agreement, the latest offset that the clocks of two nodes have reached. One clock that is ahead cannot raise it. */
+  /** Before an agreement, the offset of the earliest known clock, if there are two. No clock that is ahead can raise it alone. */
   get witnessedOffsetMs(): number {
-    const votes = [this.#voteMs, ...[...this.#peers.values()].map(({ voteMs }) => voteMs)];
-    return votes.sort(ascending).at(-2) ?? Number.NEGATIVE_INFINITY;
+    if (this.#peers.size === 0) return Number.NEGATIVE_INFINITY;
+    return Math.min(this.#voteMs, ...[...this.#peers.values()].map(({ voteMs }) => voteMs));
   }
 
   /** Makes the time start no earlier than `timeMs`, at which this node's stored records were written. Other nodes may overrule that. */

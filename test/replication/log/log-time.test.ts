@@ -48,13 +48,17 @@ describe('log time', () => {
   });
 
   test.each([
-    ['its own', START_MS + 5000, START_MS + HOUR_MS],
-    ['that of the peer', START_MS + HOUR_MS, START_MS + 5000],
-  ])('counts the downtime by the earlier of two clocks, %s, before most nodes have started', (_clock, ownMs, peerMs) => {
-    const cluster = clusterTime(ownMs, ['n1', 'n2', 'n3', 'n4', 'n5']);
+    ['its own', [5000, HOUR_MS]],
+    ['that of a peer', [HOUR_MS, 5000]],
+    ['although two are ahead', [5000, 5000, HOUR_MS, HOUR_MS]],
+  ])('counts the downtime by the earliest clock until the nodes agree, %s', (_case, [ownMs, ...peersMs]) => {
+    const cluster = clusterTime(START_MS + ownMs!, ['n1', 'n2', 'n3', 'n4', 'n5']);
     const time = new LogTime(cluster, 0);
     time.follow(START_MS, 0);
-    cluster.receive('n2', 'peer', new ClusterTime('n2', 'peer', peerMs, 0).reportTo('n1', 0), 0);
+    for (const [position, peerMs] of peersMs.entries()) {
+      const id = `n${position + 2}`;
+      cluster.receive(id, id, new ClusterTime(id, id, START_MS + peerMs, 0).reportTo('n1', 0), 0);
+    }
     expect([cluster.isAgreed, time.nextTimestamp(1000)]).toEqual([false, START_MS + 6000]);
   });
 });
