@@ -74,6 +74,8 @@ export class Availability {
   readonly #readyAtMs = new Map<string, number>();
   /** When each node last reported an agreed cluster time. A report of its own clock removes the entry. */
   readonly #agreedAtMs = new Map<string, number>();
+  /** The latest cluster time that each node has had, and so may have put into a version. */
+  readonly #latestTimesMs = new Map<string, number>();
   #targets: Target[] = [];
   #checkedAtMs = 0;
   #isHolding = false;
@@ -146,6 +148,8 @@ export class Availability {
       quorums: new Map(),
     };
     for (const { id, server } of nodes) if (server?.status.ready() === true) this.#readyAtMs.set(id, nowMs);
+    for (const { id, server } of nodes)
+      this.#latestTimesMs.set(id, Math.max(this.#latestTimesMs.get(id) ?? 0, server?.status.clusterTimeMs() ?? 0));
     const healthy = new Set(
       nodes.filter((node, position) => this.#isHealthy(node, statuses[position]!)).map(({ id }) => id),
     );
@@ -224,7 +228,9 @@ export class Availability {
     return (
       this.#haveFaultsChanged(involved) ||
       (bucket === EVENTUAL_BUCKET &&
-        (this.#areChoosingClock(involved) || this.#lacksClusterTime(node, involved)))
+        (this.#areChoosingClock(involved) ||
+          this.#lacksClusterTime(node, involved) ||
+          involved.some((one) => this.#wasSetBack(one))))
     );
   }
 
@@ -232,6 +238,12 @@ export class Availability {
   #areChoosingClock(involved: readonly ClusterNode[]): boolean {
     if (involved.every(({ startedAtMs }) => this.#cluster.nowMs - startedAtMs > THIRD_CLOCK_MS)) return false;
     return this.#doTimesDiffer(involved);
+  }
+
+  /** A node that has adopted an earlier time may keep records that no write can replace yet (`docs/reference/replication.md`). */
+  #wasSetBack({ id, server }: ClusterNode): boolean {
+    const timeMs = server?.status.clusterTimeMs() ?? Number.POSITIVE_INFINITY;
+    return (this.#latestTimesMs.get(id) ?? 0) - timeMs > this.#maxClockDriftMs;
   }
 
   /** Starting nodes that meet only each other, as a minority, keep their own clocks (`docs/reference/replication.md`). */
