@@ -69,6 +69,7 @@ export class Availability {
   readonly #cluster: SimulatedCluster;
   readonly #recoveryMs: number;
   readonly #maxClockDriftMs: number;
+  readonly #suspendsMachines: boolean;
   readonly #loggedBuckets: readonly string[];
   /** When each node was last ready, and so had repaired all earlier damage. */
   readonly #readyAtMs = new Map<string, number>();
@@ -83,6 +84,7 @@ export class Availability {
   constructor(cluster: SimulatedCluster, swarm: Swarm) {
     this.#cluster = cluster;
     this.#maxClockDriftMs = swarm.quorum.maxClockDriftMs;
+    this.#suspendsMachines = swarm.suspendsMachines;
     this.#recoveryMs = computeRecoveryMs(swarm);
     // That fault gives slots other owners without telling their logs.
     this.#loggedBuckets = swarm.replicaChangesEveryMs > 0 ? [] : ['default', SECOND_BUCKET];
@@ -246,7 +248,7 @@ export class Availability {
     return (this.#latestTimesMs.get(id) ?? 0) - timeMs > this.#maxClockDriftMs;
   }
 
-  /** Starting nodes that meet only each other, as a minority, keep their own clocks (`docs/reference/replication.md`). */
+  /** Nodes that meet only each other after a start or a suspension, as a minority, keep their own clocks (`docs/reference/replication.md`). */
   #lacksClusterTime(node: ClusterNode, involved: readonly ClusterNode[]): boolean {
     const members = node.server?.status.map()?.nodes ?? [];
     const reached = this.#cluster.nodes.filter(
@@ -255,9 +257,14 @@ export class Availability {
     );
     return (
       reached.length <= members.length / 2 &&
-      reached.every(({ id, startedAtMs }) => (this.#agreedAtMs.get(id) ?? 0) <= startedAtMs) &&
+      (reached.every(({ id, startedAtMs }) => (this.#agreedAtMs.get(id) ?? 0) <= startedAtMs) ||
+        reached.some((one) => this.#wasSuspended(one))) &&
       this.#doTimesDiffer(involved.filter((one) => reached.includes(one)))
     );
+  }
+
+  #wasSuspended({ id, startedAtMs }: ClusterNode): boolean {
+    return this.#suspendsMachines && this.#cluster.faults.has(id, ['pause'], startedAtMs);
   }
 
   #doTimesDiffer(nodes: readonly ClusterNode[]): boolean {
