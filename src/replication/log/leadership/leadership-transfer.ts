@@ -35,6 +35,8 @@ export interface LeadingReplica {
 export class LeadershipTransfer {
   readonly #replica: LeadingReplica;
   #nextCheckMs = 0;
+  /** `toAny` has its own interval, because the checks for a dead preferred member would use up every turn. */
+  #nextForcedMs = 0;
   /** The members that were last asked to take over, while this one still leads in the same term. */
   #attempts: { readonly term: number; readonly members: MemberId[]; readonly retryAtMs: number } | undefined;
   /** The members that `toBest` has chosen in a term, the latest one last. */
@@ -147,8 +149,9 @@ export class LeadershipTransfer {
    */
   toAny(nowMs: number): void {
     const { core, host } = this.#replica;
-    if (nowMs < this.#nextCheckMs) return;
-    this.#nextCheckMs = nowMs + CHECK_INTERVAL_MS;
+    if (nowMs < this.#nextForcedMs) return;
+    this.#nextForcedMs = nowMs + CHECK_INTERVAL_MS;
+    this.#nextCheckMs = this.#nextForcedMs;
     const self = host.memberIds.getMemberId(host.self);
     const candidates = [...core.status().activePeers].filter(
       (member) => member !== self && !this.#replica.isReserve(member),

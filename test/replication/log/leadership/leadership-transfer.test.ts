@@ -168,3 +168,12 @@ test.each<Trait>(['silent', 'a log replica', 'lagging'])(
     expect(askAt(timesMs, (nowMs) => transfer.toAny(nowMs))).toEqual(['n3', '', 'n3', 'n3', 'n3', 'n3']);
   },
 );
+
+test('a leader that lacks keys asks another member although the preferred one is down', () => {
+  const { transfer, askAt } = lead(['silent']);
+  const tick = (nowMs: number): void => {
+    transfer.toPreferred(['n2', 'n1', 'n3'], nowMs);
+    transfer.toAny(nowMs);
+  };
+  expect(askAt([0, 1, CHECK_MS], tick)).toEqual(['n3', '', 'n3']);
+});
