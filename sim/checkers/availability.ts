@@ -151,7 +151,10 @@ export class Availability {
     };
     for (const { id, server } of nodes) if (server?.status.ready() === true) this.#readyAtMs.set(id, nowMs);
     for (const { id, server } of nodes)
-      this.#latestTimesMs.set(id, Math.max(this.#latestTimesMs.get(id) ?? 0, server?.status.clusterTimeMs() ?? 0));
+      this.#latestTimesMs.set(
+        id,
+        Math.max(this.#latestTimesMs.get(id) ?? 0, server?.status.clusterTimeMs() ?? 0),
+      );
     const healthy = new Set(
       nodes.filter((node, position) => this.#isHealthy(node, statuses[position]!)).map(({ id }) => id),
     );
