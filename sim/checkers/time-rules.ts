@@ -1,4 +1,5 @@
 /** How exact times to live and versions must be, given the faults that have occurred (`docs/reference/replication.md`). */
+import { DataReplica } from '../../src/replication/log/replica/data-replica.js';
 import type { SimulatedCluster } from '../cluster.js';
 import { observeTime } from '../observe.js';
 import { type Swarm, timeToleranceMs } from '../swarm.js';
@@ -38,10 +39,25 @@ export class TimeRules implements ExpiryRules {
   /** Wall clocks matter only if most members of the key's group have started, or cluster time has leapt, while the key lived. */
   ttlToleranceMs(key: string, writtenMs: number): number {
     const sinceMs = writtenMs - STARTED_FOR_MS;
-    const isTimeKept = this.#cluster.isTimeKept(key, sinceMs) && this.#acceptedLaterClockAtMs < sinceMs;
+    const isTimeKept =
+      this.#cluster.isTimeKept(key, sinceMs) &&
+      this.#acceptedLaterClockAtMs < sinceMs &&
+      !this.#hasMetOtherLogTime(key, sinceMs);
     return (
       this.#computeTtlToleranceMs(writtenMs) + (isTimeKept ? 0 : this.#computeClockDifferenceMs(writtenMs))
     );
+  }
+
+  /** After a start with clocks that were set back, each log continues from its own last timestamp, and a migration takes the later one. */
+  #hasMetOtherLogTime(key: string, sinceMs: number): boolean {
+    const cluster = this.#cluster;
+    const limitMs = (cluster.clusterTimeMs() ?? Number.POSITIVE_INFINITY) + REPORTS_COUNT_MS;
+    const isAhead = cluster.monitor.replicas.some(
+      ({ replica }) => replica instanceof DataReplica && replica.machine.logTimeMs > limitMs,
+    );
+    if (!isAhead) return false;
+    const slot = cluster.slotOfKey(key);
+    return new Set(cluster.placements.listMaps(sinceMs).map(({ slotOwners }) => slotOwners[slot])).size > 1;
   }
 
   /** Any node may coordinate a request, and one that has started uses its wall clock until it reaches another that has not. */
