@@ -223,7 +223,7 @@ it('different times do not excuse a minority that has known cluster time', async
     await wait(until, 2000);
     for (const node of cluster.nodes.slice(2)) cluster.kill(node, 'keep');
     const [first] = pickThree(cluster);
-    patchMethod(first.server!.status, 'clusterTimeMs', () => () => 0);
+    patchMethod(first.server!.status, 'clusterTimeMs', () => () => Number.MAX_SAFE_INTEGER);
     onTestFinished(patchMethod(QuorumReplica.prototype, 'receive', () => () => {}));
     await wait(until, 8000);
   };
