@@ -38,7 +38,7 @@ const PUBLIC_FILES = {
   protocol: `
     * anti-entropy/(anti-entropy filling refill repair-groups types) chord/(core types) hints/* mencius/(codec core
     durable-state types) primary/(appointment core state) quorum/(codec core replica-parts types) raft/(codec core
-    log-repair log-summary types) swim/(codec core options types) time/*`,
+    log-repair log-summary quorum types) swim/(codec core options types) time/*`,
   security: 'authority credentials enrolment issue join-token node-names node-tls',
   wal: 'end-marker format merge-segments rebuild salvage salvaged-group types write-ahead-log',
   engine: `
