@@ -103,6 +103,8 @@ test('a suspension excuses a wrong time to live, but no version that is ahead of
     faults: { has: () => false },
     suspensions: [{ lengthMs: 60_000, untilMs: 65_000 }],
     isTimeKept: () => true,
+    clusterTimeMs: () => wallMs,
+    monitor: { replicas: [] },
   };
   const swarm = { clockDriftMax: 0, network: { meanExtraLatencyMs: 0 }, quorum: { maxClockDriftMs: 2000 } };
   const rules = new TimeRules(cluster as never, swarm as never);
