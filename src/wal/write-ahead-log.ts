@@ -459,6 +459,7 @@ class SegmentedLog implements WriteAheadLog {
 
   #flush(): void {
     if (this.#closed) return;
+    invariant(this.#phase !== 'working', 'the log writes one batch at a time');
     this.#phase = 'idle';
     if (this.isHeld) return;
     if (!this.#writer.isEmpty && this.#batchSegment !== this.#segments.active.number) {

@@ -101,6 +101,32 @@ describe('a cluster of three', () => {
   });
 });
 
+test.each(['interval', 'never'] as const)(
+  'with sync %s, a kill loses no deletion that follows a write which the disk has rejected without warning',
+  async (sync) => {
+    const world = new NodeWorld('suddenly full', 1);
+    const quorum = { n: 1, r: 1, w: 1 };
+    const options = { buckets: [SPREAD_BUCKET, { ...EVENTUAL_BUCKET, quorum }], sync };
+    const eventual = { bucket: 'eventual' };
+    const [node] = await world.startAll(options);
+    expect(await world.run(node!, ['SET', 'deleted', 'x'], eventual)).toBe('+OK');
+    const { disk } = world.machines[0]!;
+    // The value outgrows the zeros at the end of the segment.
+    const value = 'x'.repeat(LIMITS.logFillBytes / 2);
+    expect(await world.run(node!, ['SET', 'first', value])).toBe('+OK');
+    disk.freeBytes = 0;
+    world.submit(node!, ['SET', 'second', value]);
+    await world.until('the disk rejects the write', () => disk.counters.refusedWrites > 0);
+    await world.pass(10);
+    disk.empty();
+    expect(await world.run(node!, ['DEL', 'deleted'], eventual)).toBe(1);
+    world.crash(0, 'keep');
+    const again = await world.start(0, options);
+    await world.until('it is ready', () => again.status.ready());
+    expect(await world.run(again, ['GET', 'deleted'], eventual)).toBeNull();
+  },
+);
+
 describe('after a power loss with deferred syncs', () => {
   const OPTIONS: StartOptions = { buckets: [SPREAD_BUCKET, EVENTUAL_BUCKET], sync: 'interval' };
   const EVENTUAL = { bucket: 'eventual' };

@@ -195,7 +195,7 @@ export class DiskSpaceMonitor {
   /** A checkpoint frees the pages of deleted keys, and lets the log shrink. */
   #checkpoint(): void {
     const user = this.#user;
-    if (user === undefined || this.#isCheckpointing) return;
+    if (user === undefined || this.#isCheckpointing || this.#isStopped) return;
     this.#isCheckpointing = true;
     this.#checkpointedLogBytes = user.log.statistics().bytesWritten;
     const onDurable = (): void => {
@@ -251,7 +251,8 @@ export class DiskSpaceMonitor {
 
   #enter(state: DiskSpaceState): void {
     if (state === this.#state) return;
-    if (this.#state === 'ample') this.#checkpoint();
+    // A rejected write reports from within its caller, and the log must not be entered again in the middle of a batch.
+    if (this.#state === 'ample') this.#clock.defer(() => this.#checkpoint());
     this.#state = state;
     const facts = { directory: this.#directory, freeBytes: this.#space?.freeBytes };
     if (state === 'full') {
