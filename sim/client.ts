@@ -67,6 +67,8 @@ export class SimulatedClient {
   bucket = 'default';
   /** Describes the last read without an answer, for the message of a failed run. */
   lastFailedRead = '';
+  /** The least mean pause before an operation is repeated. */
+  minRetryMeanMs = 0;
   /** The number of its requests that have succeeded. */
   acknowledged = 0;
   readonly #gateway: ClusterGateway;
@@ -90,6 +92,10 @@ export class SimulatedClient {
 
   later(delayMs: number, callback: () => void): void {
     this.#gateway.later(delayMs, callback);
+  }
+
+  #retryLater(attempt: () => void): void {
+    this.later(this.random.exponential(Math.max(RETRY_MEAN_MS, this.minRetryMeanMs)), attempt);
   }
 
   #attempt(attempt: Attempt, done: (result: AttemptResult) => void): void {
@@ -166,7 +172,7 @@ export class SimulatedClient {
               isIndeterminate = true;
               onIndeterminate(version);
             }
-            this.later(this.random.exponential(RETRY_MEAN_MS), attemptOnce);
+            this.#retryLater(attemptOnce);
           }
         },
       );
@@ -234,7 +240,7 @@ export class SimulatedClient {
         if (!repeat) done(result);
         else if (this.#gateway.closing || attemptsLeft === 0)
           done(indeterminate ? { kind: 'maybe' } : result);
-        else this.later(this.random.exponential(RETRY_MEAN_MS), attemptOnce);
+        else this.#retryLater(attemptOnce);
       });
     };
     attemptOnce();

@@ -152,9 +152,13 @@ export class Workloads {
     ];
   }
 
-  /** Makes clients pause at least this long on average. 0 restores the drawn rate. */
+  /**
+   * Makes clients pause at least this long on average, also before they repeat an operation: retries alone can overload a group
+   * whose limits are small. 0 restores the drawn rate.
+   */
   slowDown(thinkMeanMs: number): void {
     this.#thinkMeanMs = Math.max(this.#swarm.thinkMeanMs, thinkMeanMs);
+    for (const client of this.#clients) client.minRetryMeanMs = thinkMeanMs;
   }
 
   startClients(): void {
