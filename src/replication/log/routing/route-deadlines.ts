@@ -140,9 +140,11 @@ export class RouteDeadlines {
 
   isResendDue(routed: RoutedRequest, nowMs: number): boolean {
     const stalledMs = this.#measureStallsSince(routed.stalledBeforeSendMs, nowMs);
+    // The window stands still while its first write waits for later reads. Copies of those would keep the leader busy again.
+    const previousAtMs = this.#window.find(routed.sequence - 1)?.answeredAtMs ?? 0;
     const sinceMs = this.#mayBeRejected(routed)
       ? routed.sentAtMs
-      : Math.max(routed.sentAtMs, this.#waitingSinceMs);
+      : Math.max(routed.sentAtMs, this.#waitingSinceMs, previousAtMs);
     const waitedMs = nowMs - stalledMs - sinceMs;
     // A large request gets more time, because a second copy would need as much space again, on the link and in the log.
     return waitedMs >= RESEND_MS + Math.max(this.#window.transferMs, routed.transferMs);

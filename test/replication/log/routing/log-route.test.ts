@@ -231,6 +231,21 @@ describe('a route to a group', () => {
     expect(fixture.sent().map(({ word }) => word)).toEqual(['a']);
   });
 
+  test('resends no reads that are answered one after another while an earlier write waits', () => {
+    const fixture = new Fixture();
+    fixture.route.noteLeader('n2', 1);
+    fixture.submit(set('a'));
+    for (let i = 0; i < 10; i++) fixture.submit(['GET', 'b']);
+    fixture.sent();
+    for (let sequence = 2; sequence <= 6; sequence++) {
+      fixture.route.replied('n2', sequence, undefined, null);
+      fixture.tick(500);
+    }
+    expect(fixture.sent().map(({ word }) => word)).toEqual(['a']);
+    fixture.tick(1600);
+    expect(fixture.sent().filter(({ word }) => word === 'b')).toHaveLength(5);
+  });
+
   test('does not delay a resend for earlier replies while the leader rejects later requests', () => {
     const fixture = new Fixture();
     const { route } = fixture;
