@@ -1,6 +1,8 @@
 /** A node whose disk hangs cannot store a newer map. It then sends away the clients whose requests it cannot route, and only those. */
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
+import { patchMethod } from '../../../sim/patch.js';
 import { defaultConfiguration } from '../../../src/config/types.js';
+import { SlotExporter } from '../../../src/replication/log/migration/slot-exporter.js';
 import { describeReadinessReasons } from '../../../src/replication/readiness-reason.js';
 import { EVENTUAL_BUCKET, NodeWorld, type RunOptions } from '../../support/nodes/nodes.js';
 import type { Word } from '../../support/nodes/test-machine.js';
@@ -87,4 +89,36 @@ test('a node whose disk hangs is ready and serves while the map stays the same',
   await world.pass(6000);
   expect(hung.status.ready()).toBe(true);
   expect(await runAtOnce(['SET', 'key', 3])).toBe('+OK');
+});
+
+test('beside a log replica, a frozen slot arrives although the disk of the other data node hangs', async () => {
+  const world = new NodeWorld('hung disk and a log replica', 3);
+  const options = { electionTimeoutMs, heartbeatIntervalMs, buckets: [buckets[0]!] };
+  const node = await world.start(0, options);
+  await world.start(1, options);
+  await world.start(2, { ...options, roles: ['log'] });
+  await world.until('the cluster has formed', () => node.status.ready());
+  expect(await world.run(node, ['SET', 'key', 1])).toBe('+OK');
+  await world.pass(3000);
+  const slot = node.data.bucketByName('default')!.slot!;
+  const { groups, slotOwners } = node.status.map()!;
+  const group = groups.find(({ id }) => id !== 0 && id !== slotOwners[slot])!.id;
+  onTestFinished(
+    patchMethod(
+      SlotExporter.prototype,
+      'receiveFreezeRequest',
+      (original) =>
+        function (this: SlotExporter, ...request) {
+          world.machines[1]!.disk.hang();
+          original.apply(this, request);
+        },
+    ),
+  );
+  await world.settled(node.admin.slots.plan([{ first: slot, last: slot, group }]));
+  await world.until('the slot has moved', () => node.status.map()!.slotOwners[slot] === group, 15_000);
+  expect(await world.run(node, ['INCR', 'key'])).toBe(2);
+  world.machines[1]!.disk.resume();
+  await world.pass(10_000);
+  world.crash(0);
+  expect(await world.run(world.nodes.get(1)!, ['GET', 'key'])).toBe('2');
 });

@@ -17,7 +17,7 @@
  *
  * Invariants:
  * - a group imports a slot only when its leader and most members with data have all of it on disk. The log of a member
- *   that lacks it waits (`import-wait.ts`);
+ *   that lacks it waits (`import-wait.ts`). Where log replicas make a majority, a member that keeps requests waiting counts as absent;
  * - a leader sends and reports only what the next leader is certain to know (`isSettled`);
  * - while migrations are paused, no group requests slots, and no slot is frozen. Slots that are already frozen still arrive,
  *   because requests wait for them.
@@ -95,6 +95,8 @@ const PAUSE_MS = 60;
 const WAIT_MS = 500;
 /** The longest time for which a freeze waits for connected members beyond the needed ones. */
 const MEMBERS_WAIT_MS = 5000;
+/** The same for the requests to frozen slots, in election timeouts. A member whose disk hangs stays connected. */
+const FROZEN_WAIT_ELECTION_TIMEOUTS = 2;
 
 export class SlotMigrator {
   readonly #replica: MigratorReplica;
@@ -116,6 +118,8 @@ export class SlotMigrator {
   #offer: Offer | undefined;
   /** The applied index when enough members first had all of the offered slots. */
   #heldAtIndex: number | undefined;
+  /** Since when requests have been waiting for this log to import slots. */
+  #frozenSinceMs: number | undefined;
   /** When the source is asked to confirm the freeze of the offer. */
   #nextConfirmMs = 0;
   /** The slots of the last import that this leader has proposed. */
@@ -175,11 +179,16 @@ export class SlotMigrator {
   /** Called while this node does not lead. */
   reset(): void {
     this.#order = undefined;
-    this.#offer = undefined;
-    this.#heldAtIndex = undefined;
+    this.#dropOffer();
     this.#proposed = [];
     this.#unconfirmed = [];
     this.#reports.clear();
+  }
+
+  #dropOffer(): void {
+    this.#offer = undefined;
+    this.#heldAtIndex = undefined;
+    this.#frozenSinceMs = undefined;
   }
 
   /** Finishes or drops a slot that was arriving through the log when an earlier version of Quoin stopped. */
@@ -239,10 +248,7 @@ export class SlotMigrator {
       if (order.isLast(map) && this.#witnesses.isSettled) this.#reportArrived(map, arrived);
       return;
     }
-    if (this.#offer?.slots.some((slot) => !slotTable.mayImport(slot)) === true) {
-      this.#offer = undefined;
-      this.#heldAtIndex = undefined;
-    }
+    if (this.#offer?.slots.some((slot) => !slotTable.mayImport(slot)) === true) this.#dropOffer();
     // Slots that the previous log has imported go first, because requests are waiting for them. Members can fetch the others
     // meanwhile.
     const eligible = order.selectEligible(map, this.#group, this.#incoming);
@@ -313,6 +319,7 @@ export class SlotMigrator {
     );
     if (empty.length > 0) return empty;
     const eligible = selectEligible(order.slots).slice(0, LIMITS.maxMigratingSlots);
+    if (eligible.length > 0 && !this.#host.order.isFirst(map)) this.#frozenSinceMs ??= nowMs;
     const members = this.#members;
     const ready = eligible.filter((slot) => this.#areHeld([slot], members, PROGRESS.nearlyAll));
     if (ready.length === 0) return [];
@@ -342,6 +349,7 @@ export class SlotMigrator {
   /** Proposes the import once enough members have the offered slots. */
   #proposeImport(map: ClusterMap, { entry, slots, freeze }: Offer, nowMs: number): void {
     const { incomingSlots } = this.#machine;
+    this.#frozenSinceMs ??= nowMs;
     const areReady =
       this.#areHeld(slots, this.#members) &&
       !slots.some(({ slot }) => incomingSlots.isOutdated(slot, freeze.term));
@@ -352,8 +360,7 @@ export class SlotMigrator {
         slots.every((moved) => this.#hasReported(this.#replica.host.self, moved, PROGRESS.all)),
         'a leader imports only slots that it has on disk',
       );
-      this.#offer = undefined;
-      this.#heldAtIndex = undefined;
+      this.#dropOffer();
       this.#proposed = mayLoseFreeze(map, freeze.from) ? slots : [];
       this.#busyUntilMs = nowMs + REPEAT_MS;
       this.#nextStepMs = this.#busyUntilMs;
@@ -380,7 +387,16 @@ export class SlotMigrator {
   /** Returns whether enough of these members have all of these slots. */
   #areHeld(slots: readonly MigratingSlot[], among: readonly NodeId[], least: number = PROGRESS.all): boolean {
     const holders = among.filter((node) => slots.every((moved) => this.#hasReported(node, moved, least)));
-    return this.#replica.keepsSafe(new Set(holders));
+    return this.#replica.keepsSafe(new Set(holders), { ignoresOthers: this.#isOverdue });
+  }
+
+  /** Whether requests have waited too long for late members. These can fetch the slots later, since the source keeps its copy. */
+  get #isOverdue(): boolean {
+    const { env, level, timing } = this.#replica.host;
+    if (this.#frozenSinceMs === undefined) return false;
+    if (this.#witnesses.hasManualFailover || level.inUse < KEPT_MOVES_LEVEL) return false;
+    const waitedMs = env.clock.monotonicMs() - this.#frozenSinceMs;
+    return waitedMs >= FROZEN_WAIT_ELECTION_TIMEOUTS * timing.electionTimeoutMs;
   }
 
   #hasReported(node: NodeId, { slot, move }: MigratingSlot, least: number): boolean {

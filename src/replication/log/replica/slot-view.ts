@@ -105,13 +105,17 @@ export class SlotView implements SlotReplica<TransferMachine & MigrationMachine>
       .map((member) => memberIds.getNodeId(member));
   }
 
-  keepsSafe(holders: ReadonlySet<NodeId>): boolean {
+  keepsSafe(holders: ReadonlySet<NodeId>, { ignoresOthers = false } = {}): boolean {
     const { peers, self } = this.host;
     const voterCount = this.#replica.core.status().configuration.voters.length;
     const nodes = this.votersWithData;
     const connected = nodes.filter((node) => node !== undefined && (node === self || peers.connected(node)));
     const held = nodes.filter((node) => node !== undefined && holders.has(node)).length;
-    const voters = { all: voterCount, withData: nodes.length, connected: connected.length };
+    const voters = {
+      all: voterCount,
+      withData: nodes.length,
+      connected: ignoresOthers ? held : connected.length,
+    };
     return holders.has(self) && held >= this.#replica.policy.slotRules.countNeededHolders(voters);
   }
 

@@ -34,8 +34,11 @@ export interface SlotReplica<Machine = TransferMachine> {
   readPayload(index: number): Buffer | undefined;
   /** The other members with data, in this configuration. Default: in the current one. */
   otherMembers(configuration?: Configuration): readonly NodeId[];
-  /** Returns whether these members are enough to keep a slot safe, given that its records are not in the log. */
-  keepsSafe(holders: ReadonlySet<NodeId>): boolean;
+  /**
+   * Returns whether these members are enough to keep a slot safe, given that its records are not in the log. With `ignoresOthers`,
+   * the other members count as absent even if they are connected.
+   */
+  keepsSafe(holders: ReadonlySet<NodeId>, options?: { readonly ignoresOthers: boolean }): boolean;
   /** Returns whether this leader knows that a member, which may be itself, has the log up to this index. */
   hasLogUpTo(node: NodeId, index: number): boolean;
   /** Proposes an entry about slots. Returns false if that is not possible now. */
