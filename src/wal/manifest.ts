@@ -40,6 +40,10 @@ export class LogManifest {
     this.isOld = !stored.isSealed;
   }
 
+  get newestSegment(): number {
+    return this.#newestSegment;
+  }
+
   /** Throws LOG_DAMAGED when the log in `directory` has lost its end. `newestSegment`: the newest one found, 0 for none. */
   check(directory: string, newestSegment: number): void {
     if (newestSegment >= this.#newestSegment) return;

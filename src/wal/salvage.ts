@@ -55,6 +55,8 @@ export interface SalvageOptions {
   readonly owner: number;
   /** The file that says how far the log was durable (`end-marker.ts`). */
   readonly endPath: string;
+  /** The newest segment according to `manifest.ts`. The end marker does not know a segment without a durable batch. */
+  readonly newestSegment?: number;
 }
 
 export class Salvage {
@@ -89,7 +91,8 @@ export class Salvage {
       for (const group of this.groups.values()) if (group.explain()) isNew = true;
     }
     const lastSequence = this.#next - 1;
-    if (this.#end === undefined || lastSequence < this.#end.sequence)
+    const lacksNewest = this.#newestSegment < (options.newestSegment ?? 0);
+    if (this.#end === undefined || lastSequence < this.#end.sequence || lacksNewest)
       this.#lose(
         `${directory}/${segmentName(this.#newestSegment || 1)}`,
         0,
@@ -107,7 +110,7 @@ export class Salvage {
   /** The newest segment and batch that the node has written. A log that continues from here begins with later ones. */
   get reached(): { readonly segment: number; readonly sequence: number } {
     return {
-      segment: Math.max(this.#newestSegment, this.#end?.segment ?? 0),
+      segment: Math.max(this.#newestSegment, this.#end?.segment ?? 0, this.#options.newestSegment ?? 0),
       sequence: Math.max(this.#next - 1, this.#end?.sequence ?? 0),
     };
   }

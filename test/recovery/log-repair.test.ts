@@ -267,6 +267,27 @@ describe('a log whose oldest segment is missing', () => {
   );
 });
 
+test('a log is repaired whose newest segment is missing before it has had a batch', async () => {
+  onTestFinished(changeLimits({ logSegmentBytes: 16_384, logFillBytes: 4096 }));
+  const world = new NodeWorld('empty newest segment', 3);
+  const [node] = await world.startAll();
+  expect(await world.run(node!, ['SET', 'first', 'v'])).toBe('+OK');
+  const { disk } = world.machines[0]!;
+  const readManifest = (): string =>
+    String(disk.image().files.find(({ path }) => path === '/data/log.json')?.bytes);
+  const before = readManifest();
+  await world.run(node!, ['SET', 'large', 'x'.repeat(16_384)]);
+  world.submit(node!, ['SET', 'next', 'v']);
+  await world.until('the next segment is recorded', () => readManifest() !== before);
+  world.crash(0, 'keep');
+  const { directories, files } = disk.image();
+  const newest = segmentsOf(disk).at(-1);
+  disk.putBack({ directories, files: files.filter(({ path }) => path !== newest) }, { copied: false });
+  const repaired = await world.settled(world.start(0));
+  await world.until('it is ready', () => repaired.status.ready());
+  expect(await world.run(repaired, ['GET', 'first'])).toBe('v');
+});
+
 describe('a small file that is damaged', () => {
   const files = ['node.json', 'log.json', 'log.end', 'starts.json', 'cluster.json'];
 
