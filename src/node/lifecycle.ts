@@ -406,6 +406,8 @@ export class NodeLifecycle implements Ticked, LifecycleControl {
       );
     }
     this.parts.driver.stop();
+    // An entry may have been applied in part.
+    this.parts.checkpointer.stop();
     this.#tickScheduler.stop();
     this.parts.endRequests();
     // Close the links, so that peers notice at once that this node is gone.

@@ -127,6 +127,18 @@ test.each(['interval', 'never'] as const)(
   },
 );
 
+test('a node that has failed begins no checkpoint, because it may have applied a part of an entry', async () => {
+  const world = new NodeWorld('failed node', 1);
+  const [node] = await world.startAll();
+  const tick = vi.spyOn(Checkpointer.prototype, 'tick').mockImplementation(() => {
+    throw new Error('an entry fails');
+  });
+  await world.until('the node fails', () => node!.status.state().phase === 'failed');
+  const checkpoint = vi.spyOn(EngineHost.prototype, 'checkpoint');
+  (tick.mock.contexts[0] as Checkpointer).request(() => {});
+  expect(checkpoint).not.toHaveBeenCalled();
+});
+
 describe('after a power loss with deferred syncs', () => {
   const OPTIONS: StartOptions = { buckets: [SPREAD_BUCKET, EVENTUAL_BUCKET], sync: 'interval' };
   const EVENTUAL = { bucket: 'eventual' };

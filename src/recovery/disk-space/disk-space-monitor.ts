@@ -252,7 +252,7 @@ export class DiskSpaceMonitor {
   #enter(state: DiskSpaceState): void {
     if (state === this.#state) return;
     // A rejected write reports from within its caller, and the log must not be entered again in the middle of a batch.
-    if (this.#state === 'ample') this.#clock.defer(() => this.#checkpoint());
+    if (this.#state === 'ample' && this.#user !== undefined) this.#clock.defer(() => this.#checkpoint());
     this.#state = state;
     const facts = { directory: this.#directory, freeBytes: this.#space?.freeBytes };
     if (state === 'full') {
