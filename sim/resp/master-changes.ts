@@ -51,7 +51,8 @@ export function mayHaveLostMaster(
   // A Sentinel announces the changes that it has missed, also those of a map that its disk could not store.
   const absences = listDisturbances(cluster, sentAtMs - withinMs).filter(({ kind }) => kind !== 'down');
   const sinceMs = Math.min(sentAtMs, ...absences.map(({ fromMs }) => fromMs)) - withinMs;
-  const masterSlot = layout.buckets.find(({ name }) => name === 'default')?.slot ?? 0;
+  const bucket = layout.buckets.find(({ name }) => name === 'default');
+  const masterSlot = bucket?.slot ?? 0;
   const maps = placements.listMaps(sinceMs);
   const groups = maps.map((map) => findGroup(map, masterSlot));
   const { id: groupId } = groups[0] ?? findGroup(layout, masterSlot);
@@ -71,6 +72,8 @@ export function mayHaveLostMaster(
 
   const masters = [
     ...terms.slice(-elections.length - 1).map(({ node }) => node),
+    // With Mencius each member is the master for its own Sentinel, and clients leave at the switch that any Sentinel announces.
+    ...(bucket?.replication === 'mencius' ? groups.flatMap(getVoters) : []),
     ...[...usedAtMs].flatMap(([node, atMs]) => (atMs >= sinceMs ? node : [])),
   ];
   const needed = [...groups, ...maps.map((map) => findGroup(map, cluster.slotOfKey(key)))];

@@ -89,13 +89,19 @@ test.each([
   { fault: 'starvation', on: ['n2'], electionTimeoutMs: 1000, isExcused: false },
   { fault: 'starvation', on: ['n1', 'n2', 'n3'], electionTimeoutMs: 1000, isExcused: false },
   { fault: 'starvation', on: ['n1', 'n2', 'n3'], electionTimeoutMs: 300, isExcused: true },
-] as const)(
+  { fault: 'pause', on: ['n2'], electionTimeoutMs: 1000, isExcused: false },
+  { fault: 'pause', on: ['n2'], electionTimeoutMs: 1000, isExcused: true, replication: 'mencius' },
+])(
   'a $fault of $on with an election timeout of $electionTimeoutMs ms excuses a repeated write at n1: $isExcused',
-  ({ fault, on, electionTimeoutMs, isExcused }) => {
+  ({ fault, on, electionTimeoutMs, isExcused, replication = 'raft' }) => {
     const members = ['n1', 'n2', 'n3'];
-    const layout = { buckets: [{ name: 'default', slot: 0 }], groups: [{ id: 1, members }], slotOwners: [1] };
+    const layout = {
+      buckets: [{ name: 'default', slot: 0, replication }],
+      groups: [{ id: 1, members }],
+      slotOwners: [1],
+    };
     const faults = new FaultLog({ nowMs: 0 });
-    for (const node of on) faults.begin(fault, node).untilMs = 100;
+    for (const node of on) faults.begin(fault as FaultKind, node).untilMs = 100;
     const cluster = {
       layout,
       faults,
