@@ -6,7 +6,8 @@ import { expectOwnKeys, expectUnsupported } from './structures.js';
 import { catchCode, DAY_MS, type Tour, type TourScripts } from './tour.js';
 
 const MAX_ID_BYTES = 256;
-const COUNTED_JOBS = 6;
+/** A leader that lags wakes an idle worker a few times, so there must be enough jobs to outweigh those writes. */
+const COUNTED_JOBS = 12;
 
 export const ANY_JOB = createSchema<string>((value) => value);
 export const VALID_JOB = createSchema<string>((value) => (value === 'invalid' ? undefined : value));
