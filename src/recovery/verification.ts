@@ -21,6 +21,7 @@ import type { Disk } from '../env/env.js';
 import { isAccessError } from '../env/system-errors.js';
 import { readNewestMarker } from '../wal/end-marker.js';
 import { ownerTag } from '../wal/format.js';
+import { findNewestSegment } from '../wal/manifest.js';
 import { Salvage } from '../wal/salvage.js';
 import { findMiscounts } from './verify-collections.js';
 
@@ -97,6 +98,7 @@ function checkLog({ disk, directory }: StoppedNode): readonly DamageFinding[] {
     directory: `${directory}/log`,
     owner: ownerTag(readIncarnation(disk, `${directory}/node.json`)),
     endPath: `${directory}/log.end`,
+    newestSegment: findNewestSegment(disk, `${directory}/log.json`),
   });
   return salvage.regions.map(({ path, offset, held }) => ({ file: path, offset, concerns: held }));
 }

@@ -40,10 +40,6 @@ export class LogManifest {
     this.isOld = !stored.isSealed;
   }
 
-  get newestSegment(): number {
-    return this.#newestSegment;
-  }
-
   /** Throws LOG_DAMAGED when the log in `directory` has lost its end. `newestSegment`: the newest one found, 0 for none. */
   check(directory: string, newestSegment: number): void {
     if (newestSegment >= this.#newestSegment) return;
@@ -68,6 +64,16 @@ export class LogManifest {
       if (error === undefined) this.#newestSegment = newestSegment;
       onDurable(error);
     });
+  }
+}
+
+/** Returns the segment that a manifest names, or 0 if the file is missing or damaged. */
+export function findNewestSegment(disk: Disk, path: string): number {
+  try {
+    return disk.exists(path) ? readManifest(disk, path).newestSegment : 0;
+  } catch (error) {
+    if (error instanceof QuoinError && error.code === 'LOG_DAMAGED') return 0;
+    throw error;
   }
 }
 

@@ -107,10 +107,13 @@ export class Salvage {
     return this.#end !== undefined;
   }
 
-  /** The newest segment and batch that the node has written. A log that continues from here begins with later ones. */
+  /**
+   * The newest segment and batch that the node has written. A log that continues from here begins with later ones. It may replace a
+   * missing segment that only the manifest knows, so that the numbers have no gap.
+   */
   get reached(): { readonly segment: number; readonly sequence: number } {
     return {
-      segment: Math.max(this.#newestSegment, this.#end?.segment ?? 0, this.#options.newestSegment ?? 0),
+      segment: Math.max(this.#newestSegment, this.#end?.segment ?? 0, (this.#options.newestSegment ?? 0) - 1),
       sequence: Math.max(this.#next - 1, this.#end?.sequence ?? 0),
     };
   }

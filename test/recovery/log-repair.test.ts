@@ -284,6 +284,8 @@ test('a log is repaired whose newest segment is missing before it has had a batc
   const newest = segmentsOf(disk).at(-1);
   disk.putBack({ directories, files: files.filter(({ path }) => path !== newest) }, { copied: false });
   const repaired = await world.settled(world.start(0));
+  // A gap in the numbers would make a crash during the repair final.
+  expect(segmentsOf(disk)[0]).toBe(newest);
   await world.until('it is ready', () => repaired.status.ready());
   expect(await world.run(repaired, ['GET', 'first'])).toBe('v');
 });

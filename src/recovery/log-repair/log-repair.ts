@@ -51,7 +51,7 @@ import type { LogSource } from '../../replication/log/transfer/log-exchange.js';
 import { JOURNAL_LOG } from '../../replication/quorum/journal.js';
 import { writeEndMarker } from '../../wal/end-marker.js';
 import { ownerTag } from '../../wal/format.js';
-import { LogManifest } from '../../wal/manifest.js';
+import { findNewestSegment } from '../../wal/manifest.js';
 import { type RebuiltGroup, rebuildLog } from '../../wal/rebuild.js';
 import { Salvage } from '../../wal/salvage.js';
 import { type DamagedRegion, SalvagedGroup } from '../../wal/salvaged-group.js';
@@ -141,7 +141,7 @@ class LogRepair implements LogSource {
       directory: `${directory}/log`,
       owner: ownerTag(self.incarnation),
       endPath: `${directory}/log.end`,
-      newestSegment: new LogManifest(env.disk, `${directory}/log.json`).newestSegment,
+      newestSegment: findNewestSegment(env.disk, `${directory}/log.json`),
     });
     this.#repairs = this.#begin();
     this.#giveUpAtMs = env.clock.monotonicMs() + LIMITS.powerLossTimeoutMs;
