@@ -516,7 +516,10 @@ class LogRepair implements LogSource {
   summary(logNumber: number): RaftLogSummary {
     const repair = this.#repairs.find((known) => known.logNumber === logNumber);
     if (repair === undefined) return this.#salvaged(logNumber).summarize(0);
-    return repair.protocol?.commitsAlone === true ? summarizeWithState(repair.own, repair.state) : repair.own;
+    const { own, protocol, salvaged, state } = repair;
+    if (protocol?.commitsAlone !== true) return own;
+    // The other node would replace an entry that is named here and cannot be sent, although this state has it.
+    return summarizeWithState(withGapTo(own, salvaged.lastUnreadable(state.index)), state);
   }
 
   entries(logNumber: number, { first, last, term }: TermSpan, maxBytes: number): readonly LogEntry[] {
