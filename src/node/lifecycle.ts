@@ -92,6 +92,7 @@ export class NodeLifecycle implements Ticked, LifecycleControl {
   readonly #createdBuckets: readonly string[];
   #reason = 'recovering';
   #hasLeft = false;
+  #hasMetError = false;
   /** Whether `open` has resolved. From then on its caller learns of failures through `onFailed`. */
   #opened = false;
   #reportWaitingAtMs: number;
@@ -369,7 +370,7 @@ export class NodeLifecycle implements Ticked, LifecycleControl {
     driver.stop();
     checkpointer.stop();
     await peers.close();
-    if (clean && !(await checkpointer.finish(LIMITS.stopCheckpointMs)))
+    if (clean && (this.#hasMetError || !(await checkpointer.finish(LIMITS.stopCheckpointMs))))
       this.#logger.warn(
         {},
         'the last checkpoint is not complete, so the next start takes longer; no data is lost',
@@ -393,6 +394,9 @@ export class NodeLifecycle implements Ticked, LifecycleControl {
 
   /** Fails the node because of an error. */
   fail(cause: Error): void {
+    // An entry may have been applied in part, so no checkpoint may follow, not even that of a stop that has begun.
+    this.#hasMetError = true;
+    this.parts.checkpointer.stop();
     if (this.phase === 'failed' || this.phase === 'stopping') return;
     // A missing file must not pass for damage, which a server would repair in the directory of another store.
     const error = this.#resources.lockGuard?.findLoss() ?? cause;
@@ -406,8 +410,6 @@ export class NodeLifecycle implements Ticked, LifecycleControl {
       );
     }
     this.parts.driver.stop();
-    // An entry may have been applied in part.
-    this.parts.checkpointer.stop();
     this.#tickScheduler.stop();
     this.parts.endRequests();
     // Close the links, so that peers notice at once that this node is gone.

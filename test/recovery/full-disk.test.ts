@@ -6,6 +6,7 @@ import { LIMITS } from '../../src/base/limits.js';
 import { encodeTransaction } from '../../src/commands/internal/transaction.js';
 import { EngineHost } from '../../src/engine/engine-host.js';
 import type { StoreFile } from '../../src/engine/types.js';
+import { NodeLifecycle } from '../../src/node/lifecycle.js';
 import type { Node } from '../../src/node/node.js';
 import { Checkpointer } from '../../src/replication/checkpointer.js';
 import { EVENTUAL_BUCKET, NodeWorld, SPREAD_BUCKET, type StartOptions } from '../support/nodes/nodes.js';
@@ -128,6 +129,7 @@ test.each(['interval', 'never'] as const)(
 );
 
 test('a node that has failed begins no checkpoint, because it may have applied a part of an entry', async () => {
+  onTestFinished(() => void vi.restoreAllMocks());
   const world = new NodeWorld('failed node', 1);
   const [node] = await world.startAll();
   const tick = vi.spyOn(Checkpointer.prototype, 'tick').mockImplementation(() => {
@@ -137,6 +139,18 @@ test('a node that has failed begins no checkpoint, because it may have applied a
   const checkpoint = vi.spyOn(EngineHost.prototype, 'checkpoint');
   (tick.mock.contexts[0] as Checkpointer).request(() => {});
   expect(checkpoint).not.toHaveBeenCalled();
+});
+
+test('a node that meets an error while it stops writes no last checkpoint', async () => {
+  onTestFinished(() => void vi.restoreAllMocks());
+  const world = new NodeWorld('error in a stop', 3);
+  const [node] = await world.startAll();
+  const finish = vi.spyOn(Checkpointer.prototype, 'finish');
+  const stop = vi.spyOn(NodeLifecycle.prototype, 'stop');
+  const stopping = node!.stop();
+  (stop.mock.contexts[0] as NodeLifecycle).fail(new Error('an entry fails'));
+  await world.settled(stopping);
+  expect(finish).not.toHaveBeenCalled();
 });
 
 describe('after a power loss with deferred syncs', () => {
