@@ -217,6 +217,7 @@ export class SlotMigrator {
     if (!this.#incoming.some((slot) => this.#hasArrived(slot))) return;
     this.#nextStepMs = 0;
     this.#busyUntilMs = 0;
+    this.#frozenSinceMs = undefined;
   }
 
   #follow(map: ClusterMap, nowMs: number): void {
