@@ -131,25 +131,28 @@ describe('a shard with a replica', () => {
     expect(reports).toEqual([]);
   });
 
-  test('gives up no entry that is damaged on both while the state of the replica has it', async () => {
-    const world = new NodeWorld('pair with a checkpoint', 2);
-    const { options, reports } = withReports(shardOf(2));
-    const node = await world.start(0, options);
-    await world.start(1, { ...shardOf(2), checkpointIntervalMs: 300 });
-    await world.until('the primary serves', () => node.status.ready());
-    await write(world, node, 0, 10);
-    await world.pass(1000);
-    for (const number of [0, 1]) {
-      world.crash(number, 'keep');
-      spoilWrites(world, number, [4]);
-    }
-    const starting = world.start(0, options);
-    await world.pass(100);
-    const [again] = await world.settled(Promise.all([starting, world.start(1, options)]));
-    expect(reports).toEqual([]);
-    await world.until('it serves', () => again.status.ready());
-    await expectAll(world, again, 10);
-  });
+  test.each([4, 9])(
+    'gives up no write %i that is damaged on both while the state of the replica has it',
+    async (key) => {
+      const world = new NodeWorld('pair with a checkpoint', 2);
+      const { options, reports } = withReports(shardOf(2));
+      const node = await world.start(0, options);
+      await world.start(1, { ...shardOf(2), checkpointIntervalMs: 300 });
+      await world.until('the primary serves', () => node.status.ready());
+      await write(world, node, 0, 10);
+      await world.pass(1000);
+      for (const number of [0, 1]) {
+        world.crash(number, 'keep');
+        spoilWrites(world, number, [key]);
+      }
+      const starting = world.start(0, options);
+      await world.pass(100);
+      const [again] = await world.settled(Promise.all([starting, world.start(1, options)]));
+      expect(reports).toEqual([]);
+      await world.until('it serves', () => again.status.ready());
+      await expectAll(world, again, 10);
+    },
+  );
 
   test('gives up nothing that the other node has, however long its answers take', async () => {
     const world = new NodeWorld('pair with silence', 2);

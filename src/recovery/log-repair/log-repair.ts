@@ -519,7 +519,10 @@ class LogRepair implements LogSource {
     const { own, protocol, salvaged, state } = repair;
     if (protocol?.commitsAlone !== true) return own;
     // The other node would replace an entry that is named here and cannot be sent, although this state has it.
-    return summarizeWithState(withGapTo(own, salvaged.lastUnreadable(state.index)), state);
+    const baseIndex = salvaged.lastUnreadable(state.index);
+    const baseTerm = baseIndex > own.baseIndex ? termAt(own, baseIndex) : undefined;
+    const sendable = baseTerm === undefined ? own : { ...withGapTo(own, baseIndex), baseIndex, baseTerm };
+    return summarizeWithState(sendable, state);
   }
 
   entries(logNumber: number, { first, last, term }: TermSpan, maxBytes: number): readonly LogEntry[] {
