@@ -91,6 +91,8 @@ export class Verification {
     await this.#require(
       () => this.#injectors.damagedStores.isOver(),
       () => `damage is not repaired: ${this.#injectors.damagedStores.describe()}`,
+      // A repaired record reaches the disk with the next checkpoint, which is spread over half an interval.
+      this.#timeoutMs + 1.5 * this.#swarm.checkpointIntervalMs,
     );
     await this.#require(
       () => this.#injectors.updates.isOver,
@@ -244,8 +246,11 @@ export class Verification {
       this.#trace.add(requireEqualDigests(slot, members.get(map.slotOwners[slot] ?? 0) ?? []));
   }
 
-  async #require(condition: () => boolean, describe: () => string): Promise<void> {
-    if (!(await this.#until(condition, this.#timeoutMs)))
-      throw new SimulationViolation('liveness', describe());
+  async #require(
+    condition: () => boolean,
+    describe: () => string,
+    withinMs = this.#timeoutMs,
+  ): Promise<void> {
+    if (!(await this.#until(condition, withinMs))) throw new SimulationViolation('liveness', describe());
   }
 }
