@@ -10,7 +10,7 @@ import type { CrashMode } from '../env/inode.js';
 import type { SeededRandom } from '../env/random.js';
 import type { Swarm } from '../swarm.js';
 import { fillDisks } from './full-disks.js';
-import { maySpareNode } from './last-copies.js';
+import { isRenewalKnown, maySpareNode } from './last-copies.js';
 
 /** In a mass crash each node dies with this probability. */
 const MASS_CRASH_SHARE = 0.75;
@@ -275,7 +275,7 @@ export class Nemesis {
       if (
         (this.counters.rottenLogs > 0 && !nodes.every(isRepaired)) ||
         isAnotherEmpty ||
-        (this.#swarm.topology === 'chord' && node.isLeaving) ||
+        (this.#swarm.topology === 'chord' && (node.isLeaving || !isRenewalKnown(nodes, node))) ||
         !this.#mayLose(node, 'disk')
       ) {
         this.#cluster.later(REPAIR_POLL_MS, () => wipe(node));
