@@ -215,16 +215,21 @@ export class StoredBucket {
       this.#forgetPrevious();
       return 'refused';
     }
-    const removals = this.#removals;
-    if (removals === undefined || isDead({ expiresAtMs }, nowMs))
-      return this.#mergeWithin(this.#bounds, keyHash, key, value, version, expiresAtMs, nowMs);
-    const refusedBelow = removals.refusedBelow(keyHashToSlot(keyHash));
-    if (version < refusedBelow && this.#mayHaveRemoved(keyHash, key, version)) {
+    const refusedBelow = this.#removals?.refusedBelow(keyHashToSlot(keyHash)) ?? 0;
+    const mayBeReplaced = version < refusedBelow && this.#mayHaveRemoved(keyHash, key, version);
+    const dead = isDead({ expiresAtMs }, nowMs);
+    if (mayBeReplaced && !dead) {
       this.#forgetPrevious();
       return this.#rejectThrough(refusedBelow);
     }
     const result = this.#mergeWithin(this.#bounds, keyHash, key, value, version, expiresAtMs, nowMs);
-    if (result === 'applied' && this.previousVersion === 0) this.#noteTaken(version);
+    if (result !== 'applied') return result;
+    if (mayBeReplaced) {
+      // The tombstone stays, but its writer needs a higher version: another replica may still have the removed value.
+      this.#rejectThrough(refusedBelow);
+      return 'older';
+    }
+    if (!dead && this.previousVersion === 0) this.#noteTaken(version);
     return result;
   }
 
