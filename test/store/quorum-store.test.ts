@@ -589,9 +589,10 @@ test('a tombstone that arrives after a newer record was evicted does not let a r
   store.bounded.get(1)!.noteTime(1000, NOW_MS);
   machine.put(1, 'k', 'new', evicted);
   store.evict(1, key, evicted);
-  expect(machine.put(1, 'k', '', deleted, DELETED_MS)).toBe('older');
+  expect(machine.put(1, 'k', '', deleted, DELETED_MS)).toBe('refused');
   // Its writer learns the version that a deletion must exceed.
   expect([store.previousVersion, store.previousLive]).toEqual([evicted, false]);
+  expect(store.contents.mergeRepaired(1, key, bytes(''), deleted, DELETED_MS, NOW_MS, 0)).toBe('applied');
   expect([store.read(1, key), store.readVersion(1, key)]).toEqual([undefined, 0]);
   expect(store.hiddenBelow(1, key)).toBe(evicted);
   expect(machine.put(1, 'k', 'old', replaced)).toBe('refused');

@@ -42,7 +42,7 @@ export function isDead(record: { readonly expiresAtMs: number }, nowMs: number):
 /** Returned in place of a record that may exist but cannot be read here. This replica cannot serve the key. */
 export const UNREADABLE: unique symbol = Symbol('unreadable');
 
-/** The result of a merge. With `older` and `equal`, nothing has changed for readers. */
+/** The result of a merge. With `older` and `equal`, nothing has changed. */
 export type MergeResult = 'applied' | 'equal' | 'older' | 'refused';
 
 /**

@@ -173,8 +173,8 @@ export class StoredBucket {
   }
 
   /**
-   * Returns whether the key may have had a record of this version or a newer one, which was removed. Dead records are accepted however
-   * old they are, so an older one does not prove the opposite.
+   * Returns whether the key may have had a record of this version or a newer one, which was removed. Anti-entropy brings dead records
+   * however old they are, so an older one does not prove the opposite.
    */
   #mayHaveRemoved(keyHash: number, key: Buffer, version: number): boolean {
     const storedVersion = this.getVersion(keyHash, key);
@@ -215,21 +215,18 @@ export class StoredBucket {
       this.#forgetPrevious();
       return 'refused';
     }
-    const refusedBelow = this.#removals?.refusedBelow(keyHashToSlot(keyHash)) ?? 0;
-    const mayBeReplaced = version < refusedBelow && this.#mayHaveRemoved(keyHash, key, version);
-    const dead = isDead({ expiresAtMs }, nowMs);
-    if (mayBeReplaced && !dead) {
+    const removals = this.#removals;
+    if (removals === undefined)
+      return this.#mergeWithin(this.#bounds, keyHash, key, value, version, expiresAtMs, nowMs);
+    // A deletion needs a higher version too, because another replica may still have the removed value.
+    const refusedBelow = removals.refusedBelow(keyHashToSlot(keyHash));
+    if (version < refusedBelow && this.#mayHaveRemoved(keyHash, key, version)) {
       this.#forgetPrevious();
       return this.#rejectThrough(refusedBelow);
     }
     const result = this.#mergeWithin(this.#bounds, keyHash, key, value, version, expiresAtMs, nowMs);
-    if (result !== 'applied') return result;
-    if (mayBeReplaced) {
-      // The tombstone stays, but its writer needs a higher version: another replica may still have the removed value.
-      this.#rejectThrough(refusedBelow);
-      return 'older';
-    }
-    if (!dead && this.previousVersion === 0) this.#noteTaken(version);
+    if (result === 'applied' && this.previousVersion === 0 && !isDead({ expiresAtMs }, nowMs))
+      this.#noteTaken(version);
     return result;
   }
 
