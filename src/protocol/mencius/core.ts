@@ -108,6 +108,8 @@ export class MenciusCore implements LogCore, SharedLog {
   #reportedRole: Role = 'follower';
   #reportedTerm = 0;
   #reportedLeader: NodeId | undefined;
+  /** The leader's next process may lead in the same term, and then lacks what the last one kept in memory, such as wait queues. */
+  #hasLeaderDied = false;
   #reportedAccepts = false;
   #isDisplaced = false;
 
@@ -516,6 +518,7 @@ export class MenciusCore implements LogCore, SharedLog {
     this.#reportedRole = this.#role;
     this.#reportedTerm = term;
     this.#reportedLeader = leader;
+    this.#hasLeaderDied = false;
     const proposalsLost = this.#isDisplaced || (this.#reportedAccepts && !this.accepts);
     this.#reportedAccepts = this.accepts;
     this.#isDisplaced = false;
@@ -688,6 +691,7 @@ export class MenciusCore implements LogCore, SharedLog {
   peerConnectionLost(peer: NodeId, nowMs: number): void {
     this.#advanceTime(nowMs);
     this.#liveness.connectionLost(peer);
+    this.#hasLeaderDied ||= peer === this.#reportedLeader;
   }
 
   get nextElectionMs(): number {
@@ -746,6 +750,7 @@ export class MenciusCore implements LogCore, SharedLog {
       this.#role !== this.#reportedRole ||
       term !== this.#reportedTerm ||
       leader !== this.#reportedLeader ||
+      this.#hasLeaderDied ||
       this.accepts !== this.#reportedAccepts
     );
   }

@@ -32,6 +32,20 @@ describe('a log with Mencius', () => {
     }
   });
 
+  it('reports the end of the process of a leader that goes on leading in the same term', () => {
+    const network = new CoreNetwork();
+    network.write('n1', 'before');
+    network.pass(100);
+    const core = network.at('n2').core!;
+    const { leader, term } = core.status();
+    core.peerConnectionLost('n3', network.nowMs);
+    expect(core.takeEffects().leadershipChanged).toBe(false);
+    core.peerConnectionLost('n1', network.nowMs);
+    expect(core.takeEffects().leadershipChanged).toBe(true);
+    expect([leader, core.status()]).toMatchObject(['n1', { leader, term }]);
+    expect(core.takeEffects().leadershipChanged).toBe(false);
+  });
+
   it('keeps a write, once and in another instance, whose member was taken for dead', () => {
     const network = new CoreNetwork();
     network.write('n3', 'before');
