@@ -61,9 +61,13 @@ export class FailoverWorkload implements Workload {
       return;
     }
     const connection = new SimulatedConnection(this.#cluster, master.node, client.random);
+    const countElections = () => master.node.server?.status.counters().elections;
+    const elections = countElections();
     connection.send([['GET', key]], () => {
       const current = this.#findMaster(key);
-      const isMaster = current?.replica === master.replica && current.term === master.term;
+      // A Mencius leader that was cut off leads again in the same term.
+      const mayHavePaused = !master.replica.policy.hasSingleProposer && countElections() !== elections;
+      const isMaster = current?.replica === master.replica && current.term === master.term && !mayHavePaused;
       if (isMaster && connection.wasClosedByNode)
         throw new SimulationViolation(
           'served clients',
