@@ -25,7 +25,7 @@ import { NodeStorage } from './env/storage.js';
 import { CleanStops } from './faults/clean-stops.js';
 import { MisplacedDisk } from './faults/misplaced-disk.js';
 import { Power } from './faults/power.js';
-import { withLostSegments, withRottenEntries } from './faults/rotten-log.js';
+import { takesOnlyUnsynced, withLostSegments, withRottenEntries } from './faults/rotten-log.js';
 import { NEWER_RELEASE, OLDER_RELEASE } from './faults/updates.js';
 import { CLIENT_LATENCY_MS, Gateway } from './gateway.js';
 import { eventualReplicas, startNode } from './node.js';
@@ -381,7 +381,11 @@ export class SimulatedCluster implements ClusterGateway {
   flipBit(node: ClusterNode): void {
     if (node.undoFlip !== undefined) return;
     this.damage.record(node, 'log');
-    node.undoFlip = node.machine.disk.flipBit((path) => path.includes('/log'))?.undo;
+    const { disk } = node.machine;
+    const intact = disk.image();
+    const undo = disk.flipBit((path) => path.includes('/log'))?.undo;
+    if (takesOnlyUnsynced(intact, disk.image())) undo?.();
+    else node.undoFlip = undo;
   }
 
   /** Damages a node's log: single entries, or large parts of it if `random` is given. */
