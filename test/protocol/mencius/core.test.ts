@@ -36,7 +36,7 @@ describe('a log with Mencius', () => {
     const network = new CoreNetwork();
     network.write('n1', 'before');
     network.pass(100);
-    const core = network.at('n2').core!;
+    const core = network.at('n2').core;
     const { leader, term } = core.status();
     core.peerConnectionLost('n3', network.nowMs);
     expect(core.takeEffects().leadershipChanged).toBe(false);
