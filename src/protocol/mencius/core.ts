@@ -49,6 +49,7 @@ import { MenciusOutbox } from './outbox.js';
 import { OwnInstances } from './own-instances.js';
 import { type LogExtent, PromiseRecovery, SILENT } from './promise-recovery.js';
 import { Promises } from './promises.js';
+import { NO_OP } from './proposer.js';
 import { MenciusReads } from './reads.js';
 import { StallDetector } from './stall-detector.js';
 import type {
@@ -187,6 +188,9 @@ export class MenciusCore implements LogCore, SharedLog {
     const instances = this.#makeInstances(promises);
     for (let index = this.#decided + 1; index <= this.#log.last; index++)
       instances.recover(index, this.#log.readPayload(index), this.#log.isCertain(index));
+    // Accepted no-ops do not extend the log, but a later round must hear of them.
+    for (let index = Math.max(this.#decided, this.#log.last) + 1; index <= promises.reach; index++)
+      instances.recover(index, NO_OP, true);
     const { forgotten } = promises;
     if (forgotten !== undefined && !promises.areUnknown) instances.noteHighest(forgotten.through);
     return instances;

@@ -8,7 +8,8 @@
 import { invariant } from '../../base/errors.js';
 import type { HardState } from '../log-core.js';
 import { BALLOTS_SKIPPED } from './promise-recovery.js';
-import { ALL_FORGOTTEN, type Forgotten, type PromisedRange } from './promises.js';
+import { ALL_FORGOTTEN, type Forgotten, NONE, type PromisedRange, Promises } from './promises.js';
+import { DECIDED } from './types.js';
 
 /** The only term: no entry is ever replaced by one of a later leader. */
 export const TERM = 1;
@@ -99,17 +100,45 @@ export function decodeState({ votedFor }: HardState): DurableState {
  * Returns the state with which a damaged log continues after `appliedIndex`, given the last surviving state (`promise-recovery.ts`). Lost
  * entries are replaced by unconfirmed ones up to that index, and by empty ones after it.
  */
-export function toDamagedLogState(left: HardState, appliedIndex: number): HardState {
-  const { highestBallot, changes, wholeFrom } = decodeState(left);
+export function toDamagedLogState(
+  left: HardState,
+  appliedIndex: number,
+  intact: readonly number[],
+): HardState {
+  const state = decodeState(left);
+  const { highestBallot, changes, wholeFrom } = state;
   return encodeState({
     ...NOTHING,
     wholeFrom,
     decided: appliedIndex,
     changes: changes.filter((index) => index <= appliedIndex),
     highestBallot,
+    promises: keepBallots(state, intact),
     forgotten: ALL_FORGOTTEN,
     unconfirmedThrough: appliedIndex,
   });
+}
+
+/**
+ * Returns the ballots in which the intact entries were accepted, or that they are decided. A no-op would otherwise count as nothing,
+ * and lose against the value that it has revoked.
+ */
+function keepBallots(
+  { wholeFrom, unconfirmedThrough = 0, decided, promises }: DurableState,
+  intact: readonly number[],
+): PromisedRange[] {
+  const known = new Promises(promises);
+  const kept: PromisedRange[] = [];
+  for (const index of intact) {
+    const accepted = index <= decided ? DECIDED : known.acceptedAt(index);
+    // Earlier entries may be placeholders, or older than a snapshot.
+    if (index <= Math.max(wholeFrom, unconfirmedThrough) || accepted === NONE) continue;
+    const last = kept.at(-1);
+    const from =
+      last?.accepted === accepted && last.range.through === index - 1 ? kept.pop()!.range.from : index;
+    kept.push({ range: { from, through: index, step: 1 }, promised: NONE, accepted });
+  }
+  return kept;
 }
 
 /**

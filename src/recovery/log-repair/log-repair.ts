@@ -45,7 +45,12 @@ import {
 } from '../../protocol/raft/log-summary.js';
 import { isUnconfirmed, markUnconfirmed, UNREADABLE_ENTRY } from '../../protocol/unconfirmed-entry.js';
 import { decodeGroupNote, groupNoteName } from '../../replication/group-note.js';
-import { type LogProtocol, toGroupId, toProtocolNumber } from '../../replication/log/log-protocol.js';
+import {
+  type LogProtocol,
+  type OwnedIndexes,
+  toGroupId,
+  toProtocolNumber,
+} from '../../replication/log/log-protocol.js';
 import { listGroupLogs } from '../../replication/log/protocols.js';
 import type { LogSource } from '../../replication/log/transfer/log-exchange.js';
 import { JOURNAL_LOG } from '../../replication/quorum/journal.js';
@@ -226,13 +231,8 @@ class LogRepair implements LogSource {
       salvaged.isReadable &&
       salvaged.isHardStateKnown &&
       getLastEntry(own).index >= state.index;
-    if (protocol?.ownedIndexes !== undefined && !isIntact) {
-      const { hardState } = salvaged;
-      return this.#rebuildFromSalvage(
-        repair,
-        protocol.ownedIndexes.stateOfDamagedLog(hardState, state.index),
-      );
-    }
+    if (protocol?.ownedIndexes !== undefined && !isIntact)
+      return this.#rebuildFromSalvage(repair, protocol.ownedIndexes);
     for (;;) {
       if (this.#options.env.clock.monotonicMs() >= this.#completeUntilMs)
         own = withGapTo(own, salvaged.lastUnreadable(state.index));
@@ -267,7 +267,7 @@ class LogRepair implements LogSource {
    * Rebuilds the log from the salvaged records alone. Other members must have the missing ones, but need not respond now. Entries
    * that the state already reflects stay too, because other members may need them, and damaged records may have no other copy.
    */
-  #rebuildFromSalvage({ logNumber, others, salvaged, state }: Repair, hardState: HardState): RebuiltGroup {
+  #rebuildFromSalvage({ logNumber, others, salvaged, state }: Repair, protocol: OwnedIndexes): RebuiltGroup {
     if (others.length === 0)
       throw this.#createLossError(`promises in group ${toGroupId(logNumber)} are missing`);
     const held = salvaged.heldAfter(Math.min(salvaged.markIndex, state.index));
@@ -287,10 +287,12 @@ class LogRepair implements LogSource {
       held.filter(({ isReadable }) => isReadable),
     );
     const payloads = new Map(readable.map(({ index, payload }) => [index, payload]));
+    const intact: number[] = [];
     for (const found of held) {
       const { index, term } = found;
       const payload = payloads.get(index);
       const isCertain = unconfirmed?.has(index) === false && found.isUnconfirmed !== true;
+      if (isCertain && payload !== undefined && index > state.index) intact.push(index);
       fillTo(index, term);
       if (payload !== undefined) add({ index, term, payload }, isCertain || isUnconfirmed(payload));
       else {
@@ -300,6 +302,7 @@ class LogRepair implements LogSource {
     }
     fillTo(state.index + 1, state.term);
     const base = { index: baseIndex, term: baseIndex === 0 ? 0 : state.term };
+    const hardState = protocol.stateOfDamagedLog(salvaged.hardState, state.index, intact);
     return { number: logNumber, base, hardState, entries };
   }
 

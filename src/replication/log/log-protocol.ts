@@ -23,9 +23,9 @@ export interface SeenPromises {
 export interface OwnedIndexes {
   /**
    * Returns the hard state with which a log that has lost records continues after `appliedIndex`. The protocol itself completes
-   * the log. `left` is the last readable state.
+   * the log. `left` is the last readable state. `intact` has the later indexes whose latest records are readable, in ascending order.
    */
-  stateOfDamagedLog(left: HardState, appliedIndex: number): HardState;
+  stateOfDamagedLog(left: HardState, appliedIndex: number, intact: readonly number[]): HardState;
 }
 
 export interface LogProtocol {

@@ -177,16 +177,24 @@ export class CoreNetwork {
     const isStateLeft = isLost !== undefined || this.random() < 0.5;
     const keptShare = isLost === undefined ? this.random() : 1;
     const baseIndex = log.firstIndex() - 1;
+    const intact: number[] = [];
     const entries = log.entries(baseIndex + 1, log.lastIndex() + 1, Number.POSITIVE_INFINITY).map((entry) => {
       if (entry.index <= appliedIndex && !isStateLeft) return { ...entry, payload: markUnconfirmed(NOTHING) };
-      if (!isLostHere(entry.index) || entry.payload.length === 0) return entry;
+      if (!isLostHere(entry.index) || entry.payload.length === 0) {
+        if (isStateLeft && entry.index > appliedIndex) intact.push(entry.index);
+        return entry;
+      }
       return { ...entry, payload: entry.index > appliedIndex ? NOTHING : UNREADABLE_ENTRY };
     });
     log.resetTo(baseIndex, 1);
     const kept = appliedIndex - baseIndex;
     log.append(entries.slice(0, kept + Math.ceil((entries.length - kept) * keptShare)));
     log.saveHardState(
-      toDamagedLogState(isStateLeft ? log.hardState : { term: 0, votedFor: '' }, appliedIndex),
+      toDamagedLogState(
+        isStateLeft ? log.hardState : { term: 0, votedFor: '' },
+        appliedIndex,
+        intact.filter((index) => index <= log.lastIndex()),
+      ),
     );
     log.beginSync()();
   }

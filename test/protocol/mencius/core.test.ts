@@ -114,6 +114,51 @@ describe('a log with Mencius', () => {
     expect(textsOf(network)).toEqual(['first', 'kept', 'last']);
   });
 
+  it.each([
+    [2, 1],
+    [2, 2],
+    [100, 1],
+    [100, 2],
+  ])(
+    'keeps a write revoked when after %i more the logs of all members are damaged %i times',
+    (writes, times) => {
+      const network = new CoreNetwork();
+      network.write('n3', 'first');
+      network.agree();
+      network.filter = (from, to) => from !== 'n3' && to !== 'n3';
+      network.propose('n3', 'revoked');
+      // The others store how far the log is decided when they reserve further instances.
+      for (let round = 0; round < writes; round++) network.write('n1', `without n3 ${round}`);
+      for (let round = 0; round < times; round++)
+        for (const id of network.ids) {
+          if (round === 0) network.crash(id);
+          network.damage(id, () => false);
+        }
+      network.filter = () => true;
+      for (const id of network.ids) network.start(id);
+      network.write('n1', 'last');
+      network.agree();
+      expect(textsOf(network)).not.toContain('revoked');
+    },
+  );
+
+  it('keeps writes revoked that lie beyond the log of a member that restarts', () => {
+    const network = new CoreNetwork();
+    network.write('n3', 'first');
+    network.agree();
+    network.filter = (from, to) => from !== 'n3' && to !== 'n3';
+    for (let round = 0; round < 4; round++) network.propose('n3', `revoked ${round}`);
+    for (const text of ['before', 'without n3']) network.write('n1', text);
+    network.crash('n1');
+    network.filter = (from, to) => from !== 'n2' && to !== 'n2';
+    network.start('n1');
+    network.write('n1', 'without n2');
+    network.filter = () => true;
+    network.write('n2', 'last');
+    network.agree();
+    expect(textsOf(network)).toEqual(['first', 'before', 'without n3', 'without n2', 'last']);
+  });
+
   it('goes on when the logs of all members were damaged', () => {
     const network = new CoreNetwork();
     for (const id of network.ids) network.write(id, id);
