@@ -43,7 +43,12 @@ import {
   termAt,
   withGapTo,
 } from '../../protocol/raft/log-summary.js';
-import { isUnconfirmed, markUnconfirmed, UNREADABLE_ENTRY } from '../../protocol/unconfirmed-entry.js';
+import {
+  isUnconfirmed,
+  isUnreadable,
+  markUnconfirmed,
+  UNREADABLE_ENTRY,
+} from '../../protocol/unconfirmed-entry.js';
 import { decodeGroupNote, groupNoteName } from '../../replication/group-note.js';
 import {
   type LogProtocol,
@@ -292,7 +297,8 @@ class LogRepair implements LogSource {
       const { index, term } = found;
       const payload = payloads.get(index);
       const isCertain = unconfirmed?.has(index) === false && found.isUnconfirmed !== true;
-      if (isCertain && payload !== undefined && index > state.index) intact.push(index);
+      const isWhole = payload !== undefined && !isUnconfirmed(payload) && !isUnreadable(payload);
+      if (isCertain && isWhole && index > state.index) intact.push(index);
       fillTo(index, term);
       if (payload !== undefined) add({ index, term, payload }, isCertain || isUnconfirmed(payload));
       else {
