@@ -394,8 +394,9 @@ export class Nemesis {
     const { clockSkewMaxMs, clockJumpMaxMs, clockStepBackMs, logNodes, wipeWithinMs } = this.#swarm;
     this.counters.clockJumps++;
     const bound = clockSkewMaxMs + clockJumpMaxMs;
-    // A log replica and an empty disk would outvote the stored time, and eventual records would stay ahead of it for the whole step.
-    const mayStepBack = !this.#cluster.hasEventualWrites || logNodes === 0 || wipeWithinMs === 0;
+    // Where most nodes lack the latest stored time, eventual records would stay ahead of cluster time for the whole step.
+    const mayLoseTime = (logNodes > 0 && wipeWithinMs > 0) || this.#swarm.blackoutEveryMs > 0;
+    const mayStepBack = !this.#cluster.hasEventualWrites || !mayLoseTime;
     const stepMs = random.chance(0.5) && mayStepBack ? clockStepBackMs : 0;
     const jumping = random.chance(0.3)
       ? nodes.filter(() => random.chance(MASS_CRASH_SHARE))
