@@ -291,6 +291,8 @@ export class SimulatedCluster implements ClusterGateway {
   }
 
   kill(node: ClusterNode, mode: CrashMode): void {
+    // The supervisor can miss a short life, after which the disk that was set aside is the outdated one.
+    if (node.server?.status.state().phase === 'serving') node.misplaced.accepted();
     this.#end(node, this.power.chooseCrashMode(node, mode));
   }
 

@@ -68,6 +68,7 @@ export class CleanStops {
       return;
     }
     const wasServing = server.status.state().phase === 'serving';
+    if (wasServing) node.misplaced.accepted();
     node.state = 'stopping';
     cluster.faults.record('crash', node.id);
     this.#checkProgress(node, cluster.nowMs, () => process.alive);
