@@ -18,6 +18,7 @@ const RELEASES = [
   ['0.5.0', 3],
   ['0.6.0', 4],
   ['0.7.0', 5],
+  ['0.8.0', 5],
 ] as const;
 
 /** Level 1 runs the script on every replica. Level 2 logs its effects, and stores a new hash inline. */
