@@ -40,7 +40,7 @@ const PUBLIC_FILES = {
     durable-state types) primary/(appointment core state) quorum/(codec core replica-parts types) raft/(codec core
     log-repair log-summary quorum types) swim/(codec core options types) time/*`,
   security: 'authority credentials enrolment issue join-token node-names node-tls',
-  wal: 'end-marker format merge-segments rebuild salvage salvaged-group types write-ahead-log',
+  wal: 'end-marker format manifest merge-segments rebuild salvage salvaged-group types write-ahead-log',
   engine: `
     checksum engine-host engines record scan-part types disk/(open-stores redo-files side-store table-names)
     key-order/sorted-key-queue legacy/truncated-keys lmdb/(data-file find-damage) memory/(memory-engine record-table) repair/(closed-store note-loss
