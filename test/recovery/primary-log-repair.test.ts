@@ -12,7 +12,7 @@ import type { BucketSpecification } from '../../src/cluster/map.js';
 import type { Node } from '../../src/node/node.js';
 import { RepairClient } from '../../src/recovery/log-repair/repair-client.js';
 import { RecordKind } from '../../src/wal/format.js';
-import { spoilRecords } from '../support/nodes/damage.js';
+import { segmentsOf, spoilRecords, tamper } from '../support/nodes/damage.js';
 import { NodeWorld, SPREAD_BUCKET, type StartOptions } from '../support/nodes/nodes.js';
 
 const PRIMARY_BUCKET: BucketSpecification = {
@@ -279,4 +279,45 @@ test('an entry that is damaged on every member of a group with elections costs t
   const nodes = await startAgain(world, [0, 1, 2], options);
   for (const each of nodes) await expectAll(world, each, 10, [6]);
   expect(reports.length).toBeGreaterThan(0);
+});
+
+/** `docs/reference/stability.md` lists this defect. A repair that uses the checkpoint reports nothing, and loses no key. */
+test('known defect: a repair drops a replicated entry that only a checkpoint beyond a truncated log has', async () => {
+  const world = new NodeWorld('checkpoint beyond the log', 3);
+  const { options, reports } = withReports({
+    ...shardOf(3),
+    buckets: [{ ...PRIMARY_BUCKET, engine: 'lmdb', primary: { acks: 1 } }],
+  });
+  const [checkpointed, damaged, lagging] = [0, 1, 2];
+  const node = await world.start(checkpointed, { ...options, checkpointIntervalMs: 300 });
+  await startAgain(world, [damaged, lagging], options);
+  await write(world, node, 0, 5);
+  await world.pass(500);
+  world.crash(lagging, 'keep');
+  await write(world, node, 5, 8);
+  await world.pass(1000);
+  // The damaged member has the longest log, so it is elected.
+  world.commitLatencyMs = 60_000;
+  await write(world, node, 8, 10);
+  for (const number of [checkpointed, damaged]) world.crash(number, 'keep');
+  world.commitLatencyMs = 1;
+
+  const [index] = spoilWrites(world, damaged, [6]);
+  const { disk } = world.machines[checkpointed]!;
+  tamper(disk, segmentsOf(disk).at(-1)!, (bytes) => bytes.fill(0, bytes.indexOf('value 2.')));
+  // Both repairs wait for the lagging member, so the damaged one sees the other's log while that is still truncated.
+  const repairing = [damaged, checkpointed].map((number) => world.start(number, options));
+  await world.pass(1000);
+  world.separate([checkpointed], [lagging]);
+  await world.settled(world.start(lagging, options));
+  await world.pass(10_000);
+  world.fabric.healAll();
+  const nodes = await world.settled(Promise.all(repairing));
+  await world.until('they serve', () => nodes.every(({ status }) => status.ready()));
+  const readCopy = (number: number): Promise<unknown> =>
+    world.run(world.nodes.get(number)!, ['GET', 'k6'], { consistency: 'stale' });
+  expect(await readCopy(checkpointed)).toBe('value 6.');
+
+  expect(reports).toEqual([{ group: 1, log: 0x10001, first: index, last: index }]);
+  expect(await readCopy(damaged)).toBeNull();
 });
