@@ -76,8 +76,12 @@ const METHOD_OPTIONS = {
   watch: [...CALL_OPTIONS, 'prefix', 'after'],
 } satisfies Record<string, readonly string[]>;
 
-/** Warns of options that the method ignores. Throws for a call such as `scan('user:')`, which would yield all keys. */
-export function checkBucketOptions(method: keyof typeof METHOD_OPTIONS, options: object | undefined): void {
+/** Reports options that the method ignores. Throws for a call such as `scan('user:')`, which would yield all keys. */
+export function checkBucketOptions(
+  method: keyof typeof METHOD_OPTIONS,
+  options: object | undefined,
+  isStrict = false,
+): void {
   if (options === undefined) return;
   const known = METHOD_OPTIONS[method];
   if (known.includes('prefix') && isKeyFilter(options))
@@ -85,7 +89,7 @@ export function checkBucketOptions(method: keyof typeof METHOD_OPTIONS, options:
       'WRONG_ARGUMENTS',
       `${method} takes an object with options, such as { prefix: 'user:' }`,
     );
-  BUCKET_OPTIONS.checkFor(method, known, options);
+  BUCKET_OPTIONS.checkFor(method, known, options, isStrict);
   // A watch has a signal of its own for the transport, and takes null for none.
   if (method !== 'watch' || (options as CallOptions | null)?.signal !== null) checkSignal(options);
 }
@@ -118,11 +122,14 @@ export function checkBucketName(name: string): string {
 
 const POSITION = /^[\w-]+$/;
 
-export function parseWatchOptions(options: WatchOptions): {
+export function parseWatchOptions(
+  options: WatchOptions,
+  isStrict: boolean,
+): {
   readonly prefix: Buffer;
   readonly after: string | undefined;
 } {
-  checkBucketOptions('watch', options);
+  checkBucketOptions('watch', options, isStrict);
   const { prefix = '', after } = options;
   if (after === undefined || (typeof after === 'string' && POSITION.test(after)))
     return { prefix: toBuffer(prefix), after };
@@ -220,8 +227,8 @@ export function checkExpectedVersion(expected: number | 'absent'): number | 'abs
   );
 }
 
-export function parsePageSize(options: ScanOptions): number {
-  checkBucketOptions('scan', options);
+export function parsePageSize(options: ScanOptions, isStrict: boolean): number {
+  checkBucketOptions('scan', options, isStrict);
   return checkPageSize(options.pageSize);
 }
 
@@ -254,8 +261,8 @@ export interface EntriesRequest {
   readonly pageSize: number;
 }
 
-export function toEntriesRequest(options: EntriesOptions = {}): EntriesRequest {
-  checkBucketOptions('entries', options);
+export function toEntriesRequest(options: EntriesOptions = {}, isStrict = false): EntriesRequest {
+  checkBucketOptions('entries', options, isStrict);
   const pageSize = checkPageSize(options.pageSize);
   const { from = '', to = '', prefix = '', reverse, limit, keysOnly } = options;
   const copyBytes = (bytes: Bytes): Buffer => Buffer.from(toBuffer(bytes));

@@ -105,8 +105,8 @@ async function forEach<Item, Result>(
   return results;
 }
 
-function parseReadOptions(options: ReadOptions | undefined): KeyCallOptions {
-  checkBucketOptions('get', options);
+function parseReadOptions(options: ReadOptions | undefined, isStrict: boolean): KeyCallOptions {
+  checkBucketOptions('get', options, isStrict);
   return { r: parseQuorumSize('r', options), maxStalenessMs: parseMaxStaleness(options) };
 }
 
@@ -123,12 +123,14 @@ async function unlessConditionFails<Result>(write: Promise<Result>): Promise<Res
 export class BucketHandle implements Bucket, TransactionalBucket, CollectionCommandRunner {
   readonly name: string;
   readonly transport: BucketTransport;
+  readonly isStrict: boolean;
   /** The `getOrSet` computations running in this process, shared by all handles of one client. */
   readonly #computations: Computations;
 
   constructor(transport: BucketTransport, computations = new Computations()) {
     this.name = transport.name;
     this.transport = transport;
+    this.isStrict = transport.isStrict ?? false;
     this.#computations = computations;
   }
 
@@ -141,20 +143,20 @@ export class BucketHandle implements Bucket, TransactionalBucket, CollectionComm
   }
 
   async get(key: Bytes, options?: ReadOptions): Promise<Buffer | undefined> {
-    return await this.#call('get', key, parseReadOptions(options), options?.signal);
+    return await this.#call('get', key, parseReadOptions(options, this.isStrict), options?.signal);
   }
 
   async getEntry(key: Bytes, options?: ReadOptions): Promise<Entry | undefined> {
-    return await this.#call('getEntry', key, parseReadOptions(options), options?.signal);
+    return await this.#call('getEntry', key, parseReadOptions(options, this.isStrict), options?.signal);
   }
 
   async has(key: Bytes, options?: HasOptions): Promise<boolean> {
-    checkBucketOptions('has', options);
+    checkBucketOptions('has', options, this.isStrict);
     return await this.#call('has', key, { r: parseQuorumSize('r', options) }, options?.signal);
   }
 
   async set(key: Bytes, value: Bytes, options?: WriteOptions): Promise<number> {
-    checkBucketOptions('set', options);
+    checkBucketOptions('set', options, this.isStrict);
     const args = {
       value,
       ttlMs: parseTtl(options),
@@ -165,19 +167,19 @@ export class BucketHandle implements Bucket, TransactionalBucket, CollectionComm
   }
 
   async delete(key: Bytes, options?: DeleteOptions): Promise<boolean> {
-    checkBucketOptions('delete', options);
+    checkBucketOptions('delete', options, this.isStrict);
     const args = { w: parseQuorumSize('w', options), token: parseFencingToken(options) };
     return await this.write('delete', key, args, options?.signal);
   }
 
   async increment(key: Bytes, by = 1, options?: ExpiryOptions): Promise<number> {
-    checkBucketOptions('increment', options);
+    checkBucketOptions('increment', options, this.isStrict);
     const args = { by: checkIncrement(by), ttlMs: parseTtl(options), token: parseFencingToken(options) };
     return checkSum(await this.write('increment', key, args, options?.signal), key, 'written');
   }
 
   async touch(key: Bytes, ttlMs: number, options?: ChangeOptions): Promise<boolean> {
-    checkBucketOptions('touch', options);
+    checkBucketOptions('touch', options, this.isStrict);
     const args = { ttlMs: checkTtl(ttlMs), token: parseFencingToken(options) };
     const isChanged = await this.write('touch', key, args, options?.signal);
     // Removing the TTL reports no change for a key that has none, so check whether the key exists.
@@ -185,7 +187,7 @@ export class BucketHandle implements Bucket, TransactionalBucket, CollectionComm
   }
 
   async getAndDelete(key: Bytes, options?: ChangeOptions): Promise<Buffer | undefined> {
-    checkBucketOptions('getAndDelete', options);
+    checkBucketOptions('getAndDelete', options, this.isStrict);
     return await this.write('getAndDelete', key, { token: parseFencingToken(options) }, options?.signal);
   }
 
@@ -195,7 +197,7 @@ export class BucketHandle implements Bucket, TransactionalBucket, CollectionComm
     value: Bytes,
     options?: ExpiryOptions,
   ): Promise<number | undefined> {
-    checkBucketOptions('set', options);
+    checkBucketOptions('set', options, this.isStrict);
     return await this.#setIf(checkExpectedVersion(expected), key, value, options);
   }
 
@@ -275,7 +277,7 @@ export class BucketHandle implements Bucket, TransactionalBucket, CollectionComm
 
   async *scanBytes(options: ScanOptions = {}): AsyncIterable<Buffer> {
     const prefix = copyToBuffer(options.prefix ?? '');
-    const limit = parsePageSize(options);
+    const limit = parsePageSize(options, this.isStrict);
     let cursor: string | undefined;
     do {
       const page = await this.transport.listKeys(prefix, limit, cursor, options.signal);
@@ -285,7 +287,7 @@ export class BucketHandle implements Bucket, TransactionalBucket, CollectionComm
   }
 
   async *entries(options?: EntriesOptions): AsyncIterable<KeyedEntry> {
-    const query = toEntriesRequest(options);
+    const query = toEntriesRequest(options, this.isStrict);
     let left = query.limit;
     let cursor: string | undefined;
     do {
@@ -298,7 +300,7 @@ export class BucketHandle implements Bucket, TransactionalBucket, CollectionComm
   }
 
   watch(options: WatchOptions = {}): ChangeIterator {
-    const { prefix, after } = parseWatchOptions(options);
+    const { prefix, after } = parseWatchOptions(options, this.isStrict);
     return new ChangeIterator(
       (position, signal) => this.transport.readChanges(prefix, position, signal),
       this.clock.runtime,
@@ -329,6 +331,7 @@ export class BucketHandle implements Bucket, TransactionalBucket, CollectionComm
   }
 
   async getOrSet(key: Bytes, compute: () => Bytes | Promise<Bytes>, options?: WriteOptions): Promise<Buffer> {
+    checkBucketOptions('getOrSet', options, this.isStrict);
     return await this.#computations.getOrSet(this, key, compute, options);
   }
 

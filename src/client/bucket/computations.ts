@@ -10,7 +10,6 @@
 
 import { QuoinError } from '../../base/errors.js';
 import { abortableDelay, unlessAborted } from '../signals.js';
-import { checkBucketOptions } from './arguments.js';
 import { type Bytes, copyToBuffer, type WriteOptions } from './bucket.js';
 import { ComputationMarker, type MarkerBucket } from './computation-marker.js';
 
@@ -30,7 +29,6 @@ export class Computations {
     compute: Compute,
     options: WriteOptions = {},
   ): Promise<Buffer> {
-    checkBucketOptions('getOrSet', options);
     const own = copyToBuffer(key);
     const { signal = NEVER, ...others } = options;
     const existing = await bucket.get(own, { signal });

@@ -23,8 +23,8 @@ const MAX_BACKOFF_MS = 2000;
 /** The interval between pings. A connection that does not answer a ping is closed. */
 const PING_INTERVAL_MS = 4000;
 
-const OPTIONS = new KnownOptions<SubscribeOptions>('subscribe', { signal: true });
-const PUBLISH_OPTIONS = new KnownOptions<CallOptions>('publish', { signal: true });
+export const SUBSCRIBE_OPTIONS = new KnownOptions<SubscribeOptions>('subscribe', { signal: true });
+export const PUBLISH_OPTIONS = new KnownOptions<CallOptions>('publish', { signal: true });
 const NEVER = new AbortController().signal;
 
 export interface Messaging {
@@ -34,7 +34,7 @@ export interface Messaging {
   subscribe(channel: string, options?: SubscribeOptions): Subscription;
 }
 
-function checkedChannel(channel: unknown): string {
+export function checkChannelName(channel: unknown): string {
   if (typeof channel === 'string') return channel;
   throw new QuoinError('WRONG_ARGUMENTS', `a channel is text, not ${typeof channel}`);
 }
@@ -71,7 +71,7 @@ export class ClientChannels implements Messaging, MessageListener {
     signal.throwIfAborted();
     // Copied, since it may wait for a connection.
     const payload = Buffer.from(toBuffer(message));
-    const name = checkedChannel(channel);
+    const name = checkChannelName(channel);
     const client = await unlessAborted(this.#isAttached ? this.#reachOwner() : this.#connected(), signal);
     try {
       return Number(await unlessAborted(client.command('PUBLISH', name, payload), signal));
@@ -98,8 +98,8 @@ export class ClientChannels implements Messaging, MessageListener {
   }
 
   subscribe(channel: string, options: SubscribeOptions = {}): Subscription {
-    OPTIONS.check(options);
-    const name = checkedChannel(channel);
+    SUBSCRIBE_OPTIONS.check(options);
+    const name = checkChannelName(channel);
     const subscription = new ChannelSubscription(name, options, (ended) => this.#forget(ended));
     if (this.#ending.signal.aborted) subscription.fail(new QuoinError('CLOSED', 'the client is closed'));
     else if (options.signal?.aborted === true) subscription.end();

@@ -2,7 +2,7 @@
 import type { PlainReply } from '../../base/encoding/plain-reply.js';
 import { type Bytes, copyToBuffer } from '../bucket/bucket.js';
 import type { ValueOrigin } from '../json/invalid-values.js';
-import { JsonFormat } from '../json/json-format.js';
+import { createJsonFormat, type JsonFormat } from '../json/json-format.js';
 import type { JsonOptions } from '../json/options.js';
 import type { StandardSchema } from '../json/standard-schema.js';
 import { decodeBytesReply, decodeTextReply } from './command.js';
@@ -30,9 +30,10 @@ export class JsonCodec<Value, Input> implements ValueCodec<Value, Input> {
     key: Buffer,
     schema: StandardSchema<Input, Value> | undefined,
     options: JsonOptions | undefined,
+    isStrict: boolean | undefined,
   ) {
     this.#key = key;
-    this.#format = new JsonFormat(schema, options);
+    this.#format = createJsonFormat(schema, options, isStrict);
   }
 
   get onInvalid(): JsonOptions['onInvalid'] {

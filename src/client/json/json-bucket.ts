@@ -27,7 +27,7 @@ import { toCheckedArray, toCheckedPairs } from '../collections/command-arguments
 import { pauseAfter } from '../collections/waiting.js';
 import type { JsonTransaction } from '../transactions/types.js';
 import { decodePages, InvalidValues, reportInvalid } from './invalid-values.js';
-import { JsonFormat } from './json-format.js';
+import { createJsonFormat, type JsonFormat } from './json-format.js';
 import type { JsonOptions } from './options.js';
 import type { StandardSchema } from './standard-schema.js';
 import { distinguishFromSummary, looksLikeSummary } from './summaries.js';
@@ -56,7 +56,7 @@ export class CheckedBucket<Input, Output = Input> implements JsonBucket<Input, O
     this.#transport = transport;
     this.#schema = schema;
     this.#options = options;
-    this.#format = new JsonFormat(schema, options);
+    this.#format = createJsonFormat(schema, options, transport.isStrict);
   }
 
   has(key: Bytes, options?: HasOptions): Promise<boolean> {
@@ -126,7 +126,7 @@ export class CheckedBucket<Input, Output = Input> implements JsonBucket<Input, O
 
   entries(options: Omit<EntriesOptions, 'keysOnly'> = {}): AsyncIterable<JsonKeyedEntry<Output>> {
     return decodePages(() => {
-      checkBucketOptions('json().entries', options);
+      checkBucketOptions('json().entries', options, this.#transport.isStrict);
       const { limit, ...range } = options;
       const maxCount = checkLimit(limit);
       // The limit is applied here, because skipped entries must not count.

@@ -114,7 +114,6 @@ export class JsonFormat<Input, Output> {
     owner = 'json',
     remedy = CODEC_REMEDY,
   ) {
-    OPTIONS.check(options);
     if (schema !== undefined && typeof schema?.['~standard']?.validate !== 'function')
       throw new QuoinError(
         'WRONG_ARGUMENTS',
@@ -306,4 +305,14 @@ export class JsonFormat<Input, Output> {
   #validate(value: unknown): SchemaOutcome<Output> | Promise<SchemaOutcome<Output>> {
     return this.#schema?.['~standard'].validate(value) ?? { value: value as Output };
   }
+}
+
+/** Returns the format for an application's call of `json(schema, options)`. */
+export function createJsonFormat<Input, Output>(
+  schema: StandardSchema<Input, Output> | undefined,
+  options: JsonOptions | undefined,
+  isStrict: boolean | undefined,
+): JsonFormat<Input, Output> {
+  OPTIONS.check(options, isStrict);
+  return new JsonFormat(schema, options);
 }

@@ -131,7 +131,7 @@ export async function withLock<Result>(
   work: Work<Result>,
   options: LockOptions | undefined,
 ): Promise<Result> {
-  const choice = parseLockOptions('lock', options);
+  const choice = parseLockOptions('lock', options, queues.isStrict);
   return await runWithLease(
     await new LockWaiter(queues, copyToBuffer(name), choice).acquire(),
     work,
@@ -172,7 +172,7 @@ export async function acquireLock(
   name: Bytes,
   options: LockOptions | undefined,
 ): Promise<AcquiredLock> {
-  const choice = parseLockOptions('lock', options);
+  const choice = parseLockOptions('lock', options, queues.isStrict);
   return new LockHandle(await new LockWaiter(queues, copyToBuffer(name), choice).acquire(), choice.signal);
 }
 
@@ -183,7 +183,7 @@ export async function elect<Result>(
   options: ElectionOptions | undefined,
 ): Promise<Result> {
   const own = copyToBuffer(name);
-  const choice = parseLockOptions('elect', options);
+  const choice = parseLockOptions('elect', options, queues.isStrict);
   const { signal } = choice;
   for (;;) {
     let lease: Lease;

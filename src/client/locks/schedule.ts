@@ -73,7 +73,7 @@ export class Schedule implements ScheduledJob {
     job: Job,
     options: JobOptions = {},
   ) {
-    OPTIONS.check(options);
+    OPTIONS.check(options, locks.isStrict);
     const { runs = 'at-least-once', timeZone = 'UTC', signal } = options;
     if (runs !== 'at-least-once' && runs !== 'at-most-once')
       throw new QuoinError('WRONG_ARGUMENTS', 'runs must be at-least-once or at-most-once');

@@ -33,13 +33,16 @@ function checked(name: keyof NearCacheOptions, value: number, least: number): nu
 }
 
 /** Returns undefined if the handle has no near cache. Throws WRONG_ARGUMENTS. */
-export function parseNearCacheOptions(options: HandleOptions | undefined): NearCacheSettings | undefined {
-  HANDLE_OPTIONS.check(options);
+export function parseNearCacheOptions(
+  options: HandleOptions | undefined,
+  isStrict: boolean,
+): NearCacheSettings | undefined {
+  HANDLE_OPTIONS.check(options, isStrict);
   const chosen = options?.nearCache;
   if (chosen === undefined) return undefined;
   if (typeof chosen !== 'object' || chosen === null)
     throw new QuoinError('WRONG_ARGUMENTS', 'nearCache must be an object, such as { maxStalenessMs: 1000 }');
-  CACHE_OPTIONS.check(chosen);
+  CACHE_OPTIONS.check(chosen, isStrict);
   const { maxStalenessMs = 1000, maxBytes = 64 * 1024 * 1024 } = chosen;
   return {
     maxStalenessMs: checked('maxStalenessMs', maxStalenessMs, MIN_STALENESS_MS),

@@ -43,8 +43,8 @@ function parseDuration(name: string, valueMs: number): number {
   throw new QuoinError('WRONG_ARGUMENTS', `${name} must be a number of milliseconds up to ${MAX_DELAY_MS}`);
 }
 
-export function parseJobPolicy(options: QueueOptions | undefined): JobPolicy {
-  QUEUE_OPTIONS.check(options);
+export function parseJobPolicy(options: QueueOptions | undefined, isStrict = false): JobPolicy {
+  QUEUE_OPTIONS.check(options, isStrict);
   const { timeoutMs, whenInvalid = 'dead' } = options ?? {};
   if (whenInvalid !== 'dead' && whenInvalid !== 'wait')
     throw new QuoinError('WRONG_ARGUMENTS', "whenInvalid must be 'dead' or 'wait'");
@@ -69,18 +69,18 @@ export function checkJobId(id: string): string {
   );
 }
 
-export function parseJobDelay(options: AddJobOptions | undefined): number {
-  ADD_OPTIONS.check(options);
+export function parseJobDelay(options: AddJobOptions | undefined, isStrict = false): number {
+  ADD_OPTIONS.check(options, isStrict);
   return parseDuration('delayMs', options?.delayMs ?? 0);
 }
 
-export function parseConcurrency(options: WorkOptions | undefined): number {
-  WORK_OPTIONS.check(options);
+export function parseConcurrency(options: WorkOptions | undefined, isStrict = false): number {
+  WORK_OPTIONS.check(options, isStrict);
   if (options?.onError !== undefined) checkCallback('onError', options.onError);
   return checkWhole('concurrency', options?.concurrency ?? 1, 1, 1000);
 }
 
-export function parseStopWait(options: { readonly waitMs?: number } | undefined): number {
-  STOP_OPTIONS.check(options);
+export function parseStopWait(options: { readonly waitMs?: number } | undefined, isStrict = false): number {
+  STOP_OPTIONS.check(options, isStrict);
   return parseDuration('waitMs', Math.min(options?.waitMs ?? 30_000, LONGEST_TIMER_MS));
 }

@@ -65,7 +65,7 @@ export class BucketQueue<Input, Value> implements JobQueue<Input, Value> {
   ) {
     this.name = checkStructureName('a queue', name);
     this.bucketName = bucket.name;
-    this.#jobs = new JobStore(bucket, name, parseJobPolicy(options));
+    this.#jobs = new JobStore(bucket, name, parseJobPolicy(options, bucket.isStrict));
     this.#format = new JsonFormat(
       schema,
       {
@@ -95,7 +95,7 @@ export class BucketQueue<Input, Value> implements JobQueue<Input, Value> {
     value: Input,
     options: AddJobOptions | undefined,
   ): (buffer: TransactionBuffer) => Promise<string | undefined> {
-    const delayMs = parseJobDelay(options);
+    const delayMs = parseJobDelay(options, this.#jobs.bucket.isStrict);
     const givenId = options?.id;
     const id = givenId === undefined ? this.#jobs.bucket.clock.runtime.createUniqueId() : checkJobId(givenId);
     const key = this.#jobs.toKey(`job:${id}`);
@@ -113,7 +113,7 @@ export class BucketQueue<Input, Value> implements JobQueue<Input, Value> {
 
   work(handler: (job: RunningJob<Value>) => unknown, options?: WorkOptions): QueueWorker {
     checkCallback('the handler of a queue', handler);
-    const concurrency = parseConcurrency(options);
+    const concurrency = parseConcurrency(options, this.#jobs.bucket.isStrict);
     const { closing } = this.#jobs.bucket.lockQueues;
     closing?.throwIfAborted();
     const warnOfError = createErrorWarning(this.#jobs);
@@ -169,7 +169,7 @@ export class BucketQueue<Input, Value> implements JobQueue<Input, Value> {
   }
 
   #withOptions(options: ChangeOptions | undefined): JobStore {
-    checkBucketOptions('a queue', options);
+    checkBucketOptions('a queue', options, this.#jobs.bucket.isStrict);
     return new JobStore(this.#jobs.bucket, this.name, this.#jobs.policy, options);
   }
 

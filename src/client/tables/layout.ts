@@ -98,24 +98,30 @@ export class TableLayout {
   readonly indexes: readonly IndexDefinition[];
   /** The fields of the primary key and of the declared indexes. */
   readonly indexedFields: readonly string[];
-  readonly version: number | undefined;
+  /** Whether an option without effect is an error instead of a warning. */
+  readonly isStrict: boolean;
   readonly catalogKey: string;
   readonly rowPrefix: string;
   /** It is as long as that of rows, so the key of a mark fits wherever its row's does. */
   readonly markPrefix: string;
   /** The entries of all indexes begin with this. */
   readonly entryPrefix: string;
+  /** This is set only if the declaration has no version of its own. */
+  readonly #defaultVersion: number | undefined;
+  #version: number | undefined;
 
   /** Throws WRONG_ARGUMENTS. */
-  constructor(name: string, options: TableDeclaration) {
-    OPTIONS.check(options);
+  constructor(name: string, options: TableDeclaration, isStrict = false, defaultVersion?: number) {
+    OPTIONS.check(options, isStrict);
+    this.isStrict = isStrict;
     this.name = checkStructureName('a table', name);
     this.key = checkFields('the key of a table', options?.key);
     this.indexes = [...parseIndexes(options.unique, true), ...parseIndexes(options.indexes, false)];
     if (new Set(this.indexes.map((index) => index.name)).size < this.indexes.length)
       throw new QuoinError('WRONG_ARGUMENTS', `two indexes of table '${name}' have the same name`);
     this.indexedFields = [...new Set([...this.key, ...this.indexes.flatMap(({ fields }) => fields)])];
-    this.version = options.version;
+    this.#defaultVersion = options.version === undefined ? defaultVersion : undefined;
+    this.#version = this.#defaultVersion ?? options.version;
     if (this.version !== undefined && !(Number.isSafeInteger(this.version) && this.version >= 0))
       throw new QuoinError(
         'WRONG_ARGUMENTS',
@@ -125,6 +131,14 @@ export class TableLayout {
     this.catalogKey = `table:${name}:catalog`;
     this.rowPrefix = `table:${name}:row:`;
     this.markPrefix = `table:${name}:old:`;
+  }
+
+  /**
+   * A default version yields to a lower one in the catalog, or to none, so that it never demands a migration. It then stays low, so
+   * that this code counts as older once other code has migrated the table.
+   */
+  get version(): number | undefined {
+    return this.#version;
   }
 
   getIndex(name: PropertyKey): IndexDefinition {
@@ -155,13 +169,17 @@ export class TableLayout {
 
   /** Each write creates a missing catalog. So a table without one has no rows, and all its indexes are ready. */
   parseCatalog(value: Buffer | undefined): TableCatalog {
-    if (value === undefined)
+    if (value === undefined) {
+      this.#version = this.#defaultVersion ?? this.#version;
       return {
         key: this.key,
         indexes: this.indexes.map((index) => ({ ...index, isReady: true })),
         version: this.version,
       };
+    }
     const catalog = JSON.parse(value.toString('utf8')) as TableCatalog;
+    if (this.#defaultVersion !== undefined && (catalog.version ?? -1) < (this.#version ?? -1))
+      this.#version = catalog.version;
     if (areFieldsEqual(catalog.key, this.key)) return catalog;
     throw new QuoinError(
       'WRONG_ARGUMENTS',
@@ -171,7 +189,7 @@ export class TableLayout {
   }
 
   needsRewrite(catalog: TableCatalog): boolean {
-    return this.version !== undefined && this.version > (catalog.version ?? -1);
+    return this.#defaultVersion === undefined && (this.version ?? -1) > (catalog.version ?? -1);
   }
 
   /** Returns whether newer code has migrated the table, or is migrating it. */

@@ -101,13 +101,13 @@ export class TableReader {
   }
 
   async get(key: unknown, options: CallOptions | undefined): Promise<object | undefined> {
-    checkBucketOptions('a table', options);
+    checkBucketOptions('a table', options, this.#layout.isStrict);
     return await this.#readRow(encodeWholeTuple(this.#layout.key, key), options?.signal);
   }
 
   /** All keys are checked before the first is read. */
   async getMany(keys: Iterable<unknown>, options: CallOptions | undefined): Promise<(object | undefined)[]> {
-    checkBucketOptions('a table', options);
+    checkBucketOptions('a table', options, this.#layout.isStrict);
     const ids = toCheckedArray(keys).map((key) => encodeWholeTuple(this.#layout.key, key));
     const rows: (object | undefined)[] = [];
     while (rows.length < ids.length) {
@@ -127,7 +127,7 @@ export class TableReader {
     values: unknown,
     options: CallOptions | undefined,
   ): Promise<object | undefined> {
-    checkBucketOptions('a table', options);
+    checkBucketOptions('a table', options, this.#layout.isStrict);
     if (!index.isUnique)
       throw new QuoinError('WRONG_ARGUMENTS', `index '${index.name}' is not unique; read it with entries`);
     const signal = options?.signal;
@@ -187,7 +187,7 @@ export class TableReader {
 
   /** One more row than the limit is looked for, but not decoded, so that the last page is known to be the last. */
   async page(index: IndexDefinition | undefined, options: UncheckedRowRange = {}): Promise<RowPage<object>> {
-    checkBucketOptions('table.entries', options);
+    checkBucketOptions('table.entries', options, this.#layout.isStrict);
     const limit = checkLimit(options.limit ?? DEFAULT_PAGE_ROWS);
     const { pages, base } = this.#findRows(index, { ...options, limit: limit + 1 }, false);
     const found: FoundRow[] = [];
@@ -220,7 +220,7 @@ export class TableReader {
   }
 
   #findRows(index: IndexDefinition | undefined, options: UncheckedRowRange, keysOnly: boolean) {
-    checkBucketOptions('table.entries', options);
+    checkBucketOptions('table.entries', options, this.#layout.isStrict);
     const base = index === undefined ? this.#layout.rowPrefix : this.#layout.toIndexPrefix(index.name);
     const scan = parseScan(base, index?.fields ?? this.#layout.key, options);
     const pages =

@@ -40,8 +40,8 @@ import type {
 import { UpdateQueue } from './update-queue.js';
 import { type RowChanges, type RowTtl, type RunTableWrite, type TableParts, TableWriter } from './writer.js';
 
-function parseRowTtl(options: RowWriteOptions | undefined): RowTtl {
-  checkBucketOptions('table.set', options);
+function parseRowTtl(options: RowWriteOptions | undefined, { layout }: TableParts): RowTtl {
+  checkBucketOptions('table.set', options, layout.isStrict);
   return parseKeptTtl(options);
 }
 
@@ -78,10 +78,10 @@ function checkClearOptions(options: unknown): void {
 }
 
 /** A caller who asks for a preview must not get the change itself, with only a warning. */
-function checkChangeOptions(options: PrepareOptions | undefined): void {
+function checkChangeOptions(options: PrepareOptions | undefined, { layout }: TableParts): void {
   if (parseFlag('dryRun', options?.dryRun))
     throw new QuoinError('WRONG_ARGUMENTS', 'only prepare has the option dryRun');
-  checkBucketOptions('a table', options);
+  checkBucketOptions('a table', options, layout.isStrict);
 }
 
 /** A row is captured at once, so its encoding may fail before its write awaits it. */
@@ -146,35 +146,35 @@ class TableRows<Shape extends TableShape> implements TransactionTable<Shape> {
   }
 
   async insert(row: Shape['input'], options?: RowWriteOptions): Promise<Shape['row']> {
-    const [ttlMs, encoding] = [parseRowTtl(options), markHandled(this.parts.format.encode(row))];
+    const [ttlMs, encoding] = [parseRowTtl(options, this.parts), markHandled(this.parts.format.encode(row))];
     return await this.#write(async (writer) => await writer.insert(await encoding, ttlMs), options);
   }
 
   async set(row: Shape['input'], options?: RowWriteOptions): Promise<void> {
-    const [ttlMs, encoding] = [parseRowTtl(options), markHandled(this.parts.format.encode(row))];
+    const [ttlMs, encoding] = [parseRowTtl(options, this.parts), markHandled(this.parts.format.encode(row))];
     await this.#write(async (writer) => await writer.set([await encoding], ttlMs), options);
   }
 
   async setMany(rows: Iterable<Shape['input']>, options?: RowWriteOptions): Promise<void> {
-    const [ttlMs, encoding] = [parseRowTtl(options), markHandled(encodeRows(this.parts, rows))];
+    const [ttlMs, encoding] = [parseRowTtl(options, this.parts), markHandled(encodeRows(this.parts, rows))];
     await this.#write(async (writer) => await writer.set(await encoding, ttlMs), options);
   }
 
   async setIfAbsent(row: Shape['input'], options?: RowWriteOptions): Promise<boolean> {
-    const [ttlMs, encoding] = [parseRowTtl(options), markHandled(this.parts.format.encode(row))];
+    const [ttlMs, encoding] = [parseRowTtl(options, this.parts), markHandled(this.parts.format.encode(row))];
     return await this.#write(async (writer) => await writer.setIfAbsent(await encoding, ttlMs), options);
   }
 
   async update(key: unknown, change: unknown, options?: RowWriteOptions): Promise<Shape['row'] | undefined> {
     const changes = parseRowChanges(change);
-    const ttlMs = parseRowTtl(options) ?? (options?.keepTtl === false ? undefined : 'keep');
+    const ttlMs = parseRowTtl(options, this.parts) ?? (options?.keepTtl === false ? undefined : 'keep');
     const id = encodeWholeTuple(this.parts.layout.key, key);
     const work = (writer: TableWriter) => writer.update(id, changes, ttlMs);
     return await (this.#updates?.run(id, work, options) ?? this.#write(work, options));
   }
 
   async delete(key: unknown, options?: ChangeOptions): Promise<boolean> {
-    checkBucketOptions('a table', options);
+    checkBucketOptions('a table', options, this.parts.layout.isStrict);
     const id = encodeWholeTuple(this.parts.layout.key, key);
     return await this.#write((writer) => writer.delete(id), options);
   }
@@ -192,8 +192,9 @@ export class BucketTable<Shape extends TableShape> extends TableRows<Shape> impl
     name: string,
     schema: StandardSchema<unknown, object>,
     options: TableDeclaration,
+    defaultVersion?: number,
   ) {
-    const layout = new TableLayout(name, options);
+    const layout = new TableLayout(name, options, bucket.isStrict, defaultVersion);
     const parts = {
       bucket,
       layout,
@@ -221,7 +222,7 @@ export class BucketTable<Shape extends TableShape> extends TableRows<Shape> impl
   watch(
     options: Pick<UncheckedRowRange, 'prefix' | 'after' | 'signal'> = {},
   ): Changes<RowChange<Shape['row']>> {
-    checkBucketOptions('watch', options);
+    checkBucketOptions('watch', options, this.parts.layout.isStrict);
     const { bucket, layout, format } = this.parts;
     const prefix = layout.rowPrefix + encodeLeadingTuple('prefix', layout.key, options.prefix);
     const [signal, after] = [options.signal, options.after ?? undefined];
@@ -252,24 +253,24 @@ export class BucketTable<Shape extends TableShape> extends TableRows<Shape> impl
   prepare(options?: CallOptions & { readonly dryRun?: false }): Promise<void>;
   prepare(options?: PrepareOptions): Promise<MigrationPreview | undefined>;
   async prepare(options?: PrepareOptions): Promise<unknown> {
-    checkBucketOptions('table.prepare', options);
+    checkBucketOptions('table.prepare', options, this.parts.layout.isStrict);
     if (parseFlag('dryRun', options?.dryRun)) return await previewMigration(this.parts, options?.signal);
     await prepareTable(this.parts, options?.signal);
     return undefined;
   }
 
   async rewrite(options?: CallOptions): Promise<number> {
-    checkChangeOptions(options);
+    checkChangeOptions(options, this.parts);
     return await rewriteTable(this.parts, options?.signal);
   }
 
   override async setMany(rows: Iterable<Shape['input']>, options?: RowWriteOptions): Promise<void> {
-    const ttlMs = parseRowTtl(options);
+    const ttlMs = parseRowTtl(options, this.parts);
     await this.#batches.set(await encodeRows(this.parts, rows), ttlMs, options ?? {});
   }
 
   async check(options?: CallOptions): Promise<TableCheck> {
-    checkBucketOptions('a table', options);
+    checkBucketOptions('a table', options, this.parts.layout.isStrict);
     return await checkTableRows(this.parts, options?.signal);
   }
 
@@ -279,12 +280,12 @@ export class BucketTable<Shape extends TableShape> extends TableRows<Shape> impl
   }
 
   async drop(options?: CallOptions): Promise<boolean> {
-    checkChangeOptions(options);
+    checkChangeOptions(options, this.parts);
     return await dropTable(this.parts, options?.signal);
   }
 
   async dropIndex(name: string, options?: CallOptions): Promise<boolean> {
-    checkChangeOptions(options);
+    checkChangeOptions(options, this.parts);
     return await dropTableIndex(this.parts, checkStructureName('an index', name), options?.signal);
   }
 }

@@ -29,6 +29,7 @@ import type {
 
 export interface BufferedCollection {
   readonly key: Buffer;
+  readonly isStrict: boolean | undefined;
   /** `args` are the arguments after the key. Without any, nothing is written. */
   readonly write: (name: string, args: readonly CommandArg[]) => void;
   /** Returns the key for one read, or for the pages of one loop. */
@@ -40,14 +41,17 @@ function rejectWrite(): never {
 }
 
 export function openBufferedCollection(buffer: TransactionBuffer, key: Buffer): BufferedCollection {
+  const { clock, isStrict } = buffer.source;
   return {
     key,
+    isStrict,
     write: (name, args) => buffer.addCommand(key, name, args),
     openReader() {
       let requests = 0;
       return new CollectionKey(
         {
-          clock: buffer.source.clock,
+          clock,
+          isStrict,
           runCommand(command, options) {
             options?.signal?.throwIfAborted();
             return buffer.readCollection(command, requests++ > 0);
@@ -105,7 +109,7 @@ export function bufferHash<Input, Value>(
     increment: (field, by = 1) => write('HINCRBY', [copyToBuffer(field), String(checkIncrement(by))]),
     delete: (...field) => write('HDEL', [copyToBuffer(takeSingle(field))]),
     deleteMany: (fields) => write('HDEL', toCheckedArray(fields).map(copyToBuffer)),
-    json: (schema, options) => bufferHash(target, new JsonCodec(key, schema, options)),
+    json: (schema, options) => bufferHash(target, new JsonCodec(key, schema, options, target.isStrict)),
   };
 }
 
@@ -128,7 +132,7 @@ export function bufferList<Input, Value>(
     set: (index, value) => write('LSET', [toIntegerArg('an index', index), encode(value)]),
     trim: (start, end) => write('LTRIM', toSliceArgs(start, end)),
     remove: (...value) => write('LREM', ['0', encode(takeSingle(value))]),
-    json: (schema, options) => bufferList(target, new JsonCodec(key, schema, options)),
+    json: (schema, options) => bufferList(target, new JsonCodec(key, schema, options, target.isStrict)),
   };
 }
 
@@ -176,12 +180,15 @@ export function bufferStream<Input, Value>(
     ...pickReads(() => new BucketStream(target.openReader(), codec), ['length', 'get', 'lastId', 'entries']),
     bytes: () => bufferStream(target, BYTES_CODEC),
     add: (fields, options = {}) => {
-      checkCollectionOptions('XADD', options);
+      checkCollectionOptions('XADD', options, target.isStrict);
       write('XADD', toAddArgs(fields, options, codec));
     },
     delete: (...id) => write('XDEL', [toIdArg(takeSingle(id))]),
     deleteMany: (ids) => write('XDEL', toCheckedArray(ids).map(toIdArg)),
-    trim: (options = {}) => write('XTRIM', toTrimArgs(options)),
-    json: (schema, options) => bufferStream(target, new JsonCodec(key, schema, options)),
+    trim: (options = {}) => {
+      checkCollectionOptions('XTRIM', options, target.isStrict);
+      write('XTRIM', toTrimArgs(options));
+    },
+    json: (schema, options) => bufferStream(target, new JsonCodec(key, schema, options, target.isStrict)),
   };
 }

@@ -12,7 +12,7 @@ import { isDerivedRecord } from '../bucket/derived-keys.js';
 import { TEXT_CODEC } from '../collections/codecs.js';
 import { toCheckedArray } from '../collections/command-arguments.js';
 import { decodePages } from '../json/invalid-values.js';
-import { JsonFormat } from '../json/json-format.js';
+import { createJsonFormat, type JsonFormat } from '../json/json-format.js';
 import type { JsonOptions } from '../json/options.js';
 import { distinguishFromSummary } from '../json/summaries.js';
 import type { TransactionBuffer } from './buffer.js';
@@ -65,6 +65,7 @@ function createHandle<Input, Output>(
   buffer: TransactionBuffer,
   format: ValueFormat<Input, Output>,
 ): JsonTransaction<Input, Output> {
+  const { isStrict } = buffer.source;
   const getEntry = async (key: Bytes): Promise<TransactionEntry<Output> | undefined> => {
     const entry = await buffer.read(key);
     return entry && { ...entry, value: await format.decode(key, entry.value) };
@@ -83,7 +84,7 @@ function createHandle<Input, Output>(
     has: async (key) => await buffer.has(key),
     entries: (options = {}) =>
       decodePages(() => {
-        checkBucketOptions('tx.entries', options);
+        checkBucketOptions('tx.entries', options, isStrict);
         return {
           pages: listValues(options),
           decode: async (entry) => ({ ...entry, value: await format.decode(entry.keyBytes, entry.value) }),
@@ -94,16 +95,17 @@ function createHandle<Input, Output>(
       }),
     touch: (key, ttlMs) => buffer.touch(key, checkTtl(ttlMs)),
     set: (key, value, options) => {
-      checkBucketOptions('tx.set', options);
+      checkBucketOptions('tx.set', options, isStrict);
       const ttlMs = parseKeptTtl(options);
       buffer.set(key, format.encode(key, value), ttlMs);
     },
     delete: (key) => buffer.delete(key),
     increment: (key, by = 1, options = {}) => {
-      checkBucketOptions('tx.increment', options);
+      checkBucketOptions('tx.increment', options, isStrict);
       return buffer.increment(key, checkIncrement(by), parseTtl(options));
     },
-    json: (schema, options) => createHandle(buffer, toValueFormat(new JsonFormat(schema, options))),
+    json: (schema, options) =>
+      createHandle(buffer, toValueFormat(createJsonFormat(schema, options, isStrict))),
     table: (table) => joinStructure('table', table, buffer),
     queue: (queue) => joinStructure('queue', queue, buffer),
     hash: (key) => bufferHash(toCollection(key), TEXT_CODEC),
