@@ -1,10 +1,13 @@
 /** One project for each tier (`test/tiers.ts`) and kind of test. The kinds run one after the other, with workers by the processors. */
+import { readFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { relative } from 'node:path';
 import { defineConfig, type TestUserConfig } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 import { COMPILED } from './test/support/compiled-sources.js';
-import { RunSummary } from './test/support/run-summary.js';
+import { IS_CAMPAIGN } from './test/support/effort.js';
+import { PASSED_FILES_VARIABLE, PassedFiles } from './test/support/reports/passed-files.js';
+import { RunSummary, readRecordedSeconds } from './test/support/reports/run-summary.js';
 import { type ProjectName, TEST_FILES } from './test/tiers.js';
 
 const PROCESSORS = availableParallelism();
@@ -77,25 +80,38 @@ const PROJECTS: Readonly<Record<ProjectName, TestUserConfig>> = {
   'campaign:process': { ...PROCESS, sequence: { groupOrder: 4 } },
 };
 
-const RANKS = new Map(TEST_FILES.map(({ path, rank }) => [path, rank]));
-const rank = ({ moduleId, project }: TestSpecification): number =>
-  RANKS.get(relative(project.config.root, moduleId)) ?? 0;
+const RECORDED_SECONDS = readRecordedSeconds();
+
+/** Long files start first, so that no processor idles at the end. The shared cluster starts last, so that it never runs unused. */
+function rankStart({ moduleId, project }: TestSpecification): number {
+  if (readFileSync(moduleId, 'utf8').includes('/shared-cluster.js')) return 1;
+  return -(RECORDED_SECONDS[relative(project.config.root, moduleId)] ?? 0);
+}
 
 /** The default order, by file size, predicts durations badly. */
 class LongFilesFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
+    const ranks = new Map(files.map((file) => [file, rankStart(file)]));
     // A worker is reused only for files of one project, so projects must not interleave.
     return (await super.sort(files)).sort(
-      (one, other) => one.project.name.localeCompare(other.project.name) || rank(one) - rank(other),
+      (one, other) =>
+        one.project.name.localeCompare(other.project.name) || ranks.get(one)! - ranks.get(other)!,
     );
   }
 }
+
+const passedFiles = process.env[PASSED_FILES_VARIABLE];
 
 export default defineConfig({
   test: {
     sequence: { sequencer: LongFilesFirst },
     globalSetup: ['test/support/compiled-sources.ts'],
-    reporters: ['default', new RunSummary()],
+    // A campaign's files print measurements. Other runs show only what has failed, so that their report fits on a screen.
+    reporters: [
+      IS_CAMPAIGN ? 'default' : 'minimal',
+      new RunSummary(),
+      ...(passedFiles === undefined ? [] : [new PassedFiles(passedFiles)]),
+    ],
     // A hung test must end the run with its name, not the run's own time limit without one.
     teardownTimeout: 10_000,
     coverage: { include: ['src/**/*.ts'], reporter: ['text', 'html', 'json'], reportOnFailure: true },

@@ -1,6 +1,6 @@
 /**
  * `PATH=FOLDER:$PATH npx tsx scripts/record-dumps.ts`: records dumps of the `redis-server` in FOLDER, which may be Valkey's, in every
- * encoding that it has. `test/types/dumps.test.ts` restores them.
+ * encoding that it has. `test/types/dumps.full.test.ts` restores them.
  */
 import { writeFileSync } from 'node:fs';
 import { startRedisServer } from '../test/support/processes/redis-server.js';

@@ -13,6 +13,17 @@ concurrency:
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
+  checks:
+    runs-on: ubuntu-latest
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 20
+          cache: npm
+      - run: .ci/run checks
+
   quick:
     strategy:
       fail-fast: false
@@ -29,14 +40,15 @@ jobs:
         with:
           node-version: ${{ matrix.node }}
           cache: npm
-      - run: npm ci
-      - run: npm run check
-        if: matrix.node == 20
-      - run: npm test
+      - run: .ci/run quick
 
   full:
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [components, nodes, protocols, simulator, data, drills, faults, operating, programs, releases]
     runs-on: ubuntu-latest
-    timeout-minutes: 90
+    timeout-minutes: 30
     # The tools are Debian's packages. Tests create namespaces, mount small disks, and need an init process to reap killed nodes.
     container:
       image: node:20-bookworm
@@ -44,6 +56,4 @@ jobs:
     steps:
       - uses: actions/checkout@v5
       - run: chown -R root .
-      - run: npm ci
-      - run: npm run test:tools
-      - run: npm run test:full
+      - run: .ci/run ${{ matrix.part }}

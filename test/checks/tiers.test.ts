@@ -5,7 +5,8 @@ import { join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
-import { chooseProject, LISTED_FILES } from '../tiers.js';
+import { parse } from 'yaml';
+import { choosePart, chooseProject, PARTS, TEST_FILES } from '../tiers.js';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 const TEST_FILE = /\.(test|spec)\.[cm]?[jt]sx?$/;
@@ -41,25 +42,58 @@ test('every test file is in exactly one tier', async () => {
   expect((await listTierFiles()).sort()).toEqual(findTestFiles().sort());
 });
 
-test('the lists of the tiers name only files that exist', () => {
-  const files = findTestFiles();
-  expect(LISTED_FILES.filter((path) => !files.includes(path))).toEqual([]);
+const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8');
+
+const findInProjects = (projects: RegExp, pattern: RegExp): string[] =>
+  TEST_FILES.filter(({ path, project }) => projects.test(project) && pattern.test(read(path))).map(
+    ({ path }) => path,
+  );
+
+test.each([
+  ['test/base/new.test.ts', 'quick:in-process', 'quick'],
+  ['test/base/new.full.test.ts', 'full:in-process', 'components'],
+  ['test/wal/new.virtual.test.ts', 'virtual:in-process', 'protocols'],
+  ['test/node/new.test.ts', 'virtual:in-process', 'nodes'],
+  ['test/sim/new.test.ts', 'virtual:in-process', 'simulator'],
+  ['test/process/cluster/new.test.ts', 'full:process', 'operating'],
+  ['test/process/data/new.quick.test.ts', 'quick:process', 'quick'],
+  ['test/process/data/new.heavy.test.ts', 'full:process-heavy', 'data'],
+  ['test/process/drills/new.campaign.test.ts', 'campaign:process', 'drills'],
+])('%s belongs to the project %s and the part %s', (path, project, part) => {
+  expect([chooseProject(path), choosePart(path)]).toEqual([project, part]);
 });
 
-test('a file that declares a tool is in the full tier', () => {
-  expect(chooseProject('test/base/new.test.ts', '')).toBe('quick:in-process');
-  expect(chooseProject('test/base/new.test.ts', "requireTools('curl');")).toBe('full:in-process');
+test('no file of the quick or the virtual tier needs a tool', () => {
+  expect(findInProjects(/^(quick|virtual):/, /requireTools\(/)).toEqual([]);
 });
 
-test('a long file is in the virtual tier unless it depends on real time', () => {
-  const simulates = "import { NodeWorld } from '../support/nodes/nodes.js';";
-  expect(chooseProject('test/node/new.test.ts', simulates)).toBe('virtual:in-process');
-  expect(chooseProject('test/node/new.test.ts', `${simulates} import 'node:net';`)).toBe('full:in-process');
-  expect(chooseProject('test/api/new.test.ts', simulates)).toBe('full:in-process');
+test('no file of the virtual tier uses real sockets or timers', () => {
+  const realTime =
+    /node:(net|http|timers)|\/env\/real\/|\/(resp-socket|simulated-cluster|test-server)\.js|expect\.poll/;
+  expect(findInProjects(/^virtual:/, realTime)).toEqual([]);
+});
+
+test('tests of the campaign use campaignTest, so that other runs report them as skipped', () => {
+  expect(findInProjects(/:/, /if \(IS_CAMPAIGN.*\)[\s{]+(test|it|describe)\b/)).toEqual([]);
+});
+
+test('.ci/run accepts each part, and the workflow runs each', () => {
+  expect(read('.ci/run')).toContain(`parts='${PARTS.join(' ')}'`);
+  const { jobs } = parse(read('.github/workflows/ci.yml')) as {
+    jobs: Record<string, { steps: { run?: string }[]; strategy?: { matrix: { part?: string[] } } }>;
+  };
+  const called = Object.values(jobs).flatMap(({ steps, strategy }) =>
+    steps.flatMap(({ run = '' }) =>
+      run.startsWith('.ci/run ') ? (strategy?.matrix.part ?? run.split(' ')[1]) : [],
+    ),
+  );
+  expect(called).toEqual(PARTS);
 });
 
 test('CI runs all tiers whole', () => {
-  const lines = readFileSync(join(ROOT, '.ci', 'run'), 'utf8').split('\n');
+  const lines = read('.ci/run')
+    .split('\n')
+    .map((line) => line.trim());
   expect(lines).toEqual(
     expect.arrayContaining([
       'set -euo pipefail',
@@ -70,7 +104,7 @@ test('CI runs all tiers whole', () => {
       'npm run test:full',
     ]),
   );
-  expect(JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'))).toMatchObject({
+  expect(JSON.parse(read('package.json'))).toMatchObject({
     scripts: { test: 'node scripts/test.mjs quick', 'test:full': 'node scripts/test.mjs full' },
   });
 });

@@ -1,13 +1,13 @@
 import { expect, test } from 'vitest';
-import { formatBudgets, formatGrowth, updateRecord } from '../support/time-budgets.js';
+import { formatBudgets, formatGrowth, updateRecord } from '../support/reports/time-budgets.js';
 
 const toFile = (path: string, seconds: number, project = 'quick:process') => ({ path, seconds, project });
 
 test('each tier that has run is shown beside its budget', () => {
   const files = [toFile('a', 300), toFile('b', 300, 'quick:in-process'), toFile('c', 90, 'full:process')];
   expect(formatBudgets(files)).toBe(
-    'Processor time of the quick tier: 10.0 of 8 minutes, over budget\n' +
-      'Processor time of the full tier: 1.5 of 37 minutes\n',
+    'Processor time of the quick tier: 10.0 of 4 minutes, over budget\n' +
+      'Processor time of the full tier: 1.5 of 40 minutes\n',
   );
 });
 

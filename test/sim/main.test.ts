@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { drawShortRun } from '../../sim/draws/designs.js';
 import { runSimCommand } from '../../sim/main.js';
-import { IS_CAMPAIGN } from '../support/effort.js';
+import { campaignTest } from '../support/campaign-test.js';
 
 let out: string;
 let err: string;
@@ -72,11 +72,10 @@ describe('quoin sim', () => {
     );
   });
 
-  if (IS_CAMPAIGN)
-    it('counts the snapshots that the seeds of --snapshots reach', async () => {
-      expect(await runSimCommand(['--snapshots', '--seeds', '2'])).toBe(0);
-      expect(out).toMatch(/^reached: migrations=\d+ snapshots=[1-9]\d* spools=[1-9]/m);
-    });
+  campaignTest('counts the snapshots that the seeds of --snapshots reach', async () => {
+    expect(await runSimCommand(['--snapshots', '--seeds', '2'])).toBe(0);
+    expect(out).toMatch(/^reached: migrations=\d+ snapshots=[1-9]\d* spools=[1-9]/m);
+  });
 
   it.each(['chord', 'static'])('runs the topology %s', async (topology) => {
     expect(await runSimCommand(['--topology', topology, '--seed', '2', '--steps', '2000'])).toBe(0);

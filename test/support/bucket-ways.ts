@@ -1,6 +1,6 @@
 /**
  * The transports to a bucket, each over the same three fake nodes: HTTP only, the Redis protocol, a proxy, and an embedded node.
- * A handle's guarantees hold for all of them (`test/client/conformance.test.ts`).
+ * A handle's guarantees hold for all of them (`test/client/conformance.full.test.ts`).
  */
 
 import { waitFor } from '../../bench/support/wait.js';

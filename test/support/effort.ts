@@ -1,4 +1,4 @@
-/** Sizes of searches for failures. `npm run campaign` sets `QUOIN_EFFORT`; `npm test` and `npm run test:full` do not. */
+/** Sizes of searches for failures. `npm run campaign` and `npm run test:release` set `QUOIN_EFFORT`; `npm test` and `npm run test:full` do not. */
 
 /** Whether a campaign runs. Searches then try every variant, not only those that find something at once. */
 export const IS_CAMPAIGN = process.env.QUOIN_EFFORT !== undefined;

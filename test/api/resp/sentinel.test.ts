@@ -1,4 +1,4 @@
-/** Sentinel clients with users and TLS. Changes of the master are in `cut-off.test.ts`. */
+/** Sentinel clients with users and TLS. Changes of the master are in `cut-off.full.test.ts`. */
 import { Redis } from 'ioredis';
 import { createSentinel } from 'redis';
 import { expect, onTestFinished, test } from 'vitest';

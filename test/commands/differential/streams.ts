@@ -1,7 +1,7 @@
 /**
  * Random commands on streams. Ids are explicit, because the two stores have different clocks, and times of delivery are days apart.
  *
- * Every store answers an approximate trim in its own way once a stream has lost entries, so those are compared in `streams.test.ts`.
+ * Every store answers an approximate trim in its own way once a stream has lost entries, so those are compared in `streams.full.test.ts`.
  */
 import type { Word } from '../../support/nodes/test-machine.js';
 import { key, type Makers, mixCase, one, type Pick, several, VALUES } from './words.js';

@@ -6,7 +6,7 @@
  * Judge by the turns where other work slows the machine down.
  *
  * `QUOIN_SLOT_MB`: size of the slot (`npm run campaign`).
- * It varies `slot-fetcher.test.ts` and `spooled-snapshot.test.ts` of `test/replication/log/transfer`.
+ * It varies `slot-fetcher.virtual.test.ts` and `spooled-snapshot.virtual.test.ts` of `test/replication/log/transfer`.
  */
 import { execFile } from 'node:child_process';
 import { createHash } from 'node:crypto';

@@ -1,6 +1,6 @@
 /**
  * Two data nodes and a log replica in real processes, of which any one dies under load: no acknowledged write is missing.
- * It varies `test/sim/log-replicas.test.ts` and `test/recovery/log-repair.test.ts`.
+ * It varies `test/sim/log-replicas.test.ts` and `test/recovery/log-repair.virtual.test.ts`.
  */
 import { rmSync } from 'node:fs';
 import { test } from 'vitest';

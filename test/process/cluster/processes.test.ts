@@ -8,6 +8,7 @@ import { waitFor } from '../../../bench/support/wait.js';
 import type { ClusterStatus } from '../../../src/api/status/summary.js';
 import { type Client, connect } from '../../../src/client/index.js';
 import { quoin } from '../../cli/memory-io.js';
+import { campaignTest } from '../../support/campaign-test.js';
 import { IS_CAMPAIGN } from '../../support/effort.js';
 import { QuoinProcess, TIMEOUT_MS } from '../../support/processes/fleet.js';
 
@@ -80,9 +81,10 @@ async function spreadDefaultBucket(keys: readonly string[], client: Client): Pro
   );
 }
 
-// `test/cli/processes.test.ts` and `test/cluster/node-changes.test.ts` prove the zones and their voters.
-if (IS_CAMPAIGN)
-  test('three machines of two processes lose no acknowledged write when one machine is killed', async () => {
+// `test/cli/processes.test.ts` and `test/cluster/node-changes.virtual.test.ts` prove the zones and their voters.
+campaignTest(
+  'three machines of two processes lose no acknowledged write when one machine is killed',
+  async () => {
     const file = join(directory, 'quoin.yaml');
     writeFileSync(file, `cluster: { join: [${[2000, 2002, 2004].map(address).join(', ')}] }`);
     const machines = ['a', 'b', 'c'].map((id, index) =>
@@ -142,7 +144,8 @@ if (IS_CAMPAIGN)
     } finally {
       client.close();
     }
-  });
+  },
+);
 
 /** A further machine joins with two processes, and then gives one of them up. */
 async function joinAndShrink(token: string, environment: Record<string, string>): Promise<void> {

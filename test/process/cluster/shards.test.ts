@@ -8,7 +8,7 @@ import { freeBasePort, quoinPortOffsets } from '../../../bench/support/ports.js'
 import { waitFor } from '../../../bench/support/wait.js';
 import { computeSlot } from '../../../src/base/slots.js';
 import { quoin } from '../../cli/memory-io.js';
-import { IS_CAMPAIGN } from '../../support/effort.js';
+import { campaignTest } from '../../support/campaign-test.js';
 import { fetchMetric, QuoinProcess, TIMEOUT_MS } from '../../support/processes/fleet.js';
 import { requireTools } from '../../support/tools.js';
 
@@ -128,8 +128,9 @@ test('bucket create names the file to edit, and a bucket added there leaves the 
 });
 
 // `test/node/topologies/manual-failover.test.ts` and `test/node/failover/set-aside.test.ts` prove this in virtual time.
-if (IS_CAMPAIGN)
-  test('an old primary that starts first leads only by force, and its successor saves discarded writes', async () => {
+campaignTest(
+  'an old primary that starts first leads only by force, and its successor saves discarded writes',
+  async () => {
     const failover = (...words: readonly string[]) =>
       quoin(['cluster', 'failover', 'shard0', '--http', `127.0.0.3:${port}`, ...words]);
     const restart = (name: string, ...words: readonly string[]): QuoinProcess =>
@@ -179,4 +180,5 @@ if (IS_CAMPAIGN)
     expect(await (await ask('127.0.0.3', `/v1/kv/orders/${key}`)).text()).toBe('lost');
     rmSync(aside);
     expect((await quoin(['cluster', 'status', ...http])).out).not.toContain('set aside');
-  });
+  },
+);

@@ -39,14 +39,16 @@ describe.each(['leader', 'follower'])('through the %s', (role) => {
   afterAll(() => client?.close());
 
   // The leader also builds the reply that a follower forwards.
-  if (IS_CAMPAIGN || role === 'follower')
-    test('a transaction returns more values than would fit in the heap as objects', async () => {
+  test.runIf(IS_CAMPAIGN || role === 'follower')(
+    'a transaction returns more values than would fit in the heap as objects',
+    async () => {
       await client.call('MULTI');
       for (let n = 0; n < READS; n++) await client.call('XRANGE', 'stream', '-', '+');
       const replies = (await client.call('EXEC')) as unknown[];
       const expected = JSON.stringify(ENTRIES);
       expect(replies.filter((reply) => JSON.stringify(reply) === expected).length).toBe(READS);
-    });
+    },
+  );
 
   test('scripts and HTTP return a long range', async () => {
     const script = "redis.call('PUBLISH', 'c', 'm') return redis.call('XRANGE', KEYS[1], '-', '+')";

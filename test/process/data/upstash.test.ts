@@ -9,7 +9,8 @@ import { freeBasePort, quoinPortOffsets } from '../../../bench/support/ports.js'
 import { installPackages, PACKAGES_FOLDER } from '../../../bench/support/redis-packages.js';
 import { waitFor } from '../../../bench/support/wait.js';
 import { quoin } from '../../cli/memory-io.js';
-import { IS_CAMPAIGN, variants } from '../../support/effort.js';
+import { campaignTest } from '../../support/campaign-test.js';
+import { variants } from '../../support/effort.js';
 import { cleanUp, newDirectory, ROOT } from '../../support/processes/applications.js';
 import { createTestCluster } from '../../support/processes/built-testing.js';
 import { QuoinProcess, TIMEOUT_MS } from '../../support/processes/fleet.js';
@@ -79,9 +80,8 @@ test('the docs name the tested versions of the Upstash packages', () => {
     expect(PAGE).toContain(`| \`${name}\` | ${installedVersions()[name]!.replace(/\.\d+$/, '')} |`);
 });
 
-if (IS_CAMPAIGN)
-  test('the Upstash example of the docs runs', async () => {
-    const built = pathToFileURL(join(ROOT, 'dist/src/testing/index.js')).href;
-    const code = /^```js\n(.*?)^```/ms.exec(PAGE)![1]!.replace('quoin/testing', built);
-    expect(await runProgram(['--input-type=module', '-e', code])).toBe('null\n');
-  });
+campaignTest('the Upstash example of the docs runs', async () => {
+  const built = pathToFileURL(join(ROOT, 'dist/src/testing/index.js')).href;
+  const code = /^```js\n(.*?)^```/ms.exec(PAGE)![1]!.replace('quoin/testing', built);
+  expect(await runProgram(['--input-type=module', '-e', code])).toBe('null\n');
+});

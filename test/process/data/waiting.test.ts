@@ -104,7 +104,7 @@ class Stage {
 
   /**
    * Blocks a client that competes with others for the same elements. They all use one node, because a wait queue skips a slow node
-   * and is rebuilt after an election. `test/services/blocking.test.ts` covers the order across nodes in virtual time.
+   * and is rebuilt after an election. `test/services/blocking.virtual.test.ts` covers the order across nodes in virtual time.
    */
   async queued(line: string): Promise<Client> {
     const client = await this.client(1);

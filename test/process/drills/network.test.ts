@@ -6,8 +6,9 @@ import { afterAll, describe, expect, test } from 'vitest';
 import { splitAddress } from '../../../src/base/network/address.js';
 import { FaultProxy } from '../../../src/cli/faults/fault-proxy.js';
 import type { Faults } from '../../../src/cli/faults/faults.js';
+import { campaignSuite } from '../../support/campaign-test.js';
 import { Drill } from '../../support/drills/drill.js';
-import { IS_CAMPAIGN, variants } from '../../support/effort.js';
+import { variants } from '../../support/effort.js';
 import { type Fleet, portOf } from '../../support/processes/fleet.js';
 import { requireTools } from '../../support/tools.js';
 
@@ -95,10 +96,9 @@ describe('with reads through a read index', () => {
 });
 
 // `test/protocol/raft` and the simulator prove leases in virtual time.
-if (IS_CAMPAIGN)
-  describe('with reads under a lease', () => {
-    const drill = new Drill({ buckets: ['default'], settings: () => ['cluster.leaseReads=true'] });
+campaignSuite('with reads under a lease', () => {
+  const drill = new Drill({ buckets: ['default'], settings: () => ['cluster.leaseReads=true'] });
 
-    test('the others serve while a leader is paused, and it serves no stale read afterwards', () =>
-      pauseLeader(drill));
-  });
+  test('the others serve while a leader is paused, and it serves no stale read afterwards', () =>
+    pauseLeader(drill));
+});

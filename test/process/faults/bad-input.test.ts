@@ -5,6 +5,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { waitFor } from '../../../bench/support/wait.js';
 import { SeededRandom } from '../../../sim/env/random.js';
+import { campaignSuite } from '../../support/campaign-test.js';
 import { effort, IS_CAMPAIGN } from '../../support/effort.js';
 import { Fleet, portOf } from '../../support/processes/fleet.js';
 import { connectRealClient, type RealClient, within } from '../../support/processes/real-clients.js';
@@ -212,29 +213,27 @@ describe('the Redis port', () => {
   });
 });
 
-// `test/replication/log/forwarding.test.ts` proves the bound on responses to a peer.
-if (IS_CAMPAIGN)
-  describe('many clients that request large values through another node and never read', () => {
-    test('do not block the replies to other clients', async () => {
-      const keys = Array.from({ length: 12 }, (_, index) => `large:${index}`);
-      const writer = await RespSocket.connect(resp());
-      for (const key of keys)
-        expect(await writer.command('SET', key, 'v'.repeat(MAX_VALUE_BYTES))).toBe('OK');
-      const asks = keys.map((key) => `*2\r\n$3\r\nGET\r\n$${key.length}\r\n${key}\r\n`).join('');
-      const sockets: Socket[] = [];
-      for (let i = 0; i < 40; i++) {
-        const socket = await open(fleet.node('n3').resp);
-        socket.pause();
-        socket.write(asks.repeat(20));
-        sockets.push(socket);
-      }
-      const before = served;
-      await waitFor('the witness to be served on', 400_000, () => (served > before + 200 ? true : undefined));
-      for (const socket of sockets) socket.destroy();
-      for (const key of keys) expect(await writer.command('DEL', key)).toBe(1);
-      writer.close();
-    });
+// `test/replication/log/forwarding.virtual.test.ts` proves the bound on responses to a peer.
+campaignSuite('many clients that request large values through another node and never read', () => {
+  test('do not block the replies to other clients', async () => {
+    const keys = Array.from({ length: 12 }, (_, index) => `large:${index}`);
+    const writer = await RespSocket.connect(resp());
+    for (const key of keys) expect(await writer.command('SET', key, 'v'.repeat(MAX_VALUE_BYTES))).toBe('OK');
+    const asks = keys.map((key) => `*2\r\n$3\r\nGET\r\n$${key.length}\r\n${key}\r\n`).join('');
+    const sockets: Socket[] = [];
+    for (let i = 0; i < 40; i++) {
+      const socket = await open(fleet.node('n3').resp);
+      socket.pause();
+      socket.write(asks.repeat(20));
+      sockets.push(socket);
+    }
+    const before = served;
+    await waitFor('the witness to be served on', 400_000, () => (served > before + 200 ? true : undefined));
+    for (const socket of sockets) socket.destroy();
+    for (const key of keys) expect(await writer.command('DEL', key)).toBe(1);
+    writer.close();
   });
+});
 
 describe('the HTTP port', () => {
   test.each([

@@ -214,7 +214,7 @@ test(
         await untilReady(fleet);
         await clients.read();
       }
-      // `test/recovery/lost-disks.test.ts` proves the rest in virtual time.
+      // `test/recovery/lost-disks.virtual.test.ts` proves the rest in virtual time.
       if (!IS_CAMPAIGN) return;
       await stop('n2', 'SIGKILL');
       const { dataDirectory } = fleet.node('n2');

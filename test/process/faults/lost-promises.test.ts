@@ -6,7 +6,7 @@ import { cpSync, readdirSync, readFileSync, renameSync, rmSync, truncateSync } f
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { waitFor } from '../../../bench/support/wait.js';
-import { IS_CAMPAIGN } from '../../support/effort.js';
+import { campaignTest } from '../../support/campaign-test.js';
 import { Fleet, SLOW_ELECTIONS, TIMEOUT_MS } from '../../support/processes/fleet.js';
 
 let fleet: Fleet;
@@ -49,9 +49,10 @@ function putBack(node: string): void {
   cpSync(asideOf(node), directoryOf(node), { recursive: true });
 }
 
-// `test/recovery/log-repair.test.ts` repairs logs in virtual time.
-if (IS_CAMPAIGN)
-  test('a node with a truncated log waits for all peers that may have the rest, and recovers it', async () => {
+// `test/recovery/log-repair.virtual.test.ts` repairs logs in virtual time.
+campaignTest(
+  'a node with a truncated log waits for all peers that may have the rest, and recovers it',
+  async () => {
     await fleet.kill('n3');
     await put('n1', 'acknowledged by two');
     await fleet.kill('n2');
@@ -68,11 +69,13 @@ if (IS_CAMPAIGN)
     await fleet.untilReady();
     expect(await get('n3')).toBe('acknowledged by two');
     expect(await get('n2')).toBe('acknowledged by two');
-  });
+  },
+);
 
 // `test/node/membership/rollback-check.test.ts` proves this in virtual time.
-if (IS_CAMPAIGN)
-  test('a stale copy of a member is rejected, and its newest directory opens after a move', async () => {
+campaignTest(
+  'a stale copy of a member is rejected, and its newest directory opens after a move',
+  async () => {
     await fleet.kill('n2');
     cpSync(directoryOf('n2'), asideOf('n2'), { recursive: true });
     fleet.startNode('n2');
@@ -93,7 +96,8 @@ if (IS_CAMPAIGN)
     fleet.startNode('n3');
     await fleet.untilReady();
     rmSync(asideOf('n2'), { recursive: true });
-  });
+  },
+);
 
 test('copies of all members start once all are up, and name the missing ones until then', async () => {
   await put('n1', 'copied');

@@ -3,6 +3,7 @@
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import { LIMITS, type LimitName } from '../../../src/base/limits.js';
 import { parseConfiguration } from '../../../src/config/index.js';
+import { campaignTest } from '../../support/campaign-test.js';
 import { IS_CAMPAIGN } from '../../support/effort.js';
 import { ProbedNode } from './probed-node.js';
 import { BEFORE_LOGIN, NEARLY_FULL, PROBES, SETTINGS } from './probes.js';
@@ -16,7 +17,7 @@ function withLimits<Value>(table: Partial<Record<LimitName, Value>>): [string, n
   return Object.entries(table).map(([name, value]) => [name, LIMITS[name as LimitName], value]);
 }
 
-/** `test/cluster/map-state.test.ts` and `test/types/locks.test.ts` meet two of the limits at less cost. */
+/** `test/cluster/map-state.test.ts` and `test/types/locks.virtual.test.ts` meet two of the limits at less cost. */
 const CHOSEN = withLimits(PROBES).filter(
   ([name]) => IS_CAMPAIGN || !['maxBuckets', 'maxLockQueue'].includes(name),
 );
@@ -58,8 +59,9 @@ test.each(withLimits(SETTINGS))(
 );
 
 // Hundreds of databases take long to open.
-if (IS_CAMPAIGN)
-  test('a new node with all settings at their limits keeps a stream in each database through a crash', async () => {
+campaignTest(
+  'a new node with all settings at their limits keeps a stream in each database through a crash',
+  async () => {
     await node.fleet.stop();
     node = await ProbedNode.prepare(HEAP_MB);
     const settings = withLimits(SETTINGS).map(([, limit, setting]) => setting.replace('#', `${limit}`));
@@ -70,4 +72,5 @@ if (IS_CAMPAIGN)
     await node.start('cluster.placement=ring', ...settings);
     for (const number of databases)
       expect(String(await node.send(['SELECT', number], ['XRANGE', 's', '-', '+']))).toBe(`1-1,db,${number}`);
-  });
+  },
+);

@@ -1,4 +1,4 @@
-/** `quoin compact` on real nodes. `test/recovery/compaction.test.ts` has the crashes and the errors of each step. */
+/** `quoin compact` on real nodes. `test/recovery/compaction.full.test.ts` has the crashes and the errors of each step. */
 
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';

@@ -4,7 +4,7 @@ import { dirname } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import type { ClusterStatus } from '../../../src/api/status/summary.js';
 import { quoin } from '../../cli/memory-io.js';
-import { IS_CAMPAIGN } from '../../support/effort.js';
+import { campaignTest } from '../../support/campaign-test.js';
 import { TIMEOUT_MS } from '../../support/processes/fleet.js';
 import { QuoinCluster, waitFor } from '../../support/processes/local-cluster.js';
 
@@ -28,13 +28,12 @@ async function pauseNode(cluster: QuoinCluster, hung: string, healthy: string) {
 }
 
 // This varies the next test.
-if (IS_CAMPAIGN)
-  test('a sharded store replaces its hung primary', async () => {
-    const cluster = await QuoinCluster.start({ args: ['--preset', 'simple'] });
-    const run = await pauseNode(cluster, 'shard0', 'shard0-replica1');
-    expect(await run('failover', 'shard0')).toMatchObject({ primary: 'shard0-replica1' });
-    expect(await run('reshard', '--shards', '1', '--no-wait')).toMatchObject({ done: false });
-  });
+campaignTest('a sharded store replaces its hung primary', async () => {
+  const cluster = await QuoinCluster.start({ args: ['--preset', 'simple'] });
+  const run = await pauseNode(cluster, 'shard0', 'shard0-replica1');
+  expect(await run('failover', 'shard0')).toMatchObject({ primary: 'shard0-replica1' });
+  expect(await run('reshard', '--shards', '1', '--no-wait')).toMatchObject({ done: false });
+});
 
 test('a managed cluster is inspected and changed, and replaces the hung node', async () => {
   const cluster = await QuoinCluster.start();

@@ -5,7 +5,7 @@ import { dirname } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { waitFor } from '../../../bench/support/wait.js';
-import { IS_CAMPAIGN } from '../../support/effort.js';
+import { campaignTest } from '../../support/campaign-test.js';
 import {
   ELECTION_TIMEOUT_MS,
   fetchMetric,
@@ -208,28 +208,27 @@ describe('clients of coordinators and memory nodes', () => {
   });
 
   // The kill drill loses a storage node of this preset too.
-  if (IS_CAMPAIGN)
-    test('one of the memory nodes fails which contains the client data', async () => {
-      await putAll('before');
-      await system.kill('n2');
-      // A node that has just lost a peer may answer that it cannot tell; nothing is lost, and no answer is wrong.
-      await system.untilRotation(['c1', 'c2', 'n1', 'n3']);
-      await waitFor('all data to be served', TIMEOUT_MS, async () => {
-        await expectAll('before');
-        return true;
-      });
-      await waitFor('writes to be served', TIMEOUT_MS, async () => {
-        await putAll('during');
-        return true;
-      });
-      await expectAll('during');
-      await system.startAgain('n2');
-      await system.untilRotation(['c1', 'c2', 'n1', 'n2', 'n3']);
-      for (const key of KEYS)
-        await waitFor(`n2 to have been told of ${key}`, TIMEOUT_MS, async () =>
-          (await heldBy('n2', key)) === `during of ${key}` ? true : undefined,
-        );
+  campaignTest('one of the memory nodes fails which contains the client data', async () => {
+    await putAll('before');
+    await system.kill('n2');
+    // A node that has just lost a peer may answer that it cannot tell; nothing is lost, and no answer is wrong.
+    await system.untilRotation(['c1', 'c2', 'n1', 'n3']);
+    await waitFor('all data to be served', TIMEOUT_MS, async () => {
+      await expectAll('before');
+      return true;
     });
+    await waitFor('writes to be served', TIMEOUT_MS, async () => {
+      await putAll('during');
+      return true;
+    });
+    await expectAll('during');
+    await system.startAgain('n2');
+    await system.untilRotation(['c1', 'c2', 'n1', 'n2', 'n3']);
+    for (const key of KEYS)
+      await waitFor(`n2 to have been told of ${key}`, TIMEOUT_MS, async () =>
+        (await heldBy('n2', key)) === `during of ${key}` ? true : undefined,
+      );
+  });
 
   test('one of the request coordinators fails', async () => {
     await putAll('coordinated');
@@ -317,29 +316,28 @@ describe('clients of coordinators and memory nodes', () => {
   });
 
   // `test/node/membership/growing.test.ts` replaces a node by a spare in virtual time.
-  if (IS_CAMPAIGN)
-    test('an added spare replaces a dead memory node', async () => {
-      await putAll('kept');
-      await system.quoin('cluster', 'add', '--spare', '--dir', dirname(system.node('n1').dir));
-      await system.untilRotation(['c1', 'c2', 'n1', 'n2', 'n3', 'n4']);
-      await system.kill('n1');
-      const url = ['--url', `redis://${system.node('c2').resp}`];
-      await system.quoin('cluster', 'replace', 'n1', 'n4', ...url);
-      const listMembers = async (): Promise<string[]> => {
-        const { nodes } = (await (await fetch(`http://${system.node('c1').http}/v1/cluster`)).json()) as {
-          readonly nodes: readonly { readonly id: string }[];
-        };
-        return nodes.map(({ id }) => id).sort();
+  campaignTest('an added spare replaces a dead memory node', async () => {
+    await putAll('kept');
+    await system.quoin('cluster', 'add', '--spare', '--dir', dirname(system.node('n1').dir));
+    await system.untilRotation(['c1', 'c2', 'n1', 'n2', 'n3', 'n4']);
+    await system.kill('n1');
+    const url = ['--url', `redis://${system.node('c2').resp}`];
+    await system.quoin('cluster', 'replace', 'n1', 'n4', ...url);
+    const listMembers = async (): Promise<string[]> => {
+      const { nodes } = (await (await fetch(`http://${system.node('c1').http}/v1/cluster`)).json()) as {
+        readonly nodes: readonly { readonly id: string }[];
       };
-      await expect.poll(listMembers).toEqual(['c1', 'c2', 'n2', 'n3', 'n4']);
-      // Two replicas of three are left, and both are needed.
-      await system.kill('n2');
-      await system.untilRotation(['c1', 'c2', 'n3', 'n4']);
-      await waitFor('all data to be served', TIMEOUT_MS, async () => {
-        await expectAll('kept');
-        return true;
-      });
-      await putAll('written');
-      await expectAll('written');
+      return nodes.map(({ id }) => id).sort();
+    };
+    await expect.poll(listMembers).toEqual(['c1', 'c2', 'n2', 'n3', 'n4']);
+    // Two replicas of three are left, and both are needed.
+    await system.kill('n2');
+    await system.untilRotation(['c1', 'c2', 'n3', 'n4']);
+    await waitFor('all data to be served', TIMEOUT_MS, async () => {
+      await expectAll('kept');
+      return true;
     });
+    await putAll('written');
+    await expectAll('written');
+  });
 });

@@ -1,6 +1,6 @@
 /**
  * A running cluster moves to TLS one node after the other, under load.
- * It varies `peers.test.ts` and `client-ports.test.ts` of `test/security`.
+ * It varies `peers.test.ts` and `client-ports.full.test.ts` of `test/security`.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { expect, test } from 'vitest';

@@ -1,4 +1,4 @@
-/** `quoin recover` on real files. `documented-examples.test.ts` runs the runbook, and `test/recovery/new-cluster.test.ts` the rare cases. */
+/** `quoin recover` on real files. `documented-examples.test.ts` runs the runbook, and `test/recovery/new-cluster.virtual.test.ts` the rare cases. */
 import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -3,7 +3,8 @@ import { appendFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { expectFailure, type Outcome, quoin } from '../../cli/memory-io.js';
-import { IS_CAMPAIGN, variants } from '../../support/effort.js';
+import { campaignTest } from '../../support/campaign-test.js';
+import { variants } from '../../support/effort.js';
 import { connect } from '../../support/processes/applications.js';
 import { TIMEOUT_MS } from '../../support/processes/fleet.js';
 import { QuoinCluster } from '../../support/processes/local-cluster.js';
@@ -83,21 +84,20 @@ describe('a cluster of three nodes', () => {
 });
 
 // This varies the rolling restart above.
-if (IS_CAMPAIGN)
-  test('the primary of a shard with one replica hands over before it stops', async () => {
-    const cluster = await QuoinCluster.start({ nodes: 2, args: ['--preset', 'simple'] });
-    onTestFinished(() => cluster.stop());
-    const [primary, replica] = cluster.nodes.map(({ id }) => id) as [string, string];
-    await pollWithout(cluster, replica).toBe(`0 ${replica} may be taken down`);
-    await pollWithout(cluster, primary).toContain(`\`quoin cluster failover shard0 --to ${replica}\``);
-    const clients = await startClients(cluster, ['default']);
-    expect((await restart(cluster, primary)).err).toBe('');
-    await clients.check();
-    await pollWithout(cluster, primary).toBe(`0 ${primary} may be taken down`);
-    // This built-in bucket waits for a replica.
-    await fetch(`http://${cluster.node(primary).http}/v1/kv/primary/key`, { method: 'PUT', body: 'value' });
-    await pollWithout(cluster, primary).toMatch(/^1 .*: bucket primary would be read-only$/);
-  });
+campaignTest('the primary of a shard with one replica hands over before it stops', async () => {
+  const cluster = await QuoinCluster.start({ nodes: 2, args: ['--preset', 'simple'] });
+  onTestFinished(() => cluster.stop());
+  const [primary, replica] = cluster.nodes.map(({ id }) => id) as [string, string];
+  await pollWithout(cluster, replica).toBe(`0 ${replica} may be taken down`);
+  await pollWithout(cluster, primary).toContain(`\`quoin cluster failover shard0 --to ${replica}\``);
+  const clients = await startClients(cluster, ['default']);
+  expect((await restart(cluster, primary)).err).toBe('');
+  await clients.check();
+  await pollWithout(cluster, primary).toBe(`0 ${primary} may be taken down`);
+  // This built-in bucket waits for a replica.
+  await fetch(`http://${cluster.node(primary).http}/v1/kv/primary/key`, { method: 'PUT', body: 'value' });
+  await pollWithout(cluster, primary).toMatch(/^1 .*: bucket primary would be read-only$/);
+});
 
 const OTHERS = [
   { preset: 'chord', nodes: 4 },

@@ -10,6 +10,7 @@ import { ShardedStoreFile } from '../../../src/cli/shards/store-file.js';
 import { connect } from '../../../src/client/index.js';
 import { formatShardFile } from '../../../src/config/index.js';
 import { quoin } from '../../cli/memory-io.js';
+import { campaignTest } from '../../support/campaign-test.js';
 import { IS_CAMPAIGN } from '../../support/effort.js';
 import { QuoinProcess, TIMEOUT_MS } from '../../support/processes/fleet.js';
 
@@ -95,42 +96,41 @@ test('each node has a certificate and requires a login, also in shards that are 
   for (const key of keys) expect(await done('get', key)).toBe(`value of ${key}\n`);
 });
 
-if (IS_CAMPAIGN)
-  test('the store shrinks to one shard under client load, and loses no write', async () => {
-    const client = connect({
-      nodes: [made.url],
-      password: made.password,
-      tls: { ca: readFileSync(made.ca, 'utf8') },
-    });
-    const bucket = client.bucket('default');
-    let isOver = false;
-    let written = 0;
-    const write = async (): Promise<void> => {
-      for (; !isOver; written++) {
-        await bucket.set(`during:${written}`, String(written));
-        await pause(PAUSE_MS);
-      }
-    };
-    const read = async (): Promise<void> => {
-      for (let turn = 0; !isOver; turn++) {
-        const key = keys[turn % keys.length]!;
-        const value = String(await bucket.get(key));
-        if (value !== `value of ${key}`) expect.fail(`${key} is ${value}`);
-        await pause(PAUSE_MS);
-      }
-    };
-    const { configuration } = made.nodes[0]!;
-    const halve = done('cluster', 'reshard', '--config', configuration, '--shards', '1').finally(() => {
-      isOver = true;
-    });
-    const [said] = await Promise.all([halve, write(), read()]);
-    expect(said).toContain(`The store has 1 shard, as ${configuration} says.`);
-    // The nodes that have left end by themselves.
-    await Promise.all(processes.slice(-2).map((one) => one.end()));
-    for (let number = 0; number < written; number++) {
-      const value = String(await bucket.get(`during:${number}`));
-      if (value !== String(number)) expect.fail(`during:${number} is ${value}`);
-    }
-    client.close();
-    for (const node of made.nodes) expect(new ShardedStoreFile(node.configuration).shards).toHaveLength(1);
+campaignTest('the store shrinks to one shard under client load, and loses no write', async () => {
+  const client = connect({
+    nodes: [made.url],
+    password: made.password,
+    tls: { ca: readFileSync(made.ca, 'utf8') },
   });
+  const bucket = client.bucket('default');
+  let isOver = false;
+  let written = 0;
+  const write = async (): Promise<void> => {
+    for (; !isOver; written++) {
+      await bucket.set(`during:${written}`, String(written));
+      await pause(PAUSE_MS);
+    }
+  };
+  const read = async (): Promise<void> => {
+    for (let turn = 0; !isOver; turn++) {
+      const key = keys[turn % keys.length]!;
+      const value = String(await bucket.get(key));
+      if (value !== `value of ${key}`) expect.fail(`${key} is ${value}`);
+      await pause(PAUSE_MS);
+    }
+  };
+  const { configuration } = made.nodes[0]!;
+  const halve = done('cluster', 'reshard', '--config', configuration, '--shards', '1').finally(() => {
+    isOver = true;
+  });
+  const [said] = await Promise.all([halve, write(), read()]);
+  expect(said).toContain(`The store has 1 shard, as ${configuration} says.`);
+  // The nodes that have left end by themselves.
+  await Promise.all(processes.slice(-2).map((one) => one.end()));
+  for (let number = 0; number < written; number++) {
+    const value = String(await bucket.get(`during:${number}`));
+    if (value !== String(number)) expect.fail(`during:${number} is ${value}`);
+  }
+  client.close();
+  for (const node of made.nodes) expect(new ShardedStoreFile(node.configuration).shards).toHaveLength(1);
+});

@@ -1,5 +1,5 @@
 /**
- * An application with a node inside, for `update.test.ts`: `start --config FILE PACKAGE`, where PACKAGE is the folder of the
+ * An application with a node inside, for `update.heavy.test.ts`: `start --config FILE PACKAGE`, where PACKAGE is the folder of the
  * release that it has installed. It writes and reads until SIGTERM, and prints a line for each write that was acknowledged (`wrote
  * BUCKET KEY`) and for each failure.
  */

@@ -10,7 +10,7 @@ import { freeBasePort } from '../../../bench/support/ports.js';
 import type { RunningProcess } from '../../../bench/support/processes.js';
 import { installPackages, PACKAGES_FOLDER } from '../../../bench/support/redis-packages.js';
 import { waitFor } from '../../../bench/support/wait.js';
-import { IS_CAMPAIGN } from '../../support/effort.js';
+import { campaignTest } from '../../support/campaign-test.js';
 import {
   cleanUp,
   end,
@@ -140,10 +140,9 @@ test.each(['service', 'bank'])('the %s compiles, and its tests pass', async (exa
 });
 
 // `embedded-lifecycle.test.ts` and `test/node/membership/leave.test.ts` prove each of these steps alone.
-if (IS_CAMPAIGN)
-  test('every order is shipped once while instances are deployed, added and killed', async ({
-    onTestFinished,
-  }) => {
+campaignTest(
+  'every order is shipped once while instances are deployed, added and killed',
+  async ({ onTestFinished }) => {
     install('service');
     const basePort = await freeBasePort([0, 1, 2, 3]);
     const QUOIN_JOIN = [0, 1, 2].map((index) => `127.0.0.1:${basePort + index}`).join();
@@ -207,4 +206,5 @@ if (IS_CAMPAIGN)
     }
     expect(parcels.size).toBe(shipped);
     expect(customer.statuses).not.toContain(401);
-  });
+  },
+);

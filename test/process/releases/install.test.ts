@@ -4,6 +4,7 @@ import { cpSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { build, transformSync } from 'esbuild';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { campaignTest } from '../../support/campaign-test.js';
 import { IS_CAMPAIGN } from '../../support/effort.js';
 import { cleanUp, newDirectory, ROOT } from '../../support/processes/applications.js';
 import { createTestStore } from '../../support/processes/built-testing.js';
@@ -103,8 +104,9 @@ test('the installed client can be bundled with esbuild', async () => {
   expect(await runBundled(entry)).toBe('1\n');
 });
 
-if (IS_CAMPAIGN) {
-  test('the package works with jest and superjson, and passes publint and are-the-types-wrong', async () => {
+campaignTest(
+  'the package works with jest and superjson, and passes publint and are-the-types-wrong',
+  async () => {
     const directory = newProject();
     cpSync(join(ROOT, 'test/process/fixtures/toolchain'), directory, { recursive: true });
     await runIn(directory, 'npm', ...INSTALL, '--ignore-scripts', tarball);
@@ -112,19 +114,19 @@ if (IS_CAMPAIGN) {
     await runTool(directory, 'attw', tarball);
     await runTool(directory, 'jest', '--cacheDirectory', join(directory, 'cache'));
     expect(await runBundled(join(directory, 'bundled.mjs'))).toBe('1970-01-01T00:00:00.005Z\n');
-  });
+  },
+);
 
-  test('the package installs from a Git URL', async () => {
-    const repository = await copySources();
-    await runIn(repository, 'git', 'init', '-q');
-    await runIn(repository, 'git', 'add', '--force', '.');
-    const author = ['-c', 'user.name=test', '-c', 'user.email=test@localhost', '-c', 'commit.gpgsign=false'];
-    await runIn(repository, 'git', ...author, 'commit', '-q', '-m', 'sources');
-    const directory = newProject();
-    await runIn(directory, 'npm', ...INSTALL, `git+file://${repository}`);
-    expect(await runTool(directory, 'quoin', 'put', '--help')).toContain('quoin put greeting');
-    const { code } = transformSync(embeddedExample(), { loader: 'ts', target: 'node20' });
-    writeFileSync(join(directory, 'example.mjs'), code);
-    expect(await runIn(directory, process.execPath, 'example.mjs')).toBe(EXAMPLE_OUTPUT);
-  });
-}
+campaignTest('the package installs from a Git URL', async () => {
+  const repository = await copySources();
+  await runIn(repository, 'git', 'init', '-q');
+  await runIn(repository, 'git', 'add', '--force', '.');
+  const author = ['-c', 'user.name=test', '-c', 'user.email=test@localhost', '-c', 'commit.gpgsign=false'];
+  await runIn(repository, 'git', ...author, 'commit', '-q', '-m', 'sources');
+  const directory = newProject();
+  await runIn(directory, 'npm', ...INSTALL, `git+file://${repository}`);
+  expect(await runTool(directory, 'quoin', 'put', '--help')).toContain('quoin put greeting');
+  const { code } = transformSync(embeddedExample(), { loader: 'ts', target: 'node20' });
+  writeFileSync(join(directory, 'example.mjs'), code);
+  expect(await runIn(directory, process.execPath, 'example.mjs')).toBe(EXAMPLE_OUTPUT);
+});

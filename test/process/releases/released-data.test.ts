@@ -23,6 +23,7 @@ import { waitFor } from '../../../bench/support/wait.js';
 import { computeSlot } from '../../../src/base/slots.js';
 import { connect } from '../../../src/client/index.js';
 import { quoin } from '../../cli/memory-io.js';
+import { campaignTest } from '../../support/campaign-test.js';
 import { IS_CAMPAIGN } from '../../support/effort.js';
 import { Fleet, type FleetOptions, QuoinProcess, TIMEOUT_MS } from '../../support/processes/fleet.js';
 import { requireTools } from '../../support/tools.js';
@@ -187,25 +188,24 @@ test('a managed 0.2 cluster opens with its user and the keys of each replication
 });
 
 // The test above opens the same directory, and `operating/recover.test.ts` proves the command.
-if (IS_CAMPAIGN)
-  test('one node of a 0.2 cluster serves its keys alone after `quoin recover`', async () => {
-    const recover = (directory: string): void => {
-      copyOf('managed')(directory);
-      execFileSync(process.execPath, [QUOIN, 'recover', join(directory, 'n1'), '--yes']);
-    };
-    // The last acknowledged write may have been on the other two nodes alone.
-    const written = Object.fromEntries(
-      Object.entries(content.managed.written).map(([name, count]) => [name, count - 1]),
-    );
-    await openDirectories(
-      { nodes: 1, cluster: { name: 'managed' }, startsTwice: true },
-      recover,
-      async (reader, fleet) => {
-        await reader.expectContent({ ...content.managed, written }, 'newer');
-        await expectUser(fleet);
-      },
-    );
-  });
+campaignTest('one node of a 0.2 cluster serves its keys alone after `quoin recover`', async () => {
+  const recover = (directory: string): void => {
+    copyOf('managed')(directory);
+    execFileSync(process.execPath, [QUOIN, 'recover', join(directory, 'n1'), '--yes']);
+  };
+  // The last acknowledged write may have been on the other two nodes alone.
+  const written = Object.fromEntries(
+    Object.entries(content.managed.written).map(([name, count]) => [name, count - 1]),
+  );
+  await openDirectories(
+    { nodes: 1, cluster: { name: 'managed' }, startsTwice: true },
+    recover,
+    async (reader, fleet) => {
+      await reader.expectContent({ ...content.managed, written }, 'newer');
+      await expectUser(fleet);
+    },
+  );
+});
 
 test('a 0.2 cluster that was killed during a slot migration keeps all keys and completes the migration', async () => {
   const options = { nodes: 2, cluster: { name: 'moving', replicas: 1 } };
@@ -228,14 +228,13 @@ test('a 0.2 cluster that was killed during a slot migration keeps all keys and c
 });
 
 // `cluster/ring-parts.test.ts` opens a ring of 0.2 too.
-if (IS_CAMPAIGN)
-  test('a 0.2 ring opens with all keys and its user', async () => {
-    const options = { cluster: { name: 'ring', topology: 'chord' }, sections: { buckets: [] } };
-    await openDirectories(options, copyOf('ring'), async (reader, fleet) => {
-      await reader.expectContent(content.ring);
-      await expectUser(fleet);
-    });
+campaignTest('a 0.2 ring opens with all keys and its user', async () => {
+  const options = { cluster: { name: 'ring', topology: 'chord' }, sections: { buckets: [] } };
+  await openDirectories(options, copyOf('ring'), async (reader, fleet) => {
+    await reader.expectContent(content.ring);
+    await expectUser(fleet);
   });
+});
 
 test('a 0.2 sharded store opens with all keys', async () => {
   const port = (await freeBasePort(quoinPortOffsets(1))) + 1000;

@@ -5,6 +5,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import { ROOT } from '../../../bench/support/checkout.js';
 import { readRelease, unpackRelease } from '../../../bench/support/releases.js';
 import { HIGHEST_LEVEL } from '../../../src/base/levels.js';
+import { campaignTest } from '../../support/campaign-test.js';
 import { IS_CAMPAIGN } from '../../support/effort.js';
 import { Fleet, TIMEOUT_MS } from '../../support/processes/fleet.js';
 import { requireTools } from '../../support/tools.js';
@@ -59,25 +60,24 @@ async function fetchLevel(fleet: Fleet): Promise<number> {
   return ((await response.json()) as { readonly level: number }).level;
 }
 
-// These vary `update.test.ts`.
-if (IS_CAMPAIGN)
-  test.each(RELEASES.slice(1))(
-    'a cluster of %s at level %i keeps its data when each node is killed and upgraded, then killed and rolled back',
-    async (version, level) => {
-      const fleet = await prepareFleet('never');
-      const writeAndRead = trackSteps(fleet);
-      const released = unpackRelease(version, join(fleet.directory, 'released'));
-      for (const { id } of fleet.nodes) fleet.startNode(id, { program: released.program });
-      await writeAndRead('n1', 'start');
-      for (const [step, { program }] of Object.entries({ update: readRelease(ROOT), rollback: released }))
-        for (const { id } of fleet.nodes) {
-          await fleet.kill(id);
-          fleet.startNode(id, { program });
-          await writeAndRead(id, `${step} of ${id}`);
-        }
-      expect(await fetchLevel(fleet)).toBe(level);
-    },
-  );
+// These vary `update.heavy.test.ts`.
+campaignTest.each(RELEASES.slice(1))(
+  'a cluster of %s at level %i keeps its data when each node is killed and upgraded, then killed and rolled back',
+  async (version, level) => {
+    const fleet = await prepareFleet('never');
+    const writeAndRead = trackSteps(fleet);
+    const released = unpackRelease(version, join(fleet.directory, 'released'));
+    for (const { id } of fleet.nodes) fleet.startNode(id, { program: released.program });
+    await writeAndRead('n1', 'start');
+    for (const [step, { program }] of Object.entries({ update: readRelease(ROOT), rollback: released }))
+      for (const { id } of fleet.nodes) {
+        await fleet.kill(id);
+        fleet.startNode(id, { program });
+        await writeAndRead(id, `${step} of ${id}`);
+      }
+    expect(await fetchLevel(fleet)).toBe(level);
+  },
+);
 
 test.each(RELEASES)(
   'the directories of killed nodes of %s open and rise to the highest level, which locks out the level below',

@@ -22,7 +22,7 @@ describe('the list of planted bugs', () => {
     const calls = TEST_FILES.filter(({ project }) => !project.startsWith('campaign:'))
       .flatMap(({ path }) => /^testCaughtBugs\(.*/ms.exec(readFileSync(path, 'utf8')) ?? [])
       .join();
-    // `test/protocol/mencius/mutations.test.ts` seeks all bugs of Mencius.
+    // `test/protocol/mencius/mutations.virtual.test.ts` seeks all bugs of Mencius.
     const lucky = MUTATIONS.filter(
       (mutation) => needsLuck(mutation) && !MENCIUS_MUTATIONS.includes(mutation),
     );

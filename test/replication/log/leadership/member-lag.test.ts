@@ -1,4 +1,4 @@
-/** When a member counts as lagging, and when it takes over. `../../lagging-members.test.ts` has whole nodes. */
+/** When a member counts as lagging, and when it takes over. `../../lagging-members.virtual.test.ts` has whole nodes. */
 import { describe, expect, test, vi } from 'vitest';
 import { DeferredTakeover } from '../../../../src/replication/log/leadership/deferred-takeover.js';
 import { MemberLag } from '../../../../src/replication/log/leadership/member-lag.js';

@@ -1,4 +1,4 @@
-/** Which responses a member accepts after it has lost the list of members with its state. `../lost-states.test.ts` has whole recoveries. */
+/** Which responses a member accepts after it has lost the list of members with its state. `../lost-states.virtual.test.ts` has whole recoveries. */
 import { expect, onTestFinished, test } from 'vitest';
 import { changeLimits } from '../../../../sim/limits.js';
 import { ByteWriter } from '../../../../src/base/encoding/bytes.js';

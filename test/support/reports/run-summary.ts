@@ -2,16 +2,19 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { basename } from 'node:path';
 import type { Reporter, SerializedError, TestModule } from 'vitest/node';
-import { TEST_FILES } from '../tiers.js';
-import { IS_CAMPAIGN } from './effort.js';
+import { choosePart, TEST_FILES } from '../../tiers.js';
+import { IS_CAMPAIGN } from '../effort.js';
+import { MissingToolsError, type ToolName } from '../tools.js';
 import { formatBudgets, formatGrowth, type RecordedSeconds, updateRecord } from './time-budgets.js';
-import { MissingToolsError, type ToolName } from './tools.js';
 
-const FILES_SHOWN = process.env.CI === undefined ? 10 : Number.POSITIVE_INFINITY;
+const FILES_SHOWN = process.env.CI === undefined ? 3 : Number.POSITIVE_INFINITY;
 
 const MESSAGE_LENGTH = 2000;
 
-const RECORD = new URL('../processor-seconds.json', import.meta.url);
+const RECORD = new URL('../../processor-seconds.json', import.meta.url);
+
+export const readRecordedSeconds = (): RecordedSeconds =>
+  JSON.parse(readFileSync(RECORD, 'utf8')) as RecordedSeconds;
 
 const formatSeconds = (seconds: number | undefined): string =>
   (seconds === undefined ? '-' : `${seconds.toFixed(1)} s`).padStart(10);
@@ -40,12 +43,22 @@ function compareTimes(modules: readonly TestModule[]): string {
       ? []
       : [{ path: module.relativeModuleId, project: module.project.name, seconds }];
   });
-  const recorded = JSON.parse(readFileSync(RECORD, 'utf8')) as RecordedSeconds;
+  const recorded = readRecordedSeconds();
   if (process.env.QUOIN_RECORD_TIMES === '1') {
     const paths = TEST_FILES.map(({ path }) => path);
     writeFileSync(RECORD, `${JSON.stringify(updateRecord(files, recorded, paths), undefined, 2)}\n`);
   }
   return formatGrowth(files, recorded) + formatBudgets(files);
+}
+
+/** The runner counts the skipped tests of the files that it has run, but knows nothing of these files. */
+function formatSkippedFiles(modules: readonly TestModule[]): string {
+  const paths = new Set(modules.map(({ relativeModuleId }) => relativeModuleId));
+  const parts = new Set([...paths].map(choosePart));
+  const skipped = TEST_FILES.filter(({ path, part }) => parts.has(part) && !paths.has(path));
+  // A run of chosen files skips nothing.
+  if (skipped.length === 0 || skipped.some(({ project }) => !project.startsWith('campaign:'))) return '';
+  return `Skipped files, which \`npm run test:release\` runs:\n${skipped.map(({ path }) => `  ${path}\n`).join('')}\n`;
 }
 
 function formatMissingTools(modules: readonly TestModule[]): string {
@@ -85,9 +98,26 @@ function formatFailures(modules: readonly TestModule[], unhandled: readonly Seri
 }
 
 export class RunSummary implements Reporter {
+  #total = 0;
+  #ended = 0;
+
+  onTestRunStart(files: readonly unknown[]): void {
+    this.#total = files.length;
+    this.#ended = 0;
+  }
+
+  /** A terminal shows the progress in one line. The log of CI gets a line for each file, so that it shows where a run has hung. */
+  onTestModuleEnd(module: TestModule): void {
+    const progress = `${++this.#ended} of ${this.#total} files`;
+    if (process.env.CI !== undefined)
+      process.stdout.write(`${progress}: ${module.relativeModuleId} ${module.state()}\n`);
+    else if (process.stdout.isTTY) process.stdout.write(`${progress}\r`);
+  }
+
   onTestRunEnd(modules: readonly TestModule[], unhandled: readonly SerializedError[]): void {
     process.stdout.write(
       formatTimes(modules) +
+        formatSkippedFiles(modules) +
         compareTimes(modules) +
         formatFailures(modules, unhandled) +
         formatMissingTools(modules),

@@ -17,6 +17,7 @@ import { prepareCluster } from '../../../src/cli/up/layout.js';
 import { localLogin } from '../../../src/cli/up/secured.js';
 import { FIRST_BUCKETS } from '../../../src/config/types.js';
 import { quoin } from '../../cli/memory-io.js';
+import { campaignTest } from '../../support/campaign-test.js';
 import { IS_CAMPAIGN } from '../../support/effort.js';
 import { cleanUp, end, ROOT, runNode } from '../../support/processes/applications.js';
 import { ELECTION_TIMEOUT_MS, Fleet, type FleetNode } from '../../support/processes/fleet.js';
@@ -127,14 +128,13 @@ test('the docs list the tested Redis packages with their versions', async () => 
 });
 
 // The next test runs the same programs.
-if (IS_CAMPAIGN)
-  test(
-    'all listed Redis packages work',
-    async () => {
-      expect(await play(1, fleet.nodes[0]!), fleet.output()).toEqual({});
-    },
-    2 * ROUND_TIMEOUT_MS,
-  );
+campaignTest(
+  'all listed Redis packages work',
+  async () => {
+    expect(await play(1, fleet.nodes[0]!), fleet.output()).toEqual({});
+  },
+  2 * ROUND_TIMEOUT_MS,
+);
 
 test(
   'all listed Redis packages work while a leader is killed',

@@ -1,7 +1,7 @@
 /** Compares the processor time of a test run with the budgets of its tiers, and with the recorded time of each file. */
 
 /** Minutes of processor time. With the installation and the checks they fit into 40 minutes on two cores. */
-const BUDGET_MINUTES = { conventions: 1, quick: 8, virtual: 21, full: 37 };
+const BUDGET_MINUTES = { conventions: 1, quick: 4, virtual: 22, full: 40 };
 
 const GROWN_FILES_SHOWN = 5;
 /** Smaller times and differences are noise. Files below this time are not recorded. */

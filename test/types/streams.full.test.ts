@@ -1,4 +1,4 @@
-/** What the comparison with Redis (`differential.test.ts`) cannot show about streams: their clock, their costs, and their dumps. */
+/** What the comparison with Redis (`differential.full.test.ts`) cannot show about streams: their clock, their costs, and their dumps. */
 
 import { describe, expect, test } from 'vitest';
 import { SPREAD } from '../../src/base/key-mapping.js';

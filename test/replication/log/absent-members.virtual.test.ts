@@ -6,7 +6,8 @@ import { defaultConfiguration } from '../../../src/config/types.js';
 import { Checkpointer } from '../../../src/replication/checkpointer.js';
 import { Replica } from '../../../src/replication/log/replica/replica.js';
 import { SnapshotReceiver } from '../../../src/replication/log/transfer/snapshot-receiver.js';
-import { IS_CAMPAIGN, variants } from '../../support/effort.js';
+import { campaignTest } from '../../support/campaign-test.js';
+import { variants } from '../../support/effort.js';
 import { NodeWorld, type StartOptions } from '../../support/nodes/nodes.js';
 
 /** An entry has about 1 kB, so 100 of them fill 6 segments. */
@@ -163,12 +164,11 @@ test('a leader low on disk space retains the entries that a follower lacks for o
   expect(await checkpointAndGetDropped()).toBe(leader.appliedIndex);
 });
 
-if (IS_CAMPAIGN)
-  test('the default limits retain enough log for an absent member to avoid a snapshot', async () => {
-    const cluster = await startCluster({});
-    cluster.world.crash(2);
-    await cluster.write(5 * LIMITS.recentLogEntries);
-    await cluster.start(2);
-    await cluster.expectCaughtUp();
-    expect(cluster.snapshots).not.toHaveBeenCalled();
-  });
+campaignTest('the default limits retain enough log for an absent member to avoid a snapshot', async () => {
+  const cluster = await startCluster({});
+  cluster.world.crash(2);
+  await cluster.write(5 * LIMITS.recentLogEntries);
+  await cluster.start(2);
+  await cluster.expectCaughtUp();
+  expect(cluster.snapshots).not.toHaveBeenCalled();
+});
