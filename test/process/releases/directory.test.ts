@@ -71,7 +71,7 @@ test('processes of both releases share a directory, and each release takes it ov
   const start = await prepareDirectory();
   const owner = await start('earlier', 2, 'shared');
   await expect(start('next', 2)).rejects.toThrow('DIRECTORY_IN_USE');
-  // This process declares the older version of the table, so it leaves marks that the earlier release does not know.
+  // This process declares the older version of the table, so it leaves marks.
   const next = await start('next', 1, 'shared');
   await next.call('add ada');
   await owner.kill();
