@@ -19,6 +19,7 @@ export class StatusService implements StatusApi {
   readonly level: StatusApi['level'];
   readonly membership: StatusApi['membership'];
   readonly peers: StatusApi['peers'];
+  readonly renewals: StatusApi['renewals'];
   readonly eventual: StatusApi['eventual'];
   readonly engines: StatusApi['engines'];
   readonly loads: StatusApi['loads'];
@@ -47,6 +48,7 @@ export class StatusService implements StatusApi {
     this.level = parts.clusterLevel;
     this.membership = parts.membership;
     this.peers = parts.peers;
+    this.renewals = parts.topology.renewals;
     this.eventual = parts.eventual;
     this.engines = parts.engines;
     this.loads = parts.loads;

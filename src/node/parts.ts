@@ -65,6 +65,7 @@ import type { WriteAheadLog } from '../wal/types.js';
 import { hasHandedOverAll } from './cleaning.js';
 import type { ClockFile } from './directory/clock-file.js';
 import type { DirectoryFiles } from './directory/directory-files.js';
+import { ReplicaSurveys } from './directory/replica-surveys.js';
 import { RollbackCheck } from './directory/rollback-check.js';
 import type { Starts } from './directory/starts.js';
 import { LeaderGossip } from './leader-gossip.js';
@@ -301,6 +302,7 @@ export class NodeParts {
       checkpointer: this.checkpointer,
     };
     this.leaders = new Leaders({ ...shared, clock, isIdle: () => this.isIdle });
+    this.reports = new Reports(this);
     this.topology = createTopology(cluster.topology, {
       ...shared,
       self,
@@ -309,6 +311,7 @@ export class NodeParts {
       cluster,
       buckets: configuration.buckets,
       users,
+      replicas: new ReplicaSurveys(this, logProtocols),
       // The map is decided by a log whose replica belongs to the topology, so the logs are created after it.
       mapLeader: () => this.logs.getLeader(0),
       hasMigratedAll: (group) => hasHandedOverAll(this.logs, group),
@@ -377,7 +380,6 @@ export class NodeParts {
     this.rebalancer = new Rebalancer(this);
     this.backups = new Backups(this);
     this.channels = new Channels(this);
-    this.reports = new Reports(this);
     this.clusterLevel = new ClusterLevel(this, lifecycle, cluster);
     this.leaderGossip = new LeaderGossip(this, cluster.topology === 'managed');
     this.watches = new Watches(this);

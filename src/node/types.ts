@@ -30,6 +30,7 @@ import type {
   RingPosition,
   ShardAdministration,
   SlotAdministration,
+  Topology,
   UserAdministration,
 } from '../topology/topology.js';
 import type { ClientTraffic } from './statistics/client-traffic.js';
@@ -175,7 +176,7 @@ export interface DataApi {
 /** Changes the cluster, and runs the operators' other tasks. */
 export interface AdminApi {
   readonly buckets: Pick<BucketAdministration, 'create' | 'update' | 'drop'>;
-  readonly nodes: Pick<NodeAdministration, 'remove' | 'replace'>;
+  readonly nodes: Pick<NodeAdministration, 'remove' | 'replace' | 'admit'>;
   readonly slots: Pick<SlotAdministration, 'plan' | 'pause'>;
   readonly users: UserAdministration;
   /** Rejects with NOT_SUPPORTED unless the cluster is a static store. */
@@ -254,6 +255,7 @@ export interface StatusApi {
     /** Explains for users why a peer cannot be reached, with the result for each address. Returns undefined if it is reachable. */
     getProblem(node: NodeId): string | undefined;
   };
+  readonly renewals: Topology['renewals'];
   readonly eventual: {
     /** Returns undefined until the cluster is known. */
     statistics(): EventualStatistics | undefined;

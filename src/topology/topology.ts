@@ -32,6 +32,29 @@ import type { MessageReceiver } from '../replication/runtime.js';
 import type { FoundingRule } from './names.js';
 import type { ShardDescription } from './static/shards.js';
 
+/** The state of one replica, as its node reports it. Members are named by `toMemberId`. */
+export interface ReplicaReport {
+  readonly log: number;
+  readonly member: string;
+  readonly voters: readonly string[];
+  /** The former voters, during a change of members. */
+  readonly outgoing: readonly string[];
+  readonly isLeader: boolean;
+  /** Whether this leader has passed a read barrier since the survey began. */
+  readonly isConfirmed: boolean;
+  /** Whether the replica has its state, and expects no slot from another node. */
+  readonly hasData: boolean;
+  /** Whether a power failure may have lost entries that the replica had acknowledged. */
+  readonly isInDoubt: boolean;
+}
+
+export interface ReplicaSurveyor {
+  /** Returns the numbers of a group's logs. A ring has none. */
+  listLogs(map: ClusterMap, group: number): readonly number[];
+  /** Resolves with the replicas of those nodes that respond in time. */
+  survey(nodes: readonly NodeId[]): Promise<ReadonlyMap<NodeId, readonly ReplicaReport[]>>;
+}
+
 /** The parts of a node that its topology uses. */
 export interface TopologyHost {
   readonly env: Env;
@@ -44,6 +67,7 @@ export interface TopologyHost {
   readonly membership: Pick<Membership, 'missingMs' | 'reachable' | 'setMonitored'>;
   readonly known: KnownMap;
   readonly conditions: ConditionWaiter;
+  readonly replicas: ReplicaSurveyor;
   readonly cluster: {
     readonly name: string;
     readonly join: readonly string[];
@@ -92,6 +116,11 @@ export interface NodeAdministration {
   remove(id: NodeId, givesUp?: boolean): Promise<NodeDescription>;
   /** A spare replaces the node. */
   replace(id: NodeId, by: NodeId, givesUp?: boolean): Promise<NodeDescription>;
+  /**
+   * Lets in a node that waits with an empty data directory, and resolves with warnings for the operator. Without `acceptsLoss` it
+   * rejects with CONDITION_FAILED unless the others can refill the node.
+   */
+  admit(id: NodeId, acceptsLoss: boolean): Promise<readonly string[]>;
   /** Reports which records of eventual buckets a node has. */
   reportFilled(id: NodeId, report: FilledReport): Promise<NodeDescription>;
 }
@@ -164,6 +193,10 @@ export interface Topology extends MessageReceiver {
   readonly foundingVote?: FoundingVote | undefined;
   /** Returns why the cluster does not admit a node with this id, or undefined if none was rejected. */
   getEntryRejection(node: NodeId): EntryRejection | undefined;
+  readonly renewals: {
+    /** Returns why a node that runs with an empty data directory is not let in, or undefined if none waits under this id. */
+    getWaitReason(node: NodeId): string | undefined;
+  };
   /** Called when a frame of this peer has a newer epoch than this node's map. */
   newerMapSeen(peer: NodeId): void;
   /** Tells a peer that it has left the cluster, before the links to it end. */

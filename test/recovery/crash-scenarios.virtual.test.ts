@@ -165,7 +165,7 @@ describe('a node that has lost its disk does not help the one that was cut off t
     const scenario = await decide('the majority first');
     await scenario.restart(B);
     await scenario.world.until('it has heard of its loss', () =>
-      scenario.nodes[B]!.status.state().reason.includes('lost its data directory'),
+      scenario.nodes[B]!.status.state().reason.includes('has an empty data directory'),
     );
     scenario.world.crash(A);
     scenario.world.fabric.healAll();

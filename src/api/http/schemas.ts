@@ -222,6 +222,7 @@ export const SCHEMAS: Readonly<Record<string, Schema>> = {
     levels: orNull(objectSchema({ lowest: COUNT_SCHEMA, highest: COUNT_SCHEMA })),
     'handsOverSlots?': COUNT_SCHEMA,
     'problem?': STRING_SCHEMA,
+    'waitReason?': STRING_SCHEMA,
   }),
   OwnedSlots: objectSchema(OWNED_SLOTS),
   SlotMove: objectSchema({ first: SLOT, last: SLOT, fromGroup: COUNT_SCHEMA, toGroup: COUNT_SCHEMA }),

@@ -30,6 +30,8 @@ export interface NodeStatus extends Partial<NodeRelease> {
   readonly phase: string;
   /** What a node that does not serve is waiting for, or why it has failed. */
   readonly reason: string;
+  /** Why the others do not let the node in, if it runs with an empty data directory. */
+  readonly waitReason?: string;
   readonly ready: boolean;
   /** Why a node that serves is not ready. */
   readonly obstacles: readonly ReadinessReason[];
@@ -290,6 +292,14 @@ function listLinkedNodes(views: readonly JsonObject[]): ReadonlySet<string> {
   );
 }
 
+/** The members report why an empty node waits, because that node knows no users, and may answer no request. */
+function readWaitReasons(views: readonly JsonObject[]): ReadonlyMap<string, string> {
+  const nodes = views.flatMap((view) => asList(view.nodes).map(asObject));
+  return new Map(
+    nodes.flatMap(({ id, waitReason }) => (typeof waitReason === 'string' ? [[text(id), waitReason]] : [])),
+  );
+}
+
 /**
  * Returns whether a node in this phase takes part in requests. A silent node is assumed to do so, because it is busy or cannot be
  * reached from this machine.
@@ -313,9 +323,11 @@ export function buildClusterStatus(first: JsonObject, views: readonly JsonObject
   const moves = parseMigrationStatus(asObject(first.moveProgress));
   const memberIds = mapMemberIds(nodes);
   const linked = listLinkedNodes(views);
+  const waitReasons = readWaitReasons(views);
   const phases = new Map(
     nodes.map(({ id }, index) => {
       const view = views[index] ?? {};
+      if (view.self === undefined && waitReasons.has(text(id))) return [text(id), 'starting'];
       const silence = linked.has(text(id)) ? 'silent' : 'down';
       return [text(id), view.self === undefined ? silence : text(view.phase)];
     }),
@@ -341,11 +353,13 @@ export function buildClusterStatus(first: JsonObject, views: readonly JsonObject
     nodes: nodes.map((node, index) => {
       const view = views[index] ?? {};
       const phase = phases.get(text(node.id))!;
+      const waitReason = phase === 'starting' ? waitReasons.get(text(node.id)) : undefined;
       return {
         id: text(node.id),
         up: phase !== 'down',
         phase,
-        reason: phase === 'serving' ? '' : text(view.reason),
+        reason: phase === 'serving' ? '' : (waitReason ?? text(view.reason)),
+        ...(waitReason === undefined ? {} : { waitReason }),
         ready: view.ready === true,
         obstacles: phase === 'serving' ? readReadinessReasons(view) : [],
         filling: view.filling === true,

@@ -73,6 +73,16 @@ export function computeVerdict(status: ClusterStatus): Verdict {
         ];
   });
   const troubles: readonly Trouble[] = [
+    ...nodes.flatMap(({ id, waitReason }) =>
+      waitReason === undefined
+        ? []
+        : [
+            {
+              text: `${id} waits with an empty data directory, which the others cannot refill`,
+              advice: waitReason,
+            },
+          ],
+    ),
     ...withAdvice(
       describeState(
         selectIds(({ up }) => !up),
@@ -89,7 +99,7 @@ export function computeVerdict(status: ClusterStatus): Verdict {
     ),
     ...withoutAdvice(
       describeState(
-        selectIds(({ up, phase }) => up && !isActive(phase)),
+        selectIds(({ up, phase, waitReason }) => up && !isActive(phase) && waitReason === undefined),
         'not serving',
       ),
     ),
@@ -113,8 +123,10 @@ export function computeVerdict(status: ClusterStatus): Verdict {
       ),
     ),
     ...withoutAdvice(
-      leaderless.flatMap(({ name }) =>
-        name === undefined
+      // A failover would give up the writes in the directory that a waiting member may get back.
+      leaderless.flatMap(({ name, members }) =>
+        name === undefined ||
+        nodes.some(({ id, waitReason }) => waitReason !== undefined && members.includes(id))
           ? []
           : [`${name} has no primary (\`quoin cluster failover ${name}\` gives the place to a replica)`],
       ),

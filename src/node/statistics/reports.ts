@@ -42,7 +42,7 @@ export class Reports implements MessageReceiver {
   /** Writes this node's report. While it is undefined, the node does not respond to report requests. */
   write: ((about: string) => string) | undefined;
   /** Writers for requests with exactly this text. They take precedence over `write`. */
-  readonly writers = new Map<string, () => string>();
+  readonly writers = new Map<string, () => string | Promise<string>>();
   readonly #host: ReportsHost;
   readonly #polls: PeerPolls<string>;
 
@@ -51,14 +51,16 @@ export class Reports implements MessageReceiver {
     this.#polls = new PeerPolls(host, RETRY_MS);
   }
 
-  /** Queries all other reachable nodes. Resolves to the responses that arrive in time. Rejects with OVERLOADED. */
-  async queryAll(about: string): Promise<ReadonlyMap<NodeId, string>> {
+  /** Queries all other reachable nodes, or those of `among`. Resolves to the responses that arrive in time. Rejects with OVERLOADED. */
+  async queryAll(about: string, among?: readonly NodeId[]): Promise<ReadonlyMap<NodeId, string>> {
     const { self, known, membership } = this.#host;
     if (this.#polls.size >= LIMITS.maxReportRequests)
       throw new QuoinError('OVERLOADED', 'too many requests wait for the reports of other nodes');
     const responses = new Map<NodeId, string>();
     const json = Buffer.from(about);
-    const nodes = (known.current?.nodes ?? []).map((node) => node.id).filter((node) => node !== self);
+    const nodes = (among ?? known.current?.nodes.map((node) => node.id) ?? []).filter(
+      (node) => node !== self,
+    );
     await this.#polls.run(RESPONSE_TIMEOUT_MS, {
       responses,
       listRecipients: () => nodes.filter((node) => !responses.has(node) && membership.reachable(node)),
@@ -73,8 +75,10 @@ export class Reports implements MessageReceiver {
     else {
       const about = json.toString();
       const report = this.writers.get(about)?.() ?? this.write?.(about);
-      if (report !== undefined)
-        this.#send(from, MESSAGE.reportReply, encode(message, { id, json: Buffer.from(report) }));
+      const respond = (text: string): void =>
+        this.#send(from, MESSAGE.reportReply, encode(message, { id, json: Buffer.from(text) }));
+      if (typeof report === 'string') respond(report);
+      else void report?.then(respond);
     }
   }
 

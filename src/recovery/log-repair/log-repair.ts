@@ -70,7 +70,7 @@ import { RepairClient } from './repair-client.js';
 
 /**
  * Thrown when the log cannot be repaired while some members are away, and no group depends on this node. It can then start
- * without data, like a node that has lost its disk (`topology/managed/renewals.ts`).
+ * without data, like a node that has lost its disk (`topology/renewal/renewals.ts`).
  */
 export class LogAbandonedError extends Error {
   override readonly name = 'LogGivenUp';

@@ -168,7 +168,7 @@ export class Formation {
 
   /** Must be called regularly, because a majority waits only for a limited time. */
   tick(nowMs: number): void {
-    if (this.#done || this.#joinsOthers || !this.#mayVote || this.#heard.size < this.#votes.majority) return;
+    if (this.#done || !this.isFirst || !this.#mayVote || this.#heard.size < this.#votes.majority) return;
     const rank = this.#join.filter((address) => this.#heard.has(address)).indexOf(this.#host.self.grpc);
     this.#proposeAtMs ??= nowMs + FOUNDING_TIMEOUT_MS + BALLOT_MS * rank;
     if (nowMs < this.#proposeAtMs) return;

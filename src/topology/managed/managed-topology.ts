@@ -14,6 +14,8 @@ import type { EntryRejection, FoundingVote, Hello } from '../../peers/hello.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import type { RecoverGroup } from '../../replication/log/log-groups.js';
 import type { ReplicaHost } from '../../replication/log/replica/replica-host.js';
+import { describeOutlook } from '../renewal/messages.js';
+import { Renewals } from '../renewal/renewals.js';
 import { waitForStoredMap } from '../stored-map.js';
 import type {
   NodeAdministration,
@@ -33,7 +35,6 @@ import { MapFetcher } from './map-fetcher.js';
 import { type MapDecider, type MapReplica, openMapReplica } from './map-replica.js';
 import { Overlay } from './overlay.js';
 import { OwnEntry } from './own-entry.js';
-import { Renewals } from './renewals.js';
 import { Replacement } from './replacement.js';
 import { StoredVote } from './vote-file.js';
 
@@ -50,10 +51,10 @@ export class ManagedTopology implements Topology {
   readonly nodes: NodeAdministration;
   readonly slots: SlotAdministration;
   readonly users: UserAdministration;
+  readonly renewals: Renewals;
   readonly #host: TopologyHost;
   readonly #formation: Formation;
   readonly #administration: Administration;
-  readonly #renewals: Renewals;
   readonly #admissions: Admissions;
   readonly #callBacks: CallBacks;
   readonly #replacement: Replacement;
@@ -110,10 +111,14 @@ export class ManagedTopology implements Topology {
         if (givesUp) await this.#giveUp(id);
         return node;
       },
+      admit: async (id, acceptsLoss) => (await this.renewals.admit(id, acceptsLoss)).map(describeOutlook),
       reportFilled: async (id, report) => this.#administrationWhenServing().reportFilled(id, report),
     };
     this.#callBacks = new CallBacks(peers, logger);
-    this.#renewals = new Renewals(host, this.#administration, this.#callBacks);
+    this.renewals = new Renewals(host, async (node, replaces) => {
+      await this.#callBacks.reach(node);
+      await this.#administration.renewNode(node, replaces);
+    });
     this.#admissions = new Admissions(host, this.#administration, this.#callBacks, this.contacts);
     this.#departure = new Departure(host);
     this.#overlay = new Overlay(host);
@@ -179,7 +184,7 @@ export class ManagedTopology implements Topology {
     if (rejection !== undefined) return `not let into the cluster: ${rejection}`;
     if (this.#formation.isOutside && !this.#formation.lostDisk) return this.#awaitedOutside();
     if (this.#formation.lostDisk)
-      return `this node has lost its data directory and waits for ${this.#deciders} of the others to let it in again`;
+      return `this node has an empty data directory, and waits for ${this.#deciders} of the others to let it in again`;
     const missing = this.#formation.missing.map((address) => {
       const problem = this.#host.peers.problemAt(address) ?? this.#formation.readinessReasonAt(address);
       return problem === undefined ? address : `${address} (${problem})`;
@@ -213,7 +218,7 @@ export class ManagedTopology implements Topology {
       this.#host.onMap(mapWithoutSelf);
       return true;
     }
-    this.#renewals.consider(hello);
+    this.renewals.consider(hello);
     this.#admissions.consider(hello);
     return true;
   }
@@ -234,7 +239,11 @@ export class ManagedTopology implements Topology {
   }
 
   getEntryRejection(node: NodeId): EntryRejection | undefined {
-    return this.#admissions.getRejection(node) ?? this.#callBacks.getRejection(node);
+    return (
+      this.#admissions.getRejection(node) ??
+      this.renewals.getRejection(node) ??
+      this.#callBacks.getRejection(node)
+    );
   }
 
   newerMapSeen(peer: NodeId): void {

@@ -41,7 +41,7 @@ export class Founding {
   }
 
   /** Handles the hello of another node, which has the same file or a compatible one. `map` is the sender's map. */
-  receive({ node }: Hello, map: ClusterMap | undefined): void {
+  receive({ node, entryRefusal: rejection }: Hello, map: ClusterMap | undefined): void {
     const { self, file, onMap } = this.#options;
     if (map === undefined) {
       if (this.#nodes.some(({ id }) => id === node.id)) this.#heard.set(node.id, node);
@@ -52,8 +52,9 @@ export class Founding {
     if (known?.incarnation === self.incarnation) onMap(map);
     else if (known === undefined)
       this.#readinessReason = `the store has ${map.groups.length} shards, and this one is not among them: \`quoin cluster reshard\` adds the shards of ${file.name}`;
+    else if (rejection?.incarnation === self.incarnation) this.#readinessReason = rejection.reason;
     // The response to a later hello has the map that includes this node again.
-    else this.#readinessReason = 'waiting to be let in again: this node has lost its data directory';
+    else this.#readinessReason ??= 'this node has an empty data directory, and waits to be let in again';
   }
 
   beginIfComplete(): void {

@@ -312,15 +312,32 @@ export function mapWithFile(map: ClusterMap, { name, shards, buckets, users }: S
 
 /** Records the incarnation from the hello of a node that the map lists without one, or with another one. */
 export function withNode(map: ClusterMap, { id, incarnation }: NodeDescription): ClusterMap {
-  const { members = [] } = map.groups.find((group) => group.members.includes(id)) ?? {};
+  const isNew = map.nodes.some((node) => node.id === id && node.incarnation === '');
   const nodes = map.nodes.map((node) => {
     if (node.id !== id) return node;
-    if (node.incarnation === '') return { ...node, incarnation };
-    const renewed = { ...node, incarnation, renewals: (node.renewals ?? 0) + 1 };
+    if (isNew) return { ...node, incarnation };
     // Under its old member id the node could become leader without data, although the others have it.
-    return members.length > 1 ? { ...renewed, forgot: true } : renewed;
+    return { ...node, incarnation, renewals: (node.renewals ?? 0) + 1, forgot: true };
   });
+  const shard = map.groups.find(({ members }) => members.includes(id));
+  if (!isNew && shard?.members.length === 1) return withEmptiedShard({ ...map, nodes }, shard);
   return { ...map, nodes, epoch: map.epoch + 1 };
+}
+
+/** Lets a shard whose members have no replicas begin again. They become its founders, and their log begins with its current slots. */
+export function withEmptiedShard(map: ClusterMap, shard: GroupDescription): ClusterMap {
+  const nodes = map.nodes.map((node) => {
+    const { forgot: _, renewals = 0, ...founder } = node;
+    // The higher count makes this entry win when maps are merged.
+    return shard.members.includes(node.id) ? { ...founder, renewals: renewals + 1 } : node;
+  });
+  const next = { ...map, nodes, epoch: map.epoch + 1 };
+  if (map.foundingSlots === undefined) return next;
+  const foundingSlots = [
+    ...map.foundingSlots.filter(({ group }) => group !== shard.id),
+    ...ownedRanges(map.slotOwners).filter(({ group }) => group === shard.id),
+  ];
+  return { ...next, foundingSlots };
 }
 
 /** Notes that slots have arrived at their new owners, in the logs of these replications. */

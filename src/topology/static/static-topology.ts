@@ -9,11 +9,12 @@
 import { DecodeError } from '../../base/encoding/bytes.js';
 import { QuoinError } from '../../base/errors.js';
 import { getLevel } from '../../base/levels.js';
-import type { ClusterMap, NodeDescription } from '../../cluster/map.js';
+import type { ClusterMap } from '../../cluster/map.js';
 import { decodeMap, encodeMap } from '../../cluster/map-codec.js';
 import { MESSAGE, type MessageKind } from '../../peers/frame.js';
-import type { Hello } from '../../peers/hello.js';
+import type { EntryRejection, Hello } from '../../peers/hello.js';
 import type { NodeId } from '../../protocol/log-core.js';
+import { Renewals } from '../renewal/renewals.js';
 import { waitForStoredMap } from '../stored-map.js';
 import type {
   BucketAdministration,
@@ -24,6 +25,7 @@ import type {
   TopologyHost,
   UserAdministration,
 } from '../topology.js';
+import { admitToShard } from './empty-nodes.js';
 import { withEmpty, withHalf, withoutLeavers } from './fewer-shards.js';
 import { Founding } from './founding.js';
 import { staticChangeError } from './rejections.js';
@@ -42,8 +44,6 @@ import {
 } from './shard-map.js';
 import { differenceBetween, listShardNodes, type ShardDescription } from './shards.js';
 
-/** A node's former incarnation counts as gone when it has been silent for this long. */
-const GONE_MS = 2000;
 /** A response takes at most this long to arrive. */
 const RESPONSE_DELAY_MS = 300;
 /**
@@ -71,6 +71,7 @@ export class StaticTopology implements Topology {
   readonly slots: SlotAdministration;
   readonly users: UserAdministration;
   readonly shards: ShardAdministration;
+  readonly renewals: Renewals;
   readonly #host: TopologyHost;
   readonly #file: StaticStoreFile;
   readonly #founding: Founding;
@@ -95,7 +96,14 @@ export class StaticTopology implements Topology {
     const ofNodes = refuse('nodes');
     const ofSlots = refuse('slots');
     this.buckets = { create: ofBuckets, update: ofBuckets, drop: ofBuckets, flush: ofBuckets };
-    this.nodes = { remove: ofNodes, replace: ofNodes, reportFilled: ofNodes };
+    this.renewals = new Renewals(host, (node) => this.#changeDurably((map) => withNode(map, node)));
+    const admission = { host, renewals: this.renewals, changeMap: this.#changeDurably.bind(this) };
+    this.nodes = {
+      remove: ofNodes,
+      replace: ofNodes,
+      reportFilled: ofNodes,
+      admit: (id, acceptsLoss) => admitToShard(admission, id, acceptsLoss),
+    };
     const ofUsers = refuse('users');
     this.users = { set: ofUsers, remove: ofUsers };
     this.slots = {
@@ -129,7 +137,7 @@ export class StaticTopology implements Topology {
         new QuoinError(
           'FOREIGN_DIRECTORY',
           `the data directory of ${self.id} is from before its shard left the store and was added again`,
-          { remedy: 'Remove the data directory, and start the node again.' },
+          { remedy: 'Move the data directory aside, and start the node with an empty one.' },
         ),
       );
     else this.#host.onMap(next);
@@ -214,7 +222,7 @@ export class StaticTopology implements Topology {
         : `cluster.name is ${cluster.name} here and ${hello.clusterName} there`;
     if (difference !== undefined) return this.#refuse(hello, `the files differ: ${difference}`);
     if (current === undefined) this.#founding.receive(hello, theirs);
-    else if (theirs === undefined) this.#admit(hello.node);
+    else if (theirs === undefined) this.#admit(hello);
     else if (theirs.clusterId !== current.clusterId)
       return this.#refuse(hello, 'its data directory is from another store');
     else this.#applyChange((map) => mergedMap(map, theirs));
@@ -242,23 +250,14 @@ export class StaticTopology implements Topology {
   }
 
   /** Handles a node without a map: it is new, or has lost its disk. It repeats its hello until a map includes it. */
-  #admit(node: NodeDescription): void {
-    const { known, peers, logger } = this.#host;
-    const recorded = known.latest?.nodes.find(({ id }) => id === node.id);
-    if (recorded === undefined || recorded.incarnation === node.incarnation) return;
-    if (recorded.incarnation !== '') {
-      // A second process may have been started by mistake.
-      if (peers.silentMs(node.id) < GONE_MS) return;
-      logger.warn(
-        { peer: node.id },
-        'a node has come back without its data; letting it in again for a full resync: keep the other nodes running until it is ready',
-      );
-    }
-    this.#applyChange((map) => withNode(map, node));
+  #admit(hello: Hello): void {
+    const recorded = this.#host.known.latest?.nodes.find(({ id }) => id === hello.node.id);
+    if (recorded?.incarnation === '') this.#applyChange((map) => withNode(map, hello.node));
+    else this.renewals.consider(hello);
   }
 
-  getEntryRejection(): undefined {
-    return undefined;
+  getEntryRejection(node: NodeId): EntryRejection | undefined {
+    return this.renewals.getRejection(node);
   }
 
   newerMapSeen(peer: NodeId): void {

@@ -59,7 +59,7 @@ describe('a store of two shards with a replica each', () => {
     );
   });
 
-  test('gives the place of a primary that has lost its directory to its replica, with all that it has', async () => {
+  test('gives the place of a primary that is admitted without its directory to its replica, with all that it has', async () => {
     const world = new NodeWorld('lost directory', 4);
     const options = { shards: SHARDS, buckets: BUCKETS };
     const nodes = await world.startAll(options);
@@ -69,6 +69,8 @@ describe('a store of two shards with a replica each', () => {
     world.machines[0]!.disk.wipe();
     world.contents[0]!.putBack(new SimulatedDiskContents());
     const former = await world.start(0, options);
+    await world.until('it waits', () => former.status.state().reason.includes('quoin cluster admit'));
+    await world.settled(nodes[1]!.admin.nodes.admit('shard0', true));
     await world.until(
       'the replica leads',
       () => nodes[1]!.admin.failovers.getPrimary(1) === 'shard0-replica1',
@@ -115,6 +117,8 @@ test('a lost primary is not replaced while an absent replica may have the longes
   world.contents[0]!.putBack(new SimulatedDiskContents());
   const behind = await world.start(1, options);
   await world.start(0, options);
+  await world.until('it waits', () => behind.status.renewals.getWaitReason('shard0') !== undefined);
+  await world.settled(behind.admin.nodes.admit('shard0', true));
   await world.pass(10_000);
   expect(behind.admin.failovers.getPrimary(1)).toBeUndefined();
   await world.start(2, options);

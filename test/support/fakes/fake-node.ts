@@ -171,6 +171,10 @@ function createAdmin(node: FakeNode): AdminApi {
         node.nodes = node.nodes.map((one) => (one === found ? leaving : one));
         return leaving;
       },
+      async admit(id, acceptsLoss) {
+        if (!acceptsLoss) throw new QuoinError('CONDITION_FAILED', `${id} has an empty data directory`);
+        return [`${id} begins again without keys`];
+      },
       async replace(id, by) {
         await node.admin.nodes.remove(id);
         return node.nodes.find((one) => one.id === by)!;
@@ -284,6 +288,7 @@ function createStatus(node: FakeNode): StatusApi {
           return { id, state: reachable ? 'alive' : 'dead', reachable, stateAgeMs: 0, load: undefined };
         }),
     },
+    renewals: { getWaitReason: () => undefined },
     peers: { getProblem: (id) => (peerConnected(id) ? undefined : `${id}: nothing listens there`) },
     eventual: { statistics: () => undefined, digestOfSlot: () => 0 },
     engines: { bucketBytes: () => new Map() },

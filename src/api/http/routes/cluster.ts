@@ -23,6 +23,7 @@ import { readJson } from '../json.js';
 import { type HttpGateway, type HttpRoute, json, jsonResponse } from '../route.js';
 import {
   arraySchema,
+  BOOLEAN_SCHEMA,
   COUNT_SCHEMA,
   enumSchema,
   objectSchema,
@@ -39,6 +40,9 @@ const DOWN = {
   down: withDescription(enumSchema(['yes']), 'If the node is down, do not wait for data that only it has.'),
 };
 const REPLACEMENT_BODY = objectSchema({ by: withDescription(STRING_SCHEMA, 'The id of the spare.') });
+const ADMISSION_BODY = objectSchema({
+  'acceptLoss?': withDescription(BOOLEAN_SCHEMA, 'Give up the data that only the former directory has.'),
+});
 
 interface SlotRange {
   readonly from: number;
@@ -74,10 +78,12 @@ function nodeJson(gateway: Gateway, node: NodeDescription): Readonly<Record<stri
   // This counts slots of eventual buckets only. For other buckets, the groups show the progress.
   const handsOver = leaving && map !== undefined ? { handsOverSlots: slotsHandedOverBy(map, id) } : {};
   const problem = self ? undefined : gateway.node.status.peers.getProblem(id);
+  const waitReason = gateway.node.status.renewals.getWaitReason(id);
   const described = {
     ...{ id, self, connected, resp, http, grpc, roles, zone, weight, incarnation },
     ...{ forgot, joined, leaving, spare, ...handsOver },
     ...releaseJson(gateway.node.status.level.getRelease(id)),
+    ...(waitReason === undefined ? {} : { waitReason }),
   };
   return problem === undefined ? described : { ...described, problem };
 }
@@ -310,6 +316,25 @@ export const replaceNode: HttpRoute = {
     if (by === '') throw new QuoinError('WRONG_ARGUMENTS', 'by: must be the id of a spare');
     const node = await gateway.node.admin.nodes.replace(path.id, by, parseDownFlag(query));
     return reply.code(202).send(nodeJson(gateway, node));
+  },
+};
+
+export const admitNode: HttpRoute = {
+  method: 'POST',
+  path: '/v1/nodes/:id/admission',
+  needs: 'quoin.cluster|replace',
+  tag: 'Cluster',
+  summary: 'Let in a node that waits with an empty data directory',
+  body: json(ADMISSION_BODY),
+  responses: {
+    200: jsonResponse(
+      'The admitted node, and what follows for its groups.',
+      objectSchema({ id: STRING_SCHEMA, warnings: arraySchema(STRING_SCHEMA) }),
+    ),
+  },
+  async handle({ gateway, path, body }) {
+    const { acceptLoss = false } = readJson(ADMISSION_BODY, body);
+    return { id: path.id, warnings: await gateway.node.admin.nodes.admit(path.id, acceptLoss) };
   },
 };
 

@@ -8,7 +8,7 @@ import { type HttpRoute, jsonResponse } from '../route.js';
 import { backUp } from './backup.js';
 import { createBucket, dropBucket, getBucket, listBuckets, putBucket, updateBucket } from './buckets.js';
 import { listChangedKeys } from './changed.js';
-import { getCluster, listNodes, removeNode, replaceNode } from './cluster.js';
+import { admitNode, getCluster, listNodes, removeNode, replaceNode } from './cluster.js';
 import { awaitCommand, runCommand } from './commands.js';
 import { getCompaction, startCompaction } from './compaction.js';
 import { runConsoleCommands } from './console.js';
@@ -99,6 +99,7 @@ export const ROUTES: Readonly<Record<string, HttpRoute>> = {
   listNodes,
   removeNode,
   replaceNode,
+  admitNode,
   getCoordinator,
   backUp,
   waitUntilClean,

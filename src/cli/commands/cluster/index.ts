@@ -13,6 +13,7 @@ import { listAdvice } from '../../status/advice.js';
 import { fetchClusterStatus } from '../../status/collect.js';
 import { formatTable } from '../../table.js';
 import { addAddCommand } from './add.js';
+import { addAdmitCommand } from './admit.js';
 import { addFailoverCommand } from './failover.js';
 import { addMemberCommands } from './members.js';
 import { addPlanCommand } from './plan.js';
@@ -161,6 +162,7 @@ export function addClusterCommand(program: Command, context: CliContext): void {
   addPlanCommand(cluster, context);
   addAddCommand(cluster, context);
   addMemberCommands(cluster, context);
+  addAdmitCommand(cluster, context);
   addSlotsCommand(cluster, context);
   addRebalanceCommand(cluster, context);
   addReshardCommand(cluster, context);

@@ -1,10 +1,10 @@
 import { describe, expect, test } from 'vitest';
-import { SILENT_LOGGER } from '../../../src/base/logger.js';
-import { firstMap } from '../../../src/cluster/formation.js';
-import type { NodeDescription } from '../../../src/cluster/map.js';
-import { Renewals } from '../../../src/topology/managed/renewals.js';
-import { describeNode } from '../../support/fakes/fake-node.js';
-import { helloOf } from '../../support/fakes/hub.js';
+import { SILENT_LOGGER } from '../../src/base/logger.js';
+import { firstMap } from '../../src/cluster/formation.js';
+import type { NodeDescription } from '../../src/cluster/map.js';
+import { Renewals } from '../../src/topology/renewal/renewals.js';
+import { describeNode } from '../support/fakes/fake-node.js';
+import { helloOf } from '../support/fakes/hub.js';
 
 const KNOWN: NodeDescription = { ...describeNode('n2'), incarnation: 'old' };
 const MAP = firstMap({
@@ -27,13 +27,17 @@ function fixture(options: { silentMs?: number; fails?: boolean } = {}) {
   const peers = {
     keepsLinkTo: () => true,
     silentMs: () => options.silentMs ?? 2000,
-    probe: () => {},
-    introduce: () => {},
   };
   const renewals = new Renewals(
-    { known: { current: MAP }, peers, logger: SILENT_LOGGER },
-    { renewNode },
-    { reach: () => Promise.resolve() },
+    {
+      env: { clock: { monotonicMs: () => 0 } },
+      known: { latest: MAP },
+      peers,
+      logger: SILENT_LOGGER,
+      replicas: { listLogs: () => [], survey: () => Promise.resolve(new Map()) },
+      notServing: () => undefined,
+    },
+    renewNode,
   );
   const passing = () => new Promise((resolve) => setImmediate(resolve));
   const meet = async (incarnation: string, changes: { id?: string; map?: string } = {}) => {

@@ -1,0 +1,35 @@
+/** Tells the operator why a node with an empty data directory waits, and what its admission has cost. */
+import { type GroupDescription, hasManualFailover } from '../../cluster/map.js';
+import type { NodeId } from '../../protocol/log-core.js';
+
+export const RECOVER_ADVICE =
+  'if the directories of a majority are lost, run `quoin recover` on a surviving node (docs/operate/disaster-recovery.md)';
+
+export function describeShortage(node: NodeId, groups: readonly GroupDescription[]): string {
+  const names = groups.map(({ id, name }) => name ?? `group ${id}`).join(' and ');
+  const shortage = groups.some(hasManualFailover)
+    ? `its former one may have the only copy of writes to ${names}`
+    : `${names} ${groups.length === 1 ? 'has' : 'have'} no working majority without it`;
+  return `${node} has an empty data directory, and ${shortage}`;
+}
+
+export function describeWait(node: NodeId, groups: readonly GroupDescription[]): string {
+  const shard = groups.find((group) => hasManualFailover(group) && group.members.length > 1);
+  const failover =
+    shard === undefined ? '' : `, or with \`quoin cluster failover ${shard.name}\` if a replica has data`;
+  const lastResort = groups.some(({ id }) => id === 0)
+    ? RECOVER_ADVICE
+    : `if that directory is lost, accept the loss with \`quoin cluster admit ${node} --accept-loss\`${failover}`;
+  return `${describeShortage(node, groups)}: start it with its own directory, and start any node that is down; ${lastResort}`;
+}
+
+/** Describes how a group that could not refill an admitted node goes on. */
+export function describeOutlook(group: GroupDescription): string {
+  const { id, name } = group;
+  if (hasManualFailover(group))
+    return `${name} continues with the data of its other members once they all run, or without keys once they are all admitted`;
+  const condition = 'serves only when a majority of its members runs with their own directories';
+  return name === undefined
+    ? `group ${id} ${condition}; ${RECOVER_ADVICE}, or restore a backup in a new cluster`
+    : `${name} ${condition}, or without keys once they are all admitted (docs/operate/disaster-recovery.md)`;
+}
