@@ -4,14 +4,18 @@
  * Two signs show that CPU time was denied. The kernel counts the loop's time in the run queue, and a quota or a frozen machine makes
  * the pulse thread's own timers late. A loop that waits for the disk shows neither, and one that computes has its CPU time.
  *
+ * A quota covers all threads. So the time of those that work for the loop, such as the garbage collector's, counts as its own.
+ *
  * Invariants:
  * - one pause, however long, counts for at most `MAX_PAUSE_MS`;
  * - the number of samples is bounded.
  */
 
-/** The loop starves while it is denied this share of the time, and gets less than the other. A quarter of a core meets neither. */
+/** The loop starves while it is denied this share of the time, and its node gets less than the other. */
 const MIN_DENIED_SHARE = 0.8;
 const MAX_PROCESSOR_SHARE = 0.1;
+/** In an application's process the other threads may work for the application, so they count for this multiple of the loop at most. */
+const MAX_EMBEDDED_BACKGROUND_FACTOR = 2;
 const MAX_PAUSE_MS = 500;
 const SAMPLE_DISTANCE_MS = 100;
 const HISTORY_MS = 5000;
@@ -25,6 +29,15 @@ export interface LoopTimes {
   readProcessorMs(): number;
   /** Returns the total time of the loop's long waits in the run queue, or 0 where the kernel does not count that. */
   readQueuedMs(): number;
+  /** It is absent if the loop does all the work of its node. */
+  readonly process?: ProcessTimes;
+}
+
+export interface ProcessTimes {
+  /** Whether the node shares its process with an application. */
+  readonly isEmbedded: boolean;
+  /** Returns the CPU time of all threads, except the main thread of an application. */
+  readAllThreadsMs(): number;
 }
 
 /** Totals since the thread has started. */
@@ -33,12 +46,13 @@ interface Sample {
   lateMs: number;
   queuedMs: number;
   processorMs: number;
+  allThreadsMs: number;
 }
 
 export class StarvationMeter {
   readonly #loop: LoopTimes;
   readonly #samples: Sample[] = [];
-  readonly #total: Sample = { elapsedMs: 0, lateMs: 0, queuedMs: 0, processorMs: 0 };
+  readonly #total: Sample = { elapsedMs: 0, lateMs: 0, queuedMs: 0, processorMs: 0, allThreadsMs: 0 };
   #lastQueuedMs = 0;
   #sleep: { readonly sinceMs: number; readonly forMs: number } | undefined;
   #probesUntilMs = Number.NEGATIVE_INFINITY;
@@ -65,6 +79,7 @@ export class StarvationMeter {
     total.lateMs += lateMs;
     total.queuedMs += Math.min(queuedMs - this.#lastQueuedMs, MAX_PAUSE_MS);
     total.processorMs = this.#loop.readProcessorMs();
+    total.allThreadsMs = this.#loop.process?.readAllThreadsMs() ?? total.processorMs;
     this.#lastQueuedMs = queuedMs;
     const samples = this.#samples;
     while (total.elapsedMs - (samples[0]?.elapsedMs ?? total.elapsedMs) > HISTORY_MS) samples.shift();
@@ -82,7 +97,15 @@ export class StarvationMeter {
     const deniedMs = Math.max(total.lateMs - sample.lateMs, total.queuedMs - sample.queuedMs);
     return (
       deniedMs >= MIN_DENIED_SHARE * elapsedMs &&
-      total.processorMs - sample.processorMs < MAX_PROCESSOR_SHARE * elapsedMs
+      this.#measureWorkMs(sample) < MAX_PROCESSOR_SHARE * elapsedMs
     );
   };
+
+  /** Returns the CPU time that the node has had since a sample. */
+  #measureWorkMs(sample: Sample): number {
+    const loopMs = this.#total.processorMs - sample.processorMs;
+    const backgroundMs = Math.max(0, this.#total.allThreadsMs - sample.allThreadsMs - loopMs);
+    if (this.#loop.process?.isEmbedded !== true) return loopMs + backgroundMs;
+    return loopMs + Math.min(backgroundMs, MAX_EMBEDDED_BACKGROUND_FACTOR * loopMs);
+  }
 }

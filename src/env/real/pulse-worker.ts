@@ -5,9 +5,9 @@ import { PulseSender } from '../pulse-sender.js';
 import { RealClock } from './clock.js';
 import { type DialSecurity, dialLink } from './grpc-dial.js';
 import type { PulseWorkerData, PulseWorkerOrder } from './pulse/pulse-thread.js';
-import { openProcessorTime, openQueuedTime, SharedLoop } from './pulse/shared-loop.js';
+import { openProcessorTime, openProcessTimes, openQueuedTime, SharedLoop } from './pulse/shared-loop.js';
 
-const { cells, statisticsPath, overdueMs } = workerData as PulseWorkerData;
+const { cells, statisticsPath, isEmbedded, overdueMs } = workerData as PulseWorkerData;
 const loop = new SharedLoop(cells);
 const reads = new SharedReads();
 let tls: PulseWorkerOrder['tls'] = new Map();
@@ -30,6 +30,7 @@ const sender = new PulseSender(
     readDueMs: () => loop.readDueMs(),
     readProcessorMs: openProcessorTime(statisticsPath),
     readQueuedMs: openQueuedTime(statisticsPath),
+    process: openProcessTimes(isEmbedded),
     addWork: (durationMs) => loop.addWork(durationMs),
     setStarvedMs: (durationMs) => loop.setStarvedMs(durationMs),
   },

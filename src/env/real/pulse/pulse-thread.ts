@@ -1,6 +1,6 @@
 /** Starts the worker thread that sends a node's pulses (`../pulse-worker.ts`), and passes orders to it. */
 import type { ConnectionOptions } from 'node:tls';
-import { Worker } from 'node:worker_threads';
+import { isMainThread, Worker } from 'node:worker_threads';
 import type { PeerSecurity } from '../../../base/network/connection-security.js';
 import { sourceUrl } from '../../../base/source-folder.js';
 import type { PulseOptions, PulseOrder, PulseThread } from '../../env.js';
@@ -13,6 +13,7 @@ const MIN_FREE_DESCRIPTORS = 32;
 export interface PulseWorkerData {
   readonly cells: SharedLoop['cells'];
   readonly statisticsPath: string | undefined;
+  readonly isEmbedded: boolean;
   readonly overdueMs: number;
 }
 
@@ -28,6 +29,7 @@ export function startPulseThread(security: PeerSecurity | undefined, pulse: Puls
   const workerData: PulseWorkerData = {
     cells: loop.cells,
     statisticsPath: findThreadStatistics(),
+    isEmbedded: !isMainThread,
     overdueMs: pulse.overdueMs,
   };
   // Without flags and variables, the thread loads none of the modules that an application preloads.

@@ -3,6 +3,7 @@ import { openSync, readlinkSync, readSync } from 'node:fs';
 import { performance as realPerformance } from 'node:perf_hooks';
 import { isBunOrDeno } from '../../../base/runtime.js';
 import { MIN_PROGRESS_MS } from '../../pulse-sender.js';
+import type { ProcessTimes } from '../../starvation-meter.js';
 
 const DUE = 0;
 const WORKED = 1;
@@ -113,6 +114,12 @@ function openStatistics(path: string | undefined): (() => ThreadStatistics) | un
 export function openProcessorTime(statisticsPath: string | undefined): () => number {
   const read = openStatistics(statisticsPath);
   return read === undefined ? openProcessTime() : () => read().processorMs;
+}
+
+export function openProcessTimes(isEmbedded: boolean): ProcessTimes {
+  // This file counts the main thread alone, whichever thread opens it.
+  const readApplication = isEmbedded ? openStatistics('/proc/self/schedstat') : undefined;
+  return { isEmbedded, readAllThreadsMs: () => readProcessMs() - (readApplication?.().processorMs ?? 0) };
 }
 
 /**
