@@ -55,6 +55,6 @@ export const LOG_REPLICA_MUTATIONS: readonly Mutation[] = [
     nodes: 3,
     focus: SHORT_LOGS,
     scenario: returnBehind(1500),
-    apply: () => patchHidden(LogReplica.prototype, 'lead', () => undefined),
+    apply: () => patchHidden(LogReplica.prototype, 'describeMissingData', () => ({})),
   },
 ];

@@ -14,7 +14,6 @@
 import { LIMITS } from '../../base/limits.js';
 import { EMPTY_CONFIGURATION } from '../configuration-codec.js';
 import type { ChangeOutcome, ChangeRejection, GroupMembers, NodeId } from '../log-core.js';
-import { preferUpToDate } from '../successors.js';
 import type { Roles } from './roles.js';
 import type { RaftState } from './state.js';
 import type { RaftLeadershipTransfer } from './transfer.js';
@@ -94,31 +93,14 @@ export class MembershipChanger {
   #handOver(jointIndex: number): boolean {
     if (this.#triedToLeaveAt === jointIndex) return false;
     this.#triedToLeaveAt = jointIndex;
-    const successor = this.#pickSuccessor();
+    const successor = this.#transfer.plan({ isRemoved: true }, this.#keepsUp);
     return successor !== undefined && this.#transfer.start(successor);
-  }
-
-  /** The new voter with the longest log, preferably one that does not lag. */
-  #pickSuccessor(): NodeId | undefined {
-    const { configurations, progress, options } = this.#state;
-    const candidates = configurations.latest.voters.filter(
-      (id) => this.#keepsUp(id) && !this.#state.isReserve(id),
-    );
-    let successor: NodeId | undefined;
-    let longest = -1;
-    for (const id of preferUpToDate(candidates, options)) {
-      const matchIndex = progress.get(id)?.matchIndex ?? -1;
-      if (matchIndex <= longest) continue;
-      successor = id;
-      longest = matchIndex;
-    }
-    return successor;
   }
 
   /** Asks the member with the longest log to campaign, so that the group need not wait an election time-out for the next leader. */
   #leave(): void {
     const state = this.#state;
-    const successor = this.#pickSuccessor();
+    const successor = this.#transfer.plan({ isRemoved: true }, this.#keepsUp);
     if (successor !== undefined) state.outbox.send(successor, { kind: 'timeout-now', term: state.term });
     this.#roles.becomeFollower(state.term, undefined);
   }

@@ -11,7 +11,7 @@
  */
 
 import type { NodeId } from '../log-core.js';
-import { preferUpToDate } from '../successors.js';
+import { type LeaderFacts, planTransfer } from '../transfer-plan.js';
 import type { LeaderReads } from './reads.js';
 import type { RaftState } from './state.js';
 
@@ -93,19 +93,28 @@ export class RaftLeadershipTransfer {
     } else this.proceed();
   }
 
-  /** Hands over to the member with the longest log, if the others can continue without this node. */
+  /** Hands over if the others can continue without this node. */
   #handOver(): void {
-    const { voters, progress, options } = this.#state;
-    if (!voters.hasMajority(this.#keepsUp)) return;
-    const candidates = this.#state.configurations.latest.voters.filter(
-      (id) => this.#keepsUp(id) && !this.#state.isReserve(id),
-    );
-    const successors = preferUpToDate(candidates, options);
-    if (successors.length === 0) return;
-    const longest = Math.max(...successors.map((id) => progress.get(id)!.matchIndex));
-    const best = successors.filter((id) => progress.get(id)!.matchIndex === longest);
-    // Pick at random among equals: in a quiet group nothing shows whose disk works.
-    this.start(best[Math.floor(options.random() * best.length)]!);
+    if (!this.#state.voters.hasMajority(this.#keepsUp)) return;
+    const successor = this.plan({ isDiskHanging: true }, this.#keepsUp);
+    if (successor !== undefined) this.start(successor);
+  }
+
+  /** Plans a transfer whose cause the core sees by itself. */
+  plan(leader: LeaderFacts, isActive: (id: NodeId) => boolean): NodeId | undefined {
+    const state = this.#state;
+    const { configurations, progress, options } = state;
+    const followers = configurations.latest.voters
+      .filter((id) => id !== state.id)
+      .map((id) => ({
+        id,
+        matchIndex: progress.get(id)?.matchIndex ?? 0,
+        isActive: isActive(id),
+        isVoter: true,
+        isLogReplica: state.isReserve(id),
+        isLagging: options.isLagging?.(id) === true,
+      }));
+    return planTransfer({ leader, followers, random: options.random })?.successors[0];
   }
 
   clear(): void {

@@ -2,6 +2,7 @@
 import { expect, it } from 'vitest';
 import type { LogCoreOptions } from '../../../src/protocol/log-core-options.js';
 import { PrimaryCore } from '../../../src/protocol/primary/core.js';
+import { UNLIMITED_DISK_SPACE } from '../../../src/replication/disk-space-status.js';
 import {
   LeadershipTransfer,
   type LeadingReplica,
@@ -90,16 +91,22 @@ it('a log replica hands over to another data node when its first choice has lost
   const reserve = startMember('l1', [2, 2], 0, options);
   const members = [recovering, healthy, reserve, startMember('l2', [2], 0, options)];
   const transfer = new LeadershipTransfer({
-    host: { memberIds: { getNodeId: (member: string) => member } } as LeadingReplica['host'],
+    host: {
+      self: 'l1',
+      memberIds: { getNodeId: (member: string) => member, getMemberId: (node: string) => node },
+      diskSpace: UNLIMITED_DISK_SPACE,
+      peers: { connected: (node: string) => node !== 'n3' },
+    } as LeadingReplica['host'],
     core: reserve.core,
     lag: { isLagging: () => false, declinesLead: () => false },
     policy: { forceHandOver: () => expect.fail('the handover is not forced') },
     isReserve,
     isSendingTo: () => false,
+    wake: () => {},
   });
   for (let nowMs = 0; nowMs < 3000; nowMs += 10) {
     tick(members, nowMs);
-    transfer.toBest(nowMs);
+    transfer.consider({ isLogReplica: true }, nowMs);
   }
   expect([recovering, healthy].map(({ core }) => core.status().role)).toContain('leader');
 });

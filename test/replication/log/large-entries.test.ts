@@ -3,8 +3,6 @@ import { expect, test } from 'vitest';
 import { CALM_NETWORK } from '../../../sim/env/network-faults.js';
 import { LIMITS } from '../../../src/base/limits.js';
 import type { RaftMessage } from '../../../src/protocol/raft/types.js';
-import { UNLIMITED_DISK_SPACE } from '../../../src/replication/disk-space-status.js';
-import { LeadershipTransfer } from '../../../src/replication/log/leadership/leadership-transfer.js';
 import { RAFT } from '../../../src/replication/log/raft-protocol.js';
 import { HeldMessages } from '../../../src/replication/log/replica/held-messages.js';
 import { append } from '../../protocol/raft/bench.js';
@@ -28,43 +26,6 @@ test('a deposed leader is re-elected before its queued large entries have arrive
   world.filter = () => true;
   world.until('it leads again', () => leader.replica.leading);
   expect(other!.replica.status().lastIndex).toBe(lastIndex);
-});
-
-test('a leader transfers to the preferred member only when no large entries are in flight', () => {
-  const world = new ReplicaWorld({ seed: 'succession' });
-  world.leader();
-  const { life, id: self } = world.members[1]!;
-  const preferred = world.memberIds.getMemberId('n1');
-  const asked: string[] = [];
-  const core = {
-    status: () => ({
-      ...life.replica.status(),
-      activePeers: new Set([preferred]),
-      matchIndexes: new Map([[preferred, life.replica.status().commitIndex]]),
-    }),
-    transferLeadership: (to: string) => asked.push(to) > 0,
-    uncommittedBytes: 12 * MEBIBYTE,
-  };
-  const leadershipTransfer = new LeadershipTransfer({
-    host: {
-      self,
-      env: life.env,
-      memberIds: world.memberIds,
-      timing: life.replica.host.timing,
-      peers: life.hub,
-      diskSpace: UNLIMITED_DISK_SPACE,
-    },
-    core,
-    policy: life.replica.policy,
-    lag: life.replica.lag,
-    isReserve: () => false,
-    isSendingTo: () => false,
-  });
-  leadershipTransfer.toPreferred(['n1', 'n2', 'n3'], 10_000);
-  expect(asked).toEqual([]);
-  core.uncommittedBytes = 1000;
-  leadershipTransfer.toPreferred(['n1', 'n2', 'n3'], 20_000);
-  expect(asked).toEqual([preferred]);
 });
 
 test('large appends are admitted to the log in order, and votes and heartbeats bypass them', () => {

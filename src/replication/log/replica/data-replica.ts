@@ -9,6 +9,7 @@
 
 import { replicasAwaited } from '../../../keyspace/replication-kinds/primary.js';
 import type { LogEntry, NodeId } from '../../../protocol/log-core.js';
+import type { LeaderFacts } from '../../../protocol/transfer-plan.js';
 import type { GroupStateMachine } from '../../../store/machine/group-state-machine.js';
 import { isCut, isSlotEntry } from '../../../store/slots/slot-entries.js';
 import type { GroupNote } from '../../group-note.js';
@@ -269,8 +270,11 @@ export class DataReplica extends Replica<PendingRequest> implements ReplicaView 
     this.#replies.begin(lastIndex);
   }
 
+  protected override describeMissingData(nowMs: number): LeaderFacts {
+    return { areSlotsMissing: this.slots.shouldHandOver(nowMs) };
+  }
+
   protected override lead(nowMs: number): void {
-    if (this.slots.shouldHandOver(nowMs)) this.leadershipTransfer.toAny(nowMs);
     this.#replies.updateReachability(this.status(), nowMs);
     this.slots.lead(nowMs);
     this.#entries.lead(nowMs);

@@ -8,6 +8,7 @@
  * - it leads only when no data node can, because it alone has the longest log, and hands over as soon as a data node has caught
  *   up.
  */
+import type { LeaderFacts } from '../../../protocol/transfer-plan.js';
 import { Replica } from './replica.js';
 import type { ReplicaHost, ReplicaStart } from './replica-host.js';
 
@@ -23,8 +24,8 @@ export class LogReplica extends Replica<never> {
     return true;
   }
 
-  protected override lead(nowMs: number): void {
-    this.handOver(nowMs);
+  protected override describeMissingData(): LeaderFacts {
+    return { isLogReplica: true };
   }
 
   override encodeMetadata(): Buffer {
@@ -33,6 +34,7 @@ export class LogReplica extends Replica<never> {
 
   override replaceState(): void {}
 
+  protected override lead(): void {}
   protected override proposeBuffered(): void {}
   protected override applyEntry(): void {}
   override serveRead(): void {}

@@ -28,6 +28,7 @@ import type {
   OtherLog,
   OutgoingMessage,
 } from '../../../protocol/log-core.js';
+import type { LeaderFacts } from '../../../protocol/transfer-plan.js';
 import type { GroupLog } from '../../../wal/types.js';
 import type { Checkpointed } from '../../checkpointer.js';
 import type { Driven } from '../../driver.js';
@@ -88,7 +89,7 @@ export abstract class Replica<Read>
   readonly #retention: LogRetention;
   /** Waiting syncs, the oldest first. */
   readonly #unsynced: Unsynced[] = [];
-  protected readonly leadershipTransfer: LeadershipTransfer;
+  readonly #transfer: LeadershipTransfer;
   readonly lag: MemberLag;
   readonly #takeover: DeferredTakeover;
   /** Finds out who belongs to the group, when that was lost with the state. */
@@ -152,13 +153,14 @@ export abstract class Replica<Read>
     this.memberLookup = new MemberLookup(this);
     this.#catchUp = new CatchUpTracker(host.env.clock);
     const { core, policy, state, logNumber, groupLog } = this;
-    this.leadershipTransfer = new LeadershipTransfer({
+    this.#transfer = new LeadershipTransfer({
       host,
       core,
       policy,
       lag: this.lag,
       isReserve: options.isReserve,
       isSendingTo: (node) => this.#outgoing.isSendingTo(node),
+      wake: () => this.markDirty(),
     });
     const shared = { logNumber, host, core, policy, state, wake: () => this.markDirty() };
     this.#outgoing = new OutgoingSnapshots({
@@ -279,42 +281,70 @@ export abstract class Replica<Read>
   tick(nowMs: number): void {
     if (this.#failed) return;
     this.guard(() => {
-      this.core.setDiskHangs(this.host.disk.hangs);
       this.#receiver.followContradiction();
       this.state.followPrimary();
-      this.core.setStateMissing(this.#yieldsToOthers);
-      this.#reportReflected();
-      const { commitIndex } = this.core.status();
-      if (this.#leading && this.#isHeldByReads) this.lag.excuse(Number.POSITIVE_INFINITY);
-      this.lag.tick(nowMs, commitIndex, this.#isApplying ? this.appliedIndex : commitIndex);
+      this.#informCore();
+      this.#measureLag(nowMs);
       this.core.tick(nowMs);
       this.#receiver.advance();
       this.#outgoing.tick(nowMs);
-      if (this.#leader !== undefined && !(this.#leading && this.stateMissing))
-        this.memberLookup.noteLeader(nowMs);
+      if (this.#hasServingLeader) this.memberLookup.noteLeader(nowMs);
       this.#keepUp(nowMs);
       if (this.#staleIndex > 0) this.#outgrowStaleEntries();
-      if (this.stateMissing) this.#seekState(nowMs);
-      else if (this.#leading) {
-        this.#offerLead(nowMs);
-        this.#settle(nowMs);
-        this.lead(nowMs);
-      }
+      if (this.#leading) this.#tickLeader(nowMs);
+      else if (this.#needsStateFromPeer) this.#seekState(nowMs);
     });
     if (this.core.hasEffects()) this.markDirty();
   }
 
-  /** Hands over if another member would lead better. Load follows the lead, so the preferred member waits until it has passed. */
-  #offerLead(nowMs: number): void {
-    const { host, starvation } = this;
-    if (
-      !host.diskSpace.hasFreeSpace(host.self) ||
-      this.lag.isFarBehind ||
-      starvation?.shouldHandOver === true
-    )
-      this.leadershipTransfer.toHealthy(nowMs, starvation?.isStarving === true);
-    else if (this.policy.prefersFirstMember && starvation?.followsLead !== true && !this.#isHeldByReads)
-      this.leadershipTransfer.toPreferred(this.members, nowMs);
+  #informCore(): void {
+    this.core.setDiskHangs(this.host.disk.hangs);
+    this.core.setStateMissing(this.#yieldsToOthers);
+    this.#reportReflected();
+  }
+
+  #measureLag(nowMs: number): void {
+    const { commitIndex } = this.core.status();
+    if (this.#leading && this.#isHeldByReads) this.lag.excuse(Number.POSITIVE_INFINITY);
+    this.lag.tick(nowMs, commitIndex, this.#isApplying ? this.appliedIndex : commitIndex);
+  }
+
+  get #hasServingLeader(): boolean {
+    return this.#leader !== undefined && !(this.#leading && this.stateMissing);
+  }
+
+  get #needsStateFromPeer(): boolean {
+    return this.stateMissing && !this.state.isDropping && this.state.spool === undefined;
+  }
+
+  #tickLeader(nowMs: number): void {
+    if (this.stateMissing) {
+      this.#transfer.consider({ isStateMissing: this.#needsStateFromPeer }, nowMs);
+      return;
+    }
+    // A leader that lacks data would take any successor, so a healthy or preferred one gets its chance first.
+    this.#transfer.consider(this.#describeHealth(), nowMs);
+    this.#settle(nowMs);
+    this.#transfer.consider(this.describeMissingData(nowMs), nowMs);
+    this.lead(nowMs);
+  }
+
+  #describeHealth(): LeaderFacts {
+    const { self, diskSpace, memberIds } = this.host;
+    const preferred = this.policy.prefersFirstMember ? (this.members[0] ?? self) : self;
+    return {
+      isDiskFull: !diskSpace.hasFreeSpace(self),
+      isFarBehind: this.lag.isFarBehind,
+      starvation: this.starvation,
+      isServingLongReads: this.#isHeldByReads,
+      preferred: preferred === self ? undefined : memberIds.getMemberId(preferred),
+      uncommittedBytes: this.core.uncommittedBytes,
+    };
+  }
+
+  /** Describes the data that this leader lacks although it has its state. */
+  protected describeMissingData(_nowMs: number): LeaderFacts {
+    return {};
   }
 
   /** It is undefined in a log whose members send no reports, since its lead would return to a preferred member that starves. */
@@ -401,7 +431,7 @@ export abstract class Replica<Read>
   /** Hands leadership over to a member with all entries, because this node is leaving. */
   handOver(nowMs: number): void {
     if (this.#failed || !this.#leading) return;
-    if (this.leadershipTransfer.toBest(nowMs)) this.markDirty();
+    this.#transfer.consider({ isStopping: true }, nowMs);
   }
 
   /** Makes this node the next primary, as ordered by an operator. Returns false when that is not possible yet. */
@@ -496,7 +526,7 @@ export abstract class Replica<Read>
     // A replica without its state could lead but answer nothing, and a leader receives no snapshot.
     // An appointed primary has already resigned, so its successor must take over if it has a copy.
     if (this.host.protocol.handsOver(message)) {
-      this.leadershipTransfer.noteRequest(from);
+      this.#transfer.noteRequest(from);
       if (this.state.rules.hasCopy && !this.policy.handsOverOnStop) this.#resumeState();
       else if (!this.state.rules.mayApply || !this.hasNoBetterSource) return;
       else if (this.policy.handsOverOnStop && this.#takeover.holds(() => this.step(from, message))) return;
@@ -878,13 +908,8 @@ export abstract class Replica<Read>
     return Math.max(0, this.groupLog.term(index));
   }
 
-  /** Requests the missing state from the leader. A leader without a state hands over to a member that may have it. */
+  /** Requests the missing state from the leader. */
   #seekState(nowMs: number): void {
-    if (this.state.isDropping || this.state.spool !== undefined) return;
-    if (this.#leading) {
-      this.leadershipTransfer.toAny(nowMs);
-      return;
-    }
     this.requestSnapshot(nowMs);
     // A leader has no newer state to send if it cannot commit without this member, which must then learn that it votes.
     const awaitsSnapshot = this.state.rules.snapshot !== 'none' || !this.memberLookup.hasLostMembers;

@@ -62,7 +62,7 @@ function lead(traits: readonly Trait[] = [], areBoth = false) {
       diskSpace: { ...UNLIMITED_DISK_SPACE, hasFreeSpace: (id) => !has('full', id) },
       timing: { electionTimeoutMs: ELECTION_TIMEOUT_MS } as LogTiming,
     },
-    core: { status, transferLeadership: (to) => asked.push(to) > 0 && state.accepts, uncommittedBytes: 0 },
+    core: { status, transferLeadership: (to) => asked.push(to) > 0 && state.accepts },
     policy: { forceHandOver: (to) => void asked.push(to) },
     lag: {
       isLagging: (id) => has('lagging', id) || has('starving', id),
@@ -70,6 +70,7 @@ function lead(traits: readonly Trait[] = [], areBoth = false) {
     },
     isReserve: (id) => has('a log replica', id),
     isSendingTo: (id) => has('receiving a snapshot', id),
+    wake: () => {},
   });
   if (traits.includes('stopping')) transfer.noteRequest('n2');
   /** Makes a call at each of these times, and returns the members that each call has asked. */
@@ -86,17 +87,21 @@ describe('a leader that stops', () => {
     'passes over the longest log if its member is %s',
     (trait) => {
       const { transfer, askAt } = lead([trait]);
-      expect(askAt([0], (nowMs) => transfer.toBest(nowMs))).toEqual(['n3']);
+      expect(askAt([0], (nowMs) => transfer.consider({ isStopping: true }, nowMs))).toEqual(['n3']);
     },
   );
 
   test('asks each member in turn, beginning with the longest log in each term', () => {
     const { transfer, state, askAt } = lead(['lagging'], true);
-    expect(askAt([0, 1, 2], (nowMs) => transfer.toBest(nowMs))).toEqual(['n2', 'n3', 'n2']);
+    expect(askAt([0, 1, 2], (nowMs) => transfer.consider({ isStopping: true }, nowMs))).toEqual([
+      'n2',
+      'n3',
+      'n2',
+    ]);
     state.term++;
-    expect(askAt([3], (nowMs) => transfer.toBest(nowMs))).toEqual(['n2']);
+    expect(askAt([3], (nowMs) => transfer.consider({ isStopping: true }, nowMs))).toEqual(['n2']);
     state.accepts = false;
-    expect(transfer.toBest(4)).toBe(false);
+    expect(askAt([4], (nowMs) => transfer.consider({ isStopping: true }, nowMs))).toEqual(['n3,n2']);
   });
 });
 
@@ -105,7 +110,7 @@ describe('a leader that is unhealthy', () => {
     'passes over a member that is %s',
     (trait) => {
       const { transfer, askAt } = lead([trait]);
-      expect(askAt([0], (nowMs) => transfer.toHealthy(nowMs, false))).toEqual(['n3']);
+      expect(askAt([0], (nowMs) => transfer.consider({ isDiskFull: true }, nowMs))).toEqual(['n3']);
     },
   );
 
@@ -117,17 +122,18 @@ describe('a leader that is unhealthy', () => {
     'takes a %s member only if that starves and the leader does not (it does: %s)',
     (trait, isStarving, asked) => {
       const { transfer, askAt } = lead([trait], true);
-      expect(askAt([0], (nowMs) => transfer.toHealthy(nowMs, isStarving))).toEqual([asked]);
+      const starvation = { isStarving, shouldHandOver: false, followsLead: false };
+      expect(askAt([0], (nowMs) => transfer.consider({ isDiskFull: true, starvation }, nowMs))).toEqual([
+        asked,
+      ]);
     },
   );
 
   test('tries another member after a failed attempt', () => {
     const { transfer, askAt } = lead();
-    expect(askAt([0, CHECK_MS - 1, CHECK_MS], (nowMs) => transfer.toHealthy(nowMs, false))).toEqual([
-      'n2',
-      '',
-      'n3',
-    ]);
+    expect(
+      askAt([0, CHECK_MS - 1, CHECK_MS], (nowMs) => transfer.consider({ isDiskFull: true }, nowMs)),
+    ).toEqual(['n2', '', 'n3']);
   });
 });
 
@@ -142,17 +148,17 @@ describe('the preferred member', () => {
     'stopping',
   ])('does not get the lead while it is %s', (trait) => {
     const { transfer, askAt } = lead([trait]);
-    expect(askAt([0], (nowMs) => transfer.toPreferred(['n2', 'n1'], nowMs))).toEqual(['']);
+    expect(askAt([0], (nowMs) => transfer.consider({ preferred: 'n2' }, nowMs))).toEqual(['']);
   });
 
   test('gets it back two election timeouts after it has handed over', () => {
     const { transfer, askAt } = lead(['stopping']);
-    expect(askAt([2999, 3000], (nowMs) => transfer.toPreferred(['n2', 'n1'], nowMs))).toEqual(['', 'n2']);
+    expect(askAt([2999, 3000], (nowMs) => transfer.consider({ preferred: 'n2' }, nowMs))).toEqual(['', 'n2']);
   });
 
   test('is asked after a longer pause for each attempt that has blocked writes, within one term', () => {
     const { transfer, state, askAt } = lead();
-    const offer = (nowMs: number): void => transfer.toPreferred(['n2', 'n1'], nowMs);
+    const offer = (nowMs: number): void => transfer.consider({ preferred: 'n2' }, nowMs);
     expect(askAt([0, 2000, 4000, 8000, 10_000], offer)).toEqual(['n2', '', 'n2', '', 'n2']);
     state.term++;
     state.accepts = false;
@@ -165,15 +171,22 @@ test.each<Trait>(['silent', 'a log replica', 'lagging'])(
   (trait) => {
     const { transfer, askAt } = lead([trait]);
     const timesMs = [0, 1, ...[1, 2, 3, 4].map((checks) => checks * CHECK_MS)];
-    expect(askAt(timesMs, (nowMs) => transfer.toAny(nowMs))).toEqual(['n3', '', 'n3', 'n3', 'n3', 'n3']);
+    expect(askAt(timesMs, (nowMs) => transfer.consider({ isStateMissing: true }, nowMs))).toEqual([
+      'n3',
+      '',
+      'n3',
+      'n3',
+      'n3',
+      'n3',
+    ]);
   },
 );
 
 test('a leader that lacks keys asks another member although the preferred one is down', () => {
   const { transfer, askAt } = lead(['silent']);
   const tick = (nowMs: number): void => {
-    transfer.toPreferred(['n2', 'n1', 'n3'], nowMs);
-    transfer.toAny(nowMs);
+    transfer.consider({ preferred: 'n2' }, nowMs);
+    transfer.consider({ isStateMissing: true }, nowMs);
   };
   expect(askAt([0, 1, CHECK_MS], tick)).toEqual(['n3', '', 'n3']);
 });
