@@ -313,8 +313,8 @@ export interface LogCore {
   readonly uncommittedBytes: number;
   /** Tells the core whether the caller's disk hangs, so that nothing becomes durable. If so, another member should lead. */
   setDiskHangs(hangs: boolean): void;
-  /** Tells the core whether the caller still waits for its state. Then other members should lead, and accept proposals. */
-  setStateMissing(isMissing: boolean): void;
+  /** Tells the core whether other members should lead and accept proposals, because the caller waits for its state or for slots. */
+  setYieldsToOthers(yields: boolean): void;
   /** The connection to a peer has closed: this is how a process that dies is noticed. */
   peerConnectionLost(peer: NodeId, nowMs: number): void;
   /** When `tick` begins a campaign, unless another member is heard before; infinite when it will not. */

@@ -30,11 +30,11 @@ export class GroupState implements GroupLog {
   hardStateSegment = 0;
   markSegment = 0;
   recovered: RecoveredGroup = EMPTY;
-  readIndex: (() => number) | undefined;
+  findEvictableIndex: (() => number) | undefined;
 
   /** Entries after this index have not been read by all readers yet. */
   get neededAfter(): number {
-    return this.readIndex?.() ?? this.table.last;
+    return this.findEvictableIndex?.() ?? this.table.last;
   }
 
   constructor(number: number, use: CacheUse, find: FindSegment) {
@@ -61,7 +61,7 @@ export class GroupState implements GroupLog {
     this.hardStateSegment = 0;
     this.markSegment = 0;
     this.recovered = EMPTY;
-    this.readIndex = undefined;
+    this.findEvictableIndex = undefined;
   }
 
   firstIndex(): number {

@@ -18,7 +18,7 @@ export interface GroupLog extends LogReader {
   /** Returns the total payload size of the entries after this index. */
   payloadBytesAfter(index: number): number;
   /** The index up to which no reader, here or on other nodes, is expected to need entries. Large entries after it stay in memory. */
-  readIndex: (() => number) | undefined;
+  findEvictableIndex: (() => number) | undefined;
 }
 
 /**

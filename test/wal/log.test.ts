@@ -167,8 +167,8 @@ describe('A log', () => {
     const harness = new LogHarness({ cacheBytes: 4096 });
     const { log } = harness;
     const group = log.group(1);
-    let readIndex = 0;
-    group.readIndex = () => readIndex;
+    let evictableIndex = 0;
+    group.findEvictableIndex = () => evictableIndex;
     const read = (index: number): unknown => group.entries(index, index + 1, 1)[0]!.payload;
     // What is read back from the disk is another buffer each time.
     const isInMemory = (): boolean[] => {
@@ -181,7 +181,7 @@ describe('A log', () => {
     }
     log.uncache(1, 3);
     expect(isInMemory()).toEqual([true, true, true]);
-    readIndex = 2;
+    evictableIndex = 2;
     log.uncache(1, 3);
     expect(isInMemory()).toEqual([false, false, true]);
   });
@@ -190,17 +190,17 @@ describe('A log', () => {
     const harness = new LogHarness();
     const { log } = harness;
     const group = log.group(1);
-    let readIndex = 0;
-    group.readIndex = () => readIndex;
+    let evictableIndex = 0;
+    group.findEvictableIndex = () => evictableIndex;
     const read = (index: number): unknown => group.entries(index, index + 1, 1)[0]!.payload;
     const isInMemory = (index: number): boolean => new Set([read(index), read(index)]).size === 1;
     const last = LIMITS.readLogCacheEntries + 10;
     for (let index = 1; index < last; index++) log.append(1, [entry(index, 1)]);
     harness.commit();
-    readIndex = 5;
+    evictableIndex = 5;
     log.append(1, [entry(last, 1)]);
     expect([5, 6].map(isInMemory)).toEqual([false, true]);
-    readIndex = last;
+    evictableIndex = last;
     log.append(1, [entry(last + 1, 1)]);
     expect([11, 12].map(isInMemory)).toEqual([false, true]);
   });

@@ -99,7 +99,7 @@ export class MenciusCore implements LogCore, SharedLog {
   #changes: readonly number[];
   #isStateDirty = false;
   #isDiskHanging = false;
-  #lacksState = false;
+  #yieldsToOthers = false;
   #lastTickMs: number;
   #beatMs: number | undefined;
   /** The decided index at the last two heartbeats: a learner that has reached it has caught up. */
@@ -319,7 +319,7 @@ export class MenciusCore implements LogCore, SharedLog {
     if (isSilenceExcused !== undefined) this.#liveness.excuse(isSilenceExcused, this.#nowMs);
     const hasTakenOver = this.#liveness.tick(
       this.#nowMs,
-      this.isVoter && !this.#isStuck && !this.#lacksState,
+      this.isVoter && !this.#isStuck && !this.#yieldsToOthers,
       this.#isLagging,
     );
     if (beatMs !== this.#beatMs || hasTakenOver) this.#beat();
@@ -359,7 +359,7 @@ export class MenciusCore implements LogCore, SharedLog {
       term,
       leader,
       leads: isLeader,
-      lacksState: this.#lacksState || this.#isLagging,
+      lacksState: this.#yieldsToOthers || this.#isLagging,
       highest: this.#highest,
       takenThrough: this.#instances.order.members.includes(to) ? this.#instances.takenThrough(to) : 0,
       extent: this.#extent,
@@ -410,7 +410,7 @@ export class MenciusCore implements LogCore, SharedLog {
     return (
       this.isVoter &&
       !this.#isStuck &&
-      !this.#lacksState &&
+      !this.#yieldsToOthers &&
       this.#configurations.boundary === 0 &&
       this.#own.isReady &&
       this.#liveness.hearsMajority
@@ -688,8 +688,8 @@ export class MenciusCore implements LogCore, SharedLog {
     this.#isDiskHanging = hangs;
   }
 
-  setStateMissing(isMissing: boolean): void {
-    this.#lacksState = isMissing;
+  setYieldsToOthers(yields: boolean): void {
+    this.#yieldsToOthers = yields;
   }
 
   peerConnectionLost(peer: NodeId, nowMs: number): void {

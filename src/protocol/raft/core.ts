@@ -283,8 +283,8 @@ export class RaftCore implements LogCore {
     this.state.diskHangs = hangs;
   }
 
-  setStateMissing(isMissing: boolean): void {
-    this.state.isStateMissing = isMissing;
+  setYieldsToOthers(yields: boolean): void {
+    this.state.yieldsToOthers = yields;
   }
 
   get losses(): ToleratedLosses {

@@ -75,8 +75,8 @@ export class Election {
 
   /** Returns whether this member leaves the election to members that have their state. */
   #yieldsForLackOfState(): boolean {
-    const { isStateMissing, options } = this.#state;
-    return isStateMissing && options.mayForget === true && !this.#isNeeded;
+    const { yieldsToOthers, options } = this.#state;
+    return yieldsToOthers && options.mayForget === true && !this.#isNeeded;
   }
 
   /** Makes a learner or a removed member forget its silent leader, since others may know the current one. */

@@ -60,8 +60,8 @@ export class RaftState {
   nowMs: number;
   /** Whether the caller's disk hangs, so that this node can send no votes or acknowledgements. */
   diskHangs = false;
-  /** The caller has lost its state, or is receiving another one. */
-  isStateMissing = false;
+  /** Whether the caller waits for its state or for slots, so that another member should lead. */
+  yieldsToOthers = false;
   /** The caller has decided for a snapshot from which the log does not continue yet (`LogCore.setRestoring`). */
   isRestoring = false;
   /** A leader lacks entries that are committed here: the state based on them must be removed (`LogCoreOptions.mayForget`). */

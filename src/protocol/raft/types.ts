@@ -27,15 +27,18 @@ export type RaftMessage =
   | {
       readonly kind: 'append-response';
       readonly term: number;
-      readonly success: boolean /** Success: highest matching index. Failure: the rejected previousIndex. */;
-      readonly index: number /** Failure: where the leader should continue (thesis 5.3's conflict hint). */;
+      readonly success: boolean;
+      /** The highest matching index after a success, and otherwise the rejected `previousIndex`. */
+      readonly index: number;
+      /** After a failure the leader continues here (thesis 5.3's conflict hint). */
       readonly hintIndex: number;
       readonly hintTerm: number;
     }
   | {
       readonly kind: 'heartbeat';
       readonly term: number;
-      readonly commitIndex: number /** Highest read round for which this heartbeat confirms leadership. */;
+      readonly commitIndex: number;
+      /** The highest read round for which this heartbeat confirms leadership. */
       readonly readRound: number;
     }
   | { readonly kind: 'heartbeat-response'; readonly term: number; readonly readRound: number }
@@ -43,7 +46,8 @@ export type RaftMessage =
   | {
       readonly kind: 'read-index-response';
       readonly term: number;
-      readonly id: number /** -1: refused, because this node does not lead. */;
+      readonly id: number;
+      /** It is -1 if the request is rejected, because this node does not lead. */
       readonly index: number;
     }
   | { readonly kind: 'timeout-now'; readonly term: number }

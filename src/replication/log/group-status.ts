@@ -16,6 +16,7 @@ export interface LogView {
         readonly commitIndex: number;
         readonly appliedIndex: number;
         readonly lastIndex: number;
+        /** The last entry that the latest checkpoint reflects. The log itself is synced further. */
         readonly durableIndex: number;
         readonly pendingRequests: number;
         /** Member ids. Members that are being replaced are included. */
@@ -50,7 +51,7 @@ export function getLocalStatus(
     commitIndex,
     appliedIndex: replica.appliedIndex,
     lastIndex,
-    durableIndex: replica.durableIndex,
+    durableIndex: replica.checkpointIndex,
     pendingRequests: replica instanceof DataReplica ? replica.pendingRequests : 0,
     isInDoubt: replica.mayLackEntries,
     voters: [...new Set([...voters, ...outgoing])],

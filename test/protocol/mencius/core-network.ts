@@ -146,7 +146,7 @@ export class CoreNetwork {
     const life = ++node.life;
     const tick = (): void => {
       if (node.life !== life) return;
-      node.core.setStateMissing(node.isStateMissing);
+      node.core.setYieldsToOthers(node.isStateMissing);
       node.core.tick(this.nowMs);
       this.#keepMembers(node);
       this.#seekState(node);

@@ -37,7 +37,7 @@ it.each([
         maxUncommittedBytes: 2000,
       },
     });
-    core.setStateMissing(true);
+    core.setYieldsToOthers(true);
     let nowMs = 0;
     const passElectionTimeouts = (): void => {
       for (const endMs = nowMs + 3 * ELECTION_TIMEOUT_MS; nowMs < endMs; nowMs += 10) core.tick(nowMs);

@@ -199,7 +199,7 @@ describe('a member that would lead badly', () => {
     (_, options, isMissing, lateMs, neededMs) => {
       const waitsMs = [1, 0].map((lastIndex) => {
         const bench = new Bench({ terms: [1], options });
-        bench.core.setStateMissing(isMissing);
+        bench.core.setYieldsToOthers(isMissing);
         bench.step('n2', preVoteRequest(2, lastIndex, lastIndex));
         return measureWaitMs(bench);
       });
@@ -216,7 +216,7 @@ describe('a member that would lead badly', () => {
 
   it('supports no log replica while it has no state and logs may lose entries', () => {
     const bench = new Bench({ options: { mayForget: true, isReserve: (id) => id === 'n3' } });
-    bench.core.setStateMissing(true);
+    bench.core.setYieldsToOthers(true);
     expect(['n2', 'n3'].map((id) => bench.answer(id, preVoteRequest(1, 0, 0)))).toEqual([
       preVote(1),
       preVote(0, false),

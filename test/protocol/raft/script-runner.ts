@@ -258,7 +258,7 @@ class ScriptedGroup {
         break;
       }
       case 'lack-state':
-        node.core.setStateMissing(true);
+        node.core.setYieldsToOthers(true);
         return;
       case 'drop-state':
         if (node.core.isLogVoid) node.log.resetTo(0, 0);

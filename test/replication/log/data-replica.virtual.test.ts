@@ -406,9 +406,9 @@ test.each([
     return replica.appliedIndex;
   };
   const first = write();
-  world.until('it is on the disk', () => replica.durableIndex >= first);
+  world.until('it is on the disk', () => replica.checkpointIndex >= first);
   const second = write();
-  world.until('that is, too', () => replica.durableIndex >= second);
+  world.until('that is, too', () => replica.checkpointIndex >= second);
   expect(replica.groupLog.firstIndex()).toBeLessThanOrEqual(second);
   world.pass(500);
   expect(replica.groupLog.firstIndex() > second).toBe(members === 1);

@@ -60,7 +60,7 @@ describe('a group whose members change', () => {
     change(world, ['n1', 'n4']);
     const { appliedIndex } = world.leader().replica;
     world.until('checkpoints are ahead of the change', () =>
-      ['n1', 'n4'].every((id) => world.member(id).replica.durableIndex >= appliedIndex),
+      ['n1', 'n4'].every((id) => world.member(id).replica.checkpointIndex >= appliedIndex),
     );
     for (const member of world.members) member.crash();
     for (const id of ['n1', 'n4']) world.member(id).start();

@@ -27,7 +27,7 @@ function filled(options: WorldOptions): ReplicaWorld {
 
 function untilDurable(world: ReplicaWorld): void {
   world.until('all is durable', () =>
-    world.running.every(({ replica }) => replica.durableIndex === replica.appliedIndex),
+    world.running.every(({ replica }) => replica.checkpointIndex === replica.appliedIndex),
   );
 }
 

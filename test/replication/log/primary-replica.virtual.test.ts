@@ -250,7 +250,7 @@ test('the log keeps the entries that are applied while a checkpoint is written',
   const { replica } = world.leader();
   for (let n = 0; n < 2000 && replica.groupLog.firstIndex() < 30; n++) world.run('SET', 'k', n);
   expect(replica.groupLog.firstIndex()).toBeGreaterThanOrEqual(30);
-  expect(replica.groupLog.firstIndex()).toBeLessThanOrEqual(replica.durableIndex + 1);
+  expect(replica.groupLog.firstIndex()).toBeLessThanOrEqual(replica.checkpointIndex + 1);
 });
 
 testCaughtBugs({

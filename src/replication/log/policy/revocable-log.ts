@@ -59,7 +59,7 @@ export interface RetainedLog {
   readonly logNumber: number;
   /** The other members of the group. */
   readonly others: readonly MemberId[];
-  readonly durableIndex: number;
+  readonly checkpointIndex: number;
 }
 
 export interface EntryFetch {

@@ -22,10 +22,10 @@ export class UnreplicatedEntries {
    * Returns the last entry that may be dropped if replicas are known to have the log only up to `replicatedIndex`. The kept entries
    * are bounded, because deletions must be able to end a full disk.
    */
-  keep({ host, logNumber, others, durableIndex }: RetainedLog, replicatedIndex: number): number {
-    if (others.length === 0) return durableIndex;
+  keep({ host, logNumber, others, checkpointIndex }: RetainedLog, replicatedIndex: number): number {
+    if (others.length === 0) return checkpointIndex;
     this.#highestReplicatedIndex = Math.max(this.#highestReplicatedIndex, replicatedIndex);
-    if (replicatedIndex >= durableIndex) return durableIndex;
+    if (replicatedIndex >= checkpointIndex) return checkpointIndex;
     const { self, log, memberIds, diskSpace } = host;
     const fits = (member: MemberId): boolean => {
       const node = memberIds.getNodeId(member);
@@ -36,6 +36,6 @@ export class UnreplicatedEntries {
     const [maxEntries, maxBytes] = keepsLongLog
       ? [LIMITS.retainedLogEntries, Number.POSITIVE_INFINITY]
       : computeFullDiskBounds(host);
-    return Math.max(replicatedIndex, log.startOfLast(logNumber, durableIndex, maxEntries, maxBytes));
+    return Math.max(replicatedIndex, log.startOfLast(logNumber, checkpointIndex, maxEntries, maxBytes));
   }
 }

@@ -22,7 +22,7 @@ import type { MemberId, MemberIds } from '../leadership/member-ids.js';
 const AWAY_MS = 30_000;
 
 interface Report {
-  readonly durableIndex: number;
+  readonly checkpointIndex: number;
   readonly atMs: number;
 }
 
@@ -49,9 +49,9 @@ export class KeptLog {
   }
 
   /** Records a data node's report of the index up to which its state is durable. 0 means that it has no state. */
-  reported(node: NodeId, durableIndex: number): void {
+  reported(node: NodeId, checkpointIndex: number): void {
     const { env, memberIds } = this.#host;
-    this.#reports.set(memberIds.getMemberId(node), { durableIndex, atMs: env.clock.monotonicMs() });
+    this.#reports.set(memberIds.getMemberId(node), { checkpointIndex, atMs: env.clock.monotonicMs() });
   }
 
   /** Returns the last entry that no member needs any more. `dataNodes` are the members with data. */
@@ -62,13 +62,13 @@ export class KeptLog {
       .filter((node) => node !== self)
       .map((node) => this.#reports.get(memberIds.getMemberId(node)));
     if (log.statistics().sizeBytes <= LIMITS.keptLogBytes)
-      return Math.min(Number.MAX_SAFE_INTEGER, ...reports.map((report) => report?.durableIndex ?? 0));
+      return Math.min(Number.MAX_SAFE_INTEGER, ...reports.map((report) => report?.checkpointIndex ?? 0));
     const sinceMs = env.clock.monotonicMs() - AWAY_MS;
     const live = reports.filter(
-      (report) => report !== undefined && report.atMs > sinceMs && report.durableIndex > 0,
+      (report) => report !== undefined && report.atMs > sinceMs && report.checkpointIndex > 0,
     );
     // If none of the data nodes is present, a log replica has the only remaining copies of the latest writes.
     if (live.length === 0 && memberIds.isLogNode(self)) return 0;
-    return Math.min(Number.MAX_SAFE_INTEGER, ...live.map((report) => report!.durableIndex));
+    return Math.min(Number.MAX_SAFE_INTEGER, ...live.map((report) => report!.checkpointIndex));
   }
 }

@@ -16,9 +16,9 @@ const SILENT_MS = 1500;
 
 interface CheckpointedLog {
   readonly status: LogStatus;
-  readonly durableIndex: number;
+  readonly checkpointIndex: number;
   /** The durable index of the checkpoint before. */
-  readonly durableBefore: number;
+  readonly previousCheckpointIndex: number;
   /** Entries up to here are dropped, since a quiet group would otherwise keep all segments that the busy ones write after them. */
   readonly staleIndex: number;
   /** Whether the state has all its slots. */
@@ -41,7 +41,13 @@ export class LogRetention {
   }
 
   /** Called after each checkpoint. Returns the last entry that may be dropped. */
-  checkpointed({ status, durableIndex, durableBefore, staleIndex, isComplete }: CheckpointedLog): number {
+  checkpointed({
+    status,
+    checkpointIndex,
+    previousCheckpointIndex,
+    staleIndex,
+    isComplete,
+  }: CheckpointedLog): number {
     const { log, diskSpace } = this.#host;
     const others = this.listOthers(status);
     const isAlone = others.length === 0;
@@ -51,12 +57,12 @@ export class LogRetention {
     // The missing slots would be absent from a snapshot, which would remove them from members that still have them. So these
     // members must be able to catch up from the log.
     const usualIndex = isComplete
-      ? Math.max(staleIndex, log.startOfLast(this.#logNumber, durableIndex, recentEntries, recentBytes))
-      : durableIndex - LIMITS.retainedForMissingEntries;
+      ? Math.max(staleIndex, log.startOfLast(this.#logNumber, checkpointIndex, recentEntries, recentBytes))
+      : checkpointIndex - LIMITS.retainedForMissingEntries;
     // If the last checkpoint is unreadable, no other node has the entries since the one before.
-    if (isAlone) return maxEntries > 0 ? Math.min(usualIndex, durableBefore) : usualIndex;
+    if (isAlone) return maxEntries > 0 ? Math.min(usualIndex, previousCheckpointIndex) : usualIndex;
 
-    const minIndex = log.startOfLast(this.#logNumber, durableIndex, maxEntries, Number.POSITIVE_INFINITY);
+    const minIndex = log.startOfLast(this.#logNumber, checkpointIndex, maxEntries, Number.POSITIVE_INFINITY);
     return this.#keepForMembers(others, status, minIndex, usualIndex);
   }
 

@@ -121,7 +121,7 @@ export abstract class Replica<Read>
     this.#retention = new LogRetention(host, this.logNumber, this.member);
     this.seenPromises = host.protocol.createSeenPromises();
     this.groupLog = host.log.group(this.logNumber);
-    this.groupLog.readIndex = () => this.#readIndex();
+    this.groupLog.findEvictableIndex = () => this.#findEvictableIndex();
     this.state = new ReplicaState(this, start);
     const options = buildCoreOptions(host, start, this.groupLog);
     this.lag = new MemberLag(this.member, host.timing.electionTimeoutMs);
@@ -136,7 +136,7 @@ export abstract class Replica<Read>
       keepsUp: () => this.#isApplying && !this.lag.isLagging(this.member),
     });
     this.policy = host.protocol.createPolicy(this.core, start);
-    this.core.setStateMissing(start.stateMissing);
+    this.core.setYieldsToOthers(start.stateMissing);
     if (start.spool !== undefined) this.policy.setRestoring(true);
     this.#durableIndexTracker = new DurableIndexTracker({
       log: host.log,
@@ -185,7 +185,7 @@ export abstract class Replica<Read>
   }
 
   /** Returns the index up to which entries have been applied here and have reached all members that keep up. */
-  #readIndex(): number {
+  #findEvictableIndex(): number {
     if (this.#failed) return this.groupLog.lastIndex();
     let index = this.appliedIndex;
     if (!this.#leading) return index;
@@ -195,8 +195,8 @@ export abstract class Replica<Read>
   }
 
   /** Index up to which the state is durable in the engines. */
-  get durableIndex(): number {
-    return this.state.durableIndex;
+  get checkpointIndex(): number {
+    return this.state.checkpointIndex;
   }
 
   /** Whether the state is being replaced, or was when the node stopped. Nothing can be read or applied in the meantime. */
@@ -299,7 +299,7 @@ export abstract class Replica<Read>
 
   #informCore(): void {
     this.core.setDiskHangs(this.host.disk.hangs);
-    this.core.setStateMissing(this.#yieldsToOthers);
+    this.core.setYieldsToOthers(this.#yieldsToOthers);
     this.#reportReflected();
   }
 
@@ -669,20 +669,27 @@ export abstract class Replica<Read>
   }
 
   checkpointed(note: GroupNote): number {
-    const durableBefore = this.durableIndex;
+    const previousCheckpointIndex = this.checkpointIndex;
     if (!this.state.checkpointed(note)) return 0;
-    invariant(this.durableIndex <= this.appliedIndex, 'a checkpoint reflects only applied entries');
-    this.#durableIndexTracker.reaches(this.durableIndex);
-    const { host, logNumber, durableIndex, isComplete } = this;
-    const staleIndex = Math.min(durableIndex, host.log.findLastStale(logNumber));
+    invariant(this.checkpointIndex <= this.appliedIndex, 'a checkpoint reflects only applied entries');
+    this.#durableIndexTracker.reaches(this.checkpointIndex);
+    const { host, logNumber, checkpointIndex, isComplete } = this;
+    const staleIndex = Math.min(checkpointIndex, host.log.findLastStale(logNumber));
     this.#staleIndex = staleIndex;
     const status = this.core.status();
     const others = this.#retention.listOthers(status);
     return Math.min(
-      this.#retention.checkpointed({ status, durableIndex, durableBefore, staleIndex, isComplete }),
-      this.policy.revocable?.keepUnreplicated({ host, logNumber, others, durableIndex }) ?? durableIndex,
+      this.#retention.checkpointed({
+        status,
+        checkpointIndex,
+        previousCheckpointIndex,
+        staleIndex,
+        isComplete,
+      }),
+      this.policy.revocable?.keepUnreplicated({ host, logNumber, others, checkpointIndex }) ??
+        checkpointIndex,
       this.#outgoing.compactableIndex,
-      Math.max(durableBefore, this.#findLaggingIndex()),
+      Math.max(previousCheckpointIndex, this.#findLaggingIndex()),
       this.#durableIndexTracker.index,
       this.policy.compactableIndex,
       this.keptLog.compactableIndex(this.members, status.configuration),

@@ -34,7 +34,7 @@ interface StateHolder {
   readonly isMember: boolean;
   readonly failed: boolean;
   readonly stateMissing: boolean;
-  readonly durableIndex: number;
+  readonly checkpointIndex: number;
   readonly appliedIndex: number;
   readonly slots: {
     readonly completeIndex: number;
@@ -68,7 +68,7 @@ export class StateReports {
     )
       return;
     const report = {
-      durableIndex: stateMissing ? 0 : replica.durableIndex,
+      durableIndex: stateMissing ? 0 : replica.checkpointIndex,
       completeIndex: slots.completeIndex,
       appliedIndex: stateMissing || starvation?.declinesLead === true ? 0 : replica.appliedIndex,
     };

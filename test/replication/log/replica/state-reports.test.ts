@@ -9,8 +9,8 @@ test.each(['has a state', 'has none', 'has failed'])(
   (condition) => {
     const { world, follower, untilApplied } = startGroup({ checkpointIntervalMs: 100 });
     const { replica } = follower;
-    world.until('its state is durable', () => replica.durableIndex === replica.appliedIndex);
-    const { durableIndex } = replica;
+    world.until('its state is durable', () => replica.checkpointIndex === replica.appliedIndex);
+    const durableIndex = replica.checkpointIndex;
     world.run('SET', 'k', 'new');
     untilApplied();
     if (condition === 'has none') replica.state.discard();

@@ -115,14 +115,14 @@ describe('a receiver', () => {
         'fetched',
         losesState,
       );
-      const before = [replica.status().lastIndex, replica.durableIndex];
+      const before = [replica.status().lastIndex, replica.checkpointIndex];
       world.commitLatencyMs = 1000;
       tell('end');
       const phases = collect(MESSAGE.snapshotAcknowledgement, 600).map(
         (body) => decode(SNAPSHOT_ACKNOWLEDGEMENT, body).phase,
       );
       expect(phases).not.toContain(PHASE.durable);
-      expect([replica.status().lastIndex, replica.durableIndex]).toEqual(before);
+      expect([replica.status().lastIndex, replica.checkpointIndex]).toEqual(before);
       const { baseIndex, baseTerm } = snapshot;
       expect(replica.note()).toMatchObject({
         appliedIndex: baseIndex,
@@ -132,7 +132,7 @@ describe('a receiver', () => {
       });
       world.commitLatencyMs = 1;
       heal();
-      world.until('the snapshot is durable', () => replica.durableIndex >= baseIndex);
+      world.until('the snapshot is durable', () => replica.checkpointIndex >= baseIndex);
       untilApplied();
       expect([replica.note().snapshotIndex, follower.digests()]).toEqual([baseIndex, leader.digests()]);
     },
@@ -285,7 +285,7 @@ test('a checkpoint lets the log be compacted only if the state was whole at its 
   onTestFinished(changeLimits({ retainedLogEntries: 0 }));
   const { replica } = startGroup({ checkpointIntervalMs: 600_000 }).follower;
   const note = replica.note();
-  expect([replica.checkpointed({ ...note, stateMissing: true }), replica.durableIndex]).toEqual([0, 0]);
+  expect([replica.checkpointed({ ...note, stateMissing: true }), replica.checkpointIndex]).toEqual([0, 0]);
   expect(replica.checkpointed(note)).toBe(replica.appliedIndex);
   replica.state.discard();
   expect(replica.checkpointed(note)).toBe(0);

@@ -41,7 +41,7 @@ function laggard(world: ReplicaWorld, writes = 60): Member {
   const seenIndex = world.leader().replica.appliedIndex;
   world.until('the log is cut', () =>
     world.running.every(({ replica, life }) => {
-      return replica.durableIndex >= seenIndex && life.log.group(1).firstIndex() > seenIndex - 5;
+      return replica.checkpointIndex >= seenIndex && life.log.group(1).firstIndex() > seenIndex - 5;
     }),
   );
   return follower;
@@ -119,11 +119,11 @@ describe('a follower that needs a snapshot', () => {
       'the snapshot is in',
       () => follower.replica.appliedIndex > 10 && !follower.replica.stateMissing,
     );
-    world.until('it is durable', () => follower.replica.durableIndex > 10);
-    const { durableIndex } = follower.replica;
+    world.until('it is durable', () => follower.replica.checkpointIndex > 10);
+    const { checkpointIndex } = follower.replica;
     follower.crash();
     follower.start();
-    expect(follower.replica.appliedIndex).toBeGreaterThanOrEqual(durableIndex);
+    expect(follower.replica.appliedIndex).toBeGreaterThanOrEqual(checkpointIndex);
     expect(follower.replica.state.rules.hasCopy).toBe(true);
     world.agree();
   });
@@ -317,7 +317,7 @@ describe('a follower that needs a snapshot', () => {
         if (message.to === follower.id && isChunk(message)) left--;
       };
       follower.start();
-      world.until('the point is reached', () => left <= 0 || follower.replica.durableIndex > 15);
+      world.until('the point is reached', () => left <= 0 || follower.replica.checkpointIndex > 15);
       world.pass(point % 7);
       follower.crash(point % 2 === 0 ? 'lose' : 'tear');
       follower.start();

@@ -57,7 +57,7 @@ export class ReplicaState {
   readonly committed: CommittedEntries;
   appliedIndex: number;
   /** Index up to which the state is durable in the engines. */
-  durableIndex: number;
+  checkpointIndex: number;
   /** The wait lasts until a snapshot is decided, so that the status and the log do not change with each attempt. */
   spaceWait: SpaceWait | undefined;
   #current: ReplicaCondition;
@@ -74,7 +74,7 @@ export class ReplicaState {
     this.#replica = replica;
     this.committed = new CommittedEntries(replica.groupLog);
     this.appliedIndex = start.appliedIndex;
-    this.durableIndex = start.appliedIndex;
+    this.checkpointIndex = start.appliedIndex;
     this.#current = toFirstCondition(start);
     this.#rules = REPLICA_RULES[this.#current.name];
     this.#unrecorded = start.isNewcomer ? 'yes' : 'no';
@@ -252,7 +252,7 @@ export class ReplicaState {
         this.committed.clear();
       }
       core.restore(index, term, snapshot.configuration);
-      this.durableIndex = index;
+      this.checkpointIndex = index;
       if (spool === undefined) {
         if (isRestoring) policy.setRestoring(false);
         onInstalled();
@@ -290,7 +290,7 @@ export class ReplicaState {
       if (policy.losses.isLogVoid) host.log.resetTo(replica.logNumber, 0, 0);
       policy.losses.forgetState();
       this.appliedIndex = groupLog.firstIndex() - 1;
-      this.durableIndex = this.appliedIndex;
+      this.checkpointIndex = this.appliedIndex;
       host.driver.markDirty(replica);
     });
   }
@@ -330,7 +330,7 @@ export class ReplicaState {
   /** Called when a checkpoint with this note is durable. Returns whether the log continues from it. */
   checkpointed(note: GroupNote): boolean {
     if (note.stateMissing || !this.#rules.mayApply) return false;
-    this.durableIndex = Math.max(this.durableIndex, note.appliedIndex);
+    this.checkpointIndex = Math.max(this.checkpointIndex, note.appliedIndex);
     return true;
   }
 }

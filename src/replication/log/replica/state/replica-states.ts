@@ -71,7 +71,7 @@ export interface ReplicaRules {
   readonly mayServe: boolean;
   /**
    * Whether it offers to lead. A suspended member does when its leader is gone, because the new term resumes its state. A member that
-   * does not can still be elected, since its log may be the longest, and hands over unless it gets a state (`LogCore.setStateMissing`).
+   * does not can still be elected, since its log may be the longest, and hands over unless it gets a state (`LogCore.setYieldsToOthers`).
    */
   readonly mayLead: boolean | 'if leaderless';
   /** Whether it has a state, or can complete one without a peer. An operator can appoint it then. */
