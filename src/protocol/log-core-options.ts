@@ -1,5 +1,6 @@
 /** Options for the core of a replicated log. */
 import type { HeartbeatSchedule } from './heartbeat-schedule.js';
+import type { TransferReason } from './leader-transfer.js';
 import type { ConfigurationAt, HardState, LogReader, NodeId } from './log-core.js';
 
 export interface LogCoreOptions {
@@ -68,6 +69,8 @@ export interface LogCoreOptions {
   readonly isLagging?: (member: NodeId) => boolean;
   /** Returns whether this member applies its entries promptly. If so, it applies all of them before it hands over. Default: false. */
   readonly keepsUp?: () => boolean;
+  /** Called when the core begins a transfer of leadership that the caller has not requested. */
+  readonly onTransfer?: (reason: TransferReason, successor: NodeId) => void;
   /**
    * Members may acknowledge entries before these are synced. Then a member that loses power forgets some; when a majority does,
    * even committed entries are lost, and a leader may lack entries that are committed here. Default: false, which makes that a

@@ -5,22 +5,14 @@
  * Invariant: every successor is a follower that responds.
  */
 import { invariant } from '../base/errors.js';
+import type { TransferReason } from './leader-transfer.js';
 import type { NodeId } from './log-core.js';
 
 /** A transfer blocks writes until the successor has the whole log, so an optional one waits while more than this is in flight. */
 const MAX_UNCOMMITTED_BYTES = 4 * 1024 * 1024;
 
-export type PlannedReason =
-  | 'shutdown'
-  | 'removed'
-  | 'disk-hang'
-  | 'log-replica'
-  | 'state-missing'
-  | 'slots-missing'
-  | 'disk-full'
-  | 'lagging'
-  | 'starved'
-  | 'preferred';
+/** An operator names the successor, so such a transfer needs no plan. */
+type PlannedReason = Exclude<TransferReason, 'operator'>;
 
 /** A fact that is absent does not hold. */
 export interface LeaderFacts {

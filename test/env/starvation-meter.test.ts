@@ -7,13 +7,23 @@ interface Period {
   readonly stoppedMs?: number;
   readonly queuedMs?: number;
   readonly processorMs: number;
+  /** The CPU time of the other threads. */
+  readonly backgroundMs?: number;
+  readonly isEmbedded?: boolean;
 }
 
-function measure({ stoppedMs = 0, queuedMs = 0, processorMs }: Period): number {
+function measure({
+  stoppedMs = 0,
+  queuedMs = 0,
+  processorMs,
+  backgroundMs = 0,
+  isEmbedded = false,
+}: Period): number {
   let nowMs = 0;
   const meter = new StarvationMeter({
     readProcessorMs: () => (nowMs / 100) * processorMs,
     readQueuedMs: () => (nowMs / 100) * queuedMs,
+    process: { isEmbedded, readAllThreadsMs: () => (nowMs / 100) * (processorMs + backgroundMs) },
   });
   while (nowMs < 6000) {
     meter.measure(nowMs);
@@ -26,6 +36,11 @@ function measure({ stoppedMs = 0, queuedMs = 0, processorMs }: Period): number {
 test.each<[string, Period]>([
   ['a quota of 3 %', { stoppedMs: 97, processorMs: 3 }],
   ['3 % beside other processes', { queuedMs: 97, processorMs: 3 }],
+  ['a quota of 5 % for all threads', { stoppedMs: 97, processorMs: 3, backgroundMs: 2 }],
+  [
+    '3 % beside the threads of its application',
+    { queuedMs: 97, processorMs: 3, backgroundMs: 97, isEmbedded: true },
+  ],
 ])('a loop with %s starves', (_name, period) => {
   expect(measure(period)).toBeGreaterThan(4000);
 });
@@ -33,6 +48,11 @@ test.each<[string, Period]>([
 test.each<[string, Period]>([
   ['has a quota of a quarter of a core', { stoppedMs: 75, queuedMs: 75, processorMs: 25 }],
   ['leaves that quota to other threads', { stoppedMs: 75, queuedMs: 75, processorMs: 2 }],
+  ['spends that quota on several cores at once', { stoppedMs: 92, processorMs: 2, backgroundMs: 23 }],
+  [
+    'is embedded and shares that quota with its background threads',
+    { stoppedMs: 92, processorMs: 6, backgroundMs: 19, isEmbedded: true },
+  ],
   ['shares a core with seven others', { queuedMs: 87, processorMs: 13 }],
   ['waits for the disk', { processorMs: 2 }],
   ['runs a long command', { processorMs: 100 }],

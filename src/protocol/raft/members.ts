@@ -93,15 +93,16 @@ export class MembershipChanger {
   #handOver(jointIndex: number): boolean {
     if (this.#triedToLeaveAt === jointIndex) return false;
     this.#triedToLeaveAt = jointIndex;
-    const successor = this.#transfer.plan({ isRemoved: true }, this.#keepsUp);
-    return successor !== undefined && this.#transfer.start(successor);
+    return this.#transfer.startPlanned({ isRemoved: true }, this.#keepsUp);
   }
 
   /** Asks the member with the longest log to campaign, so that the group need not wait an election time-out for the next leader. */
   #leave(): void {
     const state = this.#state;
-    const successor = this.#transfer.plan({ isRemoved: true }, this.#keepsUp);
-    if (successor !== undefined) state.outbox.send(successor, { kind: 'timeout-now', term: state.term });
+    this.#transfer.startPlanned({ isRemoved: true }, this.#keepsUp, (successor) => {
+      state.outbox.send(successor, { kind: 'timeout-now', term: state.term });
+      return true;
+    });
     this.#roles.becomeFollower(state.term, undefined);
   }
 }

@@ -96,12 +96,15 @@ export class RaftLeadershipTransfer {
   /** Hands over if the others can continue without this node. */
   #handOver(): void {
     if (!this.#state.voters.hasMajority(this.#keepsUp)) return;
-    const successor = this.plan({ isDiskHanging: true }, this.#keepsUp);
-    if (successor !== undefined) this.start(successor);
+    this.startPlanned({ isDiskHanging: true }, this.#keepsUp);
   }
 
-  /** Plans a transfer whose cause the core sees by itself. */
-  plan(leader: LeaderFacts, isActive: (id: NodeId) => boolean): NodeId | undefined {
+  /** Plans a transfer whose cause the core sees by itself, and passes the successor to `begin`. Returns whether it has begun. */
+  startPlanned(
+    leader: LeaderFacts,
+    isActive: (id: NodeId) => boolean,
+    begin = (to: NodeId) => this.start(to),
+  ): boolean {
     const state = this.#state;
     const { configurations, progress, options } = state;
     const followers = configurations.latest.voters
@@ -114,7 +117,10 @@ export class RaftLeadershipTransfer {
         isLogReplica: state.isReserve(id),
         isLagging: options.isLagging?.(id) === true,
       }));
-    return planTransfer({ leader, followers, random: options.random })?.successors[0];
+    const plan = planTransfer({ leader, followers, random: options.random });
+    if (plan?.successors[0] === undefined || !begin(plan.successors[0])) return false;
+    options.onTransfer?.(plan.reason, plan.successors[0]);
+    return true;
   }
 
   clear(): void {

@@ -146,6 +146,8 @@ export class LogGroups implements ReplicationRuntime {
       memberIds: logs.memberIds,
       countLogs: () => this.replicas.size,
       onLeadership: (logNumber, leader, term) => this.#noteLeadership(logNumber, leader, term),
+      onStepDown: (logNumber, term, stepDown) =>
+        host.leaders.transfers.noteStepDown(logNumber, term, stepDown, host.env.clock.wallMs()),
       slots: {
         throttle: host.throttle,
         rounds: host.rounds,

@@ -1,5 +1,6 @@
 /** A log replica has no snapshot to send, so its election must not contradict the last state that agrees with its log. */
 import { expect, it } from 'vitest';
+import type { Env } from '../../../src/env/env.js';
 import type { LogCoreOptions } from '../../../src/protocol/log-core-options.js';
 import { PrimaryCore } from '../../../src/protocol/primary/core.js';
 import { UNLIMITED_DISK_SPACE } from '../../../src/replication/disk-space-status.js';
@@ -7,6 +8,7 @@ import {
   LeadershipTransfer,
   type LeadingReplica,
 } from '../../../src/replication/log/leadership/leadership-transfer.js';
+import { manualEnv } from '../../support/fakes/manual-env.js';
 import { MemoryLog } from '../raft/memory-log.js';
 
 const EMPTY = Buffer.alloc(0);
@@ -93,13 +95,15 @@ it('a log replica hands over to another data node when its first choice has lost
   const transfer = new LeadershipTransfer({
     host: {
       self: 'l1',
+      env: manualEnv('reserve') as Env,
+      timing: { electionTimeoutMs: 1000 },
       memberIds: { getNodeId: (member: string) => member, getMemberId: (node: string) => node },
       diskSpace: UNLIMITED_DISK_SPACE,
       peers: { connected: (node: string) => node !== 'n3' },
     } as LeadingReplica['host'],
     core: reserve.core,
     lag: { isLagging: () => false, declinesLead: () => false },
-    policy: { forceHandOver: () => expect.fail('the handover is not forced') },
+    policy: { forceHandOver: () => expect.fail('the handover is not forced'), handsOverOnStop: true },
     isReserve,
     isSendingTo: () => false,
     wake: () => {},

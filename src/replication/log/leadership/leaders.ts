@@ -28,6 +28,7 @@ import type { ClusterTime, TimeReport } from '../../../protocol/time/cluster-tim
 import { timeReport } from '../../../protocol/time/codec.js';
 import { toGroupId } from '../log-protocol.js';
 import type { Replica } from '../replica/replica.js';
+import { TransferHistory } from './transfer-history.js';
 
 export interface LedLog {
   readonly logNumber: number;
@@ -74,6 +75,7 @@ export class Leaders {
   readonly replicas = new Map<number, OwnReplica>();
   /** Number of elections that this node has won since its start. */
   elections = 0;
+  readonly transfers: TransferHistory;
   /** Whether claims arrive by gossip. Those in announcements are then ignored, because the two may overtake each other. */
   isGossiped = false;
   readonly #known = new Map<number, { readonly leader: NodeId | undefined; readonly term: number }>();
@@ -85,6 +87,7 @@ export class Leaders {
 
   constructor(options: LeadersOptions) {
     this.#options = options;
+    this.transfers = new TransferHistory(options.self, options.logger);
   }
 
   onChange(listener: LeaderListener): void {

@@ -1,4 +1,5 @@
-/** Collects the facts about followers for `planTransfer`, carries out its plans, and limits the rate of attempts. */
+/** Collects the facts about followers for `planTransfer`, carries out its plans at a limited rate, and remembers their reasons. */
+import type { TransferReason } from '../../../protocol/leader-transfer.js';
 import type { LogCore, NodeId } from '../../../protocol/log-core.js';
 import {
   type FollowerFacts,
@@ -11,6 +12,7 @@ import type { ReplicaPolicy } from '../policy/replica-policy.js';
 import type { ReplicaHost } from '../replica/replica-host.js';
 import type { MemberId } from './member-ids.js';
 import type { MemberLag } from './member-lag.js';
+import type { StepDown } from './transfer-history.js';
 
 /** How often a leader checks whether a more suitable member could take over. */
 const CHECK_INTERVAL_MS = 2000;
@@ -21,11 +23,20 @@ const MAX_COUNTED_ATTEMPTS = 4;
 /** A node that stops spends up to one election timeout on handovers, and closes its links soon afterwards. */
 const STOP_ELECTION_TIMEOUTS = 2;
 
+/** A transfer takes up to one election timeout, and the successor's campaign up to another. */
+const OUTCOME_ELECTION_TIMEOUTS = 2;
+
+interface BegunTransfer {
+  readonly reason: TransferReason;
+  readonly successor: MemberId;
+  readonly atMs: number;
+}
+
 /** The view of a replica that leadership transfer uses. */
 export interface LeadingReplica {
   readonly host: Pick<ReplicaHost, 'self' | 'env' | 'memberIds' | 'peers' | 'diskSpace' | 'timing'>;
   readonly core: Pick<LogCore, 'status' | 'transferLeadership'>;
-  readonly policy: Pick<ReplicaPolicy, 'forceHandOver'>;
+  readonly policy: Pick<ReplicaPolicy, 'forceHandOver' | 'handsOverOnStop'>;
   readonly lag: Pick<MemberLag, 'isLagging' | 'declinesLead'>;
   /** Returns whether the member only keeps the log. */
   isReserve(member: MemberId): boolean;
@@ -46,6 +57,8 @@ export class LeadershipTransfer {
   #triedAtOnce: { readonly term: number; readonly members: readonly MemberId[] } | undefined;
   /** The leader that last asked this member to take over, and the time until which it may be stopping. */
   #predecessor: { readonly member: MemberId; readonly untilMs: number } | undefined;
+  /** The latest transfer that has begun since this member started to lead. */
+  #begun: BegunTransfer | undefined;
 
   constructor(replica: LeadingReplica) {
     this.#replica = replica;
@@ -67,13 +80,44 @@ export class LeadershipTransfer {
     else this.#offer(leader, nowMs);
   }
 
+  /** Records a transfer that the core has accepted. One that is in progress keeps its first reason. */
+  noteBegun(reason: TransferReason, successor: MemberId): void {
+    if (this.#findBegun(1)?.successor === successor) return;
+    this.#begun = { reason, successor, atMs: this.#replica.host.env.clock.monotonicMs() };
+  }
+
+  /** Called when this member no longer leads in this term. Returns why. */
+  endLeadership(ledTerm: number): StepDown {
+    const { core, host, policy } = this.#replica;
+    const { term, leader, configuration } = core.status();
+    const begun = this.#findBegun(OUTCOME_ELECTION_TIMEOUTS);
+    this.#begun = undefined;
+    const isRemoved = !configuration.voters.includes(host.memberIds.getMemberId(host.self));
+    // A removed leader steps down before its successor opens the next term.
+    if (begun !== undefined && (term > ledTerm || isRemoved)) {
+      const { reason, successor } = begun;
+      return { reason, to: host.memberIds.getNodeId(successor) ?? successor };
+    }
+    if (isRemoved) return { reason: 'removed' };
+    // A primary that operators appoint needs no quorum.
+    const isReplaced = term > ledTerm || leader !== undefined || !policy.handsOverOnStop;
+    return { reason: isReplaced ? 'deposed' : 'quorum-lost' };
+  }
+
+  #findBegun(withinElectionTimeouts: number): BegunTransfer | undefined {
+    const { env, timing } = this.#replica.host;
+    const sinceMs = env.clock.monotonicMs() - withinElectionTimeouts * timing.electionTimeoutMs;
+    return this.#begun !== undefined && this.#begun.atMs > sinceMs ? this.#begun : undefined;
+  }
+
   #transferAtOnce(leader: LeaderFacts, nowMs: number): void {
     const { core } = this.#replica;
     const { term } = core.status();
     const tried = this.#triedAtOnce?.term === term ? this.#triedAtOnce.members : [];
     const plan = this.#plan(leader, tried, nowMs);
     const successor = plan?.successors.find((member) => core.transferLeadership(member, nowMs));
-    if (successor === undefined) return;
+    if (plan === undefined || successor === undefined) return;
+    this.noteBegun(plan.reason, successor);
     this.#triedAtOnce = { term, members: [...tried.filter((member) => member !== successor), successor] };
     this.#replica.wake();
   }
@@ -84,7 +128,8 @@ export class LeadershipTransfer {
     this.#nextForcedMs = nowMs + CHECK_INTERVAL_MS;
     this.#nextCheckMs = this.#nextForcedMs;
     const plan = this.#plan(leader, [], nowMs);
-    if (plan?.successors[0] !== undefined) this.#replica.policy.forceHandOver(plan.successors[0], nowMs);
+    if (plan?.successors[0] !== undefined && this.#replica.policy.forceHandOver(plan.successors[0], nowMs))
+      this.noteBegun(plan.reason, plan.successors[0]);
   }
 
   /** The leader can still serve, so it pauses after attempts that have blocked its writes in vain. */
@@ -93,18 +138,18 @@ export class LeadershipTransfer {
     const plan = this.#plan(leader, this.#listAttempts(), nowMs);
     if (plan === undefined) return;
     this.#nextCheckMs = nowMs + CHECK_INTERVAL_MS;
-    if (plan.successors[0] !== undefined) this.#attempt(plan.successors[0], nowMs);
+    if (plan.successors[0] !== undefined) this.#attempt(plan.reason, plan.successors[0], nowMs);
   }
 
-  #attempt(member: MemberId, nowMs: number): void {
+  #attempt(reason: TransferReason, member: MemberId, nowMs: number): void {
     const { core, host } = this.#replica;
     const { term } = core.status();
     const earlier = this.#listAttempts();
     if (earlier.includes(member) && nowMs < (this.#attempts?.retryAtMs ?? 0)) return;
     const members = [...earlier, member].slice(-MAX_COUNTED_ATTEMPTS);
-    const pauseMs = core.transferLeadership(member, nowMs)
-      ? 2 * members.length * host.timing.electionTimeoutMs
-      : 0;
+    const hasBegun = core.transferLeadership(member, nowMs);
+    if (hasBegun) this.noteBegun(reason, member);
+    const pauseMs = hasBegun ? 2 * members.length * host.timing.electionTimeoutMs : 0;
     this.#attempts = { term, members, retryAtMs: nowMs + pauseMs };
   }
 

@@ -58,8 +58,8 @@ export class RaftReplicaPolicy implements ReplicaPolicy {
     return false;
   }
 
-  forceHandOver(successor: MemberId, nowMs: number): void {
-    this.#core.transferLeadership(successor, nowMs);
+  forceHandOver(successor: MemberId, nowMs: number): boolean {
+    return this.#core.transferLeadership(successor, nowMs);
   }
 
   /** A voter's log contains all that it has acknowledged. */

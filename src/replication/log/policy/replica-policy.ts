@@ -42,8 +42,8 @@ export interface ReplicaPolicy {
   accepts(isLeading: boolean): boolean;
   /** Starts to confirm who the members are. Returns false if the leader knows that without asking. */
   confirmMembers(nowMs: number): boolean;
-  /** Hands over because this leader cannot serve requests, even where only operators change the leader otherwise. */
-  forceHandOver(successor: MemberId, nowMs: number): void;
+  /** Hands over because this leader cannot serve requests, even where operators appoint leaders. Returns whether it has begun. */
+  forceHandOver(successor: MemberId, nowMs: number): boolean;
   /** Returns whether a member without a state may have acknowledged entries that it no longer knows. */
   hasForgotten(hasPromised: boolean): boolean;
   /** Returns whether the log can continue from a snapshot that was sent in this term. */

@@ -24,8 +24,8 @@ export class PrimaryReplicaPolicy extends RaftReplicaPolicy {
     this.revocable = new RevocablePrimaryLog(this.#log, isElected);
   }
 
-  override forceHandOver(successor: MemberId, nowMs: number): void {
-    this.#log.appoint(successor, nowMs);
+  override forceHandOver(successor: MemberId, nowMs: number): boolean {
+    return this.#log.appoint(successor, nowMs);
   }
 
   /** A voter may have given up its log together with the state (`ToleratedLosses.isLogVoid`). */

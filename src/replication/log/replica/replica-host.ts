@@ -14,6 +14,7 @@ import type { Driver } from '../../driver.js';
 import type { DecidedSpool } from '../../group-note.js';
 import type { Starvation } from '../../starvation.js';
 import type { MemberId, MemberIds } from '../leadership/member-ids.js';
+import type { StepDown } from '../leadership/transfer-history.js';
 import type { LogProtocol } from '../log-protocol.js';
 
 /** State that all replicas of a node share. */
@@ -42,6 +43,8 @@ export interface ReplicaHost {
   countLogs(): number;
   /** Called when a replica's role, term or known leader has changed. */
   onLeadership(logNumber: number, leader: NodeId | undefined, term: number): void;
+  /** Called when a replica has stopped leading in this term. Absent where replicas run without a whole node. */
+  onStepDown?(logNumber: number, term: number, stepDown: StepDown): void;
   /** Called when a record of a bucket is damaged on every replica. */
   onRecordLost(bucketId: number, key: string): void;
   /** Called when a replica has stopped, because an invariant is broken or an entry cannot be applied. */

@@ -134,6 +134,7 @@ export abstract class Replica<Read>
       ...options,
       isLagging: (member) => this.lag.isLagging(member),
       keepsUp: () => this.#isApplying && !this.lag.isLagging(this.member),
+      onTransfer: (reason, successor) => this.#transfer.noteBegun(reason, successor),
     });
     this.policy = host.protocol.createPolicy(this.core, start);
     this.core.setYieldsToOthers(start.stateMissing);
@@ -441,7 +442,9 @@ export abstract class Replica<Read>
     this.guard(() => {
       const nowMs = this.host.env.clock.monotonicMs();
       if (node === this.host.self) this.#resumeState();
-      isAppointed = this.policy.revocable?.appoint(this.host.memberIds.getMemberId(node), nowMs) === true;
+      const member = this.host.memberIds.getMemberId(node);
+      isAppointed = this.policy.revocable?.appoint(member, nowMs) === true;
+      if (isAppointed && member !== this.member) this.#transfer.noteBegun('operator', member);
     });
     this.markDirty();
     return isAppointed;
@@ -932,6 +935,8 @@ export abstract class Replica<Read>
     if (hasLeadershipEnded || term !== this.#term) this.#outgoing.abandon();
     if (hasLeadershipEnded && !this.policy.keepsProposals) this.refusePending();
     if (hasLeadershipEnded) this.starvation?.noteLostLead();
+    if (this.#leading && !leading)
+      this.host.onStepDown?.(this.logNumber, this.#term, this.#transfer.endLeadership(this.#term));
     if (leading && (!this.#leading || term !== this.#term)) {
       if (configuration.voters.some((member) => this.lag.declinesLead(member)))
         this.starvation?.noteTakeover(this.host.env.clock.monotonicMs());

@@ -63,7 +63,7 @@ function lead(traits: readonly Trait[] = [], areBoth = false) {
       timing: { electionTimeoutMs: ELECTION_TIMEOUT_MS } as LogTiming,
     },
     core: { status, transferLeadership: (to) => asked.push(to) > 0 && state.accepts },
-    policy: { forceHandOver: (to) => void asked.push(to) },
+    policy: { forceHandOver: (to) => asked.push(to) > 0, handsOverOnStop: true },
     lag: {
       isLagging: (id) => has('lagging', id) || has('starving', id),
       declinesLead: (id) => has('starving', id),
@@ -79,7 +79,7 @@ function lead(traits: readonly Trait[] = [], areBoth = false) {
       call(nowMs);
       return asked.splice(0).join();
     });
-  return { transfer, state, askAt };
+  return { transfer, clock: env.clock, state, askAt };
 }
 
 describe('a leader that stops', () => {
@@ -189,4 +189,16 @@ test('a leader that lacks keys asks another member although the preferred one is
     transfer.consider({ isStateMissing: true }, nowMs);
   };
   expect(askAt([0, 1, CHECK_MS], tick)).toEqual(['n3', '', 'n3']);
+});
+
+test.each([
+  ['a later term soon after a transfer', 2, 100, { reason: 'disk-full', to: 'n2' }],
+  ['a later term long after a transfer that failed', 2, 2 * ELECTION_TIMEOUT_MS, { reason: 'deposed' }],
+])('a leader that sees %s names the reason', (_, term, nowMs, stepDown) => {
+  const { transfer, clock, state } = lead();
+  transfer.consider({ isDiskFull: true }, 0);
+  transfer.consider({ isStopping: true }, 0);
+  state.term = term;
+  clock.nowMs = nowMs;
+  expect(transfer.endLeadership(1)).toEqual(stepDown);
 });

@@ -7,26 +7,47 @@ import { startGroup } from './small-group.js';
 
 const handOver = ({ replica, life }: Member): void => replica.handOver(life.env.clock.monotonicMs());
 
-describe('a leader hands over, and records when', () => {
-  test.each<[string, (member: Member) => unknown]>([
-    ['if its disk hangs', ({ replica }) => Object.assign(replica.host.disk, { hangs: true })],
+describe('a leader hands over, and records when and why', () => {
+  test.each<[string, string, (member: Member) => unknown]>([
+    ['if its disk hangs', 'disk-hang', ({ replica }) => Object.assign(replica.host.disk, { hangs: true })],
     [
       'if its disk is full',
+      'disk-full',
       ({ replica }) => Object.assign(replica.host.diskSpace, { hasFreeSpace: (id: string) => id !== 'n1' }),
     ],
-    ['if it has lost its state', ({ replica }) => replica.state.discard()],
-    ['if it is far behind', (member) => (member.mayApply = false)],
-  ])('%s', (_, fault) => {
+    ['if it has lost its state', 'state-missing', ({ replica }) => replica.state.discard()],
+    ['if it is far behind', 'lagging', (member) => (member.mayApply = false)],
+    ['if its node stops', 'shutdown', handOver],
+    [
+      'if it leaves the group',
+      'removed',
+      ({ replica }) => replica.changeMembers({ voters: ['n2', 'n3'], learners: [] }),
+    ],
+  ])('%s', (_, reason, fault) => {
     const { world, leader, follower, other, submit } = startGroup();
     const { replica } = leader;
     const onLeadership = vi.spyOn(replica.host, 'onLeadership');
+    const onStepDown = vi.fn();
+    replica.host.onStepDown = onStepDown;
+    const { logNumber, term } = replica;
     submit('SET', 'k', 'new');
     fault(leader);
     expect(replica.handedOverAtMs).toBe(Number.NEGATIVE_INFINITY);
     world.until('it follows', () => [follower.id, other.id].includes(replica.leader ?? ''), 4000);
     expect(leader.life.env.clock.monotonicMs() - replica.handedOverAtMs).toBeLessThan(100);
     expect(onLeadership).toHaveBeenLastCalledWith(replica.logNumber, replica.leader, replica.term);
+    expect(onStepDown.mock.calls).toEqual([[logNumber, term, { reason, to: replica.leader }]]);
   });
+});
+
+test('a leader that is cut off reports the lost quorum, not the transfer that it has begun', () => {
+  const { world, leader } = startGroup();
+  const onStepDown = vi.fn();
+  leader.replica.host.onStepDown = onStepDown;
+  world.filter = () => false;
+  handOver(leader);
+  world.until('it steps down', () => !leader.replica.leading);
+  expect(onStepDown.mock.calls).toMatchObject([[1, leader.replica.term, { reason: 'quorum-lost' }]]);
 });
 
 test('a leader that hands over answers its committed writes first', () => {

@@ -1,0 +1,62 @@
+/**
+ * Logs why this node stops leading, counts its transfers of leadership, and keeps the last one that it knows for each log.
+ *
+ * Invariant: at most one node counts a transfer. That is the former leader, unless it shuts down: no scrape would see its counter then,
+ * so its successor counts instead.
+ */
+import type { Logger } from '../../../base/logger.js';
+import {
+  findLatestTransfer,
+  type LeaderTransfer,
+  TRANSFER_REASONS,
+  type TransferReason,
+} from '../../../protocol/leader-transfer.js';
+import type { NodeId } from '../../../protocol/log-core.js';
+import { toGroupId } from '../log-protocol.js';
+
+/** Why a leader has stopped leading. Only a transfer has a successor. */
+export type StepDown =
+  | { readonly reason: TransferReason; readonly to: NodeId }
+  | { readonly reason: 'quorum-lost' | 'deposed' | 'removed' };
+
+export class TransferHistory {
+  /** Each reason starts at 0, so that Prometheus sees its first transfer as an increase. */
+  readonly counts = new Map<string, number>(TRANSFER_REASONS.map((reason) => [reason, 0]));
+  /** Called for each transfer from this node. */
+  onTransfer: ((transfer: LeaderTransfer) => void) | undefined;
+  readonly #latest = new Map<number, LeaderTransfer>();
+  readonly #self: NodeId;
+  readonly #logger: Logger;
+
+  constructor(self: NodeId, logger: Logger) {
+    this.#self = self;
+    this.#logger = logger;
+  }
+
+  get last(): LeaderTransfer | undefined {
+    return findLatestTransfer([...this.#latest.values()]);
+  }
+
+  /** Records the end of a term in which this node has led. */
+  noteStepDown(log: number, term: number, stepDown: StepDown, atMs: number): void {
+    const fields = { group: toGroupId(log), log, term };
+    if (!('to' in stepDown)) {
+      this.#logger.info({ ...fields, ...stepDown }, 'lost leadership');
+      return;
+    }
+    this.#logger.info({ ...fields, ...stepDown }, 'transferred leadership');
+    const transfer = { ...fields, from: this.#self, ...stepDown, atMs };
+    this.add(transfer);
+    this.onTransfer?.(transfer);
+  }
+
+  /** Records a transfer from any node. A peer may report the same one twice. */
+  add(transfer: LeaderTransfer): void {
+    const { log, reason, from, to, atMs } = transfer;
+    const known = this.#latest.get(log);
+    if (known?.from === from && known.atMs === atMs) return;
+    this.#latest.set(log, transfer);
+    const countingNode = reason === 'shutdown' ? to : from;
+    if (countingNode === this.#self) this.counts.set(reason, (this.counts.get(reason) ?? 0) + 1);
+  }
+}
