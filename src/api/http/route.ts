@@ -16,6 +16,13 @@ import { type Schema, STRING_SCHEMA } from './schemas.js';
 import { Query } from './url.js';
 
 declare module 'fastify' {
+  interface FastifyReply {
+    /** Whether the client has asked to wait, so that the duration of the request is no latency. */
+    isLongPoll?: boolean;
+  }
+}
+
+declare module 'fastify' {
   interface FastifyContextConfig {
     /** Absent on the routes that only respond with 405. */
     route?: HttpRoute;

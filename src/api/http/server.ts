@@ -37,7 +37,6 @@ import { createProblem, errorToProblem, sendProblem } from './problem.js';
 import { refuseConnection, refuseMalformed } from './raw-responses.js';
 import { addRoute, BINARY_CONTENT, type HttpGateway, type HttpRoute } from './route.js';
 import { ROUTES } from './routes/index.js';
-import { watchKeys } from './routes/watch.js';
 import { checkTarget, routedUrl } from './url.js';
 import { WITHOUT_SCHEMAS } from './without-schemas.js';
 
@@ -84,13 +83,12 @@ const PORTLESS_CLOSE_GRACE_MS = 200;
 function countRequest(
   traffic: ServerTraffic,
   route: HttpRoute,
-  { errorCode, elapsedTime }: FastifyReply,
+  { errorCode, elapsedTime, isLongPoll }: FastifyReply,
 ): void {
   // Health probes call these routes, and a node that is not ready does not count as a client error.
   if (route.tag === 'Node') return;
   if (errorCode !== undefined) traffic.fail(errorCode);
-  // A watch lasts as long as its client wants.
-  if (route.tag !== 'Keys' || route === watchKeys || route.countsAs === 'nothing') return;
+  if (route.tag !== 'Keys' || isLongPoll === true || route.countsAs === 'nothing') return;
   const isRead = route.countsAs === 'read' || (route.method === 'GET' && route.isChange !== true);
   (isRead ? traffic.reads : traffic.writes).add(elapsedTime);
 }

@@ -157,7 +157,9 @@ export class ServerState {
     entry.calls++;
     if (failed) entry.failedCalls++;
     else this.replies.countReply(entry, pending.sentArgs.length, reply);
-    const durationMs = nowMs - pending.startedAtMs;
+    // WAIT and WAITAOF do nothing but wait, and as in Redis that time does not count.
+    const isWait = entry.data === undefined && entry.shape.flags.includes('blocking');
+    const durationMs = isWait ? 0 : nowMs - pending.startedAtMs;
     entry.totalMs += durationMs;
     entry.durations[32 - Math.clz32(durationMs * 1000)]!++;
     if (entry.isWrite || pending.isWrite) this.traffic.writes.add(durationMs);

@@ -1,5 +1,5 @@
 /** The client metrics that `/metrics` reports for each server. */
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { METRICS } from '../../../src/api/http/metrics/index.js';
 import { type RunningRespServer, startRespServer } from '../../../src/api/resp/server.js';
 import { splitAddress } from '../../../src/base/network/address.js';
@@ -64,6 +64,34 @@ test('requests, errors and connections of all servers are counted alike', async 
   expect(open['server="http"']).toBeGreaterThan(0);
   redis.close();
   kv.close();
+});
+
+describe('waiting that a client asks for', () => {
+  const countTimed = (): number =>
+    node.status.traffic.http.reads.count + node.status.traffic.http.writes.count;
+
+  test.each([
+    ['POST', '/v1/commands/default/ready?wait=20ms', '["BLPOP", "jobs", 0]', 0],
+    ['POST', '/v1/locks/default?key=gate&wait=20ms', null, 0],
+    ['POST', '/v1/locks/default?key=gate', null, 1],
+    ['GET', '/v1/changed/default?wait=20ms', null, 0],
+    ['GET', '/v1/changed/default', null, 1],
+    ['GET', '/v1/watch/default?wait=20ms', null, 0],
+  ])('decides whether %s %s counts as latency', async (method, path, body, count) => {
+    const response = await call(method, path, { body });
+    expect(response.status, await response.text()).toBe(200);
+    expect(countTimed()).toBe(count);
+  });
+
+  test.each(['BLPOP jobs 0.4', 'WAIT 9 400'])('keeps %s out of the slow log', async (line) => {
+    const redis = await RespClient.open(splitAddress(resp.address).port);
+    await redis.call('SET', 'a', '1');
+    await redis.call('CONFIG', 'SET', 'slowlog-log-slower-than', '390000');
+    await redis.call('SLOWLOG', 'RESET');
+    await redis.call(...line.split(' '));
+    expect(await redis.call('SLOWLOG', 'LEN')).toBe(0);
+    redis.close();
+  });
 });
 
 test('a histogram counts each request in all buckets that are long enough', async () => {

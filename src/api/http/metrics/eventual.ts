@@ -35,19 +35,19 @@ export const EVENTUAL_METRICS: readonly Metric[] = [
   eventualMetric(
     'counter',
     'quoin_eventual_timeouts_total',
-    'Reads and writes that timed out waiting for a quorum',
+    'Reads that timed out waiting for a quorum, and writes that failed with an unknown outcome',
     ({ quorum }) => quorum.timeouts,
   ),
   eventualMetric(
     'counter',
     'quoin_eventual_batches_shed_total',
-    'Batches of mutations from peers refused because too much waits for the disk',
+    'Batches of mutations from peers refused because too much waits for the disk, or it is full',
     ({ batchesShed }) => batchesShed,
   ),
   eventualMetric(
     'counter',
     'quoin_read_repairs_total',
-    'Stale replicas repaired after a read',
+    'Repairs of stale replicas that reads have started',
     ({ quorum }) => quorum.readRepairs,
   ),
   eventualMetric(

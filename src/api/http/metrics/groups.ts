@@ -51,12 +51,20 @@ export const GROUP_METRICS: readonly Metric[] = [
   logMetric('quoin_group_leads', '1 when this node leads the group', ({ role }) =>
     role === 'leader' ? 1 : 0,
   ),
-  logMetric('quoin_group_term', 'Term', ({ term }) => term),
+  logMetric('quoin_group_term', 'Current term of the log', ({ term }) => term),
   logMetric('quoin_group_last_index', 'Last index in the log', ({ lastIndex }) => lastIndex),
-  logMetric('quoin_group_durable_index', 'Last index synced here', ({ durableIndex }) => durableIndex),
+  logMetric(
+    'quoin_group_durable_index',
+    'Last index that a checkpoint of this node reflects; the log is synced further',
+    ({ durableIndex }) => durableIndex,
+  ),
   logMetric('quoin_group_commit_index', 'Last committed index', ({ commitIndex }) => commitIndex),
   logMetric('quoin_group_applied_index', 'Last applied index', ({ appliedIndex }) => appliedIndex),
-  logMetric('quoin_group_pending_requests', 'Requests in flight', ({ pendingRequests }) => pendingRequests),
+  logMetric(
+    'quoin_group_pending_requests',
+    'Requests that wait at this replica to be proposed or applied',
+    ({ pendingRequests }) => pendingRequests,
+  ),
   {
     name: 'quoin_group_follower_lag_entries',
     type: 'gauge',

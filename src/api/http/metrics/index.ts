@@ -20,7 +20,7 @@ const READ_METRICS: readonly Metric[] = [
 const HTTP_DURATION = {
   name: 'quoin_http_request_duration_seconds',
   type: 'histogram',
-  help: 'HTTP request duration',
+  help: 'Time for which HTTP requests were open. For watches and long polls this is waiting, not latency',
   labels: ['method', 'route', 'status'],
 } as const satisfies MetricDescription;
 

@@ -22,21 +22,26 @@ export const NODE_METRICS: readonly Metric[] = [
   nodeMetric(
     'counter',
     'quoin_commands_total',
-    'Commands carried out',
+    'Commands on keys that this node has received from its clients, including rejected ones',
     ({ commandsProcessed }) => commandsProcessed,
   ),
   nodeMetric(
     'counter',
     'quoin_commands_forwarded_total',
-    'Commands forwarded to another node',
+    'Commands forwarded to another node; each retry counts',
     ({ commandsForwarded }) => commandsForwarded,
   ),
-  nodeMetric('counter', 'quoin_reads_total', 'Reads', ({ reads }) => reads),
-  nodeMetric('counter', 'quoin_writes_total', 'Writes', ({ writes }) => writes),
+  nodeMetric('counter', 'quoin_reads_total', 'The reads among quoin_commands_total', ({ reads }) => reads),
+  nodeMetric(
+    'counter',
+    'quoin_writes_total',
+    'The writes among quoin_commands_total',
+    ({ writes }) => writes,
+  ),
   nodeMetric(
     'counter',
     'quoin_entries_applied_total',
-    'Log entries applied',
+    'Log entries that the current data replicas of this node have applied',
     ({ entriesApplied }) => entriesApplied,
   ),
   nodeMetric(
@@ -63,12 +68,7 @@ export const NODE_METRICS: readonly Metric[] = [
     'Damaged records that were repaired from other replicas or from the log',
     ({ recordsRepaired }) => recordsRepaired,
   ),
-  nodeMetric(
-    'counter',
-    'quoin_elections_total',
-    'Elections started by this node',
-    ({ elections }) => elections,
-  ),
+  nodeMetric('counter', 'quoin_elections_total', 'Elections won by this node', ({ elections }) => elections),
   nodeMetric(
     'counter',
     'quoin_discarded_writes_total',
@@ -167,7 +167,12 @@ export const NODE_METRICS: readonly Metric[] = [
     'Clients that were disconnected for the memory that they held',
     () => MEMORY_GUARD.holders.evictionCount,
   ),
-  nodeMetric('gauge', 'quoin_data_bytes', 'Bytes of keys and values', ({ dataBytes }) => dataBytes),
+  nodeMetric(
+    'gauge',
+    'quoin_data_bytes',
+    'Bytes of keys and values that this node stores',
+    ({ dataBytes }) => dataBytes,
+  ),
   nodeMetric(
     'gauge',
     'quoin_start_time_seconds',
@@ -189,7 +194,7 @@ export const NODE_METRICS: readonly Metric[] = [
   {
     name: 'quoin_disk_free_bytes',
     type: 'gauge',
-    help: 'Free space on the disk of the data directory',
+    help: 'Free space on the disk of the data directory; NaN if unknown',
     read: ({ node }) => node.status.disk().freeBytes ?? Number.NaN,
   },
   {

@@ -40,7 +40,7 @@ export const TRAFFIC_METRICS: readonly Metric[] = [
   {
     name: DURATIONS,
     type: 'histogram',
-    help: 'Duration of requests that read or write keys, from their arrival to the response',
+    help: 'Duration of requests that read or write keys, from their arrival to the response; without waiting that a client asks for',
     labels: ['server', 'kind'],
     read: ({ node }) =>
       collectServerSamples(node.status.traffic, REQUEST_SOURCES, ({ reads, writes }, labels) => [
@@ -105,7 +105,7 @@ export const TRAFFIC_METRICS: readonly Metric[] = [
   {
     name: 'quoin_bucket_requests_total',
     type: 'counter',
-    help: 'Requests of clients of this node by bucket, also those of programs that embed it',
+    help: 'Commands on keys that this node has received by bucket, also from a program that embeds it',
     labels: ['bucket', 'kind'],
     read: ({ node }) =>
       (node.status.map()?.buckets ?? []).flatMap(({ id, name: bucket }) => {

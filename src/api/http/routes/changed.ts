@@ -26,6 +26,7 @@ export const listChangedKeys: HttpRoute = {
   responses: { 200: jsonResponse('The changed keys, without duplicates.', schemaRef('ChangedKeys')) },
   async handle(call) {
     const waitMs = parseWaitParameter(call) ?? 0;
+    call.reply.isLongPoll = waitMs > 0;
     const { stream, watched } = openStream(call);
     const { keys, position, isComplete, isReset } = await pollChangedKeys(stream, watched.after, waitMs);
     return {

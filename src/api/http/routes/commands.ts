@@ -113,6 +113,8 @@ export const awaitCommand: HttpRoute = {
   needs: EACH_OPERATION,
   tag: 'Keys',
   summary: 'Wait until a blocking command would return an element, without running it',
+  // The request lasts as long as its client wants.
+  countsAs: 'nothing',
   query: { wait: withDescription(DURATION, 'The maximum time to wait. Default: 10s.') },
   body: ARGV_BODY,
   // Large enough for the arguments of XREADGROUP: a key, a group and a consumer.

@@ -72,6 +72,7 @@ export const takeLock: HttpRoute = {
     const lock = parseLock(call);
     const leaseMs = parseDurationParameter(call, 'ttl', DEFAULT_LEASE_MS, MAX_LEASE_MS);
     const waitMs = parseDurationParameter(call, 'wait', 0, MAX_LOCK_WAIT_MS);
+    call.reply.isLongPoll = waitMs > 0;
     const lockRequest = { ...lock, leaseMs, waitMs, session: parseRequestIdHeaders(request.headers) };
     const { fencingToken, isHeld } = await new LockQueue(gateway.node).take(
       lockRequest,

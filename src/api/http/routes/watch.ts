@@ -127,6 +127,8 @@ export const watchKeys: HttpRoute = {
   needs: 'scan',
   tag: 'Keys',
   summary: 'Watch the changes of keys',
+  // A watch lasts as long as its client wants.
+  countsAs: 'nothing',
   hasNoHead: true,
   query: {
     prefix: withDescription(STRING_SCHEMA, 'Only keys with this prefix. Default: all keys.'),
