@@ -1,6 +1,8 @@
 /** Whole nodes whose machines sleep, so that only their wall clocks advance: a later start takes only its downtime from a lifetime. */
 import { describe, expect, test } from 'vitest';
+import { SimulatedDiskStore } from '../../sim/env/disk-store.js';
 import { defaultConfiguration } from '../../src/config/types.js';
+import { ClusterRecovery } from '../../src/node/directory/new-cluster/recovery.js';
 import { Starts } from '../../src/node/directory/starts.js';
 import type { Node } from '../../src/node/node.js';
 import { type BackupChunk, readBackup } from '../../src/services/backup/format.js';
@@ -158,6 +160,45 @@ describe('a single node', () => {
     const [lossMs] = await world.measureLossesMs();
     expect(Math.abs(lossMs!)).toBeLessThan(LATE_MS);
   });
+
+  test('keeps lifetimes over repeated recoveries, which report the last entry by the wall clock', async () => {
+    const world = await SleepWorld.started(1);
+    await world.sleep();
+    await world.logIn();
+    world.crashAll();
+    for (let round = 0; round < 2; round++) {
+      const { env } = world.machines[0]!.start();
+      const contents = world.contents[0]!;
+      const recovery = new ClusterRecovery({
+        env,
+        directory: '/data',
+        readNote: (name) => contents.notes.get(name),
+        openDiskStore: () => new SimulatedDiskStore(contents, { clock: env.clock }),
+      });
+      expect(Math.abs(Date.parse(recovery.report.lastEntryAt!) - world.wallMs)).toBeLessThan(DOWNTIME_MS);
+      await world.settled(recovery.run());
+      world.crash(0);
+    }
+    await world.reboot();
+    await world.expectExactLifetime();
+  });
+
+  test.each([HOUR_MS, -HOUR_MS])(
+    'ends the file of an archive when its wall clock jumps by %i ms',
+    async (stepMs) => {
+      const world = await SleepWorld.started(1);
+      await world.sleep();
+      await world.logIn();
+      const read = async (): Promise<void> => {
+        for await (const chunk of readBackup(world.first.admin.backups.make({ everyMs: 100 }))) {
+          if (chunk.kind !== 'moment') continue;
+          if (chunk.moment.moment > 0) return;
+          world.step(stepMs);
+        }
+      };
+      expect(await world.settled(read().catch(String))).toContain('wall clock has jumped');
+    },
+  );
 
   test('begins at its wall clock if another start has come between, as of a version that ignores the file', async () => {
     const world = await SleepWorld.started(1);

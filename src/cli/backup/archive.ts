@@ -3,10 +3,14 @@
  * A moment is a point in time that can be restored. A file's name is the time at which it was started. It ends in `.part` until
  * the file contains its first moment.
  *
- * Invariant: a file is removed only when a later one has all moments that are to be kept.
+ * A clock may have been stepped, so the order of the files says which data is newer, and the times of their moments do not.
+ *
+ * Invariants:
+ * - the names of the files sort in the order in which they were started;
+ * - a file is removed only when a later one has all moments that are to be kept.
  */
 
-import { open, readdir, rename, rm } from 'node:fs/promises';
+import { open, readdir, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { QuoinError } from '../../base/errors.js';
 import { OWNER_ONLY_MODE, toFileError } from '../../embed/replace-file.js';
@@ -22,6 +26,8 @@ const SUFFIX = '.follow.quoin';
 export const DEFAULT_EVERY_MS = 2000;
 /** A node that is asked for a shorter interval records moments as fast as it can. */
 const SHORTEST_EVERY_MS = 250;
+/** A search reads this many of the files that begin before its time: two may overlap, and one may come from a clock that was behind. */
+const MAX_SEARCHED_FILES = 3;
 
 export interface ArchivedMoment extends BackupMoment {
   readonly file: string;
@@ -56,18 +62,29 @@ interface AdjacentMoments {
   readonly everyMs: number;
 }
 
+interface FileMoments extends AdjacentMoments {
+  /** The time of the file's first moment. */
+  readonly firstMs: number;
+}
+
 /** Reads a file as far as it is intact, because the end of the newest one may be missing. */
-async function findMomentsInFile(file: string, atMs: number, io: CliIo): Promise<AdjacentMoments> {
+async function findMomentsInFile(file: string, atMs: number, io: CliIo): Promise<FileMoments> {
+  let firstMs = 0;
   let before: ArchivedMoment | undefined;
   let everyMs: number | undefined;
   // Older files do not contain the interval, so it is estimated from the gap between the preceding moments.
   let stepMs = DEFAULT_EVERY_MS;
   try {
     for await (const chunk of readBackup(readFileBytes(file, io))) {
-      if (chunk.kind === 'head') everyMs = chunk.metadata.everyMs;
+      if (chunk.kind === 'head') {
+        ({ atMs: firstMs, everyMs } = chunk.metadata);
+        // The metadata describes the first moment, so the full copy of a later file need not be read.
+        const after = { file, moment: 0, atMs: firstMs, versions: chunk.metadata.versions };
+        if (firstMs > atMs) return { firstMs, before, after, everyMs: everyMs ?? stepMs };
+      }
       if (chunk.kind !== 'moment') continue;
       const found = { file, ...chunk.moment };
-      if (found.atMs > atMs) return { before, after: found, everyMs: everyMs ?? stepMs };
+      if (found.atMs > atMs) return { firstMs, before, after: found, everyMs: everyMs ?? stepMs };
       if (before !== undefined) stepMs = found.atMs - before.atMs;
       before = found;
     }
@@ -75,22 +92,39 @@ async function findMomentsInFile(file: string, atMs: number, io: CliIo): Promise
     const isKnown = error instanceof QuoinError && ['BACKUP_DAMAGED', 'BACKUP_FAILED'].includes(error.code);
     if (!isKnown) throw error;
   }
-  return { before, after: undefined, everyMs: everyMs ?? stepMs };
+  return { firstMs, before, after: undefined, everyMs: everyMs ?? stepMs };
 }
 
+function chooseEarlier(
+  one: ArchivedMoment | undefined,
+  other: ArchivedMoment | undefined,
+): ArchivedMoment | undefined {
+  return one === undefined || (other !== undefined && other.atMs < one.atMs) ? other : one;
+}
+
+/** A file is continued until the next one has its full copy. Returns whether the older file's moment is from that overlap. */
+function isFromOverlap({ firstMs, before }: FileMoments, newer: ArchivedMoment): boolean {
+  if (before === undefined || newer.moment > 0 || firstMs > newer.atMs || before.atMs <= newer.atMs)
+    return false;
+  return Object.entries(before.versions ?? {}).every(
+    ([log, version]) => version >= (newer.versions?.[log] ?? 0),
+  );
+}
+
+/** Searches from the newest file backwards. */
 async function findMomentsInArchive(folder: string, atMs: number, io: CliIo): Promise<AdjacentMoments> {
-  const files = await listArchiveFiles(folder);
-  const startedCount = files.filter((name) => parseStartTimeMs(name) <= atMs).length;
   let found: AdjacentMoments = { before: undefined, after: undefined, everyMs: DEFAULT_EVERY_MS };
-  // A file is continued until the next one is complete, so the previous file may have a later moment.
-  for (const [index, file] of files.entries()) {
-    if (index < startedCount - 2) continue;
-    if (index >= startedCount && found.after !== undefined) break;
-    const { before, after, everyMs } = await findMomentsInFile(file, atMs, io);
-    if (before !== undefined && before.atMs >= (found.before?.atMs ?? 0))
-      found = { ...found, before, everyMs };
-    if (after !== undefined && after.atMs < (found.after?.atMs ?? Number.POSITIVE_INFINITY))
-      found = { ...found, after };
+  let searchedFiles = 0;
+  for (const file of (await listArchiveFiles(folder)).reverse()) {
+    const moments = await findMomentsInFile(file, atMs, io);
+    const isBetter =
+      found.before === undefined ||
+      isFromOverlap(moments, found.before) ||
+      (isCovered(atMs, moments) && !isCovered(atMs, found));
+    if (isBetter) found = { ...moments, after: chooseEarlier(found.after, moments.after) };
+    const mayOverlap = (found.before?.moment ?? 0) === 0;
+    if (!mayOverlap && (atMs === Number.POSITIVE_INFINITY || isCovered(atMs, found))) break;
+    if (moments.before !== undefined && ++searchedFiles === MAX_SEARCHED_FILES) break;
   }
   return found;
 }
@@ -159,7 +193,8 @@ export async function writeArchiveFile({
   onFirstMoment,
 }: ArchiveFileOptions): Promise<void> {
   makeOwnedDirectory(folder);
-  const file = toArchivePath(folder, Date.now());
+  const startTimesMs = (await listArchiveFiles(folder)).map(parseStartTimeMs).filter(Number.isFinite);
+  const file = toArchivePath(folder, Math.max(Date.now(), (startTimesMs.at(-1) ?? 0) + 1));
   const partial = `${file}.part`;
   const handle = await open(partial, 'wx', OWNER_ONLY_MODE).catch((error: unknown) => {
     throw toFileError(file, error);
@@ -197,10 +232,15 @@ export async function writeArchiveFile({
 
 /** Removes files that are not needed for the last `keepMs`, because the next file reaches back far enough. */
 export async function removeExpiredFiles(folder: string, keepMs: number): Promise<void> {
+  // A wall clock that has jumped ahead since this process began must not expire anything.
+  const nowMs = Math.min(Date.now(), performance.timeOrigin + performance.now());
   const files = await listArchiveFiles(folder);
+  let expiredCount = 0;
   for (const [index, file] of files.entries()) {
-    const next = files[index + 1];
-    if (next === undefined || parseStartTimeMs(next) > Date.now() - keepMs) return;
-    await rm(file, { force: true });
+    const namedMs = parseStartTimeMs(file);
+    // After a clock was ahead, names stay in the future. Such a file has begun no later than its last write.
+    const startMs = namedMs > nowMs ? (await stat(file)).mtimeMs : namedMs;
+    if (startMs <= nowMs - keepMs) expiredCount = index;
   }
+  for (const file of files.slice(0, expiredCount)) await rm(file, { force: true });
 }

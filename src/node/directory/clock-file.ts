@@ -5,7 +5,8 @@
  *
  * Invariants:
  * - a start never begins later than the wall clock;
- * - a file counts only for the start that follows its own, because a version that ignores it may have run in between;
+ * - a file counts only for the start that follows its own, because a version that ignores it may have run in between.
+ *   `quoin recover` is no start, although it raises the number;
  * - a file that is missing, damaged or cannot be written stops nothing: the next start then begins at the wall clock.
  */
 import { sealJson, unsealJson } from '../../base/encoding/sealed-json.js';
@@ -14,7 +15,9 @@ import { VERSION_EPOCH_MS } from '../../base/eventual-version.js';
 import type { Logger } from '../../base/logger.js';
 import type { Disk } from '../../env/env.js';
 import { StateFile } from '../../env/state-file.js';
+import { isSameOrRecoveredStart } from './starts.js';
 
+const FILE = 'clock.json';
 const FORMAT = 1;
 /** Smaller distances, and smaller changes of the distance, are not worth a write. */
 const TOLERANCE_MS = 250;
@@ -52,10 +55,10 @@ export class ClockFile {
   constructor(options: ClockFileOptions) {
     const { disk, directory } = options;
     this.#options = options;
-    this.#path = `${directory}/clock.json`;
+    this.#path = `${directory}/${FILE}`;
     this.#file = new StateFile(disk, this.#path);
     if (!disk.exists(this.#path)) return;
-    this.#stored = this.#read();
+    this.#stored = readStoredClock(options);
     if (this.#stored === undefined) disk.remove(this.#path);
     else disk.replace(this.#path, this.#encode(this.#stored));
   }
@@ -96,29 +99,41 @@ export class ClockFile {
     invariant(Number.isFinite(wallMs + timeMs), 'a stored reading has two times');
     return sealJson({ format: FORMAT, start: this.#options.start, wallMs, timeMs });
   }
+}
 
-  #read(): ClockReading | undefined {
-    const { format, start, wallMs, timeMs } = this.#unseal();
-    // The file names the new start already if an earlier attempt ended before it had recorded itself.
-    const isCurrent = start === this.#options.start - 1 || start === this.#options.start;
-    if (format !== FORMAT || !isCurrent || typeof wallMs !== 'number' || typeof timeMs !== 'number')
-      return undefined;
-    // Versions cannot express a time before their epoch, as after a first start with a clock that was not set yet.
-    return timeMs >= VERSION_EPOCH_MS && wallMs - timeMs >= TOLERANCE_MS ? { wallMs, timeMs } : undefined;
-  }
+/** Returns how far the wall clock was ahead of the data's time when the node stopped. It changes no file. */
+export function readClockLeadMs(options: ClockFileOptions): number {
+  const stored = options.disk.exists(`${options.directory}/${FILE}`) ? readStoredClock(options) : undefined;
+  return stored === undefined ? 0 : computeLeadMs(stored);
+}
 
-  #unseal(): Readonly<Record<string, unknown>> {
-    const { disk, logger } = this.#options;
-    try {
-      const unsealed = unsealJson(this.#path, disk.read(this.#path), '');
-      if (unsealed?.isSealed === true) return unsealed.value;
-    } catch (error) {
-      if (!(error instanceof QuoinError) || error.code !== 'DIRECTORY_DAMAGED') throw error;
-    }
-    logger.warn(
-      { path: this.#path },
-      'the stored lead of the wall clock is damaged, so keys may expire early: check the disk for faults',
-    );
-    return {};
+function readStoredClock(options: ClockFileOptions): ClockReading | undefined {
+  const { format, start, wallMs, timeMs } = unsealClock(options);
+  if (
+    format !== FORMAT ||
+    typeof start !== 'number' ||
+    typeof wallMs !== 'number' ||
+    typeof timeMs !== 'number'
+  )
+    return undefined;
+  // The file names the new start already if an earlier attempt ended before it had recorded itself.
+  if (![options.start - 1, options.start].some((number) => isSameOrRecoveredStart(start, number)))
+    return undefined;
+  // Versions cannot express a time before their epoch, as after a first start with a clock that was not set yet.
+  return timeMs >= VERSION_EPOCH_MS && wallMs - timeMs >= TOLERANCE_MS ? { wallMs, timeMs } : undefined;
+}
+
+function unsealClock({ disk, logger, directory }: ClockFileOptions): Readonly<Record<string, unknown>> {
+  const path = `${directory}/${FILE}`;
+  try {
+    const unsealed = unsealJson(path, disk.read(path), '');
+    if (unsealed?.isSealed === true) return unsealed.value;
+  } catch (error) {
+    if (!(error instanceof QuoinError) || error.code !== 'DIRECTORY_DAMAGED') throw error;
   }
+  logger.warn(
+    { path },
+    'the stored lead of the wall clock is damaged, so keys may expire early: check the disk for faults',
+  );
+  return {};
 }

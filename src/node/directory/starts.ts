@@ -187,6 +187,11 @@ export class Starts {
   }
 }
 
+/** Returns whether `later` is the number `earlier`, or one that only recoveries have made of it (`beginNewCluster`). */
+export function isSameOrRecoveredStart(earlier: number, later: number): boolean {
+  return later >= earlier && (later - earlier) % REMEMBERED_STARTS === 0;
+}
+
 /** On file systems that do not record the creation time of a file, the number of its inode must be enough. */
 function isSameFile(before: readonly string[], now: readonly string[]): boolean {
   const [bornBefore, bornNow] = [before, now].map((marks) => marks.find((mark) => mark.startsWith('born')));

@@ -85,7 +85,7 @@ export class BackupRun {
     this.#calls = calls;
     this.#request = request;
     this.#copies = new GroupCopies(parts, calls, this.#follows);
-    this.#wallTimes = new WallTimes(parts);
+    this.#wallTimes = new WallTimes(parts, this.#follows);
   }
 
   /** Cluster time. */
@@ -196,9 +196,8 @@ export class BackupRun {
   }
 
   #block(block: RecordBlock): Buffer[] {
-    const { moment, records } = block;
+    const { moment, records, bytes } = this.#wallTimes.convertRecords(block);
     if (records === 0) return [];
-    const bytes = this.#wallTimes.convertRecords(block, this.#follows);
     const doneShare = this.#done / this.#total;
     return this.#follows
       ? this.#encoder.changes(doneShare, moment, records, bytes)

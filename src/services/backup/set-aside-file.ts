@@ -70,7 +70,8 @@ export class SetAsideWriter implements SetAsideFile {
       this.#sync(() => this.#publish());
       return;
     }
-    this.#append(encoder.records(0, block.records, wallTimes.convertRecords(block, false)));
+    const { records, bytes } = wallTimes.convertRecords(block);
+    this.#append(encoder.records(0, records, bytes));
     if (this.#sizeBytes - this.#syncedBytes < SYNC_BYTES) request.wake();
     else
       this.#sync(() => {

@@ -1,7 +1,7 @@
-import { writeFileSync } from 'node:fs';
+import { readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { beforeEach, expect, test } from 'vitest';
-import { findMoment } from '../../../src/cli/backup/archive.js';
+import { beforeEach, expect, onTestFinished, test, vi } from 'vitest';
+import { findMoment, removeExpiredFiles } from '../../../src/cli/backup/archive.js';
 import { momentOption } from '../../../src/cli/backup/time.js';
 import { BackupEncoder } from '../../../src/services/backup/format.js';
 import { createTestDirectory } from '../../support/test-directory.js';
@@ -15,14 +15,14 @@ beforeEach(() => {
 });
 
 /** A file with moments at these seconds after noon. `everyMs`: undefined for an older file, which does not have it. */
-function archived(seconds: readonly number[], everyMs?: number): void {
+function archived(seconds: readonly number[], everyMs?: number, namedSecond = seconds[0]!): void {
   const encoder = new BackupEncoder();
   const atMs = NOON_MS + seconds[0]! * 1000;
   const head = { id: 'a', cluster: 'quoin', quoin: '0.2.0', atMs, buckets: [] };
   const chunks = encoder.metadata(everyMs === undefined ? head : { ...head, everyMs });
   for (const [moment, second] of seconds.entries())
     chunks.push(...encoder.moment({ moment, atMs: NOON_MS + second * 1000 }));
-  const name = new Date(atMs).toISOString().replaceAll(/[-:.]/g, '');
+  const name = new Date(NOON_MS + namedSecond * 1000).toISOString().replaceAll(/[-:.]/g, '');
   writeFileSync(join(folder, `${name}.follow.quoin`), Buffer.concat(chunks));
 }
 
@@ -56,6 +56,42 @@ test('a time behind the last moment, or before the first, is refused', async () 
   await expect(found(2.8)).rejects.toThrow(/before it is .*12:00:02\.700 UTC, there is none after it/);
   await expect(found(0)).rejects.toThrow(/it begins later, the one after it is .*12:00:01\.000 UTC/);
   expect([await found(900, true), await found(0, true)]).toEqual([2.7, 1]);
+});
+
+test('the previous file has the moments during the full copy of the next one', async () => {
+  archived([0, 2, 4, 6, 8], 2000);
+  archived([3, 9, 11], 2000);
+  expect([await found(3.5), await found(6.5), await found(8.5), await found(9.5)]).toEqual([3, 6, 8, 9]);
+});
+
+test.each([
+  ["the node's clock", 5, 10],
+  ["the archive's clock too", 3605, 3605.001],
+])('later moments win over those from when %s was an hour ahead', async (_, secondName, thirdName) => {
+  archived([0, 2, 4], 2000);
+  archived([3605, 3607], 2000, secondName);
+  archived([10, 12, 14], 2000, thirdName);
+  expect([await found(3), await found(13), await found(undefined), await found(3000, true)]).toEqual([
+    2, 12, 14, 14,
+  ]);
+  archived([3604, 3608], 2000, 3606);
+  expect(await found(3606)).toBe(3604);
+});
+
+test('a file from a clock that was behind hides no earlier moment', async () => {
+  archived([0, 2, 4], 2000);
+  archived([-3595, -3593], 2000, 5);
+  archived([10, 12], 2000);
+  expect(await found(3)).toBe(2);
+});
+
+test('a wall clock that jumps ahead expires no further file', async () => {
+  const nowMs = Date.now();
+  for (const hours of [30, 20, 5, 1]) archived([(nowMs - NOON_MS) / 1000 - hours * 3600]);
+  const clock = vi.spyOn(Date, 'now').mockReturnValue(nowMs + 365 * 86_400_000);
+  onTestFinished(() => clock.mockRestore());
+  await removeExpiredFiles(folder, 10 * 3_600_000);
+  expect(readdirSync(folder)).toHaveLength(3);
 });
 
 test('a gap within one file is one too', async () => {

@@ -34,6 +34,7 @@ import { writeEndMarker } from '../../../wal/end-marker.js';
 import { ownerTag } from '../../../wal/format.js';
 import { rebuildLog } from '../../../wal/rebuild.js';
 import { Salvage } from '../../../wal/salvage.js';
+import { readClockLeadMs } from '../clock-file.js';
 import { openIdentity, openLevel, readOwner } from '../identity.js';
 import { Starts } from '../starts.js';
 import { LogReplay, type LogReplayOptions } from './log-replay.js';
@@ -111,6 +112,12 @@ export class ClusterRecovery {
     throw new QuoinError('DIRECTORY_DAMAGED', `${path} cannot be read`, { remedy: MARKER_REMEDY });
   }
 
+  #readClockLeadMs(): number {
+    const { env, directory } = this.#options;
+    const start = this.#starts.line.number + 1;
+    return readClockLeadMs({ disk: env.disk, logger: SILENT_LOGGER, directory, start });
+  }
+
   #openLogs(readNote: ReadNote): StoredLogs {
     const { env, directory } = this.#options;
     return new StoredLogs(this.#salvage, readNote, { disk: env.disk, directory: `${directory}/spool` });
@@ -132,7 +139,7 @@ export class ClusterRecovery {
       clusterName: map.clusterName,
       formerMembers: map.nodes.map(({ id }) => id).filter((id) => id !== self.id),
       wasShard: !map.groups.some(({ id }) => id === 0),
-      lastEntryAt: lastEntryMs === 0 ? null : new Date(lastEntryMs).toISOString(),
+      lastEntryAt: lastEntryMs === 0 ? null : new Date(lastEntryMs + this.#readClockLeadMs()).toISOString(),
       buckets,
       warnings: this.#listWarnings(logs),
     };
