@@ -461,6 +461,14 @@ export const ERRORS = {
     retriable: false,
     remedy: 'Restore into another bucket (--bucket OLD=NEW), or replace what is there with --replace.',
   },
+  RESTORING: {
+    resp: 'ERR',
+    http: 503,
+    definite: true,
+    retriable: true,
+    remedy:
+      'Retry when the restore has ended. Finish an interrupted one by running it again, or give it up with quoin restore --abandon --bucket NAME.',
+  },
   // Configuration and start
   CONFIG_INVALID: {
     resp: 'ERR',

@@ -13,6 +13,7 @@ import type { Watch } from '../services/watch/watch.js';
 import type { NodeLifecycle } from './lifecycle.js';
 import type { NodeParts } from './parts.js';
 import { notCoordinator, unavailable } from './routing/rejections.js';
+import { explainRestores } from './routing/restore-errors.js';
 import type { ClientTraffic } from './statistics/client-traffic.js';
 import type { DataApi } from './types.js';
 import { getLogEnds, keysWrittenSince, type LogPositions, type WrittenKeys } from './written-keys.js';
@@ -58,7 +59,9 @@ export class DataService implements DataApi {
         this.#traffic.keys.count(request);
         const rejection = level.isBelowRelease ? checkCommandLevel(definition, args, level.inUse) : undefined;
         if (rejection === undefined)
-          router.submit(waits.comesBefore(request) ? { ...request, ordered: true } : request);
+          router.submit(
+            explainRestores(waits.comesBefore(request) ? { ...request, ordered: true } : request, router),
+          );
         else completion.complete(rejection);
       } catch (error) {
         this.#lifecycle.fail(asError(error));

@@ -1,11 +1,14 @@
 /**
  * Commits conditions and commands on keys of one slot as one entry of the log. No command runs if a condition fails or the fencing
  * token has lost its lock. A commit that has only conditions is a linearizable read instead.
+ *
+ * A commit on a table or queue has one more condition, which needs no right: the bucket has no fence of a restore.
  */
 
 import { QuoinError } from '../../base/errors.js';
 import { getKeyMapping } from '../../base/key-mapping.js';
 import { LIMITS } from '../../base/limits.js';
+import { isStructureKey, RESTORE_FENCE_KEY } from '../../base/restore-mark.js';
 import { quoinAtomic } from '../../commands/internal/quoin-atomic.js';
 import { quoinCheckRange } from '../../commands/internal/quoin-check-range.js';
 import { quoinVersion } from '../../commands/internal/quoin-version.js';
@@ -33,6 +36,8 @@ import {
   toQuoinError,
   unexpectedReply,
 } from './gateway.js';
+
+const RESTORE_FENCE = Buffer.from(RESTORE_FENCE_KEY);
 
 /** The condition and the commands for one key. */
 export interface CommitStep {
@@ -99,6 +104,9 @@ export function encodeCommit(
   const bucketId = bucket.id;
   const watched: WatchedKey[] = [];
   const commands: TransactionCommand[] = [];
+  // `node/routing/restore-errors.ts` expects this condition to be the first.
+  if (keyMapping.areTogether && steps.some(({ key }) => isStructureKey(key)))
+    watched.push({ bucketId, key: RESTORE_FENCE, version: 0 });
   for (const step of steps) {
     if (step.version !== undefined) watched.push({ bucketId, key: step.key, version: step.version });
     for (const { definition, args } of step.commands) commands.push({ bucketId, definition, args });

@@ -27,15 +27,16 @@ import {
 import { getChunkOffset } from '../../types/large-strings/chunked-string.js';
 import { decodeMember } from '../../types/members.js';
 import { ORDER, toOrderName } from '../../types/sorted-set.js';
+import { GROUP_RECORDS } from '../../types/stream/stream.js';
+import { capDeliveryTime } from '../../types/stream/stream-group.js';
 import type { RecordWriter, RestoreCommands } from './record-writer.js';
 import { SortedSpool, type SpooledRecord } from './sorted-spool.js';
 import type { RecordGroup } from './staging.js';
 import { checkHoldsCollections, type Target, writeRestoreMarker } from './targets.js';
 
 const NOTHING = Buffer.alloc(0);
-/** A collection with more records or bytes than this is sent in several pipelines. */
-const PIPELINE_RECORDS = 2048;
-const PIPELINE_BYTES = 4 * 1024 * 1024;
+/** A collection that fills more than this share of a batch is sent in several pipelines. */
+const PIPELINE_SHARE = 0.5;
 
 export function hasExpired({ expiresAtMs }: Pick<SpooledRecord, 'expiresAtMs'>): boolean {
   return expiresAtMs !== 0 && expiresAtMs <= Date.now();
@@ -62,7 +63,18 @@ export interface WrittenCollection {
   readonly foundCount: number;
 }
 
+export interface CollectionWriterOptions {
+  readonly commands: RestoreCommands;
+  /** Called often while staged records are written. */
+  readonly onProgress: () => void;
+  /** Returns random bytes for the ids of collections. The simulator passes a seeded source. */
+  readonly drawBytes?: ((sizeBytes: number) => Buffer) | undefined;
+  /** The target's cluster time. No pending entry of a stream counts as delivered after it. */
+  readonly clusterTimeMs?: number;
+}
+
 export class CollectionWriter {
+  readonly #clusterTimeMs: number;
   readonly #commands: RestoreCommands;
   readonly #writer: RecordWriter;
   readonly #onProgress: () => void;
@@ -71,12 +83,14 @@ export class CollectionWriter {
   readonly #fieldTtls = new SortedSpool();
   #fieldTtlCount = 0;
 
-  constructor(
-    commands: RestoreCommands,
-    writer: RecordWriter,
-    onProgress: () => void,
-    drawBytes: (sizeBytes: number) => Buffer = randomBytes,
-  ) {
+  constructor(writer: RecordWriter, options: CollectionWriterOptions) {
+    const {
+      commands,
+      onProgress,
+      drawBytes = randomBytes,
+      clusterTimeMs = Number.POSITIVE_INFINITY,
+    } = options;
+    this.#clusterTimeMs = clusterTimeMs;
     this.#drawBytes = drawBytes;
     this.#commands = commands;
     this.#writer = writer;
@@ -98,7 +112,7 @@ export class CollectionWriter {
     for (const [name, value] of this.#selectElements(group, collection, id, counts)) {
       commands.push(['QUOIN.PLACE', key, name, value, '0']);
       sizeBytes += key.length + name.length + value.length;
-      if (commands.length < PIPELINE_RECORDS && sizeBytes < PIPELINE_BYTES) continue;
+      if (this.#writer.limit.computeShare(commands.length, sizeBytes) < PIPELINE_SHARE) continue;
       if (!isLarge) await writeRestoreMarker(this.#commands, target, { key, id });
       isLarge = true;
       await this.#writer.write(target.name, commands.splice(0));
@@ -134,7 +148,7 @@ export class CollectionWriter {
       if (!isCounted(counted, key)) {
         // The groups of a stream are copied. The order of a sorted set and the owner of a hash are derived from the elements.
         if (collection.type === 'stream' && sectionAndName[0]! > 1)
-          yield [Buffer.concat([id, sectionAndName]), value];
+          yield [Buffer.concat([id, sectionAndName]), this.#toGroupValue(element)];
         continue;
       }
       counts.found++;
@@ -147,6 +161,12 @@ export class CollectionWriter {
       }
       if (element.expiresAtMs !== 0) this.#keepFieldTtl(metadata, element);
     }
+  }
+
+  #toGroupValue({ key, value }: SpooledRecord): Buffer {
+    return key[SECTION_AT] === GROUP_RECORDS
+      ? capDeliveryTime(key.subarray(NAME_AT), value, this.#clusterTimeMs)
+      : value;
   }
 
   #keepFieldTtl(metadata: SpooledRecord, { key, expiresAtMs }: SpooledRecord): void {

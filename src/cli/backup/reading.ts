@@ -4,11 +4,13 @@ import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { asError, QuoinError } from '../../base/errors.js';
 import { isElementsBucket, toElementsBucketId } from '../../base/key-mapping.js';
+import { isRestoreKey } from '../../base/restore-mark.js';
 import { isChunkKey } from '../../keyspace/element-keys.js';
 import { getReplication } from '../../keyspace/replication-kinds/index.js';
 import {
   type BackupChunk,
   type BackupMetadata,
+  type BackupRecord,
   readBackup,
   type UnverifiedBucket,
 } from '../../services/backup/format.js';
@@ -130,14 +132,15 @@ async function* readBackupBytes(file: string, io: CliIo): AsyncGenerator<Buffer,
   }
 }
 
-/** Yields the parts of the backup to restore, omitting anything newer than `moment`. */
+/** Yields the parts of the backup to restore, omitting anything newer than `moment`, and the marks that older backups carry. */
 export async function* readBackupChunks(
   { file, moment }: BackupPart,
   io: CliIo,
 ): AsyncGenerator<BackupChunk, void, undefined> {
+  const isWanted = (record: BackupRecord): boolean =>
+    (moment === undefined || record.moment <= moment) && !isRestoreKey(record.key);
   for await (const chunk of readBackup(readBackupBytes(file, io))) {
-    if (moment === undefined || chunk.kind !== 'records') yield chunk;
-    else yield { ...chunk, records: chunk.records.filter((record) => record.moment <= moment) };
+    yield chunk.kind === 'records' ? { ...chunk, records: chunk.records.filter(isWanted) } : chunk;
     if (chunk.kind === 'moment' && chunk.moment.moment === moment) return;
   }
 }

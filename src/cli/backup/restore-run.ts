@@ -1,19 +1,18 @@
 /** Writes the records of one backup into prepared buckets: plain strings and inline collections as they are read, everything else from `staging.ts`. */
 import { LIMITS } from '../../base/limits.js';
-import { RESTORE_MARK_KEY } from '../../base/restore-mark.js';
+import { NEVER_EXPIRES_AT_MS, RESTORE_MARK_KEY } from '../../base/restore-mark.js';
 import type { CommandArgv } from '../../client/transport/resp-transport.js';
 import { formatKey } from '../../engine/repair/damage.js';
 import { getReplication } from '../../keyspace/replication-kinds/index.js';
 import { decodeChunksMetadata, decodeMetadata, decodeString } from '../../types/collections/stored-value.js';
-import { CollectionWriter, hasExpired, joinChunks } from './collections.js';
+import { CollectionWriter, type CollectionWriterOptions, hasExpired, joinChunks } from './collections.js';
 import { toRestoreCommand } from './inline-collections.js';
-import { RecordWriter, type RestoreCommands } from './record-writer.js';
+import { RecordWriter } from './record-writer.js';
+import { type BatchTiming, retryWhileSlow } from './slow-cluster.js';
 import { SortedSpool, type SpooledRecord } from './sorted-spool.js';
 import { type RecordGroup, type Staging, toSortName } from './staging.js';
 import { checkHoldsCollections, type Target } from './targets.js';
 
-/** The year 9999. Eventual buckets with a time to live have no command for a key that never expires, so such keys get this time. */
-const NEVER_MS = Date.UTC(9999, 11, 31);
 /** Further warnings about single keys are only counted. */
 const MAX_WARNINGS = 20;
 /** Small records take about twice their size in memory. */
@@ -26,22 +25,19 @@ export interface RestoredKeys {
   readonly skipped: number;
 }
 
-export interface RestoreRunOptions {
-  readonly commands: RestoreCommands;
-  /** The target buckets, by bucket id in the backup. */
+export interface RestoreRunOptions extends CollectionWriterOptions {
+  /** The target buckets, by bucket id in the backup. Each is added before its first record is written. */
   readonly targets: ReadonlyMap<number, Target>;
   readonly warn: (text: string) => void;
-  /** Called often while staged records are written. */
-  readonly onProgress: () => void;
-  /** Returns random bytes for the ids of collections. The simulator passes a seeded source. */
-  readonly drawBytes?: (sizeBytes: number) => Buffer;
+  readonly timing?: BatchTiming;
 }
 
 function toSetCommands({ ttlMs, isLinearizable }: Target, record: SpooledRecord): CommandArgv[] {
   const { key, value, expiresAtMs } = record;
   if (expiresAtMs !== 0) return [['SET', key, value, 'PXAT', String(expiresAtMs)]];
   if (ttlMs === 0) return [['SET', key, value]];
-  if (!isLinearizable) return [['SET', key, value, 'PXAT', String(NEVER_MS)]];
+  // Eventual buckets with a time to live have no command for a key that never expires.
+  if (!isLinearizable) return [['SET', key, value, 'PXAT', String(NEVER_EXPIRES_AT_MS)]];
   return [
     ['SET', key, value],
     ['PERSIST', key],
@@ -61,13 +57,8 @@ export class RestoreRun {
 
   constructor(options: RestoreRunOptions) {
     this.#options = options;
-    this.#writer = new RecordWriter(options.commands);
-    this.#collections = new CollectionWriter(
-      options.commands,
-      this.#writer,
-      options.onProgress,
-      options.drawBytes,
-    );
+    this.#writer = new RecordWriter(options.commands, options.timing);
+    this.#collections = new CollectionWriter(this.#writer, options);
   }
 
   get writtenBytes(): number {
@@ -150,12 +141,15 @@ export class RestoreRun {
       onProgress();
     }
     await this.#collections.finish(targets);
-    for (const { name } of targets.values()) await commands.in(name).write('DEL', RESTORE_MARK_KEY);
+    for (const { name } of targets.values())
+      await retryWhileSlow(() => commands.in(name).write('DEL', RESTORE_MARK_KEY));
     if (this.#warnings > MAX_WARNINGS) warn(`${this.#warnings - MAX_WARNINGS} more keys have such problems`);
-    const buckets = [...targets.values()].map((target) => ({
-      name: target.name,
-      keys: this.#keys.get(target) ?? 0,
-    }));
+    const buckets = [...targets.values()]
+      .sort((left, right) => left.from.id - right.from.id)
+      .map((target) => ({
+        name: target.name,
+        keys: this.#keys.get(target) ?? 0,
+      }));
     return { buckets, expired: this.#expired, skipped: this.#skipped };
   }
 

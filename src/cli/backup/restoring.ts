@@ -1,11 +1,12 @@
 /**
  * Restores a backup. A file is read twice, so that nothing is written before the whole file has been verified and staged. Plain
  * strings and inline collections from a pipe are written while it is read. If it turns out to be damaged, the error says how many
- * keys were written.
+ * keys were written. A pipe does not tell beforehand which buckets have keys, so each is opened at its first record unless it is named.
  */
 import { stat } from 'node:fs/promises';
 import { isNumberedDatabase } from '../../base/databases.js';
 import { QuoinError } from '../../base/errors.js';
+import { formatAbandonCommand } from '../../base/restore-mark.js';
 import type { BucketDescription } from '../../keyspace/types.js';
 import type { BackupMetadata, BackupMoment, BackupRecord } from '../../services/backup/format.js';
 import type { ClusterClient } from '../clients/cluster-client.js';
@@ -15,8 +16,9 @@ import { findMoment } from './archive.js';
 import { formatKeyCount, TransferProgress } from './progress.js';
 import { BackupCounter, type BackupPart, describeUnverified, readBackupChunks } from './reading.js';
 import { type RestoredKeys, RestoreRun } from './restore-run.js';
+import { isSlowClusterError } from './slow-cluster.js';
 import { Staging } from './staging.js';
-import { parseRenames, prepareTargets } from './targets.js';
+import { parseRenames, RestoreTargets } from './targets.js';
 import { VersionFloor } from './version-floor.js';
 
 export interface RestoreOptions {
@@ -31,6 +33,9 @@ export interface RestoreOptions {
   /** Restore the nearest moment if the archive does not cover the given one. */
   readonly takesNearest: boolean;
   readonly warn: (text: string) => void;
+  /** The simulator passes its own clock, by which batches are sized, and seeded bytes for the ids of collections. */
+  readonly monotonicMs?: () => number;
+  readonly drawBytes?: (sizeBytes: number) => Buffer;
 }
 
 export interface Restored extends RestoredKeys {
@@ -99,6 +104,17 @@ function measureRecord({ key, value }: BackupRecord): number {
   return key.length + value.length;
 }
 
+/** Returns what to do after an error that has left these buckets incomplete. */
+function adviseAfterInterruption(error: QuoinError, buckets: readonly string[]): string {
+  const abandon = `or give it up with '${formatAbandonCommand(buckets)}', which may empty ${buckets.length === 1 ? 'that bucket' : 'those buckets'}.`;
+  if (error.code === 'BACKUP_DAMAGED' || error.code === 'BACKUP_FAILED')
+    return `This input cannot finish the restore. Run 'quoin restore FILE --replace' with a whole backup, ${abandon}`;
+  const first = isSlowClusterError(error)
+    ? "Check 'quoin cluster status', or raise --timeout."
+    : error.remedy;
+  return `${first} Then run the same 'quoin restore' again to finish, ${abandon}`;
+}
+
 class Restore {
   readonly #part: ChosenPart;
   readonly #io: CliIo;
@@ -106,6 +122,9 @@ class Restore {
   readonly #floor: VersionFloor;
   #staging = new Staging([], false);
   #run: RestoreRun | undefined;
+  #targets: RestoreTargets | undefined;
+  /** The names of the buckets whose versions have to continue above those of the backup. */
+  #versioned: ReadonlySet<string> = new Set();
   #progress: TransferProgress | undefined;
   /** Number of keys by bucket id. Undefined for a pipe, which cannot be read ahead. */
   #keys: ReadonlyMap<number, number> | undefined;
@@ -165,6 +184,7 @@ class Restore {
         if (!isStaged) this.#beginStaging(chunk.metadata);
         await this.#beginRun(chunk.metadata);
       }
+      if (chunk.kind === 'records' && !isStaged) await this.#openTargets(chunk.records);
       await this.#floor.raise();
       if (chunk.kind === 'end') this.#warnOfDamage(chunk.end);
       if (chunk.kind === 'moment') this.#warnOfDamage(chunk.moment);
@@ -178,7 +198,18 @@ class Restore {
       this.#showProgress();
     }
     this.#totalBytes ??= this.#directBytes + this.#staging.pendingBytes;
-    return { atMs, ...(await this.#run!.finish(this.#staging)) };
+    const restored = await this.#run!.finish(this.#staging);
+    await this.#targets!.liftFences();
+    return { atMs, ...restored };
+  }
+
+  async #openTargets(records: readonly BackupRecord[]): Promise<void> {
+    for (const { bucketId } of records) {
+      if (this.#targets?.needsOpening(bucketId) !== true) continue;
+      await this.#targets.open(bucketId);
+      // The bucket may be the first of its replication.
+      await this.#floor.begin(this.#versioned);
+    }
   }
 
   #warnOfDamage({ unverified = [] }: Pick<BackupMoment, 'unverified'>): void {
@@ -188,12 +219,13 @@ class Restore {
 
   async #beginRun(metadata: BackupMetadata): Promise<void> {
     const { client, commands, replaces, isQuiet, warn } = this.#options;
+    const { drawBytes, monotonicMs = () => performance.now() } = this.#options;
     const { moment = 0 } = this.#part;
     const wanted = this.#findWanted(metadata);
     const emptyDatabases = (this.#options.buckets === undefined ? metadata.buckets : [])
       .filter((bucket) => isNumberedDatabase(bucket) && !wanted.some(({ name }) => name === bucket.name))
       .map((bucket) => ({ bucket, name: bucket.name }));
-    const targets = await prepareTargets(wanted, {
+    const targets = new RestoreTargets(wanted, {
       client,
       commands,
       mark: moment === 0 ? metadata.id : `${metadata.id}/${moment}`,
@@ -202,13 +234,26 @@ class Restore {
       emptyDatabases,
       warn,
     });
+    this.#targets = targets;
+    await targets.prepare();
+    if (this.#keys !== undefined || this.#options.buckets !== undefined)
+      for (const { bucket } of wanted) await targets.open(bucket.id);
     // A bucket without keys is not restored, but it may have issued fencing tokens if its replication had logs.
     const logged = (this.#options.buckets === undefined ? metadata.buckets : []).filter(
       ({ id, replication }) => id === 0 || metadata.versions?.[replication] !== undefined,
     );
-    await this.#floor.begin(new Set([...wanted, ...logged].map(({ name }) => name)));
+    this.#versioned = new Set([...wanted, ...logged].map(({ name }) => name));
+    await this.#floor.begin(this.#versioned);
     this.#progress = new TransferProgress(this.#io, isQuiet, 'restoring');
-    this.#run = new RestoreRun({ commands, targets, warn, onProgress: () => this.#showProgress() });
+    this.#run = new RestoreRun({
+      commands,
+      targets: targets.opened,
+      warn,
+      onProgress: () => this.#showProgress(),
+      clusterTimeMs: this.#floor.clusterTimeMs,
+      timing: { timeoutMs: commands.timeoutMs, monotonicMs },
+      drawBytes,
+    });
   }
 
   #showProgress(): void {
@@ -221,13 +266,18 @@ class Restore {
     );
   }
 
-  /** Returns the error to report, which says how many keys were written. */
+  /** Returns the error to report, which says how many keys were written, and how to finish or abandon the restore. */
   async abort(error: unknown): Promise<unknown> {
-    const run = this.#run;
-    if (!(error instanceof QuoinError) || run === undefined || run.writtenKeys === 0) return error;
-    await run.abort();
-    const text = `${error.message}; ${formatKeyCount(run.writtenKeys)} of it are in the cluster`;
-    return new QuoinError(error.code, text, { cause: error, remedy: error.remedy });
+    const unfinished = this.#targets?.unfinished ?? [];
+    if (!(error instanceof QuoinError) || unfinished.length === 0) return error;
+    await this.#run?.abort();
+    const keys = this.#run?.writtenKeys ?? 0;
+    const text =
+      keys === 0 ? error.message : `${error.message}; ${formatKeyCount(keys)} of it are in the cluster`;
+    return new QuoinError(error.code, text, {
+      cause: error,
+      remedy: adviseAfterInterruption(error, unfinished),
+    });
   }
 
   async close(): Promise<void> {

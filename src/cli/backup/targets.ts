@@ -2,20 +2,22 @@
  * Prepares the buckets that a backup is restored into. They are created, or must be empty, or are emptied.
  *
  * During a restore each bucket has one additional key, which names the backup. It lets a repeated command continue an interrupted
- * restore, and distinguishes a partial restore from other data.
+ * restore, and distinguishes a partial restore from other data. A bucket that can hold tables and queues also has a fence (`fence.ts`).
  */
 
 import { asList, asObject, type JsonObject } from '../../base/encoding/json-values.js';
-import { QuoinError } from '../../base/errors.js';
+import { invariant, QuoinError } from '../../base/errors.js';
 import { slotPrefix, toElementsBucketId } from '../../base/key-mapping.js';
-import { RESTORE_MARK_KEY } from '../../base/restore-mark.js';
+import { NEVER_EXPIRES_AT_MS, RESTORE_FENCE_KEY, RESTORE_MARK_KEY } from '../../base/restore-mark.js';
 import { type CollectionId, collectionPrefix, removalMarkerKey } from '../../keyspace/element-keys.js';
-import type { BucketDescription } from '../../keyspace/types.js';
+import { type BucketDescription, FIRST_BUILT_IN_ID } from '../../keyspace/types.js';
 import type { ClusterClient } from '../clients/cluster-client.js';
 import type { Commands } from '../clients/resp-commands.js';
 import { describeChangedNumber, type NamedBucket, planDatabases } from './databases.js';
+import { RestoreFence, readRestoreKey } from './fence.js';
 import { findPolicyDifferences, toNewBucket } from './policies.js';
 import type { RestoreCommands } from './record-writer.js';
+import { retryWhileSlow } from './slow-cluster.js';
 
 export interface Target {
   /** The source bucket, as described in the backup. */
@@ -66,12 +68,15 @@ export function checkHoldsCollections(
  */
 export async function writeRestoreMarker(
   commands: RestoreCommands,
-  { name, mark }: Target,
+  { name, mark, ttlMs }: Target,
   unfinished?: { readonly key: Buffer; readonly id: CollectionId },
 ): Promise<void> {
   const parts =
     unfinished === undefined ? [] : [unfinished.id.toString('hex'), unfinished.key.toString('hex')];
-  await commands.in(name).writeIdempotent([['SET', RESTORE_MARK_KEY, [mark, ...parts].join(' ')]]);
+  const expiry = ttlMs === 0 ? [] : ['PXAT', String(NEVER_EXPIRES_AT_MS)];
+  await retryWhileSlow(() =>
+    commands.in(name).writeIdempotent([['SET', RESTORE_MARK_KEY, [mark, ...parts].join(' '), ...expiry]]),
+  );
 }
 
 /**
@@ -81,12 +86,13 @@ export async function writeRestoreMarker(
 async function removeUnfinished(bucket: Commands, [, id, key]: readonly string[]): Promise<void> {
   if (id === undefined || key === undefined) return;
   const marker = removalMarkerKey(collectionPrefix(0, Buffer.from(id, 'hex'))).subarray(slotPrefix(0).length);
-  await bucket.writeIdempotent([['QUOIN.PLACE', Buffer.from(key, 'hex'), marker, '', '1']]);
+  await retryWhileSlow(() =>
+    bucket.writeIdempotent([['QUOIN.PLACE', Buffer.from(key, 'hex'), marker, '', '1']]),
+  );
 }
 
 async function readRestoreMarker(bucket: Commands): Promise<string[]> {
-  const found = await bucket.read('GET', RESTORE_MARK_KEY);
-  return Buffer.isBuffer(found) ? found.toString().split(' ') : [];
+  return (await readRestoreKey(bucket, RESTORE_MARK_KEY))?.split(' ') ?? [];
 }
 
 export interface TargetsOptions {
@@ -102,80 +108,181 @@ export interface TargetsOptions {
   readonly warn: (text: string) => void;
 }
 
-type State = 'missing' | 'empty' | 'begun' | 'full';
-
-async function readBucketState(
-  name: string,
-  exists: boolean,
-  { commands, mark }: TargetsOptions,
-): Promise<State> {
-  if (!exists) return 'missing';
-  const bucket = commands.in(name);
-  if (Number(await bucket.read('DBSIZE')) === 0) return 'empty';
-  return (await readRestoreMarker(bucket))[0] === mark ? 'begun' : 'full';
+/** Only a bucket whose keys live together and are never evicted can hold tables and queues. */
+function needsFence({ keys, eviction = 'noeviction', maxIdleMs = 0 }: JsonObject): boolean {
+  return keys === 'together' && eviction === 'noeviction' && maxIdleMs === 0;
 }
 
-/** Checks that all buckets can be restored before it changes any. Returns the targets by the bucket ids of the backup. */
-export async function prepareTargets(
-  wanted: readonly NamedBucket[],
-  options: TargetsOptions,
-): Promise<ReadonlyMap<number, Target>> {
-  const { client, commands, mark, replaces, warn } = options;
-  const { buckets, nextId } = await client.request('GET', '/v1/buckets');
-  const existingBuckets = new Map(
-    asList(buckets)
-      .map(asObject)
-      .map((bucket) => [String(bucket.name), bucket]),
-  );
-  for (const { bucket, name } of wanted) {
-    const found = existingBuckets.get(name);
-    if (found !== undefined && options.keys?.has(toElementsBucketId(bucket.id)) === true)
-      checkHoldsCollections(bucket, { name, isLinearizable: found.linearizable === true });
-  }
-  const states = new Map<string, State>();
-  for (const { name } of wanted)
-    states.set(name, await readBucketState(name, existingBuckets.has(name), options));
-  const full = wanted.filter(({ name }) => states.get(name) === 'full').map(({ name }) => `'${name}'`);
-  if (full.length > 0 && !replaces)
-    throw new QuoinError(
-      'BUCKET_NOT_EMPTY',
-      `${full.length === 1 ? 'bucket' : 'buckets'} ${full.join(', ')} already ${full.length === 1 ? 'holds' : 'hold'} keys; nothing was restored`,
+/** Returns whether the bucket has a key other than a fence. */
+async function holdsKeys(bucket: Commands): Promise<boolean> {
+  const count = Number(await retryWhileSlow(() => bucket.read('DBSIZE')));
+  return count > 1 || (count === 1 && (await readRestoreKey(bucket, RESTORE_FENCE_KEY)) === undefined);
+}
+
+export class RestoreTargets {
+  /** The buckets that are ready for records, by the bucket ids of the backup. */
+  readonly opened = new Map<number, Target>();
+  readonly #wanted: ReadonlyMap<number, NamedBucket>;
+  readonly #options: TargetsOptions;
+  readonly #groupSize: number;
+  /** The buckets that the cluster had before the restore, and those that the restore has created, by name. */
+  readonly #existing = new Map<string, JsonObject>();
+  readonly #created = new Map<string, JsonObject>();
+  readonly #resumed = new Set<string>();
+  readonly #fences = new Map<string, RestoreFence>();
+
+  constructor(wanted: readonly NamedBucket[], options: TargetsOptions) {
+    this.#wanted = new Map(wanted.map((named) => [named.bucket.id, named]));
+    this.#options = options;
+    const groups = asList(options.client.map.groups).map(asObject);
+    this.#groupSize = Math.max(
+      1,
+      ...groups.map(({ id, members }) => (id === 0 ? 0 : asList(members).length)),
     );
-  const groups = asList(client.map.groups).map(asObject);
-  const groupSize = Math.max(1, ...groups.map(({ id, members }) => (id === 0 ? 0 : asList(members).length)));
-  const create = ({ bucket, name }: NamedBucket): Promise<JsonObject> =>
-    client.request('POST', '/v1/buckets', toNewBucket(bucket, name, groupSize));
-  const names = new Set(existingBuckets.keys());
-  const created = new Map<string, JsonObject>();
-  // Nodes of earlier versions do not report the next id.
-  if (typeof nextId === 'number')
-    for (const planned of planDatabases([...wanted, ...options.emptyDatabases], names, nextId))
-      created.set(planned.name, await create(planned));
-  const targets = new Map<number, Target>();
-  for (const { bucket, name } of wanted) {
-    const existing = existingBuckets.get(name);
-    const differences = existing === undefined ? [] : findPolicyDifferences(bucket, existing, groupSize);
-    if (differences.length > 0)
-      warn(
-        `bucket '${name}' keeps its policy, which 'quoin bucket update' changes: ${differences.join('; ')}`,
+  }
+
+  /** The names of the buckets in which the restore has begun and not ended. */
+  get unfinished(): string[] {
+    return [...this.#wanted.values()]
+      .filter(({ bucket, name }) => this.#fences.get(name)?.isRaised ?? this.opened.has(bucket.id))
+      .map(({ name }) => name);
+  }
+
+  /** Checks that all buckets can be restored, and only then creates the numbered databases. */
+  async prepare(): Promise<void> {
+    const { client, commands, keys, replaces, emptyDatabases } = this.#options;
+    const { buckets, nextId } = await retryWhileSlow(() => client.request('GET', '/v1/buckets'));
+    for (const bucket of asList(buckets).map(asObject)) this.#existing.set(String(bucket.name), bucket);
+    const full: string[] = [];
+    for (const { bucket, name } of this.#wanted.values()) {
+      const found = this.#existing.get(name);
+      if (found === undefined) continue;
+      if (keys?.has(toElementsBucketId(bucket.id)) === true)
+        checkHoldsCollections(bucket, { name, isLinearizable: found.linearizable === true });
+      if (!(await holdsKeys(commands.in(name)))) continue;
+      if (await this.#canResume(name, found)) this.#resumed.add(name);
+      else full.push(`'${name}'`);
+    }
+    if (full.length > 0 && !replaces)
+      throw new QuoinError(
+        'BUCKET_NOT_EMPTY',
+        `${full.length === 1 ? 'bucket' : 'buckets'} ${full.join(', ')} already ${full.length === 1 ? 'holds' : 'hold'} keys; nothing was restored`,
       );
-    const found = existing ?? created.get(name) ?? (await create({ bucket, name }));
-    const changedNumber = describeChangedNumber({ bucket, name }, Number(found.id), names);
-    if (changedNumber !== undefined) warn(changedNumber);
+    // Nodes of earlier versions do not report the next id.
+    if (typeof nextId !== 'number') return;
+    const candidates = [...this.#wanted.values(), ...emptyDatabases];
+    for (const planned of planDatabases(candidates, new Set(this.#existing.keys()), nextId))
+      await this.#findOrCreate(planned);
+  }
+
+  async #canResume(name: string, found: JsonObject): Promise<boolean> {
+    const { commands, mark, replaces } = this.#options;
+    const bucket = commands.in(name);
+    if (needsFence(found)) {
+      if (await new RestoreFence(bucket, name, mark).isWriting()) return true;
+      // A mark without its fence comes from an earlier release, and tables or queues may have been written since.
+      if (replaces) return false;
+    }
+    return (await readRestoreMarker(bucket))[0] === mark;
+  }
+
+  needsOpening(bucketId: number): boolean {
+    return !this.opened.has(bucketId) && this.#wanted.has(bucketId);
+  }
+
+  /** Creates, empties and marks the target of a bucket of the backup. */
+  async open(bucketId: number): Promise<void> {
+    invariant(this.needsOpening(bucketId), 'a wanted bucket is emptied once');
+    const { commands, mark } = this.#options;
+    const named = this.#wanted.get(bucketId)!;
+    const { bucket: from, name } = named;
+    if (!this.#existing.has(name)) await this.#createPreceding(named);
+    const found = await this.#findOrCreate(named);
+    this.#warnOfDifferences(named, found);
     const target = {
-      from: bucket,
+      from,
       name,
       ttlMs: Number(found.ttlMs ?? 0),
       isLinearizable: found.linearizable === true,
       hasStoredOrder: found.keys === 'together' && found.engine !== 'memory',
       mark,
-      isResumed: states.get(name) === 'begun',
+      isResumed: this.#resumed.has(name),
     };
-    if (states.get(name) === 'full') await commands.in(name).write('FLUSHDB');
-    if (target.isResumed)
-      await removeUnfinished(commands.in(name), await readRestoreMarker(commands.in(name)));
+    const bucket = commands.in(name);
+    const fence = needsFence(found) ? new RestoreFence(bucket, name, mark) : undefined;
+    if (fence !== undefined) this.#fences.set(name, fence);
+    if (target.isResumed) await removeUnfinished(bucket, await readRestoreMarker(bucket));
+    else await this.#empty(name, fence);
     await writeRestoreMarker(commands, target);
-    targets.set(bucket.id, target);
+    await fence?.beginWriting();
+    this.opened.set(bucketId, target);
+    if (fence !== undefined && this.#existing.has(name)) await this.#warnUnlessEnforced(name, fence);
   }
-  return targets;
+
+  /** Lets tables and queues use the buckets again. */
+  async liftFences(): Promise<void> {
+    for (const fence of this.#fences.values()) await fence.lift();
+  }
+
+  /** The numbers of new buckets follow the order of the backup, whichever of them a pipe delivers first. */
+  async #createPreceding(named: NamedBucket): Promise<void> {
+    for (const other of this.#wanted.values()) {
+      if (other === named) return;
+      if (other.bucket.id < FIRST_BUILT_IN_ID) await this.#findOrCreate(other);
+    }
+  }
+
+  async #findOrCreate({ bucket, name }: NamedBucket): Promise<JsonObject> {
+    const known = this.#existing.get(name) ?? this.#created.get(name);
+    if (known !== undefined) return known;
+    const created = await this.#options.client.request(
+      'POST',
+      '/v1/buckets',
+      toNewBucket(bucket, name, this.#groupSize),
+    );
+    this.#created.set(name, created);
+    return created;
+  }
+
+  async #empty(name: string, fence: RestoreFence | undefined): Promise<void> {
+    const { commands, replaces } = this.#options;
+    const bucket = commands.in(name);
+    if (fence === undefined) {
+      if (replaces && this.#existing.has(name) && (await holdsKeys(bucket))) await bucket.write('FLUSHDB');
+      return;
+    }
+    if (!(await holdsKeys(bucket))) {
+      await fence.raise();
+      // An application may have written just before the fence stood.
+      if (!(await holdsKeys(bucket))) return;
+    }
+    if (replaces) return await fence.flush();
+    if (fence.isRaised) await fence.withdraw();
+    throw new QuoinError('BUCKET_NOT_EMPTY', `bucket '${name}' has been written since the restore began`);
+  }
+
+  #warnOfDifferences({ bucket, name }: NamedBucket, found: JsonObject): void {
+    const { warn } = this.#options;
+    const differences = this.#existing.has(name) ? findPolicyDifferences(bucket, found, this.#groupSize) : [];
+    if (differences.length > 0)
+      warn(
+        `bucket '${name}' keeps its policy, which 'quoin bucket update' changes: ${differences.join('; ')}`,
+      );
+    const changedNumber = describeChangedNumber(
+      { bucket, name },
+      Number(found.id),
+      new Set(this.#existing.keys()),
+    );
+    if (changedNumber !== undefined) warn(changedNumber);
+  }
+
+  async #warnUnlessEnforced(name: string, fence: RestoreFence): Promise<void> {
+    const { client, warn } = this.#options;
+    // The probe passes at most two nodes, so it proves nothing during an update.
+    const versions = new Set(asList(client.map.nodes).flatMap((node) => asObject(node).version ?? []));
+    if (versions.size > 1 || !(await fence.isEnforced()))
+      warn(
+        `some nodes run an earlier release, so the restore cannot hold back writers of tables and queues: keep the applications of bucket '${name}' stopped until it ends`,
+      );
+  }
 }

@@ -11,6 +11,7 @@ import { VERSION_EPOCH_MS, VERSIONS_PER_MS } from '../../base/eventual-version.j
 import type { BackupChunk, BackupMetadata } from '../../services/backup/format.js';
 import { firstVersionAt, SKIPPED_VERSIONS } from '../../store/machine/log-versions.js';
 import { formatUtcTime } from './progress.js';
+import { retryWhileSlow } from './slow-cluster.js';
 import type { TargetsOptions } from './targets.js';
 
 /** The source is assumed to have run at least this long after its backup, whatever the clocks say. */
@@ -42,6 +43,8 @@ export class VersionFloor {
   #wallVersion = 0;
   #rejection: string | undefined;
   #hasWarned = false;
+  /** The time by which the target's keys expired when the restore began. */
+  clusterTimeMs = 0;
 
   constructor(options: FloorOptions) {
     this.#options = options;
@@ -81,6 +84,7 @@ export class VersionFloor {
       : Date.now();
     const { timeMs } = await client.request('GET', '/v1/cluster').catch(() => ({ timeMs: undefined }));
     const isLagging = typeof timeMs === 'number' && this.#nowMs - timeMs > MAX_LAG_MS;
+    this.clusterTimeMs = typeof timeMs === 'number' ? timeMs : this.#nowMs;
     this.#raisedTo = firstVersionAt(isLagging ? timeMs : this.#nowMs);
     if (isLagging) this.#wallVersion = firstVersionAt(this.#nowMs);
   }
@@ -106,7 +110,9 @@ export class VersionFloor {
 
   async #raiseBucket(name: string, floor: number): Promise<void> {
     try {
-      await this.#options.commands.in(name).writeIdempotent([['QUOIN.RAISEVERSION', String(floor)]]);
+      await retryWhileSlow(() =>
+        this.#options.commands.in(name).writeIdempotent([['QUOIN.RAISEVERSION', String(floor)]]),
+      );
     } catch (error) {
       if (!(error instanceof QuoinError) || !CANNOT_RAISE.has(error.code)) throw error;
       this.#rejection = error.message;

@@ -45,6 +45,10 @@ export class Commands {
     this.#caller = caller;
   }
 
+  get timeoutMs(): number {
+    return this.#options.timeoutMs;
+  }
+
   /** The same connections for another bucket. */
   in(bucket: string | undefined): Commands {
     return new Commands(this.#options, bucket, this.#caller);

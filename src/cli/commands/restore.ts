@@ -4,13 +4,14 @@ import { QuoinError } from '../../base/errors.js';
 import { splitAddress } from '../../base/network/address.js';
 import { toRedisAddress } from '../../client/discovery/node-selector.js';
 import { guessRedisAddress, type SeedResponse } from '../../client/discovery/seeds.js';
+import { abandonRestore } from '../backup/fence.js';
 import { formatKeyCount, formatUtcTime } from '../backup/progress.js';
 import { restoreFile } from '../backup/restoring.js';
 import { momentOption } from '../backup/time.js';
 import type { ClusterClient } from '../clients/cluster-client.js';
 import { Commands } from '../clients/resp-commands.js';
 import { type NodeOptions, withCluster, withHttp } from '../connection.js';
-import { type CliContext, printJson, printLine } from '../io.js';
+import { type CliContext, type CliIo, printJson, printLine } from '../io.js';
 import { collect } from './backup.js';
 
 interface RestoreOptions extends NodeOptions {
@@ -18,6 +19,7 @@ interface RestoreOptions extends NodeOptions {
   readonly at?: number;
   readonly nearest?: boolean;
   readonly replace?: boolean;
+  readonly abandon?: boolean;
   readonly json?: boolean;
 }
 
@@ -40,10 +42,39 @@ function commandsFor(client: ClusterClient, response: SeedResponse, timeoutMs: n
   return commands;
 }
 
+const ABANDON_OUTCOMES = {
+  emptied: 'the restore is abandoned, and the bucket is empty',
+  kept: 'the restore is abandoned, and the bucket keeps its keys',
+  none: 'there is no unfinished restore; nothing was changed',
+};
+
+async function abandon(file: string | undefined, options: RestoreOptions, io: CliIo): Promise<void> {
+  const { bucket: names = [], at, nearest, replace, json } = options;
+  if (names.length === 0 || (file ?? at ?? nearest ?? replace) !== undefined)
+    throw new QuoinError(
+      'USAGE',
+      '--abandon needs --bucket NAME, and takes no file, --at, --nearest or --replace',
+    );
+  await withCluster(options, io, async (client, response) => {
+    const commands = commandsFor(client, response, options.timeout);
+    try {
+      const buckets = [];
+      for (const name of names) {
+        const outcome = await abandonRestore(commands.in(name));
+        buckets.push({ name, outcome });
+        if (json !== true) printLine(io.stdout, `${name}: ${ABANDON_OUTCOMES[outcome]}`);
+      }
+      if (json === true) printJson(io, { buckets });
+    } finally {
+      commands.close();
+    }
+  });
+}
+
 export function addRestoreCommand(program: Command, { io }: CliContext): void {
   withHttp(program.command('restore'))
     .description('write the keys of a backup into a running cluster or a directory')
-    .argument('<file>', 'a backup, or the folder of an archive; - is standard input')
+    .argument('[file]', 'a backup, or the folder of an archive; - is standard input')
     .option(
       '--bucket <name>',
       'only this bucket, or OLD=NEW to rename it; can be given several times',
@@ -56,12 +87,15 @@ export function addRestoreCommand(program: Command, { io }: CliContext): void {
     )
     .option('--nearest', 'with --at: use the nearest restore point if the archive does not cover that time')
     .option('--replace', 'flush the target buckets first')
+    .option('--abandon', 'give up an interrupted restore into --bucket, which may empty that bucket')
     .option('--json', 'print a JSON object')
     .addHelpText(
       'after',
-      '\nMissing buckets are created, and so is the store of a directory.\nKeys whose time to live has passed since the backup are left out.\nRun an interrupted restore again to resume it.\n\nExamples:\n  $ quoin restore monday.quoin\n  $ quoin restore monday.quoin --url ./data\n  $ quoin restore monday.quoin --bucket orders=orders-monday\n  $ quoin restore monday.quoin --bucket orders --replace\n  $ quoin restore /backups/archive --at "2026-12-20 14:03:07"',
+      '\nMissing buckets are created, and so is the store of a directory.\nKeys whose time to live has passed since the backup are left out.\nRun an interrupted restore again to resume it. Until it ends, tables and queues reject writes.\n\nExamples:\n  $ quoin restore monday.quoin\n  $ quoin restore monday.quoin --url ./data\n  $ quoin restore monday.quoin --bucket orders=orders-monday\n  $ quoin restore monday.quoin --bucket orders --replace\n  $ quoin restore --abandon --bucket orders\n  $ quoin restore /backups/archive --at "2026-12-20 14:03:07"',
     )
-    .action(async (file: string, options: RestoreOptions) => {
+    .action(async (file: string | undefined, options: RestoreOptions) => {
+      if (options.abandon === true) return await abandon(file, options, io);
+      if (file === undefined) throw new QuoinError('USAGE', "missing required argument 'file'");
       const { json = false, replace: replaces = false, nearest: takesNearest = false } = options;
       if (takesNearest && options.at === undefined)
         throw new QuoinError('USAGE', '--nearest: --at must say to which moment');

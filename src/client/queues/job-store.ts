@@ -159,8 +159,11 @@ export class JobStore {
     const { job, version: expected } = await this.read(delivery.id);
     if (job?.state !== 'ready' || job.ticket !== delivery.ticket) {
       await this.#transact(async (buffer) => {
+        const current = await this.#load(buffer, delivery.id);
+        // A restore may have brought the job and its delivery back since the first read.
+        if (current?.state === 'ready' && current.ticket === delivery.ticket) return;
         this.#acknowledge(buffer, delivery);
-        if ((await this.#load(buffer, delivery.id))?.state === 'dead') this.#listAsDead(buffer, delivery.id);
+        if (current?.state === 'dead') this.#listAsDead(buffer, delivery.id);
       });
       return undefined;
     }

@@ -84,6 +84,8 @@ export class Attempts {
       this.ambiguousFailure = failure;
       if (!this.#mayRepeat) return failure;
     }
+    // A restore may take hours, and a retry under the same idempotency key would only get the remembered reply.
+    if (failure.code === 'RESTORING') return failure;
     const canRetry = failure.retriable || failure.code === 'OUTCOME_UNKNOWN' || isNodeFault(failure);
     return canRetry ? undefined : failure;
   }

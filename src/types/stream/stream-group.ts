@@ -276,6 +276,20 @@ export class StreamGroup {
   }
 }
 
+/**
+ * Returns the value of a group's record for a log whose time is `nowMs`. An entry that was delivered later than that would not
+ * become idle until the log has caught up. `name` begins with the number of the group.
+ */
+export function capDeliveryTime(name: Buffer, value: Buffer, nowMs: number): Buffer {
+  if (name[numberBytes(0).length] !== PENDING[0]) return value;
+  const reader = new ByteReader(value);
+  const writer = new ByteWriter(value.length);
+  writer.varint(reader.varint());
+  writer.varint(Math.min(reader.varint(), Math.floor(nowMs)));
+  writeCounter(writer, readCounter(reader));
+  return writer.take();
+}
+
 function encodeConsumer(number: number, seenAtMs: number, activeAtMs: number): Buffer {
   const writer = new ByteWriter(16);
   writer.varint(number);

@@ -34,7 +34,7 @@ import {
 
 const ENTRIES = 1;
 const GROUPS = 2;
-const GROUP_RECORDS = 3;
+export const GROUP_RECORDS = 3;
 
 /** The default of Redis's `stream-node-max-bytes`. */
 const BLOCK_BYTES = 4096;

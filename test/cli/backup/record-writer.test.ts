@@ -1,5 +1,6 @@
 /** Writing the records of a backup into a cluster. */
 import { expect, test } from 'vitest';
+import { QuoinError } from '../../../src/base/errors.js';
 import { RecordWriter } from '../../../src/cli/backup/record-writer.js';
 import { Commands } from '../../../src/cli/clients/resp-commands.js';
 import type { CommandArgv } from '../../../src/client/transport/resp-transport.js';
@@ -42,6 +43,40 @@ test('many writes are in flight at a time, and those behind `finish` come later'
   expect(new Set(store.values.values())).toEqual(new Set(['second']));
   expect(store.most).toBeGreaterThan(10);
   store.close();
+});
+
+/** Writes keys into a cluster that needs `getCostMs` for each, and fails the calls that take longer than 15 s. */
+async function writeTimed(getCostMs: (writtenKeys: number) => number) {
+  const timeoutMs = 15_000;
+  const keys = new Set<unknown>();
+  let [nowMs, timeouts] = [0, 0];
+  const startTimes = new Set<number>();
+  const writeIdempotent = async (commands: readonly CommandArgv[]): Promise<void> => {
+    const startedMs = nowMs;
+    startTimes.add(startedMs);
+    await Promise.resolve();
+    nowMs += commands.length * getCostMs(keys.size);
+    if (nowMs - startedMs > timeoutMs) {
+      timeouts++;
+      throw new QuoinError('OUTCOME_UNKNOWN', 'no answer in time');
+    }
+    for (const [, key] of commands) keys.add(key);
+  };
+  const bucket = { writeIdempotent, write: () => Promise.resolve(null) };
+  const writer = new RecordWriter({ in: () => bucket }, { timeoutMs, monotonicMs: () => nowMs });
+  for (let number = 0; number < 20_000; number++) await writer.write('default', [['SET', `${number}`, 'v']]);
+  await writer.finish();
+  return { keys: keys.size, timeouts, batches: startTimes.size };
+}
+
+test('a slow cluster gets batches that it can write in time, and a fast one soon gets the largest', async () => {
+  expect(await writeTimed(() => 50)).toMatchObject({ keys: 20_000, timeouts: 0 });
+  expect((await writeTimed(() => 0.01)).batches).toBeLessThan(10);
+});
+
+test('a batch that times out is repeated in smaller parts, until even the smallest fails', async () => {
+  expect((await writeTimed((written) => (written < 10_000 ? 0.01 : 500))).keys).toBe(20_000);
+  await expect(writeTimed(() => 20_000)).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' });
 });
 
 test('a record that cannot be written makes the writer fail', async () => {

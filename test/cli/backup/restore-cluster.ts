@@ -18,6 +18,10 @@ import { encodeBucket } from '../../../src/keyspace/bucket-codec.js';
 import { ErrorReply, type Reply } from '../../../src/keyspace/reply.js';
 import type { BucketDescription } from '../../../src/keyspace/types.js';
 import { ChunkedWrite, needsChunking } from '../../../src/node/routing/chunked-write.js';
+import {
+  checkWorkerCommand,
+  planFenceRenewal,
+} from '../../../src/replication/log/replica/writes/restore-fence.js';
 import type { Request } from '../../../src/replication/request.js';
 import { BackupEncoder } from '../../../src/services/backup/format.js';
 import type { GroupCopy } from '../../../src/store/machine/record-copies.js';
@@ -64,7 +68,7 @@ export class RestoreCluster {
     return Promise.resolve(answer);
   }
 
-  /** Runs a command, and sends a large value in chunks as the router does. */
+  /** Runs a command as a leader does, and sends a large value in chunks as the router does. */
   run(bucketName: string, name: string, ...words: Word[]): Reply {
     const bucket = this.buckets.get(bucketName)!;
     this.store.bucketId = bucket.id;
@@ -78,7 +82,13 @@ export class RestoreCluster {
       ordered: false,
       session: undefined,
     };
-    if (!needsChunking(request)) return this.store.run(name, ...words);
+    if (!needsChunking(request)) {
+      const logged = { ...request, bucketId: bucket.id };
+      const renewal = planFenceRenewal(this.store.machine, logged);
+      const reply = checkWorkerCommand(this.store.machine, logged) ?? this.store.run(name, ...words);
+      if (renewal !== undefined) this.store.write(renewal.definition, renewal.args);
+      return reply;
+    }
     const write = new ChunkedWrite(request, this.random);
     for (let next = write.next(); next !== undefined; next = write.next())
       next.completion.complete(this.store.write(next.definition, next.args));
@@ -118,8 +128,8 @@ class ClusterCommands extends Commands {
     return Promise.resolve(typeof reply === 'number' || Buffer.isBuffer(reply) ? reply : null);
   }
 
-  override write(...words: CommandArgv): Promise<RespValue> {
-    return this.read(...words);
+  override async write(...words: CommandArgv): Promise<RespValue> {
+    return await this.read(...words);
   }
 
   override async writeIdempotent(commands: readonly CommandArgv[]): Promise<void> {

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { SeededRandom } from '../../../sim/env/random.js';
 import type { JsonObject } from '../../../src/base/encoding/json-values.js';
-import { prepareTargets } from '../../../src/cli/backup/targets.js';
+import { RestoreTargets } from '../../../src/cli/backup/targets.js';
 import { parseConfiguration, toConfigurationDocument } from '../../../src/config/index.js';
 import { describeBucket, RestoreCluster } from './restore-cluster.js';
 
@@ -41,7 +41,7 @@ async function restore(
       bucket: describeBucket(id, { name, keys: 'together' }),
     }));
   const warnings: string[] = [];
-  await prepareTargets(toNamed(withKeys), {
+  const targets = new RestoreTargets(toNamed(withKeys), {
     client: { map: cluster.map, request },
     commands: cluster.commands,
     mark: 'backup',
@@ -50,6 +50,8 @@ async function restore(
     emptyDatabases: toNamed(empty),
     warn: (text) => warnings.push(text),
   });
+  await targets.prepare();
+  for (const id of Object.values(withKeys)) await targets.open(id);
   return { names: [...cluster.buckets.keys()], warnings };
 }
 

@@ -10,8 +10,10 @@ import { SeededRandom } from '../../../sim/env/random.js';
 import { changeLimits } from '../../../sim/limits.js';
 import { bucketJson } from '../../../src/api/http/routes/buckets.js';
 import type { JsonObject } from '../../../src/base/encoding/json-values.js';
+import { QuoinError } from '../../../src/base/errors.js';
 import { HIGHEST_LEVEL } from '../../../src/base/levels.js';
 import { LIMITS } from '../../../src/base/limits.js';
+import { RESTORE_FENCE_KEY } from '../../../src/base/restore-mark.js';
 import { findPolicyDifferences, toNewBucket } from '../../../src/cli/backup/policies.js';
 import { TransferProgress } from '../../../src/cli/backup/progress.js';
 import { type Restored, type RestoreOptions, restoreFile } from '../../../src/cli/backup/restoring.js';
@@ -69,6 +71,7 @@ async function restore(
       buckets: ['source=target'],
       replaces: false,
       isQuiet: true,
+      monotonicMs: () => 0,
       atMs: undefined,
       takesNearest: false,
       warn: (text) => warnings.push(text),
@@ -365,14 +368,65 @@ test('an existing bucket keeps its policy, with a warning', async () => {
 test('a large collection is invisible until it is complete, and an interruption leaves none of its elements', async () => {
   const members = Array.from({ length: 4500 }, (_, number) => number);
   const { cluster, path } = backUp((run) => run('sadd', 'large', ...members));
-  cluster.pipelinesLeft = 4;
+  cluster.pipelinesLeft = 8;
   await expect(restore(cluster, path, {})).rejects.toMatchObject({ code: 'UNREACHABLE' });
   const { id } = cluster.buckets.get('target')!;
-  expect([cluster.run('target', 'exists', 'large'), elementCount(cluster.store, id)]).toEqual([0, 2048]);
+  expect([cluster.run('target', 'exists', 'large'), elementCount(cluster.store, id)]).toEqual([
+    0,
+    expect.toSatisfy((count: number) => count > 0),
+  ]);
   cluster.pipelinesLeft = Number.POSITIVE_INFINITY;
   await restore(cluster, path, {});
   removeLeftOvers(cluster.store);
   expect([cluster.run('target', 'scard', 'large'), elementCount(cluster.store, id)]).toEqual([4500, 4500]);
+});
+
+test('a rerun leaves no former key, wherever a restore with --replace was interrupted', async () => {
+  const { cluster, path } = backUp((run) => run('set', 'saved', 'value'));
+  cluster.createBucket({ name: 'target', keys: 'together' });
+  const run = bindBucket(cluster, 'target');
+  const runCommand = cluster.run.bind(cluster);
+  for (let step = 0, isInterrupted = true; isInterrupted; step++) {
+    run('set', 'former', 'value');
+    let left = step;
+    const broken = vi.spyOn(cluster, 'run').mockImplementation((...words) => {
+      if (left-- <= 0) throw new QuoinError('UNREACHABLE', 'the connection was closed');
+      return runCommand(...words);
+    });
+    isInterrupted = await restore(cluster, path, { replaces: true }).then(
+      () => false,
+      () => true,
+    );
+    broken.mockRestore();
+    expect(run('exists', 'former', 'saved', RESTORE_FENCE_KEY), 'an empty bucket has its fence').not.toBe(0);
+    await restore(cluster, path, { replaces: true });
+    expect(run('keys', '*')).toEqual([Buffer.from('saved')]);
+  }
+});
+
+test('a restore fails if its bucket is flushed meanwhile, and warns if the nodes ignore its fence', async () => {
+  const { cluster, path } = backUp((run) => run('set', 'saved', 'value'));
+  cluster.createBucket({ name: 'target', keys: 'together' });
+  const runCommand = cluster.run.bind(cluster);
+  vi.spyOn(cluster, 'run').mockImplementation((bucket, name, ...words) =>
+    name === 'XACK' ? runCommand(bucket, 'flushdb') : runCommand(bucket, name, ...words),
+  );
+  const warn = vi.fn();
+  await expect(restore(cluster, path, { warn })).rejects.toThrow("bucket 'target' may be incomplete");
+  expect(warn).toHaveBeenCalledWith(expect.stringContaining('cannot hold back writers'));
+});
+
+test('a pending entry becomes idle in a cluster whose time is behind that of the backup', async () => {
+  const { cluster: source, path } = backUp((run) => {
+    run('xadd', 'jobs', '1-1', 'id', 'a');
+    run('xgroup', 'create', 'jobs', 'workers', '0');
+    run('xreadgroup', 'group', 'workers', 'worker', 'streams', 'jobs', '>');
+  });
+  const cluster = startCluster('behind');
+  cluster.store.nowMs = source.store.nowMs - 600_000;
+  await restore(cluster, path, {});
+  cluster.store.nowMs += 1000;
+  expect(cluster.run('target', 'xclaim', 'jobs', 'workers', 'other', 1000, '1-1', 'JUSTID')).toHaveLength(1);
 });
 
 test('keys over the limit are left out with a warning, and the others are restored', async () => {

@@ -51,6 +51,14 @@ test('a lease that is renewed just before its claim stays with its worker', asyn
   expect(commands.mock.calls.filter(([{ name }]) => name === 'XCLAIM')).toHaveLength(2);
 });
 
+test('a delivery stays if its job was missing only during a restore', async () => {
+  const { queue, jobs, take } = await openQueue();
+  const { entryId, id, ticket } = await take();
+  vi.spyOn(jobs, 'read').mockResolvedValueOnce({ job: undefined, version: 0 });
+  await jobs.start({ entryId, id, ticket });
+  expect(await queue.counts()).toMatchObject({ running: 1 });
+});
+
 test('an attempt whose job was claimed can neither complete, fail nor release it', async () => {
   const { queue, jobs, take, passLease } = await openQueue();
   const former = await take();

@@ -34,12 +34,13 @@ import { ExpiryMaintenance } from './expiry-maintenance.js';
 import { GroupDiskSpace } from './group-disk-space.js';
 import { LogBuckets } from './log-buckets.js';
 import { PendingChanges } from './pending-changes.js';
+import { checkWorkerCommand, type FencedMachine, planFenceRenewal } from './restore-fence.js';
 import { type KeyAtVersion, RetentionMaintenance } from './retention-maintenance.js';
 
 const DENY = registeredCommand('quoin.deny');
 
 type WritingReplica = Pick<
-  ReplicaView<WriteMachine>,
+  ReplicaView<WriteMachine & FencedMachine>,
   'host' | 'logNumber' | 'core' | 'machine' | 'accepts' | 'term' | 'appliedIndex' | 'groupLog'
 > &
   BatchingReplica;
@@ -57,7 +58,7 @@ export class WritePath {
   readonly batches: CommandBatches;
   readonly buckets: LogBuckets;
   readonly #replica: WritingReplica;
-  readonly #machine: WriteMachine;
+  readonly #machine: WriteMachine & FencedMachine;
   readonly #clock: Clock;
   readonly #parts: WriteParts;
   readonly #diskSpace: GroupDiskSpace;
@@ -110,8 +111,13 @@ export class WritePath {
     return definition !== quoinWithChunks && this.batches.isEvaluated(definition, args);
   }
 
-  /** Adds a request to the next entry, unless it is too large or its bucket has no space for it. */
+  /** Adds a request to the next entry, unless it is too large, its bucket has no space for it, or a restore fences it. */
   add(request: PendingRequest): void {
+    const fenced = checkWorkerCommand(this.#machine, request);
+    if (fenced !== undefined && !this.#machine.hasOutcome(request.requestId)) {
+      request.respond(fenced);
+      return;
+    }
     // Requests that were rejected after their admission have left their changes behind.
     if (this.#pending.sums.size > 0 && this.batches.requestCount === 0) this.#pending.clear();
     const cost = this.#parts.sizeLimits.checkSize(request, this.#pending.sums);
@@ -161,6 +167,8 @@ export class WritePath {
   ): void {
     this.batches.add(request, definition, args, heldBytes);
     if (this.batches.isFull) this.#parts.flush();
+    const renewal = planFenceRenewal(this.#machine, request);
+    if (renewal !== undefined) this.#addControl(renewal.bucketId, renewal.definition, renewal.args);
   }
 
   /** Adds a command of the leader itself to the next entry. */

@@ -1,0 +1,130 @@
+/** `quoin restore` against three nodes, while an application uses a table and a queue. */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from 'vitest';
+import { z } from 'zod';
+import { RESTORE_FENCE_KEY, RESTORE_MARK_KEY } from '../../../src/base/restore-mark.js';
+import { type Bucket, open } from '../../../src/client/index.js';
+import { createTestCluster, type TestCluster } from '../../../src/testing/index.js';
+import { createTestDirectory } from '../../support/test-directory.js';
+import { expectFailure, quoin } from '../memory-io.js';
+
+const RESTORING = { code: 'RESTORING', definite: true, retriable: true };
+const LONG = { timeout: 60_000 };
+let cluster: TestCluster;
+let file: string;
+
+function declare(bucket: Bucket) {
+  const schema = z.object({ id: z.int(), mail: z.string() });
+  const users = bucket.table('users', schema, { key: ['id'], unique: { byMail: ['mail'] } });
+  return { bucket, users, mails: bucket.queue('mails', z.string()) };
+}
+
+const run = (words: readonly string[], stdin?: Buffer) => quoin([...words, '--url', cluster.url], {}, stdin);
+const interrupt = () => run(['restore', '-', '--replace'], readFileSync(file).subarray(0, -10));
+const abandon = () => run(['restore', '--abandon', '--bucket', 'default']);
+
+beforeAll(async () => {
+  cluster = await createTestCluster({ buckets: [{ name: 'later' }, { name: 'streams' }] });
+});
+afterAll(() => cluster.stop());
+
+beforeEach(async () => {
+  await cluster.reset();
+  const { users, mails } = declare(cluster.bucket());
+  await users.setMany([1, 2, 3].map((id) => ({ id, mail: `m${id}` })));
+  await mails.add('saved');
+  file = join(createTestDirectory(), 'shop.quoin');
+  expect((await run(['backup', file])).code).toBe(0);
+});
+
+test('tables and queues reject writes through every node until an interrupted restore is finished', async () => {
+  expect((await interrupt()).err).toMatch(/whole backup.*quoin restore --abandon --bucket default/);
+  const clients = await Promise.all([open(cluster.url), open(cluster.httpUrl)]);
+  for (const client of clients) onTestFinished(() => client.close());
+  for (const store of [...cluster.nodes, ...clients]) {
+    const { bucket, users, mails } = declare(store.bucket());
+    await expect(users.insert({ id: 4, mail: 'm4' })).rejects.toMatchObject(RESTORING);
+    await expect(users.delete(9)).rejects.toMatchObject(RESTORING);
+    await expect(mails.add('new')).rejects.toThrow('quoin restore --abandon --bucket default');
+    await bucket.transaction((tx) => tx.set('queue:plain', 'value'));
+  }
+  expect(await run(['restore', file])).toMatchObject({ code: 0, err: '' });
+  const { users } = declare(cluster.bucket());
+  await users.insert({ id: 4, mail: 'm4' });
+  expect(await users.check()).toMatchObject({ rows: 4, duplicates: 0, missing: 0 });
+});
+
+test('no duplicate passes a unique index at any moment of a restore, including its flush', async () => {
+  const outcomes = new Set<unknown>();
+  const ended = new AbortController();
+  const writers = cluster.nodes.map(async (node) => {
+    const { users } = declare(node.bucket());
+    while (!ended.signal.aborted)
+      outcomes.add(await users.insert({ id: 4, mail: 'm1' }).catch(({ code }: { code: string }) => code));
+  });
+  const { code } = await run(['restore', file, '--replace']);
+  ended.abort();
+  await Promise.all(writers);
+  expect([code, outcomes]).toEqual([0, new Set(['CONDITION_FAILED', 'RESTORING'])]);
+});
+
+test('a worker takes no job behind the fence, and goes on after the restore', async () => {
+  const { bucket, mails } = declare(cluster.bucket());
+  await bucket.set(RESTORE_FENCE_KEY, 'writing another-backup');
+  const handled: string[] = [];
+  const errors: unknown[] = [];
+  const worker = mails.work(({ value }) => handled.push(value), {
+    onError: (error) => void errors.push(error),
+  });
+  await expect.poll(() => errors.length + handled.length, LONG).toBeGreaterThan(0);
+  expect([handled, errors[0]]).toMatchObject([[], RESTORING]);
+  await run(['restore', file, '--replace']);
+  await expect.poll(() => handled, LONG).toEqual(['saved']);
+  await worker.stop();
+});
+
+test('no backup carries the keys of an interrupted restore, and abandoning it empties the bucket', async () => {
+  await interrupt();
+  expect((await run(['backup', file])).code).toBe(0);
+  expect(readFileSync(file).includes('quoin:restor')).toBe(false);
+  expectFailure(await run(['restore', '--abandon']), 2, 'USAGE');
+  expect((await abandon()).out).toContain('the bucket is empty');
+  const { users } = declare(cluster.bucket());
+  await users.insert({ id: 4, mail: 'm1' });
+  expect((await abandon()).out).toContain('nothing was changed');
+  expect(await users.count()).toBe(1);
+});
+
+test('abandoning keeps the keys before the flush, and under the mark of an earlier release, which stops no writer', async () => {
+  const { bucket, users } = declare(cluster.bucket());
+  await bucket.set(RESTORE_MARK_KEY, 'backup');
+  await users.insert({ id: 4, mail: 'm4' });
+  await abandon();
+  await bucket.set(RESTORE_FENCE_KEY, 'flushing backup');
+  await abandon();
+  await users.insert({ id: 5, mail: 'm5' });
+  expect([await users.count(), await bucket.has(RESTORE_MARK_KEY)]).toEqual([5, false]);
+});
+
+test('a pipe replaces the buckets that have keys in the backup or are named, and no others', async () => {
+  const [later, streams] = [cluster.bucket('later'), cluster.bucket('streams')];
+  await streams.stream('staged').add({ field: 'value' });
+  await run(['backup', file]);
+  for (const bucket of [later, streams]) await bucket.set('new', 'value');
+  const { out } = await run(['restore', '-', '--replace'], readFileSync(file));
+  expect([await later.has('new'), await streams.has('new')]).toEqual([true, false]);
+  expect(out).toBe((await run(['restore', file, '--replace'])).out);
+  await run(['restore', '-', '--replace', '--bucket', 'later'], readFileSync(file));
+  expect(await later.has('new')).toBe(false);
+});
+
+test('one table comes back from a second bucket, as the manual shows', async () => {
+  const { users } = declare(cluster.bucket());
+  await users.clear();
+  await users.insert({ id: 1, mail: 'newer' });
+  await run(['restore', file, '--bucket', 'default=before']);
+  for await (const { value } of declare(cluster.bucket('before')).users.entries())
+    await users.setIfAbsent(value);
+  expect([await users.count(), await users.get(1)]).toEqual([3, { id: 1, mail: 'newer' }]);
+});
