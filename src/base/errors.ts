@@ -24,7 +24,7 @@ interface ErrorDefinition {
  * nodes that this node is a new member.
  */
 export const LOST_DATA_REMEDY =
-  'When that cannot be done, remove the whole data directory and start the node: while a majority of the other nodes has its data, they restore all of it to this node (docs/operate/backups.md).';
+  'When that cannot be done, move the whole data directory aside and start the node with an empty one: the other nodes refill it, or it waits and says why. Keep the old directory, which may be the last copy of some keys: `quoin recover` reads it (docs/operate/backups.md).';
 
 export const ERRORS = {
   // Requests
@@ -296,7 +296,7 @@ export const ERRORS = {
     definite: true,
     retriable: false,
     remedy:
-      'Nothing needs to be done: other nodes have its data. To add the machine again, remove the data directory and start it with --join.',
+      'To add the machine again, move the data directory aside and start it with --join. If the node was removed while it was down, that directory may be the last copy of some keys: `quoin recover` reads it.',
   },
   LAST_NODE: {
     resp: 'ERR',

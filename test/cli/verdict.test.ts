@@ -2,7 +2,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
 import { listBucketAvailability } from '../../src/api/status/availability.js';
-import type { ClusterStatus, NodeStatus } from '../../src/api/status/summary.js';
+import { buildClusterStatus, type ClusterStatus, type NodeStatus } from '../../src/api/status/summary.js';
 import { computeVerdict } from '../../src/api/status/verdict.js';
 import { ClusterClient } from '../../src/cli/clients/cluster-client.js';
 import { listAdvice } from '../../src/cli/status/advice.js';
@@ -274,4 +274,15 @@ test('names a bucket that would be faster with its keys spread over all groups',
   expect(listAdvice(busyWith(0.97, 0.3))).toEqual([]);
   // The slot of a key in a bucket whose keys are spread already.
   expect(listAdvice({ ...busyWith(0.97, 0.8), buckets: BUCKETS })).toEqual([]);
+});
+
+test('an empty node that answers no request is shown with the reason that a member reports', () => {
+  const nodes = [
+    { id: 'n1', self: true },
+    { id: 'n2', connected: true, waitReason: 'the reason' },
+  ];
+  const view = { self: 'n1', phase: 'serving', epoch: 1, nodes };
+  const status = buildClusterStatus(view, [view, {}]);
+  expect(status.nodes[1]).toMatchObject({ phase: 'starting', reason: 'the reason' });
+  expect(computeVerdict(status).text).toContain('not healthy: n2 waits with an empty data directory');
 });

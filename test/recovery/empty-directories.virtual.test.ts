@@ -1,6 +1,7 @@
 /** Nodes start with empty data directories, as when a volume is not mounted. Their own directories come back, or are given up. */
 import { describe, expect, test } from 'vitest';
 import type { Node } from '../../src/node/node.js';
+import { variants } from '../support/effort.js';
 import { type MachineImage, NodeWorld, SPREAD_BUCKET, type StartOptions } from '../support/nodes/nodes.js';
 import { BUCKETS, expectAll, shardsOn, write } from '../support/nodes/shards.js';
 
@@ -51,7 +52,7 @@ class Scenario {
   }
 
   async expectWaiting(numbers: readonly number[], advice = '--accept-loss'): Promise<void> {
-    await this.world.pass(10_000);
+    await this.world.pass(6000);
     for (const number of numbers) expect(this.node(number).status.state().reason).toContain(advice);
   }
 
@@ -78,7 +79,7 @@ class Scenario {
 }
 
 describe('in a managed cluster', () => {
-  test.each(['raft', 'mencius', 'primary'] as const)(
+  test.each(variants(['raft', 'mencius', 'primary'] as const, 2))(
     'two empty members of a %s group wait, and their directories are taken back',
     async (replication) => {
       const scenario = await Scenario.start(5, { buckets: [{ ...SPREAD_BUCKET, replication }] });

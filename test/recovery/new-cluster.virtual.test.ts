@@ -327,17 +327,50 @@ test('makes a managed cluster of a shard that elects its primary', async () => {
   await expectAll(world, await startReady(world, 0, { id: old.id, join: [] }), '1', buckets);
 });
 
-test.each<[string, StartOptions, StartOptions]>([
-  ['stores no data', {}, { roles: ['log'] }],
-  ['belongs to a ring', { topology: 'chord', buckets: [{ ...EVENTUAL_BUCKET, name: 'default' }] }, {}],
-  ['belongs to a shard with manual failover', { shards: shardsOn([0, 1, 2]), buckets: MANUAL_FAILOVER }, {}],
-])('refuses a node that %s, and changes nothing', async (reason, all, own) => {
-  const world = new NodeWorld(reason, 3, { keys: 'spread' });
-  for (const number of [1, 2]) await world.start(number, all);
-  await startReady(world, 0, { ...all, ...own });
+test.each<[string, StartOptions]>([
+  [
+    'ring',
+    { topology: 'chord', buckets: [{ ...EVENTUAL_BUCKET, name: 'default', quorum: { n: 1, r: 1, w: 1 } }] },
+  ],
+  ['manual shard', { shards: shardsOn([0], [1]), buckets: MANUAL_FAILOVER }],
+])('reads the only copy in a directory that a %s has given up', async (kind, options) => {
+  const world = new NodeWorld(kind, 2);
+  const [{ id }, other] = (await world.startAll(options)) as [Node, Node];
+  const keys = Array.from({ length: 20 }, (_, index) => `k${index}`);
+  for (const key of keys) await world.run(other, ['SET', key, key]);
+  world.ended(0);
+  const directory = world.image(0);
+  world.machines[0]!.disk.wipe();
+  world.contents[0]!.wipe();
+  const empty = await world.start(0, options);
+  await world.pass(5000);
+  if (kind !== 'ring') await world.settled(other.admin.nodes.admit(id, true));
+  await world.until('the empty node is ready', () => empty.status.ready());
+  const lost: string[] = [];
+  for (const key of keys) if ((await world.run(other, ['GET', key])) !== key) lost.push(key);
+  expect(lost).not.toEqual([]);
+
+  world.ended(0);
+  world.putBack(0, directory, false);
+  await world.start(0, options);
+  await world.until('the directory is refused', () => world.failures.delete(0));
+  world.ended(0);
+  expect(await recover(world)).toMatchObject({ wasRing: kind === 'ring', wasShard: kind !== 'ring' });
+  await expect(world.settled(world.start(0, options))).rejects.toMatchObject({ code: 'WRONG_CLUSTER' });
+  world.crash(0);
+  const recovered = await startReady(world, 0, { id, join: [] });
+  await world.pass(3000);
+  for (const key of lost) expect(await world.run(recovered, ['GET', key])).toBe(key);
+  expect(await world.run(recovered, ['SET', 'new', '1'])).toBe('+OK');
+});
+
+test('refuses a node that stores no data, and changes nothing', async () => {
+  const world = new NodeWorld('stores no data', 3, { keys: 'spread' });
+  for (const number of [1, 2]) await world.start(number);
+  await startReady(world, 0, { roles: ['log'] });
   crashAll(world);
   const { disk } = world.image(0);
-  await expect(recover(world)).rejects.toThrow(reason);
+  await expect(recover(world)).rejects.toThrow('stores no data');
   expect(world.image(0).disk).toEqual(disk);
 });
 

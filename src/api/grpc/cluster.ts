@@ -32,6 +32,11 @@ interface ReplaceRequest {
   readonly down: boolean;
 }
 
+interface AdmitRequest {
+  readonly id: string;
+  readonly acceptLoss: boolean;
+}
+
 interface MoveRequest {
   readonly slots?: SlotRange;
   readonly toGroup: number;
@@ -127,6 +132,9 @@ export const CLUSTER_METHODS: GrpcMethods = {
     await node.admin.nodes.replace(id, by, down);
     return {};
   }),
+  Admit: unary('quoin.cluster|replace', async ({ node }, { id, acceptLoss }: AdmitRequest) => ({
+    warnings: await node.admin.nodes.admit(id, acceptLoss),
+  })),
   MoveSlots: unary('quoin.cluster|move', async ({ node }, { slots, toGroup }: MoveRequest) => {
     if (slots === undefined) throw new QuoinError('WRONG_ARGUMENTS', 'slots must say which slots move');
     const { first, last } = slots;

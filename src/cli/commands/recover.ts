@@ -35,6 +35,7 @@ interface RecoverOptions {
 const HELP = `
 Use it when a majority of the nodes is gone for good. Writes that had not reached this node are lost, and the other
 members can never join the new cluster. Copy the directory first. An interrupted recovery continues when it is run again.
+It also opens a directory that its cluster has given up, in any topology, so that its keys can be read or backed up.
 
 With --accept-loss the node stays in its cluster. Use that when damage has left keys of a bucket's only copy in doubt.
 
@@ -89,7 +90,7 @@ function describeCopy({ slots, incompleteSlots }: RecoveredBucket): string {
 
 function printReport(
   io: CliIo,
-  { node, formerMembers, wasShard, lastEntryAt, buckets, warnings }: RecoveryReport,
+  { node, formerMembers, wasShard, wasRing, lastEntryAt, buckets, warnings }: RecoveryReport,
 ): void {
   const lines = [
     formatTable(
@@ -106,15 +107,20 @@ function printReport(
   );
   if (wasShard)
     lines.push(`${node} leaves its sharded store, and becomes a managed cluster with the keys of its shard.`);
-  if (formerMembers.length > 0)
+  else if (wasRing)
+    lines.push(`${node} leaves its ring, and becomes a managed cluster with the keys that it has.`);
+  else if (formerMembers.length > 0)
     lines.push(
       `${formerMembers.join(', ')} can never join the new cluster with the old data, and must stay stopped.`,
     );
   printLine(io.stdout, lines.join('\n'));
 }
 
-function describeNextStep(directory: string, { node, clusterName, wasShard }: RecoveryReport): string {
-  if (!wasShard) return `Start ${node} as before, then add nodes with empty data directories.`;
+function describeNextStep(
+  directory: string,
+  { node, clusterName, wasShard, wasRing }: RecoveryReport,
+): string {
+  if (!wasShard && !wasRing) return `Start ${node} as before, then add nodes with empty data directories.`;
   const settings = [`node.id=${node}`, `node.dataDir=${directory}`, `cluster.name=${clusterName}`];
   return `Start it with: quoin start --set ${settings.map(quoteForShell).join(' ')}`;
 }

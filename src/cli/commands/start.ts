@@ -18,6 +18,7 @@ import {
   parseProcessCount,
 } from '../start/process-configuration.js';
 import { runWithRejoin } from '../start/rejoin.js';
+import { checkShardDirectory } from '../start/shard-directory.js';
 import { parseSkippedCommands } from '../start/skipped-commands.js';
 import { superviseNode } from '../start/supervise-node.js';
 import { superviseProcesses } from '../start/supervise-processes.js';
@@ -204,6 +205,7 @@ export function addStartCommand(program: Command, context: CliContext): void {
         ? deriveProcessConfiguration(configured, Number(options.processNumber), count)
         : configured;
       if (options.join !== undefined) checkJoin(configuration);
+      checkShardDirectory(configuration);
       const logger = await createLogger(configuration, io.stderr, isChild);
       const { memoryBytes } = configured.limits;
       if (!isChild) checkNoProcessLeftOut(configured, count);

@@ -162,9 +162,17 @@ export function openIdentity(
 
 /** Returns the node to which a directory belongs, or undefined when it has no owner yet. */
 export function readOwner(disk: Disk, directory: string): string | undefined {
+  return readField(disk, directory, 'nodeId');
+}
+
+export function readIncarnation(disk: Disk, directory: string): string | undefined {
+  return readField(disk, directory, 'incarnation');
+}
+
+function readField(disk: Disk, directory: string, field: keyof Identity): string | undefined {
   const path = `${directory}/${IDENTITY_FILE}`;
-  const nodeId = disk.exists(path) ? unsealJson(path, disk.read(path), REMEDY)?.value.nodeId : undefined;
-  return typeof nodeId === 'string' ? nodeId : undefined;
+  const value = disk.exists(path) ? unsealJson(path, disk.read(path), REMEDY)?.value[field] : undefined;
+  return typeof value === 'string' ? value : undefined;
 }
 
 /** The stored `version` is the release that raised the directory to its level. */

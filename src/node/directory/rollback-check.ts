@@ -64,6 +64,7 @@ export interface VersionedContents {
 
 export interface RollbackCheckOptions {
   readonly self: NodeDescription;
+  readonly directory: string;
   readonly starts: Starts;
   readonly electionTimeoutMs: number;
   readonly known: Pick<KnownMap, 'current'>;
@@ -218,7 +219,7 @@ export class RollbackCheck {
     if (decodeMap(Buffer.from(map, 'utf8')).epoch <= (current?.epoch ?? 0)) return undefined;
     // The parts of a partitioned ring change their maps separately, so a map with a greater epoch may still name a former directory.
     if (current?.history !== undefined && hasReplacedIncarnation(current, knownIncarnation)) return undefined;
-    return 'this node has come back with another data directory since it ran in this one';
+    return `this node has come back with another data directory since it ran in ${this.#options.directory}`;
   }
 
   #loss({ incarnation, start, promises }: PeerHistory): string | undefined {

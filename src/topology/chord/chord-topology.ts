@@ -128,7 +128,13 @@ export class ChordTopology extends ManagedTopology {
   }
 
   override check(map: ClusterMap): Promise<ClusterMap> {
-    return super.check(map.history === undefined ? map : withIdentities(map));
+    if (map.history !== undefined) return super.check(withIdentities(map));
+    return Promise.reject(
+      new QuoinError('WRONG_CLUSTER', `${this.#host.directory} does not belong to a ring`, {
+        remedy:
+          'Start the node with the cluster.topology of its data. After `quoin recover` that is managed.',
+      }),
+    );
   }
 
   override receiveHello(hello: Hello): boolean {

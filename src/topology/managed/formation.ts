@@ -141,7 +141,7 @@ export class Formation {
       return `a new cluster begins only with all ${this.#join.length} first nodes (cluster.founding), because a missing one may have the data of an existing cluster`;
     const { majority, possibleFounders } = this.#votes;
     if (possibleFounders.length > 0)
-      return `${possibleFounders.join(', ')} may have begun the cluster already: start it, or start all others with empty data directories if it never ran`;
+      return `${possibleFounders.join(', ')} may have begun the cluster already: start it; if it never ran, move the data directories of the waiting nodes aside, and start them again`;
     return this.#heard.size < majority
       ? `the cluster begins with ${majority} of its ${this.#join.length} first nodes`
       : 'a majority is up, and forms the cluster without the others soon';

@@ -230,7 +230,7 @@ export class ManagedTopology implements Topology {
     this.#outsiders.add(node.incarnation);
     this.#host.logger.warn(
       { peer: node.id, address: node.grpc, clusterId: parseClusterId(map) },
-      'a node of another cluster with this name is ignored; after `quoin recover`, stop the former members, and add them again with empty data directories',
+      'a node of another cluster with this name is ignored; check that both nodes have their own data directories; after `quoin recover`, stop the former members, and move their directories aside before they join',
     );
   }
 

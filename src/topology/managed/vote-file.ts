@@ -7,7 +7,7 @@ import { type FoundingVote, isFoundingVote } from '../../peers/hello.js';
 import type { VoteFile } from './founding-votes.js';
 
 const REMEDY =
-  'Undo the change of this file. The node has no data yet: if the file is lost, start all first nodes with empty data directories.';
+  'Undo the change of this file. The node has no data yet: if the file is lost, move its directory aside, and those of the other first nodes if their cluster has never formed.';
 
 export class StoredVote implements VoteFile {
   readonly #disk: Disk;

@@ -52,6 +52,9 @@ const RESPONSE_DELAY_MS = 300;
  */
 const SHARE_MS = 1000;
 
+const OTHER_STORE_REMEDY =
+  'Start each node with its own data directory. Nodes that all start from another folder, or without their volumes, begin a second store.';
+
 /** The file as read by the configuration. */
 export function toStoreFile({
   cluster: { shards = [], shardsFile: name = 'the configuration', hasShardsAlone = false },
@@ -140,6 +143,13 @@ export class StaticTopology implements Topology {
           { remedy: 'Move the data directory aside, and start the node with an empty one.' },
         ),
       );
+    else if (next.nodes.some(({ id, incarnation }) => id === self.id && incarnation !== self.incarnation))
+      this.#host.onFailure(
+        new QuoinError(
+          'LOST_DISK',
+          `this node has come back with another data directory since it ran in ${this.#host.directory}`,
+        ),
+      );
     else this.#host.onMap(next);
   }
 
@@ -224,7 +234,7 @@ export class StaticTopology implements Topology {
     if (current === undefined) this.#founding.receive(hello, theirs);
     else if (theirs === undefined) this.#admit(hello);
     else if (theirs.clusterId !== current.clusterId)
-      return this.#refuse(hello, 'its data directory is from another store');
+      return this.#refuse(hello, 'its data directory is from another store', OTHER_STORE_REMEDY);
     else this.#applyChange((map) => mergedMap(map, theirs));
     this.#differences.delete(hello.node.id);
     return true;
@@ -234,12 +244,15 @@ export class StaticTopology implements Topology {
    * Rejects a node whose file or data differs. If it wants a response it still gets one, from which it detects the difference
    * itself.
    */
-  #refuse({ node, wantsAnswer }: Hello, difference: string): boolean {
+  #refuse(
+    { node, wantsAnswer }: Hello,
+    difference: string,
+    remedy = `Give all nodes the same ${this.#file.name}, then start them again.`,
+  ): boolean {
     if (this.#differences.get(node.id) === difference) return wantsAnswer;
     this.#differences.set(node.id, difference);
     const { env, logger } = this.#host;
     const message = `${node.id} at ${node.http} is refused, because ${difference}`;
-    const remedy = `Give all nodes the same ${this.#file.name}, then start them again.`;
     if (this.#host.notServing() === undefined) logger.error({ peer: node.id }, message);
     // Delay the failure, so that the other node gets its response first and can report the same error.
     else

@@ -430,6 +430,9 @@ describe('Cluster', () => {
       const plan = await call(cluster, 'Plan', { add: [{ id: 'n2' }] });
       expect(plan.movedSlots).toBeGreaterThan(8000);
       expect(await failureOf(call(cluster, 'Plan', { remove: ['n9'] }))).toMatchObject({ code: 'NOT_FOUND' });
+      expect(await call(cluster, 'Admit', { id: 'n2', acceptLoss: true })).toEqual({
+        warnings: ['n2 begins again without keys'],
+      });
       expect(await failureOf(call(cluster, 'MoveSlots', { toGroup: 2 }))).toMatchObject({
         status: status.INVALID_ARGUMENT,
       });

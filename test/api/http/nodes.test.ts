@@ -24,6 +24,14 @@ describe('nodes over HTTP', () => {
     expect((await call('DELETE', '/v1/nodes/n1?down=yes')).status).toBe(202);
   });
 
+  test('are admitted without their data only if the body accepts the loss', async () => {
+    const admit = (body: unknown) => call('POST', '/v1/nodes/n2/admission', { body: JSON.stringify(body) });
+    await expectProblem(await admit({}), 412, 'CONDITION_FAILED');
+    await expectProblem(await admit({ acceptLoss: 'no' }), 400, 'WRONG_ARGUMENTS');
+    const response = await admit({ acceptLoss: true });
+    expect(await response.json()).toEqual({ id: 'n2', warnings: ['n2 begins again without keys'] });
+  });
+
   test('are replaced by another, which the body names', async () => {
     node.nodes = ['n1', 'n2', 'n3'].map((id) => describeNode(id));
     const response = await replace('n2', { by: 'n3' });

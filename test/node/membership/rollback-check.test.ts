@@ -224,6 +224,7 @@ describe('what others say of a node', () => {
       observe: (version: number) => heard.push({ version }),
     };
     const continuity = new RollbackCheck({
+      directory: '/data',
       self: MAP.nodes[0]!,
       starts,
       electionTimeoutMs: 100,

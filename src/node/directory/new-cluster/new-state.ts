@@ -83,6 +83,9 @@ export function buildRecoveredMap(
     buckets: old.buckets.map(resize),
     nextBucketId: old.nextBucketId,
     users: old.users,
+    // On a ring, records may still be stored under former numbers of their buckets.
+    ...(old.joined === undefined ? {} : { joined: old.joined }),
+    ...(old.ambiguous === undefined ? {} : { ambiguous: old.ambiguous }),
     ...(old.logs === undefined ? {} : { logs: old.logs.map(({ replication }) => ({ replication })) }),
     ...(old.decidedBy === undefined ? {} : { decidedBy: old.decidedBy }),
     ...(old.replicas === undefined ? {} : { replicas: { ...NO_REPLICA_CHANGES, since: epoch } }),

@@ -35,7 +35,7 @@ import { ownerTag } from '../../../wal/format.js';
 import { rebuildLog } from '../../../wal/rebuild.js';
 import { Salvage } from '../../../wal/salvage.js';
 import { readClockLeadMs } from '../clock-file.js';
-import { openIdentity, openLevel, readOwner } from '../identity.js';
+import { openIdentity, openLevel, readIncarnation, readOwner } from '../identity.js';
 import { Starts } from '../starts.js';
 import { LogReplay, type LogReplayOptions } from './log-replay.js';
 import { RECOVERY_FILE } from './marker.js';
@@ -81,10 +81,12 @@ export class ClusterRecovery {
     this.#options = options;
     const maps = new KnownMap(disk, directory).stored();
     const owner = readOwner(disk, directory);
-    const self = maps?.newest.nodes.find(({ id }) => id === owner);
-    if (maps === undefined || self === undefined)
+    const entry = maps?.newest.nodes.find(({ id }) => id === owner);
+    if (maps === undefined || entry === undefined)
       throw cannotRecover(`the node of ${directory} has never been a member of a cluster`);
-    checkRecoverable(maps.newest, self);
+    // A node of a ring may have stored the map in which another directory has replaced this one.
+    const self = { ...entry, incarnation: readIncarnation(disk, directory) ?? entry.incarnation };
+    checkRecoverable(self);
     this.#maps = maps;
     this.#self = self;
     this.#starts = new Starts({ disk, random, directory, mayBeMissing: true });
@@ -138,10 +140,11 @@ export class ClusterRecovery {
       node: self.id,
       clusterName: map.clusterName,
       formerMembers: map.nodes.map(({ id }) => id).filter((id) => id !== self.id),
-      wasShard: !map.groups.some(({ id }) => id === 0),
+      wasShard: map.groups.some(({ name }) => name !== undefined),
+      wasRing: map.history !== undefined,
       lastEntryAt: lastEntryMs === 0 ? null : new Date(lastEntryMs + this.#readClockLeadMs()).toISOString(),
       buckets,
-      warnings: this.#listWarnings(logs),
+      warnings: [...this.#listWarnings(logs), ...listAlternatives(map, self)],
     };
   }
 
@@ -306,20 +309,21 @@ function cannotRecover(reason: string, remedy = OTHER_SOURCE_REMEDY): QuoinError
   return new QuoinError('NOT_SUPPORTED', `nothing was changed: ${reason}`, { remedy });
 }
 
-function checkRecoverable(map: ClusterMap, { id, roles, spare }: NodeDescription): void {
+function checkRecoverable({ id, roles, spare }: NodeDescription): void {
   if (!roles.includes('storage') || spare === true)
     throw cannotRecover(
       `node '${id}' stores no data (${spare === true ? 'it is a spare' : `roles: ${roles.join(', ')}`})`,
     );
+}
+
+/** A ring and a shard with manual failover go on without a majority, so their operator may not need a new cluster. */
+function listAlternatives(map: ClusterMap, { id }: NodeDescription): string[] {
   if (map.history !== undefined)
-    throw cannotRecover(
-      `node '${id}' belongs to a ring, which needs no majority`,
-      'Start the node, and give up each lost one with `quoin cluster remove ID`.',
-    );
-  const shard = map.groups.find((group) => group.members.includes(id) && hasManualFailover(group));
-  if (shard !== undefined)
-    throw cannotRecover(
-      `node '${id}' belongs to a shard with manual failover, which needs no majority`,
-      `Start the node. If it is not the primary, run \`quoin cluster failover ${shard.name}\`.`,
+    return ['A ring needs no recovery for lost nodes: `quoin cluster remove ID` gives each of them up.'];
+  return map.groups
+    .filter((group) => group.members.length > 1 && group.members.includes(id) && hasManualFailover(group))
+    .map(
+      ({ name }) =>
+        `This shard needs no recovery for a lost primary: use \`quoin cluster failover ${name}\`.`,
     );
 }

@@ -19,6 +19,8 @@ export interface RecoveryReport {
   readonly formerMembers: readonly string[];
   /** Whether the node belonged to a sharded store, whose file cannot start the new cluster. */
   readonly wasShard: boolean;
+  /** Whether the node belonged to a ring, whose configuration cannot start the new cluster either. */
+  readonly wasRing: boolean;
   /** The time of the newest log entry, or null if there is none. */
   readonly lastEntryAt: string | null;
   readonly buckets: readonly RecoveredBucket[];
