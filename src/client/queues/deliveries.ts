@@ -45,6 +45,8 @@ export class JobDeliveries {
   readonly #command: TakeJobsCommand;
   #hasGroup = false;
   #claimAtMs = 0;
+  /** Whether the last claim has left deliveries whose lease has ended. */
+  hasExpired = false;
 
   constructor(jobs: JobStore, closing: AbortSignal | undefined) {
     this.#jobs = jobs;
@@ -74,9 +76,10 @@ export class JobDeliveries {
       if (early !== undefined && early.length > 0) return early;
       const nowMs = bucket.clock.monotonicMs();
       if (mustClaim || nowMs >= this.#claimAtMs) {
-        const expired = await this.#listExpired(limit);
+        const expired = await this.#listExpired(limit + 1);
         this.#claimAtMs = expired.length > 0 ? nowMs : nowMs + policy.leaseMs / CLAIMS_PER_LEASE;
-        const claimed = await this.#claim(expired);
+        const claimed = await this.#claim(expired.slice(0, limit));
+        this.hasExpired = expired.length > claimed.length;
         if (claimed.length > 0) return claimed;
       }
       return early ?? (await takeNew());

@@ -4,7 +4,7 @@
  *
  * A suspect (`deliveries.ts`) runs alone, so that a crash costs no other job its attempts. It waits one lease at most for the
  * running jobs, and keeps others out for one lease more: any job may take hours, or wait for another. After that it is an ordinary job.
- * New jobs then go first for as long as the suspect has kept them out, so neither kind starves, however many suspects there are.
+ * Suspects and new jobs alternate (`suspect-rounds.ts`), so neither kind starves.
  *
  * Invariants:
  * - at most `concurrency` handlers run, not counting those whose signal has been aborted;
@@ -23,6 +23,7 @@ import { JobDeliveries } from './deliveries.js';
 import { JobExecution, type JobHandling } from './execution.js';
 import type { JobDelivery, JobStore } from './job-store.js';
 import { parseStopWait } from './options.js';
+import { SuspectRounds, type TakePlan } from './suspect-rounds.js';
 import type { QueueWorker } from './types.js';
 
 const PROMOTED_JOBS = 100;
@@ -52,6 +53,7 @@ export class JobWorker<Value> implements QueueWorker {
   readonly #closing: AbortSignal | undefined;
   readonly #forgetClosing: (() => void) | undefined;
   readonly #deliveries: JobDeliveries;
+  readonly #rounds: SuspectRounds;
   /** The running jobs, by the ids of their entries. */
   readonly #running = new Map<string, JobExecution<Value>>();
   /** These jobs have outlasted the wait of a suspect. Later ones skip them, or a job that awaits many would wait a lease for each. */
@@ -63,9 +65,6 @@ export class JobWorker<Value> implements QueueWorker {
   #lastTake: Promise<unknown> = Promise.resolve();
   #onFreeSlot: (() => void) | undefined;
   #hasSuspect = false;
-  /** For how long the last suspect has kept new jobs out. They get that time from the next take on, since no slot may be free before. */
-  #owedMs: number | undefined;
-  #newFirstUntilMs = Number.NEGATIVE_INFINITY;
   #busySlots = 0;
   #takenCount = 0;
 
@@ -79,6 +78,7 @@ export class JobWorker<Value> implements QueueWorker {
     this.#closing = closing;
     this.#forgetClosing = closing && onAbort(closing, () => this.#halt());
     this.#deliveries = new JobDeliveries(jobs, closing);
+    this.#rounds = new SuspectRounds(jobs.policy.leaseMs);
     void this.#repeat(this.#stopping.signal, (signal) => this.#takeOrWait(signal));
     void this.#repeat(this.#stopping.signal, (signal) => this.#promoteAndWait(signal));
     void this.#repeat(this.#halting.signal, (signal) => this.#waitAndVerify(signal));
@@ -156,11 +156,14 @@ export class JobWorker<Value> implements QueueWorker {
   }
 
   async #takeOrWait(signal: AbortSignal): Promise<void> {
-    while (this.#freeSlots === 0) {
+    for (let plan = this.#planTake(); plan.limit === 0; plan = this.#planTake()) {
+      signal.throwIfAborted();
       const freed = new Promise<void>((resolve) => {
         this.#onFreeSlot = resolve;
       });
-      await unlessAborted(freed, signal);
+      await (plan.waitMs === undefined
+        ? unlessAborted(freed, signal)
+        : this.#waitAtMost(freed, plan.waitMs, signal));
     }
     if (!(await this.#take(false))) await this.#deliveries.wait(signal);
   }
@@ -168,9 +171,9 @@ export class JobWorker<Value> implements QueueWorker {
   /** Fills the free slots, after any earlier call. Returns whether more jobs may be ready. */
   #take(mustClaim: boolean): Promise<boolean> {
     const taking = this.#lastTake.then(async () => {
-      const limit = this.#freeSlots;
+      const { limit, isNewFirst } = this.#planTake();
       if (limit === 0 || this.#stopping.signal.aborted) return true;
-      const deliveries = await this.#deliveries.fetch(limit, { mustClaim, isNewFirst: this.#startTake() });
+      const deliveries = await this.#deliveries.fetch(limit, { mustClaim, isNewFirst });
       invariant(
         deliveries.length === 1 || deliveries.every(({ isSuspect }) => isSuspect !== true),
         'a suspect is claimed by itself',
@@ -182,12 +185,18 @@ export class JobWorker<Value> implements QueueWorker {
     return taking;
   }
 
-  /** Returns whether new jobs go before those whose lease has ended. */
-  #startTake(): boolean {
-    const nowMs = this.#clock.monotonicMs();
-    if (this.#owedMs !== undefined) this.#newFirstUntilMs = nowMs + this.#owedMs;
-    this.#owedMs = undefined;
-    return nowMs <= this.#newFirstUntilMs;
+  #planTake(): TakePlan {
+    return this.#rounds.planTake({
+      nowMs: this.#clock.monotonicMs(),
+      freeSlots: this.#freeSlots,
+      hasExpired: this.#deliveries.hasExpired,
+      hasNeighbours: () => this.#listNeighbours().length > 0,
+      hasOrdinaryJobs: () => [...this.#running.values()].some(({ delivery }) => delivery.isSuspect !== true),
+    });
+  }
+
+  #listNeighbours(): JobExecution<Value>[] {
+    return [...this.#running.values()].filter((running) => !this.#longRunning.has(running));
   }
 
   #execute(delivery: JobDelivery): void {
@@ -219,7 +228,7 @@ export class JobWorker<Value> implements QueueWorker {
     const { signal } = this.#stopping;
     const sinceMs = this.#clock.monotonicMs();
     this.#hasSuspect = true;
-    const neighbours = [...this.#running.values()].filter((running) => !this.#longRunning.has(running));
+    const neighbours = this.#listNeighbours();
     const drained = Promise.all(neighbours.map(({ ended }) => ended));
     const mayStart = this.#waitAtMost(drained, leaseMs, signal).then(() => !signal.aborted);
     const execution = new JobExecution(this.#handling, this.#deliveries, delivery, mayStart);
@@ -227,7 +236,7 @@ export class JobWorker<Value> implements QueueWorker {
       for (const neighbour of neighbours) this.#longRunning.add(neighbour);
       await this.#waitAtMost(execution.ended, leaseMs, signal);
       this.#hasSuspect = false;
-      this.#owedMs = this.#clock.monotonicMs() - sinceMs;
+      this.#rounds.addSuspect(sinceMs, this.#clock.monotonicMs());
       this.#onFreeSlot?.();
     });
     return execution;
