@@ -91,7 +91,7 @@ const PUBLIC_FILES = {
   node: `
     create-node ensure-bucket lifecycle node types written-keys directory/(empty-directory identity)
     directory/new-cluster/(marker pending-entries recovery report) routing/(key-hashes touched-keys) statistics/(client-traffic
-    durations rate-history)`,
+    durations queue-statistics rate-history)`,
   api: `
     dashboard-page quoted-bytes serve auth/(access-control configured-users local-login passwords) grpc/(admission errors schema)
     http/(host-header index listener problem raw-responses server url without-schemas) operations/(blocking
@@ -107,7 +107,7 @@ const PUBLIC_FILES = {
     bucket-transport changes computations create-bucket key-errors) calls/(call json-call) channels/* collections/(command
     command-call stream-types types) discovery/(node-identity node-selector node-urls reachability seeds tunnels url-credentials)
     inspection/* json/(invalid-value-error options standard-schema) locks/(lock-queue options schedule) near-cache/(changed-keys
-    near-caches options) queues/(producer types) tables/types transactions/(run step types) transport/(attempts
+    near-caches options) queues/(permanent-job-error producer types) tables/types transactions/(run step types) transport/(attempts
     call-dispatcher caller-clock http-errors http-exchange local-socket login network-transport resp-client resp-errors resp-reader
     resp-transport single-request tls)`,
 };

@@ -54,6 +54,7 @@ export type {
   ScheduledJob,
 } from './client/locks/options.js';
 export type { HandleOptions, NearCacheOptions } from './client/near-cache/options.js';
+export { PermanentJobError } from './client/queues/permanent-job-error.js';
 export type * from './client/queues/producer.js';
 export type * from './client/queues/types.js';
 export type { Store } from './client/store.js';

@@ -44,6 +44,7 @@ export type {
 } from './locks/options.js';
 export type { HandleOptions, NearCacheOptions } from './near-cache/options.js';
 export { type OpenUrlOptions as OpenOptions, openUrl as open } from './open-url.js';
+export { PermanentJobError } from './queues/permanent-job-error.js';
 export type * from './queues/producer.js';
 export type * from './queues/types.js';
 export type { Store } from './store.js';

@@ -6,6 +6,7 @@ import { QuoinError } from '../../base/errors.js';
 import type { Bucket } from '../bucket/bucket.js';
 import { hasErrorCode } from '../bucket/key-errors.js';
 import type { StandardSchema } from '../json/standard-schema.js';
+import { LIVE_JOB_STATES } from '../queues/options.js';
 import type { DeadJob, JobCounts, QueuedJob } from '../queues/types.js';
 import { groupIntoBatches } from '../tables/reader.js';
 import { type InspectedPage, listStructures, type StructurePage } from './names.js';
@@ -32,7 +33,7 @@ export interface DeadJobQuery {
   readonly reverse?: boolean;
 }
 
-export const LIVE_JOB_STATES = ['running', 'ready', 'delayed'] as const;
+export { LIVE_JOB_STATES };
 
 export interface JobQuery {
   /** Default: the jobs of all these states. */

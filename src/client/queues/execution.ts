@@ -5,6 +5,7 @@ import type { Transaction } from '../transactions/types.js';
 import type { JobDeliveries } from './deliveries.js';
 import { describeJobFailure, MAX_ERROR_LENGTH } from './failures.js';
 import { explainLostJob, type JobAttempt, type JobDelivery, type JobStore } from './job-store.js';
+import { isPermanentJobError } from './permanent-job-error.js';
 import type { RunningJob } from './types.js';
 
 const INVALID_JOB_DELAY_MS = 5000;
@@ -96,7 +97,8 @@ export class JobExecution<Value> {
       if (!isDecoded && !signal.aborted) return await this.#rejectInvalid(attempt, error);
       if (this.#timeout?.aborted === true && (await this.#hasCompleted())) return;
       report(error, attempt.id);
-      await jobs.fail(attempt, describeJobFailure(error));
+      const failure = describeJobFailure(error);
+      await (isPermanentJobError(error) ? jobs.markDead(attempt, failure) : jobs.fail(attempt, failure));
     } finally {
       this.#cancelTimeout?.();
     }

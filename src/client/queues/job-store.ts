@@ -56,7 +56,7 @@ const LOST_LEASE: JobFailure = {
 export function explainLostJob(id: string): QuoinError {
   return new QuoinError(
     'LOCK_LOST',
-    `this attempt no longer has job '${id}': it is complete or deleted, has timed out, or its lease has ended`,
+    `this attempt no longer has job '${id}': it is complete, deleted or replaced, has timed out, or its lease has ended`,
     { remedy: 'End the handler. If its process was busy for long, raise leaseMs.' },
   );
 }
@@ -203,7 +203,7 @@ export class JobStore {
     });
   }
 
-  /** Like `release` and `markDead`, this does nothing if the attempt no longer has the job. */
+  /** Like `release` and `markDead`, this leaves the job unchanged if the attempt no longer has it. */
   fail(attempt: JobAttempt, failure: JobFailure): Promise<void> {
     return attempt.attempts >= this.policy.attempts
       ? this.markDead(attempt, failure)
@@ -234,15 +234,17 @@ export class JobStore {
     });
   }
 
-  /** The delivery of a ready job stays, until a worker finds it outdated. */
   delete(id: string): Promise<boolean> {
-    return this.#transact(async (buffer) => {
-      const job = await this.#load(buffer, id);
-      if (job === undefined) return false;
-      if (job.state !== 'ready') buffer.addCommand(this.toKey(job.state), 'ZREM', [id]);
-      buffer.delete(this.toKey(`job:${id}`));
-      return true;
-    });
+    return this.#transact((buffer) => this.remove(buffer, id));
+  }
+
+  /** The delivery of a ready job stays, until a worker finds it outdated. */
+  async remove(buffer: TransactionBuffer, id: string): Promise<boolean> {
+    const job = await this.#load(buffer, id);
+    if (job === undefined) return false;
+    if (job.state !== 'ready') buffer.addCommand(this.toKey(job.state), 'ZREM', [id]);
+    buffer.delete(this.toKey(`job:${id}`));
+    return true;
   }
 
   #reschedule(attempt: JobAttempt, delayMs: number): Promise<void> {
@@ -251,11 +253,15 @@ export class JobStore {
     });
   }
 
-  /** Removes the attempt's delivery, or returns false if the attempt no longer has the job. */
+  /** Returns whether the attempt still has the job. It removes the delivery, unless a later attempt has that. */
   async #end(buffer: TransactionBuffer, attempt: JobAttempt): Promise<boolean> {
-    if ((await buffer.read(this.toKey(`job:${attempt.id}`)))?.version !== attempt.version) return false;
-    this.#acknowledge(buffer, attempt);
-    return true;
+    const entry = await buffer.read(this.toKey(`job:${attempt.id}`));
+    const isCurrent = entry?.version === attempt.version;
+    const successor = isCurrent || entry === undefined ? undefined : parseJobRecord(entry.value);
+    if (successor?.state === 'dead') this.#listAsDead(buffer, attempt.id);
+    if (successor?.state !== 'ready' || successor.ticket !== attempt.ticket)
+      this.#acknowledge(buffer, attempt);
+    return isCurrent;
   }
 
   #acknowledge(buffer: TransactionBuffer, { entryId }: JobDelivery): void {

@@ -2,10 +2,10 @@
 
 import { QuoinError } from '../../base/errors.js';
 import { LIMITS } from '../../base/limits.js';
-import { checkCallback } from '../bucket/arguments.js';
+import { checkCallback, parseFlag } from '../bucket/arguments.js';
 import { KnownOptions } from '../known-options.js';
 import type { AddJobOptions } from './producer.js';
-import type { QueueOptions, WorkOptions } from './types.js';
+import type { JobListOptions, JobState, QueueOptions, WorkOptions } from './types.js';
 
 export type JobPolicy = Required<Pick<QueueOptions, 'attempts' | 'backoffMs' | 'leaseMs' | 'whenInvalid'>> &
   Pick<QueueOptions, 'timeoutMs'>;
@@ -21,12 +21,15 @@ const QUEUE_OPTIONS = new KnownOptions<QueueOptions>('queue', {
 });
 const ADD_OPTIONS = new KnownOptions<AddJobOptions>('add', {
   id: true,
+  replace: true,
   delayMs: true,
   signal: true,
   token: true,
 });
+const LIST_OPTIONS = new KnownOptions<JobListOptions>('jobs', { state: true, signal: true });
 const WORK_OPTIONS = new KnownOptions<WorkOptions>('work', { concurrency: true, onError: true });
 const STOP_OPTIONS = new KnownOptions<{ waitMs: number }>('stop', { waitMs: true });
+export const LIVE_JOB_STATES = ['running', 'ready', 'delayed'] as const;
 const HOUR_MS = 3_600_000;
 const MAX_DELAY_MS = 1e15;
 /** Node.js fires longer timers at once. */
@@ -72,6 +75,21 @@ export function checkJobId(id: string): string {
 export function parseJobDelay(options: AddJobOptions | undefined, isStrict = false): number {
   ADD_OPTIONS.check(options, isStrict);
   return parseDuration('delayMs', options?.delayMs ?? 0);
+}
+
+export function parseJobReplacement(options: AddJobOptions | undefined): boolean {
+  const replaces = parseFlag('replace', options?.replace);
+  if (!replaces || options?.id !== undefined) return replaces;
+  throw new QuoinError('WRONG_ARGUMENTS', 'replace needs the id of the job that it replaces');
+}
+
+export function parseJobStates(options: JobListOptions | undefined): readonly JobState[] {
+  // A loop may delete what it lists, so a mistyped argument must not list the jobs of other states.
+  LIST_OPTIONS.check(options, true);
+  const state = options?.state;
+  if (state === undefined) return LIVE_JOB_STATES;
+  if (state === 'dead' || LIVE_JOB_STATES.includes(state)) return [state];
+  throw new QuoinError('WRONG_ARGUMENTS', "state must be 'ready', 'running', 'delayed' or 'dead'");
 }
 
 export function parseConcurrency(options: WorkOptions | undefined, isStrict = false): number {

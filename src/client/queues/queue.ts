@@ -1,6 +1,6 @@
 /** The handle of a queue. Its methods are described in `types.ts`. */
 
-import type { JobContent, JobFailure } from '../../base/job-record.js';
+import type { JobContent, JobFailure, JobRecord } from '../../base/job-record.js';
 import { checkBucketOptions, checkCallback } from '../bucket/arguments.js';
 import type { CallOptions, ChangeOptions } from '../bucket/inputs.js';
 import { JsonFormat } from '../json/json-format.js';
@@ -17,12 +17,21 @@ import {
 } from '../transactions/structures.js';
 import type { ReportJobError } from './execution.js';
 import { describeJobFailure, toReportedError } from './failures.js';
+import { getJobState, listJobRecords } from './job-listing.js';
 import { JobStore } from './job-store.js';
-import { checkJobId, parseConcurrency, parseJobDelay, parseJobPolicy } from './options.js';
-import type { AddJobOptions, QueueProducer } from './producer.js';
+import {
+  checkJobId,
+  parseConcurrency,
+  parseJobDelay,
+  parseJobPolicy,
+  parseJobReplacement,
+  parseJobStates,
+} from './options.js';
+import type { AddJobOptions, TransactionQueue } from './producer.js';
 import type {
   DeadJob,
   JobCounts,
+  JobListOptions,
   JobQueue,
   QueuedJob,
   QueueOptions,
@@ -80,12 +89,17 @@ export class BucketQueue<Input, Value> implements JobQueue<Input, Value> {
     return await transactOnBuffer(this.#jobs.bucket, this.#prepareAdd(value, options), options);
   }
 
-  [JOIN_TRANSACTION](buffer: TransactionBuffer): QueueProducer<Input> {
+  [JOIN_TRANSACTION](buffer: TransactionBuffer): TransactionQueue<Input> {
     return {
       add: async (value, options) => {
         rejectOwnToken(options);
         const add = this.#prepareAdd(value, options);
         return await buffer.runInSequence(() => add(buffer));
+      },
+      delete: async (id, options?: ChangeOptions) => {
+        rejectOwnToken(options);
+        checkJobId(id);
+        return await buffer.runInSequence(() => this.#jobs.remove(buffer, id));
       },
     };
   }
@@ -96,6 +110,7 @@ export class BucketQueue<Input, Value> implements JobQueue<Input, Value> {
     options: AddJobOptions | undefined,
   ): (buffer: TransactionBuffer) => Promise<string | undefined> {
     const delayMs = parseJobDelay(options, this.#jobs.bucket.isStrict);
+    const replaces = parseJobReplacement(options);
     const givenId = options?.id;
     const id = givenId === undefined ? this.#jobs.bucket.clock.runtime.createUniqueId() : checkJobId(givenId);
     const key = this.#jobs.toKey(`job:${id}`);
@@ -105,7 +120,8 @@ export class BucketQueue<Input, Value> implements JobQueue<Input, Value> {
       const raw = await encoding;
       if (!this.#isBucketChecked) await checkStructureBucket(this.#jobs.bucket, 'queue', buffer.signal);
       this.#isBucketChecked = true;
-      if (givenId !== undefined && (await buffer.has(key))) return undefined;
+      if (replaces) await this.#jobs.remove(buffer, id);
+      else if (givenId !== undefined && (await buffer.has(key))) return undefined;
       this.#jobs.schedule(buffer, id, { raw, attempts: 0 }, delayMs);
       return id;
     };
@@ -136,11 +152,14 @@ export class BucketQueue<Input, Value> implements JobQueue<Input, Value> {
 
   async get(id: string, options?: CallOptions): Promise<QueuedJob<Value> | undefined> {
     const { job } = await this.#withOptions(options).read(checkJobId(id));
-    if (job === undefined) return undefined;
-    if (job.state === 'dead') return { ...(await this.#describeDead(id, job)), state: 'dead' };
-    const content = await this.#describe(id, job);
-    if (job.state === 'delayed') return { ...content, state: 'delayed', dueAt: new Date(job.dueMs) };
-    return { ...content, state: job.isStarted === true ? 'running' : 'ready' };
+    return job && (await this.#describeQueued(id, job));
+  }
+
+  async *jobs(options?: JobListOptions): AsyncIterable<QueuedJob<Value>> {
+    const states = parseJobStates(options);
+    const signal = options?.signal;
+    for await (const { id, job } of listJobRecords(this.#withOptions({ signal }), states, signal))
+      yield await this.#describeQueued(id, job);
   }
 
   async counts(options?: CallOptions): Promise<JobCounts> {
@@ -148,16 +167,8 @@ export class BucketQueue<Input, Value> implements JobQueue<Input, Value> {
   }
 
   async *dead(options?: CallOptions): AsyncIterable<DeadJob<Value>> {
-    const jobs = this.#withOptions(options);
-    const dead = jobs.bucket.sortedSet(jobs.toKey('dead'));
-    const signal = options?.signal;
-    // A loop that retries its jobs must end, even if they die again.
-    const [newest] = await dead.slice(0, 1, { reverse: true, signal });
-    if (newest === undefined) return;
-    for await (const { member: id } of dead.entries({ max: newest.score, signal })) {
-      const { job } = await jobs.read(id);
-      if (job?.state === 'dead') yield await this.#describeDead(id, job);
-    }
+    for await (const { id, job } of listJobRecords(this.#withOptions(options), ['dead'], options?.signal))
+      if (job.state === 'dead') yield await this.#describeDead(id, job);
   }
 
   async retry(id: string, options?: ChangeOptions): Promise<boolean> {
@@ -180,6 +191,15 @@ export class BucketQueue<Input, Value> implements JobQueue<Input, Value> {
   async #describeDead(id: string, job: JobContent & JobFailure): Promise<DeadJob<Value>> {
     const { error, details } = job;
     return { ...(await this.#describe(id, job)), error, ...(typeof details === 'string' && { details }) };
+  }
+
+  async #describeQueued(id: string, job: JobRecord): Promise<QueuedJob<Value>> {
+    const content = await (job.state === 'dead' ? this.#describeDead(id, job) : this.#describe(id, job));
+    return {
+      ...content,
+      state: getJobState(job),
+      ...(job.state === 'delayed' && { dueAt: new Date(job.dueMs) }),
+    };
   }
 
   #decode(id: string, raw: string): Promise<Value> {

@@ -64,9 +64,16 @@ export interface DeadJob<Value> {
   readonly details?: string;
 }
 
+export type JobState = 'ready' | 'running' | 'delayed' | 'dead';
+
+export interface JobListOptions extends CallOptions {
+  /** Default: the running, ready and delayed jobs. */
+  readonly state?: JobState | undefined;
+}
+
 export interface QueuedJob<Value> extends Omit<DeadJob<Value>, 'error'> {
   /** The job of a worker that has died is `running` until another worker has taken it over and ended it. */
-  readonly state: 'ready' | 'running' | 'delayed' | 'dead';
+  readonly state: JobState;
   /** When a delayed job may start. */
   readonly dueAt?: Date;
   /** The message of a dead job's last failure. */
@@ -74,7 +81,7 @@ export interface QueuedJob<Value> extends Omit<DeadJob<Value>, 'error'> {
 }
 
 export interface JobCounts {
-  /** The jobs that wait for a worker. A deleted one counts until a worker reaches it. */
+  /** The jobs that wait for a worker. A deleted or replaced one counts until a worker reaches it. */
   readonly ready: number;
   readonly running: number;
   /** The jobs that wait for their time, for their next attempt, or for a newer schema. */
@@ -90,6 +97,8 @@ export interface JobQueue<Input, Value = Input> extends QueueProducer<Input> {
   get(id: string, options?: CallOptions): Promise<QueuedJob<Value> | undefined>;
   /** Counts the jobs in each state. This is no snapshot: a job that changes its state meanwhile may count twice or not at all. */
   counts(options?: CallOptions): Promise<JobCounts>;
+  /** Yields jobs, those that start first at the beginning. This is no snapshot: a job that changes its state meanwhile may be missed. */
+  jobs(options?: JobListOptions): AsyncIterable<QueuedJob<Value>>;
   /** Yields the jobs that have no attempts left, oldest first. */
   dead(options?: CallOptions): AsyncIterable<DeadJob<Value>>;
   /** Gives a dead job all its attempts again. Returns false if no dead job has this id. */

@@ -13,7 +13,7 @@ import type {
 } from '../collections/types.js';
 import type { JsonOptions } from '../json/options.js';
 import type { StandardSchema } from '../json/standard-schema.js';
-import type { QueueProducer } from '../queues/producer.js';
+import type { QueueProducer, TransactionQueue } from '../queues/producer.js';
 import type { Table, TableShape, TransactionTable } from '../tables/types.js';
 
 type Fields<Input> = Readonly<Record<string, Input>> | Iterable<readonly [field: Bytes, value: Input]>;
@@ -76,8 +76,8 @@ export interface JsonTransaction<Input, Output = Input> {
   ): JsonTransaction<Written, Read>;
   /** Returns a table of the same bucket as a part of this transaction. Its writes read too, so they must be awaited. */
   table<Shape extends TableShape>(table: Table<Shape>): TransactionTable<Shape>;
-  /** Returns a queue of the same bucket. The jobs that it adds exist only if this transaction commits. */
-  queue<Job>(queue: QueueProducer<Job>): QueueProducer<Job>;
+  /** Returns a queue of the same bucket. Its jobs are added and deleted only if this transaction commits. */
+  queue<Job>(queue: QueueProducer<Job>): TransactionQueue<Job>;
   hash(key: Bytes): TransactionHash;
   list(key: Bytes): TransactionList;
   setOf(key: Bytes): TransactionSet;

@@ -6,6 +6,7 @@ import { BucketSortedSet } from '../../../src/client/collections/sorted-set.js';
 import { JobDeliveries } from '../../../src/client/queues/deliveries.js';
 import { type JobAttempt, JobStore } from '../../../src/client/queues/job-store.js';
 import { computeJobBackoffMs, parseJobPolicy } from '../../../src/client/queues/options.js';
+import { PermanentJobError } from '../../../src/client/queues/permanent-job-error.js';
 import type { QueueOptions, RunningJob } from '../../../src/client/queues/types.js';
 import { abortableDelay } from '../../../src/client/signals.js';
 import { openTimedBucket } from '../../support/fakes/timed-bucket.js';
@@ -205,6 +206,24 @@ describe('a worker', () => {
   });
 });
 
+describe('a handler that throws PermanentJobError', () => {
+  class UnknownAddress extends PermanentJobError {}
+
+  test.each<[string, Handler]>([
+    ['itself', () => Promise.reject(new PermanentJobError('no'))],
+    ['as a subclass', () => Promise.reject(new UnknownAddress('no'))],
+    ['inside complete', ({ complete }) => complete(() => Promise.reject(new PermanentJobError('no')))],
+  ])('%s makes its job dead at the first attempt', async (_, handler) => {
+    const { queue, errors, work } = await openQueue(1);
+    work(handler);
+    await pass(3000);
+    expect([await queue.get('0'), errors]).toMatchObject([
+      { state: 'dead', attempts: 1, error: 'no' },
+      ['no'],
+    ]);
+  });
+});
+
 describe('a lease', () => {
   test('that has ended is claimed within half a lease, and counts as an attempt', async () => {
     const { started, work, startElsewhere } = await openQueue(1);
@@ -290,19 +309,39 @@ describe('a job that has lost its lease before its last attempt', () => {
     return opened;
   }
 
-  test('runs alone, and then new jobs go first for as long as it has run', async () => {
-    const { started, work } = await openWithSuspects(5, 2);
+  test('runs alone, and after a lease and a half new jobs go first for as long', async () => {
+    const { started, work } = await openWithSuspects(7, 3);
     await pass(LEASE_MS);
-    work(({ attempt }) => sleep(attempt === 2 ? 500 : 600), 2);
-    await pass(3000);
+    work(({ attempt }) => sleep(attempt === 2 ? 2500 : 2000), 2);
+    await pass(5 * LEASE_MS);
     expect(started.map(({ value, atMs }) => [value, atMs - LEASE_MS])).toEqual([
       [0, 0],
-      [2, 500],
-      [3, 500],
-      [1, 1100],
-      [4, 1600],
+      [1, 2500],
+      [3, 5000],
+      [4, 7000],
+      [5, 9000],
+      [2, 11_000],
+      [6, 13_500],
     ]);
   });
+
+  test.each([
+    [1, 0.5],
+    [2, 100],
+    [20, 0.9],
+    [20, 5],
+    [20, 100],
+  ])(
+    'advances with concurrency %i beside a backlog of jobs that take %d leases',
+    async (concurrency, leases) => {
+      const { started, work } = await openWithSuspects(200, 20);
+      await pass(LEASE_MS);
+      work(({ attempt }) => sleep((attempt === 2 ? 0.2 : leases) * LEASE_MS), concurrency);
+      await pass(10 * LEASE_MS);
+      expect(started.filter(({ attempt }) => attempt === 2)).toHaveLength(20);
+      expect(started.find(({ attempt }) => attempt === 1)!.atMs - LEASE_MS).toBeLessThan(3 * LEASE_MS);
+    },
+  );
 
   test.each([
     ['before an ordinary job runs without it', 0, { attempts: 2 }, [0], 'running'],

@@ -185,3 +185,87 @@ test('add, retry and delete change nothing under the fencing token of a lost loc
     await expect(change()).rejects.toMatchObject({ code: 'LOCK_LOST' });
   expect(await queue.counts()).toEqual({ ready: 0, running: 0, delayed: 0, dead: 1 });
 });
+
+/** Returns a queue with one job in each state, which is also its id. */
+async function openWithAllStates() {
+  const opened = await openQueue();
+  const { queue, jobs, take } = opened;
+  await jobs.complete(await take(), () => undefined);
+  for (const id of ['dead', 'running', 'ready']) await queue.add(1, { id });
+  await queue.add(1, { id: 'delayed', delayMs: LEASE_MS });
+  await jobs.markDead(await take(), { error: 'failed' });
+  const listIds = async (options?: Parameters<typeof queue.jobs>[0]): Promise<string[]> => {
+    const ids: string[] = [];
+    for await (const { id } of queue.jobs(options)) ids.push(id);
+    return ids;
+  };
+  await take();
+  return { ...opened, listIds };
+}
+
+const STATES = ['running', 'ready', 'delayed', 'dead'] as const;
+
+test.each([
+  ['ready', 0],
+  ['delayed', 1000],
+] as const)('replace turns a job in any state into a new %s one', async (state, delayMs) => {
+  const { queue, listIds } = await openWithAllStates();
+  for (const id of STATES) {
+    expect(await queue.add(2, { id, delayMs, replace: true })).toBe(id);
+    expect(await queue.get(id)).toMatchObject({ state, value: 2, attempts: 0 });
+  }
+  expect((await listIds({ state })).sort()).toEqual(STATES.toSorted());
+  expect(await queue.counts()).toMatchObject({ dead: 0, delayed: delayMs === 0 ? 0 : 4 });
+});
+
+test('the attempt of a replaced job ends only its own delivery', async () => {
+  const { queue, jobs, deliveries, take } = await openQueue();
+  const former = await take();
+  await queue.add(2, { id: 'a', replace: true });
+  const successor = await take();
+  await expect(deliveries.complete(former)).rejects.toMatchObject({ code: 'LOCK_LOST' });
+  await jobs.fail(former, { error: 'late' });
+  await jobs.markDead(former, { error: 'late' });
+  await jobs.release(former, 0);
+  await deliveries.renew([former.entryId], NEVER);
+  expect(await jobs.isCurrent(successor)).toBe(true);
+  expect(await queue.counts()).toEqual({ ready: 0, running: 1, delayed: 0, dead: 0 });
+});
+
+test('replace keeps the earlier job if it has no id or an invalid value', async () => {
+  const { bucket, queue } = await openQueue();
+  await expect(queue.add(2, { replace: true })).rejects.toThrow('replace needs the id');
+  await bucket.transaction((tx) =>
+    expect(tx.queue(queue).add('x' as never, { id: 'a', replace: true })).rejects.toThrow(),
+  );
+  expect(await queue.get('a')).toMatchObject({ value: 1 });
+});
+
+test('a transaction deletes jobs only if it commits, also one that it has added', async () => {
+  const { bucket, queue, listIds } = await openWithAllStates();
+  const deleteAll = (commits: boolean) =>
+    bucket.transaction(async (tx) => {
+      await tx.queue(queue).add(1, { id: 'new', delayMs: 1000 });
+      const outcomes = await Promise.all([...STATES, 'new', 'new'].map((id) => tx.queue(queue).delete(id)));
+      if (!commits) throw new Error('rolled back');
+      return outcomes;
+    });
+  await expect(deleteAll(false)).rejects.toThrow('rolled back');
+  expect(await listIds()).toEqual(['running', 'ready', 'delayed']);
+  expect(await deleteAll(true)).toEqual([true, true, true, true, true, false]);
+  expect([await listIds(), await queue.counts()]).toMatchObject([[], { delayed: 0, dead: 0 }]);
+});
+
+test('jobs lists the jobs of one state, and rejects any other argument', async () => {
+  const { listIds } = await openWithAllStates();
+  for (const state of STATES) expect(await listIds({ state })).toEqual([state]);
+  for (const options of [{ state: 'waiting' }, { status: 'dead' }, 'dead'])
+    await expect(listIds(options as never)).rejects.toMatchObject({ code: 'WRONG_ARGUMENTS' });
+});
+
+test('a loop that replaces each job meets it once', async () => {
+  const { queue } = await openWithAllStates();
+  const ids: unknown[] = [];
+  for await (const { id } of queue.jobs()) ids.push(await queue.add(2, { id, delayMs: 1000, replace: true }));
+  expect(ids).toEqual(['running', 'ready', 'delayed']);
+});
