@@ -138,3 +138,19 @@ groups:
         annotations:
           summary: The certificate of {{ $labels.node }} expires within two weeks
           runbook: docs/operate/monitoring.md#quoincertificateexpires
+      - alert: QuoinDeadJobs
+        expr: max by (job, bucket, queue) (quoin_queue_jobs{state="dead"}) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: Queue {{ $labels.queue }} in bucket {{ $labels.bucket }} has dead jobs
+          runbook: docs/operate/monitoring.md#quoindeadjobs
+      - alert: QuoinQueueStalled
+        expr: max by (job, bucket, queue) (quoin_queue_oldest_ready_seconds) > 600
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: A job of queue {{ $labels.queue }} in bucket {{ $labels.bucket }} has waited for a worker for 15 minutes
+          runbook: docs/operate/monitoring.md#quoinqueuestalled

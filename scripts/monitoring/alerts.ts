@@ -22,6 +22,8 @@ export interface Alert {
 const JOB = { job: 'quoin' };
 const NODE = { ...JOB, node: 'n1' };
 const OF_NODE = 'job="quoin",node="n1"';
+const QUEUE = { ...JOB, bucket: 'default', queue: 'mails' };
+const OF_QUEUE = `${OF_NODE},bucket="default",queue="mails"`;
 
 export const ALERTS: readonly Alert[] = [
   {
@@ -205,5 +207,23 @@ export const ALERTS: readonly Alert[] = [
       series: { [`quoin_certificate_expiry_time_seconds{${OF_NODE}}`]: '1000000x120' },
       labels: NODE,
     },
+  },
+  {
+    name: 'QuoinDeadJobs',
+    severity: 'warning',
+    query: 'max by (job, bucket, queue) (quoin_queue_jobs{state="dead"}) > 0',
+    for: '5m',
+    summary: 'Queue {{ $labels.queue }} in bucket {{ $labels.bucket }} has dead jobs',
+    example: { series: { [`quoin_queue_jobs{${OF_QUEUE},state="dead"}`]: '1x120' }, labels: QUEUE },
+  },
+  {
+    name: 'QuoinQueueStalled',
+    severity: 'warning',
+    // The jobs of a crashed worker still count as running, so that count cannot tell whether a worker is alive.
+    query: 'max by (job, bucket, queue) (quoin_queue_oldest_ready_seconds) > 600',
+    for: '5m',
+    summary:
+      'A job of queue {{ $labels.queue }} in bucket {{ $labels.bucket }} has waited for a worker for 15 minutes',
+    example: { series: { [`quoin_queue_oldest_ready_seconds{${OF_QUEUE}}`]: '0+60x120' }, labels: QUEUE },
   },
 ];

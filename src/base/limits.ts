@@ -249,6 +249,10 @@ export const LIMITS = {
   maxRememberedReplyBytes: 64 * KIB,
   /** The id of a job has at most this many bytes. */
   maxJobIdBytes: 256,
+  /** A node reports the metrics of this many queues, because each has five series. */
+  maxQueuesInMetrics: 200,
+  /** A scrape runs on the event loop. It makes this many look-ups to find queues, and as many to skip replaced jobs. */
+  maxQueueMetricLookups: 2000,
   /** One command takes at most this many jobs, so that a session can remember its reply even with the longest ids. */
   maxTakenJobs: 128,
   /** One command completes at most this many jobs, which is all that a worker can hold. */

@@ -11,6 +11,7 @@ import { IsolationMonitor } from './isolation.js';
 import type { NodeLifecycle } from './lifecycle.js';
 import type { NodeParts, NodeResources } from './parts.js';
 import type { ClientTraffic } from './statistics/client-traffic.js';
+import { measureQueues, type QueueReport } from './statistics/queue-statistics.js';
 import { RateHistory } from './statistics/rate-history.js';
 import type { DiskStatus, NodeCounters, NodeState, StatusApi } from './types.js';
 
@@ -106,6 +107,20 @@ export class StatusService implements StatusApi {
 
   listSetAsideFiles(): string[] {
     return this.#parts.setAside.list();
+  }
+
+  measureQueues(): QueueReport {
+    const { known, logs, clock } = this.#parts;
+    const buckets = [...known.bucketsById.values()].flatMap((bucket) => {
+      const group = bucket.slot === undefined ? undefined : known.current?.slotOwners[bucket.slot];
+      if (group === undefined || this.#lifecycle.phase !== 'serving') return [];
+      const replica = logs.data(logs.getLogNumber(group, bucket.replication));
+      // A replica that is cut off would report jobs that have long been completed.
+      return replica?.isReady === true && !this.isolation.isCutOff(bucket)
+        ? [{ bucket, machine: replica.machine }]
+        : [];
+    });
+    return measureQueues(buckets, clock.wallMs());
   }
 
   ringPosition(): RingPosition | undefined {

@@ -34,6 +34,7 @@ import type {
   UserAdministration,
 } from '../topology/topology.js';
 import type { ClientTraffic } from './statistics/client-traffic.js';
+import type { QueueReport } from './statistics/queue-statistics.js';
 import type { RateHistory } from './statistics/rate-history.js';
 import type { Reports } from './statistics/reports.js';
 import type { LogPositions, WrittenKeys } from './written-keys.js';
@@ -300,6 +301,8 @@ export interface StatusApi {
   ringPosition(): RingPosition | undefined;
   groupStatus(): GroupStatus[];
   counters(): NodeCounters;
+  /** Counts the jobs of the queues in this node's replicas. */
+  measureQueues(): QueueReport;
   /** Returns whether a peer is connected. For this node itself it is true. */
   peerConnected(node: NodeId): boolean;
   /** Returns the digest of a slot in this node's replica (for tests and `DEBUG`). */

@@ -46,7 +46,7 @@ test('the tested clients use the options from failover.md', () => {
   for (const [, example] of examples) expect(programs).toContain(example);
 });
 
-// `cut-off.full.test.ts` and `late-writes.test.ts` of `test/api/resp` prove the node's part of the other faults in virtual time.
+// `cut-off.full.test.ts` and `late-writes.full.test.ts` of `test/api/resp` prove the node's part of the other faults in virtual time.
 test.each(SERVER_FAULTS.filter((fault) => IS_CAMPAIGN || fault === 'killed' || fault === 'unplugged'))(
   'all clients fail over to another node when theirs is %s',
   { timeout },

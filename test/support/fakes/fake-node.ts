@@ -311,6 +311,7 @@ function createStatus(node: FakeNode): StatusApi {
     },
     users: () => (node.phase.phase === 'starting' ? node.firstUsers : store.users),
     clusterTimeMs,
+    measureQueues: () => ({ queues: [], isTruncated: false }),
     listSetAsideFiles: () => [],
     disk: () => ({ state: 'ample', freeBytes: 2 ** 40, totalBytes: 2 ** 41 }),
     ringPosition: () => undefined,

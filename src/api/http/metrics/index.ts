@@ -8,6 +8,7 @@ import { GROUP_METRICS } from './groups.js';
 import { NEVER_MONITORED_MS, replaceLoopLag } from './loop-lag.js';
 import type { Metric, MetricDescription, MetricSources } from './metric.js';
 import { NODE_METRICS } from './node.js';
+import { QUEUE_METRICS } from './queues.js';
 import { TRAFFIC_METRICS } from './traffic.js';
 
 const READ_METRICS: readonly Metric[] = [
@@ -15,6 +16,7 @@ const READ_METRICS: readonly Metric[] = [
   ...NODE_METRICS,
   ...GROUP_METRICS,
   ...EVENTUAL_METRICS,
+  ...QUEUE_METRICS,
 ];
 
 const HTTP_DURATION = {

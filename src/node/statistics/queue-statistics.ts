@@ -1,0 +1,160 @@
+/**
+ * Counts the jobs of the queues in this node's replicas (`client/queues/job-store.ts` describes their keys). It reads the state
+ * machines directly, so a scrape needs no right to keys, waits for no peer, and is not counted as a request.
+ *
+ * Invariant: one call makes a bounded number of look-ups, whatever the buckets hold.
+ */
+import { WORKER_GROUP } from '../../base/job-record.js';
+import { toKeyRange } from '../../base/key-range.js';
+import { LIMITS } from '../../base/limits.js';
+import { registeredCommand } from '../../commands/registry.js';
+import type { KeySpace } from '../../keyspace/key-space.js';
+import type { BucketDescription } from '../../keyspace/types.js';
+import type { DataReplica } from '../../replication/log/replica/data-replica.js';
+import { SortedSet } from '../../types/sorted-set.js';
+import { Stream } from '../../types/stream/stream.js';
+import { getIdMs, MAX_ID, type StreamId } from '../../types/stream/stream-id.js';
+
+const EXISTS = registeredCommand('exists');
+const GETRANGE = registeredCommand('getrange');
+const GROUP = Buffer.from(WORKER_GROUP);
+const QUEUE_KEYS = toKeyRange({ prefix: Buffer.from('queue:') });
+const QUEUE_KEY = /^queue:([\w.-]{1,64}):/;
+/** The ticket follows the value in a job's record, so a large job need not be read whole. */
+const RECORD_END = [Buffer.from('-128'), Buffer.from('-1')];
+
+export interface QueueStatistics {
+  readonly bucket: string;
+  readonly queue: string;
+  readonly jobs: Readonly<Record<'ready' | 'running' | 'delayed' | 'dead', number>>;
+  /** For how long the oldest job that may start has waited, or 0 if there is none. */
+  readonly oldestReadyMs: number;
+}
+
+export interface QueueReport {
+  readonly queues: readonly QueueStatistics[];
+  /** Whether a limit has ended the search for queues. */
+  readonly isTruncated: boolean;
+}
+
+export interface LocalBucket {
+  readonly bucket: BucketDescription;
+  readonly machine: DataReplica['machine'];
+}
+
+interface FoundQueue extends LocalBucket {
+  readonly name: string;
+  readonly jobs: QueueStatistics['jobs'];
+  readonly lastDeliveredId: StreamId;
+  readonly firstDueMs: number;
+}
+
+const toKey = (name: string, part: string): Buffer => Buffer.from(`queue:${name}:${part}`);
+
+/** Returns undefined if the slot is unavailable here, or `read` meets damage or a key of another type. */
+function probe<Result>(
+  { bucket, machine }: LocalBucket,
+  read: (keyspace: KeySpace) => Result,
+): Result | undefined {
+  let result: Result | undefined;
+  const execute = ({ keyspace }: { readonly keyspace: KeySpace }): null => {
+    result = read(keyspace);
+    return null;
+  };
+  machine.read({ ...EXISTS, peeks: true, execute }, bucket.id, [QUEUE_KEYS.from], machine.logTimeMs);
+  return result;
+}
+
+/** Keys are Latin-1 strings here, because other programs may store any bytes under the same prefix. */
+function findNextKey(keyspace: KeySpace, from: string): string | undefined {
+  let found: string | undefined;
+  const isKnown = keyspace.walkOrder?.({ ...QUEUE_KEYS, from: Buffer.from(from, 'latin1') }, false, (key) => {
+    found = key.toString('latin1');
+    return false;
+  });
+  return isKnown === true ? found : undefined;
+}
+
+function findQueue(local: LocalBucket, name: string): FoundQueue | undefined {
+  return probe(local, (keyspace) => {
+    const stream = Stream.find(keyspace, toKey(name, 'ready'));
+    // A queue's first job creates one of its two streams.
+    if ((stream ?? Stream.find(keyspace, toKey(name, 'wake'))) === undefined) return undefined;
+    const group = stream?.group(GROUP);
+    const running = group?.pendingCount() ?? 0;
+    const delayed = SortedSet.find(keyspace, toKey(name, 'delayed'));
+    const dead = SortedSet.find(keyspace, toKey(name, 'dead'))?.size ?? 0;
+    return {
+      ...local,
+      name,
+      jobs: {
+        ready: Math.max(0, (stream?.length ?? 0) - running),
+        running,
+        delayed: delayed?.size ?? 0,
+        dead,
+      },
+      lastDeliveredId: group?.lastId ?? 0n,
+      firstDueMs: delayed?.members(delayed.spanOfRanks(0, 0))[0]?.score ?? Number.POSITIVE_INFINITY,
+    };
+  });
+}
+
+/** Each look-up skips all further keys with the name that it has found. Other programs' keys in one bucket hide no queue of another. */
+function findQueues(buckets: readonly LocalBucket[]): { found: FoundQueue[]; isTruncated: boolean } {
+  const found: FoundQueue[] = [];
+  const searches = buckets.map((local) => ({ local, from: 'queue:' }));
+  // The loop also visits the searches that it appends.
+  for (const { local, from } of searches) {
+    const key = probe(local, (keyspace) => findNextKey(keyspace, from));
+    if (key === undefined) continue;
+    const name = QUEUE_KEY.exec(key)?.[1];
+    const queue = name === undefined ? undefined : findQueue(local, name);
+    const isFull = queue !== undefined && found.length === LIMITS.maxQueuesInMetrics;
+    if (isFull || searches.length === buckets.length + LIMITS.maxQueueMetricLookups)
+      return { found, isTruncated: true };
+    if (queue !== undefined) found.push(queue);
+    // `;` follows `:`.
+    const nameEnd = key.indexOf(':', QUEUE_KEYS.from.length);
+    searches.push({ local, from: nameEnd < 0 ? `${key}\0` : `${key.slice(0, nameEnd)};` });
+  }
+  return { found, isTruncated: false };
+}
+
+/** The delivery of a deleted or replaced job stays until a worker reaches it. After `maxSkipped` of those, the next one counts. */
+function findFirstReadyMs(queue: FoundQueue, maxSkipped: number): number {
+  const { name, machine, bucket } = queue;
+  let afterId = queue.lastDeliveredId;
+  for (let skipped = 0; afterId < MAX_ID; skipped++) {
+    const fromId = afterId + 1n;
+    const entry = probe(
+      queue,
+      (keyspace) => Stream.find(keyspace, toKey(name, 'ready'))?.range(fromId, MAX_ID, 1)[0],
+    );
+    if (entry === undefined) break;
+    const [, id = '', , ticket = ''] = entry.fields.map((field) =>
+      field.toString('utf8', 0, LIMITS.maxJobIdBytes),
+    );
+    const end = machine.read(
+      GETRANGE,
+      bucket.id,
+      [toKey(name, `job:${id}`), ...RECORD_END],
+      machine.logTimeMs,
+    );
+    if (skipped >= maxSkipped || (Buffer.isBuffer(end) && end.includes(`"ticket":"${ticket}"`)))
+      return Number(getIdMs(entry.id));
+    afterId = entry.id;
+  }
+  return Number.POSITIVE_INFINITY;
+}
+
+export function measureQueues(buckets: readonly LocalBucket[], wallMs: number): QueueReport {
+  const { found, isTruncated } = findQueues(buckets);
+  const maxSkipped = LIMITS.maxQueueMetricLookups / found.filter(({ jobs }) => jobs.ready > 0).length;
+  const queues = found.map((queue) => {
+    const { bucket, name, jobs, firstDueMs } = queue;
+    // Only workers promote delayed jobs, so an overdue one counts as ready.
+    const sinceMs = jobs.ready > 0 ? Math.min(firstDueMs, findFirstReadyMs(queue, maxSkipped)) : firstDueMs;
+    return { bucket: bucket.name, queue: name, jobs, oldestReadyMs: Math.max(0, wallMs - sinceMs) };
+  });
+  return { queues, isTruncated };
+}

@@ -1,0 +1,71 @@
+/** The figures behind the metrics of queues. `test/process/programs/queue-metrics.test.ts` scrapes those of a real client's jobs. */
+import { expect, test } from 'vitest';
+import { LIMITS } from '../../../src/base/limits.js';
+import { NodeWorld } from '../../support/nodes/nodes.js';
+import type { Word } from '../../support/nodes/test-machine.js';
+
+async function startNodes(count = 1) {
+  const world = new NodeWorld('queue statistics', count);
+  const nodes = await world.startAll();
+  const submit = (...words: Word[]) => world.submit(nodes[0]!, words);
+  let tickets = 0;
+  const addJob = (queue: string, id: string, raw = '1'): void => {
+    const ticket = String(tickets++);
+    submit('set', `queue:${queue}:job:${id}`, JSON.stringify({ raw, attempts: 0, state: 'ready', ticket }));
+    submit('xadd', `queue:${queue}:ready`, '*', 'id', id, 'ticket', ticket);
+  };
+  const measure = () => nodes[0]!.status.measureQueues();
+  const measureAge = (): number => Math.round(measure().queues[0]!.oldestReadyMs / 1000);
+  return { world, nodes, submit, addJob, measure, measureAge };
+}
+
+test.each([10, 2_000_000])('the age ignores running, replaced and deleted jobs of %i bytes', async (size) => {
+  const { world, submit, addJob, measureAge } = await startNodes();
+  for (const id of ['running', 'replaced']) {
+    addJob('q', id, 'x'.repeat(size));
+    await world.pass(10_000);
+  }
+  expect(measureAge()).toBe(20);
+  submit('xgroup', 'create', 'queue:q:ready', 'workers', '0');
+  submit('quoin.take-jobs', 'queue:q:ready', '1', '5');
+  await world.pass(1000);
+  expect(measureAge()).toBe(11);
+  addJob('q', 'replaced');
+  await world.pass(2000);
+  expect(measureAge()).toBe(2);
+  submit('del', 'queue:q:job:replaced');
+  await world.pass(1000);
+  expect(measureAge()).toBe(0);
+});
+
+test('each replica reports a queue without counting a request, unless it is cut off', async () => {
+  const { world, nodes, addJob } = await startNodes(3);
+  const countQueues = () => nodes.map(({ status }) => status.measureQueues().queues.length);
+  addJob('q', 'a');
+  await world.pass(1000);
+  expect([countQueues(), nodes[0]!.status.counters().reads]).toEqual([[1, 1, 1], 0]);
+  world.separate([0], [1, 2]);
+  await world.pass(20_000);
+  expect(countQueues()).toEqual([0, 1, 1]);
+});
+
+test('keys of other programs are no queues, and queues beyond the limit are reported as left out', async () => {
+  const { world, submit, addJob, measure } = await startNodes();
+  for (const key of ['queue:', 'queue:default', 'queue:list:ready', 'queue:other:1'])
+    submit('lpush', key, 'x');
+  addJob('a"}\n', 'a');
+  for (let number = 0; number < LIMITS.maxQueuesInMetrics; number++) addJob(`q${number}`, 'a');
+  await world.pass(1000);
+  expect(measure()).toMatchObject({ queues: { length: LIMITS.maxQueuesInMetrics }, isTruncated: false });
+  addJob('z', 'a');
+  await world.pass(1000);
+  expect(measure()).toMatchObject({ queues: { length: LIMITS.maxQueuesInMetrics }, isTruncated: true });
+});
+
+test('the search for queues ends at its limit of look-ups', async () => {
+  const { world, submit, measure } = await startNodes();
+  for (let number = 0; number <= LIMITS.maxQueueMetricLookups; number++)
+    submit('set', `queue:${number}`, 'x');
+  await world.pass(1000);
+  expect(measure()).toEqual({ queues: [], isTruncated: true });
+});
