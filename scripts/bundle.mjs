@@ -7,7 +7,7 @@
  * Packages with native code, and those that the user brings along, stay outside: they are the package's dependencies. The
  * licences of the others are gathered in `dist/THIRD-PARTY-LICENSES.txt`.
  */
-import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
@@ -16,6 +16,8 @@ import { writeTracedFiles } from './traced-files.mjs';
 
 const ROOT = join(dirname(fileURLToPath(import.meta.url)), '..');
 const OUTPUT = join(ROOT, 'dist');
+/** The compiler writes here, also declarations that the package does not need. */
+const DECLARATIONS = join(OUTPUT, '.declarations');
 
 const { dependencies, peerDependencies } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
 
@@ -243,20 +245,18 @@ await build({
   sourcemap: false,
 });
 
-/** Copies the declarations that the entries reach to `.d.cts` files, from which TypeScript learns that they can be required. */
-function writeCommonJsDeclarations() {
-  const modules = new Set(
-    ['index', 'client/index', 'testing/index'].map((name) => join(OUTPUT, 'src', name)),
-  );
+/** Copies the declarations that the entries reach. From a second copy, in `.d.cts` files, TypeScript learns that they can be required. */
+function writeDeclarations() {
+  const modules = new Set(['index', 'client/index', 'testing/index'].map((name) => join('src', name)));
   for (const module of modules) {
-    const text = readFileSync(`${module}.d.ts`, 'utf8').replace(
-      /(?<=(?:from |import[ (])['"])(\.[^'"]*)\.js(?=['"])/g,
-      (_, path) => {
-        modules.add(join(dirname(module), path));
-        return `${path}.cjs`;
-      },
-    );
-    writeFileSync(`${module}.d.cts`, text);
+    const text = readFileSync(join(DECLARATIONS, `${module}.d.ts`), 'utf8');
+    const commonJs = text.replace(/(?<=(?:from |import[ (])['"])(\.[^'"]*)\.js(?=['"])/g, (_, path) => {
+      modules.add(join(dirname(module), path));
+      return `${path}.cjs`;
+    });
+    mkdirSync(join(OUTPUT, dirname(module)), { recursive: true });
+    writeFileSync(join(OUTPUT, `${module}.d.ts`), text);
+    writeFileSync(join(OUTPUT, `${module}.d.cts`), commonJs);
   }
 }
 
@@ -282,7 +282,13 @@ function removeStaleFiles() {
   );
   for (const entry of readdirSync(OUTPUT, { recursive: true, withFileTypes: true })) {
     const path = join(entry.parentPath, entry.name);
-    if (entry.isFile() && /\.(js(\.map)?|d\.cts)$/.test(entry.name) && !written.has(path)) rmSync(path);
+    if (
+      entry.isFile() &&
+      /\.(js(\.map)?|d\.c?ts)$/.test(entry.name) &&
+      !path.startsWith(DECLARATIONS) &&
+      !written.has(path)
+    )
+      rmSync(path);
   }
 }
 
@@ -306,7 +312,7 @@ function licenceOf(folder) {
 }
 
 removeStaleFiles();
-writeCommonJsDeclarations();
+writeDeclarations();
 writeFileSync(
   join(OUTPUT, 'THIRD-PARTY-LICENSES.txt'),
   `${bundledPackages()

@@ -143,15 +143,7 @@ function isBuilt(listing) {
   return existsSync(stampPath) && readFileSync(stampPath, 'utf8') === listing;
 }
 
-/** Removes declarations of sources that are gone. */
-function removeOrphans() {
-  for (const built of filesBelow(join(ROOT, 'dist', 'src'))) {
-    const source = relative(join(ROOT, 'dist'), built).replace(/\.d\.ts$/, '.ts');
-    if (built.endsWith('.d.ts') && !existsSync(join(ROOT, source))) rmSync(built);
-  }
-}
-
-/** Bundles `src`, `sim` and `bench` to `dist`, with their declarations, when a source has changed since the last time. */
+/** Bundles `src`, `sim` and `bench` to `dist`, with the package's declarations, when a source has changed since the last time. */
 export async function ensureBuilt({ quiet = false } = {}) {
   // An installed package carries what was built and no sources.
   if (!existsSync(join(ROOT, 'tsconfig.build.json'))) return;
@@ -165,12 +157,9 @@ export async function ensureBuilt({ quiet = false } = {}) {
     rmSync(stampPath, { force: true });
     // The compiler as native code, which takes a tenth of the time; the linter needs the one in JavaScript.
     const compiler = join(ROOT, 'node_modules', 'typescript-native', 'bin', 'tsc');
-    // Without its outputs the compiler's memory of what it has written is wrong.
-    if (!existsSync(join(ROOT, 'dist', 'src'))) rmSync(join(ROOT, 'dist', '.tsbuildinfo'), { force: true });
     // Checking the types would take two thirds of the build, and `npm run check` does it.
     if (!run(process.execPath, [compiler, '-p', 'tsconfig.build.json', '--noCheck'], { quiet }))
       throw new SetupError('the sources do not compile; the compiler says why above');
-    removeOrphans();
     if (!run(process.execPath, [join(ROOT, 'scripts', 'bundle.mjs')], { quiet }))
       throw new SetupError('the sources could not be bundled; see above');
     mkdirSync(dirname(stampPath), { recursive: true });
