@@ -107,6 +107,10 @@ export const ROWS: readonly Row[] = [
             query: `sum by (node) (increase(quoin_elections_total{${NODES}}${PERIOD}))`,
             legend: '{{node}}',
           },
+          {
+            query: `sum by (reason) (increase(quoin_leader_transfers_total{${NODES}}${PERIOD})) > 0`,
+            legend: 'transfer: {{reason}}',
+          },
         ],
       },
       {

@@ -25,6 +25,7 @@ export class StatusService implements StatusApi {
   readonly engines: StatusApi['engines'];
   readonly loads: StatusApi['loads'];
   readonly reports: StatusApi['reports'];
+  readonly transfers: StatusApi['transfers'];
   readonly traffic: ClientTraffic;
   readonly rates: RateHistory;
   readonly isolation: IsolationMonitor;
@@ -54,6 +55,7 @@ export class StatusService implements StatusApi {
     this.engines = parts.engines;
     this.loads = parts.loads;
     this.reports = parts.reports;
+    this.transfers = parts.leaders.transfers;
     this.traffic = traffic;
     this.rates = new RateHistory(this);
     lifecycle.watchTicks(() => this.rates.tick());

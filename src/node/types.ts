@@ -11,6 +11,7 @@ import type { Compactor } from '../recovery/disk-space/compactor.js';
 import type { DiskSpaceState } from '../recovery/disk-space/disk-space-monitor.js';
 import type { IterationParticipant } from '../replication/driver.js';
 import type { GroupStatus } from '../replication/log/group-status.js';
+import type { Leaders } from '../replication/log/leadership/leaders.js';
 import type { FailoverOptions } from '../replication/log/primary/failover/host.js';
 import type { EventualStatistics } from '../replication/quorum/statistics.js';
 import type { ReadinessReason } from '../replication/readiness-reason.js';
@@ -276,6 +277,7 @@ export interface StatusApi {
   readonly traffic: ClientTraffic;
   /** Collects reports from all nodes, for displaying the cluster. */
   readonly reports: Reports;
+  readonly transfers: Leaders['transfers'];
   /** The requests of this node's clients in the last hour. */
   readonly rates: RateHistory;
   state(): NodeState;

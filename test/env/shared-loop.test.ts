@@ -1,5 +1,5 @@
 /** What the real pulse thread reads about its event loop. */
-import { pbkdf2 } from 'node:crypto';
+import { pbkdf2, pbkdf2Sync } from 'node:crypto';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -8,6 +8,7 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import {
   findThreadStatistics,
   openProcessorTime,
+  openProcessTimes,
   openQueuedTime,
   SharedLoop,
 } from '../../src/env/real/pulse/shared-loop.js';
@@ -19,6 +20,14 @@ test("a loop's processor time leaves out the work of other threads, where the sy
   await promisify(pbkdf2)('password', 'salt', 300_000, 64, 'sha512');
   const [loopMs, processMs] = readers.map((read, index) => read() - before[index]!);
   expect(loopMs! < processMs! / 2).toBe(process.platform === 'linux');
+});
+
+test("an embedded node's CPU time leaves out the main thread, where the system counts it", () => {
+  const readers = [openProcessTimes(true), openProcessTimes(false)];
+  const before = readers.map((times) => times.readAllThreadsMs());
+  pbkdf2Sync('password', 'salt', 300_000, 64, 'sha512');
+  const [embeddedMs, ownMs] = readers.map((times, index) => times.readAllThreadsMs() - before[index]!);
+  expect(ownMs! - embeddedMs! > 20).toBe(process.platform === 'linux');
 });
 
 test("a loop's long waits in the run queue count, and many short ones do not", () => {

@@ -5,6 +5,7 @@
 
 import { asList, asObject, type JsonObject } from '../../base/encoding/json-values.js';
 import { KEPT_STEPS, STEP_MS } from '../../node/statistics/rate-history.js';
+import type { LeaderTransfer } from '../../protocol/leader-transfer.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import type { Account } from '../auth/access-control.js';
 import { quoteBytes } from '../quoted-bytes.js';
@@ -12,6 +13,7 @@ import { maySeeArguments, REDACTED_ARGUMENT, type SlowRequestScope } from '../re
 import type { SlowCommand, SlowCommands } from '../status/key-details.js';
 import { buildClusterStatus } from '../status/summary.js';
 import type { HotKey, HotKeys } from '../status/top-keys.js';
+import { parseLeaderTransfer } from '../status/transfers.js';
 import { computeVerdict } from '../status/verdict.js';
 import { listNodeWarnings } from '../status/warnings.js';
 import { listLocalHotKeys, maySeeHotKey, sumHotKeys } from './hot-keys.js';
@@ -30,6 +32,7 @@ const MAX_SLOW_COMMANDS = 128;
 /** A request for a report. A node of an older release responds to an unknown subject with an empty object. */
 type ReportRequest =
   | { readonly about: 'status' | 'bucketBytes' | 'slowLog' }
+  | { readonly about: 'transfer'; readonly transfer: LeaderTransfer }
   | { readonly about: 'hotKeys'; readonly user: string }
   | { readonly about: 'rates'; readonly from: number };
 
@@ -116,14 +119,30 @@ function buildReport(gateway: HttpGateway, request: JsonObject): JsonObject {
   return request.about === 'rates' ? buildRatesReport(gateway, Number(request.from)) : {};
 }
 
+/** Tells the other members of the group, which can still show the transfer when this node has stopped. */
+function announceTransfer({ node }: HttpGateway, transfer: LeaderTransfer): void {
+  const members = node.status.map()?.groups.find(({ id }) => id === transfer.group)?.members ?? [];
+  const request: ReportRequest = { about: 'transfer', transfer };
+  // If too many reports are awaited already, only this node shows the transfer.
+  node.status.reports
+    .queryAll(JSON.stringify(request), [...new Set([transfer.to, ...members])])
+    .catch(() => {});
+}
+
 export class ClusterOverview {
   readonly #gateway: HttpGateway;
   readonly #shared = new Map<string, SharedResult>();
 
   constructor(gateway: HttpGateway) {
     this.#gateway = gateway;
-    gateway.node.status.reports.write = (about) =>
-      JSON.stringify(buildReport(gateway, asObject(JSON.parse(about) as unknown)));
+    const { reports, transfers } = gateway.node.status;
+    transfers.onTransfer = (transfer) => announceTransfer(gateway, transfer);
+    reports.write = (about) => {
+      const request = asObject(JSON.parse(about) as unknown);
+      const transfer = parseLeaderTransfer(request.transfer);
+      if (transfer !== undefined) transfers.add(transfer);
+      return JSON.stringify(buildReport(gateway, request));
+    };
   }
 
   /** Returns what `quoin cluster status --json` prints, plus extra fields for display. */

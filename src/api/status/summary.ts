@@ -5,8 +5,10 @@
 
 import { asList, asObject, type JsonObject } from '../../base/encoding/json-values.js';
 import { toMemberId, toNodeId } from '../../cluster/map.js';
+import { findLatestTransfer, type LeaderTransfer } from '../../protocol/leader-transfer.js';
 import type { ReadinessReason } from '../../replication/readiness-reason.js';
 import { type MigrationStatus, parseMigrationStatus } from './migration.js';
+import { parseLeaderTransfer } from './transfers.js';
 import {
   computeUpdateStatus,
   findRelease,
@@ -134,6 +136,8 @@ export interface ClusterStatus {
   readonly update?: UpdateStatus | null;
   readonly nodes: readonly NodeStatus[];
   readonly groups: readonly GroupSummary[];
+  /** The latest transfer of leadership that a running node knows of. */
+  readonly lastTransfer?: LeaderTransfer | undefined;
   /** The nodes in the order of the ring. Absent in clusters whose map is decided by group 0 or a file. */
   readonly ring?: readonly RingNodeStatus[];
   /** Slots that are moving from one group to another, or will be. */
@@ -388,6 +392,7 @@ export function buildClusterStatus(first: JsonObject, views: readonly JsonObject
       };
     }),
     groups,
+    lastTransfer: findLatestTransfer(views.flatMap((view) => parseLeaderTransfer(view.lastTransfer) ?? [])),
     ...(first.ring === undefined
       ? {}
       : { ring: asList(first.ring).map((node) => ringNode(asObject(node), views)) }),

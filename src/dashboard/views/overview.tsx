@@ -1,9 +1,11 @@
 /** The cluster at a glance: problems and their remedies, request rates and latencies, slots or tables and queues, and operations in progress. */
+
 import { useSignal } from '@preact/signals';
 import { describeAvailability } from '../../api/status/availability.js';
 import { formatBytes, formatCount, formatMs, plural } from '../../api/status/figures.js';
 import { type GroupMember, listMembers } from '../../api/status/member-states.js';
 import type { Overview } from '../../api/status/overview.js';
+import { describeLastTransfer } from '../../api/status/phrases.js';
 import { describeMoving } from '../../api/status/progress.js';
 import { countStepsBeforeStart } from '../../api/status/rate-series.js';
 import { overview, rates, ratesError } from '../cluster.js';
@@ -149,7 +151,8 @@ function Member({ id, state }: GroupMember) {
   );
 }
 
-function Groups({ groups, nodes }: Overview) {
+function Groups({ groups, nodes, lastTransfer }: Overview) {
+  const transfer = describeLastTransfer({ groups, lastTransfer }, Date.now());
   const chosen = useSignal<number | undefined>(undefined);
   const choose = (group: number | undefined): void => {
     chosen.value = group;
@@ -211,6 +214,7 @@ function Groups({ groups, nodes }: Overview) {
           </table>
         </div>
       </div>
+      {transfer !== undefined && <p class="muted">Last leader transfer: {transfer}</p>}
     </section>
   );
 }

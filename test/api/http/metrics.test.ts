@@ -1,5 +1,7 @@
 /** The client metrics that `/metrics` reports for each server. */
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+
+import { setTimeout as sleep } from 'node:timers/promises';
+import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { METRICS } from '../../../src/api/http/metrics/index.js';
 import { type RunningRespServer, startRespServer } from '../../../src/api/resp/server.js';
 import { splitAddress } from '../../../src/base/network/address.js';
@@ -85,7 +87,7 @@ describe('waiting that a client asks for', () => {
 
   test.each(['BLPOP jobs 0.4', 'WAIT 9 400'])('keeps %s out of the slow log', async (line) => {
     const redis = await RespClient.open(splitAddress(resp.address).port);
-    await redis.call('SET', 'a', '1');
+    vi.spyOn(node.data, 'waitForReplicas').mockImplementation((_slot, _count, waitMs) => sleep(waitMs, 0));
     await redis.call('CONFIG', 'SET', 'slowlog-log-slower-than', '390000');
     await redis.call('SLOWLOG', 'RESET');
     await redis.call(...line.split(' '));

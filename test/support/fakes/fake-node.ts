@@ -10,6 +10,7 @@
 import type { KnownUsers } from '../../../src/access/user.js';
 import { QuoinError } from '../../../src/base/errors.js';
 import { THIS_RELEASE } from '../../../src/base/levels.js';
+import { SILENT_LOGGER } from '../../../src/base/logger.js';
 import { SLOT_COUNT } from '../../../src/base/slots.js';
 import {
   type ClusterMap,
@@ -28,6 +29,7 @@ import { RateHistory } from '../../../src/node/statistics/rate-history.js';
 import { Reports } from '../../../src/node/statistics/reports.js';
 import type { AdminApi, DataApi, NodeServer, NodeState, StatusApi } from '../../../src/node/types.js';
 import type { GroupStatus } from '../../../src/replication/log/group-status.js';
+import { TransferHistory } from '../../../src/replication/log/leadership/transfer-history.js';
 import type { ReadinessReason } from '../../../src/replication/readiness-reason.js';
 import { completeRequest, type Request } from '../../../src/replication/request.js';
 import { Channels } from '../../../src/services/pubsub/channels.js';
@@ -294,6 +296,7 @@ function createStatus(node: FakeNode): StatusApi {
     engines: { bucketBytes: () => new Map() },
     loads: { hottest: () => undefined },
     traffic,
+    transfers: new TransferHistory('n1', SILENT_LOGGER),
     reports: new Reports({ ...WITHOUT_PEERS, self: 'n1', known: { current: undefined } }),
     rates: new RateHistory({ traffic, clusterTimeMs, map: () => node.status.map() }),
     state: () => node.phase,

@@ -66,6 +66,14 @@ export const GROUP_METRICS: readonly Metric[] = [
     ({ pendingRequests }) => pendingRequests,
   ),
   {
+    name: 'quoin_leader_transfers_total',
+    type: 'counter',
+    help: 'Transfers of leadership from this node; for the reason shutdown, those to this node',
+    labels: ['reason'],
+    read: ({ node }) =>
+      [...node.status.transfers.counts].map(([reason, value]) => ({ labels: { reason }, value })),
+  },
+  {
     name: 'quoin_group_follower_lag_entries',
     type: 'gauge',
     help: 'Entries by which a follower is behind this node, its leader',
