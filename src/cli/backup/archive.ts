@@ -115,7 +115,10 @@ function isFromOverlap({ firstMs, before }: FileMoments, newer: ArchivedMoment):
 async function findMomentsInArchive(folder: string, atMs: number, io: CliIo): Promise<AdjacentMoments> {
   let found: AdjacentMoments = { before: undefined, after: undefined, everyMs: DEFAULT_EVERY_MS };
   let searchedFiles = 0;
-  for (const file of (await listArchiveFiles(folder)).reverse()) {
+  const files = (await listArchiveFiles(folder)).reverse();
+  const isLatest = atMs === Number.POSITIVE_INFINITY;
+  // If the two newest files are damaged, an older one must not pass for the latest.
+  for (const file of isLatest ? files.slice(0, 2) : files) {
     const moments = await findMomentsInFile(file, atMs, io);
     const isBetter =
       found.before === undefined ||
@@ -123,7 +126,7 @@ async function findMomentsInArchive(folder: string, atMs: number, io: CliIo): Pr
       (isCovered(atMs, moments) && !isCovered(atMs, found));
     if (isBetter) found = { ...moments, after: chooseEarlier(found.after, moments.after) };
     const mayOverlap = (found.before?.moment ?? 0) === 0;
-    if (!mayOverlap && (atMs === Number.POSITIVE_INFINITY || isCovered(atMs, found))) break;
+    if (!mayOverlap && (isLatest || isCovered(atMs, found))) break;
     if (moments.before !== undefined && ++searchedFiles === MAX_SEARCHED_FILES) break;
   }
   return found;
