@@ -1,4 +1,4 @@
-/** The figures behind the metrics of queues. `test/process/programs/queue-metrics.test.ts` scrapes those of a real client's jobs. */
+/** The figures behind the metrics of queues. `test/process/operating/queue-metrics.test.ts` scrapes those of a real client's jobs. */
 import { expect, test } from 'vitest';
 import { LIMITS } from '../../../src/base/limits.js';
 import { NodeWorld } from '../../support/nodes/nodes.js';
