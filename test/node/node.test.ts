@@ -114,7 +114,7 @@ describe('a cluster', () => {
     world.contents[2]!.wipe();
     const returned = await world.start(2);
     await world.until('it says what it waits for', () =>
-      /lost its data/.test(returned.status.state().reason),
+      /empty data directory/.test(returned.status.state().reason),
     );
     expect(returned.status.users()).toBe('unknown');
     await world.until(

@@ -55,7 +55,11 @@ describe.each(['managed', 'chord'] as const)('a %s cluster', (topology) => {
   });
 
   test('lets a node that has lost its disk in again only where it is reached', async () => {
-    const world = await worldOf('lost disk');
+    // Three nodes have a majority that can refill one of them.
+    const world = new NodeWorld(`lost disk ${topology}`, 5);
+    const founding = { ...options, join: [0, 1, 2].map((number) => addressOfNode(number)) };
+    for (const number of [0, 1, 2]) await world.start(number, founding);
+    await world.until('all are ready', () => [...world.nodes.values()].every(({ status }) => status.ready()));
     const empty = (): void => {
       world.crash(1);
       world.machines[1]!.disk.wipe();

@@ -77,7 +77,9 @@ describe('a node that returns at other addresses', () => {
     world.machines[2]!.disk.wipe();
     world.contents[2]!.wipe();
     const waiting = await world.start(2);
-    await world.until('it says what it waits for', () => /lost its data/.test(waiting.status.state().reason));
+    await world.until('it says what it waits for', () =>
+      /empty data directory/.test(waiting.status.state().reason),
+    );
     const join = ['node-0:9101', 'node-1:9101', 'node-2:9001'];
     await restart(world, 0, { ports: NEW_PORTS, join });
     await world.settled(world.start(1, { ports: NEW_PORTS, join }));
