@@ -446,6 +446,12 @@ export class DiskView implements Disk {
 
   move(from: string, to: string, options?: NameChangeOptions): void {
     this.guard();
+    if (this.machine.hasDirectory(from)) {
+      this.machine.makeDirectory(to);
+      for (const name of this.list(from)) this.move(`${from}/${name}`, `${to}/${name}`, options);
+      this.machine.removeDirectory(from);
+      return;
+    }
     const inode = this.machine.lookup(from);
     if (inode === undefined) throw new QuoinError('DISK_FAILED', `no such file: ${from}`);
     this.machine.change(

@@ -181,6 +181,11 @@ export class KnownMap {
     if (!this.#disk.exists(this.#firstPath)) this.#write(this.#firstPath, map);
   }
 
+  /** Stores the map with which the node has started, unless a newer one has followed. */
+  storeResumed(map: ClusterMap): void {
+    if (map === this.latest) this.#write(this.#newestPath, map);
+  }
+
   /** Replaces both stored maps by the first one of a new cluster. */
   replaceStored(map: ClusterMap): void {
     for (const path of [this.#newestPath, this.#firstPath]) this.#write(path, map);

@@ -3,19 +3,26 @@
  *
  * Invariant: the data directory is cleared only after the cluster itself has said that the node is not a member.
  */
-import { existsSync, realpathSync, renameSync, rmSync } from 'node:fs';
+import { existsSync, realpathSync, renameSync } from 'node:fs';
 import { isEphemeralId } from '../base/ephemeral-ids.js';
-import { QuoinError } from '../base/errors.js';
+import { asError, QuoinError } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
 import { formatAddress, splitAddress } from '../base/network/address.js';
 import { SET_ASIDE_FOLDER } from '../base/set-aside-folder.js';
 import { KnownMap } from '../cluster/known-map.js';
 import type { NodeConfiguration } from '../config/types.js';
 import { RealDisk } from '../env/real/disk.js';
-import { emptyDirectory } from '../node/directory/empty-directory.js';
+import { systemCode } from '../env/real/disk-errors.js';
+import {
+  emptyDirectory,
+  findFreePath,
+  removeNodeDirectory,
+  setDirectoryAside,
+} from '../node/directory/empty-directory.js';
+import { readOwner } from '../node/directory/identity.js';
 
 /** A mount point cannot be renamed, and neither can a directory whose parent is read-only. */
-const NOT_MOVABLE: ReadonlySet<string | undefined> = new Set(['EBUSY', 'EXDEV', 'EACCES', 'EPERM', 'EROFS']);
+const NOT_MOVABLE: ReadonlySet<string> = new Set(['EBUSY', 'EXDEV', 'EACCES', 'EPERM', 'EROFS']);
 
 export function isRemoval(error: unknown): boolean {
   return error instanceof QuoinError && error.code === 'NODE_REMOVED';
@@ -26,9 +33,21 @@ export function toPeerAddress({ advertise, listen }: NodeConfiguration): string 
   return formatAddress(advertise, splitAddress(listen.grpc).port);
 }
 
+/** Returns whether the node of a directory was a spare, or has taken part in its removal. One that was down may have had last copies. */
+function hasHandedOver(disk: RealDisk, directory: string): boolean {
+  try {
+    const owner = readOwner(disk, directory);
+    const self = new KnownMap(disk, directory).stored()?.newest.nodes.find(({ id }) => id === owner);
+    return self?.leaving === true || self?.spare === true;
+  } catch {
+    // Unreadable files prove nothing.
+    return false;
+  }
+}
+
 /**
- * Returns where the old files are now, or undefined when they had to be deleted. Only the latest old directory is kept, so that
- * repeated scaling does not fill the volume.
+ * Returns where the old files are now, or undefined when they were deleted. Of the directories whose data was handed over, at most the
+ * latest is kept, so that repeated scaling does not fill the volume.
  */
 function moveAside(disk: RealDisk, directory: string): string | undefined {
   if (!existsSync(directory)) return undefined;
@@ -36,15 +55,17 @@ function moveAside(disk: RealDisk, directory: string): string | undefined {
   const path = realpathSync(directory);
   const aside = `${path}.removed`;
   try {
-    rmSync(aside, { recursive: true, force: true });
-    renameSync(path, aside);
+    if (hasHandedOver(disk, aside)) removeNodeDirectory(disk, aside);
+    if (existsSync(aside)) disk.move(aside, findFreePath(aside, existsSync));
+    disk.move(path, aside);
   } catch (error) {
-    if (!NOT_MOVABLE.has((error as NodeJS.ErrnoException).code)) throw error;
+    if (!NOT_MOVABLE.has(systemCode(asError(error).cause))) throw error;
+    if (!hasHandedOver(disk, path)) return setDirectoryAside(disk, path);
     emptyDirectory(disk, path);
     return undefined;
   }
   disk.makeDirectory(path);
-  // The next rejoin deletes the old directory, and must not take these files with it.
+  // The node goes on reporting these files, until the operator removes them.
   if (existsSync(`${aside}/${SET_ASIDE_FOLDER}`)) {
     renameSync(`${aside}/${SET_ASIDE_FOLDER}`, `${path}/${SET_ASIDE_FOLDER}`);
     disk.syncDirectory(path);

@@ -129,8 +129,8 @@ async function openNode(
     if (copied !== undefined) {
       dependencies.removeDiskStore?.();
       dependencies.logger.warn(
-        { directory, copied },
-        'this copy of another node now has its own identity, and fetches the current keys from that node; no action is needed',
+        { directory, ...copied },
+        'this copy of another node now has its own identity, and fetches the current keys from that node: keep the folder oldData until the store serves all keys',
       );
     }
     if (mirrorDir !== undefined)

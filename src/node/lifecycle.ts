@@ -143,7 +143,7 @@ export class NodeLifecycle implements Ticked, LifecycleControl {
     await peers.listen(this.#configuration.listen.grpc);
     this.#tickScheduler.start();
     if (stored !== undefined) {
-      this.#resume(stored);
+      this.#resume(stored, stored.newest.buckets.length !== found?.newest.buckets.length);
     } else {
       this.#reason = 'waiting for the other nodes of cluster.join';
       topology.begin();
@@ -240,7 +240,7 @@ export class NodeLifecycle implements Ticked, LifecycleControl {
   // Cluster map
 
   /** Recovers a node that belongs to a cluster. It serves once the other nodes have reported what they know about it. */
-  #resume({ first, newest }: StoredMaps): void {
+  #resume({ first, newest }: StoredMaps, hasNewBuckets: boolean): void {
     const { known, rollbackCheck, topology, peers } = this.parts;
     known.update(newest);
     this.isLeaving = isNodeLeaving(newest, this.#resources.self.id);
@@ -250,6 +250,9 @@ export class NodeLifecycle implements Ticked, LifecycleControl {
       if (this.failure !== undefined) return;
       const nowMs = this.#env.clock.monotonicMs();
       rollbackCheck.hold(known.current ?? newest, topology.contacts, nowMs, () => {
+        if (topology.isRefused === true) return;
+        // Otherwise a later shard file could give the numbers of these buckets, and so their keys, to others.
+        if (hasNewBuckets) known.storeResumed(newest);
         peers.endAccepted();
         this.#serve();
       });

@@ -18,6 +18,15 @@ export interface StartHistory {
   readonly ids: string;
 }
 
+export const START_ID_DIGITS = 8;
+
+/** Returns whether a node with these starts recognizes the given one as its own. */
+export function isKnownStart({ number, id }: StartId, line: StartHistory): boolean {
+  if (number > line.number) return false;
+  const at = line.ids.length - (line.number - number + 1) * START_ID_DIGITS;
+  return at < 0 || line.ids.slice(at, at + START_ID_DIGITS) === id;
+}
+
 /** Promises of one group that a node has reported as durable to another one. */
 export interface SeenPromise {
   readonly term: number;

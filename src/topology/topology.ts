@@ -176,6 +176,8 @@ export interface Topology extends MessageReceiver {
   readonly contacts: readonly string[];
   /** The settings from which the first map is computed, besides the nodes. Nodes that disagree on them reject each other. */
   readonly settings: string;
+  /** Whether this node is about to fail, because a peer has other settings. It must not begin to serve with its own meanwhile. */
+  readonly isRefused?: boolean;
   /**
    * Called when this node has a map: resolves with the map to continue with when the node may take part with its current
    * configuration, and rejects when it may not.

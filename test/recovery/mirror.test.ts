@@ -96,6 +96,23 @@ test('a mirror with slow syncs returns under write load', async () => {
   expect(areEqual(disk)).toBe(true);
 });
 
+test.each(['node.json', 'store/data.mdb'])(
+  'a failed mirror is not overwritten when another volume with %s appears in its place',
+  async (name) => {
+    const clock = new ManualClock();
+    const disk = quietDisk();
+    for (const path of ['/data/log', '/mirror/store']) disk.makeDirectory(path);
+    disk.replace('/data/node.json', sealJson({ incarnation: 'one' }));
+    disk.replace(`/mirror/${name}`, sealJson({ incarnation: 'another' }));
+    const mirrored = new MirroredDisk({ disk, clock, directories: DIRECTORIES, onChange: () => {} });
+    mirrored.lose('mirror', new Error('unplugged'));
+    const catchUp = new MirrorCatchUp(mirrored, { hold: () => () => {} }, async () => {});
+    for (const nowMs of [1, 60_000]) catchUp.tick(nowMs);
+    await Promise.resolve();
+    expect(disk.exists('/mirror/log')).toBe(false);
+  },
+);
+
 test('a directory that hangs holds writes up for a few seconds only', () => {
   const clock = new ManualClock();
   const disk = new FaultyDisk();

@@ -5,6 +5,7 @@ import { asError, type ErrorCode, QuoinError } from '../../base/errors.js';
 import { DEFAULT_EVERY_MS, removeExpiredFiles, writeArchiveFile } from '../backup/archive.js';
 import { formatUtcTime } from '../backup/progress.js';
 import { describeUnverified, listUnverifiedInUse } from '../backup/reading.js';
+import { chooseKeepMs, DEFAULT_KEEP_MS } from '../backup/retention.js';
 import { durationWithDefault, type NodeOptions, withCluster, withHttp } from '../connection.js';
 import { type CliContext, type CliIo, printJson, printLine } from '../io.js';
 import { collect } from './backup.js';
@@ -13,7 +14,8 @@ interface ArchiveOptions extends NodeOptions {
   readonly bucket?: readonly string[];
   readonly every: number;
   readonly renew: number;
-  readonly keep: number;
+  /** It is undefined unless the option was given. */
+  readonly keep: number | undefined;
   readonly json?: boolean;
 }
 
@@ -90,7 +92,7 @@ async function archive(
     current?.stop.abort();
     current = next;
     hasStarted = true;
-    await removeExpiredFiles(folder, options.keep);
+    await removeExpiredFiles(folder, chooseKeepMs(folder, options.keep));
     const renewal = new AbortController();
     const due = delay(Math.min(options.renew, 2 ** 31 - 1), undefined, { signal: renewal.signal }).catch(
       () => undefined,
@@ -113,17 +115,18 @@ export function addArchiveCommand(program: Command, { io }: CliContext): void {
     .option('--bucket <name>', 'only this bucket; can be given several times', collect)
     .addOption(durationWithDefault('--every <duration>', 'interval between restore points', DEFAULT_EVERY_MS))
     .addOption(durationWithDefault('--renew <duration>', 'begin a new full copy after this time', 86_400_000))
-    .addOption(durationWithDefault('--keep <duration>', 'how long to keep restore points', 7 * 86_400_000))
+    .addOption(durationWithDefault('--keep <duration>', 'how long to keep restore points', DEFAULT_KEEP_MS))
     .option('--json', 'print JSON objects')
     .addHelpText(
       'after',
       "\nRuns until it is stopped (Ctrl-C). Linearizable buckets are archived continuously; eventual ones only with each full copy.\n\nExamples:\n  $ quoin archive /backups/archive --keep 30d\n  $ quoin restore /backups/archive --at '2026-12-20 14:03:07' --bucket orders=orders-before",
     )
-    .action(async (folder: string, options: ArchiveOptions) => {
+    .action(async (folder: string, options: ArchiveOptions, command: Command) => {
+      const keep = command.getOptionValueSource('keep') === 'default' ? undefined : options.keep;
       const stopped = new AbortController();
       const forgetSignals = io.onStop(() => stopped.abort());
       try {
-        await archive(folder, options, io, stopped.signal);
+        await archive(folder, { ...options, keep }, io, stopped.signal);
       } finally {
         forgetSignals();
       }

@@ -1,6 +1,8 @@
 /** Changes the number of shards in the layout of a running local store. The `quoin up` that runs it starts the nodes that are new. */
 import { rmSync } from 'node:fs';
 import { QuoinError } from '../../base/errors.js';
+import { RealDisk } from '../../env/real/disk.js';
+import { removeNodeDirectory } from '../../node/directory/empty-directory.js';
 import type { ShardDescription } from '../../topology/static/shards.js';
 import {
   checkPortRange,
@@ -63,6 +65,7 @@ export async function shortenLayout(dir: string, count: number): Promise<void> {
   });
   for (const node of gone) {
     await waitUntilReleased(node.dir);
-    for (const path of [node.dir, node.configurationPath]) rmSync(path, { recursive: true, force: true });
+    removeNodeDirectory(new RealDisk(), node.dir);
+    rmSync(node.configurationPath, { force: true });
   }
 }

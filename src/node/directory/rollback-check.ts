@@ -8,6 +8,7 @@
  *   election timeouts. Only a disk that reported writes falsely can have lost something.
  * - In a copy, it continues when every other node has responded, however long that takes. The copy may be old, and a node that is
  *   away may be the only one to know it.
+ * - It does not continue while its peers answer for another cluster, and none for its own: the directory may be the wrong one.
  *
  * Waiting nodes respond to each other. So copies of a whole cluster that were taken while it was stopped open once all nodes are
  * up, and a copy of a cluster of one node opens at once. A node that has come back without any data counts as having responded,
@@ -25,13 +26,13 @@ import { QuoinError } from '../../base/errors.js';
 import type { KnownMap } from '../../cluster/known-map.js';
 import { type ClusterMap, type NodeDescription, toMemberId } from '../../cluster/map.js';
 import { decodeMap, parseClusterId } from '../../cluster/map-codec.js';
-import type { Hello, PeerHistory, SeenPromise } from '../../peers/hello.js';
+import { type Hello, isKnownStart, type PeerHistory, type SeenPromise } from '../../peers/hello.js';
 import type { PeerHub } from '../../peers/peer-hub.js';
 import type { LastEntry, NodeId, OtherLog } from '../../protocol/log-core.js';
 import type { MemberId } from '../../replication/log/leadership/member-ids.js';
 import { toGroupId } from '../../replication/log/log-protocol.js';
 import { hasReplacedIncarnation } from '../../topology/chord/ring-history.js';
-import { isKnownStart, type Starts } from './starts.js';
+import type { Starts } from './starts.js';
 
 /** How long a node waits for peers that neither respond nor refuse the connection, in election timeouts. */
 const WAIT_ELECTION_TIMEOUTS = 2;
@@ -78,6 +79,8 @@ interface Hold {
   readonly queried: ReadonlySet<string>;
   readonly responded: Set<NodeId>;
   readonly unreachable: Set<string>;
+  /** The addresses of peers that have answered for another cluster, and have been reachable since. */
+  readonly foreign: Set<string>;
   readonly untilMs: number;
   readonly proceed: () => void;
 }
@@ -96,6 +99,9 @@ export class RollbackCheck {
 
   /** Describes what the node is waiting for during the startup check. */
   get reason(): string {
+    const foreign = this.#listForeignPeers().join(', ');
+    if (foreign !== '')
+      return `this data directory belongs to another cluster than ${foreign}: start this node with the right directory, or stop those nodes if theirs are wrong`;
     const missing = this.#missing().join(', ');
     if (missing === '') return 'the other nodes have replied to the rollback check of this data directory';
     return this.#options.starts.isCopy
@@ -116,6 +122,7 @@ export class RollbackCheck {
       queried,
       responded: new Set(),
       unreachable: new Set(),
+      foreign: new Set(),
       untilMs: nowMs + WAIT_ELECTION_TIMEOUTS * electionTimeoutMs,
       proceed,
     };
@@ -126,12 +133,13 @@ export class RollbackCheck {
   /** Records that no node is currently reachable at this address. */
   unreachable(address: string): void {
     this.#hold?.unreachable.add(address);
+    this.#hold?.foreign.delete(address);
   }
 
   /** Ends the hold when all expected responses have arrived. */
   tick(nowMs: number): void {
     const hold = this.#hold;
-    if (hold === undefined) return;
+    if (hold === undefined || this.#listForeignPeers().length > 0) return;
     const { starts } = this.#options;
     if (this.#missing().length > 0 && (starts.isCopy || nowMs < hold.untilMs)) return;
     starts.confirm();
@@ -145,6 +153,13 @@ export class RollbackCheck {
     if (!starts.isUnsettled || eventual.isFilling) return;
     for (const { mayLackEntries } of logs.replicas()) if (mayLackEntries) return;
     starts.settle();
+  }
+
+  /** Returns the peers that belong to another cluster, unless any peer has responded to the check. */
+  #listForeignPeers(): NodeId[] {
+    const hold = this.#hold;
+    if (hold === undefined || hold.responded.size > 0) return [];
+    return [...hold.others].flatMap(([id, address]) => (hold.foreign.has(address) ? [id] : []));
   }
 
   #missing(): NodeId[] {
@@ -189,7 +204,10 @@ export class RollbackCheck {
     if (hold === undefined ? !isParticipating : !hold.queried.has(node.grpc)) return undefined;
     // After `quoin recover`, former members still remember what this node had promised in the old cluster.
     const clusterId = isParticipating ? undefined : parseClusterId(hello.map);
-    if (clusterId !== undefined && clusterId !== this.#options.known.current?.clusterId) return undefined;
+    if (clusterId !== undefined && clusterId !== this.#options.known.current?.clusterId) {
+      hold?.foreign.add(node.grpc);
+      return undefined;
+    }
     const loss = this.#renewedSince(hello) ?? (observations && this.#loss(observations));
     if (loss !== undefined) return new QuoinError('LOST_DISK', `${node.id} says: ${loss}`);
     if (observations !== undefined) this.#compare(node.id, observations);

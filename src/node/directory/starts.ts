@@ -15,11 +15,10 @@
 import { sealJson, unsealJson } from '../../base/encoding/sealed-json.js';
 import { LOST_DATA_REMEDY, QuoinError } from '../../base/errors.js';
 import type { Disk, Random } from '../../env/env.js';
-import type { StartHistory, StartId } from '../../peers/hello.js';
+import { isKnownStart, START_ID_DIGITS, type StartHistory, type StartId } from '../../peers/hello.js';
 import type { NodeId } from '../../protocol/log-core.js';
 
 const FORMAT = 1;
-const ID_DIGITS = 8;
 /** Number of its own starts whose ids a node remembers. A peer that has seen none of them is assumed to have seen an earlier one. */
 const REMEMBERED_STARTS = 1024;
 
@@ -89,10 +88,10 @@ export class Starts {
   /** Records a new start durably. `syncsLater`: writes are acknowledged before they are synced. */
   begin({ syncsLater }: { readonly syncsLater: boolean }): void {
     const { number, ids } = this.#stored;
-    const id = this.#options.random.hex(ID_DIGITS / 2);
+    const id = this.#options.random.hex(START_ID_DIGITS / 2);
     this.#store({
       number: number + 1,
-      ids: `${ids}${id}`.slice(-ID_DIGITS * REMEMBERED_STARTS),
+      ids: `${ids}${id}`.slice(-START_ID_DIGITS * REMEMBERED_STARTS),
       boot: this.#options.disk.bootId(),
       syncsLater,
       isInDoubt: this.mayLackWrites,
@@ -163,7 +162,7 @@ export class Starts {
     const known = this.seen(node, incarnation);
     if (known !== undefined && (known.number === line.number || !isKnownStart(known, line))) return;
     const { seen } = this.#stored;
-    const newest: SeenStart = { incarnation, number: line.number, id: line.ids.slice(-ID_DIGITS) };
+    const newest: SeenStart = { incarnation, number: line.number, id: line.ids.slice(-START_ID_DIGITS) };
     this.#stored = { ...this.#stored, seen: { ...seen, [node]: newest } };
     this.#hasSeenMore = true;
   }
@@ -197,13 +196,6 @@ function isSameFile(before: readonly string[], now: readonly string[]): boolean 
   const [bornBefore, bornNow] = [before, now].map((marks) => marks.find((mark) => mark.startsWith('born')));
   if (bornBefore !== undefined && bornNow !== undefined) return bornBefore === bornNow;
   return before.some((mark) => now.includes(mark));
-}
-
-/** Returns whether a node with these starts recognizes the given one as its own. */
-export function isKnownStart({ number, id }: StartId, line: StartHistory): boolean {
-  if (number > line.number) return false;
-  const at = line.ids.length - (line.number - number + 1) * ID_DIGITS;
-  return at < 0 || line.ids.slice(at, at + ID_DIGITS) === id;
 }
 
 function readStarts(disk: Disk, path: string): StoredStarts {

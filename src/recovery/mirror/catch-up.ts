@@ -15,6 +15,7 @@ import {
   otherSide,
   type Side,
 } from './mirrored-disk.js';
+import { checkMirrorPair } from './reconcile.js';
 
 const RETRY_MS = 10_000;
 const CHUNK_BYTES = 1024 * 1024;
@@ -63,6 +64,8 @@ export class MirrorCatchUp {
     const { disk, directories } = this.#disk;
     const from = directories[otherSide(side)];
     const to = directories[side];
+    // Another volume may have been mounted in the place of the failed one.
+    checkMirrorPair(disk, directories);
     await makeDurableDirectory(disk, `${to}/log`);
     const copied = new Map<string, number>();
     for (;;) {

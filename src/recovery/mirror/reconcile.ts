@@ -8,12 +8,14 @@
 import { unsealJson } from '../../base/encoding/sealed-json.js';
 import { QuoinError } from '../../base/errors.js';
 import type { Logger } from '../../base/logger.js';
+import { SET_ASIDE_FOLDER } from '../../base/set-aside-folder.js';
 import type { Disk } from '../../env/env.js';
 import { isAccessError } from '../../env/system-errors.js';
+import { isKnownStart, START_ID_DIGITS, type StartHistory } from '../../peers/hello.js';
 import { readNewestMarker } from '../../wal/end-marker.js';
 import { mergeSegments } from '../../wal/merge-segments.js';
 import type { Side } from './mirrored-disk.js';
-import { newestCopy } from './store-copy.js';
+import { listCopyDirectories, newestCopy } from './store-copy.js';
 
 const CHUNK_BYTES = 4 * 1024 * 1024;
 
@@ -46,9 +48,37 @@ export interface ReconcileOptions {
   readonly directories: Readonly<Record<Side, string>>;
 }
 
+function readStartHistory(disk: Disk, directory: string): StartHistory {
+  const { number = 0, ids } = readContents(disk, `${directory}/starts.json`) ?? {};
+  return { number: Number(number), ids: typeof ids === 'string' ? ids : '' };
+}
+
+/** Returns whether the last start of the older directory is none of the newer one's, as far as that remembers them. */
+function haveDiverged(newer: StartHistory, { number, ids }: StartHistory): boolean {
+  return ids !== '' && !isKnownStart({ number, id: ids.slice(-START_ID_DIGITS) }, newer);
+}
+
+/** Throws FOREIGN_DIRECTORY if writing to one of the directories would overwrite the log of another. */
+export function checkMirrorPair(disk: Disk, { primary, mirror }: Readonly<Record<Side, string>>): void {
+  const remedy =
+    'Check node.dataDir, storage.mirrorDir and their mounts. A new mirror needs an empty directory.';
+  const [own, twin] = [primary, mirror].map((directory) => readContents(disk, `${directory}/node.json`));
+  if (own !== undefined && twin !== undefined && own.incarnation !== twin.incarnation)
+    throw new QuoinError(
+      'FOREIGN_DIRECTORY',
+      `${mirror} is the mirror of another data directory than ${primary}`,
+      { remedy },
+    );
+  // Earlier releases took a copy of the data directory for a mirror, which then stays one.
+  const hasServedAsMirror = listCopyDirectories(mirror).some((path) => disk.exists(path));
+  if (disk.exists(`${mirror}/store/data.mdb`) && !hasServedAsMirror)
+    throw new QuoinError('FOREIGN_DIRECTORY', `${mirror} is a data directory, not a mirror`, { remedy });
+}
+
 /** Returns the number of damaged log regions that one directory has repaired in the other. */
 export function reconcile({ disk, logger, directories }: ReconcileOptions): number {
   const { primary, mirror } = directories;
+  checkMirrorPair(disk, directories);
   const isThere = (directory: string): boolean =>
     SMALL_FILES.some((name) => disk.exists(`${directory}/${name}`));
   const [hasPrimary, hasMirror] = [isThere(primary), isThere(mirror)];
@@ -58,7 +88,9 @@ export function reconcile({ disk, logger, directories }: ReconcileOptions): numb
       name === 'log' &&
       hasPrimary &&
       disk.list(`${mirror}/log`).every((segment) => disk.exists(`${primary}/log/${segment}`));
-    const foreignFiles = disk.list(mirror).filter((name) => !name.startsWith('LOCK') && !isOwnLog(name));
+    const foreignFiles = disk
+      .list(mirror)
+      .filter((name) => !name.startsWith('LOCK') && name !== SET_ASIDE_FOLDER && !isOwnLog(name));
     if (foreignFiles.length > 0)
       throw new QuoinError(
         'FOREIGN_DIRECTORY',
@@ -76,19 +108,12 @@ export function reconcile({ disk, logger, directories }: ReconcileOptions): numb
     );
     return 0;
   }
-  const [own, twin] = [primary, mirror].map((directory) => readContents(disk, `${directory}/node.json`));
-  if (own !== undefined && twin !== undefined && own.incarnation !== twin.incarnation)
-    throw new QuoinError(
-      'FOREIGN_DIRECTORY',
-      `${mirror} is the mirror of another data directory than ${primary}`,
-      {
-        remedy:
-          'Name the right directory in storage.mirrorDir, or empty the one that is not needed any more.',
-      },
-    );
-  const [ownStarts, twinStarts] = [primary, mirror].map((directory) =>
-    Number(readContents(disk, `${directory}/starts.json`)?.number ?? 0),
-  ) as [number, number];
+  const [own, twin] = [readStartHistory(disk, primary), readStartHistory(disk, mirror)];
+  const [ownStarts, twinStarts] = [own.number, twin.number];
+  if (ownStarts >= twinStarts && haveDiverged(own, twin))
+    throw new QuoinError('LOST_DISK', `${mirror}, the mirror, has writes of a start that ${primary} lacks`, {
+      remedy: `Put the newest copy of ${primary} back. To continue without these writes, move the mirror away.`,
+    });
   if (ownStarts > twinStarts && twinStarts > 0) {
     // The node has run without its mirror.
     for (const name of disk.list(`${mirror}/log`)) disk.remove(`${mirror}/log/${name}`);

@@ -75,11 +75,14 @@ export class StaticTopology implements Topology {
   readonly users: UserAdministration;
   readonly shards: ShardAdministration;
   readonly renewals: Renewals;
+  isRefused = false;
   readonly #host: TopologyHost;
   readonly #file: StaticStoreFile;
   readonly #founding: Founding;
   /** Nodes with files that differ from this one's, and the difference; each is reported once. */
   readonly #differences = new Map<NodeId, string>();
+  /** The members among them, as opposed to other processes under their ids. */
+  readonly #refusedMembers = new Set<NodeId>();
   #nextShareMs = 0;
 
   constructor(host: TopologyHost) {
@@ -237,6 +240,7 @@ export class StaticTopology implements Topology {
       return this.#refuse(hello, 'its data directory is from another store', OTHER_STORE_REMEDY);
     else this.#applyChange((map) => mergedMap(map, theirs));
     this.#differences.delete(hello.node.id);
+    this.#refusedMembers.delete(hello.node.id);
     return true;
   }
 
@@ -249,16 +253,19 @@ export class StaticTopology implements Topology {
     difference: string,
     remedy = `Give all nodes the same ${this.#file.name}, then start them again.`,
   ): boolean {
+    if (this.#host.known.knows(node.id, node.incarnation)) this.#refusedMembers.add(node.id);
     if (this.#differences.get(node.id) === difference) return wantsAnswer;
     this.#differences.set(node.id, difference);
     const { env, logger } = this.#host;
     const message = `${node.id} at ${node.http} is refused, because ${difference}`;
     if (this.#host.notServing() === undefined) logger.error({ peer: node.id }, message);
-    // Delay the failure, so that the other node gets its response first and can report the same error.
-    else
+    else {
+      this.isRefused = true;
+      // Delay the failure, so that the other node gets its response first and can report the same error.
       env.clock.setTimer(RESPONSE_DELAY_MS, () =>
         this.#host.onFailure(new QuoinError('WRONG_CLUSTER', message, { remedy })),
       );
+    }
     return wantsAnswer;
   }
 
@@ -292,6 +299,8 @@ export class StaticTopology implements Topology {
   }
 
   receive(from: NodeId, kind: MessageKind, _group: number, body: Buffer): void {
+    // The map of a node with another file would impose that file on the whole store.
+    if (this.#refusedMembers.has(from)) return;
     if (kind === MESSAGE.mapRequest) this.#sendMap(from);
     else {
       const theirs = decodePeerMap(body);

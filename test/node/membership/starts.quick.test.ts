@@ -3,7 +3,8 @@ import { cpSync, mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { expect, test, vi } from 'vitest';
 import { RealDisk } from '../../../src/env/real/disk.js';
 import { RealRandom } from '../../../src/env/real/random.js';
-import { isKnownStart, Starts } from '../../../src/node/directory/starts.js';
+import { Starts } from '../../../src/node/directory/starts.js';
+import { isKnownStart } from '../../../src/peers/hello.js';
 import { manualEnv, quietDisk } from '../../support/fakes/manual-env.js';
 import { createTestDirectory } from '../../support/test-directory.js';
 
