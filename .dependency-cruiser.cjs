@@ -227,8 +227,11 @@ module.exports = {
       name: 'simulator-skips-the-servers',
       severity: 'error',
       comment:
-        'The simulator runs whole nodes, without listeners and the command line. Only sim/resp drives Redis connections and restores, and sim/application the calls of bucket handles.',
-      from: { path: '^sim/', pathNot: '^sim/(resp|mutations|application)/' },
+        'The simulator runs whole nodes, without listeners and the command line. Only sim/resp and the slip of a restore drive Redis connections and restores, and sim/application the calls of bucket handles.',
+      from: {
+        path: '^sim/',
+        pathNot: '^sim/(resp|mutations|application)/|^sim/slips/restore-commands\\.ts$',
+      },
       to: { path: '^src/(api|embed|cli|testing)/|^(bench|test)/' },
     },
     {

@@ -74,7 +74,8 @@ function simulatorStep(weight, ...flags) {
     const options = Object.entries({
       seed,
       seeds,
-      steps,
+      // A slip takes as many steps as it needs.
+      steps: flags.includes('--slips') ? undefined : steps,
       minutes: (minutes * SIMULATOR_SHARE).toPrecision(2),
     });
     const words = [
@@ -112,6 +113,7 @@ const STEPS = {
   primary: simulatorStep(1, '--design', 'primary'),
   simulator: simulatorStep(2),
   snapshots: simulatorStep(2, '--snapshots'),
+  slips: simulatorStep(2, '--slips'),
   static: simulatorStep(1, '--design', 'shards'),
   chord: simulatorStep(1, '--design', 'ring'),
   processes: { weight: 6, listRuns: (options) => listSearches(options, isProcessTest) },

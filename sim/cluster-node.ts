@@ -1,10 +1,18 @@
 /** One node of a simulated cluster, across its restarts. */
 import type { Release } from '../src/base/levels.js';
+import type { NodeConfiguration } from '../src/config/types.js';
+import type { NodeDependencies } from '../src/node/lifecycle.js';
 import type { NodeServer } from '../src/node/types.js';
 import type { SimulatedMachine } from './env/env.js';
 import type { NodeStorage } from './env/storage.js';
 import type { MisplacedDisk } from './faults/misplaced-disk.js';
 import type { InFlightAttempt } from './in-flight-attempt.js';
+
+/** What an operator has changed in the way that a node is started. */
+export interface StartOverrides {
+  readonly configure: (configuration: NodeConfiguration) => NodeConfiguration;
+  readonly dependencies?: Partial<NodeDependencies>;
+}
 
 export interface ClusterNode {
   readonly index: number;
@@ -35,6 +43,7 @@ export interface ClusterNode {
   joins: boolean;
   /** `node.weight`, unless it is the default. */
   weight?: number;
+  overrides?: StartOverrides;
   /** The node was told to leave. */
   isLeaving: boolean;
   /** The node is not restarted before this time. */

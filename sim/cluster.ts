@@ -229,6 +229,7 @@ export class SimulatedCluster implements ClusterGateway {
         firstAddresses: listAddresses(this.#listContacts(node)),
         joins: node.joins,
         weight: node.weight,
+        overrides: node.overrides,
         release: node.release,
         swarm: this.#swarm,
         storage: node.storage,

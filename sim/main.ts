@@ -13,6 +13,8 @@ import { MUTATIONS, mutationByName } from './mutations/index.js';
 import { UPDATED } from './mutations/levels.js';
 import type { Mutation } from './mutations/mutation.js';
 import { type RunOptions, type RunResult, runSimulation } from './run.js';
+import { SLIP_NAMES, type SlipChoice } from './slips/choice.js';
+import { runSlip } from './slips/run.js';
 import type { Focus, Swarm } from './swarm.js';
 import { Throughput } from './throughput.js';
 
@@ -34,6 +36,8 @@ and with the seeds, faults and operations per minute of processor time.
   --topology NAME   managed (default); static: shards with primaries; chord: a ring with eventual buckets alone
   --updates         upgrade nodes to a newer release, and roll them back
   --snapshots       short runs (${SNAPSHOT_STEPS} steps) with faults during snapshots and slot migrations; the seed draws the cluster
+  --slips           short runs in which an operator makes a mistake and undoes it, on three or five nodes of any topology
+  --slip NAME       only this one: ${SLIP_NAMES.join(', ')}
   --mutation NAME   plant a bug; 'list' names them
   --json            one JSON line per run
   --help            this text`;
@@ -55,9 +59,12 @@ interface Settings {
   readonly mutation: string | undefined;
   readonly updates: boolean;
   readonly snapshots: boolean;
+  /** It is undefined unless the runs are slips. */
+  readonly slips: SlipChoice | undefined;
   readonly json: boolean;
 }
 
+type OptionValues = Readonly<Record<string, string | boolean | undefined>>;
 type Size = Pick<RunOptions, 'steps' | 'nodes'>;
 
 class UsageError extends Error {}
@@ -71,7 +78,7 @@ function count(name: string, text: string | undefined, low: number, high: number
 }
 
 function readSettings(args: string[]): Settings | 'help' {
-  let values: Record<string, string | boolean | undefined>;
+  let values: OptionValues;
   try {
     values = parseArgs({
       args,
@@ -87,6 +94,8 @@ function readSettings(args: string[]): Settings | 'help' {
         mutation: { type: 'string' },
         updates: { type: 'boolean' },
         snapshots: { type: 'boolean' },
+        slips: { type: 'boolean' },
+        slip: { type: 'string' },
         json: { type: 'boolean' },
         help: { type: 'boolean' },
       },
@@ -123,6 +132,7 @@ function readSettings(args: string[]): Settings | 'help' {
   return {
     design,
     snapshots,
+    slips: readSlips(values, topology, mutationByName(mutation ?? '')?.slips),
     seed,
     seeds,
     minutes,
@@ -132,6 +142,26 @@ function readSettings(args: string[]): Settings | 'help' {
     mutation,
     updates: values.updates === true,
     json: values.json === true,
+  };
+}
+
+/** The options win over the slip of a planted bug. */
+function readSlips(
+  values: OptionValues,
+  topology: Swarm['topology'],
+  planted: SlipChoice | undefined,
+): SlipChoice | undefined {
+  if ((values.slips ?? values.slip ?? planted) === undefined) return undefined;
+  const other = ['product', 'design', 'snapshots', 'updates', 'steps'].find((name) => name in values);
+  if (other !== undefined) throw new UsageError(`slips are runs of their own, so they take no --${other}`);
+  const slip = SLIP_NAMES.find((name) => name === values.slip);
+  if (slip !== values.slip) throw new UsageError(`--slip must be one of ${SLIP_NAMES.join(', ')}`);
+  const nodes = values.nodes === undefined ? planted?.nodes : Number(values.nodes);
+  if (![undefined, 3, 5].includes(nodes)) throw new UsageError('slips run on 3 or 5 nodes');
+  return {
+    slip: slip ?? planted?.slip,
+    topology: 'topology' in values ? topology : planted?.topology,
+    nodes,
   };
 }
 
@@ -153,7 +183,11 @@ function chooseSize({ design, snapshots, steps, nodes }: Settings, seed: string)
 
 /** Returns the command that repeats a run exactly. */
 function formatReplay(seed: string, { steps, nodes }: Size, settings: Settings): string {
-  const { design, topology, mutation, updates, snapshots } = settings;
+  const { design, topology, mutation, updates, snapshots, slips } = settings;
+  if (slips !== undefined) {
+    const given = Object.entries({ seed, ...slips, mutation }).filter(([, value]) => value !== undefined);
+    return `quoin sim --slips ${given.map(([name, value]) => `--${name} ${value}`).join(' ')}`;
+  }
   const words = [`quoin sim --seed ${seed} --steps ${steps}`, snapshots ? '--snapshots' : `--nodes ${nodes}`];
   if (design !== undefined) words.push(design === 'product' ? '--product' : `--design ${design}`);
   else if (topology !== 'managed') words.push(`--topology ${topology}`);
@@ -195,7 +229,7 @@ function aimFocus({ topology, updates }: Settings, focus: Focus): Focus {
 }
 
 async function runSeeds(settings: Settings, planted: Mutation | undefined): Promise<number> {
-  const { design, topology, updates, snapshots, json } = settings;
+  const { design, topology, updates, snapshots, slips, json } = settings;
   const focus = aimFocus(settings, planted?.focus ?? {});
   const reached = new Map(['migrations', 'snapshots', 'spools', 'transferFaults'].map((name) => [name, 0]));
   const deadlineMs = performance.now() + settings.minutes * 60_000;
@@ -212,7 +246,9 @@ async function runSeeds(settings: Settings, planted: Mutation | undefined): Prom
     const setup = snapshots
       ? drawSnapshotRun(seed)
       : { design, topology, updates, focus, scenario: planted?.scenario };
-    const result = await runSimulation({ seed, ...size, ...setup, soughtChecker: planted?.checker });
+    const result = await (slips === undefined
+      ? runSimulation({ seed, ...size, ...setup, soughtChecker: planted?.checker })
+      : runSlip(seed, slips));
     for (const [name, sum] of reached) reached.set(name, sum + (result.faults[name] ?? 0));
     const replay = formatReplay(seed, size, settings);
     print(json ? jsonLine(result, replay) : textLines(result, replay));
@@ -224,7 +260,7 @@ async function runSeeds(settings: Settings, planted: Mutation | undefined): Prom
   } while (++runs < settings.seeds && performance.now() < deadlineMs);
   if (settings.seeds > 1 && !json) {
     if (snapshots) print(`\nreached: ${[...reached].map((pair) => pair.join('=')).join(' ')}`);
-    else if (Object.keys(focus).length === 0) print(`\n${table.format()}`);
+    else if (slips === undefined && Object.keys(focus).length === 0) print(`\n${table.format()}`);
     print(throughput.format());
     print(`${runs - replays.length} of ${runs} seeds held`);
     for (const replay of replays) print(`  replay: ${replay}`);

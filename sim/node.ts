@@ -7,6 +7,7 @@ import { defaultConfiguration, type NodeConfiguration } from '../src/config/type
 import type { Env } from '../src/env/env.js';
 import { createNode } from '../src/node/create-node.js';
 import type { BucketSpecification, NodeServer } from '../src/node/types.js';
+import type { StartOverrides } from './cluster-node.js';
 import type { SimulatedProcess } from './env/scheduler.js';
 import type { NodeStorage } from './env/storage.js';
 import { listShards } from './shards.js';
@@ -26,13 +27,14 @@ export interface NodeStart {
   /** Whether the node joins later instead of forming the cluster. */
   readonly joins: boolean;
   readonly weight?: number | undefined;
+  readonly overrides?: StartOverrides | undefined;
   readonly release: Release;
   readonly swarm: Swarm;
   readonly storage: NodeStorage;
   readonly onFailed: (error: Error) => void;
 }
 
-const DATA_DIRECTORY = '/data';
+export const DATA_DIRECTORY = '/data';
 
 /** Buckets with quorum replication: in one the quorums overlap, in the other a single replica is enough. */
 export const EVENTUAL_BUCKET = 'eventual';
@@ -180,7 +182,8 @@ function buildConfiguration(start: NodeStart): NodeConfiguration {
 }
 
 export async function startNode(start: NodeStart): Promise<NodeServer> {
-  return createNode(buildConfiguration(start), {
+  const configuration = buildConfiguration(start);
+  return createNode(start.overrides?.configure(configuration) ?? configuration, {
     env: start.env,
     logger: SILENT_LOGGER,
     release: start.release,
@@ -189,5 +192,6 @@ export async function startNode(start: NodeStart): Promise<NodeServer> {
     openDiskStore: () => start.storage.open(start.env.clock, start.process),
     rebuildDiskStore: (_directory, level) => start.storage.rebuild(start.env.clock, start.process, level),
     removeDiskStore: () => start.storage.wipe(),
+    ...start.overrides?.dependencies,
   });
 }

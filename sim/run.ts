@@ -111,6 +111,12 @@ function drawRun(
   return { swarm: focusSwarm(drawSwarm(random), focus), switches: [] };
 }
 
+export function describeViolation(error: Error): RunResult['violation'] {
+  return error instanceof SimulationViolation
+    ? { checker: error.checker, message: error.message }
+    : { checker: error.name, message: error.stack ?? error.message };
+}
+
 export async function runSimulation(options: RunOptions): Promise<RunResult> {
   return new Run(options).run();
 }
@@ -462,16 +468,7 @@ class Run {
         entries: this.#checkers.logs.entries,
         convergedMs: Math.round(this.#verification.convergedMs),
       },
-      violation:
-        violation === undefined
-          ? undefined
-          : {
-              checker: violation instanceof SimulationViolation ? violation.checker : violation.name,
-              message:
-                violation instanceof SimulationViolation
-                  ? violation.message
-                  : (violation.stack ?? violation.message),
-            },
+      violation: violation && describeViolation(violation),
     };
   }
 }

@@ -61,6 +61,8 @@ interface SupervisedCluster {
 }
 
 export class Supervisor {
+  /** Whether the run judges and restarts its nodes itself, because it starts them wrongly on purpose. */
+  isSuspended = false;
   readonly #cluster: SupervisedCluster;
   readonly #swarm: Swarm;
   readonly #checkers: Checkers;
@@ -77,6 +79,7 @@ export class Supervisor {
   /** A node may refuse to start only because of damage that the simulator has caused. */
   startFailed(node: ClusterNode, error: unknown): void {
     node.failure = asError(error);
+    if (this.isSuspended) return;
     if (node.isLeaving && hasLeft(node)) {
       this.#cluster.kill(node, 'keep');
       return;
@@ -142,6 +145,7 @@ export class Supervisor {
 
   /** Checks the maps of all nodes regularly, and whether nodes failed without an excuse. */
   #watch(): void {
+    if (this.isSuspended) return;
     for (const node of this.#cluster.nodes) {
       const { server } = node;
       if (server === undefined) continue;

@@ -8,6 +8,7 @@ const FRAME_COUNTERS = ['drops', 'duplicates', 'reorders'];
 /** These describe a fault that another counter has counted, such as the kind of a crash. */
 const DETAIL_COUNTERS = ['massCrashes', 'powerLosses', 'moves', 'suspensions', 'transferFaults'];
 const FAULT_COUNTERS = [
+  'slips',
   ...new Set(Object.values<Switch>(FAULTS).flatMap(({ counters = [] }) => counters)),
 ].filter((name) => !FRAME_COUNTERS.includes(name) && !DETAIL_COUNTERS.includes(name));
 const MINUTE_MICROSECONDS = 60e6;

@@ -1,6 +1,7 @@
 /** The applications of a run. They use the bucket `default`, whose keys must live together. */
 import { EMITTED_WARNINGS } from '../../src/client/known-options.js';
 import type { SeededRandom } from '../env/random.js';
+import { settlePromises } from '../env/scheduler.js';
 import { patchHidden } from '../patch.js';
 import type { WorkloadClients } from '../workloads/workload.js';
 import { ApplicationWorkload } from './application-workload.js';
@@ -55,9 +56,7 @@ export class Applications {
 
   /** Resolves when the promises that an event has woken have run. The client's chains of promises are of any length. */
   settle(): Promise<void> {
-    if (this.workloads.length === 0) return Promise.resolve();
-    // oxlint-disable-next-line no-restricted-properties -- A tick that a promise schedules runs when no other promise is ready.
-    return new Promise((resolve) => void Promise.resolve().then(() => process.nextTick(resolve)));
+    return this.workloads.length === 0 ? Promise.resolve() : settlePromises();
   }
 
   /** Collects the client's warnings, as if the process had emitted none before. Returns the function that ends all instances. */

@@ -85,6 +85,12 @@ export class ScheduledEvent implements Timer {
   }
 }
 
+/** Resolves when every promise that is ready has run, however long its chain is. */
+export function settlePromises(): Promise<void> {
+  // oxlint-disable-next-line no-restricted-properties -- A tick that a promise schedules runs when no other promise is ready.
+  return new Promise((resolve) => void Promise.resolve().then(() => process.nextTick(resolve)));
+}
+
 /** Heap size from which cancelled events are removed. */
 const SWEEP_FROM = 4096;
 

@@ -80,6 +80,7 @@ import { SCRIPT_MUTATIONS } from './scripts.js';
 import { FAILOVER_MUTATIONS } from './serving/failovers.js';
 import { NOTICE_MUTATIONS } from './serving/notices.js';
 import { READ_ORDER_MUTATIONS } from './serving/read-order.js';
+import { SLIP_MUTATIONS } from './serving/slips.js';
 import { STOP_MUTATIONS } from './serving/stops.js';
 import { SYNC_MUTATIONS } from './serving/syncs.js';
 import { TAKEOVER_MUTATIONS } from './serving/takeovers.js';
@@ -772,6 +773,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...TOUR_MUTATIONS,
   ...JOB_MUTATIONS,
   ...HELD_LOCK_MUTATIONS,
+  ...SLIP_MUTATIONS,
   MIXED_UP_LOGS,
 ];
 

@@ -1,5 +1,6 @@
 /** A planted bug: see `index.ts`. */
 import type { Scenario } from '../scenario.js';
+import type { SlipChoice } from '../slips/choice.js';
 import type { Focus } from '../swarm.js';
 
 export interface Mutation {
@@ -11,6 +12,8 @@ export interface Mutation {
   /** The faults of runs with this bug, chosen so that it has an effect. */
   readonly focus: Focus;
   readonly scenario?: Scenario;
+  /** The slip that shows the bug, in place of a focus and a scenario. */
+  readonly slips?: SlipChoice;
   /** The size of the cluster, unless it is five. */
   readonly nodes?: number;
   /** The first seed to try, if small ones do not find the bug. It found the bug when this was last checked. */

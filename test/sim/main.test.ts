@@ -47,6 +47,13 @@ describe('quoin sim', () => {
     );
   });
 
+  it('prints the choices of a slip in the command that replays it', async () => {
+    expect(await runSimCommand(['--mutation', 'restore-admits-writers'])).toBe(1);
+    expect(out).toContain(
+      'replay: quoin sim --slips --seed 1 --slip restore --topology managed --nodes 3 --mutation',
+    );
+  });
+
   it('prints the drawn size of a short seed in the command that replays it', async () => {
     const { steps, nodes } = drawShortRun('product', '1');
     expect(await runSimCommand(['--product', '--mutation', 'writes-fail-internally'])).toBe(1);
@@ -90,6 +97,9 @@ describe('quoin sim', () => {
     [['--nodes', '0'], '--nodes must be an integer'],
     [['--mutation', 'none-such'], 'no mutation none-such'],
     [['--seed', 'x', '--seeds', '2'], '--seeds counts up'],
+    [['--slips', '--nodes', '4'], 'slips run on 3 or 5 nodes'],
+    [['--slips', '--product'], 'take no --product'],
+    [['--slip', 'typo'], '--slip must be one of'],
     [['--snapshots', '--nodes', '3'], '--snapshots draws the cluster'],
     [['--design', 'paxos'], '--design must be one of product, eventual'],
     [['--product', '--design', 'ring'], 'takes no --design'],

@@ -1,0 +1,45 @@
+/** Planted bugs that only an operator's slip brings to light. */
+import { RestoreFence } from '../../../src/cli/backup/fence.js';
+import { Renewals } from '../../../src/topology/renewal/renewals.js';
+import { patchMethod, undoAll } from '../../patch.js';
+import type { Mutation } from '../mutation.js';
+
+export const SLIP_MUTATIONS: readonly Mutation[] = [
+  {
+    name: 'empty-node-replaces-last-copy',
+    sentence: 'A node with an empty directory replaces its predecessor although no other node can refill it.',
+    checker: 'strong reads',
+    focus: {},
+    slips: { slip: 'empty-disks', topology: 'static', nodes: 3 },
+    apply: () =>
+      patchMethod(
+        Renewals.prototype,
+        'consider',
+        (original) =>
+          function (this: Renewals, hello) {
+            original.call(this, hello);
+            this.admit(hello.node.id, true).catch(() => {});
+          },
+      ),
+  },
+  {
+    name: 'restore-admits-writers',
+    sentence: 'A restore lets tables and queues be written as soon as it has flushed the bucket.',
+    checker: 'restore',
+    focus: {},
+    slips: { slip: 'restore', topology: 'managed', nodes: 3 },
+    apply: () =>
+      undoAll([
+        patchMethod(
+          RestoreFence.prototype,
+          'beginWriting',
+          () =>
+            function (this: RestoreFence) {
+              return this.withdraw();
+            },
+        ),
+        patchMethod(RestoreFence.prototype, 'isEnforced', () => () => Promise.resolve(true)),
+        patchMethod(RestoreFence.prototype, 'lift', () => () => Promise.resolve()),
+      ]),
+  },
+];
