@@ -30,6 +30,8 @@ const MIN_RECOVERY_MS = 1000;
 const NOTICES_PER_HEARTBEAT = 2;
 /** Its response may be read after one more task. */
 const NOTICES_PER_RESPONSE = 3;
+/** Long work is often followed by several garbage collections. For at most this time they do not use up those notices. */
+const MAX_RESPONSE_GRACE_MS = 3000;
 /** A notice that promises pulses lapses after this time without one. */
 const PULSE_TIMEOUT_MS = 1000;
 
@@ -74,6 +76,8 @@ export class BusyNotices implements MessageReceiver {
   /** The value of `workedMs` when the next tick was planned, and the part of it that this node's own period reflects. */
   #plannedWorkMs = 0;
   #notedWorkMs = 0;
+  /** Since when this node's latest long work explains missing responses, and until when. */
+  #longWork: Pick<BusyPeriod, 'sinceMs' | 'untilMs'> | undefined;
 
   constructor(host: BusyNoticesHost) {
     this.#host = host;
@@ -98,9 +102,9 @@ export class BusyNotices implements MessageReceiver {
 
   planTick(dueMs: number): void {
     this.#stallCount = this.stallCount;
-    this.#dueMs = dueMs;
     this.#host.peers.pulses.planTick(dueMs);
     this.#noteOwnWork();
+    this.#dueMs = dueMs;
     this.#plannedWorkMs = this.#notedWorkMs;
   }
 
@@ -120,7 +124,12 @@ export class BusyNotices implements MessageReceiver {
     const nowMs = clock.monotonicMs();
     const stallWorkMs = workedMs - this.#plannedWorkMs;
     if (isNewStall) this.#noteBusy(self, nowMs - stallWorkMs, { untilMs: nowMs, pulsedAtMs: undefined });
-    this.#beginRecovery(this.#busy.get(self)!, nowMs, stallWorkMs);
+    const period = this.#busy.get(self)!;
+    this.#beginRecovery(period, nowMs, stallWorkMs);
+    if (stallWorkMs < MIN_RECOVERY_MS) return;
+    const untilMs = nowMs + Math.min(stallWorkMs, MAX_RESPONSE_GRACE_MS);
+    // No heartbeat has left since the tick was due, even if the loop has spent part of that time waiting for other threads.
+    this.#longWork = { sinceMs: Math.min(period.startsMs[0]!, this.#dueMs), untilMs };
   }
 
   receive(from: NodeId, kind: MessageKind, group: number, body: Buffer): void {
@@ -220,7 +229,9 @@ export class BusyNotices implements MessageReceiver {
   /** Returns since when work explains that a follower does not respond, or infinity. It is also silent while its leader is busy. */
   getResponsesExcusedSinceMs(peer: NodeId, nowMs: number): number {
     this.#noteOwnWork();
-    const ownMs = this.#listStarts(this.#host.self, nowMs)[0] ?? Number.POSITIVE_INFINITY;
+    let ownMs = this.#listStarts(this.#host.self, nowMs)[0] ?? Number.POSITIVE_INFINITY;
+    if (this.#longWork !== undefined && nowMs < this.#longWork.untilMs)
+      ownMs = Math.min(ownMs, this.#longWork.sinceMs);
     if (!this.isBusy(peer, nowMs)) return ownMs;
     const { startsMs, unaskedSinceMs } = this.#busy.get(peer)!;
     return Math.min(ownMs, startsMs[0]!, unaskedSinceMs);

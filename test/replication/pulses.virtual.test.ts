@@ -80,6 +80,30 @@ test.each([
   expect(await measureLead(4000)).toSatisfy((ledMs: number) => (stays ? ledMs === 4000 : ledMs < 700));
 });
 
+test.each([
+  ['is followed by short stalls waits for late responses', { gapMs: 0, stallMs: 160, silentMs: 1800 }, 0],
+  ['has gaps without CPU time waits for late responses', { gapMs: 700, stallMs: 0, silentMs: 1800 }, 0],
+  ['is followed by short stalls steps down without responses', { gapMs: 0, stallMs: 160, silentMs: 9000 }, 1],
+])('a leader whose long work %s', async (_name, { gapMs, stallMs, silentMs }, stepDowns) => {
+  const { world, leader, follower, other } = await startCluster();
+  const noteStepDown = vi.spyOn(leader.node.status.transfers, 'noteStepDown');
+  // No response is in flight when the work begins.
+  for (const { process } of [follower, other]) process.pauseUntil(world.scheduler.nowMs + 100);
+  await world.pass(50);
+  for (let count = 0; count < 4; count++) {
+    leader.process.workFor(500);
+    leader.process.busyUntilMs += gapMs;
+    leader.process.workFor(500);
+  }
+  for (const { process } of [follower, other]) process.pauseUntil(leader.process.busyUntilMs + silentMs);
+  await world.pass(leader.process.busyUntilMs - world.scheduler.nowMs + 10);
+  for (let count = 0; count < 20; count++) {
+    leader.process.workFor(stallMs);
+    await world.pass(200);
+  }
+  expect(noteStepDown.mock.calls.filter(([log]) => log !== 0)).toHaveLength(stepDowns);
+});
+
 test('a process pause in the middle of work counts as a stall', async () => {
   const { world, follower } = await startCluster();
   const noteAbsence = vi.spyOn(LateWrites.prototype, 'noteAbsence');
