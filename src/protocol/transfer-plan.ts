@@ -111,7 +111,7 @@ const SUCCESSOR_RULES: Readonly<Record<PlannedReason, (facts: TransferFacts) => 
   preferred: choosePreferred,
 };
 
-/** Returns the active voters with data, the longest log first. Those that were asked come last, since a member may ignore the request. */
+/** Returns the active voters with data, the longest log first. Voters that were asked come last, since one may ignore the request. */
 function rankVoters({ followers, tried = [] }: TransferFacts): Followers {
   return followers
     .filter(({ isActive, isVoter, isLogReplica }) => isActive && isVoter && !isLogReplica)

@@ -132,7 +132,7 @@ export class LeadershipTransfer {
       this.noteBegun(plan.reason, plan.successors[0]);
   }
 
-  /** The leader can still serve, so it pauses after attempts that have blocked its writes in vain. */
+  /** The leader can still serve, so it pauses after failed attempts, which have blocked its writes. */
   #offer(leader: LeaderFacts, nowMs: number): void {
     if (nowMs < this.#nextCheckMs) return;
     const plan = this.#plan(leader, this.#listAttempts(), nowMs);
