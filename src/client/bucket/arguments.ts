@@ -28,7 +28,8 @@ const BUCKET_OPTIONS = new KnownOptions<
     WriteOptions &
     EntriesOptions &
     WatchOptions &
-    TransactionSetOptions & { readonly dryRun?: boolean }
+    TransactionSetOptions &
+    Record<'dryRun' | 'where' | 'filter', unknown>
 >('a bucket', {
   r: true,
   w: true,
@@ -46,12 +47,15 @@ const BUCKET_OPTIONS = new KnownOptions<
   after: true,
   token: true,
   dryRun: true,
+  where: true,
+  filter: true,
 });
 
 /** An application may pass a held lock, `{ signal, token }`, to every call, and one `{ r, w }` to every call on a key. */
 const CALL_OPTIONS = ['signal', 'token'];
 const KEY_OPTIONS = [...CALL_OPTIONS, 'r', 'w'];
 const RANGE_OPTIONS = [...CALL_OPTIONS, 'prefix', 'pageSize', 'from', 'to', 'reverse', 'limit'];
+const ROW_RANGE_OPTIONS = [...CALL_OPTIONS, 'where', 'prefix', 'from', 'to', 'reverse', 'limit', 'after'];
 const METHOD_OPTIONS = {
   get: [...KEY_OPTIONS, 'maxStalenessMs'],
   has: KEY_OPTIONS,
@@ -67,7 +71,8 @@ const METHOD_OPTIONS = {
   'a table': CALL_OPTIONS,
   'table.prepare': [...CALL_OPTIONS, 'dryRun'],
   'table.set': [...CALL_OPTIONS, 'ttlMs', 'keepTtl'],
-  'table.entries': [...CALL_OPTIONS, 'prefix', 'from', 'to', 'reverse', 'limit', 'after'],
+  'table.entries': ROW_RANGE_OPTIONS,
+  'table.page': [...ROW_RANGE_OPTIONS, 'filter'],
   'tx.entries': ['prefix', 'pageSize', 'from', 'to', 'reverse', 'limit'],
   'tx.increment': ['ttlMs'],
   scan: [...CALL_OPTIONS, 'prefix', 'pageSize'],

@@ -142,6 +142,14 @@ async function repairOrWarn(
     signal?.throwIfAborted();
     warn(`${subject}: rows that older code may have written are not migrated: ${asError(error).message}`);
   }
+  const hidden = [...repair.hiddenFields].map(
+    ([field, rows]) => `the field ${field} in ${rows} ${rows === 1 ? 'row' : 'rows'}`,
+  );
+  // Code that is outdated itself would report the fields of newer code.
+  if (hidden.length > 0 && !table.layout.isOutdated(catalog))
+    warn(
+      `${subject}: older code has written values that this version does not show: ${hidden.join(', ')}; they are kept, but a migration, rewrite() or a row's next write stores only what upgrade returns (docs/develop/tables.md#changing-a-table)`,
+    );
   if (repair.firstError !== undefined)
     warn(
       `${subject}: ${repair.failedRows} of the rows that older code has written cannot be migrated, so an index may miss them; check() lists them: ${repair.firstError.message}`,
@@ -167,6 +175,7 @@ export async function prepareTable(table: TableParts, signal: AbortSignal | unde
         throw error;
     }
   if (layout.version !== undefined) await repairOrWarn(table, catalog, signal);
+  if (layout.isOutdated(catalog)) await removeMarksIfEmpty(table, { signal });
   // The sample only warns, so a user who may not list keys can still prepare.
   await sampleRows(table, signal).catch(() => undefined);
 }
@@ -189,8 +198,8 @@ async function rewriteRows(table: TableParts, options: ChangeOptions): Promise<n
     (writer, rows) => writer.rewrite(rows),
     async (outcomes) => {
       for (const outcome of outcomes.values()) {
-        if (typeof outcome === 'boolean') changedRows += Number(outcome);
-        else await invalid.add(outcome);
+        if (outcome instanceof Error) await invalid.add(outcome);
+        else changedRows += Number(outcome.isChanged);
       }
     },
   );
@@ -230,6 +239,26 @@ async function listFirstKeys(buffer: TransactionBuffer, prefix: string, limit: n
   for await (const { keyBytes } of readTransactionRange(buffer, { prefix, limit }))
     if (keys.push(keyBytes) === limit) break;
   return keys;
+}
+
+/** After a rollback no newer code removes the marks. They only take space, so a failure here is left to the next call. */
+export async function removeMarksIfEmpty(
+  { bucket, layout }: TableParts,
+  options: ChangeOptions,
+): Promise<void> {
+  const marks = bucket.entries({ prefix: layout.markPrefix, keysOnly: true, signal: options.signal });
+  try {
+    for await (const batch of groupIntoBatches(marks, BATCH_ROWS)) {
+      const removeBatch = async (buffer: TransactionBuffer): Promise<boolean> => {
+        if ((await listFirstKeys(buffer, layout.rowPrefix, 1)).length > 0) return false;
+        for (const { keyBytes } of batch) buffer.delete(keyBytes);
+        return true;
+      };
+      if (!(await transactOnBuffer(bucket, removeBatch, options))) return;
+    }
+  } catch {
+    options.signal?.throwIfAborted();
+  }
 }
 
 /** Deletes a batch of the entries and marks that have outlived their rows, and the catalog with the last batch. */

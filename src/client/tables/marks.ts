@@ -5,7 +5,8 @@
  * Invariants:
  * - a mark is written without being read, so it makes no writers conflict;
  * - a mark does not expire before its rows;
- * - a mark is removed only by the newest code, after it has migrated the rows, and only if no commit has written it since.
+ * - while its rows exist, a mark is removed only by the newest code, after it has migrated them, and only if no commit has written
+ *   it since.
  */
 import { invariant } from '../../base/errors.js';
 import type { TransactionBuffer } from '../transactions/buffer.js';

@@ -5,13 +5,13 @@
  */
 import type { IndexPage } from '../../base/encoding/index-page.js';
 import { QuoinError } from '../../base/errors.js';
-import { rangeBefore, toKeyRange } from '../../base/key-range.js';
-import { checkBucketOptions, checkLimit, parseFlag } from '../bucket/arguments.js';
+import { checkBucketOptions, checkCallback, checkLimit } from '../bucket/arguments.js';
 import type { CallOptions } from '../bucket/inputs.js';
 import { toCheckedArray } from '../collections/command-arguments.js';
 import { decodePages, InvalidValues } from '../json/invalid-values.js';
 import { isThenable } from '../json/values.js';
 import type { TransactionKeyedEntry } from '../transactions/types.js';
+import type { BoundTypeChecker } from './bound-types.js';
 import { INDEX_BATCH_ROWS, type TableScan } from './index-pages.js';
 import {
   type IndexDefinition,
@@ -20,13 +20,12 @@ import {
   type StoredFields,
   type TableLayout,
 } from './layout.js';
+import { parseRowRange, type UncheckedRowRange } from './range.js';
 import type { RowFormat } from './row-format.js';
 import type { RowSource } from './row-sources.js';
-import { decodeTuple, encodeLeadingTuple, encodeWholeTuple } from './tuples.js';
-import type { RowEntry, RowPage, RowRangeOptions } from './types.js';
-
-export type UncheckedRowRange = Omit<RowRangeOptions<never>, 'prefix' | 'from' | 'to'> &
-  Partial<Record<'prefix' | 'from' | 'to', unknown>>;
+import { encodeWholeTuple } from './tuples.js';
+import type { RowEntry, RowPage } from './types.js';
+import type { TableParts } from './writer.js';
 
 interface FoundRow {
   /** The key under which the row was found: its own, or that of an entry. */
@@ -39,7 +38,6 @@ interface FoundRow {
 const DEFAULT_PAGE_ROWS = 100;
 /** Bounds the reads that one `getMany` has in flight. */
 const CONCURRENT_READS = 1000;
-const POSITION = /^([0-9a-f]{2})+$/;
 
 export async function* groupIntoBatches<Item>(
   items: AsyncIterable<Item>,
@@ -50,24 +48,18 @@ export async function* groupIntoBatches<Item>(
   if (batch.length > 0) yield batch;
 }
 
-/** A position only narrows the range, so a forged one cannot reach rows outside it. */
-function parseScan(base: string, fields: readonly string[], options: UncheckedRowRange): TableScan {
-  const limit = checkLimit(options.limit);
-  const prefix = encodeLeadingTuple('prefix', fields, options.prefix);
-  const rest = fields.slice(decodeTuple(prefix).length);
-  const from = encodeLeadingTuple('from', rest, options.from);
-  const to = encodeLeadingTuple('to', rest, options.to);
-  const toKey = (bound: string): Buffer => Buffer.from(base + prefix + bound);
-  const range = toKeyRange({ prefix: toKey(''), from: toKey(from), to: to === '' ? undefined : toKey(to) });
-  const reverse = parseFlag('reverse', options.reverse);
-  const after = options.after ?? undefined;
-  if (after !== undefined && (typeof after !== 'string' || !POSITION.test(after)))
-    throw new QuoinError('WRONG_ARGUMENTS', 'after must be the position of a row');
-  const left =
-    after === undefined
-      ? range
-      : rangeBefore(range, Buffer.concat([Buffer.from(base), Buffer.from(after, 'hex')]), !reverse);
-  return { prefix: base + prefix, range: left, isReverse: reverse, limit, signal: options.signal };
+/** Passes the first key of the pages to `check` before it yields any row, or undefined if they have none. */
+async function* checkFirstKey(
+  pages: AsyncIterable<FoundRow[]>,
+  check: (key: Buffer | undefined) => Promise<void>,
+): AsyncIterable<FoundRow[]> {
+  let isEmpty = true;
+  for await (const page of pages) {
+    if (isEmpty && page.length > 0) await check(page[0]!.key);
+    isEmpty &&= page.length === 0;
+    yield page;
+  }
+  if (isEmpty) await check(undefined);
 }
 
 /** Ends the pages after `limit` rows. */
@@ -88,13 +80,15 @@ function toPosition(key: Buffer, base: string): string {
 export class TableReader {
   readonly #layout: TableLayout;
   readonly #format: RowFormat;
+  readonly #boundTypes: BoundTypeChecker;
   readonly #source: RowSource;
   /** The catalog's version never falls, so a lookup that finds a row checks it only once. */
   #isPrepared = false;
   /** The stored catalog with which an index has last passed the check. It comes with each page, and seldom changes. */
   readonly #readyCatalogs = new Map<IndexDefinition, Buffer>();
 
-  constructor(layout: TableLayout, format: RowFormat, source: RowSource) {
+  constructor({ layout, format, boundTypes }: TableParts, source: RowSource) {
+    this.#boundTypes = boundTypes;
     this.#layout = layout;
     this.#format = format;
     this.#source = source;
@@ -173,7 +167,7 @@ export class TableReader {
     options: UncheckedRowRange = {},
   ): AsyncIterable<RowEntry<object>> {
     return decodePages(() => {
-      const { pages, base, limit } = this.#findRows(index, options, false);
+      const { pages, base, limit } = this.#findRows(index, options, 'read');
       const decode = ({ key, id, bytes, stored }: FoundRow): RowEntry<object> | Promise<RowEntry<object>> => {
         const position = toPosition(key, base);
         const row = this.#format.read(id, bytes, stored);
@@ -187,46 +181,68 @@ export class TableReader {
 
   /** One more row than the limit is looked for, but not decoded, so that the last page is known to be the last. */
   async page(index: IndexDefinition | undefined, options: UncheckedRowRange = {}): Promise<RowPage<object>> {
-    checkBucketOptions('table.entries', options, this.#layout.isStrict);
+    checkBucketOptions('table.page', options, this.#layout.isStrict);
     const limit = checkLimit(options.limit ?? DEFAULT_PAGE_ROWS);
-    const { pages, base } = this.#findRows(index, { ...options, limit: limit + 1 }, false);
-    const found: FoundRow[] = [];
-    for await (const page of limitPages(pages, limit + 1)) found.push(...page);
+    const { filter, ...range } = options as UncheckedRowRange & { filter?: (row: object) => unknown };
+    if (filter !== undefined) checkCallback('filter', filter);
+    const readAhead = filter === undefined ? limit : Math.max(limit, DEFAULT_PAGE_ROWS);
+    const { pages, base } = this.#findRows(index, { ...range, limit: readAhead + 1 }, 'read');
     const invalid = new InvalidValues(this.#format.options.onInvalid);
     const rows: object[] = [];
-    for (const { id, bytes, stored } of found.slice(0, limit))
-      try {
-        const row = this.#format.read(id, bytes, stored);
-        rows.push(isThenable(row) ? await row : row);
-      } catch (error) {
-        await invalid.add(error);
+    const finish = (next: string | undefined): RowPage<object> => {
+      invalid.throwIfAny();
+      return { rows, next };
+    };
+    let seenRows = 0;
+    let lastKey: Buffer | undefined;
+    for await (const page of pages)
+      for (const { key, id, bytes, stored } of page) {
+        if ((filter === undefined ? seenRows++ : rows.length) === limit)
+          return finish(toPosition(lastKey!, base));
+        lastKey = key;
+        let row: object;
+        try {
+          const reading = this.#format.read(id, bytes, stored);
+          row = isThenable(reading) ? await reading : reading;
+        } catch (error) {
+          await invalid.add(error);
+          continue;
+        }
+        if (filter === undefined || (await filter(row))) rows.push(row);
       }
-    invalid.throwIfAny();
-    return { rows, next: found.length > limit ? toPosition(found[limit - 1]!.key, base) : undefined };
+    return finish(undefined);
   }
 
   /** Walks the range, because clients of 0.6 would not maintain a counter. */
   async count(index: IndexDefinition | undefined, options: UncheckedRowRange = {}): Promise<number> {
-    const { pages, limit } = this.#findRows(index, options, index === undefined);
+    const { pages, limit } = this.#findRows(index, options, 'count');
     let count = 0;
     for await (const page of limitPages(pages, limit)) count += page.length;
     return count;
   }
 
-  /** Yields the ids of a range of the primary key. */
+  /** Yields the ids of a range of the primary key. It rejects a bound of the wrong type before the first id. */
   async *listIds(options: UncheckedRowRange): AsyncIterable<string> {
-    const { pages, limit } = this.#findRows(undefined, options, true);
+    const { pages, limit } = this.#findRows(undefined, options, 'clear');
     for await (const page of limitPages(pages, limit)) for (const { id } of page) yield id;
   }
 
-  #findRows(index: IndexDefinition | undefined, options: UncheckedRowRange, keysOnly: boolean) {
+  #findRows(
+    index: IndexDefinition | undefined,
+    options: UncheckedRowRange,
+    purpose: 'read' | 'count' | 'clear',
+  ) {
     checkBucketOptions('table.entries', options, this.#layout.isStrict);
     const base = index === undefined ? this.#layout.rowPrefix : this.#layout.toIndexPrefix(index.name);
-    const scan = parseScan(base, index?.fields ?? this.#layout.key, options);
-    const pages =
+    const { scan, bounds } = parseRowRange(base, index?.fields ?? this.#layout.key, options);
+    let pages =
       index === undefined
-        ? this.#listRows(this.#source.listRows(scan, keysOnly))
+        ? this.#listRows(this.#source.listRows(scan, purpose !== 'read'))
         : this.#followRange(index, scan);
+    const [types, range] = [this.#boundTypes, { base, bounds, signal: scan.signal }];
+    if (purpose === 'clear') pages = checkFirstKey(pages, (key) => types.rejectMismatch(range, key));
+    else if (!types.hasChecked(range))
+      pages = checkFirstKey(pages, (key) => types.warnOfMismatch(range, key));
     return { pages, base, limit: scan.limit };
   }
 

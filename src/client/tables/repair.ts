@@ -1,5 +1,5 @@
 /**
- * Migrates the rows that older code has marked (`marks.ts`).
+ * Migrates the rows that older code has marked (`marks.ts`), without removing their fields (`row-repair.ts`).
  *
  * Invariant: a row that cannot be migrated keeps its mark, and holds back no other row.
  */
@@ -12,7 +12,11 @@ import { BATCH_ROWS, listRowIds, visitRows } from './batches.js';
 import type { TableCatalog } from './layout.js';
 import { parseMark, toMarkBytes } from './marks.js';
 import { groupIntoBatches } from './reader.js';
+import { MAX_HIDDEN_FIELDS } from './row-repair.js';
 import { isUnindexable, type TableParts, TableWriter } from './writer.js';
+
+/** This bounds the memory of a repair. Beyond it, a warning may count a row twice. */
+const MAX_COUNTED_IDS = 100_000;
 
 function concernsOneRow(error: unknown): boolean {
   return (
@@ -24,6 +28,10 @@ export class MarkRepair {
   changedRows = 0;
   failedRows = 0;
   firstError: Error | undefined;
+  /** The number of rows in which each field has a value that a read does not show. */
+  readonly hiddenFields = new Map<string, number>();
+  /** Several marks may name one row, and only its first repair sees it as the older code has left it. */
+  readonly #countedIds = new Set<string>();
   readonly #table: TableParts;
   readonly #options: ChangeOptions;
 
@@ -63,12 +71,11 @@ export class MarkRepair {
         this.#table,
         some,
         this.#options,
-        // The older code may still be running, and need the nested fields that this schema strips.
         (writer, rows) => writer.rewrite(rows, true),
         (outcomes) => {
           for (const [id, outcome] of outcomes)
-            if (typeof outcome === 'boolean') this.changedRows += Number(outcome);
-            else failures.set(id, outcome);
+            if (outcome instanceof Error) failures.set(id, outcome);
+            else this.#count(id, outcome.isChanged, outcome.hiddenFields);
         },
       );
     try {
@@ -84,6 +91,18 @@ export class MarkRepair {
     for (const error of failures.values()) this.firstError ??= asError(error);
     this.failedRows += failures.size;
     return [...failures.keys()];
+  }
+
+  #count(id: string, isChanged: boolean, hiddenFields: readonly string[]): void {
+    this.changedRows += Number(isChanged);
+    if (this.#countedIds.has(id)) return;
+    if (isChanged || hiddenFields.length > 0) {
+      if (this.#countedIds.size === MAX_COUNTED_IDS) this.#countedIds.clear();
+      this.#countedIds.add(id);
+    }
+    for (const field of hiddenFields)
+      if (this.hiddenFields.has(field) || this.hiddenFields.size < MAX_HIDDEN_FIELDS)
+        this.hiddenFields.set(field, (this.hiddenFields.get(field) ?? 0) + 1);
   }
 
   /** Older code cannot finish the migration, so it only notes how far the rows have come. */

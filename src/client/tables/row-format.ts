@@ -2,7 +2,8 @@
  * Converts rows to the fields that are stored.
  *
  * Invariants:
- * - a field of the key or of a declared index is stored as it is read, because writers index what is stored;
+ * - a field of the key or of a declared index is stored as it is read, because writers index what is stored. Only a value that
+ *   `.catch` hides, and that `update` was not told to replace, stays as it is;
  * - a write keeps the top-level fields that its schema ignores in both the old and the new row, because newer code may have written
  *   them. It keeps no others.
  */
@@ -22,6 +23,7 @@ import {
 } from '../json/values.js';
 import { warn } from '../known-options.js';
 import { warnOfConversions } from './conversions.js';
+import { type FieldPath, listFieldValues, mapFieldValues } from './field-paths.js';
 import { parseStoredFields, type StoredFields, type TableLayout, tryParseFields } from './layout.js';
 import { RowUpdate } from './row-update.js';
 import { checkKeyDate, toKeyScalar } from './tuples.js';
@@ -127,7 +129,7 @@ export class RowFormat {
       if (isIndexed) checkKeyDate(read);
       if (toKeyScalar(read) === toKeyScalar(stored[field])) continue;
       const normalized = { ...stored, [field]: toKeyScalar(read) };
-      if (await this.#readsAs(normalized, value)) stored = normalized;
+      if (await this.readsAs(normalized, value)) stored = normalized;
       else if (isIndexed)
         throw new QuoinError(
           'WRONG_ARGUMENTS',
@@ -154,7 +156,7 @@ export class RowFormat {
   /** Encodes what the callback of `update` makes of a stored row. */
   async encodeUpdate(id: string, bytes: Buffer, change: (row: object) => unknown): Promise<EncodedRow> {
     const row = await this.read(id, bytes);
-    const before = { stored: await this.#upgrade(bytes), read: await this.decode(id, bytes) };
+    const before = { stored: await this.upgrade(bytes), read: await this.decode(id, bytes) };
     const update = new RowUpdate(row, before, (input) => this.#json.tryParse(input));
     const returned = change(row);
     if (returned instanceof Promise)
@@ -168,7 +170,7 @@ export class RowFormat {
 
   /** Encodes a stored row with other values of some top-level fields. The other fields stay as they are stored, at any depth. */
   async encodeFields(id: string, bytes: Buffer, fields: StoredFields): Promise<EncodedRow> {
-    const stored = await this.#upgrade(bytes).catch(async (error: unknown) => {
+    const stored = await this.upgrade(bytes).catch(async (error: unknown) => {
       // A read names the row and `upgrade`.
       await this.decode(id, bytes);
       throw error;
@@ -176,13 +178,53 @@ export class RowFormat {
     const others = omitFields(Object(stored) as StoredFields, Object.keys(fields));
     // A schema may change its input, and the transaction may run again.
     const input = { ...(stored as object), ...(copyPlainData(fields) as object) };
-    return await this.encode(input, retainFields(Object.values(others)));
+    const row = await this.encode(input, retainFields(Object.values(others)));
+    return { ...row, stored: await this.#restoreFields(row, others) };
+  }
+
+  /** Encoding stores the fallback of `.catch`, which would erase a value that only newer code understands. */
+  async #restoreFields({ stored, value }: EncodedRow, others: StoredFields): Promise<StoredFields> {
+    const { key, indexedFields } = this.#layout;
+    let restored = stored;
+    for (const [field, old] of Object.entries(others)) {
+      if (old === undefined || key.includes(field) || !Object.hasOwn(value, field)) continue;
+      if (findDifferingPath(old, stored[field]) === undefined) continue;
+      const row = { ...restored, [field]: old };
+      if (indexedFields.includes(field) && !(await this.ignoresField(row, [field], value))) continue;
+      const read = (await this.decode('', toRowBytes(row)).catch(() => undefined)) as
+        | StoredFields
+        | undefined;
+      // An object may have gained a default that differs at each read, and that has to be stored.
+      const needsDefault =
+        typeof old === 'object' &&
+        old !== null &&
+        findDifferingPath((value as StoredFields)[field], read?.[field]) !== undefined;
+      if (read !== undefined && !needsDefault) restored = row;
+    }
+    return restored;
+  }
+
+  /** Returns whether `output` has a fallback in this field: the schema makes the same of values that fit no type. */
+  async ignoresField(input: unknown, path: FieldPath, output: object): Promise<boolean> {
+    // A coercion to a boolean takes both, but tells them apart.
+    for (const invalid of [Symbol('invalid'), Number.NaN]) {
+      const read = await this.tryParse(copyPlainData(mapFieldValues(input, path, () => invalid)));
+      if (read === undefined) return false;
+      if (findDifferingPath(listFieldValues(read, path), listFieldValues(output, path)) !== undefined)
+        return false;
+    }
+    return true;
+  }
+
+  /** Resolves to the schema's output without `upgrade`, or to undefined if the schema rejects the input. */
+  tryParse(input: unknown): Promise<StoredFields | undefined> {
+    return this.#json.tryParse(input) as Promise<StoredFields | undefined>;
   }
 
   /** Encodes a stored row in today's form. Rejects with `InvalidValueError` if it cannot be read. */
   async encodeAgain(id: string, bytes: Buffer, keepsNestedFields: boolean): Promise<EncodedRow> {
     await this.decode(id, bytes);
-    const input = await this.#upgrade(bytes);
+    const input = await this.upgrade(bytes);
     const row = await this.encode(input, keepsNestedFields ? retainFields(input) : undefined);
     const stored = await this.keepUnknownFields(row, bytes);
     // A field that no read shows must not keep the row in an index.
@@ -195,7 +237,7 @@ export class RowFormat {
   /** Adds the fields of the replaced row that make no difference to this schema, neither there nor in the new row. */
   async keepUnknownFields(row: EncodedRow, replaced: Buffer): Promise<StoredFields> {
     // A row on which `upgrade` fails must remain replaceable.
-    const old = ((await this.#upgrade(replaced).catch(() => parseStoredFields(replaced))) ??
+    const old = ((await this.upgrade(replaced).catch(() => parseStoredFields(replaced))) ??
       {}) as StoredFields;
     const absent = Object.keys(old).filter((field) => !Object.hasOwn(row.stored, field));
     if (absent.length === 0) return row.stored;
@@ -204,9 +246,7 @@ export class RowFormat {
       ...Object.fromEntries(fields.map((field) => [field, old[field]])),
     });
     const unknown = await this.#selectUnknown(old, absent);
-    const stored = extend(
-      await selectAccepted(unknown, (fields) => this.#readsAs(extend(fields), row.value)),
-    );
+    const stored = extend(await selectAccepted(unknown, (fields) => this.readsAs(extend(fields), row.value)));
     invariant(
       Object.keys(row.stored).every((field) => Object.is(stored[field], row.stored[field])),
       'a kept field replaces none of the new row',
@@ -235,12 +275,12 @@ export class RowFormat {
   }
 
   /** Returns a stored row in today's form, as input for the schema. */
-  async #upgrade(bytes: Buffer): Promise<unknown> {
+  async upgrade(bytes: Buffer): Promise<unknown> {
     const stored = parseStoredFields(bytes);
     return this.options.upgrade === undefined ? stored : await this.options.upgrade(stored);
   }
 
-  #readsAs(stored: StoredFields, expected: object): Promise<boolean> {
+  readsAs(stored: StoredFields, expected: object): Promise<boolean> {
     return this.decode('', toRowBytes(stored)).then(
       (value) => findDifferingPath(expected, value) === undefined,
       () => false,

@@ -1,6 +1,7 @@
 /** The handles of a table, inside and outside a transaction. Their methods are described in `types.ts`. */
 
 import { QuoinError } from '../../base/errors.js';
+import { findNearestWord } from '../../base/suggestion.js';
 import { checkBucketOptions, parseFlag, parseKeptTtl } from '../bucket/arguments.js';
 import type { JsonChange } from '../bucket/bucket.js';
 import type { Changes } from '../bucket/changes.js';
@@ -16,12 +17,21 @@ import {
   transactOnBuffer,
 } from '../transactions/structures.js';
 import { encodeRows, RowBatchWriter } from './batches.js';
+import { BoundTypeChecker } from './bound-types.js';
 import { CatalogCache } from './catalog-cache.js';
 import { checkTableRows } from './check.js';
 import { type StoredFields, type TableDeclaration, TableLayout } from './layout.js';
-import { clearTable, dropTable, dropTableIndex, prepareTable, rewriteTable } from './maintenance.js';
+import {
+  clearTable,
+  dropTable,
+  dropTableIndex,
+  prepareTable,
+  removeMarksIfEmpty,
+  rewriteTable,
+} from './maintenance.js';
 import { previewMigration } from './preview.js';
-import { TableReader, type UncheckedRowRange } from './reader.js';
+import { checkClearOptions, type UncheckedRowRange } from './range.js';
+import { TableReader } from './reader.js';
 import { RowFormat } from './row-format.js';
 import { BucketRowSource, type RowSource } from './row-sources.js';
 import { decodeRowKey, encodeLeadingTuple, encodeWholeTuple } from './tuples.js';
@@ -58,27 +68,19 @@ function parseRowChanges(change: unknown): RowChanges {
   ) as StoredFields;
 }
 
-const CLEAR_BOUNDS = ['prefix', 'from', 'to', 'after', 'limit'];
-const CLEAR_OPTIONS = [...CLEAR_BOUNDS, 'reverse', 'signal', 'token'];
-
-function toClearError(problem: string): QuoinError {
-  return new QuoinError('WRONG_ARGUMENTS', `clear ${problem}`, {
-    remedy: `Pass some of ${CLEAR_OPTIONS.join(', ')}, or nothing to delete all rows.`,
-  });
-}
-
-/** Elsewhere an option without effect is a warning. Here it would delete more rows than the caller has meant. */
-function checkClearOptions(options: unknown): void {
-  if (!hasFields(options)) throw toClearError("takes an object with options, such as { prefix: ['ada'] }");
-  for (const [name, value] of Object.entries(options)) {
-    if (!CLEAR_OPTIONS.includes(name)) throw toClearError(`has no option ${name}`);
-    if (CLEAR_BOUNDS.includes(name) && (value === undefined || value === null))
-      throw toClearError(`has got ${value} for ${name}`);
-  }
+/** Other unknown options only warn, but this one would make the change that its caller wants to preview. */
+function rejectMisspeltDryRun(options: object | undefined): void {
+  for (const name of Object.keys(options ?? {}))
+    if (name !== 'dryRun' && (/dry/i.test(name) || findNearestWord(name, ['dryRun']) !== undefined))
+      throw new QuoinError(
+        'WRONG_ARGUMENTS',
+        `the option ${name} is unknown; did you mean dryRun of prepare?`,
+      );
 }
 
 /** A caller who asks for a preview must not get the change itself, with only a warning. */
 function checkChangeOptions(options: PrepareOptions | undefined, { layout }: TableParts): void {
+  rejectMisspeltDryRun(options);
   if (parseFlag('dryRun', options?.dryRun))
     throw new QuoinError('WRONG_ARGUMENTS', 'only prepare has the option dryRun');
   checkBucketOptions('a table', options, layout.isStrict);
@@ -110,7 +112,7 @@ class TableRows<Shape extends TableShape> implements TransactionTable<Shape> {
 
   constructor(parts: TableParts, source: RowSource, write: RunTableWrite, updates?: UpdateQueue) {
     this.parts = parts;
-    this.reader = new TableReader(parts.layout, parts.format, source);
+    this.reader = new TableReader(parts, source);
     this.#write = write;
     this.#updates = updates;
   }
@@ -176,7 +178,8 @@ class TableRows<Shape extends TableShape> implements TransactionTable<Shape> {
   async delete(key: unknown, options?: ChangeOptions): Promise<boolean> {
     checkBucketOptions('a table', options, this.parts.layout.isStrict);
     const id = encodeWholeTuple(this.parts.layout.key, key);
-    return await this.#write((writer) => writer.delete(id), options);
+    const hasOwnCommit = this.#updates !== undefined;
+    return await this.#write((writer) => writer.delete(id, hasOwnCommit), options);
   }
 }
 
@@ -195,10 +198,12 @@ export class BucketTable<Shape extends TableShape> extends TableRows<Shape> impl
     defaultVersion?: number,
   ) {
     const layout = new TableLayout(name, options, bucket.isStrict, defaultVersion);
+    const format = new RowFormat(layout, schema, options);
     const parts = {
       bucket,
       layout,
-      format: new RowFormat(layout, schema, options),
+      format,
+      boundTypes: new BoundTypeChecker(bucket, layout, format),
       catalogs: new CatalogCache(layout),
     };
     const source = new BucketRowSource(bucket);
@@ -253,6 +258,9 @@ export class BucketTable<Shape extends TableShape> extends TableRows<Shape> impl
   prepare(options?: CallOptions & { readonly dryRun?: false }): Promise<void>;
   prepare(options?: PrepareOptions): Promise<MigrationPreview | undefined>;
   async prepare(options?: PrepareOptions): Promise<unknown> {
+    if ((options as unknown) === true || typeof options === 'string')
+      throw new QuoinError('WRONG_ARGUMENTS', 'prepare takes an object, such as { dryRun: true }');
+    rejectMisspeltDryRun(options);
     checkBucketOptions('table.prepare', options, this.parts.layout.isStrict);
     if (parseFlag('dryRun', options?.dryRun)) return await previewMigration(this.parts, options?.signal);
     await prepareTable(this.parts, options?.signal);
@@ -275,8 +283,10 @@ export class BucketTable<Shape extends TableShape> extends TableRows<Shape> impl
   }
 
   async clear(options: UncheckedRowRange & ChangeOptions = {}): Promise<number> {
-    checkClearOptions(options);
-    return await clearTable(this.parts, options, this.reader.listIds(options));
+    checkClearOptions(this.parts.layout, options);
+    const deletedRows = await clearTable(this.parts, options, this.reader.listIds(options));
+    await removeMarksIfEmpty(this.parts, options);
+    return deletedRows;
   }
 
   async drop(options?: CallOptions): Promise<boolean> {

@@ -70,8 +70,34 @@ export interface RowRangeOptions<Values> extends CallOptions {
   readonly reverse?: boolean;
   /** Maximum number of rows. Default: all. */
   readonly limit?: number;
-  /** The position of the last row of the previous page. `null` means the start, as `undefined` does. */
+  /** The position of the last row of the previous page. For a read, `null` and `''` mean the start, as `undefined` does. */
   readonly after?: string | null | undefined;
+}
+
+/** The bounds of one field. A row must satisfy all of them. */
+export interface FieldCondition<Value> {
+  readonly gt?: Value;
+  readonly gte?: Value;
+  readonly lt?: Value;
+  readonly lte?: Value;
+  readonly startsWith?: Value extends string ? string : never;
+}
+
+/** Values for the first fields of a primary key or an index, and a value or a condition for the next one. */
+export type RowWhere<Row, Fields> = {
+  readonly [Name in Fields[number & keyof Fields] & keyof Row]?:
+    | NonNullable<Row[Name]>
+    | FieldCondition<NonNullable<Row[Name]>>;
+};
+
+export interface RowQueryOptions<Row, Fields> extends RowRangeOptions<FieldValues<Row, Fields>> {
+  /** The bounds by the names of their fields. It excludes `prefix`, `from` and `to`. */
+  readonly where?: RowWhere<Row, Fields>;
+}
+
+export interface RowPageOptions<Row, Fields> extends RowQueryOptions<Row, Fields> {
+  /** Selects rows in the application, until the page is full or the range ends. The last page may then be empty. */
+  readonly filter?: ((row: Row) => unknown) | undefined;
 }
 
 export interface RowEntry<Row> {
@@ -133,7 +159,7 @@ export interface MigrationPreview {
   readonly invalid: number;
   /** Rows that would have the unique value of another row. One row of each such group is not counted. */
   readonly duplicates: number;
-  /** Up to 100 fields, such as `address.city`, whose stored value would be in no field of its row afterwards. */
+  /** Up to 100 fields, such as `address.city`, whose value would be replaced, or removed without moving to a field that the schema reads. */
   readonly lostFields: readonly {
     readonly field: string;
     readonly rows: number;
@@ -145,11 +171,11 @@ export interface MigrationPreview {
 
 export interface TableIndex<Row, Fields> {
   /** Yields rows in the order of the fields. Outside a transaction, a row that moves meanwhile may be missed or repeated. */
-  entries(options?: RowRangeOptions<FieldValues<Row, Fields>>): AsyncIterable<RowEntry<Row>>;
+  entries(options?: RowQueryOptions<Row, Fields>): AsyncIterable<RowEntry<Row>>;
   /** Returns the first rows of a range: `limit` of them, 100 by default, less those that `onInvalid` has received. */
-  page(options?: RowRangeOptions<FieldValues<Row, Fields>>): Promise<RowPage<Row>>;
+  page(options?: RowPageOptions<Row, Fields>): Promise<RowPage<Row>>;
   /** Counts the rows of a range by walking it. Rows that miss the schema count too. */
-  count(options?: RowRangeOptions<FieldValues<Row, Fields>>): Promise<number>;
+  count(options?: RowQueryOptions<Row, Fields>): Promise<number>;
 }
 
 export interface UniqueIndex<Row, Fields> extends TableIndex<Row, Fields> {
@@ -203,7 +229,7 @@ export interface Table<Shape extends TableShape> extends TransactionTable<Shape>
   prepare(options: CallOptions & { readonly dryRun: true }): Promise<MigrationPreview>;
   /**
    * Rewrites the rows if `version` has risen, and builds the declared indexes that the table lacks, while others write.
-   * It also migrates the rows that older code has written since. It is safe to repeat, also in several processes.
+   * It also indexes the rows that older code has written since, and keeps their fields. It is safe to repeat, also in several processes.
    */
   prepare(options?: CallOptions & { readonly dryRun?: false }): Promise<void>;
   prepare(options?: PrepareOptions): Promise<MigrationPreview | undefined>;
@@ -216,9 +242,9 @@ export interface Table<Shape extends TableShape> extends TransactionTable<Shape>
   check(options?: CallOptions): Promise<TableCheck>;
   /**
    * Deletes the rows of a range in batches, by default all, and returns their number. The indexes and the version stay.
-   * It rejects an unknown option, and a bound that is undefined.
+   * It rejects an unknown option, an empty condition, and a bound that is undefined or has another type than its field.
    */
-  clear(options?: RowRangeOptions<FieldValues<Shape['row'], Shape['key']>> & ChangeOptions): Promise<number>;
+  clear(options?: RowQueryOptions<Shape['row'], Shape['key']> & ChangeOptions): Promise<number>;
   /** Deletes the rows, the indexes and the version. Returns whether the table existed. A later write creates it again. */
   drop(options?: CallOptions): Promise<boolean>;
   /** Removes an index with its entries. Returns whether it existed. */

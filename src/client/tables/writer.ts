@@ -17,6 +17,7 @@ import { warn } from '../known-options.js';
 import type { TransactionBuffer } from '../transactions/buffer.js';
 import { checkStructureBucket, type StructureBucket } from '../transactions/structures.js';
 import type { TransactionEntry } from '../transactions/types.js';
+import type { BoundTypeChecker } from './bound-types.js';
 import type { CatalogCache } from './catalog-cache.js';
 import {
   areIndexesEqual,
@@ -29,6 +30,7 @@ import {
 } from './layout.js';
 import { markRow } from './marks.js';
 import { type EncodedRow, type RowFormat, toRowBytes } from './row-format.js';
+import { encodeRepairedRow } from './row-repair.js';
 import { quoteTuple } from './tuples.js';
 
 export type RowTtl = number | 'keep' | undefined;
@@ -41,7 +43,13 @@ export interface TableParts {
   readonly layout: TableLayout;
   readonly format: RowFormat;
   readonly catalogs: CatalogCache;
+  readonly boundTypes: BoundTypeChecker;
 }
+
+/** Says whether a row or one of its entries has changed, and which fields a repair has found hidden; or why the row cannot be read. */
+type RewriteOutcome =
+  | { readonly isChanged: boolean; readonly hiddenFields: readonly string[] }
+  | InvalidValueError;
 
 /** Runs `work` in the caller's transaction, or in one of its own. */
 export type RunTableWrite = <Result>(
@@ -209,30 +217,30 @@ export class TableWriter {
     return row.value;
   }
 
-  async delete(id: string): Promise<boolean> {
+  async delete(id: string, deletesMark: boolean): Promise<boolean> {
     const old = await this.#readForWrite(id);
-    if (old !== undefined) await this.deleteRows(new Map([[id, old]]));
+    if (old !== undefined) await this.deleteRows(new Map([[id, old]]), deletesMark);
     return old !== undefined;
   }
 
-  async deleteRows(rows: ReadonlyMap<string, TransactionEntry>): Promise<number> {
-    const { indexes } = await this.readCatalog();
+  /** An application's transaction leaves the marks of its rows, because they would count towards its limit of keys. */
+  async deleteRows(rows: ReadonlyMap<string, TransactionEntry>, deletesMarks = true): Promise<number> {
+    const catalog = await this.readCatalog();
     await this.#stage(async () => {
-      for (const [id, old] of rows) await this.#replace(indexes, id, old, undefined, undefined);
+      for (const [id, old] of rows) await this.#replace(catalog.indexes, id, old, undefined, undefined);
+      if (deletesMarks && this.#layout.isOutdated(catalog))
+        for (const id of rows.keys()) this.#write(this.#layout.markPrefix + id, undefined);
     });
     return rows.size;
   }
 
-  /**
-   * Returns for each row whether it or one of its entries has changed, or why it cannot be read. `hasOlderReaders` keeps the nested
-   * fields that this schema strips, as a rewrite for another version than the catalog's does.
-   */
+  /** A repair keeps all stored fields. A rewrite for another version than the catalog's keeps the nested ones that this schema strips. */
   async rewrite(
     rows: ReadonlyMap<string, TransactionEntry>,
-    hasOlderReaders = false,
-  ): Promise<Map<string, boolean | InvalidValueError>> {
+    isRepair = false,
+  ): Promise<Map<string, RewriteOutcome>> {
     try {
-      return await this.#rewrite(rows, hasOlderReaders);
+      return await this.#rewrite(rows, isRepair);
     } catch (error) {
       const isAboutRow = hasErrorCode(error, 'WRONG_ARGUMENTS', 'CONDITION_FAILED');
       if (isAboutRow && this.#format.options.upgrade !== undefined) error.message += ' (after upgrade)';
@@ -242,14 +250,21 @@ export class TableWriter {
 
   async #rewrite(
     rows: ReadonlyMap<string, TransactionEntry>,
-    hasOlderReaders: boolean,
-  ): Promise<Map<string, boolean | InvalidValueError>> {
+    isRepair: boolean,
+  ): Promise<Map<string, RewriteOutcome>> {
     const { indexes, version } = await this.readCatalog();
-    const keepsNestedFields = hasOlderReaders || version !== this.#layout.version;
+    const keepsNestedFields = isRepair || version !== this.#layout.version;
+    const indexedFields = indexes.flatMap(({ fields }) => fields);
     const encodings = await Promise.all(
       [...rows].map(async ([id, old]) => {
         try {
-          const row = this.#checkId(id, await this.#format.encodeAgain(id, old.value, keepsNestedFields));
+          const migrated = this.#checkId(
+            id,
+            await this.#format.encodeAgain(id, old.value, keepsNestedFields),
+          );
+          const row = isRepair
+            ? await encodeRepairedRow(this.#format, migrated, old.value, indexedFields)
+            : { ...migrated, hiddenFields: [] };
           await Promise.all(
             [row.stored, parseStoredFields(old.value)].map((fields) =>
               this.#fetchEntries(indexes, id, fields),
@@ -262,11 +277,16 @@ export class TableWriter {
         }
       }),
     );
-    const outcomes = new Map<string, boolean | InvalidValueError>();
+    const outcomes = new Map<string, RewriteOutcome>();
     await this.#stage(async () => {
       for (const [at, [id, old]] of [...rows].entries()) {
         const row = encodings[at]!;
-        outcomes.set(id, 'stored' in row ? await this.#rewriteRow(indexes, row, old) : row);
+        outcomes.set(
+          id,
+          'stored' in row
+            ? { isChanged: await this.#rewriteRow(indexes, row, old), hiddenFields: row.hiddenFields }
+            : row,
+        );
       }
     });
     return outcomes;

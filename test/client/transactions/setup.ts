@@ -1,5 +1,5 @@
 /** A fresh bucket whose keys live together for each test, over one transport. */
-import { afterAll, beforeAll, beforeEach } from 'vitest';
+import { afterAll, beforeAll, beforeEach, onTestFinished, vi } from 'vitest';
 import { getKeyMapping } from '../../../src/base/key-mapping.js';
 import { HIGHEST_LEVEL } from '../../../src/base/levels.js';
 import type { Bucket } from '../../../src/client/index.js';
@@ -50,4 +50,11 @@ export async function collect<Item>(items: AsyncIterable<Item>): Promise<Item[]>
   const found: Item[] = [];
   for await (const item of items) found.push(item);
   return found;
+}
+
+export function recordWarnings(): string[] {
+  const warnings: string[] = [];
+  const spy = vi.spyOn(process, 'emitWarning').mockImplementation((text) => void warnings.push(String(text)));
+  onTestFinished(() => spy.mockRestore());
+  return warnings;
 }

@@ -1,9 +1,9 @@
 /** `update` with fields, pages, `getMany`, ranges of `clear`, and the issues of a schema. */
 import { inspect } from 'node:util';
-import { describe, expect, expectTypeOf, onTestFinished, test, vi } from 'vitest';
+import { describe, expect, expectTypeOf, test } from 'vitest';
 import { z } from 'zod';
 import type { Bucket, QuoinError } from '../../../src/client/index.js';
-import { beforeEachWithBucket, collect } from './setup.js';
+import { beforeEachWithBucket, collect, recordWarnings } from './setup.js';
 
 const cents = z.number().transform((euros) => Math.round(euros * 100));
 const Note = z.object({ user: z.string(), id: z.int(), rank: z.int().default(0) });
@@ -12,13 +12,6 @@ let bucket: Bucket;
 beforeEachWithBucket('an embedded node', (fresh) => {
   bucket = fresh;
 });
-
-function recordWarnings(): string[] {
-  const warnings: string[] = [];
-  const spy = vi.spyOn(process, 'emitWarning').mockImplementation((text) => void warnings.push(String(text)));
-  onTestFinished(() => spy.mockRestore());
-  return warnings;
-}
 
 async function openNotes(count = 4) {
   const notes = bucket.table('notes', Note, {

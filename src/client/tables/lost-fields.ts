@@ -1,0 +1,204 @@
+/**
+ * Finds the stored values that a migration would erase. A value is safe if it stays in its field, or if it moves to a *target*: one
+ * field that the new schema reads, and that has the value in every row. Equal values in some rows prove nothing, since flags and
+ * small numbers are often equal by chance.
+ *
+ * Invariant: a field that the limits below keep from being tracked counts as lost.
+ */
+import { copyPlainData, findDifferingPath, getOwnField, hasFields } from '../json/values.js';
+import {
+  type FieldPath,
+  listChildPaths,
+  listFieldValues,
+  mapFieldValues,
+  removeField,
+} from './field-paths.js';
+import { parseStoredFields, type StoredFields } from './layout.js';
+import { type EncodedRow, type RowFormat, toRowBytes } from './row-format.js';
+import { toKeyScalar } from './tuples.js';
+
+/** Rows that use their fields as a map would otherwise need as much memory as the table. */
+const MAX_TRACKED_FIELDS = 1000;
+/** The output of a schema may have cycles. */
+const MAX_TARGET_DEPTH = 16;
+
+/** A field of one row whose value does not stay there. */
+interface DisplacedField {
+  readonly source: string;
+  /** The name in the report, which is that of the outermost field that is removed. */
+  readonly name: string;
+  /** The fields that have the value afterwards, each with whether `upgrade` has been seen to copy it there. */
+  readonly targets: ReadonlyMap<string, boolean>;
+}
+
+export interface FieldChanges {
+  readonly displaced: readonly DisplacedField[];
+  readonly shown: readonly string[];
+}
+
+const toPathKey = (path: FieldPath): string => JSON.stringify(path);
+const isWithin = (path: FieldPath, outer: FieldPath): boolean => outer.every((name, at) => path[at] === name);
+const listValues = (row: unknown, path: FieldPath): unknown[] =>
+  listFieldValues(row, path).filter((value) => value !== null);
+
+/** Returns whether `current` has all that `old` has, in the same order. It may have gained fields and elements. */
+function includesValue(current: unknown, old: unknown): boolean {
+  if (old === null) return true;
+  if (hasFields(old))
+    return Object.entries(old).every(([name, part]) =>
+      includesValue(hasFields(current) ? getOwnField(current, name) : undefined, part),
+    );
+  if (!Array.isArray(old)) return toKeyScalar(current) === old;
+  let found = 0;
+  for (const element of Array.isArray(current) ? (current as unknown[]) : [])
+    if (found < old.length && includesValue(element, old[found])) found++;
+  return found === old.length;
+}
+
+class RowComparison {
+  readonly displaced: DisplacedField[] = [];
+  /** The fields that have a value in the row as the new code reads it, the outer ones first. */
+  readonly shown: FieldPath[] = [];
+  readonly #format: RowFormat;
+  readonly #before: StoredFields;
+  readonly #upgraded: unknown;
+  readonly #row: EncodedRow;
+
+  constructor(format: RowFormat, before: StoredFields, upgraded: unknown, row: EncodedRow) {
+    this.#format = format;
+    this.#before = before;
+    this.#upgraded = upgraded;
+    this.#row = row;
+    this.#addShown([]);
+    for (const path of this.shown) if (path.length < MAX_TARGET_DEPTH) this.#addShown(path);
+  }
+
+  #addShown(parent: FieldPath): void {
+    const { value } = this.#row;
+    for (const path of listChildPaths(value, parent))
+      if (this.shown.length < MAX_TRACKED_FIELDS && listValues(value, path).length > 0) this.shown.push(path);
+  }
+
+  /** `removed` is the outer field that is gone, if one is. */
+  async visit(path: FieldPath, removed?: FieldPath): Promise<void> {
+    const [old, current] = [listValues(this.#before, path), listValues(this.#row.stored, path)];
+    if (includesValue(current, old)) return;
+    const isObject = old.every(hasFields);
+    const stays = current.length > 0;
+    if (stays && !isObject && (await this.#isNormalized(path, old))) return;
+    const targets = await this.#findTargets(path, old, stays);
+    if (isObject && targets.length === 0) {
+      for (const child of listChildPaths(this.#before, path))
+        await this.visit(child, removed ?? (current.some(hasFields) ? undefined : path));
+      return;
+    }
+    this.displaced.push({
+      source: toPathKey(path),
+      name: (removed ?? path).join('.'),
+      targets: await this.#traceCopies(path, old, targets),
+    });
+  }
+
+  /** Returns whether the schema alone turns the old values into those that are read in the field. */
+  async #isNormalized(path: FieldPath, old: readonly unknown[]): Promise<boolean> {
+    if (includesValue(listValues(this.#upgraded, path), old))
+      return !(await this.#format.ignoresField(this.#upgraded, path, this.#row.value));
+    if (old.length > 1) return false;
+    const input = mapFieldValues(this.#upgraded, path, () => old[0]);
+    const read = listValues(await this.#format.tryParse(copyPlainData(input)), path);
+    return (
+      read.length > 0 &&
+      findDifferingPath(read, listValues(this.#row.value, path)) === undefined &&
+      !(await this.#format.ignoresField(input, path, this.#row.value))
+    );
+  }
+
+  /** The value of a field that stays can only move into that field, as when text becomes an object. */
+  async #findTargets(source: FieldPath, old: readonly unknown[], stays: boolean): Promise<FieldPath[]> {
+    const targets: FieldPath[] = [];
+    if (source.length === 0 || this.displaced.length >= MAX_TRACKED_FIELDS) return targets;
+    for (const path of this.shown) {
+      if (stays && !isWithin(path, source)) continue;
+      const read = listValues(this.#row.value, path);
+      // A longer list that had the value all along is not a copy of the field.
+      if (read.length > old.length && includesValue(listValues(this.#before, path), old)) continue;
+      const isInput = !old.some(hasFields) && includesValue(listValues(this.#upgraded, path), old);
+      if (includesValue(read, old) || (isInput && (await this.#isNormalized(path, old)))) targets.push(path);
+    }
+    return targets;
+  }
+
+  /** `upgrade` copies a value if it fills an empty target with it, and does not without the source. */
+  async #traceCopies(source: FieldPath, old: readonly unknown[], targets: readonly FieldPath[]) {
+    if (targets.length === 0) return new Map<string, boolean>();
+    const upgrade = (row: StoredFields) => this.#format.upgrade(toRowBytes(row)).catch(() => undefined);
+    const emptied = targets.filter((path) => !isWithin(source, path)).reduce(removeField, this.#before);
+    const [given, withheld] = [await upgrade(emptied), await upgrade(removeField(emptied, source))];
+    const holds = (row: unknown, path: FieldPath) => includesValue(listValues(row, path), old);
+    return new Map(targets.map((path) => [toPathKey(path), holds(given, path) && !holds(withheld, path)]));
+  }
+}
+
+/** `migrated` is what a migration would make of the stored `bytes`. */
+export async function compareFields(
+  format: RowFormat,
+  bytes: Buffer,
+  migrated: EncodedRow,
+): Promise<FieldChanges> {
+  const comparison = new RowComparison(
+    format,
+    parseStoredFields(bytes),
+    await format.upgrade(bytes),
+    migrated,
+  );
+  await comparison.visit([]);
+  return { displaced: comparison.displaced, shown: comparison.shown.map(toPathKey) };
+}
+
+interface Target {
+  rows: number;
+  isCopy: boolean;
+}
+
+/** Returns the entry of a field. One that exceeds the limit is not kept. */
+function trackField<Entry>(entries: Map<string, Entry>, field: string, first: Entry): Entry {
+  if (!entries.has(field) && entries.size < MAX_TRACKED_FIELDS) entries.set(field, first);
+  return entries.get(field) ?? first;
+}
+
+/** Learns from all rows where each field moves. */
+export class FieldMoves {
+  readonly #sources = new Map<string, { rows: number; readonly targets: Map<string, Target> }>();
+  readonly #shown = new Map<string, { rows: number }>();
+
+  add({ displaced, shown }: FieldChanges): void {
+    for (const field of shown) trackField(this.#shown, field, { rows: 0 }).rows++;
+    for (const { source, targets } of displaced) {
+      const moves = trackField(this.#sources, source, { rows: 0, targets: new Map<string, Target>() });
+      moves.rows++;
+      for (const [field, isCopy] of targets) {
+        const target = trackField(moves.targets, field, { rows: 0, isCopy });
+        target.rows++;
+        target.isCopy ||= isCopy;
+      }
+    }
+  }
+
+  /** Returns the target that has each field's value in most rows, and whether any row may lose a value despite them. */
+  chooseTargets(): { readonly targets: ReadonlyMap<string, string>; readonly hasLosses: boolean } {
+    const chosen = new Map<string, string>();
+    let hasLosses = this.#sources.size === MAX_TRACKED_FIELDS;
+    for (const [source, { rows, targets }] of this.#sources) {
+      // A field that `upgrade` does not fill must be a twin: equal in all rows, and missing wherever the source is.
+      const [best] = [...targets]
+        .filter(
+          ([field, target]) =>
+            target.isCopy || (target.rows === rows && this.#shown.get(field)?.rows === rows),
+        )
+        .sort(([, one], [, other]) => other.rows - one.rows);
+      if (best !== undefined) chosen.set(source, best[0]);
+      hasLosses ||= best?.[1].rows !== rows;
+    }
+    return { targets: chosen, hasLosses };
+  }
+}

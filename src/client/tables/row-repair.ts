@@ -1,0 +1,117 @@
+/**
+ * Encodes a row that older code has written after a migration. The row may have both an old field and its successor, and only the
+ * application knows which of them is right.
+ *
+ * Invariants:
+ * - a repair removes no stored field, and replaces a value only if an index needs that;
+ * - the repaired row is read as it was before.
+ */
+import { invariant, QuoinError } from '../../base/errors.js';
+import { findDifferingPath, getOwnField, hasFields } from '../json/values.js';
+import {
+  type FieldPath,
+  listChildPaths,
+  listFieldValues,
+  mapFieldValues,
+  removeField,
+} from './field-paths.js';
+import { parseStoredFields, type StoredFields } from './layout.js';
+import { type EncodedRow, type RowFormat, toRowBytes } from './row-format.js';
+import { quoteTuple } from './tuples.js';
+
+export interface RepairedRow extends EncodedRow {
+  /** The fields whose stored values a read does not show. */
+  readonly hiddenFields: readonly string[];
+}
+
+/** Each field costs several validations, and a row may use its fields as a map. */
+export const MAX_HIDDEN_FIELDS = 100;
+
+const areEqual = (one: unknown, other: unknown): boolean => findDifferingPath(one, other) === undefined;
+
+/** Adds the fields that only `other` has, at any depth. */
+function addMissingFields<Value>(value: Value, other: unknown): Value {
+  if (Array.isArray(value) && Array.isArray(other) && value.length === other.length)
+    return value.map((element: unknown, at) => addMissingFields(element, other[at])) as Value;
+  if (!hasFields(value) || !hasFields(other)) return value === undefined ? (other as Value) : value;
+  return Object.fromEntries(
+    Object.keys({ ...value, ...other }).map((name) => [
+      name,
+      addMissingFields(getOwnField(value, name), getOwnField(other, name)),
+    ]),
+  ) as Value;
+}
+
+function alterValue(value: unknown): unknown {
+  if (typeof value === 'boolean') return !value;
+  if (typeof value === 'number') return value + 1;
+  return typeof value === 'string' || value === null ? `x${value}` : value;
+}
+
+/** Equal values would not prove that `upgrade` has carried a field over, so the row is read without it and with another value. */
+async function affectsRead(format: RowFormat, stored: StoredFields, path: FieldPath): Promise<boolean> {
+  const read = (row: StoredFields) => format.decode('', toRowBytes(row)).catch(() => ({}));
+  const first = await read(stored);
+  const varied = [
+    await read(removeField(stored, path)),
+    await read(mapFieldValues(stored, path, alterValue)),
+  ];
+  // A default may differ at each read.
+  const last = await read(stored);
+  const differs = (row: object, name: string) => !areEqual(getOwnField(first, name), getOwnField(row, name));
+  return varied.some((row) =>
+    Object.keys({ ...first, ...row }).some((name) => differs(row, name) && !differs(last, name)),
+  );
+}
+
+async function listHiddenFields(
+  format: RowFormat,
+  before: StoredFields,
+  repaired: StoredFields,
+  migrated: EncodedRow,
+): Promise<string[]> {
+  const hidden: string[] = [];
+  let probes = 0;
+  const visit = async (path: FieldPath): Promise<void> => {
+    const kept = listFieldValues(repaired, path);
+    const shown = listFieldValues(migrated.value, path);
+    if (areEqual(kept, shown)) return;
+    if (shown.length === 0) {
+      if (++probes <= MAX_HIDDEN_FIELDS && !(await affectsRead(format, before, path)))
+        hidden.push(path.join('.'));
+    } else if (kept.every(hasFields)) for (const child of listChildPaths(before, path)) await visit(child);
+    else if (!areEqual(kept, listFieldValues(migrated.stored, path))) hidden.push(path.join('.'));
+  };
+  await visit([]);
+  return hidden;
+}
+
+/** `migrated` is what a migration would make of the stored `bytes`. Rejects with CONDITION_FAILED if a field would have to go. */
+export async function encodeRepairedRow(
+  format: RowFormat,
+  migrated: EncodedRow,
+  bytes: Buffer,
+  indexedFields: readonly string[],
+): Promise<RepairedRow> {
+  const before = parseStoredFields(bytes);
+  const after = parseStoredFields(toRowBytes(migrated.stored));
+  const indexed = {
+    ...before,
+    ...Object.fromEntries(Object.entries(after).filter(([name]) => indexedFields.includes(name))),
+  };
+  // An `upgrade` may recognize today's form by one field, and then misread a row that has only a part of that form.
+  for (const stored of [addMissingFields(indexed, after), indexed, addMissingFields(after, before)]) {
+    if (!areEqual(stored, after) && !(await format.readsAs(stored, migrated.value))) continue;
+    invariant(
+      !hasFields(before) || Object.keys(before).every((name) => stored[name] !== undefined),
+      'a repair removes no stored field',
+    );
+    const hiddenFields = await listHiddenFields(format, before, stored, { ...migrated, stored: after });
+    return { ...migrated, stored, hiddenFields };
+  }
+  const removed = Object.keys(before).filter((name) => !Object.hasOwn(after, name));
+  throw new QuoinError(
+    'CONDITION_FAILED',
+    `row ${quoteTuple(migrated.id)} needs rewrite(), because it would be misread if it kept ${removed.join(', ') || 'its old fields'}`,
+  );
+}

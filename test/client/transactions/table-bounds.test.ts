@@ -1,0 +1,98 @@
+/** Ranges of tables by name, bounds of the wrong type, and the filter of a page. */
+import { expect, test } from 'vitest';
+import { z } from 'zod';
+import type { Bucket } from '../../../src/client/index.js';
+import { beforeEachWithBucket, recordWarnings } from './setup.js';
+
+const toDay = (day: number): Date => new Date(Date.UTC(2020, 0, day));
+
+let bucket: Bucket;
+beforeEachWithBucket('an embedded node', (fresh) => {
+  bucket = fresh;
+});
+
+async function openReadings(days = 3) {
+  const Reading = z.object({ sensor: z.string(), at: z.coerce.date(), day: z.int() });
+  const readings = bucket.table('readings', Reading, {
+    key: ['sensor', 'at'],
+    indexes: { byDay: ['day'] },
+    version: 1,
+  });
+  for (const sensor of ['1', '10', 's'])
+    await readings.setMany(Array.from({ length: days }, (_, day) => ({ sensor, at: toDay(day), day })));
+  return readings;
+}
+
+test.each([
+  [{ sensor: '1' }, '1/0 1/1 1/2'],
+  [{ at: toDay(1), sensor: '1' }, '1/1'],
+  [{ sensor: '1', at: { lt: toDay(1) } }, '1/0'],
+  [{ sensor: '1', at: { lte: toDay(1) } }, '1/0 1/1'],
+  [{ sensor: '1', at: { gt: toDay(1) } }, '1/2'],
+  [{ sensor: '1', at: { gte: toDay(1), lt: toDay(2) } }, '1/1'],
+  [{ sensor: '1', at: { gt: toDay(2), lt: toDay(0) } }, ''],
+  [{ sensor: { lte: '1' } }, '1/0 1/1 1/2'],
+  [{ sensor: { gt: '1', startsWith: '1' } }, '10/0 10/1 10/2'],
+])('where %j reads and clears the rows %j', async (where, expected) => {
+  const readings = await openReadings();
+  const { rows } = await readings.page({ where });
+  expect(rows.map(({ sensor, day }) => `${sensor}/${day}`).join(' ')).toBe(expected);
+  expect([await readings.clear({ where }), await readings.count()]).toEqual([rows.length, 9 - rows.length]);
+});
+
+test.each([
+  [{ to: [toDay(1)] }, 'a date for the field sensor'],
+  [{ from: [5] }, 'a number for the field sensor'],
+  [{ prefix: ['1'], from: [toDay(1).getTime()] }, 'a number for the field at'],
+  [{ where: { sensor: '1', at: { lt: 'yesterday' } } }, 'text for the field at'],
+  [{ where: { at: { lt: toDay(1) } } }, 'one value for the field sensor'],
+  [{ where: { sensor: '1', day: 1 } }, 'the field day'],
+  [{ where: { sensor: undefined } }, 'undefined for the field sensor'],
+  [{ where: { sensor: '1', at: { lt: undefined } } }, 'undefined for the field at'],
+  [{ where: { sensor: '1', at: { before: toDay(1) } } }, 'unknown operator before'],
+  [{ where: { sensor: '1' }, to: ['s'] }, 'combined with to'],
+  [{ where: {} }, 'an empty where'],
+  [{ where: { sensor: {} } }, 'an empty condition'],
+  [{ where: { sensor: { startsWith: '' } } }, 'an empty condition'],
+  [{ after: '' }, 'an empty after'],
+  [{ filter: () => false }, 'no option filter'],
+])('clear rejects %j before it deletes a row', async (range, message) => {
+  recordWarnings();
+  const readings = await openReadings();
+  await expect(readings.clear(range as never)).rejects.toThrow(message);
+  expect(await readings.count()).toBe(9);
+});
+
+test('a read warns of a bound of another type, also in an index', async () => {
+  const warnings = recordWarnings();
+  const byDay = (await openReadings()).index('byDay');
+  expect([await byDay.count({ where: { day: { lt: 1 } } }), warnings]).toEqual([3, []]);
+  expect(await byDay.count({ to: ['1' as never] })).toBe(9);
+  expect(warnings).toEqual([expect.stringContaining('text for the field day')]);
+});
+
+test('clear takes either type of a key with mixed types, also one that no row has', async () => {
+  const things = bucket.table('things', z.object({ id: z.union([z.int(), z.string()]) }), { key: ['id'] });
+  await things.setMany([{ id: 1 }, { id: 2 }, { id: 'a' }, { id: 'b' }]);
+  expect([await things.clear({ to: ['b'] }), await things.clear({ from: [0] })]).toEqual([3, 1]);
+});
+
+test('a filter fills its page from beyond the first batch of rows, and the next page continues there', async () => {
+  const readings = await openReadings(120);
+  const range = { limit: 2, filter: ({ day }: { day: number }) => day === 110 };
+  const readPages = async (source: {
+    page(options: typeof range & { after: string | undefined }): ReturnType<typeof readings.page>;
+  }) => {
+    const first = await source.page({ ...range, after: '' });
+    const second = await source.page({ ...range, after: first.next });
+    expect([first, second]).toMatchObject([
+      { rows: [{ sensor: '1' }, { sensor: '10' }] },
+      { rows: [{ sensor: 's' }], next: undefined },
+    ]);
+  };
+  const warnings = recordWarnings();
+  await readPages(readings);
+  await readPages(readings.index('byDay'));
+  await bucket.transaction((tx) => readPages(tx.table(readings)));
+  expect(warnings).toEqual([]);
+});

@@ -1,0 +1,97 @@
+/** A field gets another name: what the preview finds, and what becomes of the writes of older code. */
+import { expect, test } from 'vitest';
+import { z } from 'zod';
+import type { Bucket } from '../../../src/client/index.js';
+import { beforeEachWithBucket, collect, recordWarnings } from './setup.js';
+
+type Upgrade = (row: Record<string, unknown>) => unknown;
+
+const COMMON = { id: z.int(), active: z.boolean().default(true) };
+const Before = z.object({ ...COMMON, admin: z.boolean().optional(), mail: z.string().optional() });
+const After = z.object({
+  ...COMMON,
+  isAdmin: z.boolean().default(false),
+  email: z.string().toLowerCase().optional(),
+});
+
+let bucket: Bucket;
+beforeEachWithBucket('an embedded node', (fresh) => {
+  bucket = fresh;
+});
+
+const openBefore = (upgrade: Upgrade = (row) => row) =>
+  bucket.table('guests', Before, { key: ['id'], version: 1, upgrade });
+const openAfter = (upgrade: Upgrade) => bucket.table('guests', After, { key: ['id'], version: 2, upgrade });
+const readStored = async (part: string): Promise<string> =>
+  (await collect(bucket.entries({ prefix: `table:guests:${part}:` }))).map(({ value }) => value).join();
+
+test.each<[string, Upgrade, string[]]>([
+  ['a correct renaming', ({ admin, mail, ...row }) => ({ isAdmin: admin, email: mail, ...row }), []],
+  [
+    'a wrong source',
+    ({ admin: _, mail, ...row }) => ({ isAdmin: row.admin, email: mail, ...row }),
+    ['admin'],
+  ],
+  ['a misspelt target', ({ admin, mail, ...row }) => ({ isAdmin: admin, emial: mail, ...row }), ['mail']],
+  ['a default that overwrites', (row) => ({ ...row, active: true }), ['active']],
+])('the preview of %s reports the fields that it loses', async (_, upgrade, fields) => {
+  await openBefore().setMany(
+    [0, 1, 2, 3].map((id) => ({ id, active: id !== 1, admin: id === 0, mail: `M${id}` })),
+  );
+  const { lostFields } = await openAfter(upgrade).prepare({ dryRun: true });
+  expect(lostFields.map(({ field }) => field)).toEqual(fields);
+});
+
+test.each([{ dryrun: true }, { dry_run: true }, { drRun: true }, 'dryRun', true])(
+  'prepare rejects %j instead of migrating',
+  async (options) => {
+    await openBefore().set({ id: 1, mail: 'kept' });
+    await expect(openAfter(({ id }) => ({ id })).prepare(options as never)).rejects.toThrow('dryRun');
+    expect(await readStored('row')).toContain('kept');
+  },
+);
+
+test('a repair keeps a value of older code that the new code does not show, and warns of it', async () => {
+  const warnings = recordWarnings();
+  const [before, after] = [openBefore(), openAfter(({ mail, ...row }) => ({ email: mail, ...row }))];
+  await before.set({ id: 1, mail: 'first' });
+  await after.prepare();
+  await before.set({ id: 1, mail: 'second' });
+  await after.prepare();
+  expect(await before.get(1)).toMatchObject({ mail: 'second' });
+  expect(warnings).toEqual([expect.stringContaining('the field mail in 1 row')]);
+});
+
+test("with the manual's two deploys, each version reads every write of the other, before and after a repair", async () => {
+  const warnings = recordWarnings();
+  const before = openBefore(({ email, ...row }) => ({ mail: email, ...row }));
+  const after = openAfter(({ mail, ...row }) => ({ ...row, email: mail ?? row.email }));
+  const writes = [
+    (mail: string) => before.set({ id: 1, mail }),
+    (mail: string) => before.update(1, { mail }),
+    (email: string) => after.set({ id: 1, email }),
+    (email: string) => after.update(1, (row) => ({ ...row, email })),
+  ];
+  for (const [step, write] of writes.flatMap((one) => writes.flatMap((other) => [one, other])).entries())
+    for (const act of [() => write(`m${step}`), () => before.prepare(), () => after.prepare()]) {
+      await act();
+      expect([(await before.get(1))?.mail, (await after.get(1))?.email]).toEqual([`m${step}`, `m${step}`]);
+    }
+  expect(warnings.filter((text) => text.includes('does not show'))).toEqual([]);
+});
+
+test('after a rollback, a table that is cleared keeps no marks', async () => {
+  const before = openBefore();
+  await openAfter((row) => row).prepare();
+  await before.setMany([{ id: 1 }, { id: 2 }]);
+  expect(await readStored('old')).not.toBe('');
+  await before.clear();
+  expect(await readStored('old')).toBe('');
+});
+
+test('update keeps the stored value of another field whose schema has a fallback', async () => {
+  await openBefore().set({ id: 1, mail: 'newer' });
+  const Narrow = z.object({ ...COMMON, mail: z.enum(['known']).catch('known') });
+  await bucket.table('guests', Narrow, { key: ['id'], version: 1 }).update(1, { active: false });
+  expect(await openBefore().get(1)).toMatchObject({ active: false, mail: 'newer' });
+});
