@@ -1,6 +1,8 @@
 /** Everything that the command line uses of its process, so that tests can call `run` as a shell does. */
 
+import { once } from 'node:events';
 import { relative } from 'node:path';
+import { Writable } from 'node:stream';
 import type { Command } from 'commander';
 import { visibleLine } from '../base/visible-text.js';
 
@@ -52,6 +54,11 @@ export function printLine(output: Output, text: string): void {
 
 export function printJson(io: CliIo, value: unknown): void {
   printLine(io.stdout, visibleLine(JSON.stringify(value)));
+}
+
+/** Waits for a slow reader, because a stream keeps in memory all that it has not written yet. */
+export async function untilDrained(output: Output): Promise<void> {
+  if (output instanceof Writable && output.writableNeedDrain) await once(output, 'drain');
 }
 
 /** Reads stdin until its end. */

@@ -1,7 +1,11 @@
-/** `quoin table list`, `quoin table rows NAME` and `quoin table count NAME` */
+/** `quoin table list`, `quoin table rows NAME`, `quoin table count NAME` and `quoin table export NAME` */
 import type { Command } from 'commander';
 import { plural } from '../../../api/status/figures.js';
+import { QuoinError } from '../../../base/errors.js';
 import { visibleLine } from '../../../base/visible-text.js';
+import type { Bucket } from '../../../client/bucket/bucket.js';
+import { toReadableKey } from '../../../client/inspection/structure-keys.js';
+import { exportRows } from '../../../client/inspection/table-export.js';
 import {
   countRows,
   formatRowCell,
@@ -13,7 +17,7 @@ import {
   type RowRangeQuery,
   readRowPage,
 } from '../../../client/inspection/tables.js';
-import { type CliContext, type CliIo, printJson, printLine } from '../../io.js';
+import { type CliContext, type CliIo, printJson, printLine, untilDrained } from '../../io.js';
 import { formatTable } from '../../table.js';
 import {
   addStructureSubcommand,
@@ -36,6 +40,24 @@ function printGrid(io: CliIo, { items, columns, omittedColumnCount, invalid, nex
   printNextPage(io, next);
 }
 
+async function printAllRows(io: CliIo, bucket: Bucket, name: string): Promise<void> {
+  let invalidCount = 0;
+  for await (const batch of exportRows(bucket, name)) {
+    for (const { key, row, expiresAt } of batch)
+      if (row === undefined) {
+        invalidCount++;
+        printLine(io.stderr, `${visibleLine(toReadableKey(key))} holds no JSON object.`);
+      } else printJson(io, { row, expiresAt });
+    await untilDrained(io.stdout);
+  }
+  if (invalidCount > 0)
+    throw new QuoinError(
+      'WRONG_TYPE',
+      `the export lacks ${plural(invalidCount, 'row')} that other code has overwritten`,
+      { remedy: 'All other rows were exported.' },
+    );
+}
+
 function withRange(command: Command): Command {
   return command
     .argument('<name>', 'the table')
@@ -51,7 +73,7 @@ function withRange(command: Command): Command {
 export function addTableCommand(program: Command, { io }: CliContext): void {
   const parent = program
     .command('table')
-    .description('list tables, and print or count their rows')
+    .description('list tables, and print, count or export their rows')
     .addHelpText('after', '\nExamples:\n  $ quoin table list\n  $ quoin table rows tickets');
   addStructureSubcommand(parent, 'list', 'a JSON list')
     .description('list the tables of a bucket, with their keys and indexes')
@@ -105,5 +127,12 @@ Examples:
         if (options.json === true) printJson(io, { count });
         else printLine(io.stdout, String(count));
       }),
+    );
+  addStructureSubcommand(parent, 'export', 'JSON lines, as without this option')
+    .argument('<name>', 'the table')
+    .description('print all rows as they are stored, each as a line of JSON with row and expiresAt')
+    .addHelpText('after', '\nExamples:\n  $ quoin table export tickets > tickets.jsonl')
+    .action((name: string, options: StructureOptions) =>
+      withBucketHandle(options, io, (bucket) => printAllRows(io, bucket, name)),
     );
 }
