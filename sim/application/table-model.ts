@@ -12,6 +12,9 @@ export interface UserRow {
   readonly rank: number;
   /** Version 2 adds this field. */
   readonly city?: string;
+  /** The id of the latest write. Version 2 renames this field to `label`. */
+  readonly tag?: string | undefined;
+  readonly label?: string | undefined;
 }
 
 export interface ModelRow {
@@ -55,6 +58,8 @@ export class TableModel {
       const byId = new Map(found.map((row) => [row.id, row]));
       instance.require(byId.size === found.length, 'table rows', 'a read has a row twice');
       for (const { writes } of found) for (const id of writes) this.#seen.add(id);
+      for (const { id, writes, tag, label = tag } of found)
+        instance.require(label === writes.at(-1), 'migrations', `the renamed field of row ${id} is outdated`);
       for (const { row, writes, deletion } of before) {
         const stored = byId.get(row.id);
         const lost = writes.filter((id) => stored?.writes.includes(id) !== true);

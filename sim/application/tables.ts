@@ -18,15 +18,17 @@ const DEPLOY_AFTER_OPERATIONS = 25;
 const REPLACEMENT_RATE = 0.01;
 /** Other processes can starve the reader of a whole table. */
 const MAX_SNAPSHOT_RUNS = 3;
+/** After the migration has begun, one of this many starts is a rollback to the old code. */
+const STARTS_PER_ROLLBACK = 3;
 const ROW_TTL_MS = 30 * 86_400_000;
 const INDEXED_FIELDS = { byEmail: 'email', byTeam: 'team', byRank: 'rank', byCity: 'city' } as const;
 
 type IndexName = keyof typeof INDEXED_FIELDS;
 
 function declareUsers({ bucket }: ApplicationInstance, isNew: boolean) {
-  const schema = createSchema<UserRow>(({ id, writes, email, team, rank, city }) => ({
+  const schema = createSchema<UserRow>(({ id, writes, email, team, rank, city, tag, label }) => ({
     ...{ id, writes, email, team, rank },
-    ...(isNew && { city: city ?? 'nowhere' }),
+    ...(isNew ? { city: city ?? 'nowhere', label } : { tag }),
   }));
   const added = { byRank: ['rank'], byCity: ['city'] } as const;
   return bucket.table('users', schema, {
@@ -34,7 +36,10 @@ function declareUsers({ bucket }: ApplicationInstance, isNew: boolean) {
     unique: { byEmail: ['email'] },
     indexes: { byTeam: ['team'], ...(isNew ? added : ({} as typeof added)) },
     version: isNew ? 2 : 1,
-    ...(isNew && { upgrade: (stored: unknown) => ({ city: 'upgraded', ...(stored as object) }) }),
+    // These are the two deploys with which the manual renames a field.
+    upgrade: isNew
+      ? ({ tag, ...row }: Record<string, unknown>) => ({ city: 'upgraded', ...row, label: tag ?? row.label })
+      : ({ label, ...row }: Record<string, unknown>) => ({ tag: label, ...row }),
   });
 }
 
@@ -50,6 +55,7 @@ export class TableApplication implements Application {
   readonly #watcher: TableWatcher;
   #operations = 0;
   #emails = 0;
+  #laterStarts = 0;
   #stage: 'old' | 'deployed' | 'migrating' = 'old';
 
   constructor(world: ApplicationWorld) {
@@ -58,7 +64,8 @@ export class TableApplication implements Application {
   }
 
   start(instance: ApplicationInstance): ApplicationOperation {
-    const isNew = this.#stage !== 'old';
+    const isRollback = this.#stage === 'migrating' && ++this.#laterStarts % STARTS_PER_ROLLBACK === 0;
+    const isNew = this.#stage !== 'old' && !isRollback;
     const user = { instance, users: declareUsers(instance, isNew), isNew };
     let startup: Promise<boolean> | undefined;
     return async (random) => {
@@ -82,7 +89,10 @@ export class TableApplication implements Application {
     for (const row of this.#model.rows) row.mustBeMigrated = true;
     const rows = await this.#verifySnapshot(user);
     const marks = await collectValues(instance.bucket.entries({ prefix: 'table:users:old:' }));
-    const left = marks.length + (await user.users.rewrite());
+    // A repair keeps the old name of the renamed field, which a rewrite removes.
+    const stored = await collectValues(instance.bucket.entries({ prefix: 'table:users:row:' }));
+    const repaired = stored.filter((row) => row.includes('"tag"') && row.includes('"label"'));
+    const left = marks.length + (await user.users.rewrite()) - repaired.length;
     instance.require(left === 0, 'migrations', `prepare() has left ${left} marks or stale rows`);
     this.#model.verifyWrites(instance, rows);
     // Readers skip an entry without its row, so the keys are counted too.
@@ -164,12 +174,13 @@ export class TableApplication implements Application {
     return this.#model.claim(`e${number}`, id);
   }
 
-  #drawValue(row: ModelRow, random: SeededRandom): UserRow {
+  #drawValue({ isNew }: TableUser, row: ModelRow, random: SeededRandom): UserRow {
     row.inserts++;
     const writes = [this.#model.outcomes.createId()];
     return {
       id: row.id,
       writes,
+      [isNew ? 'label' : 'tag']: writes[0],
       email: this.#drawEmail(row, random),
       team: row.team,
       rank: random.integer(9),
@@ -204,7 +215,7 @@ export class TableApplication implements Application {
 
   async #insert(user: TableUser, row: ModelRow, random: SeededRandom): Promise<void> {
     const { instance, users } = user;
-    const value = this.#drawValue(row, random);
+    const value = this.#drawValue(user, row, random);
     const options = row.expires ? { ttlMs: ROW_TTL_MS } : {};
     const write = random.pick<() => Promise<unknown>>([
       () => users.insert(value, options),
@@ -219,7 +230,7 @@ export class TableApplication implements Application {
     const rows = [1, 2].map(() =>
       Object.assign(this.#addRow(random), { isContested: false, expires: false }),
     );
-    const values = rows.map((row) => this.#drawValue(row, random));
+    const values = rows.map((row) => this.#drawValue(user, row, random));
     const emails = values.map(({ email }) => email);
     const write = user.users.setMany(values).then(() => true);
     await Promise.all(rows.map((row, at) => this.#write(user, row, values[at]!.writes[0]!, emails, write)));
@@ -234,6 +245,7 @@ export class TableApplication implements Application {
       const change = (old: UserRow): UserRow => ({
         ...old,
         writes: [...old.writes, id],
+        [user.isNew ? 'label' : 'tag']: id,
         rank,
         email: emails[0] ?? old.email,
       });

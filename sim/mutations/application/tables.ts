@@ -1,6 +1,6 @@
 /** Planted bugs in tables. */
 import { hasErrorCode } from '../../../src/client/bucket/key-errors.js';
-import { TableLayout } from '../../../src/client/tables/layout.js';
+import { parseStoredFields, TableLayout } from '../../../src/client/tables/layout.js';
 import { TableReader } from '../../../src/client/tables/reader.js';
 import { RowFormat } from '../../../src/client/tables/row-format.js';
 import { BucketTable } from '../../../src/client/tables/table.js';
@@ -170,6 +170,16 @@ export const TABLE_MUTATIONS: readonly Mutation[] = [
       sentence: 'A write drops the fields that its schema does not know.',
       checker: 'migrations',
       apply: () => patchMethod(RowFormat.prototype, 'keepUnknownFields', () => async (row) => row.stored),
+    },
+    {
+      name: 'old-name-undoes-a-write',
+      sentence: 'A write keeps the fields that upgrade has renamed.',
+      checker: 'migrations',
+      apply: () =>
+        patchMethod(RowFormat.prototype, 'keepUnknownFields', () => async (row, replaced) => ({
+          ...parseStoredFields(replaced),
+          ...row.stored,
+        })),
     },
     {
       name: 'new-code-writes-unprepared',
