@@ -96,9 +96,6 @@ describe.each(['HTTP', 'the Redis protocol', 'an embedded node'] as const)('a bu
     await expect(held.release()).rejects.toMatchObject({ code: 'LOCK_LOST', key: 'gate' });
     const call = bucket.lock('gate', () => bucket.delete('{lock:gate}'), options);
     await expect(call).rejects.toMatchObject({ code: 'LOCK_LOST' });
-    let runs = 0;
-    await bucket.elect('gate', async () => ++runs === 1 && (await bucket.delete('{lock:gate}')), options);
-    expect(runs).toBe(2);
   });
 
   test('elect campaigns again after the leader has lost its lock', async () => {

@@ -19,6 +19,7 @@ import type { HashHandle, ListHandle, SetHandle, SortedSetHandle } from '../coll
 import { CheckedBucket } from '../json/json-bucket.js';
 import type { JsonOptions } from '../json/options.js';
 import type { StandardSchema } from '../json/standard-schema.js';
+import { noteFailedWrite } from '../locks/fenced-writes.js';
 import { acquireLock, elect, type Work, withLock } from '../locks/lock.js';
 import type { LockQueues } from '../locks/lock-queue.js';
 import type {
@@ -249,6 +250,7 @@ export class BucketHandle implements Bucket, TransactionalBucket, CollectionComm
     try {
       return await this.transport.call(name, key, args, signal);
     } catch (error) {
+      noteFailedWrite(error, (args as ChangeOptions).token);
       throw addKeyToError(error, key, signal);
     }
   }
@@ -257,7 +259,12 @@ export class BucketHandle implements Bucket, TransactionalBucket, CollectionComm
     const outcome = this.transport.commit(steps, parseFencingToken(options), options.signal);
     if (isAnyRunTracked())
       for (const { key } of steps.filter(isWritingStep)) noteOuterWrite(this, key, outcome);
-    return (await unlessConditionFails(outcome)) ?? false;
+    try {
+      return (await unlessConditionFails(outcome)) ?? false;
+    } catch (error) {
+      noteFailedWrite(error, options.token);
+      throw error;
+    }
   }
 
   async runCommand(command: CollectionCommand, options: ChangeOptions | undefined): Promise<PlainReply> {
@@ -267,6 +274,7 @@ export class BucketHandle implements Bucket, TransactionalBucket, CollectionComm
       if (command.isWrite && isAnyRunTracked()) noteOuterWrite(this, command.key, outcome);
       return await outcome;
     } catch (error) {
+      noteFailedWrite(error, fencingToken);
       throw addKeyToError(error, command.key, options?.signal);
     }
   }

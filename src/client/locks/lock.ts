@@ -4,6 +4,7 @@ import { QuoinError } from '../../base/errors.js';
 import { type Bytes, copyToBuffer } from '../bucket/bucket.js';
 import { quoteKeyText, toKeyText } from '../bucket/key-errors.js';
 import { onAbort, sleepOn, unlessAborted } from '../signals.js';
+import { watchFencedWrites } from './fenced-writes.js';
 import { isTransientError, Lease } from './lease.js';
 import type { LockQueues, LockTicket } from './lock-queue.js';
 import {
@@ -194,9 +195,17 @@ export async function elect<Result>(
       await sleepOn(queues.clock.runtime, PAUSE_MS, signal);
       continue;
     }
+    let finished: { readonly result: Result } | undefined;
+    const lead = async (held: HeldLock): Promise<Result> => {
+      const outcome = await watchFencedWrites(held.token, () => work(held));
+      if (!outcome.isFenced && !held.signal.aborted) finished = outcome;
+      return outcome.result;
+    };
     try {
-      return await runWithLease(lease, work, signal);
+      return await runWithLease(lease, lead, signal);
     } catch (error) {
+      // A loss that only the release reveals has not interrupted the work, which must therefore not run again.
+      if (finished !== undefined) return finished.result;
       // Work that is interrupted may end with any error.
       if (signal.aborted || (lease.loss === undefined && !isLoss(error))) throw error;
     }

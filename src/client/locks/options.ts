@@ -55,7 +55,7 @@ export interface JobOptions extends ElectionOptions {
   readonly runs?: 'at-least-once' | 'at-most-once';
   /** A run that is late by more than this many milliseconds is skipped. Default: the latest missed run always happens. */
   readonly maxDelayMs?: number;
-  /** Receives errors that the job throws. Default: they are emitted as process warnings. */
+  /** Receives errors that the job throws, and the first one that holds up the schedule. Default: they are emitted as process warnings. */
   readonly onError?: (error: unknown) => void;
 }
 

@@ -5,17 +5,21 @@
  * its record (`last-run.ts`), or take over if the first one has died. That holds the latest settled time: that of a run that has
  * finished (at least once), or that is about to start (at most once). Runs that were missed while no process was running are made
  * up for by a single run.
+ *
+ * Invariants:
+ * - only a stop, a closed store or the last scheduled time ends the loop;
+ * - a process retries the record of a run that it has finished, never the run.
  */
 
 import { asError, QuoinError } from '../../base/errors.js';
 import { checkCallback } from '../bucket/arguments.js';
 import type { Bucket, Bytes } from '../bucket/bucket.js';
 import { LAST_RUN_SUFFIX } from '../bucket/derived-keys.js';
-import { quoteKeyText } from '../bucket/key-errors.js';
+import { hasErrorCode, quoteKeyText } from '../bucket/key-errors.js';
 import { KnownOptions, warn } from '../known-options.js';
 import { linkSignals, sleepOn } from '../signals.js';
 import { CronTimes } from './cron-times.js';
-import { LastRun } from './last-run.js';
+import { LastRun, type RunRecord } from './last-run.js';
 import { isTransientError } from './lease.js';
 import { withLock } from './lock.js';
 import type { LockQueues } from './lock-queue.js';
@@ -63,6 +67,10 @@ export class Schedule implements ScheduledJob {
   readonly #signal: AbortSignal;
   readonly #ended: Promise<void>;
   #settledMs: number;
+  /** The time of a run that this process has finished, but has not been able to record. */
+  #unrecordedMs: number | undefined;
+  /** The errors since the last success, without transient ones. */
+  #failures = 0;
 
   /** Throws WRONG_ARGUMENTS. */
   constructor(
@@ -113,18 +121,25 @@ export class Schedule implements ScheduledJob {
     while (!signal.aborted) {
       try {
         this.#settledMs = await this.#settle();
+        this.#failures = 0;
         const nextMs = this.#times.nextAfter(this.#settledMs);
         if (nextMs === undefined) return;
         await this.#waitUntil(nextMs);
       } catch (error) {
-        if (signal.aborted) return;
-        if (!isTransientError(error) && !(error instanceof QuoinError && error.code === 'LOCK_LOST')) {
-          this.#report(error);
-          return;
-        }
-        await sleepOn(this.#locks.clock, RETRY_MS, signal);
+        await this.#pauseAfter(error, signal);
       }
     }
+  }
+
+  /** A bucket or a right may be missing for long, so only the first error is reported, and the pauses grow. */
+  async #pauseAfter(error: unknown, signal: AbortSignal): Promise<void> {
+    if (signal.aborted) return;
+    const isTransient = isTransientError(error) || hasErrorCode(error, 'LOCK_LOST');
+    const pauseMs = isTransient ? RETRY_MS : Math.min(RETRY_MS * 2 ** this.#failures, MAX_BACKOFF_MS);
+    if (!isTransient && this.#failures++ === 0) this.#report(error);
+    // Some stores have no signal. With one, CLOSED may also come from a single node that has stopped.
+    if (this.#locks.closing === undefined && hasErrorCode(error, 'CLOSED')) this.#stopping.abort(error);
+    else await sleepOn(this.#locks.clock, pauseMs, signal);
   }
 
   async #waitUntil(timeMs: number): Promise<void> {
@@ -177,10 +192,24 @@ export class Schedule implements ScheduledJob {
       return dueMs;
     }
     if (isAtMostOnce && !(await lastRun.write(record, dueMs))) return dueMs;
-    if (!(await this.#work(held, dueMs))) return dueMs;
-    if (!isAtMostOnce && (await lastRun.write(record, dueMs))) return dueMs;
+    if (dueMs !== this.#unrecordedMs && !(await this.#work(held, dueMs))) return dueMs;
+    if (!isAtMostOnce && (await this.#recordRun(held, record, dueMs))) return dueMs;
     if (!held.signal.aborted) await this.#checkRecord(isAtMostOnce ? dueMs : settledMs, dueMs);
     return dueMs;
+  }
+
+  /** Keeps the lock while it retries, because the next holder would repeat the run. Returns false if the record has changed. */
+  async #recordRun({ signal }: HeldLock, record: RunRecord, dueMs: number): Promise<boolean> {
+    this.#unrecordedMs = dueMs;
+    for (;;)
+      try {
+        const isWritten = await this.#lastRun.write(record, dueMs);
+        if (isWritten) this.#unrecordedMs = undefined;
+        return isWritten;
+      } catch (error) {
+        if (signal.aborted || this.#times.latestBetween(dueMs, this.#nowMs) !== undefined) throw error;
+        await this.#pauseAfter(error, signal);
+      }
   }
 
   /**
@@ -212,6 +241,10 @@ export class Schedule implements ScheduledJob {
   }
 
   #report(error: unknown): void {
-    (this.#options.onError ?? emitAsWarning)(error);
+    try {
+      (this.#options.onError ?? emitAsWarning)(error);
+    } catch (thrown) {
+      emitAsWarning(thrown);
+    }
   }
 }

@@ -131,12 +131,47 @@ test.each(['NO_LEADER', 'OUTCOME_UNKNOWN', 'LOCK_LOST'] as const)(
   },
 );
 
-test('a job reports a final error once, and ends', async () => {
-  const { bucket, minutes, errors, start } = await openSchedule(-1);
-  vi.spyOn(bucket, 'getEntry').mockRejectedValueOnce(new QuoinError('NOT_PERMITTED', 'denied'));
-  start();
+test.each(['NOT_PERMITTED', 'UNKNOWN_BUCKET', 'DIRECTORY_LOST', 'CLOSED'] as const)(
+  'a job reports %s once, and runs again when that has passed',
+  async (code) => {
+    const { bucket, minutes, errors, start } = await openSchedule(-1);
+    const getEntry = vi.spyOn(bucket, 'getEntry').mockRejectedValue(new QuoinError(code, 'failed'));
+    start();
+    await pass(10 * MINUTE_MS);
+    getEntry.mockRestore();
+    await pass(MINUTE_MS);
+    expect([minutes, errors]).toMatchObject([[10, 11], [{ code }]]);
+  },
+);
+
+test.each(['keeps', 'loses'])(
+  'a job whose record fails retries only that, if it %s its lock meanwhile',
+  async (lock) => {
+    const { bucket, other, minutes, start } = await openSchedule(-1);
+    const write = vi.spyOn(bucket, 'compareAndSet').mockRejectedValue(new QuoinError('NO_LEADER', 'failed'));
+    start();
+    await pass(1500);
+    await expect(other.lock(Buffer.from('tick:last'), () => {}, { waitMs: 0 })).rejects.toThrow(
+      'others have held',
+    );
+    if (lock === 'loses') await other.delete('{lock:tick:last}');
+    await pass(20_000);
+    write.mockRestore();
+    await pass(2000);
+    expect([minutes, await bucket.getText('tick:last')]).toEqual([[0], toTime(0)]);
+  },
+);
+
+test('an onError that throws neither repeats a run nor ends the job', async () => {
+  const { minutes, start } = await openSchedule(-1);
+  const warning = vi.spyOn(process, 'emitWarning').mockReturnValue();
+  onTestFinished(() => warning.mockRestore());
+  const fail = (): never => {
+    throw new Error('failed');
+  };
+  start({ onError: fail }, fail);
   await pass(MINUTE_MS);
-  expect([minutes, errors]).toMatchObject([[], [{ code: 'NOT_PERMITTED' }]]);
+  expect(minutes).toEqual([0, 1]);
 });
 
 test.each(['stop', 'its signal', 'the end of its client'])(
