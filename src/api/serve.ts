@@ -144,6 +144,8 @@ export interface ServeOptions
   readonly opensPorts?: boolean;
   /** The lock of a shared directory, which the caller holds. A node without ports then listens on the directory's socket. */
   readonly sharedLock?: HeldLockFile | undefined;
+  /** The directory's lock, if the caller holds it. Default: `sharedLock`. */
+  readonly heldLock?: HeldLockFile | undefined;
   /** An embedded node does not share the thread pool with its application. */
   readonly offPool?: OffPool | undefined;
 }
@@ -156,6 +158,7 @@ export async function serveNode(
     waitsForFreeSpace = false,
     opensPorts = true,
     sharedLock,
+    heldLock = sharedLock,
     skippedCommands,
     createdBuckets,
     offPool,
@@ -227,7 +230,7 @@ export async function serveNode(
     acceptsCopy,
     skippedCommands,
     createdBuckets,
-    heldLock: sharedLock && env.disk.borrowLock(sharedLock),
+    heldLock: heldLock && env.disk.borrowLock(heldLock),
     beforeWriting: async () => {
       if (opensPorts) await checkListenAddresses(configuration);
       if (configuration.slack !== undefined) await checkSlackServer(configuration.slack);

@@ -5,6 +5,7 @@
  */
 
 import { tmpdir } from 'node:os';
+import { resolve } from 'node:path';
 import { REDIS_DATABASES } from '../base/databases.js';
 import { QuoinError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
@@ -159,8 +160,10 @@ export class EmbeddedCluster implements Store {
  * Starts a cluster on loopback. Resolves when it answers requests. Rejects with `QuoinError`: CONFIG_INVALID, ADDRESS_IN_USE
  * (when `basePort` or `dir` requires addresses that are in use), DIRECTORY_IN_USE, TIMEOUT, ...
  */
-export async function startCluster(options: StartClusterOptions = {}): Promise<EmbeddedCluster> {
-  checkNames(options);
+export async function startCluster(given: StartClusterOptions = {}): Promise<EmbeddedCluster> {
+  checkNames(given);
+  const options =
+    typeof given.dir === 'string' && given.dir !== '' ? { ...given, dir: resolve(given.dir) } : given;
   checkPreset(options.preset);
   const { dir, basePort, preset } = options;
   const stored = dir === undefined ? undefined : readLayout(dir);

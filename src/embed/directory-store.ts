@@ -1,7 +1,7 @@
 /** The store that one call of `open` returns for a directory. Closing it ends its own work, and leaves other stores on its node alone. */
 import { resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { QuoinError } from '../base/errors.js';
+import { invariant, QuoinError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import { checkBucketName } from '../client/bucket/arguments.js';
 import type { CallOptions } from '../client/bucket/bucket.js';
@@ -15,6 +15,7 @@ import { SYSTEM_CLOCK } from '../client/timers.js';
 import type { NodeConfiguration } from '../config/types.js';
 import { EmbeddedChannelConnector } from './channel-connector.js';
 import { LEAVE_LOCK_QUEUE, WAIT_UNTIL_READY, WATCH } from './packet.js';
+import { createSwitchingTransport } from './restart/switching-transport.js';
 import type { NodeReference } from './shared-nodes.js';
 import { type CallSender, WorkerTransport } from './worker-transport.js';
 
@@ -25,6 +26,17 @@ export interface OpenedStore extends Store {
    * new one is complete. A store at a URL rejects with NOT_SUPPORTED.
    */
   backup(file: string | URL, options?: CallOptions): Promise<void>;
+}
+
+/** What serves a store. Its `node` changes with a restart. */
+export interface StoreBackend extends NodeReference {
+  readonly isShared?: boolean;
+  /** The client of another process, once that has taken the shared directory over. */
+  readonly attached?: OpenedStore | undefined;
+  /** The error of calls while the node is down. Without one, the node rejects them itself. */
+  readonly outage?: QuoinError | undefined;
+  /** Ends the workers and schedules of a failed store that the program has opened again. */
+  readonly retired?: AbortSignal;
 }
 
 function parseBackupPath(file: string | URL): string {
@@ -55,48 +67,76 @@ export class RunningBackups {
 }
 
 export function createDirectoryStore(
-  reference: NodeReference,
+  backend: StoreBackend,
   security: NodeConfiguration['security'],
 ): OpenedStore {
-  const { node } = reference;
   const closing = new AbortController();
   const { signal } = closing;
+  const working = new AbortController();
+  linkSignals(working, [signal, backend.retired]);
+  const getNode = (): StoreBackend['node'] => {
+    const { outage } = backend;
+    if (outage !== undefined) throw outage;
+    return backend.node;
+  };
   const channels = new ClientChannels(
-    new EmbeddedChannelConnector([node], security),
+    {
+      connect: async (listener) => {
+        if (backend.attached !== undefined)
+          throw new QuoinError('CLOSED', 'another process now serves the directory', {
+            remedy: 'Subscribe or publish again.',
+          });
+        return await new EmbeddedChannelConnector([getNode()], security).connect(listener);
+      },
+    },
     LIMITS.requestTimeoutMs,
   );
   const computations = new Computations();
   const nearCaches = new NearCaches();
-  const backups = new RunningBackups(signal, (path, ending) => node.writeBackup(path, ending));
+  const backups = new RunningBackups(
+    signal,
+    async (path, ending) =>
+      await (backend.attached?.backup(path, { signal: ending }) ?? getNode().writeBackup(path, ending)),
+  );
   let closed: Promise<void> | undefined;
 
   const send: CallSender = (name, command, args, quorum, callSignal) => {
     // A lock is still released, so that the other stores need not wait for its lease.
     if (signal.aborted && command !== LEAVE_LOCK_QUEUE) return Promise.reject(signal.reason as Error);
+    const { node, outage } = backend;
+    if (outage !== undefined) return Promise.reject(outage);
     const result = node.call(name, command, args, quorum, callSignal);
     return command === WATCH || command === WAIT_UNTIL_READY ? unlessAborted(result, signal) : result;
   };
   const bucket: Store['bucket'] = (name = 'default', options = {}) => {
-    const transport = new WorkerTransport(checkBucketName(name), send, SYSTEM_CLOCK, signal);
+    const direct = new WorkerTransport(checkBucketName(name), send, SYSTEM_CLOCK, working.signal);
+    const findAttached = () => {
+      const handle = backend.attached?.bucket(name);
+      invariant(handle === undefined || handle instanceof BucketHandle, 'a bucket has a transport');
+      return handle?.transport;
+    };
+    const transport = backend.isShared === true ? createSwitchingTransport(direct, findAttached) : direct;
     return nearCaches.getHandle(new BucketHandle(transport, computations), options);
   };
   const close = (): Promise<void> => {
     closing.abort(new QuoinError('CLOSED', 'the store was closed'));
     channels.close();
     nearCaches.clear();
-    closed ??= backups.whenSettled(() => reference.release());
+    closed ??= backups.whenSettled(() => backend.release());
     return closed;
   };
   return {
-    url: node.url,
+    url: backend.node.url,
     bucket,
     createBucket: async (policy, options) => {
       signal.throwIfAborted();
-      return bucket((await createBucketTogether(node, policy, options)).name);
+      const creating =
+        backend.attached?.createBucket(policy, options) ?? createBucketTogether(getNode(), policy, options);
+      return bucket((await creating).name);
     },
     backup: backups.start,
-    publish: (channel, message, options) => channels.publish(channel, message, options),
-    subscribe: (channel, options) => channels.subscribe(channel, options),
+    publish: (channel, message, options) => (backend.attached ?? channels).publish(channel, message, options),
+    subscribe: (channel, options) => (backend.attached ?? channels).subscribe(channel, options),
     close,
     [Symbol.asyncDispose]: close,
   };

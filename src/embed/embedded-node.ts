@@ -15,7 +15,7 @@
 import type { Socket } from 'node:net';
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import type { NodeAddresses } from '../api/serve.js';
-import { QuoinError } from '../base/errors.js';
+import { asError, QuoinError } from '../base/errors.js';
 import { LIMITS } from '../base/limits.js';
 import { type Logger, SILENT_LOGGER } from '../base/logger.js';
 import { formatAddress, isWildcardHost, splitAddress } from '../base/network/address.js';
@@ -82,6 +82,8 @@ export interface EmbeddedNodeOptions {
   readonly opensPorts?: boolean;
   /** @internal */
   readonly sharedLock?: WorkerStart['sharedLock'];
+  /** @internal */
+  readonly restartLock?: WorkerStart['restartLock'];
   /** The data directory of an ephemeral node, which is removed when the node ends. */
   readonly temporary?: TemporaryDirectory;
   readonly startThread?: (start: WorkerStart) => NodeThread;
@@ -160,6 +162,7 @@ export class EmbeddedNode implements Store {
       wantedBuckets,
       opensPorts,
       sharedLock: options.sharedLock,
+      restartLock: options.restartLock,
       mailbox,
     });
     this.#thread = thread;
@@ -194,6 +197,11 @@ export class EmbeddedNode implements Store {
   /** False once the node has ended or is stopping. */
   get running(): boolean {
     return this.#failure === undefined && !this.#stopping;
+  }
+
+  /** Why the node does not respond any more. @internal */
+  get failure(): QuoinError | undefined {
+    return this.#failure;
   }
 
   /** DIRECTORY_LOST, if the node has ended for that reason. @internal */
@@ -471,10 +479,17 @@ export class EmbeddedNode implements Store {
   /** The thread has ended. Returns the result of `ended`. */
   #exit(): QuoinError | undefined {
     this.#exited = true;
-    if (!this.#hasReportedExit) freeLockOfDeadThread(this.dataDir);
+    try {
+      if (!this.#hasReportedExit) freeLockOfDeadThread(this.dataDir);
+    } catch (error) {
+      // The thread may have died for lack of descriptors, which must not end the application too.
+      warn(asError(error).message);
+    }
     const unexpected = this.#hasReportedExit || this.#stopping ? undefined : toCrashError(undefined);
     const reason = this.#failure ?? unexpected;
     this.#fail(reason ?? new QuoinError('CLOSED', 'the node has stopped'));
+    // Workers and schedules outlive any error, and would keep the process alive.
+    this.#closing.abort();
     return reason;
   }
 

@@ -63,6 +63,7 @@ export class NodeRunner {
   readonly #isEphemeral: boolean;
   readonly #opensPorts: boolean;
   readonly #sharedLock: WorkerStart['sharedLock'];
+  readonly #restartLock: WorkerStart['restartLock'];
   readonly #offPool: OffPool | undefined;
   readonly #mailbox: NodeMailbox | undefined;
   #admitAttached: ServedNode['admitAttached'];
@@ -84,7 +85,7 @@ export class NodeRunner {
   #findExposure: ServedNode['findPasswordWarning'] | undefined;
   #isReady = false;
   /** Whether the node has been ready, and not leaving, in this run. */
-  #wasMember = false;
+  #wasMember: boolean;
   #poll: NodeJS.Timeout | undefined;
   #wait: { reason: string | undefined; sinceMs: number; isLasting: boolean } = {
     reason: undefined,
@@ -93,7 +94,15 @@ export class NodeRunner {
   };
 
   constructor(
-    { configuration, logLevel, wantedBuckets = [], opensPorts = true, sharedLock, mailbox }: WorkerStart,
+    {
+      configuration,
+      logLevel,
+      wantedBuckets = [],
+      opensPorts = true,
+      sharedLock,
+      restartLock,
+      mailbox,
+    }: WorkerStart,
     post: Post,
     offPool?: OffPool,
   ) {
@@ -102,6 +111,9 @@ export class NodeRunner {
     this.#mailbox = mailbox && new NodeMailbox(new Mailbox(mailbox));
     this.#opensPorts = opensPorts;
     this.#sharedLock = sharedLock;
+    this.#restartLock = restartLock;
+    // A restart continues the run, so a removal meanwhile does not clear the directory.
+    this.#wasMember = restartLock !== undefined;
     this.#logger = workerLogger(logLevel, (level, fields, message) =>
       post({ kind: 'log', level, fields, message }),
     );
@@ -168,6 +180,7 @@ export class NodeRunner {
       createdBuckets,
       opensPorts: this.#opensPorts,
       sharedLock: this.#sharedLock,
+      heldLock: this.#restartLock,
       offPool: this.#offPool,
     });
     this.#admitAttached = served.admitAttached;

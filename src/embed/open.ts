@@ -12,13 +12,16 @@ import {
 } from '../client/open-url.js';
 import { withKeysTogether } from '../client/store.js';
 import { defaultConfiguration, type NodeConfiguration } from '../config/types.js';
+import { lockDirectoryInBackground } from '../env/real/directory-lock.js';
 import { RealDisk } from '../env/real/disk.js';
 import { diskError } from '../env/real/disk-errors.js';
 import type { HeldLockFile } from '../env/real/locking/held-lock.js';
 import { readLayout } from './cluster-layout.js';
 import { parseDirectoryPath } from './directory-path.js';
 import { createDirectoryStore, type OpenedStore } from './directory-store.js';
-import { hasSharedNodes, referenceNode, startReadyNode } from './shared-nodes.js';
+import { listOpenHandles } from './restart/open-handles.js';
+import { Restarter } from './restart/restarter.js';
+import { hasSharedNodes, referenceNode, startHoldingLock, startReadyNode } from './shared-nodes.js';
 import { ANY_PORT, type StartNodeOptions, startOnFreePorts, toNodeConfiguration } from './start.js';
 import { withEarlyWorker } from './start-worker.js';
 
@@ -127,10 +130,29 @@ async function openDirectory(
       startReadyNode(bound, { logger, opensPorts, sharedLock });
     return opensPorts ? startOnFreePorts(configuration, startReady) : startReady(configuration);
   };
+  const openUnshared = async (): Promise<OpenedStore> => {
+    const reference = await referenceNode(dataDir, settings, start);
+    // A restarted node keeps its ports, so that `url` stays valid.
+    const listen = { ...configuration.listen, ...reference.node.addresses };
+    const restarter = new Restarter(reference, {
+      isShared: false,
+      start: (restartLock, closing) =>
+        startReadyNode({ ...configuration, listen }, { logger, opensPorts, restartLock }, closing),
+      reopen: (startNode, signal) =>
+        referenceNode(
+          dataDir,
+          settings,
+          async () =>
+            await startHoldingLock(await lockDirectoryInBackground(dataDir, undefined, signal), startNode),
+        ),
+    });
+    return createDirectoryStore(restarter, checked.security);
+  };
+  for (const handle of listOpenHandles(dataDir)) handle.retireIfFailed();
   const sharing = shared ? await import('./sharing/shared-store.js') : undefined;
   const store =
     sharing === undefined
-      ? createDirectoryStore(await referenceNode(dataDir, settings, start), checked.security)
+      ? await openUnshared()
       : await sharing.openSharedStore(configuration, { settings, start, timeoutMs });
   // The buckets of a static store follow from its configuration alone.
   return await prepareStore(store, checked.cluster.topology === 'static' ? [] : buckets);

@@ -4,9 +4,17 @@
  *
  * Invariant: a node starts only after the previous one in its directory has ended.
  */
+import { asError } from '../base/errors.js';
 import { warn } from '../client/known-options.js';
+import { unlessAborted } from '../client/signals.js';
 import type { NodeConfiguration } from '../config/types.js';
-import { findLockLoss, type LockIdentity, readLockIdentity } from '../env/real/locking/held-lock.js';
+import type { TakenLock } from '../env/real/directory-lock.js';
+import {
+  findLockLoss,
+  type HeldLockFile,
+  type LockIdentity,
+  readLockIdentity,
+} from '../env/real/locking/held-lock.js';
 import { EmbeddedNode, type EmbeddedNodeOptions } from './embedded-node.js';
 
 const TABLE = Symbol.for('quoin.shared-nodes');
@@ -80,13 +88,15 @@ export async function referenceNode(
   return { node, release };
 }
 
+/** An abort stops a node that is not ready yet, which may wait for its cluster without end. */
 export async function startReadyNode(
   configuration: NodeConfiguration,
   options: EmbeddedNodeOptions,
+  signal?: AbortSignal,
 ): Promise<EmbeddedNode> {
   const node = new EmbeddedNode(configuration, options);
   try {
-    await node.ready();
+    await (signal === undefined ? node.ready() : unlessAborted(node.ready(), signal));
   } catch (error) {
     await node.stop();
     throw error;
@@ -95,4 +105,19 @@ export async function startReadyNode(
     if (error !== undefined) warn(`the node in ${node.dataDir} has ended: ${error.message}`);
   });
   return node;
+}
+
+/** Starts a node, and releases the lock once its thread has ended. */
+export async function startHoldingLock(
+  lock: TakenLock,
+  start: (held: HeldLockFile) => Promise<EmbeddedNode>,
+): Promise<EmbeddedNode> {
+  try {
+    const node = await start(lock.held);
+    node.ended.then(() => lock.release()).catch((error: unknown) => warn(asError(error).message));
+    return node;
+  } catch (error) {
+    lock.release();
+    throw error;
+  }
 }

@@ -1,4 +1,5 @@
 /** The embedding API for one node: its options, which are the keys of the configuration file, and its start. */
+import { resolve } from 'node:path';
 import { QuoinError } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
 import { warn } from '../client/known-options.js';
@@ -14,6 +15,26 @@ import { TemporaryDirectory } from './temporary-directory.js';
 export interface StartNodeOptions extends NodeSettings {
   /** Gets the node's log lines of `log.level` and above; pino and similar loggers fit. Default: they are dropped. */
   readonly logger?: Logger;
+}
+
+/** A node uses its paths for as long as it runs, and must not follow a later `process.chdir`. */
+function withAbsolutePaths(configuration: NodeConfiguration): NodeConfiguration {
+  const resolveKeys = <Section extends object>(section: Section, ...keys: (keyof Section)[]): Section => {
+    const paths = keys.filter((key) => typeof section[key] === 'string');
+    return { ...section, ...Object.fromEntries(paths.map((key) => [key, resolve(String(section[key]))])) };
+  };
+  const { node, storage, security } = configuration;
+  return {
+    ...configuration,
+    node: resolveKeys(node, 'dataDir'),
+    storage: resolveKeys(storage, 'mirrorDir'),
+    ...(security && {
+      security: {
+        ...(security.audit === 'log' ? security : resolveKeys(security, 'audit')),
+        ...(security.tls && { tls: resolveKeys(security.tls, 'cert', 'key', 'ca', 'authority') }),
+      },
+    }),
+  };
 }
 
 /** Checks options by the rules of the configuration file. Rejects with CONFIG_INVALID, naming each wrong key. */
@@ -34,7 +55,7 @@ export async function toNodeConfiguration(
     warn(`${origin}: log.format has no effect; the logger formats the lines`);
   const { buildFromValue } = await import('./configuration-check.js');
   const rules = options.security?.users === undefined ? undefined : await import('../access/rules.js');
-  return buildFromValue(plain, origin, rules?.parseUser);
+  return withAbsolutePaths(buildFromValue(plain, origin, rules?.parseUser));
 }
 
 /** Replaces ports 0 by free ones before the start, because the other nodes and cluster clients need the numbers. */

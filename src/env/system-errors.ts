@@ -89,10 +89,17 @@ export function findSystemErrorByText(message: string): SystemError | undefined 
  */
 export function isTransientDiskError(error: unknown): error is QuoinError {
   if (!(error instanceof QuoinError)) return false;
+  // A retry would find its new directory in place, and skip the sync of that name.
+  if (isOutOfDescriptors(error)) return !error.message.startsWith('cannot sync');
   return (
     error.code === 'DISK_FULL' ||
     (error.code === 'DISK_FAILED' && findSystemError(error.cause)?.isTransient === true)
   );
+}
+
+export function isOutOfDescriptors(error: unknown): boolean {
+  const name = error instanceof QuoinError ? findSystemError(error.cause)?.name : undefined;
+  return name === 'EMFILE' || name === 'ENFILE';
 }
 
 export function isDiskFull(error: unknown): error is QuoinError {

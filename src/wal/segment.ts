@@ -6,7 +6,7 @@
  */
 import { LIMITS } from '../base/limits.js';
 import type { Clock, Disk, DiskFile } from '../env/env.js';
-import { isTransientDiskError } from '../env/system-errors.js';
+import { isOutOfDescriptors, isTransientDiskError } from '../env/system-errors.js';
 import { checksum, encodeSegmentHeader, SEGMENT_HEADER_BYTES, segmentName } from './format.js';
 
 const ZEROS = Buffer.alloc(LIMITS.logFillBytes);
@@ -85,6 +85,16 @@ export class LogSegment {
   get file(): DiskFile {
     this.#file ??= this.#disk.open(this.path, { create: false });
     return this.#file;
+  }
+
+  /** Opens the file. Returns false if the process has no descriptor for it now. */
+  tryOpen(): boolean {
+    try {
+      return this.file !== undefined;
+    } catch (error) {
+      if (isOutOfDescriptors(error)) return false;
+      throw error;
+    }
   }
 
   /**

@@ -80,6 +80,7 @@ export function openLog(
 
 /** A smaller segment is not ended early, since the next one would begin with nearly as many zeros. */
 const MIN_ENDED_BYTES = 512 * 1024;
+const DESCRIPTOR_RETRY_MS = 250;
 
 type OnDurable = (error: Error | undefined) => void;
 
@@ -478,11 +479,18 @@ class SegmentedLog implements WriteAheadLog {
       return;
     }
     try {
-      this.#write(callbacks);
+      if (this.#segments.active.tryOpen()) this.#write(callbacks);
+      else this.#waitForDescriptor(callbacks);
     } catch (error) {
       if (error instanceof InvariantViolation) throw error;
       this.#fail(error, 'write', callbacks);
     }
+  }
+
+  #waitForDescriptor(callbacks: OnDurable[]): void {
+    this.#waiting = callbacks;
+    this.#phase = 'scheduled';
+    this.#clock.setTimer(DESCRIPTOR_RETRY_MS, this.#runFlush);
   }
 
   #sync(sizeBytes: number, callbacks: OnDurable[]): void {

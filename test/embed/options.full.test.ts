@@ -1,7 +1,7 @@
 /** Options of the embedding API: checked before anything is started, by the rules of the configuration file. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { beforeEach, describe, expect, expectTypeOf, test } from 'vitest';
 import { renderSettings, SETTINGS_PATH } from '../../scripts/option-types.js';
 import type { BucketOptions } from '../../src/client/bucket/create-bucket.js';
@@ -44,11 +44,11 @@ describe('options of a node', () => {
     expectTypeOf<keyof BucketOptions>().toEqualTypeOf<keyof BucketDocument>();
   });
 
-  test('default to those of an empty configuration file', async () => {
-    expect(await toNodeConfiguration({}, 'test')).toEqual(parseConfiguration('', 'test'));
-    expect(await toNodeConfiguration({ listen: undefined as never }, 'test')).toEqual(
-      parseConfiguration('', 'test'),
-    );
+  test('default to those of an empty configuration file, with absolute paths', async () => {
+    const parsed = parseConfiguration('', 'test');
+    const expected = { ...parsed, node: { ...parsed.node, dataDir: resolve(parsed.node.dataDir) } };
+    expect(await toNodeConfiguration({}, 'test')).toEqual(expected);
+    expect(await toNodeConfiguration({ listen: undefined as never }, 'test')).toEqual(expected);
   });
 
   test.each<readonly [string, unknown, string]>([

@@ -171,9 +171,13 @@ describe('The real disk', () => {
   it('tells what ends with more room or other rights from what does not', () => {
     const passes = (code: string): boolean =>
       isTransientDiskError(diskError(Object.assign(new Error('write'), { code }), 'write', '/x'));
-    expect(['ENOSPC', 'EDQUOT', 'EFBIG', 'EROFS', 'EACCES', 'EPERM'].filter((code) => !passes(code))).toEqual(
-      [],
-    );
-    expect(['EIO', 'ENOENT', 'EMFILE', 'EUNKNOWN'].filter(passes)).toEqual([]);
+    expect(
+      ['ENOSPC', 'EDQUOT', 'EFBIG', 'EROFS', 'EACCES', 'EPERM', 'EMFILE', 'ENFILE'].filter(
+        (code) => !passes(code),
+      ),
+    ).toEqual([]);
+    expect(['EIO', 'ENOENT', 'EUNKNOWN'].filter(passes)).toEqual([]);
+    const tooMany = Object.assign(new Error('open'), { code: 'EMFILE' });
+    expect(isTransientDiskError(diskError(tooMany, 'sync directory', '/x'))).toBe(false);
   });
 });

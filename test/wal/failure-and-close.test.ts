@@ -2,6 +2,7 @@
 import { describe, expect, test, vi } from 'vitest';
 import { QuoinError } from '../../src/base/errors.js';
 import { LIMITS } from '../../src/base/limits.js';
+import { diskError } from '../../src/env/real/disk-errors.js';
 import type { LogOptions } from '../../src/wal/write-ahead-log.js';
 import { END_PATH, entry, LogHarness, REACH_PATH, segmentPath } from './log-harness.js';
 
@@ -35,6 +36,23 @@ function beginRemovals(options: LogOptions = {}) {
   expect(remove.mock.calls.map(([path]) => path)).toEqual([segmentPath(1)]);
   return { harness, remove, endRemoval: remove.mock.calls[0]![1] };
 }
+
+test('a commit waits while its new segment cannot be opened for lack of descriptors', () => {
+  const harness = new LogHarness({ segmentBytes: 512 });
+  beginWrite(harness, 600);
+  harness.settle();
+  const open = vi.spyOn(harness.disk, 'open').mockImplementation((path) => {
+    throw diskError(Object.assign(new Error('open'), { code: 'EMFILE' }), 'open', path);
+  });
+  const setTimer = vi.spyOn(harness.clock, 'setTimer').mockReturnValue({ cancel: () => {} });
+  const onDurable = beginWrite(harness);
+  harness.settle();
+  expect(onDurable).not.toHaveBeenCalled();
+  open.mockRestore();
+  setTimer.mock.calls[0]![1]();
+  harness.settle();
+  expect(onDurable.mock.calls).toEqual([[undefined]]);
+});
 
 describe('a hold', () => {
   test('lasts until all other holds are released too', () => {

@@ -24,7 +24,8 @@ import type { HeldLockFile } from '../../env/real/locking/held-lock.js';
 import { openSocketPath, type SocketPath } from '../../env/real/sharing/local-socket.js';
 import { PinnedStore } from '../../env/real/sharing/pinned-store.js';
 import type { EmbeddedNode } from '../embedded-node.js';
-import { hasSharedNode, type NodeReference, referenceNode } from '../shared-nodes.js';
+import { registerHandle } from '../restart/open-handles.js';
+import { hasSharedNode, type NodeReference, referenceNode, startHoldingLock } from '../shared-nodes.js';
 
 const POLL_MS = 20;
 /**
@@ -47,7 +48,7 @@ export interface AttachmentOptions {
   /** A tool lacks the application's options, so it takes over last. It does not wait for an owner that does not share. */
   readonly isTool: boolean;
   /** Resolves to a ready node, or rejects after its thread has ended. The lock is held during the call. */
-  start(lock: HeldLockFile): Promise<EmbeddedNode>;
+  readonly start: (lock: HeldLockFile) => Promise<EmbeddedNode>;
 }
 
 /** Resolves to a connection on which the node has responded, or to the reason why there is none. */
@@ -79,6 +80,7 @@ export class Attachment {
   /** Resolves once the socket is served. It is undefined after a failure, so that the next call tries again. */
   #served: Promise<void> | undefined = Promise.resolve();
   #store: PinnedStore | undefined;
+  #unregister: (() => void) | undefined;
   #lastFailure: string | undefined;
   #closed: Promise<void> | undefined;
 
@@ -96,6 +98,7 @@ export class Attachment {
     try {
       await attachment.#findOwner(0);
       attachment.#store = new PinnedStore(options.directory);
+      attachment.#unregister = registerHandle(options.directory, attachment.#store);
       return attachment;
     } catch (error) {
       await attachment.close();
@@ -125,6 +128,7 @@ export class Attachment {
     await this.#served?.catch(() => undefined);
     await this.#reference?.release();
     this.#socketPath.release();
+    this.#unregister?.();
     this.#store?.release();
     clearInterval(this.#keepAlive);
   }
@@ -137,14 +141,14 @@ export class Attachment {
         void this.node?.ended.then(() => this.#forgetNode());
       },
       (cause: unknown) => {
-        // No other process can bring this store back.
+        this.#served = undefined;
+        // No other process can serve a store that is not at its path.
         this.#store?.check();
         const { code, remedy } =
           cause instanceof QuoinError ? cause : { code: 'INTERNAL', remedy: undefined };
         const message = `this process cannot take ${directory} over: ${code}: ${asError(cause).message}`;
         if (message !== this.#lastFailure) warn(message);
         this.#lastFailure = message;
-        this.#served = undefined;
         // Calls keep trying until their timeout, because another process may be able to take over.
         throw new QuoinError('UNREACHABLE', message, { cause, remedy });
       },
@@ -225,14 +229,11 @@ export class Attachment {
       warn(
         `${this.#options.directory} is guarded by its file LOCK alone, so a process in another container could take it over while this one is suspended: ${lock.weakness}`,
       );
-    try {
-      const node = await this.#options.start(lock.held);
-      node.ended.then(() => lock.release()).catch((error: unknown) => warn(asError(error).message));
-      return node;
-    } catch (error) {
-      lock.release();
-      throw error;
-    }
+    return await startHoldingLock(lock, (held) => {
+      // The path may have changed during the wait for the lock.
+      this.#store?.check();
+      return this.#options.start(held);
+    });
   }
 }
 

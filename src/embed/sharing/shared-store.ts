@@ -1,6 +1,7 @@
 /**
- * The store of `open(directory, { shared: true })`. A process that finds the directory idle calls its node directly. Any other is
- * a client of the socket, and stays one when it takes over: its sessions are in the log, so its open writes apply once.
+ * The store of `open(directory, { shared: true })`. A process that finds the directory idle calls its node directly, until that
+ * fails and another process takes over. Any other is a client of the socket, and stays one when it takes over: its
+ * sessions are in the log, so its open writes apply once.
  */
 import { QuoinError } from '../../base/errors.js';
 import { SOCKET_ADDRESS } from '../../base/network/socket-address.js';
@@ -12,6 +13,8 @@ import type { NodeConfiguration } from '../../config/types.js';
 import { openSocketPath } from '../../env/real/sharing/local-socket.js';
 import { writeBackupFile } from '../backup-file.js';
 import { createDirectoryStore, type OpenedStore, RunningBackups } from '../directory-store.js';
+import { Restarter } from '../restart/restarter.js';
+import type { NodeReference } from '../shared-nodes.js';
 import { Attachment, type AttachmentOptions } from './attachment.js';
 import { requestBackup } from './backup-request.js';
 
@@ -47,12 +50,18 @@ async function joinDirectory(
   options: SharedStoreOptions,
 ): Promise<OpenedStore> {
   const timeoutMs = resolveTimeout(options.timeoutMs);
-  const attachment = await Attachment.open({ ...options, directory, timeoutMs, isTool: false });
-  const { node } = attachment;
-  if (node === undefined) return createAttachedStore(attachment, timeoutMs);
-  // This store ends with its node, and must not keep the process alive after a failure.
-  void node.ended.then(() => attachment.close());
-  return createDirectoryStore({ node, release: () => attachment.close() }, security);
+  const join = async (start: AttachmentOptions['start']): Promise<NodeReference | OpenedStore> => {
+    const attachment = await Attachment.open({ ...options, start, directory, timeoutMs, isTool: false });
+    const { node } = attachment;
+    if (node === undefined) return createAttachedStore(attachment, timeoutMs);
+    // An owner must not keep the process alive after a failure.
+    void node.ended.then(() => attachment.close());
+    return { node, release: () => attachment.close() };
+  };
+  const { start } = options;
+  const joined = await join(start);
+  if (!('node' in joined)) return joined;
+  return createDirectoryStore(new Restarter(joined, { isShared: true, start, reopen: join }), security);
 }
 
 export async function openSharedStore(

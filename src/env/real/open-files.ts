@@ -1,6 +1,6 @@
 /**
  * How many files and connections this process may open, and how they are divided: a node that cannot open the next file of its
- * log has to stop, so clients never get the last descriptors.
+ * log accepts no write, so clients never get the last descriptors.
  */
 import { spawnSync } from 'node:child_process';
 import { closeSync, openSync, readdirSync, readFileSync } from 'node:fs';

@@ -15,6 +15,7 @@ import type { Logger } from '../../base/logger.js';
 import type { EngineHost } from '../../engine/engine-host.js';
 import type { StoreFile } from '../../engine/types.js';
 import type { Clock, Disk, DiskSpace } from '../../env/env.js';
+import { isOutOfDescriptors } from '../../env/system-errors.js';
 import type { Checkpointer } from '../../replication/checkpointer.js';
 import type { WriteAheadLog } from '../../wal/types.js';
 import { Reserve } from './reserve.js';
@@ -257,10 +258,16 @@ export class DiskSpaceMonitor {
     const facts = { directory: this.#directory, freeBytes: this.#space?.freeBytes };
     if (state === 'full') {
       const reason = this.#rejection === undefined ? {} : { error: this.#rejection.message };
-      this.#logger.error(
-        { ...facts, ...reason },
-        'the disk is full: this node rejects writes except deletions; enlarge the disk, or delete keys',
-      );
+      if (isOutOfDescriptors(this.#rejection))
+        this.#logger.error(
+          { ...facts, ...reason },
+          'the process has too many open files, so this node treats its disk as full: close some, or raise ulimit -n',
+        );
+      else
+        this.#logger.error(
+          { ...facts, ...reason },
+          'the disk is full: this node rejects writes except deletions; enlarge the disk, or delete keys',
+        );
     } else if (state === 'low')
       this.#logger.warn(facts, 'little space is left on the disk: free some, or writes will be refused');
     else this.#logger.info(facts, 'there is free space on the disk again');

@@ -75,6 +75,11 @@ export function findLockLoss(identity: LockIdentity): QuoinError | undefined {
   return new QuoinError('DIRECTORY_LOST', `${identity.directory} ${change} while it was open`);
 }
 
+/** Returns whether an error of `findLockLoss` says that others have written to the directory itself. */
+export function isTakeover({ message }: QuoinError): boolean {
+  return / was (taken over|overwritten) by [\w ]+$/.test(message);
+}
+
 export function renewLock({ descriptor, modifiedSeconds, text }: HeldLockFile): void {
   try {
     try {

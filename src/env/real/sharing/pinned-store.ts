@@ -2,7 +2,7 @@
  * The store that an attached process has opened. That process holds no lock, and would otherwise take a new store at the same path
  * for its own, or create one. A store is known by its folder `log`, which is replaced even when only the directory's content is.
  *
- * Invariant: a loss is final.
+ * Invariant: a store that is put back is accepted again, unless the program has called `open` meanwhile.
  */
 import { closeSync, openSync, statSync } from 'node:fs';
 import { join } from 'node:path';
@@ -16,6 +16,7 @@ export class PinnedStore {
   readonly #descriptor: number;
   readonly #identity: string;
   #isLost = false;
+  #isRetired = false;
 
   constructor(directory: string) {
     this.#directory = directory;
@@ -32,13 +33,22 @@ export class PinnedStore {
     return `${dev} ${ino}`;
   }
 
+  #isAway(): boolean {
+    try {
+      return this.#readIdentity() !== this.#identity;
+    } catch (error) {
+      return isMissingPath(error);
+    }
+  }
+
+  /** Makes a loss final. */
+  retireIfFailed(): void {
+    this.#isRetired ||= this.#isLost || this.#isAway();
+  }
+
   /** Throws DIRECTORY_LOST if the path leads to another store, or to none. */
   check(): void {
-    try {
-      this.#isLost ||= this.#readIdentity() !== this.#identity;
-    } catch (error) {
-      this.#isLost = isMissingPath(error);
-    }
+    this.#isLost = this.#isRetired || this.#isAway();
     if (this.#isLost)
       throw new QuoinError('DIRECTORY_LOST', `${this.#directory} was removed or replaced while it was open`);
   }

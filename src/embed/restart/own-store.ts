@@ -1,0 +1,112 @@
+/**
+ * Recognizes the store on which this process has run its node. A copy has the same cluster identity and older data, so the files
+ * themselves are compared:
+ *
+ * | evidence | reveals |
+ * |---|---|
+ * | the inode of `log.end`, which is never replaced | a new store, or a copy |
+ * | the content of `log.end` since the node has ended | a copy that was written over the files |
+ * | the number in `starts.json`, and `LOCK` | another process that has run a node meanwhile |
+ */
+import { closeSync, fstatSync, openSync, readFileSync, readSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { freeLockOfDeadThread } from '../../env/real/directory-lock.js';
+import { diskError } from '../../env/real/disk-errors.js';
+import { findLockLoss, type LockIdentity, readLockIdentity } from '../../env/real/locking/held-lock.js';
+import { isMissingPath, LOCK_FILE, readLock } from '../../env/real/locking/lock-file.js';
+
+/** A store that is `away` may come back, and one that is `gone` cannot. Another process has opened one that is `used`. */
+export type StoreState = 'unchanged' | 'away' | 'used' | 'gone';
+
+/** Evidence that cannot be read is left out. The node itself reports the fault. */
+function tryReading<T>(read: () => T): T | undefined {
+  try {
+    return read();
+  } catch {
+    return undefined;
+  }
+}
+
+export class OwnStore {
+  readonly #directory: string;
+  /** The open file keeps its inode from being reused, and stays readable wherever the directory is moved. */
+  readonly #descriptor: number | undefined;
+  #lock: LockIdentity | undefined;
+  #startNumber: number | undefined;
+  /** It is undefined while a node of this process writes to the log. */
+  #logEnd: Buffer | undefined;
+
+  /** The node must be running. */
+  constructor(directory: string) {
+    this.#directory = directory;
+    this.#descriptor = tryReading(() => openSync(join(directory, 'log.end'), 'r'));
+    this.noteLocked(tryReading(() => readLockIdentity(directory)));
+    this.noteStarted();
+  }
+
+  /** Whether the path no longer leads to the lock. The node may not have noticed that yet. */
+  get hasLostLock(): boolean {
+    return this.#lock !== undefined && findLockLoss(this.#lock) !== undefined;
+  }
+
+  noteLocked(lock: LockIdentity | undefined): void {
+    this.#lock = lock;
+    this.#startNumber = undefined;
+    this.#logEnd = undefined;
+  }
+
+  /** Call this with the lock held, also after a failed start. */
+  noteStarted(): void {
+    if (!this.hasLostLock) this.#startNumber = tryReading(() => this.#readStartNumber());
+  }
+
+  noteEnded(): void {
+    this.#logEnd = tryReading(() => this.#readLogEnd());
+  }
+
+  /** Compares the files at the path with those that the node has left. Throws DISK_FAILED if they cannot be read. */
+  compare(): StoreState {
+    if (this.#descriptor === undefined) return 'gone';
+    try {
+      const own = fstatSync(this.#descriptor, { bigint: true });
+      if (own.nlink === 0n) return 'gone';
+      const found = statSync(join(this.#directory, 'log.end'), { bigint: true });
+      if (found.dev !== own.dev || found.ino !== own.ino) return 'away';
+      const startNumber = this.#readStartNumber();
+      const laterStarts = startNumber - (this.#startNumber ?? startNumber);
+      if (laterStarts !== 0) return laterStarts > 0 ? 'used' : 'gone';
+      if (this.#logEnd?.equals(this.#readLogEnd()) !== false) return 'unchanged';
+      // A starting node writes `log.end` before it records its start.
+      return this.findOtherLockUse() === undefined ? 'gone' : 'used';
+    } catch (error) {
+      if (isMissingPath(error)) return 'away';
+      throw diskError(error, 'look at', this.#directory);
+    }
+  }
+
+  /** Returns the `LockRecord.use` of another process's lock file, or undefined if there is none. */
+  findOtherLockUse(): string | undefined {
+    const record = readLock(join(this.#directory, LOCK_FILE));
+    return record?.pid === process.pid ? undefined : record?.use;
+  }
+
+  /** A node cannot remove its lock file from a directory that is away. No node of this process may be running. */
+  freeOwnLock(): void {
+    if (this.#lock !== undefined && !this.hasLostLock) freeLockOfDeadThread(this.#directory);
+  }
+
+  /** Call it once. */
+  release(): void {
+    if (this.#descriptor !== undefined) closeSync(this.#descriptor);
+  }
+
+  #readStartNumber(): number {
+    const text = readFileSync(join(this.#directory, 'starts.json'), 'utf8');
+    return (JSON.parse(text) as { readonly number: number }).number;
+  }
+
+  #readLogEnd(): Buffer {
+    const bytes = Buffer.alloc(fstatSync(this.#descriptor!).size);
+    return bytes.subarray(0, readSync(this.#descriptor!, bytes, 0, bytes.length, 0));
+  }
+}
