@@ -31,9 +31,11 @@ export function parseBucket(value: unknown): BucketSpecification {
   return specificationFrom(checkBucket(value));
 }
 
-/** Like `parseBucket`, for a bucket that may exist: `default` is read as in a configuration file. */
+/** Like `parseBucket`, for a bucket that may exist: `default` is read as in a configuration file, and a named `spread` is kept. */
 export function parseWantedBucket(value: unknown): BucketSpecification {
-  return specificationFrom(withKeys(checkBucket(value), ['default']));
+  const bucket = checkBucket(value);
+  const { keys } = bucket;
+  return { ...specificationFrom(withKeys(bucket, ['default'])), ...(keys && { keys }) };
 }
 
 function checkBucket(value: unknown): BucketDocument {

@@ -8,7 +8,7 @@ import { waitUntilReady } from '../api/operations/blocking.js';
 import { pollChangedKeys } from '../api/operations/changed-keys.js';
 import { parseClientCommit, toCommitOutcome } from '../api/operations/client-commit.js';
 import { parseCollectionCall, toPlainReply } from '../api/operations/collection-call.js';
-import { chooseQuorum } from '../api/operations/consistency.js';
+import { checkConsistencySupport, chooseQuorum } from '../api/operations/consistency.js';
 import { encodeExpiringIncrement, unwrapSum } from '../api/operations/counters.js';
 import {
   checkKeySize,
@@ -16,6 +16,7 @@ import {
   type EntryLimits,
   type PreparedCommand,
   requireBucket,
+  type SubmitOptions,
   startCommand,
   toQuoinError,
   validateCommand,
@@ -40,6 +41,7 @@ import {
   LEAVE_LOCK_QUEUE,
   type Packet,
   READ_COLLECTION,
+  READ_RECENT,
   READ_TRAITS,
   ResponseWriter,
   readCalls,
@@ -107,6 +109,9 @@ function decodeCommand(
         encodeExpiringIncrement(bucket, [checkKeySize(limits, key), by], ttlMs, fencingToken),
       );
     }
+    case READ_RECENT:
+      checkConsistencySupport(bucket);
+      return prepareCommand('quoin.get', [checkKeySize(limits, args[0]!)]);
     case 'quoin.exec':
       return parseClientCommit(args[0]!, { bucket, limits, level, fencingToken });
     default:
@@ -277,7 +282,8 @@ export class CallHost {
     if (caller !== undefined) this.#readers.set(call.id, caller);
     // A transaction has the token in its arguments.
     const isCommit = call.command === 'quoin.exec';
-    const options = {
+    const options: SubmitOptions = {
+      consistency: call.command === READ_RECENT ? { maxStalenessMs: Number(call.args[1]) } : 'linearizable',
       quorum,
       caller,
       fencingToken: isCommit || command.definition === quoinExec ? undefined : fencingToken,

@@ -279,7 +279,7 @@ async function startOnce(options: StartClusterOptions, layout: ClusterLayout): P
   try {
     // Written before the cluster can form: a formed cluster cannot be used without it.
     if (dir !== undefined) await writeLayout(dir, layout);
-    const wantedBuckets = options.buckets?.map(({ name }) => name);
+    const wantedBuckets = options.buckets?.map(({ name, keys }) => ({ name, keys }));
     const members = await configurations(directory);
     for (const configuration of members)
       nodes.push(

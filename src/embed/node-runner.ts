@@ -120,10 +120,13 @@ export class NodeRunner {
     this.#configuration = configuration;
     this.#isEphemeral = isEphemeralId(configuration.node.id);
     // The map of a static store follows from its files.
-    const names = configuration.cluster.topology === 'static' ? [] : wantedBuckets;
-    this.#wantedBuckets = configuration.buckets
-      .filter(({ name }) => names.includes(name))
-      .map(({ id: _, ...bucket }) => bucket);
+    const listed = configuration.cluster.topology === 'static' ? [] : wantedBuckets;
+    // The configuration does not tell a named `spread` from the default.
+    this.#wantedBuckets = configuration.buckets.flatMap(({ id: _, ...bucket }) =>
+      listed
+        .filter(({ name }) => name === bucket.name)
+        .map(({ keys }) => ({ ...bucket, ...(keys && { keys }) })),
+    );
     this.#stopRequested = new Promise((resolve) => {
       this.#requestStop = () => resolve(undefined);
     });

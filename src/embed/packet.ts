@@ -59,12 +59,14 @@ export const WAIT_UNTIL_READY = 'await-turn';
 export const INCREMENT_WITH_TTL = 'increment-with-ttl';
 /** Pseudo-command that returns the fields of `BucketTraits` as numbers. It has no arguments. */
 export const READ_TRAITS = 'read-traits';
+/** Pseudo-command for a `quoin.get` that any recent replica may answer. Arguments: key, maximum staleness in milliseconds. */
+export const READ_RECENT = 'read-recent';
 
 /** The store commands and pseudo-commands that a bucket handle sends. A call encodes its command as the index in this list. */
 export const CALL_COMMANDS = [
   ...(['quoin.get', 'quoin.put', 'quoin.delete', 'quoin.list', 'quoin.range', 'quoin.exec'] as const),
   ...(['exists', 'getdel', 'incrby', 'persist', 'pexpire'] as const),
-  ...([WATCH, JOIN_LOCK_QUEUE, LEAVE_LOCK_QUEUE, FENCED, CHANGED] as const),
+  ...([WATCH, JOIN_LOCK_QUEUE, LEAVE_LOCK_QUEUE, FENCED, CHANGED, READ_RECENT] as const),
   ...([READ_COLLECTION, WRITE_COLLECTION, WAIT_UNTIL_READY, INCREMENT_WITH_TTL, READ_TRAITS] as const),
 ];
 export type CommandName = (typeof CALL_COMMANDS)[number];
@@ -76,6 +78,7 @@ const PLAIN_READS = new Set<CommandName>([
   'quoin.range',
   'exists',
   READ_COLLECTION,
+  READ_RECENT,
 ]);
 
 /**

@@ -16,8 +16,10 @@ export interface WorkerStart {
   readonly configuration: NodeConfiguration;
   /** Log lines of at least this level are sent to the application; 'silent': none. */
   readonly logLevel: LogLevel;
-  /** The names of the buckets that the application has listed. The node creates the missing ones before it is ready. */
-  readonly wantedBuckets?: readonly string[] | undefined;
+  /** The buckets that the application has listed. The node creates the missing ones before it is ready. */
+  readonly wantedBuckets?:
+    | readonly { readonly name: string; readonly keys: BucketSpecification['keys'] }[]
+    | undefined;
   /** If false, the node listens nowhere. Default: true. */
   readonly opensPorts?: boolean;
   /** The directory's lock, if the application's thread holds it. The node then serves other processes. */

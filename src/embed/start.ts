@@ -108,7 +108,10 @@ async function waitUntilStarted(node: EmbeddedNode): Promise<EmbeddedNode> {
 
 async function startEmbeddedNode(options: StartNodeOptions): Promise<EmbeddedNode> {
   const given = await toNodeConfiguration(options, 'startNode');
-  const embedding = { logger: options.logger, wantedBuckets: options.buckets?.map(({ name }) => name) };
+  const embedding = {
+    logger: options.logger,
+    wantedBuckets: options.buckets?.map(({ name, keys }) => ({ name, keys })),
+  };
   const choose = (server: 'resp' | 'http' | 'grpc'): string =>
     options.listen?.[server] === undefined ? ANY_PORT : given.listen[server];
   const listen = { ...given.listen, resp: choose('resp'), http: choose('http'), grpc: choose('grpc') };

@@ -35,6 +35,7 @@ import {
   JOIN_LOCK_QUEUE,
   LEAVE_LOCK_QUEUE,
   READ_COLLECTION,
+  READ_RECENT,
   READ_TRAITS,
   WAIT_UNTIL_READY,
   WATCH,
@@ -104,9 +105,12 @@ interface KeyCommand<Name extends KeyCallName> {
   readonly decode?: (reply: CallResult) => KeyCallResult<Name>;
 }
 
+const encodeRead: KeyCommand<'get'>['encode'] = (key, { maxStalenessMs }) =>
+  maxStalenessMs === undefined ? ['quoin.get', [key]] : [READ_RECENT, [key, encodeText(maxStalenessMs)]];
+
 const KEY_COMMANDS: { readonly [Name in KeyCallName]: KeyCommand<Name> } = {
-  get: { encode: (key) => ['quoin.get', [key]], decode: (reply) => decodeEntry(reply)?.value },
-  getEntry: { encode: (key) => ['quoin.get', [key]], decode: decodeEntry },
+  get: { encode: encodeRead, decode: (reply) => decodeEntry(reply)?.value },
+  getEntry: { encode: encodeRead, decode: decodeEntry },
   has: { encode: (key) => ['exists', [key]], decode: (reply) => reply === 1 },
   set: {
     encode: (key, { value, ttlMs, expected }) => [
@@ -162,11 +166,6 @@ export class WorkerTransport implements BucketTransport {
     args: KeyCallArguments<Name>,
     signal?: AbortSignal,
   ): Promise<KeyCallResult<Name>> {
-    if (args.maxStalenessMs !== undefined)
-      throw new QuoinError(
-        'NOT_SUPPORTED',
-        'maxStalenessMs is for clients in other processes: here it would save nothing',
-      );
     const { encode, decode } = KEY_COMMANDS[name];
     const [command, encoded] = encode(toBuffer(key), args);
     const reply = this.#send(command, encoded, signal, args);

@@ -12,18 +12,12 @@ import type { NodeServer } from './types.js';
 
 type Properties = Readonly<Record<string, string | number | boolean | undefined>>;
 
-/** Returns the properties under the names of the configuration file, with defaults. The counts n, r and w have none, because they follow the cluster's size. */
+/**
+ * Returns the properties under the names of the configuration file, with defaults. The counts n, r and w have none,
+ * because they follow the cluster's size. Neither has `keys`, whose default depends on the kind of store that has created the bucket.
+ */
 function listProperties(bucket: BucketSpecification): Properties {
-  const {
-    replication,
-    engine,
-    keys = 'spread',
-    ttlMs,
-    historyBytes = 0,
-    retention,
-    quorum,
-    primary,
-  } = bucket;
+  const { replication, engine, keys, ttlMs, historyBytes = 0, retention, quorum, primary } = bucket;
   return {
     replication,
     engine,
@@ -68,8 +62,10 @@ export async function ensureBucket(
 ): Promise<{ readonly bucket: BucketDescription; readonly isNew: boolean }> {
   let bucket = node.data.bucketByName(wanted.name);
   if (bucket === undefined) {
+    // The log records spread keys by leaving the field out.
+    const { keys, ...spread } = wanted;
     try {
-      return { bucket: await node.admin.buckets.create(wanted), isNew: true };
+      return { bucket: await node.admin.buckets.create(keys === 'together' ? wanted : spread), isNew: true };
     } catch (error) {
       // Another instance may have created it at the same time.
       bucket = node.data.bucketByName(wanted.name);

@@ -52,6 +52,15 @@ describe.each(WAYS)('a bucket over %s', (way) => {
     expect(await bucket.getEntry('greeting')).toBeUndefined();
   });
 
+  test('lets a replica answer within maxStalenessMs, except in an eventual bucket', async () => {
+    await bucket.set('key', 'value');
+    expect(await bucket.getText('key', { maxStalenessMs: 500 })).toBe('value');
+    expect(requests().map(({ consistency }) => consistency)).toContainEqual({ maxStalenessMs: 500 });
+    expect(await rejection(open.bucket('eventual').get('key', { maxStalenessMs: 500 }))).toMatchObject({
+      code: 'WRONG_ARGUMENTS',
+    });
+  });
+
   test('compareAndSet writes only if the version matches', async () => {
     const first = await bucket.compareAndSet('key', 'absent', 'one');
     expect(first).toBeTypeOf('number');
