@@ -100,12 +100,13 @@ const PUBLIC_FILES = {
     migration node-state overview phrases progress rate-series summary top-keys verdict warnings)`,
   embed: `
     call-host cluster directory-store embedded-node open packet protocol rejoin replace-file start start-worker
-    directory-path shared-nodes temporary-directory worker-logger worker-transport sharing/(attachment backup-request)`,
+    directory-path shared-nodes temporary-directory worker-logger worker-transport lazy/quoin sharing/(attachment backup-request)`,
   proxy: '*',
   client: `
     client known-options open-url platform signals store timers bucket/(arguments bucket bucket-handle
-    bucket-transport changes computations create-bucket key-errors) calls/(call json-call) channels/* collections/(command
+    bucket-transport changes computations create-bucket key-errors resettable-bucket) calls/(call json-call) channels/* collections/(command
     command-call stream-types types) discovery/(node-identity node-selector node-urls reachability seeds tunnels url-credentials)
+    lazy/(base-quoin lazy-store process-hold substitution url-quoin)
     inspection/* json/(invalid-value-error options standard-schema) locks/(lock-queue options schedule) near-cache/(changed-keys
     near-caches options) queues/(permanent-job-error producer types) tables/types transactions/(run step types) transport/(attempts
     call-dispatcher caller-clock http-errors http-exchange local-socket login network-transport resp-client resp-errors resp-reader

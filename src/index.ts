@@ -2,10 +2,10 @@
  * Quoin inside an application.
  *
  * ```ts
- * import { open } from 'quoin';
+ * import { Quoin } from 'quoin';
  *
- * await using store = await open('./data');
- * const users = store.bucket('default');
+ * const db = new Quoin('./.data/quoin');
+ * const users = db.bucket('default');
  * await users.set('ada', '{"name":"Ada"}');
  * console.log(await users.getText('ada'));
  * ```
@@ -63,5 +63,6 @@ export type * from './client/transactions/types.js';
 export { EmbeddedCluster, type StartClusterOptions, startCluster } from './embed/cluster.js';
 export type { OpenedStore } from './embed/directory-store.js';
 export { EmbeddedNode } from './embed/embedded-node.js';
+export { Quoin } from './embed/lazy/quoin.js';
 export { type OpenOptions, open } from './embed/open.js';
 export { type StartNodeOptions, startNode } from './embed/start.js';

@@ -32,7 +32,7 @@ const PROCESS_PARTS = {
   drills: ['drills'],
   faults: ['faults'],
   operating: ['cluster', 'operating'],
-  programs: ['programs'],
+  programs: ['programs', 'quoin-class'],
   releases: ['releases'],
 };
 

@@ -1,6 +1,6 @@
 /** Sends the invitations, in a process of its own. */
 import { once } from 'node:events';
-import { guests, invitations, store } from './lib/guests';
+import { guests, invitations } from './lib/guests';
 
 const worker = invitations.work(async ({ value: email, complete }) => {
   console.log(`inviting ${email}`);
@@ -9,4 +9,3 @@ const worker = invitations.work(async ({ value: email, complete }) => {
 
 await Promise.race([once(process, 'SIGINT'), once(process, 'SIGTERM')]);
 await worker.stop();
-await store.close();

@@ -75,7 +75,7 @@ export const CONNECT_OPTION_NAMES = {
   session: true,
 } as const;
 const OPTIONS = new KnownOptions<ConnectOptions>('connect', CONNECT_OPTION_NAMES);
-const TLS_OPTIONS = new KnownOptions<TlsOptions>('connect: tls', { ca: true, cert: true, key: true });
+export const TLS_OPTIONS = new KnownOptions<TlsOptions>('connect: tls', { ca: true, cert: true, key: true });
 
 /** A connection to a cluster. It keeps no process alive; `close` ends it at once. */
 export interface Client extends Store {
@@ -143,6 +143,11 @@ function resolveDefaultBucket(nodes: readonly TypedNode[]): string {
   if (bucket === '0') return 'default';
   if (!/^\d+$/.test(bucket)) return checkBucketName(bucket);
   throw new QuoinError('WRONG_ARGUMENTS', `nodes: give the name of bucket ${bucket}, not its number`);
+}
+
+/** Throws WRONG_ARGUMENTS for an invalid address. */
+export function parseDefaultBucket(addresses: string): string {
+  return resolveDefaultBucket(parseNodes({ nodes: [addresses] }));
 }
 
 /**

@@ -33,6 +33,7 @@ export type * from './collections/types.js';
 export { InvalidValueError } from './json/invalid-value-error.js';
 export type * from './json/options.js';
 export type { StandardSchema } from './json/standard-schema.js';
+export { UrlQuoin as Quoin } from './lazy/url-quoin.js';
 export type {
   AcquiredLock,
   ElectionOptions,

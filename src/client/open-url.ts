@@ -71,7 +71,7 @@ export async function openUrl(
   if (!isClusterAddress(location))
     throw new QuoinError(
       'WRONG_ARGUMENTS',
-      "quoin/client opens a URL such as redis://host:7001; for a directory, import open from 'quoin'",
+      "quoin/client opens a URL such as redis://host:7001; for a directory, import from 'quoin'",
     );
   return await prepareStore(toStore(connect({ ...options, nodes: [location] })), buckets);
 }

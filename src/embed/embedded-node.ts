@@ -73,6 +73,8 @@ export interface NodeThread {
   on(event: 'error' | 'messageerror', listener: (error: Error) => void): unknown;
   on(event: 'exit', listener: () => void): unknown;
   terminate(): Promise<unknown>;
+  ref?(): void;
+  unref?(): void;
 }
 
 export interface EmbeddedNodeOptions {
@@ -300,6 +302,12 @@ export class EmbeddedNode implements Store {
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.stop();
+  }
+
+  /** Sets whether the node's thread keeps the process alive. @internal */
+  setHoldsProcess(holdsProcess: boolean): void {
+    if (holdsProcess) this.#thread.ref?.();
+    else this.#thread.unref?.();
   }
 
   /** Writes a backup to an absolute path. @internal */

@@ -32,12 +32,14 @@ import { withEarlyWorker } from './start-worker.js';
 export interface OpenOptions extends StartNodeOptions, OpenUrlOptions {
   /**
    * Lets processes and threads of one user open a directory at the same time, if each of them sets it. One runs the node, and
-   * another takes over when that one ends. `timeoutMs` limits the wait for it. Default: false.
+   * another takes over when that one ends. `timeoutMs` limits the wait for it. Default: false in `open`; true in `Quoin`, unless ports are opened.
    */
   readonly shared?: boolean | undefined;
 }
 
-const NODE_OPTION_NAMES: Readonly<Record<Exclude<keyof StartNodeOptions, 'buckets'> | 'shared', true>> = {
+export const NODE_OPTION_NAMES: Readonly<
+  Record<Exclude<keyof StartNodeOptions, 'buckets'> | 'shared', true>
+> = {
   shared: true,
   node: true,
   listen: true,
@@ -117,6 +119,7 @@ function checkSharing(shared: unknown, opensPorts: boolean): void {
 async function openDirectory(
   path: string,
   { shared = false, timeoutMs, ...options }: OpenOptions,
+  holdsProcess: boolean,
 ): Promise<OpenedStore> {
   const checked = await configure(path, options);
   const { buckets, logger, ...rest } = options;
@@ -131,7 +134,7 @@ async function openDirectory(
     return opensPorts ? startOnFreePorts(configuration, startReady) : startReady(configuration);
   };
   const openUnshared = async (): Promise<OpenedStore> => {
-    const reference = await referenceNode(dataDir, settings, start);
+    const reference = await referenceNode(dataDir, settings, start, holdsProcess);
     // A restarted node keeps its ports, so that `url` stays valid.
     const listen = { ...configuration.listen, ...reference.node.addresses };
     const restarter = new Restarter(reference, {
@@ -144,6 +147,7 @@ async function openDirectory(
           settings,
           async () =>
             await startHoldingLock(await lockDirectoryInBackground(dataDir, undefined, signal), startNode),
+          holdsProcess,
         ),
     });
     return createDirectoryStore(restarter, checked.security);
@@ -153,7 +157,7 @@ async function openDirectory(
   const store =
     sharing === undefined
       ? await openUnshared()
-      : await sharing.openSharedStore(configuration, { settings, start, timeoutMs });
+      : await sharing.openSharedStore(configuration, { settings, start, timeoutMs, holdsProcess });
   // The buckets of a static store follow from its configuration alone.
   return await prepareStore(store, checked.cluster.topology === 'static' ? [] : buckets);
 }
@@ -172,9 +176,18 @@ export async function open(urlOrDirectory: string | URL, options: OpenOptions = 
   const location = parseStoreLocation(urlOrDirectory);
   if (isClusterAddress(location))
     return { ...(await openUrl(location, omitOptions(options, NODE_OPTION_NAMES))), backup: rejectBackup };
+  return await openPath(parseDirectoryPath(location), options, { holdsProcess: true });
+}
+
+/** Without `holdsProcess`, the caller must keep the process alive during its calls. */
+export async function openPath(
+  path: string,
+  options: OpenOptions,
+  { holdsProcess }: { readonly holdsProcess: boolean },
+): Promise<OpenedStore> {
   const { nodes: _, timeoutMs: __, ...clientOptions } = CONNECT_OPTION_NAMES;
-  const path = parseDirectoryPath(location);
-  const start = (): Promise<OpenedStore> => openDirectory(path, omitOptions(options, clientOptions));
+  const start = (): Promise<OpenedStore> =>
+    openDirectory(path, omitOptions(options, clientOptions), holdsProcess);
   // After a hot reload the directory has its node already, and so may a shared one.
   return await (hasSharedNodes() || options.shared === true ? start() : withEarlyWorker(options, start));
 }

@@ -24,6 +24,8 @@ interface SharedNode {
   /** The options with which the node was started, as text. */
   readonly settings: string;
   references: number;
+  /** The number of references that keep the process alive. */
+  holders: number;
   /** What the path led to when the node had started. */
   lock?: LockIdentity | undefined;
 }
@@ -62,10 +64,16 @@ export async function referenceNode(
   directory: string,
   settings: string,
   start: () => Promise<EmbeddedNode>,
+  holdsProcess = true,
 ): Promise<NodeReference> {
   const table = getTable();
   const isNew = !table.has(directory);
-  const shared: SharedNode = table.get(directory) ?? { starting: start(), settings, references: 0 };
+  const shared: SharedNode = table.get(directory) ?? {
+    starting: start(),
+    settings,
+    references: 0,
+    holders: 0,
+  };
   if (isNew) {
     table.set(directory, shared);
     const forget = (): unknown => table.delete(directory);
@@ -78,12 +86,18 @@ export async function referenceNode(
   else if (shared.lock !== undefined && findLockLoss(shared.lock) !== undefined) await node.stop();
   if (!node.running && !isNew) {
     await node.ended;
-    return await referenceNode(directory, settings, start);
+    return await referenceNode(directory, settings, start, holdsProcess);
   }
   if (shared.settings !== settings)
     warn(`open: ${directory} is already open with other options; the new ones apply after a restart`);
+  if (holdsProcess) shared.holders++;
+  node.setHoldsProcess(shared.holders > 0);
   const release = async (): Promise<void> => {
-    if (--shared.references === 0) await node.stop();
+    if (holdsProcess) shared.holders--;
+    shared.references--;
+    // A node that stops must get to close its files.
+    node.setHoldsProcess(shared.holders > 0 || shared.references === 0);
+    if (shared.references === 0) await node.stop();
   };
   return { node, release };
 }

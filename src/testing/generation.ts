@@ -9,6 +9,7 @@ import { LIMITS } from '../base/limits.js';
 import { BucketHandle } from '../client/bucket/bucket-handle.js';
 import { Computations } from '../client/bucket/computations.js';
 import { ClientChannels } from '../client/channels/channels.js';
+import { unlessAborted } from '../client/signals.js';
 import { defer } from '../client/timers.js';
 import { type MessageListener, RespClient } from '../client/transport/resp-client.js';
 import type { EmbeddedNode } from '../embed/embedded-node.js';
@@ -86,7 +87,9 @@ export class Generation {
   async call(nodeId: string | undefined, ...call: Parameters<CallSender>): ReturnType<CallSender> {
     const node = this.node(nodeId);
     const result = node.call(...call);
-    const [, command, args] = call;
+    const [, command, args, , signal] = call;
+    if (command !== CHANGED)
+      void this.#thread.hold?.during(signal === undefined ? result : unlessAborted(result, signal));
     if (!this.#hasMajority(node) || command === WATCH || command === CHANGED) return await result;
     const blocks = command === WAIT_UNTIL_READY || (command === JOIN_LOCK_QUEUE && Number(args[3]) > 0);
     const calls = blocks ? this.#blocked : this.#busy;

@@ -17,6 +17,7 @@
 /// <reference types="node" preserve="true" />
 import { QuoinError } from '../base/errors.js';
 import { findNearestWord } from '../base/suggestion.js';
+import { SUBSTITUTE, type Substitution } from '../client/lazy/substitution.js';
 import type { TestPorts } from './protocol.js';
 import { RunningTestCluster } from './test-cluster.js';
 import { TestThread } from './test-thread.js';
@@ -27,7 +28,7 @@ export type * from './types.js';
 const DEFAULT_NODES = 3;
 /** All nodes share one thread, and each is in every group. */
 const MAX_NODES = 7;
-const STORE_OPTIONS = ['buckets', 'preset', 'logger'];
+const STORE_OPTIONS = ['for', 'buckets', 'preset', 'logger'];
 
 function checkNames(origin: string, options: object, known: readonly string[]): void {
   const unknown = Object.keys(options).find((name) => !known.includes(name));
@@ -41,36 +42,69 @@ async function start(
   origin: string,
   nodes: number,
   { buckets = [], preset, logger }: TestStoreOptions,
+  substitution: Substitution | undefined,
 ): Promise<TestCluster> {
   if (preset !== undefined && preset !== 'redis')
     throw new QuoinError('CONFIG_INVALID', `${origin}: preset: must be 'redis', or left out`);
   const ids = Array.from({ length: nodes }, (_, index) => `n${index + 1}`);
   const logLevel = logger === undefined ? 'silent' : 'info';
+  const inherited = substitution?.buckets.filter(({ name }) => !buckets.some((own) => own.name === name));
   // As in `startNode`, members that are undefined are left out.
-  const plain: unknown = JSON.parse(JSON.stringify(buckets));
-  const thread = new TestThread({ origin, ids, buckets: plain, preset, logLevel }, logger);
+  const plain: unknown = JSON.parse(
+    JSON.stringify(inherited === undefined ? buckets : [...inherited, ...buckets]),
+  );
+  const thread = new TestThread(
+    { origin, ids, buckets: plain, preset, logLevel },
+    logger,
+    substitution === undefined,
+  );
   try {
-    return new RunningTestCluster(thread, (await thread.send({ kind: 'start' })) as TestPorts);
+    return new RunningTestCluster(thread, (await thread.send({ kind: 'start' })) as TestPorts, substitution);
   } catch (error) {
     await thread.stop();
     throw error;
   }
 }
 
+/** The `Quoin` is cut off from its own location first, so that it stays so if the options are wrong or the start fails. */
+async function startFor(
+  options: TestStoreOptions,
+  startStore: (substitution: Substitution | undefined) => Promise<TestCluster>,
+): Promise<TestCluster> {
+  if (!('for' in options)) return await startStore(undefined);
+  const target = options.for as { readonly [SUBSTITUTE]?: () => Substitution } | undefined;
+  const substitution = target?.[SUBSTITUTE]?.();
+  // With an undefined `for`, the tests would run on the application's real data.
+  if (substitution === undefined)
+    throw new QuoinError('CONFIG_INVALID', 'for: must be the result of new Quoin()');
+  const starting = startStore(substitution);
+  try {
+    const [store] = await Promise.all([starting, substitution.use(starting)]);
+    return store;
+  } catch (error) {
+    substitution.stop();
+    throw error;
+  }
+}
+
 /** Starts a store of one node. Rejects with CONFIG_INVALID for wrong options. */
 export async function createTestStore(options: TestStoreOptions = {}): Promise<TestStore> {
-  checkNames('createTestStore', options, STORE_OPTIONS);
-  return await start('createTestStore', 1, options);
+  return await startFor(options, async (substitution) => {
+    checkNames('createTestStore', options, STORE_OPTIONS);
+    return await start('createTestStore', 1, options, substitution);
+  });
 }
 
 /** Starts a cluster whose nodes a test can kill, restart and isolate. Rejects with CONFIG_INVALID for wrong options. */
 export async function createTestCluster(options: TestClusterOptions = {}): Promise<TestCluster> {
-  checkNames('createTestCluster', options, [...STORE_OPTIONS, 'nodes']);
-  const { nodes = DEFAULT_NODES } = options;
-  if (!Number.isInteger(nodes) || nodes < 1 || nodes > MAX_NODES)
-    throw new QuoinError(
-      'CONFIG_INVALID',
-      `createTestCluster: nodes must be a whole number from 1 to ${MAX_NODES}`,
-    );
-  return await start('createTestCluster', nodes, options);
+  return await startFor(options, async (substitution) => {
+    checkNames('createTestCluster', options, [...STORE_OPTIONS, 'nodes']);
+    const { nodes = DEFAULT_NODES } = options;
+    if (!Number.isInteger(nodes) || nodes < 1 || nodes > MAX_NODES)
+      throw new QuoinError(
+        'CONFIG_INVALID',
+        `createTestCluster: nodes must be a whole number from 1 to ${MAX_NODES}`,
+      );
+    return await start('createTestCluster', nodes, options, substitution);
+  });
 }

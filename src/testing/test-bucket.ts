@@ -1,17 +1,11 @@
-/** A bucket handle that stays valid through resets. Work that takes several calls ends with the generation in which it began. */
-import type { Bytes, ChangeOptions, WriteOptions } from '../client/bucket/bucket.js';
-import { BucketHandle } from '../client/bucket/bucket-handle.js';
-import type { ChangeIterator, WatchOptions } from '../client/bucket/changes.js';
-import type { LockQueues } from '../client/locks/lock-queue.js';
-import type { JobOptions, ScheduledJob } from '../client/locks/options.js';
-import type { Job } from '../client/locks/schedule.js';
-import { onAbort } from '../client/signals.js';
+/** The handle of a test store's bucket. Its calls and its clock follow the current generation. */
+import type { BucketHandle } from '../client/bucket/bucket-handle.js';
+import { ResettableBucket } from '../client/bucket/resettable-bucket.js';
 import { type ApplicationClock, REAL_RUNTIME } from '../client/timers.js';
-import type { TransactionWork } from '../client/transactions/run.js';
 import { WorkerTransport } from '../embed/worker-transport.js';
 import type { Generation } from './generation.js';
 
-export class TestBucket extends BucketHandle {
+export class TestBucket extends ResettableBucket {
   readonly #current: () => Generation;
   readonly #nodeId: string | undefined;
 
@@ -27,40 +21,11 @@ export class TestBucket extends BucketHandle {
     this.#nodeId = nodeId;
   }
 
-  get #bound(): BucketHandle {
+  protected get bound(): BucketHandle {
     return this.#current().bucket(this.name, this.#nodeId);
   }
 
-  override getOrSet(
-    key: Bytes,
-    compute: () => Bytes | Promise<Bytes>,
-    options?: WriteOptions,
-  ): Promise<Buffer> {
-    return this.#bound.getOrSet(key, compute, options);
-  }
-
-  override transaction<Result>(work: TransactionWork<Result>, options?: ChangeOptions): Promise<Result> {
-    return this.#bound.transaction(work, options);
-  }
-
-  override get storeIdentity(): object {
-    return this.#bound.storeIdentity;
-  }
-
-  override get lockQueues(): LockQueues {
-    return this.#bound.lockQueues;
-  }
-
-  /** A reset ends the loop without an error, since an error would fail whichever test runs next. */
-  override watch(options?: WatchOptions): ChangeIterator {
-    const changes = this.#bound.watch(options);
-    onAbort(this.#current().ended, () => void changes.return());
-    return changes;
-  }
-
-  override once(name: string, times: string, job: Job, options?: JobOptions): ScheduledJob {
-    const scheduled = this.#bound.once(name, times, job, options);
-    onAbort(this.#current().ended, () => void scheduled.stop());
-    return scheduled;
+  protected get resetting(): AbortSignal {
+    return this.#current().ended;
   }
 }

@@ -9,6 +9,7 @@ import { checkBucketName } from '../client/bucket/arguments.js';
 import type { Bucket, Bytes, CallOptions } from '../client/bucket/bucket.js';
 import { type BucketOptions, toPolicyJson } from '../client/bucket/create-bucket.js';
 import type { SubscribeOptions, Subscription } from '../client/channels/subscription.js';
+import type { Substitution } from '../client/lazy/substitution.js';
 import { NearCaches } from '../client/near-cache/near-caches.js';
 import type { HandleOptions } from '../client/near-cache/options.js';
 import { unlessAborted } from '../client/signals.js';
@@ -36,10 +37,13 @@ export class RunningTestCluster implements TestCluster {
   readonly #ports: TestPorts;
   /** The near caches, keyed by the id of the node that the handles use. */
   readonly #nearCaches = new Map<string | undefined, NearCaches>();
+  /** This is set if a `Quoin` uses the store. */
+  readonly #substitution: Substitution | undefined;
   #generation: Generation;
   #previous: Promise<unknown> = Promise.resolve();
 
-  constructor(thread: TestThread, ports: TestPorts) {
+  constructor(thread: TestThread, ports: TestPorts, substitution?: Substitution) {
+    this.#substitution = substitution;
     this.#thread = thread;
     this.#ports = ports;
     this.#generation = new Generation(thread, ports);
@@ -77,6 +81,7 @@ export class RunningTestCluster implements TestCluster {
 
   reset(): Promise<void> {
     return this.#inOrder(async () => {
+      this.#substitution?.reset();
       this.#generation.end('the test store was reset');
       await this.#thread.send({ kind: 'reset' });
       this.#clearNearCaches();
@@ -85,6 +90,7 @@ export class RunningTestCluster implements TestCluster {
   }
 
   async stop(): Promise<void> {
+    this.#substitution?.stop();
     this.#generation.end('the test store was stopped');
     this.#clearNearCaches();
     await this.#thread.stop();
@@ -158,6 +164,7 @@ export class RunningTestCluster implements TestCluster {
 
   #clearNearCaches(): void {
     for (const nearCaches of this.#nearCaches.values()) nearCaches.clear();
+    this.#substitution?.clearNearCaches();
   }
 
   #checkId(id: string): string {

@@ -7,6 +7,7 @@ import { EventEmitter } from 'node:events';
 import type { Worker } from 'node:worker_threads';
 import { QuoinError } from '../base/errors.js';
 import type { Logger } from '../base/logger.js';
+import { ProcessHold } from '../client/lazy/process-hold.js';
 import { defaultConfiguration } from '../config/types.js';
 import { EmbeddedNode, type NodeThread } from '../embed/embedded-node.js';
 import type { FromWorker, ToWorker } from '../embed/protocol.js';
@@ -28,6 +29,8 @@ class NodeChannel extends EventEmitter implements NodeThread {
 }
 
 export class TestThread {
+  /** This is set if the thread keeps the process alive only while something waits for it. */
+  readonly hold: ProcessHold | undefined;
   readonly #worker: Worker;
   readonly #logger: Logger | undefined;
   readonly #channels = new Map<string, NodeChannel>();
@@ -38,7 +41,7 @@ export class TestThread {
   #nextCommandId = 1;
   #failure: QuoinError | undefined;
 
-  constructor(start: TestStart, logger: Logger | undefined) {
+  constructor(start: TestStart, logger: Logger | undefined, holdsProcess: boolean) {
     this.#logger = logger;
     this.#worker = startWorker('testing/worker.js', 'quoin test', start);
     this.#worker.on('message', (message: FromTestWorker) => this.#receive(message));
@@ -50,15 +53,17 @@ export class TestThread {
     this.#worker.on('exit', () =>
       this.#fail(new QuoinError('INTERNAL', 'the thread of the test nodes exited')),
     );
+    this.hold = holdsProcess ? undefined : new ProcessHold(this.#worker);
   }
 
   send(send: TestCommand): Promise<TestCommandResult> {
     if (this.#failure !== undefined) return Promise.reject(this.#failure);
-    return new Promise((resolve, reject) => {
+    const result = new Promise<TestCommandResult>((resolve, reject) => {
       const id = this.#nextCommandId++;
       this.#pendingCommands.set(id, { resolve, reject });
       this.#worker.postMessage({ kind: 'order', id, order: send } satisfies ToTestWorker);
     });
+    return this.hold?.during(result) ?? result;
   }
 
   /** Returns a handle on the node's current process. */
@@ -79,7 +84,8 @@ export class TestThread {
 
   async stop(): Promise<void> {
     this.#fail(new QuoinError('CLOSED', 'the test store was stopped'));
-    await this.#worker.terminate();
+    const ending = this.#worker.terminate();
+    await (this.hold?.during(ending) ?? ending);
   }
 
   #receive(message: FromTestWorker): void {

@@ -6,6 +6,11 @@ import type { HandleOptions } from '../client/near-cache/options.js';
 import type { Store } from '../client/store.js';
 
 export interface TestStoreOptions {
+  /**
+   * The application's `Quoin`, before its first call. It then uses this store and its clock, and never its own location. The store gets
+   * its `buckets`, and keeps no idle process alive.
+   */
+  readonly for?: Store & { ready(): Promise<void> };
   /** Buckets in addition to the built-in ones. They exist again, empty, after each reset. */
   readonly buckets?: readonly BucketOptions[];
   /** `redis`: databases 0 to 15 as in Redis, instead of the built-in buckets. */

@@ -33,8 +33,9 @@ import { type Job, Schedule, warnOfJobLock } from '../locks/schedule.js';
 import { BucketQueue } from '../queues/queue.js';
 import type { JobQueue, QueueOptions } from '../queues/types.js';
 import { untilAborted } from '../signals.js';
+import type { TableDeclaration } from '../tables/layout.js';
 import { BucketTable } from '../tables/table.js';
-import type { IndexFields, KeyFields, Table, TableOptions } from '../tables/types.js';
+import type { IndexFields, KeyFields, Table, TableOptions, TableShape } from '../tables/types.js';
 import type { ApplicationClock } from '../timers.js';
 import { isAnyRunTracked, noteOuterWrite } from '../transactions/outer-writes.js';
 import { runTransaction, type TransactionalBucket, type TransactionWork } from '../transactions/run.js';
@@ -79,6 +80,8 @@ import type {
 import { ChangeIterator, type WatchOptions } from './changes.js';
 import { Computations } from './computations.js';
 import { addKeyToError } from './key-errors.js';
+
+export type PreparableTable = Pick<Table<TableShape>, 'name' | 'prepare'>;
 
 /** Calls that one `getMany` or `setMany` has in flight: enough to keep a connection busy. */
 const MAX_CONCURRENT_CALLS = 1000;
@@ -385,13 +388,27 @@ export class BucketHandle implements Bucket, TransactionalBucket, CollectionComm
     schema: StandardSchema<Input, Row>,
     options: TableOptions<Key, Unique, Ordered>,
   ): Table<{ input: Input; row: Row; key: Key; unique: Unique; indexes: Ordered }> {
-    return new BucketTable<{ input: Input; row: Row; key: Key; unique: Unique; indexes: Ordered }>(
-      this,
+    return this.createTable<{ input: Input; row: Row; key: Key; unique: Unique; indexes: Ordered }>(
       name,
       schema,
       options,
     );
   }
+
+  /** `defaultVersion` applies if the options have no version. */
+  createTable<Shape extends TableShape>(
+    name: string,
+    schema: StandardSchema<unknown, object>,
+    options: TableDeclaration,
+    defaultVersion?: number,
+  ): Table<Shape> {
+    const table = new BucketTable<Shape>(this, name, schema, options, defaultVersion);
+    this.noteTable(table, options.version ?? defaultVersion);
+    return table;
+  }
+
+  /** `Quoin` overrides this, to prepare all of its tables at once. */
+  noteTable(_table: PreparableTable, _version: number | undefined): void {}
 
   queue<Input, Value>(
     name: string,

@@ -90,9 +90,12 @@ export class ChangeIterator implements Changes {
     if (signal?.aborted === true) this.#end();
     this.#position = after;
     this.begun = after === undefined || signal?.aborted === true ? this.#fetchChanges() : Promise.resolve();
-    this.#lastNext = this.begun;
+    this.#lastNext = this.begun.catch((error: unknown) => {
+      // A loop that is ended before its watch has begun ends like any other.
+      if (!this.#ending.signal.aborted) throw error;
+    });
     // Avoid an unhandled rejection. The iteration, if there is one, reports the error.
-    this.begun.catch(() => {});
+    this.#lastNext.catch(() => {});
   }
 
   /** Whether the next change has the position of the last one. A response never ends between two such changes. */

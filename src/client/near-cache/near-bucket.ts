@@ -11,7 +11,7 @@ import {
   toBuffer,
   type WriteOptions,
 } from '../bucket/bucket.js';
-import { BucketHandle } from '../bucket/bucket-handle.js';
+import { BucketHandle, type PreparableTable } from '../bucket/bucket-handle.js';
 import type { KeyCallArguments, KeyCallName, KeyCallResult } from '../bucket/bucket-transport.js';
 import type { ChangeIterator, WatchOptions } from '../bucket/changes.js';
 import type { CollectionCommand } from '../collections/command.js';
@@ -153,6 +153,10 @@ export class NearBucket extends BucketHandle {
 
   override watch(options?: WatchOptions): ChangeIterator {
     return this.#source.watch(options);
+  }
+
+  override noteTable(table: PreparableTable, version: number | undefined): void {
+    this.#source.noteTable(table, version);
   }
 
   override get storeIdentity(): object {

@@ -47,6 +47,8 @@ export interface AttachmentOptions {
   readonly timeoutMs: number;
   /** A tool lacks the application's options, so it takes over last. It does not wait for an owner that does not share. */
   readonly isTool: boolean;
+  /** Whether the process stays alive until `close`. Default: true. */
+  readonly holdsProcess?: boolean;
   /** Resolves to a ready node, or rejects after its thread has ended. The lock is held during the call. */
   readonly start: (lock: HeldLockFile) => Promise<EmbeddedNode>;
 }
@@ -90,6 +92,7 @@ export class Attachment {
     this.#keepAlive = setInterval(() => {
       if (this.#served === undefined) void this.#replaceOwner();
     }, TAKEOVER_RETRY_MS);
+    if (options.holdsProcess === false) this.#keepAlive.unref();
   }
 
   /** Attaches to the owner or becomes it. Rejects with DIRECTORY_IN_USE, or with the reason why the node cannot start. */
@@ -202,6 +205,7 @@ export class Attachment {
     if (signal.aborted) return signal.reason as Error;
     const socket = await ping(this.#socketPath.path, this.#options.timeoutMs, signal);
     if (socket instanceof Error) return socket;
+    if (this.#options.holdsProcess === false) socket.unref();
     socket.once('close', () => {
       if (!signal.aborted) void this.#replaceOwner();
     });
@@ -209,13 +213,18 @@ export class Attachment {
   }
 
   async #tryOwning(): Promise<boolean> {
-    const { directory, settings } = this.#options;
+    const { directory, settings, holdsProcess } = this.#options;
     let lock: TakenLock | undefined;
     try {
-      this.#reference = await referenceNode(directory, settings, async () => {
-        lock = await lockDirectoryInBackground(directory, 'shared', this.#closing.signal);
-        return await this.#startNode(lock);
-      });
+      this.#reference = await referenceNode(
+        directory,
+        settings,
+        async () => {
+          lock = await lockDirectoryInBackground(directory, 'shared', this.#closing.signal);
+          return await this.#startNode(lock);
+        },
+        holdsProcess,
+      );
       return true;
     } catch (error) {
       // With the lock held, this error is about the mirror.

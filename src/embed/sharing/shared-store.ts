@@ -41,7 +41,7 @@ function createAttachedStore(attachment: Attachment, timeoutMs: number): OpenedS
   return { ...store, url: undefined, backup: backups.start, close, [Symbol.asyncDispose]: close };
 }
 
-type SharedStoreOptions = Pick<AttachmentOptions, 'settings' | 'start'> & {
+type SharedStoreOptions = Pick<AttachmentOptions, 'settings' | 'start' | 'holdsProcess'> & {
   readonly timeoutMs: number | undefined;
 };
 

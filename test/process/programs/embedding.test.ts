@@ -44,7 +44,7 @@ function programsIn(page: string, name: string): string[] {
 
 const compile = (code: string): string => transformSync(code, { loader: 'ts', target: 'node20' }).code;
 
-const PLAIN_OPEN = "open('./.data')";
+const PLAIN_OPEN = "open('./.data/quoin')";
 const SEPARATOR = '--- end of a program ---\n';
 
 /**
@@ -55,7 +55,7 @@ async function runPrograms(codes: readonly string[]): Promise<string[]> {
   const toPath = (name: string): string => JSON.stringify(join(directory, name));
   const modules = codes.map((code, index) => {
     const path = toPath(code.includes(PLAIN_OPEN) && !IS_CAMPAIGN ? 'shared' : String(index));
-    return compile(toOneMachine(code).replaceAll(/'\.\/[\w.-]*data'/g, path));
+    return compile(toOneMachine(code).replaceAll(/'\.\/[\w.-]*data(\/quoin)?'/g, path));
   });
   const program = await run(`
     import { open } from 'quoin';

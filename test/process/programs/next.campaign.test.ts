@@ -71,7 +71,7 @@ async function invite(url: string, server: RunningProcess, email: string): Promi
 test('next dev serves the page with Tailwind beside a worker that owns the directory', async () => {
   const worker = await runNode(['--import', 'tsx', 'worker.ts'], { directory: project });
   const args = ['node_modules/next/dist/bin/next', 'dev', '--hostname', '127.0.0.1'];
-  await waitFor('the socket', TIMEOUT_MS, () => statSync(join(project, '.data/local/socket')));
+  await waitFor('the socket', TIMEOUT_MS, () => statSync(join(project, '.data/quoin/local/socket')));
   const { server, url } = await startServer(args, project);
   try {
     await invite(url, server, 'ada@example.com');

@@ -1,0 +1,21 @@
+/**
+ * How a test store takes the place of a `Quoin`'s own location. The two may come from different bundles of the package, so they
+ * share only this interface and that of a transport.
+ */
+import type { BucketOptions } from '../bucket/create-bucket.js';
+import type { Store } from '../store.js';
+
+/** The key of the method that returns a `Substitution`. From that call on, the `Quoin` never opens its own location. */
+export const SUBSTITUTE = Symbol.for('quoin.substitute');
+
+export interface Substitution {
+  /** The buckets that the `Quoin` expects. */
+  readonly buckets: readonly BucketOptions[];
+  /** Resolves once calls go to the store. Earlier calls wait for it. */
+  use(starting: Promise<Store>): Promise<void>;
+  /** Ends the workers, watches, locks and schedules. The handles stay valid. */
+  reset(): void;
+  clearNearCaches(): void;
+  /** Later calls reject with CLOSED. */
+  stop(): void;
+}
