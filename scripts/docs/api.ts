@@ -24,7 +24,7 @@ const ENTRIES = ['src/index.ts', 'src/client/index.ts', 'src/testing/index.ts'];
 const INTRODUCTION = `# TypeScript API
 
 Every export of [\`quoin\`](#quoin), [\`quoin/client\`](#quoinclient) and [\`quoin/testing\`](#quointesting).
-Begin with [\`open\`](#open), [\`Store\`](#store) and [\`Bucket\`](#bucket). \`quoin/client\` also exports the errors and the types of buckets.
+Begin with [\`Quoin\`](../develop/open.md), [\`Store\`](#store) and [\`Bucket\`](#bucket). \`quoin/client\` also exports the errors and the types of buckets.
 [Configuration](configuration.md#keys) explains the options of nodes and buckets, and [errors](errors.md) the codes.
 This page is generated from the source with TypeDoc, by \`npm run docs:api\`.`;
 

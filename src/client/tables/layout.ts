@@ -212,7 +212,7 @@ export class TableLayout {
       `table '${this.name}' is not prepared for version ${this.version}${reason}`,
       {
         remedy:
-          'Await prepare() of the table first. If that rejects a row, correct the row through a declaration without version.',
+          'Await prepare() of the table first. If that rejects a row, correct the row through bucket.table without version.',
       },
     );
   }
