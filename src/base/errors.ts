@@ -430,7 +430,7 @@ export const ERRORS = {
     definite: false,
     retriable: false,
     remedy:
-      'Open the store or start the node again, to use what is at that path now. Stop it before you remove, move or replace its directory.',
+      'Put the directory back, and a store from open() serves again. Otherwise open the store or start the node again, to use what is at that path now. Stop it before you remove, move or replace its directory.',
   },
   DIRECTORY_DAMAGED: {
     resp: 'ERR',

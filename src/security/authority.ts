@@ -12,6 +12,7 @@ import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { QuoinError } from '../base/errors.js';
+import { normalizeHost } from '../base/network/address.js';
 import {
   makeOwnedDirectory,
   replaceWithDraft,
@@ -20,7 +21,7 @@ import {
 } from '../env/real/permissions.js';
 import { type Issuer, issueCertificate, keyPem, newKey } from './issue.js';
 import { formatJoinToken, newJoinToken } from './join-token.js';
-import { checkNameForCertificates, nodeUri } from './node-names.js';
+import { checkNameForCertificates, listCertifiedNodes, nodeUri } from './node-names.js';
 
 const AUTHORITY_DAYS = 3650;
 /** Validity of a node's certificate. It is renewed long before it expires. */
@@ -43,12 +44,14 @@ export interface NodeCertificateRequest {
   /** Names and addresses by which clients reach the node. */
   readonly hosts: readonly string[];
   readonly publicKey: KeyObject;
+  /** The certificate that the new one replaces. */
+  readonly expired?: X509Certificate | undefined;
 }
 
 const sha256Hex = (bytes: Uint8Array): string => createHash('sha256').update(bytes).digest('hex');
 
 /** Writes a file that only its owner can read. After a crash, also of the machine, the old file or the new one is there. */
-export function writeSecret(path: string, text: string): void {
+export function writeSecret(path: string, text: string | Buffer): void {
   // The nodes of `quoin start --processes` share a certificate, and may renew it at the same time.
   const draft = `${path}.${process.pid}.new`;
   writeFileSync(draft, text, { mode: 0o600, flush: true });
@@ -64,7 +67,8 @@ export async function writeSecretInBackground(path: string, text: string): Promi
 
 function joinTokenError(message: string): QuoinError {
   return new QuoinError('WRONG_ARGUMENTS', message, {
-    remedy: 'Make a new token with `quoin init token` where the authority of the cluster is.',
+    remedy:
+      'Make a new token with `quoin init token` where the authority of the cluster is. For a member, add `--node ID`.',
   });
 }
 
@@ -105,10 +109,28 @@ export class Authority {
     return new Authority(directory);
   }
 
-  /** A certificate for a node, in PEM. */
-  issue(node: string, hosts: readonly string[], publicKey: KeyObject): string {
-    const names = [...new Set([...hosts, ...LOOPBACK]), nodeUri(this.#clusterName, node)];
-    return issueCertificate({ name: node, publicKey, validDays: NODE_DAYS, names }, this.#issuer);
+  /**
+   * Returns a certificate for a node, in PEM. One that replaces an `expired` certificate begins when that did, so it stays valid
+   * when a clock that was ahead is corrected.
+   */
+  issue(node: string, hosts: readonly string[], publicKey: KeyObject, expired?: X509Certificate): string {
+    const names = [
+      ...new Set([...hosts.map((host) => normalizeHost(host) ?? host), ...LOOPBACK]),
+      nodeUri(this.#clusterName, node),
+    ];
+    const backdatedToMs = expired && Date.parse(expired.validFrom);
+    return issueCertificate(
+      { name: node, publicKey, validDays: NODE_DAYS, names, backdatedToMs },
+      this.#issuer,
+    );
+  }
+
+  /** Returns whether this authority has issued the certificate to the node, however long ago. */
+  hasIssued(certificate: X509Certificate, node: string): boolean {
+    return (
+      certificate.verify(createPublicKey(this.#issuer.key)) &&
+      listCertifiedNodes(certificate, this.#clusterName).has(node)
+    );
   }
 
   /** Creates a join token. If `node` is given, only that node may use the token, and it may be one that the cluster already knows. */
@@ -153,7 +175,7 @@ export class Authority {
       throw joinTokenError(`the token is for node '${node}', not for '${request.node}'`);
     if (joinToken.node === undefined && joinToken.usedBy === undefined && known.includes(node))
       throw joinTokenError(`there is a node '${node}' already, and the token is for a new one`);
-    const certificate = this.issue(node, request.hosts, request.publicKey);
+    const certificate = this.issue(node, request.hosts, request.publicKey, request.expired);
     await writeSecretInBackground(
       join(this.#joinTokensDirectory, `${id}.json`),
       JSON.stringify({ ...joinToken, usedBy: { node, key } }),

@@ -3,6 +3,7 @@
  * Mismatches are rejected here, with file and cause: otherwise clients and other nodes would only see closed connections.
  */
 import type { X509Certificate } from 'node:crypto';
+import { isIssuedByQuoin } from './node-names.js';
 import { invalidFileError, type NamedFile, readCertificates, readPrivateKey } from './pem.js';
 
 export interface TlsFiles {
@@ -46,6 +47,13 @@ function formatSubject({ subject }: X509Certificate): string {
 
 const formatTimestamp = (date: string): string => new Date(date).toISOString().slice(0, 19).replace('T', ' ');
 
+function describeExpiryRemedy([own, ...issuers]: readonly X509Certificate[], nowMs: number): string {
+  if (!isIssuedByQuoin(own!)) return 'Have a new certificate issued, or correct the clock of this machine.';
+  if (issuers.some(({ validTo }) => Date.parse(validTo) <= nowMs))
+    return 'Correct the clock of this machine, or replace the authority of the cluster, which has expired.';
+  return 'If the clock is right, start the node that has the authority, and run `quoin init token --node ID` there with the id of this node. Then start this node with --join HOST:PORT --token TOKEN.';
+}
+
 function checkValidity(file: NamedFile, chain: readonly X509Certificate[], nowMs: number): void {
   for (const certificate of chain) {
     const { validFrom, validTo } = certificate;
@@ -55,7 +63,7 @@ function checkValidity(file: NamedFile, chain: readonly X509Certificate[], nowMs
       throw invalidFileError(
         file,
         `has expired${whose}: it was valid until ${formatTimestamp(validTo)} UTC${now}`,
-        'Have a new certificate issued, or correct the clock of this machine.',
+        describeExpiryRemedy(chain, nowMs),
       );
     if (Date.parse(validFrom) > nowMs)
       throw invalidFileError(

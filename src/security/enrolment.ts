@@ -5,6 +5,7 @@
  * - A new machine presents a join token. Before it sends anything it checks whether the other side has the authority that the token
  *   names.
  * - A node that renews its certificate presents its current one, and gets one for the same names.
+ * - A node whose certificate has expired presents a join token for its id. The old certificate only says which hosts it had.
  *
  * A node without the authority's key responds with the addresses of the others, and one of them signs.
  */
@@ -37,6 +38,8 @@ interface Request {
   readonly hosts?: readonly string[];
   /** The token's secret, in base64url. */
   readonly secret?: string;
+  /** The node's expired certificate, in PEM. A node of 0.8 or earlier ignores it. */
+  readonly expired?: string | undefined;
 }
 
 export interface Enrolled {
@@ -132,11 +135,45 @@ function checkHosts(
   }
 }
 
+/** Returns the hosts of an expired certificate, except those that have passed to other nodes. */
+function listRetainedHosts(expired: X509Certificate, node: string, known: readonly ClusterNode[]): string[] {
+  return listCertifiedHosts(expired).filter((host) => {
+    const owners = known.filter(({ grpc }) => splitAddress(grpc).host === host);
+    return owners.length === 0 || owners.some(({ id }) => id === node);
+  });
+}
+
+/**
+ * Replaces an expired certificate, or returns undefined if the request has none that this authority has issued to the node.
+ * It needs no cluster map, because the cluster may be unable to form without that node.
+ */
+async function replaceExpired(
+  request: Request,
+  { authority, clusterName, nodes }: EnrolmentHost,
+): Promise<Enrolled | undefined> {
+  const { node } = request;
+  if (authority === undefined || node === undefined || request.expired === undefined) return undefined;
+  const expired = new X509Certificate(String(request.expired));
+  if (!authority.hasIssued(expired, node)) return undefined;
+  const known = nodes() ?? [];
+  const hosts = listRetainedHosts(expired, node, known);
+  const secret = Buffer.from(String(request.secret), 'base64url');
+  // The node counts as known, so a token for a new machine cannot take its id.
+  const admitted = await authority.admit(
+    secret,
+    { node, hosts, publicKey: parsePublicKey(request), expired },
+    [node],
+  );
+  return { ...admitted, clusterName, nodes: known.map(({ grpc }) => grpc) };
+}
+
 async function handleRequest(
   request: Request,
   socket: TLSSocket,
   host: EnrolmentHost,
 ): Promise<EnrolmentResponse> {
+  const replaced = await replaceExpired(request, host);
+  if (replaced !== undefined) return replaced;
   const { authority, clusterName } = host;
   const known = host.nodes();
   if (known === undefined) throw new QuoinError('STARTING', 'the node does not know its cluster yet');
@@ -281,6 +318,8 @@ export interface JoinTokenEnrolment {
   readonly node: string | undefined;
   /** The host to name in the certificate. Undefined: the address from which this machine reaches the cluster. */
   readonly host: string | undefined;
+  /** The node's expired certificate, in PEM. The new one then names the same hosts. */
+  readonly expired?: string | undefined;
 }
 
 /** Gets the certificate of a new node, and the authority's certificate. */
@@ -290,12 +329,14 @@ export async function enrolWithJoinToken({
   publicKey,
   node,
   host,
+  expired,
 }: JoinTokenEnrolment): Promise<Enrolled & { readonly ca: string; readonly host: string }> {
   const [first = ''] = contacts;
   const ca = await fetchAuthorityCertificate(first, joinToken);
   const own = host ?? (await localAddress(first, ca));
   const secret = joinToken.secret.toString('base64url');
-  return { ...(await enrol(contacts, { ca }, { publicKey, node, hosts: [own], secret })), ca, host: own };
+  const request = { publicKey, node, hosts: [own], secret, expired };
+  return { ...(await enrol(contacts, { ca }, request)), ca, host: own };
 }
 
 /** The local address of a connection from this machine to a node. */

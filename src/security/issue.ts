@@ -63,6 +63,8 @@ export interface CertificateRequest {
   readonly isForClientsOnly?: boolean;
   /** Beginning of the validity; default: now. */
   readonly fromMs?: number;
+  /** Moves the beginning back to this time, and leaves the end as it is. */
+  readonly backdatedToMs?: number | undefined;
 }
 
 export function newKey(): KeyObject {
@@ -112,6 +114,7 @@ function alternativeName(name: string): Buffer {
 /** A certificate in PEM. */
 export function issueCertificate(request: CertificateRequest, issuer: Issuer): string {
   const { name, publicKey, validDays, names, isForClientsOnly = false, fromMs = Date.now() } = request;
+  const notBeforeMs = Math.min(fromMs - BACKDATED_MS, request.backdatedToMs ?? fromMs);
   const purposes = [
     ...(isForClientsOnly ? [] : [objectIdentifier(OID.serverAuthentication)]),
     objectIdentifier(OID.clientAuthentication),
@@ -139,7 +142,7 @@ export function issueCertificate(request: CertificateRequest, issuer: Issuer): s
     derInteger(randomBytes(SERIAL_BYTES).fill(1, 0, 1)),
     algorithm,
     encodeName(issuer.name),
-    derSequence(derTime(fromMs - BACKDATED_MS), derTime(fromMs + validDays * DAY_MS)),
+    derSequence(derTime(notBeforeMs), derTime(fromMs + validDays * DAY_MS)),
     encodeName(name),
     encodedKey(publicKey),
     context(3, derSequence(...extensions), true),

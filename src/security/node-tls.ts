@@ -25,6 +25,7 @@ import type {
 import { Authority, writeSecretInBackground } from './authority.js';
 import { type Credentials, readCredentials, type TlsFiles } from './credentials.js';
 import { type ClusterNode, ENROLMENT, renewCertificate, serveEnrolment } from './enrolment.js';
+import { reissueExpiredCertificate } from './expired-certificate.js';
 import { keyPem, newKey, publicKeyPem } from './issue.js';
 import { CertificateMaintenance } from './maintenance.js';
 import {
@@ -99,6 +100,7 @@ export class NodeTls implements ConnectionSecurity, PeerSecurity {
   constructor(options: NodeTlsOptions) {
     this.#options = options;
     this.#throttledLogger = new ThrottledLogger(options.logger);
+    reissueExpiredCertificate(options.configuration, options.clusterName, options.logger);
     this.#credentials = this.#read();
     const { authority } = options.configuration;
     this.#authority = authority === undefined ? undefined : new Authority(authority);
@@ -116,6 +118,11 @@ export class NodeTls implements ConnectionSecurity, PeerSecurity {
   /** When the certificate expires. Others reject it from then on. */
   get expiresAtMs(): number {
     return this.#credentials.expiresAtMs;
+  }
+
+  get hasAuthority(): boolean | undefined {
+    if (this.#authority !== undefined) return true;
+    return this.#findRenewedName() === undefined ? undefined : false;
   }
 
   /** Warnings for the operator of the node. */

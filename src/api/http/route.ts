@@ -66,7 +66,7 @@ export interface HttpGateway extends Gateway {
   /** The node's Redis-protocol server, for the console and the slow log. */
   readonly resp?: Pick<RunningRespServer, 'run' | 'slowLog'> | undefined;
   /** The TLS state, or undefined if connections are not encrypted. */
-  readonly security?: Pick<ConnectionSecurity, 'expiresAtMs'> | undefined;
+  readonly security?: Pick<ConnectionSecurity, 'expiresAtMs' | 'hasAuthority'> | undefined;
 }
 
 /** One request, as the handler of its route sees it. */

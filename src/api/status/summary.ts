@@ -71,6 +71,8 @@ export interface NodeStatus extends Partial<NodeRelease> {
   readonly warnings?: readonly string[];
   /** When clients start to refuse the node's certificate. Absent: the node does not use TLS. */
   readonly certificateExpiresAt?: string;
+  /** Whether the node signs certificates. It is absent if the node did not respond, or has no certificate from Quoin. */
+  readonly hasAuthority?: boolean;
 }
 
 /** One log of a group. */
@@ -386,6 +388,7 @@ export function buildClusterStatus(first: JsonObject, views: readonly JsonObject
         waitsFor: asList(view.waitsFor).map(text),
         unreached: readPeerProblems(view),
         warnings: asList(view.warnings).map(text),
+        ...(typeof view.hasAuthority === 'boolean' ? { hasAuthority: view.hasAuthority } : {}),
         ...(typeof view.certificateExpiresAt === 'string'
           ? { certificateExpiresAt: view.certificateExpiresAt }
           : {}),

@@ -22,6 +22,8 @@ export interface PortOptions {
 export interface ConnectionSecurity {
   /** When the certificate expires: clients refuse it from then on. */
   readonly expiresAtMs: number;
+  /** Whether this node signs the cluster's certificates. It is undefined if the certificate comes from another issuer. */
+  readonly hasAuthority?: boolean | undefined;
   protect(options: PortOptions): AcceptConnection;
 }
 

@@ -35,7 +35,7 @@ interface StartOptions {
   readonly dbType?: string;
   readonly acceptCopy?: boolean;
   readonly skipCommand?: readonly string[];
-  readonly join?: string;
+  readonly join?: string | undefined;
   readonly token?: string;
   readonly rejoin?: string;
   readonly spare?: boolean;
@@ -96,15 +96,20 @@ function toNodeChoice({ shard, replica, httpAddress, dbType: engine }: StartOpti
   return { shard, replica: isSwitch ? replica === 'true' || undefined : replica, httpAddress, engine };
 }
 
-/** Returns the configuration file. With a join token, missing files are made first. */
-async function resolveConfigFile(options: StartOptions): Promise<string | undefined> {
+/** Makes the missing files if there is a join token. Returns the options with which the node then starts. */
+async function applyJoinToken(options: StartOptions): Promise<StartOptions> {
   const { config, configFile = config, token: joinToken, set: overrides = [] } = options;
-  if (joinToken === undefined) return configFile;
+  if (joinToken === undefined) return options;
   const contacts = parseJoinAddresses(options);
   if (contacts === undefined)
     throw new QuoinError('USAGE', '--token: --join must say where a node of the cluster listens');
-  const { joinCluster } = await import('../start/joining.js');
-  return await joinCluster({ file: configFile, contacts, joinToken, overrides });
+  const { joinCluster, joinsOnlyForCertificate } = await import('../start/joining.js');
+  const file = await joinCluster({ file: configFile, contacts, joinToken, overrides });
+  return {
+    ...options,
+    configFile: file,
+    join: joinsOnlyForCertificate(file, overrides) ? undefined : options.join,
+  };
 }
 
 /** Rejects a `--join` with the node's own address, because the node would start a cluster of its own. */
@@ -163,7 +168,7 @@ export function addStartCommand(program: Command, context: CliContext): void {
     )
     .option(
       '--token <token>',
-      'with --join: join as a new machine, with a token from quoin init; writes quoin.yaml unless --config names a file',
+      'with --join: join as a new machine, or replace an expired certificate, with a token from quoin init; writes quoin.yaml unless --config names a file',
     )
     .option(
       '--rejoin <instance>',
@@ -192,11 +197,12 @@ export function addStartCommand(program: Command, context: CliContext): void {
     .addOption(new Option('--process-number <number>').hideHelp())
     .option('--json', 'print the ready line as JSON')
     .addHelpText('after', EXAMPLES)
-    .action(async (options: StartOptions) => {
-      const skippedCommands = parseSkippedCommands(options.skipCommand);
-      const count = parseProcessCount(options.processes ?? '1');
+    .action(async (given: StartOptions) => {
+      const skippedCommands = parseSkippedCommands(given.skipCommand);
+      const count = parseProcessCount(given.processes ?? '1');
+      const options = await applyJoinToken(given);
       const { configuration: configured, warnings } = loadConfiguration(
-        await resolveConfigFile(options),
+        options.configFile ?? options.config,
         [...readVariableOverrides(io.environment), ...toConfigOverrides(options)],
         toNodeChoice(options),
       );
@@ -211,6 +217,11 @@ export function addStartCommand(program: Command, context: CliContext): void {
       if (!isChild) checkNoProcessLeftOut(configured, count);
       if (!isChild && options.processes !== undefined) {
         checkProcessSettings(configured, count);
+        // The processes share one certificate, and only the first has the authority.
+        if (configured.security?.tls !== undefined) {
+          const { reissueExpiredCertificate } = await import('../../security/expired-certificate.js');
+          reissueExpiredCertificate(configured.security.tls, configured.cluster.name, logger);
+        }
         const nodes = Array.from(
           { length: count },
           (_, index) => deriveProcessConfiguration(configured, index + 1, count).node,

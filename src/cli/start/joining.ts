@@ -1,19 +1,28 @@
 /**
  * `quoin start --join HOST:PORT --token TOKEN`: a new machine gets its certificate from the cluster, and a configuration file if
  * it has none. The private key is made on this machine and never leaves it. Once the files exist the same command only starts the
- * node, so it can be used in a service.
+ * node, so it can be used in a service. An expired certificate of the cluster's authority counts as a missing one.
  */
-import { createPrivateKey, createPublicKey, type KeyObject } from 'node:crypto';
+import { createPrivateKey, createPublicKey, type KeyObject, type X509Certificate } from 'node:crypto';
 import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { QuoinError } from '../../base/errors.js';
 import { formatAddress, splitAddress } from '../../base/network/address.js';
 import type { NodeConfiguration } from '../../config/index.js';
+import { toPeerAddress } from '../../embed/rejoin.js';
 import { makeOwnedDirectory, writeDurableFile } from '../../env/real/permissions.js';
 import { writeSecret } from '../../security/authority.js';
+import type { TlsFiles } from '../../security/credentials.js';
 import { type Enrolled, enrolWithJoinToken } from '../../security/enrolment.js';
+import {
+  findExpiredCertificate,
+  hasKeptExpiredFiles,
+  keepExpiredFiles,
+  writeCredentials,
+} from '../../security/expired-certificate.js';
 import { keyPem, newKey, publicKeyPem } from '../../security/issue.js';
-import { parseJoinToken } from '../../security/join-token.js';
+import { computeCertificateFingerprint, parseJoinToken } from '../../security/join-token.js';
+import { readCertificates } from '../../security/pem.js';
 import { loadConfiguration } from './configuration.js';
 import { escapePath } from './paths.js';
 import {
@@ -47,6 +56,18 @@ export async function joinCluster(options: JoinOptions): Promise<string> {
   return file;
 }
 
+/**
+ * Returns whether `--join` has only said where to get a certificate, and must not replace `cluster.join`. A sharded store has no
+ * such list, and a first node whose certificate had expired may still have to found its cluster.
+ */
+export function joinsOnlyForCertificate(file: string, overrides: readonly string[]): boolean {
+  const { configuration } = loadConfiguration(file, overrides);
+  const { cluster, security } = configuration;
+  if (cluster.topology === 'static') return true;
+  const isFounder = cluster.join.includes(toPeerAddress(configuration));
+  return isFounder && security?.tls !== undefined && hasKeptExpiredFiles(security.tls);
+}
+
 /** The file that holds the private key until the certificate arrives. */
 const toPendingKeyPath = (certificate: string): string => `${certificate}.key`;
 
@@ -57,6 +78,19 @@ function loadOrCreateKey(certificate: string): KeyObject {
   const key = newKey();
   writeSecret(draft, keyPem(key));
   return key;
+}
+
+/** Returns the node's certificate if it has expired. Throws WRONG_CLUSTER if the token would replace it by another cluster's. */
+function findReplaceable(files: TlsFiles, caPath: string, joinToken: string): X509Certificate | undefined {
+  const authorities = readCertificates({ setting: 'security.tls.ca', path: caPath });
+  const expired = findExpiredCertificate(files, authorities);
+  if (expired === undefined) return undefined;
+  const { fingerprint } = parseJoinToken(joinToken);
+  if (authorities.some(({ raw }) => computeCertificateFingerprint(raw).equals(fingerprint))) return expired;
+  throw new QuoinError('WRONG_CLUSTER', `--token: the token is not from the authority in ${caPath}`, {
+    remedy:
+      "Use a token of this node's cluster. If its authority was replaced, add the new ca.crt to that file.",
+  });
 }
 
 /** Gets the certificate that an existing configuration names. */
@@ -70,7 +104,14 @@ async function completeCertificate(
     throw new QuoinError('USAGE', `--token: ${file} does not say where the certificate is to go`, {
       remedy: `Add security: { tls: { cert: ${CERTIFICATE_FILE}, ca: ca.crt } }, or name a file with --config that is not there yet.`,
     });
-  if (existsSync(tls.cert)) return;
+  let expired: X509Certificate | undefined;
+  if (existsSync(tls.cert)) {
+    // The node with the authority issues its own certificate as it starts.
+    if (tls.authority !== undefined) return;
+    expired = findReplaceable(tls, tls.ca, joinToken);
+    if (expired === undefined) return;
+    keepExpiredFiles(tls, expired);
+  }
   const key = loadOrCreateKey(tls.cert);
   const { certificate, ca } = await enrolWithJoinToken({
     contacts,
@@ -78,11 +119,10 @@ async function completeCertificate(
     publicKey: publicKeyPem(createPublicKey(key)),
     node: node.id,
     host: advertise,
+    expired: expired?.toString(),
   });
-  writeDurableFile(tls.ca, ca);
-  const text = certificateText(key, certificate);
-  if (tls.key !== tls.cert) writeSecret(tls.key, text);
-  writeSecret(tls.cert, text);
+  if (expired === undefined) writeDurableFile(tls.ca, ca);
+  writeCredentials(tls, certificateText(key, certificate));
   rmSync(toPendingKeyPath(tls.cert));
 }
 

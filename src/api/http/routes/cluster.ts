@@ -209,6 +209,7 @@ export function clusterJson(gateway: HttpGateway, withDigests: boolean): JsonObj
     warnings: [...gateway.warnings(), ...node.status.level.earlierReleases.warnings],
     certificateExpiresAt:
       gateway.security === undefined ? null : new Date(gateway.security.expiresAtMs).toISOString(),
+    hasAuthority: gateway.security?.hasAuthority ?? null,
     lastTransfer: node.status.transfers.last,
     lostRecords: node.status.counters().lostParts,
     waitsFor: node.status.eventual.statistics()?.waitsFor ?? [],

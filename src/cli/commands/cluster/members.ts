@@ -3,6 +3,7 @@
  * itself. The command only shows the progress, so it may end at any time.
  */
 import type { Command } from 'commander';
+import { findAuthorityWarning } from '../../../api/status/authority-warning.js';
 import { Drain, describeHoldings } from '../../../api/status/progress.js';
 import type { ClusterStatus, NodeStatus } from '../../../api/status/summary.js';
 import { QuoinError } from '../../../base/errors.js';
@@ -77,6 +78,8 @@ async function removeNode(removal: NodeRemoval, options: LeavingOptions, context
   await withCluster(options, io, async (client) => {
     const status = await fetchClusterStatus(client, options.timeout);
     const { http, up } = checkLeaving(status, id);
+    const warning = findAuthorityWarning(status.nodes, id);
+    if (warning !== undefined) printLine(io.stderr, `warning: ${warning}`);
     if (
       options.yes !== true &&
       canPrompt(io, options.json) &&
