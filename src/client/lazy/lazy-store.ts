@@ -46,7 +46,7 @@ export class LazyStore {
   readonly source: StoreSource;
   readonly computations = new Computations();
   readonly #closing = new AbortController();
-  readonly closing = this.#closing.signal;
+  readonly closing: AbortSignal = this.#closing.signal;
   #store: Store | undefined;
   #opening: Promise<Store> | undefined;
   /** Resolves once the store that was idle has closed. */
