@@ -1,4 +1,4 @@
-/** Who gets a new certificate for an expired one, and what becomes of the files. */
+/** Only the authority or a join token replaces an expired certificate, and the old files stay. */
 import { createPublicKey } from 'node:crypto';
 import { copyFileSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -28,11 +28,11 @@ test('a handle, its worker and its port serve again when the directory is back, 
   const queue = bucket.queue('mails', z.int());
   const handler = vi.fn();
   queue.work(handler, { onError: () => {} });
+  const schedule = bucket.once('yearly', '0 0 1 1 *', () => {});
   await bucket.set('key', 'before');
   (await moveAway(directory, bucket))();
   await waitFor('the restart', TIMEOUT_MS, () => queue.add(1));
   await waitFor('the job', TIMEOUT_MS, () => handler.mock.calls[0]);
-  const schedule = bucket.once('yearly', '0 0 1 1 *', () => {});
   await using client = await quoin.open(store.url!);
   expect(await client.bucket().getText('key')).toBe('before');
   await client.close();
