@@ -106,7 +106,7 @@ describe('in a managed cluster', () => {
     const [survivor, first, second] = scenario.listHolders();
     await expect(scenario.admit(survivor, first)).rejects.toMatchObject({ code: 'NOT_FOUND' });
     await scenario.startEmpty(first, second);
-    await scenario.expectWaiting([first, second]);
+    await scenario.expectWaiting([first, second], 'brings no majority back');
     await expect(scenario.admit(first, first)).rejects.toMatchObject({ code: 'STARTING' });
     await expect(scenario.admit(survivor, first, false)).rejects.toMatchObject({ code: 'CONDITION_FAILED' });
     expect((await scenario.admit(survivor, first)).join()).toContain('group 1 serves only when a majority');
@@ -121,7 +121,10 @@ describe('in a managed cluster', () => {
     const scenario = await Scenario.start(3);
     await scenario.startEmpty(1, 2);
     await scenario.expectWaiting([1, 2], 'quoin recover');
-    await expect(scenario.admit(0, 1)).rejects.toMatchObject({ code: 'NO_LEADER' });
+    await expect(scenario.admit(0, 1)).rejects.toMatchObject({
+      code: 'CONDITION_FAILED',
+      remedy: expect.stringContaining('quoin recover'),
+    });
     await scenario.startWithOwnDirectory(1);
     await scenario.expectAllKeys();
   });
@@ -187,6 +190,39 @@ describe('in a sharded store', () => {
     await scenario.startWithOwnDirectory(1);
     await world.until('it has failed', () => world.failures.has(1));
     expect(world.failures.get(1)).toMatchObject({ code: 'LOST_DISK' });
+  });
+
+  test('a node that has just been admitted admits the next one', async () => {
+    const scenario = await Scenario.start(3, PAIR);
+    await scenario.startEmpty(1, 2);
+    await scenario.admit(0, 1);
+    await scenario.world.until('it serves', () => scenario.node(1).status.state().phase === 'serving');
+    expect(await scenario.admit(1, 2)).toEqual(['shard1 begins again without keys']);
+    await scenario.expectReady();
+  });
+
+  test('a replaced primary that has met no witness does not disown the directory of its successor', async () => {
+    const scenario = await Scenario.start(3, PAIR);
+    const { world } = scenario;
+    scenario.stop(1);
+    await world.settled(scenario.node(0).admin.failovers.order(2));
+    await write(world, scenario.node(0), 0, 2 * KEYS);
+    await world.pass(300);
+    scenario.stop(0);
+    await scenario.startEmpty(2);
+    await scenario.startWithOwnDirectory(1);
+    await world.pass(6000);
+    await scenario.expectWaiting([2]);
+    await scenario.startWithOwnDirectory(0, 2);
+    await scenario.expectReady();
+    await expectAll(world, scenario.node(0), 2 * KEYS);
+  });
+
+  test('a primary that has met a witness refills its replica while the witness is down', async () => {
+    const scenario = await Scenario.start(3, PAIR);
+    scenario.stop(0);
+    await scenario.startEmpty(2);
+    await scenario.world.until('it serves', () => scenario.node(2).status.state().phase === 'serving');
   });
 
   test('an empty primary with acks 1 hands over by itself, once its replica runs', async () => {

@@ -33,6 +33,7 @@ function fixture(options: { silentMs?: number; fails?: boolean } = {}) {
       env: { clock: { monotonicMs: () => 0 } },
       known: { latest: MAP },
       peers,
+      conditions: { until: () => Promise.resolve(true) },
       logger: SILENT_LOGGER,
       replicas: { listLogs: () => [], survey: () => Promise.resolve(new Map()) },
       notServing: () => undefined,

@@ -14,13 +14,19 @@ export function describeShortage(node: NodeId, groups: readonly GroupDescription
 }
 
 export function describeWait(node: NodeId, groups: readonly GroupDescription[]): string {
-  const shard = groups.find((group) => hasManualFailover(group) && group.members.length > 1);
-  const failover =
-    shard === undefined ? '' : `, or with \`quoin cluster failover ${shard.name}\` if a replica has data`;
-  const lastResort = groups.some(({ id }) => id === 0)
-    ? RECOVER_ADVICE
-    : `if that directory is lost, accept the loss with \`quoin cluster admit ${node} --accept-loss\`${failover}`;
-  return `${describeShortage(node, groups)}: start it with its own directory, and start any node that is down; ${lastResort}`;
+  return `${describeShortage(node, groups)}: start it with its own directory, and start any node that is down; ${describeLastResort(node, groups)}`;
+}
+
+/** An admission cannot be undone, so the operator learns beforehand where it leaves a group down. */
+function describeLastResort(node: NodeId, groups: readonly GroupDescription[]): string {
+  if (groups.some(({ id }) => id === 0)) return RECOVER_ADVICE;
+  const admission = `if that directory is lost, accept the loss with \`quoin cluster admit ${node} --accept-loss\``;
+  if (!groups.every(hasManualFailover))
+    return `${admission}, which brings no majority back (docs/operate/disaster-recovery.md)`;
+  const shard = groups.find(({ members }) => members.length > 1);
+  return shard === undefined
+    ? admission
+    : `${admission}, or with \`quoin cluster failover ${shard.name}\` if a replica has data`;
 }
 
 /** Describes how a group that could not refill an admitted node goes on. */

@@ -13,7 +13,12 @@
  *   twice would be excluded for good when the first renewal comes after the second.
  */
 import { invariant, QuoinError } from '../../base/errors.js';
-import { type GroupDescription, listPossibleVoters, type NodeDescription } from '../../cluster/map.js';
+import {
+  type GroupDescription,
+  hasManualFailover,
+  listPossibleVoters,
+  type NodeDescription,
+} from '../../cluster/map.js';
 import type { EntryRejection, Hello } from '../../peers/hello.js';
 import type { NodeId } from '../../protocol/log-core.js';
 import type { TopologyHost } from '../topology.js';
@@ -27,6 +32,7 @@ const HELLO_TIMEOUT_MS = 5000;
 
 interface RenewalsHost extends Pick<TopologyHost, 'logger' | 'replicas' | 'notServing'> {
   readonly env: { readonly clock: { monotonicMs(): number } };
+  readonly conditions: Pick<TopologyHost['conditions'], 'until'>;
   readonly known: Pick<TopologyHost['known'], 'latest'>;
   readonly peers: Pick<TopologyHost['peers'], 'silentMs' | 'keepsLinkTo'>;
 }
@@ -45,12 +51,14 @@ interface EmptyNode {
 export class Renewals {
   readonly #host: RenewalsHost;
   readonly #renewNode: RenewNode;
+  readonly #mayHaveMissedFailover: () => boolean;
   /** The latest empty process under each id of the map. */
   readonly #empty = new Map<NodeId, EmptyNode>();
 
-  constructor(host: RenewalsHost, renewNode: RenewNode) {
+  constructor(host: RenewalsHost, renewNode: RenewNode, mayHaveMissedFailover = (): boolean => false) {
     this.#host = host;
     this.#renewNode = renewNode;
+    this.#mayHaveMissedFailover = mayHaveMissedFailover;
   }
 
   /** Handles a hello. A node repeats it until a map includes it. */
@@ -100,15 +108,23 @@ export class Renewals {
       throw new QuoinError('STARTING', 'this node does not serve, and cannot admit a node', {
         remedy: 'Send the command to a node that has its data directory, with --url.',
       });
+    // A node that has just started, or has just been admitted itself, needs a moment to notice the empty one.
+    if (this.#findIncarnation(id) !== undefined)
+      await this.#host.conditions.until(() => this.isWaiting(id), HELLO_TIMEOUT_MS);
     const empty = this.#findEmpty(id);
     if (empty === undefined) throw notWaitingError(id);
     const blocking = await this.#findBlockingGroups(id);
     if (this.#findIncarnation(id) === empty.node.incarnation) return [];
     if (this.#findEmpty(id) !== empty) throw notWaitingError(id);
+    // A client would retry NO_LEADER at other nodes, and report only the error of the last one.
     if (blocking.some((group) => group.id === 0))
-      throw new QuoinError('NO_LEADER', `the cluster map cannot change: ${describeShortage(id, blocking)}`, {
-        remedy: `Start a majority of the nodes with their own directories; ${RECOVER_ADVICE}.`,
-      });
+      throw new QuoinError(
+        'CONDITION_FAILED',
+        `the cluster map cannot change: ${describeShortage(id, blocking)}`,
+        {
+          remedy: `Start a majority of the nodes with their own directories; ${RECOVER_ADVICE}.`,
+        },
+      );
     if (blocking.length > 0 && !acceptsLoss)
       throw new QuoinError('CONDITION_FAILED', describeShortage(id, blocking), {
         remedy:
@@ -168,12 +184,16 @@ export class Renewals {
     const { known, replicas } = this.#host;
     const others = new Set(this.#listGroups(id).flatMap(listPossibleVoters));
     others.delete(id);
+    // A replaced primary leads until it hears of its successor, which may be the empty node.
+    const isPrimaryInDoubt = this.#mayHaveMissedFailover();
     const reports = [...(await replicas.survey([...others])).values()].flat();
     // A group or a log that has begun during the survey has no reports, and so waits for the next one.
     const map = known.latest!;
     const selectReports = (log: number) => reports.filter((report) => report.log === log);
-    return this.#listGroups(id).filter((group) =>
-      replicas.listLogs(map, group.id).some((log) => !canRefill(map, group, selectReports(log))),
+    return this.#listGroups(id).filter(
+      (group) =>
+        (isPrimaryInDoubt && hasManualFailover(group)) ||
+        replicas.listLogs(map, group.id).some((log) => !canRefill(map, group, selectReports(log))),
     );
   }
 }

@@ -84,6 +84,8 @@ export class StaticTopology implements Topology {
   /** The members among them, as opposed to other processes under their ids. */
   readonly #refusedMembers = new Set<NodeId>();
   #nextShareMs = 0;
+  /** Whether a hello since the start has told this node of the failovers that it missed. */
+  #hasMetWitness = false;
 
   constructor(host: TopologyHost) {
     const { cluster, self } = host;
@@ -102,7 +104,12 @@ export class StaticTopology implements Topology {
     const ofNodes = refuse('nodes');
     const ofSlots = refuse('slots');
     this.buckets = { create: ofBuckets, update: ofBuckets, drop: ofBuckets, flush: ofBuckets };
-    this.renewals = new Renewals(host, (node) => this.#changeDurably((map) => withNode(map, node)));
+    this.renewals = new Renewals(
+      host,
+      (node) => this.#changeDurably((map) => withNode(map, node)),
+      // A store of two nodes has no witness to wait for.
+      () => !this.#hasMetWitness && (host.known.latest?.nodes.length ?? 0) > 2,
+    );
     const admission = { host, renewals: this.renewals, changeMap: this.#changeDurably.bind(this) };
     this.nodes = {
       remove: ofNodes,
@@ -239,6 +246,7 @@ export class StaticTopology implements Topology {
     else if (theirs.clusterId !== current.clusterId)
       return this.#refuse(hello, 'its data directory is from another store', OTHER_STORE_REMEDY);
     else this.#applyChange((map) => mergedMap(map, theirs));
+    if (current === undefined || theirs !== undefined) this.#hasMetWitness = true;
     this.#differences.delete(hello.node.id);
     this.#refusedMembers.delete(hello.node.id);
     return true;
