@@ -7,11 +7,12 @@ import { closeSync, fstatSync, openSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { ERRORS, type ErrorCode, QuoinError } from '../../base/errors.js';
 import { inheritOwner } from '../../env/real/permissions.js';
-import type { CliIo } from '../io.js';
+import { type CliIo, printLine } from '../io.js';
 import { warnOfEditedFile } from './generated-file.js';
 import { checkLayout, prepareCluster, UP_LOG } from './layout.js';
 import { entryPath } from './node-process.js';
 import { checkPorts } from './ports.js';
+import { findWaitReason } from './probe.js';
 import { printReady } from './ready.js';
 import { checkProcessControl } from './state.js';
 import type { UpOptions } from './supervise.js';
@@ -99,6 +100,7 @@ async function startDetached(
       child.once('error', () => resolve(true));
     });
     let stopRequested = false;
+    let seenLines = 0;
     const forgetSignals = io.onStop((again) => {
       stopRequested = true;
       child.kill(again ? 'SIGINT' : 'SIGTERM');
@@ -107,10 +109,11 @@ async function startDetached(
       for (;;) {
         const pause = new Promise<false>((resolve) => setTimeout(() => resolve(false), POLL_MS));
         const hasEnded = await Promise.race([ended, pause]);
-        const ready = output()
-          .split('\n')
-          .slice(0, -1)
-          .find((line) => line.startsWith('{"ready":true'));
+        const lines = output().split('\n').slice(0, -1);
+        for (const reason of lines.slice(seenLines).filter((line) => findWaitReason(line) === line))
+          printLine(io.stderr, reason);
+        seenLines = lines.length;
+        const ready = lines.find((line) => line.startsWith('{"ready":true'));
         if (stopRequested && hasEnded) return undefined;
         if (hasEnded) throw parseFailure(output());
         if (ready !== undefined && !stopRequested) return JSON.parse(ready) as ReadyLine;

@@ -29,6 +29,11 @@ export async function isServing(node: Probed, timeoutMs: number): Promise<boolea
   return ready === true || covered === true;
 }
 
+/** Returns the part of the text that says why the others do not let in a node with an empty data directory. */
+export function findWaitReason(text: string): string | undefined {
+  return /\S+ has an empty data directory, and (?!waits).*/.exec(text)?.[0];
+}
+
 /** Resolves with the reason for which the node is not ready, or with undefined when it is. Never rejects. */
 export async function fetchReadinessReason(node: Probed, timeoutMs: number): Promise<string | undefined> {
   const { ready, detail } = await fetchReadiness(node, timeoutMs);

@@ -27,7 +27,7 @@ import {
 import { describeDeath, describeExit, NodeProcess } from './node-process.js';
 import { NodeProcessPool } from './node-process-pool.js';
 import { checkPorts } from './ports.js';
-import { isServing } from './probe.js';
+import { fetchReadinessReason, findWaitReason, isServing } from './probe.js';
 import { startProgress } from './progress.js';
 import { describeProgram, printReady } from './ready.js';
 import { RestartRequest } from './restart-request.js';
@@ -47,6 +47,8 @@ export interface UpSwitches {
 export type UpOptions = LayoutOptions & UpSwitches;
 
 const READY_TIMEOUT_MS = 120_000;
+/** An empty node also waits for the first elections, so only a reason that lasts this long is printed. */
+const WAIT_REASON_POLL_MS = 2000;
 const READY_POLL_MS = 40;
 const PROBE_TIMEOUT_MS = 2000;
 const PROXY_READY_TIMEOUT_MS = 5000;
@@ -151,7 +153,7 @@ class LocalCluster {
     this.#nodes = this.#nodes.filter((node) => node.id !== id);
     // The node of a shard that is added later may reuse the name.
     this.#processes.forget(id);
-    this.#print(`Node ${id} has left the cluster; its data in ${shortPath(dir)} is not needed any more`);
+    this.#print(`Node ${id} has left the cluster; its data directory stays in ${shortPath(dir)}`);
     await markNodeRemoved(this.#dir, id);
   }
 
@@ -185,6 +187,8 @@ class LocalCluster {
   async waitUntilReady(onProgress: (ready: readonly string[]) => void): Promise<boolean> {
     const ready = new Set<string>();
     const deadline = performance.now() + READY_TIMEOUT_MS;
+    const sightings = new Map<string, number>();
+    let explainAtMs = performance.now() + WAIT_REASON_POLL_MS;
     for (;;) {
       if (this.#stopping) return false;
       for (const child of this.#processes.all()) {
@@ -211,6 +215,10 @@ class LocalCluster {
         this.#formed = true;
         return true;
       }
+      if (performance.now() > explainAtMs) {
+        await this.#printWaitReasons(waiting, sightings);
+        explainAtMs = performance.now() + WAIT_REASON_POLL_MS;
+      }
       if (performance.now() > deadline) {
         const late = waiting.map((node) => node.id).join(', ');
         throw new QuoinError('TIMEOUT', `${late} did not become ready within ${READY_TIMEOUT_MS / 1000} s`, {
@@ -218,6 +226,17 @@ class LocalCluster {
         });
       }
       await delay(READY_POLL_MS);
+    }
+  }
+
+  /** Prints each reason for which an empty node waits, when it is seen for the second time. */
+  async #printWaitReasons(nodes: readonly NodeLayout[], sightings: Map<string, number>): Promise<void> {
+    const reasons = await Promise.all(nodes.map((node) => fetchReadinessReason(node, PROBE_TIMEOUT_MS)));
+    for (const reason of reasons.map((text) => findWaitReason(text ?? ''))) {
+      if (reason === undefined) continue;
+      sightings.set(reason, (sightings.get(reason) ?? 0) + 1);
+      // A terminal shows the progress in an unfinished line.
+      if (sightings.get(reason) === 2) printLine(this.#io.stderr, `\n${reason}`);
     }
   }
 

@@ -203,6 +203,30 @@ describe('quoin up', () => {
     expect(readdirSync(join(dir, 'data'))).toContain('n1.log');
   });
 
+  test('--detach says why an empty shard waits, and is ready once its nodes are admitted', async () => {
+    basePort = await freeBasePort(quoinPortOffsets(4));
+    const data = join(dir, 'data');
+    const first = up('--preset', 'simple');
+    const nodes = await first.ready();
+    first.child.kill('SIGTERM');
+    await first.ended;
+    const ids = ['shard0', 'shard0-replica1'];
+    for (const id of ids) rmSync(join(data, id), { recursive: true });
+    const second = up('--detach');
+    const admit = (...named: string[]) =>
+      quoin(['cluster', 'admit', ...named, '--accept-loss', '--url', nodes.map(({ resp }) => resp).join()]);
+    try {
+      const isExplained = (id: string): boolean => second.err.includes(`admit ${id} --accept-loss`);
+      await waitFor('the reasons', 60_000, () => ids.every(isExplained) || undefined);
+      expect(await admit('shard0')).toMatchObject({ code: 0, err: '' });
+      expect((await admit('misspelt', 'shard0')).err).toContain("no node 'misspelt' waits");
+      expect((await admit(...ids)).out).toContain('shard0 begins again without keys');
+      await second.ready();
+    } finally {
+      await quoin(['stop', '--dir', data]);
+    }
+  });
+
   test('--detach leaves a cluster running that ps, logs and stop find, with TLS too', async () => {
     const data = join(dir, 'data');
     const command = async (...argv: string[]) => {

@@ -1,6 +1,7 @@
 /** `quoin cluster admit`: lets in nodes that wait with empty data directories, and gives up their former ones. */
 import type { Command } from 'commander';
-import { asList } from '../../../base/encoding/json-values.js';
+import { asList, asObject } from '../../../base/encoding/json-values.js';
+import { QuoinError } from '../../../base/errors.js';
 import { type ConnectionOptions, withCluster, withHttp } from '../../connection.js';
 import { type CliContext, printJson, printLine } from '../../io.js';
 
@@ -27,11 +28,21 @@ export function addAdmitCommand(cluster: Command, { io }: CliContext): void {
     .addHelpText('after', HELP)
     .action((ids: readonly string[], options: AdmitOptions) =>
       withCluster(options, io, async (client) => {
+        // An earlier command may have admitted some of the nodes, or the others may have let them in meanwhile.
+        const skipIfMember = async (id: string, error: unknown): Promise<undefined> => {
+          if (!(error instanceof QuoinError) || error.code !== 'NOT_FOUND' || ids.length === 1) throw error;
+          const nodes = asList((await client.request('GET', '/v1/nodes')).nodes).map(asObject);
+          if (!nodes.some((node) => node.id === id && node.connected === true)) throw error;
+          if (options.json !== true) printLine(io.stdout, `${id} runs, and does not wait`);
+        };
         const admitted = [];
         for (const id of new Set(ids)) {
-          const response = await client.request('POST', `/v1/nodes/${encodeURIComponent(id)}/admission`, {
-            acceptLoss: options.acceptLoss === true,
-          });
+          const response = await client
+            .request('POST', `/v1/nodes/${encodeURIComponent(id)}/admission`, {
+              acceptLoss: options.acceptLoss === true,
+            })
+            .catch((error: unknown) => skipIfMember(id, error));
+          if (response === undefined) continue;
           admitted.push(response);
           if (options.json !== true)
             printLine(
