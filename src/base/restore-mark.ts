@@ -35,6 +35,11 @@ export function isStructureKey(key: Buffer): boolean {
   return key['table'.length] === COLON && STRUCTURE_KEY.test(key.toString('latin1', 0, MATCHED_BYTES));
 }
 
+/** Returns the id of the backup, with which the value of a mark begins. */
+export function parseMarkedBackupId(mark: Buffer): string {
+  return /^[\w-]*/.exec(mark.toString('latin1', 0, MATCHED_BYTES))![0];
+}
+
 export function formatAbandonCommand(buckets: readonly string[]): string {
   return `quoin restore --abandon ${buckets.map((name) => `--bucket ${name}`).join(' ')}`;
 }

@@ -1,11 +1,33 @@
 /** `store.backup` writes the file that `quoin backup` would, and verifies its bytes on the way. */
-import { statSync } from 'node:fs';
+import { createReadStream, statSync } from 'node:fs';
 import { QuoinError } from '../base/errors.js';
 import { unlessAborted } from '../client/signals.js';
-import { readBackup } from '../services/backup/format.js';
+import { readBackup, type UnverifiedBucket } from '../services/backup/format.js';
 import { replaceFileWhenComplete, toFileError } from './replace-file.js';
 
+async function readBackupId(file: string): Promise<string | undefined> {
+  try {
+    for await (const chunk of readBackup(createReadStream(file)))
+      if (chunk.kind === 'head') return chunk.metadata.id;
+  } catch {
+    // No restore can be finished from a file that is missing or unreadable.
+  }
+  return undefined;
+}
+
+/** Rejects if the file that a new backup is about to replace has the rest of an unfinished restore. */
+export async function checkReplaceable(file: string, unverified: readonly UnverifiedBucket[]): Promise<void> {
+  for (const { name, backupId } of unverified)
+    if (backupId !== undefined && backupId === (await readBackupId(file)))
+      throw new QuoinError(
+        'CONDITION_FAILED',
+        `${file} was not replaced, because its restore into bucket '${name}' has not finished`,
+        { remedy: 'Finish or abandon that restore, or back up into another file.' },
+      );
+}
+
 async function copyBackup(
+  file: string,
   source: AsyncIterable<Buffer>,
   sink: { write(bytes: Buffer): Promise<void> },
 ): Promise<string[]> {
@@ -18,8 +40,12 @@ async function copyBackup(
   const warnings: string[] = [];
   for await (const chunk of readBackup(copy())) {
     if (chunk.kind !== 'end') continue;
-    for (const { name, reason } of chunk.end.unverified ?? [])
+    const { unverified = [] } = chunk.end;
+    await checkReplaceable(file, unverified);
+    for (const { name, reason } of unverified)
       if (reason === 'damaged') warnings.push(`bucket '${name}' has damaged records, which the backup lacks`);
+      else if (reason === 'restoring')
+        warnings.push(`bucket '${name}' has an unfinished restore, so the backup may lack keys`);
   }
   return warnings;
 }
@@ -34,7 +60,7 @@ export async function writeBackupFile(
     if (statSync(file, { throwIfNoEntry: false })?.isFile() === false)
       throw new QuoinError('WRONG_ARGUMENTS', `${file} is not a regular file`);
     return await replaceFileWhenComplete(file, signal, (sink) =>
-      unlessAborted(copyBackup(makeBackup(), sink), signal),
+      unlessAborted(copyBackup(file, makeBackup(), sink), signal),
     );
   } catch (error) {
     throw toFileError(file, error);

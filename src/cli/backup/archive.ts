@@ -143,7 +143,7 @@ function isCovered(atMs: number, { before, after, everyMs }: AdjacentMoments): b
 }
 
 /** Formats a time with its milliseconds, so that `--at` finds the same moment. */
-function formatExactTime(atMs: number): string {
+export function formatExactTime(atMs: number): string {
   return `${new Date(atMs).toISOString().slice(0, -1).replace('T', ' ')} UTC`;
 }
 

@@ -69,17 +69,31 @@ export class RestoreFence {
     return this.#enter(WRITING);
   }
 
-  /** Returns false if the nodes run a release that ignores the fence. The probe is a worker's command that changes nothing. */
-  isEnforced(): Promise<boolean> {
+  /** Returns false if the nodes run a release that ignores the fence. */
+  async isEnforced(): Promise<boolean> {
+    if (await this.#rejectsProbe()) return true;
+    // A leader that was just elected has applied the fence once it answers this read.
+    await this.check();
+    return await this.#rejectsProbe();
+  }
+
+  /** The probe is a worker's command that changes nothing. */
+  #rejectsProbe(): Promise<boolean> {
     return this.#bucket.write('XACK', 'queue:probe:ready', 'probe', '0-0').then(
       () => false,
       () => true,
     );
   }
 
-  /** Ends a complete restore. Rejects if the fence has not stood throughout. */
+  /** Ends a complete restore. */
   async lift(): Promise<void> {
-    if (await this.isWriting()) return await this.withdraw();
+    await this.check();
+    await this.withdraw();
+  }
+
+  /** Rejects if the fence has not stood throughout. */
+  async check(): Promise<void> {
+    if (await this.isWriting()) return;
     this.isRaised = false;
     throw new QuoinError(
       'CONDITION_FAILED',

@@ -41,12 +41,12 @@ function writeToOutput(output: Output, bytes: Buffer): Promise<void> {
 
 export class OutputFile {
   readonly kind: 'file' | 'pipe' | 'stdout';
-  readonly #path: string;
+  readonly path: string;
   readonly #io: CliIo;
 
   /** `-` is standard output, and so is any other name for it, such as `/dev/stdout`. */
   constructor(path: string, io: CliIo) {
-    this.#path = path;
+    this.path = path;
     this.#io = io;
     try {
       // This also rejects a loop of symbolic links.
@@ -69,16 +69,16 @@ export class OutputFile {
       if (this.kind === 'file') return await this.#replaceFile(stopped, produce);
       if (this.kind === 'stdout')
         return await produce({ write: (bytes) => writeToOutput(this.#io.stdout, bytes) });
-      const handle = await open(this.#path, 'w', OWNER_ONLY_MODE);
+      const handle = await open(this.path, 'w', OWNER_ONLY_MODE);
       return await produce({ write: (bytes) => handle.appendFile(bytes) }).finally(() => handle.close());
     } catch (error) {
-      throw toFileError(this.kind === 'stdout' ? 'standard output' : this.#path, error);
+      throw toFileError(this.kind === 'stdout' ? 'standard output' : this.path, error);
     }
   }
 
   async #replaceFile<Result>(stopped: QuoinError, produce: Produce<Result>): Promise<Result> {
     const stop = new AbortController();
     const forgetSignals = this.#io.onStop(() => stop.abort(stopped));
-    return await replaceFileWhenComplete(this.#path, stop.signal, produce).finally(forgetSignals);
+    return await replaceFileWhenComplete(this.path, stop.signal, produce).finally(forgetSignals);
   }
 }

@@ -55,6 +55,7 @@ const UNVERIFIED_REASONS: Readonly<Record<UnverifiedBucket['reason'], string>> =
   eventual: 'an eventual bucket has no exact total',
   damaged: 'it has damaged records, which the copy lacks',
   level: 'the cluster was below level 4, where nodes do not report totals',
+  restoring: 'a restore into it had not finished, so keys may be missing',
 };
 
 /** Returns the unverified buckets that deserve a warning. Most clusters have unused buckets, which do not. */
@@ -62,7 +63,10 @@ export function listUnverifiedInUse({ metadata, keys, unverified }: BackupSummar
   const unused = metadata.buckets.filter(({ id }) => !keys.has(id)).map(({ name }) => name);
   return unverified.filter(
     ({ name, reason }) =>
-      reason === 'damaged' || (keys.size === 0 && reason === 'level') || !unused.includes(name),
+      reason === 'damaged' ||
+      reason === 'restoring' ||
+      (keys.size === 0 && reason === 'level') ||
+      !unused.includes(name),
   );
 }
 

@@ -19,6 +19,9 @@ export interface RestoreCommands {
   in(bucket: string): Pick<Commands, 'write' | 'writeIdempotent'>;
 }
 
+/** Runs before each batch for a bucket, and rejects if that bucket may no longer be written. */
+export type BucketCheck = (bucket: string) => Promise<void>;
+
 interface Pipeline {
   readonly bucket: string;
   readonly commands: CommandArgv[];
@@ -33,6 +36,7 @@ function measureCommand(argv: CommandArgv): number {
 export class RecordWriter {
   readonly limit: BatchLimit;
   readonly #commands: RestoreCommands;
+  readonly #checkBucket: BucketCheck | undefined;
   /** The pipelines of the next batch, by the name of their bucket. */
   #batch = new Map<string, CommandArgv[][]>();
   #batchCommands = 0;
@@ -41,7 +45,8 @@ export class RecordWriter {
   /** Size of all commands so far. */
   sizeBytes = 0;
 
-  constructor(commands: RestoreCommands, timing?: BatchTiming) {
+  constructor(commands: RestoreCommands, timing?: BatchTiming, checkBucket?: BucketCheck) {
+    this.#checkBucket = checkBucket;
     this.limit = new BatchLimit(timing);
     this.#commands = commands;
   }
@@ -70,6 +75,7 @@ export class RecordWriter {
   async #send(): Promise<void> {
     await this.#writing;
     if (this.#batchCommands === 0) return;
+    if (this.#checkBucket !== undefined) await Promise.all([...this.#batch.keys()].map(this.#checkBucket));
     const pipelines = [...this.#batch].flatMap(([bucket, all]) =>
       all.map((commands) => ({ bucket, commands })),
     );

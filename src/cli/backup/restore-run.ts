@@ -7,7 +7,7 @@ import { getReplication } from '../../keyspace/replication-kinds/index.js';
 import { decodeChunksMetadata, decodeMetadata, decodeString } from '../../types/collections/stored-value.js';
 import { CollectionWriter, type CollectionWriterOptions, hasExpired, joinChunks } from './collections.js';
 import { toRestoreCommand } from './inline-collections.js';
-import { RecordWriter } from './record-writer.js';
+import { type BucketCheck, RecordWriter } from './record-writer.js';
 import { type BatchTiming, retryWhileSlow } from './slow-cluster.js';
 import { SortedSpool, type SpooledRecord } from './sorted-spool.js';
 import { type RecordGroup, type Staging, toSortName } from './staging.js';
@@ -30,6 +30,7 @@ export interface RestoreRunOptions extends CollectionWriterOptions {
   readonly targets: ReadonlyMap<number, Target>;
   readonly warn: (text: string) => void;
   readonly timing?: BatchTiming;
+  readonly checkBucket?: BucketCheck;
 }
 
 function toSetCommands({ ttlMs, isLinearizable }: Target, record: SpooledRecord): CommandArgv[] {
@@ -57,7 +58,7 @@ export class RestoreRun {
 
   constructor(options: RestoreRunOptions) {
     this.#options = options;
-    this.#writer = new RecordWriter(options.commands, options.timing);
+    this.#writer = new RecordWriter(options.commands, options.timing, options.checkBucket);
     this.#collections = new CollectionWriter(this.#writer, options);
   }
 
@@ -141,8 +142,10 @@ export class RestoreRun {
       onProgress();
     }
     await this.#collections.finish(targets);
-    for (const { name } of targets.values())
+    for (const { name } of targets.values()) {
+      await this.#options.checkBucket?.(name);
       await retryWhileSlow(() => commands.in(name).write('DEL', RESTORE_MARK_KEY));
+    }
     if (this.#warnings > MAX_WARNINGS) warn(`${this.#warnings - MAX_WARNINGS} more keys have such problems`);
     const buckets = [...targets.values()]
       .sort((left, right) => left.from.id - right.from.id)

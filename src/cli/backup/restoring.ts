@@ -12,7 +12,7 @@ import type { BackupMetadata, BackupMoment, BackupRecord } from '../../services/
 import type { ClusterClient } from '../clients/cluster-client.js';
 import type { Commands } from '../clients/resp-commands.js';
 import type { CliIo } from '../io.js';
-import { findMoment } from './archive.js';
+import { findMoment, formatExactTime } from './archive.js';
 import { formatKeyCount, TransferProgress } from './progress.js';
 import { BackupCounter, type BackupPart, describeUnverified, readBackupChunks } from './reading.js';
 import { type RestoredKeys, RestoreRun } from './restore-run.js';
@@ -69,6 +69,19 @@ function selectBuckets(
   });
 }
 
+/** An archive also records a restore from itself, so a repeated command would take the interrupted run for the latest data. */
+function checkLatestMoment({ atMs, unverified = [] }: BackupMoment, named: RestoreOptions['buckets']): void {
+  for (const { name, reason } of unverified)
+    if (reason === 'restoring' && (named === undefined || parseRenames(named).has(name)))
+      throw new QuoinError(
+        'CONDITION_FAILED',
+        `at the latest point of the archive, a restore into bucket '${name}' had not finished`,
+        {
+          remedy: `Name a time before that restore with --at, or accept missing keys with --at '${formatExactTime(atMs)}'.`,
+        },
+      );
+}
+
 /**
  * Returns the part to restore, with its moment. For a plain backup the moment is undefined here, because the file itself records
  * it.
@@ -76,7 +89,7 @@ function selectBuckets(
 async function choosePart(
   file: string,
   io: CliIo,
-  { atMs, takesNearest, warn }: Pick<RestoreOptions, 'atMs' | 'takesNearest' | 'warn'>,
+  { atMs, takesNearest, buckets, warn }: RestoreOptions,
 ): Promise<ChosenPart> {
   const isFolder =
     file !== '-' &&
@@ -86,7 +99,10 @@ async function choosePart(
     ));
   if (isFolder) {
     const chosen = await findMoment(file, { atMs, takesNearest }, io);
-    if (atMs === undefined) return chosen;
+    if (atMs === undefined) {
+      checkLatestMoment(chosen, buckets);
+      return chosen;
+    }
     // The newest files may be the reason why an earlier moment was chosen.
     const latest = await findMoment(file, { atMs: undefined, takesNearest }, io).catch(() => undefined);
     if (latest === undefined)
@@ -186,8 +202,8 @@ class Restore {
       }
       if (chunk.kind === 'records' && !isStaged) await this.#openTargets(chunk.records);
       await this.#floor.raise();
-      if (chunk.kind === 'end') this.#warnOfDamage(chunk.end);
-      if (chunk.kind === 'moment') this.#warnOfDamage(chunk.moment);
+      if (chunk.kind === 'end') this.#warnOfMissingKeys(chunk.end);
+      if (chunk.kind === 'moment') this.#warnOfMissingKeys(chunk.moment);
       if (chunk.kind !== 'records') continue;
       if (!isStaged) this.#stage(chunk.records);
       for (const record of chunk.records) {
@@ -212,9 +228,10 @@ class Restore {
     }
   }
 
-  #warnOfDamage({ unverified = [] }: Pick<BackupMoment, 'unverified'>): void {
+  #warnOfMissingKeys({ unverified = [], moment }: Partial<BackupMoment>): void {
     for (const bucket of unverified)
-      if (bucket.reason === 'damaged') this.#options.warn(describeUnverified(bucket));
+      if (bucket.reason === 'damaged' || (bucket.reason === 'restoring' && moment === this.#part.moment))
+        this.#options.warn(describeUnverified(bucket));
   }
 
   async #beginRun(metadata: BackupMetadata): Promise<void> {
@@ -248,6 +265,7 @@ class Restore {
     this.#run = new RestoreRun({
       commands,
       targets: targets.opened,
+      checkBucket: (name) => targets.checkFence(name),
       warn,
       onProgress: () => this.#showProgress(),
       clusterTimeMs: this.#floor.clusterTimeMs,

@@ -160,7 +160,7 @@ export class RestoreTargets {
       if (keys?.has(toElementsBucketId(bucket.id)) === true)
         checkHoldsCollections(bucket, { name, isLinearizable: found.linearizable === true });
       if (!(await holdsKeys(commands.in(name)))) continue;
-      if (await this.#canResume(name, found)) this.#resumed.add(name);
+      if (await this.#canResume({ bucket, name }, found)) this.#resumed.add(name);
       else full.push(`'${name}'`);
     }
     if (full.length > 0 && !replaces)
@@ -175,8 +175,15 @@ export class RestoreTargets {
       await this.#findOrCreate(planned);
   }
 
-  async #canResume(name: string, found: JsonObject): Promise<boolean> {
-    const { commands, mark, replaces } = this.#options;
+  /** The mark of a renamed bucket names its source, so that no other bucket of the backup resumes its restore. */
+  #formatMark({ bucket, name }: NamedBucket): string {
+    return bucket.name === name ? this.#options.mark : `${this.#options.mark}:${bucket.id}`;
+  }
+
+  async #canResume(named: NamedBucket, found: JsonObject): Promise<boolean> {
+    const { commands, replaces } = this.#options;
+    const { name } = named;
+    const mark = this.#formatMark(named);
     const bucket = commands.in(name);
     if (needsFence(found)) {
       if (await new RestoreFence(bucket, name, mark).isWriting()) return true;
@@ -193,9 +200,10 @@ export class RestoreTargets {
   /** Creates, empties and marks the target of a bucket of the backup. */
   async open(bucketId: number): Promise<void> {
     invariant(this.needsOpening(bucketId), 'a wanted bucket is emptied once');
-    const { commands, mark } = this.#options;
+    const { commands } = this.#options;
     const named = this.#wanted.get(bucketId)!;
     const { bucket: from, name } = named;
+    const mark = this.#formatMark(named);
     if (!this.#existing.has(name)) await this.#createPreceding(named);
     const found = await this.#findOrCreate(named);
     this.#warnOfDifferences(named, found);
@@ -216,7 +224,12 @@ export class RestoreTargets {
     await writeRestoreMarker(commands, target);
     await fence?.beginWriting();
     this.opened.set(bucketId, target);
-    if (fence !== undefined && this.#existing.has(name)) await this.#warnUnlessEnforced(name, fence);
+    if (fence !== undefined) await this.#probeFence(name, fence);
+  }
+
+  /** Rejects if the bucket has passed to an application or another restore. */
+  async checkFence(name: string): Promise<void> {
+    await this.#fences.get(name)?.check();
   }
 
   /** Lets tables and queues use the buckets again. */
@@ -276,11 +289,17 @@ export class RestoreTargets {
     if (changedNumber !== undefined) warn(changedNumber);
   }
 
-  async #warnUnlessEnforced(name: string, fence: RestoreFence): Promise<void> {
+  async #probeFence(name: string, fence: RestoreFence): Promise<void> {
     const { client, warn } = this.#options;
     // The probe passes at most two nodes, so it proves nothing during an update.
     const versions = new Set(asList(client.map.nodes).flatMap((node) => asObject(node).version ?? []));
-    if (versions.size > 1 || !(await fence.isEnforced()))
+    if (versions.size <= 1) {
+      if (await fence.isEnforced()) return;
+      // After an update, a forgotten fence would stop the application, and let --abandon delete what that has written since.
+      await fence.withdraw();
+      this.#fences.delete(name);
+    }
+    if (this.#existing.has(name))
       warn(
         `some nodes run an earlier release, so the restore cannot hold back writers of tables and queues: keep the applications of bucket '${name}' stopped until it ends`,
       );

@@ -2,6 +2,7 @@
 
 import type { Command } from 'commander';
 import { QuoinError } from '../../base/errors.js';
+import { checkReplaceable } from '../../embed/backup-file.js';
 import { OutputFile } from '../backup/output-file.js';
 import { formatByteCount, formatKeyCount, formatUtcTime } from '../backup/progress.js';
 import {
@@ -62,11 +63,13 @@ async function runBackup(file: OutputFile, options: BackupOptions, io: CliIo): P
   const stopped = new QuoinError('BACKUP_FAILED', 'the backup was stopped; there is no file');
   for (let attempt = 1; ; attempt++)
     try {
-      return await file.create(stopped, (sink) =>
-        withCluster(options, io, ({ address, login }) =>
+      return await file.create(stopped, async (sink) => {
+        const summary = await withCluster(options, io, ({ address, login }) =>
           writeBackup({ address, login, buckets }, sink, io, isQuiet),
-        ),
-      );
+        );
+        if (file.kind === 'file') await checkReplaceable(file.path, summary.unverified);
+        return summary;
+      });
     } catch (error) {
       const canRetry = error instanceof QuoinError && error.retriable && file.kind === 'file';
       if (!canRetry || attempt === MAX_ATTEMPTS || error === stopped) throw error;

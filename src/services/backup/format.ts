@@ -41,10 +41,12 @@ export interface BackupMetadata {
   readonly versions?: Readonly<Record<string, number>> | undefined;
 }
 
-/** A bucket whose copy could not be compared with an exact count and digest. */
+/** A bucket whose copy could not be compared with an exact count and digest, or has only a part of a restore. */
 export interface UnverifiedBucket {
   readonly name: string;
-  readonly reason: 'eventual' | 'damaged' | 'level';
+  readonly reason: 'eventual' | 'damaged' | 'level' | 'restoring';
+  /** For `restoring`, the id of the backup that was being restored. */
+  readonly backupId?: string;
 }
 
 /** Records that the cluster's level was raised during the backup. */
@@ -67,7 +69,7 @@ export interface BackupMoment extends Pick<BackupMetadata, 'versions'> {
   readonly atMs: number;
   /** The buckets whose policy differs from the one in the metadata. Absent if there are none. */
   readonly changedBuckets?: readonly BucketDescription[];
-  /** Only moment 0 has this list. */
+  /** After moment 0, this lists only unfinished restores, and is absent if there are none. */
   readonly unverified?: BackupEnd['unverified'];
 }
 

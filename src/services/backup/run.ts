@@ -26,6 +26,7 @@ import type { BackupCalls } from './calls.js';
 import { BackupEncoder } from './format.js';
 import { GroupCopies, type GroupPart } from './group-copies.js';
 import type { BackupCall, BackupParts } from './types.js';
+import { UnfinishedRestores } from './unfinished-restores.js';
 import { WallTimes } from './wall-times.js';
 
 const RESPONSE_TIMEOUT_MS = 15_000;
@@ -73,6 +74,7 @@ export class BackupRun {
   readonly #encoder: BackupEncoder;
   readonly #copies: GroupCopies;
   readonly #wallTimes: WallTimes;
+  readonly #restores = new UnfinishedRestores();
   /** Number of slots read so far, summed over all buckets, and the total number to read. */
   #done = 0;
   #total = 0;
@@ -140,6 +142,7 @@ export class BackupRun {
           const isDamaged = yield* this.#merged(bucket);
           unverified.push({ name: bucket.name, reason: isDamaged ? 'damaged' : 'eventual' });
         }
+        unverified.push(...this.#restores.listAt(0, buckets));
         if (everyMs === undefined) yield* this.#encoder.end(unverified);
         else {
           yield* this.#encoder.moment({ moment: 0, atMs, versions, unverified });
@@ -196,7 +199,7 @@ export class BackupRun {
   }
 
   #block(block: RecordBlock): Buffer[] {
-    const { moment, records, bytes } = this.#wallTimes.convertRecords(block);
+    const { moment, records, bytes } = this.#wallTimes.convertRecords(block, this.#restores);
     if (records === 0) return [];
     const doneShare = this.#done / this.#total;
     return this.#follows
@@ -232,7 +235,9 @@ export class BackupRun {
         const changedBuckets = this.#findChanged(firstBuckets);
         const changes = changedBuckets.length === 0 ? {} : { changedBuckets };
         const atMs = this.#wallTimes.toWallMs(copies.atMs);
-        yield* this.#encoder.moment({ moment, atMs, versions: copies.versions, ...changes });
+        const restoring = this.#restores.listAt(moment, firstBuckets);
+        const unverified = restoring.length === 0 ? undefined : restoring;
+        yield* this.#encoder.moment({ moment, atMs, versions: copies.versions, unverified, ...changes });
         found = undefined;
       }
       if (this.#linearizableIds() !== firstLoggedIds)

@@ -9,10 +9,16 @@
  */
 import { ByteReader, ByteWriter } from '../../base/encoding/bytes.js';
 import { QuoinError } from '../../base/errors.js';
-import { isRestoreKey, mayHaveRestoreKey } from '../../base/restore-mark.js';
+import {
+  isRestoreKey,
+  mayHaveRestoreKey,
+  parseMarkedBackupId,
+  RESTORE_MARK_KEY,
+} from '../../base/restore-mark.js';
 import { ClockDifference } from '../../store/expiry/times-of-day.js';
-import { type RecordBlock, writeCopiedRecord } from '../../store/machine/record-copies.js';
+import { FOLLOWED, type RecordBlock, writeCopiedRecord } from '../../store/machine/record-copies.js';
 import type { BackupParts } from './types.js';
+import type { UnfinishedRestores } from './unfinished-restores.js';
 
 /** A smaller step of the wall clock is not worth a full copy. */
 const MAX_STEP_MS = 1000;
@@ -34,7 +40,7 @@ export class WallTimes {
   }
 
   /** Returns the block as a backup has it: with converted expiry times, and without the keys of an unfinished restore. */
-  convertRecords(block: RecordBlock): RecordBlock {
+  convertRecords(block: RecordBlock, restores?: UnfinishedRestores): RecordBlock {
     const shiftMs = this.#measureShiftMs();
     if (shiftMs === 0 && !mayHaveRestoreKey(block.bytes)) return block;
     const reader = new ByteReader(block.bytes);
@@ -47,7 +53,12 @@ export class WallTimes {
       const value = reader.bytes();
       const version = reader.varint();
       const clusterMs = reader.varint();
-      if (isRestoreKey(key)) continue;
+      if (isRestoreKey(key)) {
+        const moment = tag === FOLLOWED.base ? 0 : block.moment;
+        const backupId = tag === FOLLOWED.removed ? undefined : parseMarkedBackupId(value);
+        if (key.toString() === RESTORE_MARK_KEY) restores?.note({ bucketId, moment, backupId });
+        continue;
+      }
       if (tag !== undefined) writer.u8(tag);
       const expiresAtMs = clusterMs === 0 ? 0 : Math.min(clusterMs + shiftMs, Number.MAX_SAFE_INTEGER);
       writeCopiedRecord(writer, bucketId, key, { value, version, expiresAtMs });

@@ -1,13 +1,16 @@
 /** `quoin restore` against three nodes, while an application uses a table and a queue. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from 'vitest';
+import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { z } from 'zod';
 import { RESTORE_FENCE_KEY, RESTORE_MARK_KEY } from '../../../src/base/restore-mark.js';
+import { findMoment } from '../../../src/cli/backup/archive.js';
+import { RestoreFence } from '../../../src/cli/backup/fence.js';
+import { run as runWithIo } from '../../../src/cli/run.js';
 import { type Bucket, open } from '../../../src/client/index.js';
 import { createTestCluster, type TestCluster } from '../../../src/testing/index.js';
 import { createTestDirectory } from '../../support/test-directory.js';
-import { expectFailure, quoin } from '../memory-io.js';
+import { expectFailure, MemoryIo, quoin } from '../memory-io.js';
 
 const RESTORING = { code: 'RESTORING', definite: true, retriable: true };
 const LONG = { timeout: 60_000 };
@@ -86,14 +89,81 @@ test('a worker takes no job behind the fence, and goes on after the restore', as
 
 test('no backup carries the keys of an interrupted restore, and abandoning it empties the bucket', async () => {
   await interrupt();
-  expect((await run(['backup', file])).code).toBe(0);
-  expect(readFileSync(file).includes('quoin:restor')).toBe(false);
+  expect((await run(['backup', `${file}.half`])).code).toBe(0);
+  expect(readFileSync(`${file}.half`).includes('quoin:restor')).toBe(false);
   expectFailure(await run(['restore', '--abandon']), 2, 'USAGE');
   expect((await abandon()).out).toContain('the bucket is empty');
   const { users } = declare(cluster.bucket());
   await users.insert({ id: 4, mail: 'm1' });
   expect((await abandon()).out).toContain('nothing was changed');
   expect(await users.count()).toBe(1);
+});
+
+test('a backup does not replace the file that an interrupted restore needs', async () => {
+  const whole = readFileSync(file);
+  await interrupt();
+  expect((await run(['backup', file])).err).toContain('CONDITION_FAILED');
+  expect(readFileSync(file)).toEqual(whole);
+});
+
+test('a backup of half a restore warns when it is taken, checked and restored', async () => {
+  await interrupt();
+  for (const words of [['backup'], ['backup', '--check'], ['restore', '--replace']])
+    expect((await run([...words, `${file}.half`])).err).toMatch(/'default'.*restore.*had not finished/);
+});
+
+test('an interrupted restore is not resumed with another bucket of the same backup', async () => {
+  await cluster.bucket('streams').set('key', 'value');
+  await run(['backup', file]);
+  await run(['restore', '-', '--bucket', 'default=later'], readFileSync(file).subarray(0, -10));
+  expect((await run(['restore', file, '--bucket', 'streams=later', '--replace'])).code).toBe(0);
+  expect(await cluster.bucket('later').has('table:users:catalog')).toBe(false);
+});
+
+test('the latest point of an archive is rejected while it has half a restore', async () => {
+  const folder = createTestDirectory();
+  let stop = (): void => undefined;
+  const io = Object.assign(new MemoryIo(), {
+    onStop: (listener?: () => void) => {
+      stop = listener!;
+      return () => undefined;
+    },
+  });
+  const archiving = runWithIo(['archive', folder, '--every', '250ms', '--url', cluster.url], io);
+  onTestFinished(async () => {
+    stop();
+    await archiving;
+  });
+  const hasHalf = async () => {
+    const { unverified = [] } = await findMoment(folder, { atMs: undefined, takesNearest: false }, io);
+    return unverified.some(({ reason }) => reason === 'restoring');
+  };
+  await expect.poll(hasHalf, LONG).toBe(false);
+  await interrupt();
+  await expect.poll(hasHalf, LONG).toBe(true);
+  expectFailure(await run(['restore', folder, '--replace']), 1, 'CONDITION_FAILED');
+  await run(['restore', file]);
+  await expect.poll(hasHalf, LONG).toBe(false);
+});
+
+test('a restore that is abandoned while it runs writes no further batch', async () => {
+  async function* pause(): AsyncGenerator<Buffer> {
+    yield readFileSync(file).subarray(0, -10);
+    await abandon();
+    yield readFileSync(file).subarray(-10);
+  }
+  const io = Object.assign(new MemoryIo(), { stdin: pause() });
+  await runWithIo(['restore', '-', '--replace', '--url', cluster.url], io);
+  expect(io.err).toContain('CONDITION_FAILED');
+  expect(await declare(cluster.bucket()).users.count()).toBe(0);
+});
+
+test('nodes that ignore the fence keep none, so abandoning after their update deletes nothing', async () => {
+  const probe = vi.spyOn(RestoreFence.prototype, 'isEnforced').mockResolvedValue(false);
+  onTestFinished(() => probe.mockRestore());
+  expect((await interrupt()).err).toContain('an earlier release');
+  await declare(cluster.bucket()).users.insert({ id: 4, mail: 'm4' });
+  expect((await abandon()).out).toContain('keeps its keys');
 });
 
 test('abandoning keeps the keys before the flush, and under the mark of an earlier release, which stops no writer', async () => {

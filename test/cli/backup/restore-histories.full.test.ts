@@ -411,8 +411,12 @@ test('a restore fails if its bucket is flushed meanwhile, and warns if the nodes
   vi.spyOn(cluster, 'run').mockImplementation((bucket, name, ...words) =>
     name === 'XACK' ? runCommand(bucket, 'flushdb') : runCommand(bucket, name, ...words),
   );
+  await expect(restore(cluster, path, {})).rejects.toThrow("bucket 'target' may be incomplete");
+  vi.spyOn(cluster, 'run').mockImplementation((bucket, name, ...words) =>
+    name === 'XACK' ? 0 : runCommand(bucket, name, ...words),
+  );
   const warn = vi.fn();
-  await expect(restore(cluster, path, { warn })).rejects.toThrow("bucket 'target' may be incomplete");
+  await restore(cluster, path, { warn });
   expect(warn).toHaveBeenCalledWith(expect.stringContaining('cannot hold back writers'));
 });
 
