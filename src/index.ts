@@ -52,6 +52,8 @@ export type {
   JobRun,
   LockOptions,
   ScheduledJob,
+  ScheduledRun,
+  ScheduleOptions,
 } from './client/locks/options.js';
 export type { HandleOptions, NearCacheOptions } from './client/near-cache/options.js';
 export { PermanentJobError } from './client/queues/permanent-job-error.js';

@@ -15,7 +15,7 @@ beforeEach(async () => {
   [one, other] = await Promise.all([createApp(settings), createApp(settings)]);
 });
 afterEach(() => Promise.all([one.close(), other.close()]));
-after(() => store.stop());
+after(() => store.close());
 
 async function logIn(user: string) {
   const { cookies } = await one.inject({ method: 'POST', url: '/login', body: { user } });

@@ -29,7 +29,11 @@ Begin with [\`Quoin\`](../develop/open.md), [\`Store\`](#store) and [\`Bucket\`]
 This page is generated from the source with TypeDoc, by \`npm run docs:api\`.`;
 
 function formatComment(comment: Comment | undefined): string {
-  const text = Comment.combineDisplayParts(comment?.summary).replace(/```.*?```/gs, '');
+  const deprecation = comment?.getTag('@deprecated');
+  const text =
+    deprecation === undefined
+      ? Comment.combineDisplayParts(comment?.summary).replace(/```.*?```/gs, '')
+      : `Deprecated. ${Comment.combineDisplayParts(deprecation.content)}`;
   return text
     .replace(/\s+/g, ' ')
     .trim()

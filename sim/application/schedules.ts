@@ -1,5 +1,5 @@
 /** Each instance schedules the same two jobs with `once`: one runs at least once, the other at most once. */
-import type { JobRun } from '../../src/client/locks/options.js';
+import type { ScheduledRun } from '../../src/client/locks/options.js';
 import type { Application, ApplicationOperation } from './application.js';
 import type { ApplicationInstance } from './instance.js';
 import type { ApplicationWorld } from './world.js';
@@ -16,7 +16,7 @@ const MODES = ['at-least-once', 'at-most-once'] as const;
 
 type RunMode = (typeof MODES)[number];
 
-interface ScheduledRun {
+interface ObservedRun {
   readonly timeMs: number;
   readonly startedAtMs: number;
   crashedAtMs?: number;
@@ -24,7 +24,7 @@ interface ScheduledRun {
 
 export class ScheduleApplication implements Application {
   readonly #world: ApplicationWorld;
-  readonly #runs: Record<RunMode, ScheduledRun[]> = { 'at-least-once': [], 'at-most-once': [] };
+  readonly #runs: Record<RunMode, ObservedRun[]> = { 'at-least-once': [], 'at-most-once': [] };
 
   constructor(world: ApplicationWorld) {
     this.#world = world;
@@ -57,10 +57,10 @@ export class ScheduleApplication implements Application {
     // Each run is checked when it starts.
   }
 
-  async #run(instance: ApplicationInstance, mode: RunMode, { time }: JobRun): Promise<void> {
+  async #run(instance: ApplicationInstance, mode: RunMode, { time }: ScheduledRun): Promise<void> {
     const world = this.#world;
     instance.death.throwIfAborted();
-    const run: ScheduledRun = { timeMs: time.getTime(), startedAtMs: world.nowMs };
+    const run: ObservedRun = { timeMs: time.getTime(), startedAtMs: world.nowMs };
     instance.require(
       run.timeMs <= instance.clock.wallMs(),
       'schedules',
@@ -76,11 +76,7 @@ export class ScheduleApplication implements Application {
     await instance.sleep(TTL_MS);
   }
 
-  #checkRepetition(
-    instance: ApplicationInstance,
-    mode: RunMode,
-    { timeMs, startedAtMs }: ScheduledRun,
-  ): void {
+  #checkRepetition(instance: ApplicationInstance, mode: RunMode, { timeMs, startedAtMs }: ObservedRun): void {
     const world = this.#world;
     const runs = this.#runs[mode];
     const same = runs.findLast((run) => run.timeMs === timeMs);

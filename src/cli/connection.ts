@@ -42,7 +42,7 @@ const MAX_SEEDS = 64;
 const HTTP_SEARCH_MS = 1000;
 
 const NEEDS_HTTP =
-  'The node answers at its Redis port, but this command needs its HTTP port: make that reachable, or name it with --http.';
+  'The node answers at its Redis port, but this command needs its HTTP port: make that reachable, or name it with --url http://HOST:PORT.';
 
 export interface ConnectionOptions {
   readonly url?: string;
@@ -109,10 +109,7 @@ export function withBucket(command: Command): Command {
 }
 
 export function withHttp(command: Command): Command {
-  return withConnection(command).option(
-    '--http <address>',
-    'HTTP address of a node, host:port (default: the one that the node reports)',
-  );
+  return withConnection(command).option('--http <address>', 'deprecated: use --url http://host:port');
 }
 
 interface Target extends TypedSeed {

@@ -42,6 +42,8 @@ export type {
   JobRun,
   LockOptions,
   ScheduledJob,
+  ScheduledRun,
+  ScheduleOptions,
 } from './locks/options.js';
 export type { HandleOptions, NearCacheOptions } from './near-cache/options.js';
 export { type OpenUrlOptions as OpenOptions, openUrl as open } from './open-url.js';

@@ -138,20 +138,20 @@ export class EmbeddedCluster implements Store {
     return this.#channels.subscribe(channel, options);
   }
 
-  /** The same as `stop`. */
-  close(): Promise<void> {
-    return this.stop();
+  /** @deprecated Use `close`. */
+  stop(): Promise<void> {
+    return this.close();
   }
 
   [Symbol.asyncDispose](): Promise<void> {
-    return this.stop();
+    return this.close();
   }
 
   /** Stops all nodes and removes a temporary directory. */
-  async stop(): Promise<void> {
+  async close(): Promise<void> {
     this.#closing.abort();
     this.#channels.close();
-    await Promise.all(this.nodes.map((node) => node.stop()));
+    await Promise.all(this.nodes.map((node) => node.close()));
     await this.#temporary?.remove();
   }
 }
@@ -292,7 +292,7 @@ async function startOnce(options: StartClusterOptions, layout: ClusterLayout): P
     await Promise.all(nodes.map((node) => node.ready(readyTimeoutMs)));
     return cluster;
   } catch (error) {
-    await cluster.stop();
+    await cluster.close();
     throw error;
   } finally {
     lock?.release();

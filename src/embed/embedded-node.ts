@@ -9,7 +9,7 @@
  * - every call settles, with an answer or with an error, even when the thread dies. A write that was sent and not answered ends
  *   with OUTCOME_UNKNOWN;
  * - a node that has ended accepts no call, has no thread and holds no lock on its directory;
- * - `stop` always resolves: a thread that does not end in time is terminated.
+ * - `close` always resolves: a thread that does not end in time is terminated.
  */
 
 import type { Socket } from 'node:net';
@@ -141,7 +141,7 @@ export class EmbeddedNode implements Store {
   #exited = false;
   readonly #listeners = new Set<() => void>();
 
-  /** Applications call `startNode`, which checks the configuration and waits for the start. */
+  /** @deprecated Use `startNode`, which checks the configuration and waits for the start. */
   constructor(configuration: NodeConfiguration, options: EmbeddedNodeOptions = {}) {
     this.id = configuration.node.id;
     this.dataDir = configuration.node.dataDir;
@@ -201,12 +201,20 @@ export class EmbeddedNode implements Store {
     return this.#failure === undefined && !this.#stopping;
   }
 
-  /** Why the node does not respond any more. @internal */
+  /**
+   * Why the node does not respond any more.
+   * @internal
+   * @deprecated Only Quoin itself should use this.
+   */
   get failure(): QuoinError | undefined {
     return this.#failure;
   }
 
-  /** DIRECTORY_LOST, if the node has ended for that reason. @internal */
+  /**
+   * DIRECTORY_LOST, if the node has ended for that reason.
+   * @internal
+   * @deprecated Only Quoin itself should use this.
+   */
   get loss(): QuoinError | undefined {
     return this.#failure?.code === 'DIRECTORY_LOST' ? this.#failure : undefined;
   }
@@ -281,7 +289,7 @@ export class EmbeddedNode implements Store {
    * Hands leadership over, stops the node and its thread. Resolves when both have ended, even when the node had failed. Calls in
    * flight are rejected: with OUTCOME_UNKNOWN where a write may have happened.
    */
-  async stop(): Promise<void> {
+  async close(): Promise<void> {
     this.#closing.abort();
     this.#channels.close();
     if (!this.#exited && !this.#stopping) {
@@ -295,27 +303,39 @@ export class EmbeddedNode implements Store {
     clearTimeout(deadline);
   }
 
-  /** The same as `stop`. */
-  close(): Promise<void> {
-    return this.stop();
+  /** @deprecated Use `close`. */
+  stop(): Promise<void> {
+    return this.close();
   }
 
   [Symbol.asyncDispose](): Promise<void> {
-    return this.stop();
+    return this.close();
   }
 
-  /** Sets whether the node's thread keeps the process alive. @internal */
+  /**
+   * Sets whether the node's thread keeps the process alive.
+   * @internal
+   * @deprecated Only Quoin itself should use this.
+   */
   setHoldsProcess(holdsProcess: boolean): void {
     if (holdsProcess) this.#thread.ref?.();
     else this.#thread.unref?.();
   }
 
-  /** Writes a backup to an absolute path. @internal */
+  /**
+   * Writes a backup to an absolute path.
+   * @internal
+   * @deprecated Only Quoin itself should use this.
+   */
   writeBackup(file: string, signal: AbortSignal): Promise<void> {
     return this.#request({ kind: 'backup', file }, signal);
   }
 
-  /** Opens a connection for publish and subscribe. Returns undefined if the node has a Redis port for that. @internal */
+  /**
+   * Opens a connection for publish and subscribe. Returns undefined if the node has a Redis port for that.
+   * @internal
+   * @deprecated Only Quoin itself should use this.
+   */
   connectToThread(): Socket | undefined {
     if (this.#opensPorts) return undefined;
     const { port1, port2 } = new MessageChannel();
@@ -323,7 +343,11 @@ export class EmbeddedNode implements Store {
     return toThreadSocket(port1);
   }
 
-  /** Runs one internal command; bucket handles are based on this. @internal */
+  /**
+   * Runs one internal command; bucket handles are based on this.
+   * @internal
+   * @deprecated Only Quoin itself should use this.
+   */
   call(
     bucket: string,
     command: CommandName,

@@ -83,7 +83,7 @@ export async function referenceNode(
   const node = await shared.starting;
   if (isNew) shared.lock = tryReadLockIdentity(directory);
   // The node may not have noticed yet that its directory was reset.
-  else if (shared.lock !== undefined && findLockLoss(shared.lock) !== undefined) await node.stop();
+  else if (shared.lock !== undefined && findLockLoss(shared.lock) !== undefined) await node.close();
   if (!node.running && !isNew) {
     await node.ended;
     return await referenceNode(directory, settings, start, holdsProcess);
@@ -97,7 +97,7 @@ export async function referenceNode(
     shared.references--;
     // A node that stops must get to close its files.
     node.setHoldsProcess(shared.holders > 0 || shared.references === 0);
-    if (shared.references === 0) await node.stop();
+    if (shared.references === 0) await node.close();
   };
   return { node, release };
 }
@@ -112,7 +112,7 @@ export async function startReadyNode(
   try {
     await (signal === undefined ? node.ready() : unlessAborted(node.ready(), signal));
   } catch (error) {
-    await node.stop();
+    await node.close();
     throw error;
   }
   void node.ended.then((error) => {

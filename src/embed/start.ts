@@ -101,7 +101,7 @@ async function waitUntilStarted(node: EmbeddedNode): Promise<EmbeddedNode> {
     await node.started();
     return node;
   } catch (error) {
-    await node.stop();
+    await node.close();
     throw error;
   }
 }

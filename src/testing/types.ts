@@ -36,7 +36,7 @@ export interface TestClock {
 }
 
 export interface TestStore extends Store {
-  /** `redis://127.0.0.1:PORT`, for Redis clients and `quoin/client`. It does not change until `stop`. */
+  /** `redis://127.0.0.1:PORT`, for Redis clients and `quoin/client`. It does not change until `close`. */
   readonly url: string;
   /** `http://127.0.0.1:PORT`, for the HTTP API. Upstash's packages take it with `/v1/upstash/default` appended. */
   readonly httpUrl: string;
@@ -46,9 +46,9 @@ export interface TestStore extends Store {
   /** Replaces the store by a new one. Watches, locks, jobs, workers and blocked calls end; clients keep their scripts and subscriptions. */
   reset(): Promise<void>;
   /** Ends the store and closes its connections. */
-  stop(): Promise<void>;
-  /** The same as `stop`. */
   close(): Promise<void>;
+  /** @deprecated Use `close`. */
+  stop(): Promise<void>;
 }
 
 /** One node of a test cluster. Unlike the cluster's own, its `url` and handles do not fail over. */

@@ -210,7 +210,7 @@ describe('where only the Redis ports can be reached', () => {
       expect(other.store.keyspace().get(Buffer.from('a'))).toBeUndefined();
       const refused = await call('bucket', 'list');
       expectFailure(refused, 1, 'UNREACHABLE');
-      expect(refused.err).toContain('name it with --http');
+      expect(refused.err).toContain('name it with --url http://');
     } finally {
       await http.close();
     }

@@ -76,7 +76,7 @@ test('entries and watch skip collections, but not values or keys that only look 
   const json = bucket.json();
   const lookalike = { type: 'hash', size: 1 };
   using changes = json.watch();
-  await changes.begun;
+  await changes.ready();
   await bucket.hash('a').set('field', '1');
   await bucket.set('b', JSON.stringify(lookalike));
   await json.set('c:computing', lookalike);

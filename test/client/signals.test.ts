@@ -161,7 +161,7 @@ describe.each(['HTTP', 'the Redis protocol', 'an embedded node'] as const)('a si
       for (const node of open.nodes) node.recording = true;
       const before = requests();
       const changes = bucket.watch({ prefix: 'nothing', signal });
-      await changes.begun;
+      await changes.ready();
       const options = { signal, ttlMs: 600_000 };
       const waits = [
         bucket.lock('held', () => 1, options),

@@ -1,5 +1,5 @@
 /** The tours of `docs/develop/locks.md`. */
-import type { JobOptions, JobRun } from '../../../src/client/locks/options.js';
+import type { ScheduledRun, ScheduleOptions } from '../../../src/client/locks/options.js';
 import { DeliberateError } from '../write-outcomes.js';
 import { catchCode, DAY_MS, HOUR_MS, hang, type Tour, type TourScripts } from './tour.js';
 
@@ -48,7 +48,7 @@ async function keepToLeases(tour: Tour): Promise<void> {
 }
 
 /** Schedules a daily job that has missed three runs, and throws. Returns what has happened. */
-async function missRuns(tour: Tour, dueMs: number, options: JobOptions): Promise<unknown[]> {
+async function missRuns(tour: Tour, dueMs: number, options: ScheduleOptions): Promise<unknown[]> {
   const { bucket } = tour;
   const name = `${tour.name}:${options.maxDelayMs}`;
   await bucket.set(`${name}:last`, new Date(dueMs - 3 * DAY_MS).toISOString());
@@ -80,9 +80,9 @@ async function mergeMissedRuns(tour: Tour): Promise<void> {
 
 async function stopSchedules(tour: Tour): Promise<void> {
   const { bucket, clock, name } = tour;
-  const runs: JobRun[] = [];
+  const runs: ScheduledRun[] = [];
   let endRun = (): void => {};
-  const work = async (run: JobRun): Promise<void> => {
+  const work = async (run: ScheduledRun): Promise<void> => {
     if (runs.push(run) === 2)
       await new Promise<void>((resolve) => {
         endRun = resolve;

@@ -90,7 +90,7 @@ async function updateFields(tour: Tour, items: Items): Promise<void> {
 
 async function watchRows(tour: Tour, items: Items): Promise<void> {
   const changes = items.watch({ prefix: ['w'] });
-  await changes.begun;
+  await changes.ready();
   await items.set({ shelf: 'w', id: 21, code: 'w' });
   await items.set({ shelf: 'b', id: 4 });
   await items.delete(['w', 21]);

@@ -6,7 +6,7 @@ import { CronTimes } from '../../../src/client/locks/cron-times.js';
 import { LastRun } from '../../../src/client/locks/last-run.js';
 import type { Work } from '../../../src/client/locks/lock.js';
 import type { LockQueueRequest, LockTicket } from '../../../src/client/locks/lock-queue.js';
-import type { ElectionOptions, JobOptions } from '../../../src/client/locks/options.js';
+import type { ElectionOptions, ScheduleOptions } from '../../../src/client/locks/options.js';
 import { WorkerTransport } from '../../../src/embed/worker-transport.js';
 import { patchHidden, patchMethod } from '../../patch.js';
 import type { Mutation } from '../mutation.js';
@@ -31,7 +31,7 @@ function changeRenewals(
   );
 }
 
-function forceRuns(runs: JobOptions['runs']): () => void {
+function forceRuns(runs: ScheduleOptions['runs']): () => void {
   return changeOptions(BucketHandle.prototype, 'once', 3, { runs });
 }
 

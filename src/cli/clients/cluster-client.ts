@@ -31,7 +31,7 @@ export interface ClusterLocation extends FoundNode {
 
 export function createOtherNodeError(address: string): QuoinError {
   return new QuoinError('UNREACHABLE', `another node answers at ${address}`, {
-    remedy: 'Name the node, and give its HTTP address with --http.',
+    remedy: 'Name the node, and give its HTTP address with --url.',
   });
 }
 

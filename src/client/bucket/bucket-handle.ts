@@ -25,9 +25,9 @@ import type { LockQueues } from '../locks/lock-queue.js';
 import type {
   AcquiredLock,
   ElectionOptions,
-  JobOptions,
   LockOptions,
   ScheduledJob,
+  ScheduleOptions,
 } from '../locks/options.js';
 import { type Job, Schedule, warnOfJobLock } from '../locks/schedule.js';
 import { BucketQueue } from '../queues/queue.js';
@@ -443,7 +443,7 @@ export class BucketHandle implements Bucket, TransactionalBucket, CollectionComm
     return await elect(this.lockQueues, name, work, options);
   }
 
-  once(name: string, times: string, job: Job, options?: JobOptions): ScheduledJob {
+  once(name: string, times: string, job: Job, options?: ScheduleOptions): ScheduledJob {
     return new Schedule(this, this.transport, name, times, job, options);
   }
 

@@ -18,10 +18,10 @@ import type {
   AcquiredLock,
   ElectionOptions,
   HeldLock,
-  JobOptions,
-  JobRun,
   LockOptions,
   ScheduledJob,
+  ScheduledRun,
+  ScheduleOptions,
 } from '../locks/options.js';
 import type { JobQueue, QueueOptions } from '../queues/types.js';
 import type { IndexFields, KeyFields, Table, TableOptions } from '../tables/types.js';
@@ -276,7 +276,12 @@ export interface Bucket {
    * Runs `job` on a cron schedule, each time in only one of the processes that call this: `once('nightly', '0 3 * * *', report)`.
    * Continues until `stop` is called on the returned object.
    */
-  once(name: string, times: string, job: (run: JobRun) => unknown, options?: JobOptions): ScheduledJob;
+  once(
+    name: string,
+    times: string,
+    job: (run: ScheduledRun) => unknown,
+    options?: ScheduleOptions,
+  ): ScheduledJob;
 }
 
 /** Encodes text as UTF-8, and wraps bytes without copying them. Throws WRONG_ARGUMENTS for anything else. */

@@ -38,6 +38,8 @@ export interface Changes<Item = Change> extends AsyncIterableIterator<Item>, Dis
    * Resolves when the watch is established, so that every later change will be delivered. Rejects with the same errors as the
    * iteration.
    */
+  ready(): Promise<void>;
+  /** @deprecated Use `ready()`. */
   readonly begun: Promise<void>;
 }
 
@@ -96,6 +98,10 @@ export class ChangeIterator implements Changes {
     });
     // Avoid an unhandled rejection. The iteration, if there is one, reports the error.
     this.#lastNext.catch(() => {});
+  }
+
+  ready(): Promise<void> {
+    return this.begun;
   }
 
   /** Whether the next change has the position of the last one. A response never ends between two such changes. */

@@ -3,7 +3,7 @@
  * which ends with the next reset.
  */
 import type { LockQueues } from '../locks/lock-queue.js';
-import type { JobOptions, ScheduledJob } from '../locks/options.js';
+import type { ScheduledJob, ScheduleOptions } from '../locks/options.js';
 import type { Job } from '../locks/schedule.js';
 import { onAbort } from '../signals.js';
 import type { TransactionWork } from '../transactions/run.js';
@@ -43,7 +43,7 @@ export abstract class ResettableBucket extends BucketHandle {
     return changes;
   }
 
-  override once(name: string, times: string, job: Job, options?: JobOptions): ScheduledJob {
+  override once(name: string, times: string, job: Job, options?: ScheduleOptions): ScheduledJob {
     return this.bound.once(name, times, job, options);
   }
 }

@@ -176,7 +176,8 @@ export class CheckedBucket<Input, Output = Input> implements JsonBucket<Input, O
     // A schema may be asynchronous, so concurrent calls of `next` wait for each other.
     let previous: Promise<unknown> = Promise.resolve();
     const decoded: Changes<JsonChange<Output>> = {
-      begun: changes.begun,
+      ready: () => changes.ready(),
+      begun: changes.ready(),
       next: () => {
         const result = previous.then(take);
         previous = result.catch(() => undefined);

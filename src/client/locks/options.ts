@@ -40,12 +40,12 @@ export interface LockOptions extends ElectionOptions {
 }
 
 /** The argument of a job's callback. */
-export interface JobRun extends HeldLock {
+export interface ScheduledRun extends HeldLock {
   /** The scheduled time of this run, which may be a while ago. */
   readonly time: Date;
 }
 
-export interface JobOptions extends ElectionOptions {
+export interface ScheduleOptions extends ElectionOptions {
   /** The time zone of the cron expression, such as `Europe/Berlin`. Default: UTC, which is the same in all processes. */
   readonly timeZone?: string;
   /**
@@ -58,6 +58,12 @@ export interface JobOptions extends ElectionOptions {
   /** Receives errors that the job throws, and the first one that holds up the schedule. Default: they are emitted as process warnings. */
   readonly onError?: (error: unknown) => void;
 }
+
+/** @deprecated Use `ScheduledRun`. */
+export type JobRun = ScheduledRun;
+
+/** @deprecated Use `ScheduleOptions`. */
+export type JobOptions = ScheduleOptions;
 
 export interface ScheduledJob extends AsyncDisposable {
   /** When the job runs next, or undefined if it never runs again. */

@@ -23,7 +23,7 @@ import { LastRun, type RunRecord } from './last-run.js';
 import { isTransientError } from './lease.js';
 import { withLock } from './lock.js';
 import type { LockQueues } from './lock-queue.js';
-import type { HeldLock, JobOptions, JobRun, ScheduledJob } from './options.js';
+import type { HeldLock, ScheduledJob, ScheduledRun, ScheduleOptions } from './options.js';
 
 /** The longest sleep between checks of the wall clock, which may be adjusted while the job waits. */
 const MAX_BACKOFF_MS = 30_000;
@@ -32,9 +32,9 @@ const RETRY_MS = 1000;
 /** A recorded time that is further ahead than this is not explained by the clocks of the processes. */
 const MAX_CLOCK_SKEW_MS = 60_000;
 
-export type Job = (run: JobRun) => unknown;
+export type Job = (run: ScheduledRun) => unknown;
 
-const OPTIONS = new KnownOptions<JobOptions>('a job', {
+const OPTIONS = new KnownOptions<ScheduleOptions>('a job', {
   ttlMs: true,
   signal: true,
   timeZone: true,
@@ -62,7 +62,7 @@ export class Schedule implements ScheduledJob {
   readonly #lastRun: LastRun;
   readonly #times: CronTimes;
   readonly #job: Job;
-  readonly #options: JobOptions;
+  readonly #options: ScheduleOptions;
   readonly #stopping = new AbortController();
   readonly #signal: AbortSignal;
   readonly #ended: Promise<void>;
@@ -79,7 +79,7 @@ export class Schedule implements ScheduledJob {
     name: string,
     times: string,
     job: Job,
-    options: JobOptions = {},
+    options: ScheduleOptions = {},
   ) {
     OPTIONS.check(options, locks.isStrict);
     const { runs = 'at-least-once', timeZone = 'UTC', signal } = options;

@@ -16,7 +16,7 @@ import type { KeyCallArguments, KeyCallName, KeyCallResult } from '../bucket/buc
 import type { ChangeIterator, WatchOptions } from '../bucket/changes.js';
 import type { CollectionCommand } from '../collections/command.js';
 import type { LockQueues } from '../locks/lock-queue.js';
-import type { JobOptions, ScheduledJob } from '../locks/options.js';
+import type { ScheduledJob, ScheduleOptions } from '../locks/options.js';
 import type { Job } from '../locks/schedule.js';
 import { unlessAborted } from '../signals.js';
 import { runTransaction, type TransactionWork } from '../transactions/run.js';
@@ -168,7 +168,7 @@ export class NearBucket extends BucketHandle {
   }
 
   /** A job reads its last time from the cluster, because a cached time would let it run twice. */
-  override once(name: string, times: string, job: Job, options?: JobOptions): ScheduledJob {
+  override once(name: string, times: string, job: Job, options?: ScheduleOptions): ScheduledJob {
     return this.#source.once(name, times, job, options);
   }
 }

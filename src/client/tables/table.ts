@@ -238,7 +238,8 @@ export class BucketTable<Shape extends TableShape> extends TableRows<Shape> impl
       return { ...change, key: decodeRowKey(key.slice(layout.rowPrefix.length)) };
     };
     const rows: Changes<RowChange<object>> = {
-      begun: changes.begun,
+      ready: () => changes.ready(),
+      begun: changes.ready(),
       async next() {
         const next = await changes.next();
         return next.done === true ? next : { done: false, value: toRowChange(next.value) };

@@ -286,30 +286,30 @@ test('users see and retry only what they may', async () => {
 
 test("the manual's import of an export applies upgrade, and keeps each row's expiry", async () => {
   const [source, target] = [await createBucket('exported'), await createBucket('imported')];
-  const before = source.table('guests', z.object({ id: z.int(), mail: z.string() }), { key: ['id'] });
+  const before = source.table('users', z.object({ id: z.int(), mail: z.string() }), { key: ['id'] });
   await before.setMany(range(150).map((id) => ({ id, mail: HOSTILE_TEXT })));
   await before.set({ id: 0, mail: 'expiring' }, { ttlMs: 3_600_000 });
-  const { code, out } = await call('table export guests --bucket exported');
+  const { code, out } = await call('table export users --bucket exported');
   expect(code).toBe(0);
 
   const page = readFileSync(new URL('../../../docs/develop/tables.md', import.meta.url), 'utf8');
   const [loop] = /^for await \(const line .*?^}/ms.exec(page)!;
-  const importLines = runInThisContext(`async (file, guests, upgrade) => { ${loop} }`) as (
+  const importLines = runInThisContext(`async (file, users, upgrade) => { ${loop} }`) as (
     ...args: unknown[]
   ) => Promise<void>;
-  const guests = target.table('guests', z.object({ id: z.int(), email: z.string() }), { key: ['id'] });
+  const users = target.table('users', z.object({ id: z.int(), email: z.string() }), { key: ['id'] });
   await importLines(
     { readLines: () => out.trimEnd().split('\n') },
-    guests,
+    users,
     ({ id, mail }: Record<string, unknown>) => ({ id, email: mail }),
   );
-  const lines = (await call('table export guests --bucket imported')).out.trimEnd().split('\n');
+  const lines = (await call('table export users --bucket imported')).out.trimEnd().split('\n');
   const [first, ...others] = lines.map((line) => JSON.parse(line) as { expiresAt: string });
   expect(Math.round((Date.parse(first!.expiresAt) - Date.now()) / 3_600_000)).toBe(1);
   expect(others).toEqual(range(150).map((id) => ({ row: { id, email: HOSTILE_TEXT }, expiresAt: null })));
 
-  await source.set('table:guests:row:broken', 'text');
-  const partial = await call('table export guests --bucket exported');
+  await source.set('table:users:row:broken', 'text');
+  const partial = await call('table export users --bucket exported');
   expect([partial.code, partial.out.length]).toEqual([1, out.length]);
-  expect((await call('table export gests --bucket exported')).err).toContain('NOT_FOUND');
+  expect((await call('table export usres --bucket exported')).err).toContain('NOT_FOUND');
 });

@@ -3,7 +3,7 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { QuoinError } from '../../../src/base/errors.js';
 import { CronTimes } from '../../../src/client/locks/cron-times.js';
 import { LastRun } from '../../../src/client/locks/last-run.js';
-import type { JobOptions, JobRun } from '../../../src/client/locks/options.js';
+import type { ScheduledRun, ScheduleOptions } from '../../../src/client/locks/options.js';
 import { openTimedBucket } from '../../support/fakes/timed-bucket.js';
 import { hang, observe, pass, settle, sleep } from '../../support/fakes/virtual-time.js';
 
@@ -17,7 +17,7 @@ async function openSchedule(lastMinute?: number) {
   if (lastMinute !== undefined) await bucket.set('tick:last', toTime(lastMinute));
   const minutes: number[] = [];
   const errors: unknown[] = [];
-  const start = (options: JobOptions = {}, work?: (run: JobRun) => unknown) =>
+  const start = (options: ScheduleOptions = {}, work?: (run: ScheduledRun) => unknown) =>
     bucket.once(
       'tick',
       '* * * * *',
