@@ -21,7 +21,7 @@ export interface CheckedRange {
   readonly signal: AbortSignal | undefined;
 }
 
-const ISO_TEXT = /^\d{4}-\d\d(-\d\d(T\d\d.*)?)?$/;
+const ISO_TEXT = /^\d{4}-(0[1-9]|1[0-2])(-[0-3]\d(T\d\d.*)?)?$/;
 const STORED_DATE = /^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z$/;
 /** Such text sorts among stored dates as its time does. Text with an offset from UTC does not. */
 const START_OF_DATE = /^\d{4}(-\d\d){0,2}(-|T[\d:.]*Z?)?$/;

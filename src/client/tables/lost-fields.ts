@@ -21,6 +21,7 @@ import { toKeyScalar } from './tuples.js';
 const MAX_TRACKED_FIELDS = 1000;
 /** The output of a schema may have cycles. */
 const MAX_TARGET_DEPTH = 16;
+const UNDECLARED_FIELD = 'a field that no schema declares';
 
 /** A field of one row whose value does not stay there. */
 interface DisplacedField {
@@ -123,9 +124,26 @@ class RowComparison {
       // A longer list that had the value all along is not a copy of the field.
       if (read.length > old.length && includesValue(listValues(this.#before, path), old)) continue;
       const isInput = !old.some(hasFields) && includesValue(listValues(this.#upgraded, path), old);
-      if (includesValue(read, old) || (isInput && (await this.#isNormalized(path, old)))) targets.push(path);
+      const hasValue = includesValue(read, old) || (isInput && (await this.#isNormalized(path, old)));
+      if (hasValue && !(await this.#isUndeclared(path))) targets.push(path);
     }
     return targets;
+  }
+
+  /** A loose object passes a misspelt field on. Within such an object, a field of the type `unknown` looks the same. */
+  async #isUndeclared(path: FieldPath): Promise<boolean> {
+    if (!(await this.#takesAnyValue(path))) return false;
+    const parent = path.slice(0, -1);
+    if (parent.length > 0 && (await this.#takesAnyValue(parent))) return await this.#isUndeclared(parent);
+    return await this.#takesAnyValue([...parent, UNDECLARED_FIELD]);
+  }
+
+  async #takesAnyValue(path: FieldPath): Promise<boolean> {
+    const probe = Symbol('any value');
+    const input = copyPlainData(this.#upgraded);
+    for (const parent of listFieldValues(input, path.slice(0, -1)).filter(hasFields))
+      Reflect.set(parent, path.at(-1)!, probe);
+    return listFieldValues(await this.#format.tryParse(input), path).includes(probe);
   }
 
   /** `upgrade` copies a value if it fills an empty target with it, and does not without the source. */

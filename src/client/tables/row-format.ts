@@ -3,7 +3,7 @@
  *
  * Invariants:
  * - a field of the key or of a declared index is stored as it is read, because writers index what is stored. Only a value that
- *   `.catch` hides, and that `update` was not told to replace, stays as it is;
+ *   `.catch` hides, and that the caller has not replaced, stays as it is in `update` and in a repair;
  * - a write keeps the top-level fields that its schema ignores in both the old and the new row, because newer code may have written
  *   them. It keeps no others.
  */

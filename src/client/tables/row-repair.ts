@@ -3,7 +3,8 @@
  * application knows which of them is right.
  *
  * Invariants:
- * - a repair removes no stored field, and replaces a value only if an index needs that;
+ * - a repair removes no stored field, and replaces a value only if an index or `upgrade` needs that;
+ * - a repair replaces no value with the fallback of `.catch`, not even for an index;
  * - the repaired row is read as it was before.
  */
 import { invariant, QuoinError } from '../../base/errors.js';
@@ -86,6 +87,23 @@ async function listHiddenFields(
   return hidden;
 }
 
+/** Returns the stored fields for which the schema reads a fallback. */
+async function findCaughtFields(
+  format: RowFormat,
+  migrated: EncodedRow,
+  bytes: Buffer,
+): Promise<StoredFields> {
+  const input = Object(await format.upgrade(bytes)) as StoredFields;
+  const caught: [string, unknown][] = [];
+  for (const [name, old] of Object.entries(parseStoredFields(bytes))) {
+    if (old === null || !Object.hasOwn(migrated.value, name) || areEqual(old, migrated.stored[name]))
+      continue;
+    if (areEqual(old, input[name]) && (await format.ignoresField(input, [name], migrated.value)))
+      caught.push([name, old]);
+  }
+  return Object.fromEntries(caught);
+}
+
 /** `migrated` is what a migration would make of the stored `bytes`. Rejects with CONDITION_FAILED if a field would have to go. */
 export async function encodeRepairedRow(
   format: RowFormat,
@@ -94,7 +112,8 @@ export async function encodeRepairedRow(
   indexedFields: readonly string[],
 ): Promise<RepairedRow> {
   const before = parseStoredFields(bytes);
-  const after = parseStoredFields(toRowBytes(migrated.stored));
+  const rewritten = parseStoredFields(toRowBytes(migrated.stored));
+  const after = { ...rewritten, ...(await findCaughtFields(format, migrated, bytes)) };
   const indexed = {
     ...before,
     ...Object.fromEntries(Object.entries(after).filter(([name]) => indexedFields.includes(name))),
@@ -106,7 +125,7 @@ export async function encodeRepairedRow(
       !hasFields(before) || Object.keys(before).every((name) => stored[name] !== undefined),
       'a repair removes no stored field',
     );
-    const hiddenFields = await listHiddenFields(format, before, stored, { ...migrated, stored: after });
+    const hiddenFields = await listHiddenFields(format, before, stored, { ...migrated, stored: rewritten });
     return { ...migrated, stored, hiddenFields };
   }
   const removed = Object.keys(before).filter((name) => !Object.hasOwn(after, name));

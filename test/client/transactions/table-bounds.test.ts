@@ -63,6 +63,12 @@ test.each([
   expect(await readings.count()).toBe(9);
 });
 
+test('clear rejects a date for serial numbers that only resemble months', async () => {
+  const parts = bucket.table('parts', z.object({ serial: z.string() }), { key: ['serial'] });
+  await parts.set({ serial: '1001-17' });
+  await expect(parts.clear({ to: [toDay(1) as never] })).rejects.toThrow('a date for the field serial');
+});
+
 test('a read warns of a bound of another type, also in an index', async () => {
   const warnings = recordWarnings();
   const byDay = (await openReadings()).index('byDay');

@@ -42,6 +42,27 @@ test.each<[string, Upgrade, string[]]>([
   expect(lostFields.map(({ field }) => field)).toEqual(fields);
 });
 
+test.each<[string, (mail: unknown) => object, string[]]>([
+  ['a declared field', (email) => ({ email }), []],
+  ['a misspelt field', (emial) => ({ emial }), ['mail']],
+  ['a declared nested field', (email) => ({ contacts: [{ email }] }), []],
+  ['a misspelt nested field', (emial) => ({ contacts: [{ emial }] }), ['mail']],
+  ['a misspelt object', (email) => ({ contatcs: [{ email }] }), ['mail']],
+  ['a field of any type', (mail) => ({ notes: { old: { mail } } }), []],
+])('the preview of a loose schema judges a move to %s', async (_, move, fields) => {
+  await openBefore().set({ id: 1, mail: 'a' });
+  const Contact = z.looseObject({ email: z.string().optional() });
+  const Loose = Contact.extend({
+    ...COMMON,
+    contacts: z.array(Contact).optional(),
+    notes: z.object({ old: z.unknown() }).optional(),
+  });
+  const upgrade: Upgrade = ({ mail, ...row }) => ({ ...move(mail), ...row });
+  const guests = bucket.table('guests', Loose, { key: ['id'], version: 2, upgrade });
+  const { invalid, lostFields } = await guests.prepare({ dryRun: true });
+  expect([invalid, lostFields.map(({ field }) => field)]).toEqual([0, fields]);
+});
+
 test.each([{ dryrun: true }, { dry_run: true }, { drRun: true }, 'dryRun', true])(
   'prepare rejects %j instead of migrating',
   async (options) => {
@@ -62,10 +83,21 @@ test('a repair keeps a value of older code that the new code does not show, and 
   expect(warnings).toEqual([expect.stringContaining('the field mail in 1 row')]);
 });
 
+test('a repair keeps an indexed value for which the new schema has a fallback, and warns of it', async () => {
+  const warnings = recordWarnings();
+  const Narrow = z.object({ ...COMMON, mail: z.enum(['known']).catch('known') });
+  const after = bucket.table('guests', Narrow, { key: ['id'], indexes: { byMail: ['mail'] }, version: 2 });
+  await after.prepare();
+  await openBefore().setMany([1, 2].map((id) => ({ id, mail: 'older' })));
+  await after.prepare();
+  expect(await openBefore().get(1)).toMatchObject({ mail: 'older' });
+  expect(warnings).toContainEqual(expect.stringContaining('the field mail in 2 rows'));
+});
+
 test("with the manual's two deploys, each version reads every write of the other, before and after a repair", async () => {
   const warnings = recordWarnings();
   const before = openBefore(({ email, ...row }) => ({ mail: email, ...row }));
-  const after = openAfter(({ mail, ...row }) => ({ ...row, email: mail ?? row.email }));
+  const after = openAfter(({ mail, ...row }) => (mail === undefined ? row : { ...row, email: mail }));
   const writes = [
     (mail: string) => before.set({ id: 1, mail }),
     (mail: string) => before.update(1, { mail }),
