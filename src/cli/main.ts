@@ -8,7 +8,7 @@ import { onHangUp, onStop } from './start/stopping.js';
 
 const LINGER_MS = 1000;
 /** These commands only print, so they have nothing left to do once their reader is gone. */
-const PRINTING_COMMANDS: ReadonlySet<string | undefined> = new Set(['get', 'scan', 'logs', 'top']);
+const PRINTING_COMMANDS: ReadonlySet<string | undefined> = new Set(['get', 'scan', 'logs', 'table', 'top']);
 /** Read before the other modules are loaded, because the parent may end in the meantime. */
 const parentId = process.ppid;
 /** Number of running commands that end only when they are asked to. */
