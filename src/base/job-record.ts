@@ -6,6 +6,8 @@
 export const WORKER_GROUP = 'workers';
 /** All workers are one consumer, so that a process leaves no name behind in the group. */
 export const WORKER_CONSUMER = 'worker';
+/** No worker has a longer lease, so a delivery that was not renewed for this long has lost its worker. */
+export const MAX_JOB_LEASE_MS = 3_600_000;
 
 export interface JobContent {
   readonly raw: string;

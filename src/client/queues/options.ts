@@ -1,6 +1,7 @@
 /** Validates the arguments of queues and workers, and applies the defaults. Each check throws WRONG_ARGUMENTS. */
 
 import { QuoinError } from '../../base/errors.js';
+import { MAX_JOB_LEASE_MS } from '../../base/job-record.js';
 import { LIMITS } from '../../base/limits.js';
 import { checkCallback, parseFlag } from '../bucket/arguments.js';
 import { KnownOptions } from '../known-options.js';
@@ -56,7 +57,7 @@ export function parseJobPolicy(options: QueueOptions | undefined, isStrict = fal
     timeoutMs: timeoutMs === undefined ? undefined : checkWhole('timeoutMs', timeoutMs, 1, LONGEST_TIMER_MS),
     attempts: checkWhole('attempts', options?.attempts ?? 5, 1, Number.MAX_SAFE_INTEGER),
     backoffMs: checkWhole('backoffMs', options?.backoffMs ?? 1000, 0, MAX_DELAY_MS),
-    leaseMs: checkWhole('leaseMs', options?.leaseMs ?? 30_000, 1000, HOUR_MS),
+    leaseMs: checkWhole('leaseMs', options?.leaseMs ?? 30_000, 1000, MAX_JOB_LEASE_MS),
   };
 }
 

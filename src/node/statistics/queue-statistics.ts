@@ -4,7 +4,7 @@
  *
  * Invariant: one call makes a bounded number of look-ups, whatever the buckets hold.
  */
-import { WORKER_GROUP } from '../../base/job-record.js';
+import { MAX_JOB_LEASE_MS, WORKER_GROUP } from '../../base/job-record.js';
 import { toKeyRange } from '../../base/key-range.js';
 import { LIMITS } from '../../base/limits.js';
 import { registeredCommand } from '../../commands/registry.js';
@@ -13,6 +13,7 @@ import type { BucketDescription } from '../../keyspace/types.js';
 import type { DataReplica } from '../../replication/log/replica/data-replica.js';
 import { SortedSet } from '../../types/sorted-set.js';
 import { Stream } from '../../types/stream/stream.js';
+import type { PendingEntry } from '../../types/stream/stream-group.js';
 import { getIdMs, MAX_ID, type StreamId } from '../../types/stream/stream-id.js';
 
 const EXISTS = registeredCommand('exists');
@@ -46,6 +47,7 @@ interface FoundQueue extends LocalBucket {
   readonly name: string;
   readonly jobs: QueueStatistics['jobs'];
   readonly lastDeliveredId: StreamId;
+  readonly firstPending: PendingEntry | undefined;
   readonly firstDueMs: number;
 }
 
@@ -94,6 +96,7 @@ function findQueue(local: LocalBucket, name: string): FoundQueue | undefined {
         dead,
       },
       lastDeliveredId: group?.lastId ?? 0n,
+      firstPending: group?.pendingRange(0n, MAX_ID, 1)[0],
       firstDueMs: delayed?.members(delayed.spanOfRanks(0, 0))[0]?.score ?? Number.POSITIVE_INFINITY,
     };
   });
@@ -120,31 +123,41 @@ function findQueues(buckets: readonly LocalBucket[]): { found: FoundQueue[]; isT
   return { found, isTruncated: false };
 }
 
-/** The delivery of a deleted or replaced job stays until a worker reaches it. After `maxSkipped` of those, the next one counts. */
-function findFirstReadyMs(queue: FoundQueue, maxSkipped: number): number {
+/** Reads the first delivery from an id on. That of a deleted or replaced job stays until a worker reaches it, but is not current. */
+function readDelivery(queue: FoundQueue, fromId: StreamId): { id: StreamId; isCurrent: boolean } | undefined {
   const { name, machine, bucket } = queue;
+  const entry = probe(
+    queue,
+    (keyspace) => Stream.find(keyspace, toKey(name, 'ready'))?.range(fromId, MAX_ID, 1)[0],
+  );
+  if (entry === undefined) return undefined;
+  const [, id = '', , ticket = ''] = entry.fields.map((field) =>
+    field.toString('utf8', 0, LIMITS.maxJobIdBytes),
+  );
+  const end = machine.read(GETRANGE, bucket.id, [toKey(name, `job:${id}`), ...RECORD_END], machine.logTimeMs);
+  return { id: entry.id, isCurrent: Buffer.isBuffer(end) && end.includes(`"ticket":"${ticket}"`) };
+}
+
+/** After `maxSkipped` deliveries that are not current, the next one counts. */
+function findFirstReadyMs(queue: FoundQueue, maxSkipped: number): number {
   let afterId = queue.lastDeliveredId;
-  for (let skipped = 0; afterId < MAX_ID; skipped++) {
-    const fromId = afterId + 1n;
-    const entry = probe(
-      queue,
-      (keyspace) => Stream.find(keyspace, toKey(name, 'ready'))?.range(fromId, MAX_ID, 1)[0],
-    );
-    if (entry === undefined) break;
-    const [, id = '', , ticket = ''] = entry.fields.map((field) =>
-      field.toString('utf8', 0, LIMITS.maxJobIdBytes),
-    );
-    const end = machine.read(
-      GETRANGE,
-      bucket.id,
-      [toKey(name, `job:${id}`), ...RECORD_END],
-      machine.logTimeMs,
-    );
-    if (skipped >= maxSkipped || (Buffer.isBuffer(end) && end.includes(`"ticket":"${ticket}"`)))
-      return Number(getIdMs(entry.id));
-    afterId = entry.id;
+  for (let skipped = 0; queue.jobs.ready > 0 && afterId < MAX_ID; skipped++) {
+    const delivery = readDelivery(queue, afterId + 1n);
+    if (delivery === undefined) break;
+    if (skipped >= maxSkipped || delivery.isCurrent) return Number(getIdMs(delivery.id));
+    afterId = delivery.id;
   }
   return Number.POSITIVE_INFINITY;
+}
+
+/** A node does not know the workers' lease, so the first running job counts as waiting only when the longest one has ended. */
+function findAbandonedSinceMs(queue: FoundQueue, wallMs: number): number {
+  const { firstPending } = queue;
+  if (firstPending === undefined) return Number.POSITIVE_INFINITY;
+  const endMs = firstPending.deliveredAtMs + MAX_JOB_LEASE_MS;
+  return endMs < wallMs && readDelivery(queue, firstPending.id)?.isCurrent === true
+    ? endMs
+    : Number.POSITIVE_INFINITY;
 }
 
 export function measureQueues(buckets: readonly LocalBucket[], wallMs: number): QueueReport {
@@ -153,7 +166,11 @@ export function measureQueues(buckets: readonly LocalBucket[], wallMs: number): 
   const queues = found.map((queue) => {
     const { bucket, name, jobs, firstDueMs } = queue;
     // Only workers promote delayed jobs, so an overdue one counts as ready.
-    const sinceMs = jobs.ready > 0 ? Math.min(firstDueMs, findFirstReadyMs(queue, maxSkipped)) : firstDueMs;
+    const sinceMs = Math.min(
+      firstDueMs,
+      findFirstReadyMs(queue, maxSkipped),
+      findAbandonedSinceMs(queue, wallMs),
+    );
     return { bucket: bucket.name, queue: name, jobs, oldestReadyMs: Math.max(0, wallMs - sinceMs) };
   });
   return { queues, isTruncated };

@@ -38,6 +38,22 @@ test.each([10, 2_000_000])('the age ignores running, replaced and deleted jobs o
   expect(measureAge()).toBe(0);
 });
 
+test('the job of a worker that is gone ages once the longest lease has ended, until it is deleted', async () => {
+  const { world, submit, measureAge } = await startNodes();
+  submit('set', 'queue:q:job:a', JSON.stringify({ raw: '1', attempts: 0, state: 'ready', ticket: 't' }));
+  submit('xadd', 'queue:q:ready', '1-1', 'id', 'a', 'ticket', 't');
+  submit('xgroup', 'create', 'queue:q:ready', 'workers', '0');
+  submit('quoin.take-jobs', 'queue:q:ready', '1', '5');
+  submit('xclaim', 'queue:q:ready', 'workers', 'worker', '0', '1-1', 'idle', '3595000');
+  await world.pass(1000);
+  expect(measureAge()).toBe(0);
+  await world.pass(10_000);
+  expect(measureAge()).toBe(6);
+  submit('del', 'queue:q:job:a');
+  await world.pass(1000);
+  expect(measureAge()).toBe(0);
+});
+
 test('each replica reports a queue without counting a request, unless it is cut off', async () => {
   const { world, nodes, addJob } = await startNodes(3);
   const countQueues = () => nodes.map(({ status }) => status.measureQueues().queues.length);
