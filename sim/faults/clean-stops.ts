@@ -1,17 +1,18 @@
 /**
- * Stops nodes as SIGTERM does: they hand over their lead, end their requests and write a last checkpoint. Other faults go on
- * meanwhile, and may kill a node that is stopping.
+ * Stops nodes as SIGTERM does: they close their Sentinel clients, hand over their lead, end their requests and write a last checkpoint.
+ * Other faults go on meanwhile, and may kill a node that is stopping.
  *
  * The checker `clean stop` requires that a stop ends in time, and without an error that no fault of the node's disk explains.
  */
 import { asError } from '../../src/base/errors.js';
 import { LIMITS } from '../../src/base/limits.js';
-import { type FaultKind, type FaultLog, HALTS } from '../checkers/fault-log.js';
+import { type Fault, type FaultKind, type FaultLog, HALTS } from '../checkers/fault-log.js';
 import { isDueToFullDisk, mayStopWith } from '../checkers/node-failures.js';
 import { SimulationViolation } from '../checkers/violation.js';
 import type { ClusterNode } from '../cluster-node.js';
 import type { CrashMode } from '../env/inode.js';
 import type { SimulatedProcess } from '../env/scheduler.js';
+import { closeSentinelClients } from '../resp/server-socket.js';
 import type { Swarm } from '../swarm.js';
 
 /** Besides the handover and the checkpoint, a stop closes its links and syncs a few files. */
@@ -38,6 +39,8 @@ export class CleanStops {
   readonly #cluster: StoppedCluster;
   readonly #withinMs: number;
   readonly #stopped = new WeakSet<SimulatedProcess>();
+  /** The stops that have answered all writes of their Sentinel clients. */
+  readonly #orderly: { readonly node: string; readonly fromMs: number; untilMs: number }[] = [];
 
   constructor(cluster: StoppedCluster, { electionTimeoutMs, disk }: Swarm) {
     this.#cluster = cluster;
@@ -48,6 +51,17 @@ export class CleanStops {
   /** Returns whether the process has ended by a stop that has made all its data durable. */
   hasStopped(process: SimulatedProcess): boolean {
     return this.#stopped.has(process);
+  }
+
+  /** Returns whether a fault only records a stop that has left no Sentinel client in doubt. */
+  isOrderly({ kind, node, fromMs, untilMs }: Fault): boolean {
+    if (kind !== 'crash' && kind !== 'down') return false;
+    const crashes = this.#cluster.faults.list(node, ['crash'], 0).map((crash) => crash.fromMs);
+    // A node is down because of the last crash before that time, and of those during it.
+    const firstMs = crashes.findLast((atMs) => atMs <= fromMs) ?? fromMs;
+    return [firstMs, ...crashes.filter((atMs) => fromMs < atMs && atMs <= untilMs)].every((atMs) =>
+      this.#orderly.some((stop) => stop.node === node && stop.fromMs <= atMs && atMs <= stop.untilMs),
+    );
   }
 
   /**
@@ -72,6 +86,7 @@ export class CleanStops {
     node.state = 'stopping';
     cluster.faults.record('crash', node.id);
     this.#checkProgress(node, cluster.nowMs, () => process.alive);
+    const period = { node: node.id, fromMs: cluster.nowMs, untilMs: cluster.nowMs };
     const stopped = (error?: unknown): void => {
       if (!process.alive) return;
       if (error !== undefined && !mayStopWith(node, error) && !isDueToFullDisk(node, error))
@@ -83,12 +98,22 @@ export class CleanStops {
       if (node.machine.disk.counters.syncFailures > node.excusedFailures) end('lose');
       else if (!wasServing || error !== undefined || node.failure !== undefined) end(mode);
       else {
+        period.untilMs = cluster.nowMs;
         this.#stopped.add(process);
         cluster.switchOff(node, mode);
         cluster.startLater(node, downMs);
       }
     };
-    cluster.within(node.id, () => void server.stop().then(stopped, stopped));
+    const later = (delayMs: number, callback: () => void): void =>
+      cluster.later(delayMs, () => {
+        if (process.alive) cluster.within(node.id, callback);
+      });
+    cluster.within(node.id, () =>
+      closeSentinelClients(server, later, (isAnswered) => {
+        if (isAnswered) this.#orderly.push(period);
+        void server.stop().then(stopped, stopped);
+      }),
+    );
   }
 
   #checkProgress(node: ClusterNode, sinceMs: number, isRunning: () => boolean): void {

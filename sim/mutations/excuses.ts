@@ -184,7 +184,7 @@ export const EXCUSE_MUTATIONS: readonly Mutation[] = [
   {
     name: 'long-reads-move-the-last-majority',
     sentence: 'While a follower is dead, a leader hands over because entries wait for long reads.',
-    checker: 'repeated writes',
+    checker: 'steady master',
     nodes: 3,
     focus: { ...RAFT_ALONE, sentinelClients: 3, longReadsEveryMs: 100 },
     scenario: async (cluster, until) => {

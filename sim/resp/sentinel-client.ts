@@ -1,14 +1,14 @@
 /**
  * A Redis client that follows the Sentinels, as ioredis does with the options of `docs/start/failover.md`. It looks up the master,
  * subscribes to `+switch-master` at every node, and leaves the master shortly after that event. It sends all commands without a
- * reply again on its next connection.
+ * reply again on its next connection. It keeps its subscriptions until it has that connection.
  *
  * Invariant: each command gets one reply, in order.
  */
 import { RespReader, type RespValue } from '../../src/client/transport/resp-reader.js';
 import type { Timer } from '../../src/env/env.js';
 import type { NodeServer } from '../../src/node/types.js';
-import { ServerSocket } from './server-socket.js';
+import { acceptsSentinelClients, ServerSocket } from './server-socket.js';
 
 const LATENCY_MS = 0.2;
 /** `disconnectTimeout`, `retryStrategy`, `sentinelCommandTimeout` and `socketTimeout`. */
@@ -16,8 +16,10 @@ const DISCONNECT_MS = 100;
 const RETRY_MS = 100;
 const SENTINEL_TIMEOUT_MS = 1000;
 const SOCKET_TIMEOUT_MS = 30_000;
-/** The interval at which the client notices dead processes, and subscribes again (`sentinelReconnectStrategy`). */
-const CHECK_MS = 1000;
+/** `sentinelReconnectStrategy`. */
+const RESUBSCRIBE_MS = 1000;
+/** The interval at which the client notices that its master's process has died. */
+const CHECK_MS = 100;
 
 /** The nodes, by the numbers of their machines. */
 export interface SentinelSite {
@@ -50,9 +52,12 @@ class Link {
   ) {
     this.#site = site;
     this.#machine = machine;
-    this.#server = site.findServer(machine);
+    const server = site.findServer(machine);
+    this.#server = server && acceptsSentinelClients(server) ? server : undefined;
+    let isNamed = false;
     const reader = new RespReader((reply) => {
-      if (!this.#isDestroyed) onReply(reply);
+      if (isNamed && !this.#isDestroyed) onReply(reply);
+      isNamed = true;
     });
     this.#socket = new ServerSocket(
       (bytes) => {
@@ -69,6 +74,7 @@ class Link {
     this.#socket.once('close', close);
     if (this.#server === undefined) close();
     else this.#socket.connectTo(this.#server);
+    this.send('CLIENT SETINFO LIB-NAME ioredis');
   }
 
   get isOpen(): boolean {
@@ -109,12 +115,16 @@ class Link {
 export class SentinelClient {
   /** The machines that the client has used as its master, in order. */
   readonly masters: number[] = [];
+  /** Called when an event arrives during a look-up, which ends ioredis before 6.2 for good. This client goes on. */
+  onEnd = (): void => {};
   readonly #site: SentinelSite;
   readonly #calls: Call[] = [];
   #sentinel = 0;
   #master: Link | undefined;
   #subscriptions: Link[] = [];
   #isReady = false;
+  #isLookingUp = false;
+  #subscribedAtMs = 0;
   #heardAtMs = 0;
   #timer: Timer | undefined;
 
@@ -146,6 +156,7 @@ export class SentinelClient {
 
   #findMaster(): void {
     const site = this.#site;
+    this.#isLookingUp = true;
     const tryNext = (): void => {
       link.destroy();
       this.#sentinel = (this.#sentinel + 1) % site.size;
@@ -156,7 +167,12 @@ export class SentinelClient {
       const machine = this.#listMachines().find(
         (one) => site.findServer(one)?.status.self().resp === address,
       );
-      if (address === undefined || machine === undefined) tryNext();
+      if (
+        address === undefined ||
+        machine === undefined ||
+        !acceptsSentinelClients(site.findServer(machine)!)
+      )
+        tryNext();
       else {
         link.destroy();
         this.#connect(machine);
@@ -173,6 +189,8 @@ export class SentinelClient {
 
   #connect(machine: number): void {
     if (this.masters.at(-1) !== machine) this.masters.push(machine);
+    this.#isLookingUp = false;
+    this.#unsubscribe();
     let isChecked = false;
     const onReply = (reply: RespValue): void => {
       this.#heardAtMs = this.#site.nowMs;
@@ -187,6 +205,7 @@ export class SentinelClient {
     this.#heardAtMs = this.#site.nowMs;
     // This stands for the check that the server is ready.
     this.#master.send('PING');
+    this.#renewSubscriptions();
     this.#check();
   }
 
@@ -196,31 +215,38 @@ export class SentinelClient {
       this.#reconnect();
       return;
     }
+    if (this.#site.nowMs - this.#subscribedAtMs >= RESUBSCRIBE_MS) this.#renewSubscriptions();
+    this.#wait(CHECK_MS, () => this.#check());
+  }
+
+  #renewSubscriptions(): void {
+    this.#subscribedAtMs = this.#site.nowMs;
     this.#subscriptions = this.#listMachines().map((machine) => {
       const link = this.#subscriptions[machine];
       return link?.isOpen === true ? link : this.#subscribe(machine);
     });
-    this.#wait(CHECK_MS, () => this.#check());
   }
 
   #subscribe(machine: number): Link {
     const link = new Link(this.#site, machine, (reply) => {
       if (!Array.isArray(reply) || String(reply[0]) !== 'message') return;
-      this.#stopWriting();
-      this.#master?.end();
+      this.#unsubscribe();
+      if (this.#isLookingUp) this.onEnd();
+      if (this.#master === undefined) return;
+      this.#isReady = false;
+      this.#master.end();
       this.#wait(DISCONNECT_MS, () => this.#reconnect());
     });
     link.send('SUBSCRIBE +switch-master');
     return link;
   }
 
-  #stopWriting(): void {
-    this.#isReady = false;
+  #unsubscribe(): void {
     for (const link of this.#subscriptions.splice(0)) link.destroy();
   }
 
   #reconnect(): void {
-    this.#stopWriting();
+    this.#isReady = false;
     this.#master?.destroy();
     this.#master = undefined;
     this.#wait(RETRY_MS, () => this.#findMaster());

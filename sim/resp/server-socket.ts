@@ -16,8 +16,13 @@ interface RespEndpoint {
   readonly loop: IoLoop;
 }
 
+/** These are the times of `RespServer.closeConnections`. */
+const CLOSE_GRACE_MS = 1000;
+const CLOSE_POLL_MS = 10;
+
 /** A process gets its endpoint with its first connection. */
 const ENDPOINTS = new WeakMap<NodeServer, RespEndpoint>();
+const CLOSED = new WeakSet<NodeServer>();
 
 function getEndpoint(server: NodeServer, defer: (callback: () => void) => void): RespEndpoint {
   let endpoint = ENDPOINTS.get(server);
@@ -30,10 +35,43 @@ function getEndpoint(server: NodeServer, defer: (callback: () => void) => void):
     };
     const { absences, sentinel } = endpoint.state;
     absences.defer = defer;
-    server.status.lifecycle.watchTicks((_lateMs, nowMs) => sentinel.tick(nowMs));
+    server.status.lifecycle.watchTicks((lateMs, nowMs) => sentinel.tick(lateMs, nowMs));
     ENDPOINTS.set(server, endpoint);
   }
   return endpoint;
+}
+
+/**
+ * Closes the connections of Sentinel clients, as a server does before its node stops. `later` runs its callback in the node's process.
+ * `done` learns whether all writes were answered in time.
+ */
+export function closeSentinelClients(
+  server: NodeServer,
+  later: (delayMs: number, callback: () => void) => void,
+  done: (isAnswered: boolean) => void,
+): void {
+  const endpoint = ENDPOINTS.get(server);
+  const listLinks = () =>
+    [...(endpoint?.state.sessions.values() ?? [])].flatMap(({ isIoredis, link }) => (isIoredis ? link : []));
+  const poll = (waitedMs: number): void => {
+    const links = listLinks();
+    if (waitedMs === CLOSE_GRACE_MS / 2) {
+      for (const link of links) link.abandon();
+      server.data.recheckRequests();
+    }
+    if (links.length > 0 && waitedMs < CLOSE_GRACE_MS)
+      later(CLOSE_POLL_MS, () => poll(waitedMs + CLOSE_POLL_MS));
+    else done(links.length === 0);
+  };
+  CLOSED.add(server);
+  endpoint?.state.sentinel.handovers.peers.announceClosing();
+  endpoint?.loop.readArrived();
+  for (const link of listLinks()) link.shutdown();
+  poll(0);
+}
+
+export function acceptsSentinelClients(server: NodeServer): boolean {
+  return !CLOSED.has(server);
 }
 
 /** A stream of Node.js cannot stand in, because it emits its events in the real event loop. */

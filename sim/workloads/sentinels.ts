@@ -3,13 +3,16 @@
  *
  * Checks:
  * - an acknowledged call has run, and not more often than it was sent;
- * - it has run once, unless the client had a cause to leave its master (`resp/master-changes.ts`).
+ * - it has run once, unless its master had a fault (`resp/master-changes.ts`). A planned handover is none;
+ * - a client leaves its master only for a fault or a plan;
+ * - no event ends a client while nodes only stop, die or hand over.
  */
 import { computeRecoveryMs } from '../checkers/availability.js';
+import { listDisturbances } from '../checkers/disturbances.js';
 import { SimulationViolation } from '../checkers/violation.js';
 import { expectText, type SimulatedClient } from '../client.js';
 import type { SimulatedCluster } from '../cluster.js';
-import { mayHaveLostMaster } from '../resp/master-changes.js';
+import { findSwitchCause } from '../resp/master-changes.js';
 import { SentinelClient, type SentinelSite } from '../resp/sentinel-client.js';
 import type { Swarm } from '../swarm.js';
 import type { FinalRead, Workload } from './workload.js';
@@ -53,6 +56,7 @@ export class SentinelWorkload implements Workload {
   operate(client: SimulatedClient, done: () => void): void {
     const redis = this.#clients.get(client) ?? new SentinelClient(this.#site);
     this.#clients.set(client, redis);
+    redis.onEnd = () => this.#checkEnd();
     const key = `${SENTINEL_TAG}${this.operations++}`;
     const sentAtMs = client.nowMs;
     const firstMaster = Math.max(0, redis.masters.length - 1);
@@ -60,8 +64,16 @@ export class SentinelWorkload implements Workload {
       for (const machine of redis.masters.slice(firstMaster))
         this.#usedAtMs.set(this.#cluster.nodes[machine]!.id, client.nowMs);
       if (typeof reply === 'number') {
-        const mayRunTwice =
-          sends > 1 && mayHaveLostMaster(this.#cluster, key, sentAtMs, this.#recoveryMs, this.#usedAtMs);
+        const cause =
+          sends > 1
+            ? findSwitchCause(this.#cluster, key, sentAtMs, this.#recoveryMs, this.#usedAtMs)
+            : undefined;
+        if (sends > 1 && cause === undefined && redis.masters.length - 1 > firstMaster)
+          throw new SimulationViolation(
+            'steady master',
+            `the client of ${key} has left a master that had no cause to hand over`,
+          );
+        const mayRunTwice = cause === 'fault';
         const increment = { key, sends, acknowledgedMs: client.nowMs, mayRunTwice };
         client.acknowledged++;
         this.counters.sentinelWrites++;
@@ -70,6 +82,16 @@ export class SentinelWorkload implements Workload {
       }
       done();
     });
+  }
+
+  /** The Sentinels cannot know that a node which they do not hear has closed its connections. */
+  #checkEnd(): void {
+    const faults = listDisturbances(this.#cluster, this.#cluster.nowMs - this.#recoveryMs);
+    if (faults.every(({ kind }) => kind === 'crash' || kind === 'down'))
+      throw new SimulationViolation(
+        'ended client',
+        'a switch was announced to a client that was looking up the master',
+      );
   }
 
   #checkRuns({ key, sends, mayRunTwice }: Increment, runs: number): void {

@@ -221,6 +221,8 @@ export interface StatusApi {
     /** The time since the node was last cut off from a group. */
     readonly elapsedMs: number;
     readonly hasLostLogs: boolean;
+    /** Returns the time since a node was last in contact, which is infinite without a link. */
+    measureSilence(node: NodeId): number;
     /** Returns the log that orders the writes of a bucket in a slot. */
     getLogNumber(bucket: BucketDescription, slot: number): number;
     /** Returns whether this node is cut off from all logs that order the writes of a bucket. */
@@ -230,6 +232,8 @@ export interface StatusApi {
   };
   /** Recognizes writes whose clients may have gone on at another node (`failover/late-writes.ts`). */
   readonly lateWrites: {
+    /** The shortest silence for which a leader can be replaced. */
+    readonly minStallMs: number;
     /** Calls the listener at the end of each absence. A route may be sending requests at that moment. */
     onAbsence(listener: (nowMs: number) => void): void;
     /** Grows whenever an absence makes more connections outdated. */

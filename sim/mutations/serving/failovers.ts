@@ -1,9 +1,11 @@
 /** Planted bugs in how a node treats Redis clients when it or a part of the cluster fails (see `index.ts`). */
+import { Announcer } from '../../../src/api/resp/sentinel/announcer.js';
+import { WriteDrain } from '../../../src/api/resp/sentinel/drain.js';
 import { LateWrites } from '../../../src/node/failover/late-writes.js';
 import { IsolationMonitor } from '../../../src/node/isolation.js';
 import { MemberLag } from '../../../src/replication/log/leadership/member-lag.js';
 import { Starvation } from '../../../src/replication/starvation.js';
-import { patchGetter, patchMethod } from '../../patch.js';
+import { patchGetter, patchMethod, undoAll } from '../../patch.js';
 import type { Scenario } from '../../scenario.js';
 import { IDLE } from '../focus.js';
 import type { Mutation } from '../mutation.js';
@@ -22,6 +24,16 @@ const killFirstShard: Scenario = async (cluster, until) => {
   await wait(until, 3500);
 };
 
+/** With slow syncs, an election outlasts a client's pause before its look-up, and a write outlasts its wait before it leaves. */
+const restartSlowMaster: Scenario = async (cluster, until) => {
+  for (const { machine } of cluster.nodes) machine.disk.faults = { ...machine.disk.faults, syncMeanMs: 80 };
+  await wait(until, 500);
+  cluster.stops.restart(findLeader(cluster, 'key'), 'keep', 500);
+  await wait(until, 4500);
+};
+
+const skipDrains = () => patchMethod(WriteDrain.prototype, 'poll', () => () => true);
+
 const RAFT_AS_SHIPPED = { ...IDLE, keysTogether: true, replication: 'raft' } as const;
 
 export const FAILOVER_MUTATIONS: readonly Mutation[] = [
@@ -37,11 +49,40 @@ export const FAILOVER_MUTATIONS: readonly Mutation[] = [
   {
     name: 'long-reads-count-as-lag',
     sentence: 'A leader hands over because entries wait for long reads, which then follow the lead.',
-    checker: 'repeated writes',
+    checker: 'steady master',
     focus: { ...RAFT_AS_SHIPPED, sentinelClients: 3, longReadsEveryMs: 100 },
     nodes: 3,
     scenario: runFor(12_000),
     apply: () => patchMethod(MemberLag.prototype, 'excuse', () => () => {}),
+  },
+  {
+    name: 'switch-without-drain',
+    sentence: 'A Sentinel announces a planned switch while the former master still forwards writes.',
+    checker: 'repeated writes',
+    focus: { ...RAFT_AS_SHIPPED, sentinelClients: 6, thinkMeanMs: 5 },
+    nodes: 3,
+    scenario: restartSlowMaster,
+    apply: skipDrains,
+  },
+  {
+    name: 'switch-during-lookups',
+    sentence: 'A Sentinel announces a switch while the clients of a stopped master look up the next.',
+    checker: 'ended client',
+    focus: { ...RAFT_AS_SHIPPED, sentinelClients: 6, thinkMeanMs: 5 },
+    nodes: 3,
+    scenario: restartSlowMaster,
+    apply: () =>
+      undoAll([
+        skipDrains(),
+        patchMethod(
+          Announcer.prototype,
+          'add',
+          (add) =>
+            function (this: Announcer, change) {
+              add.call(this, { ...change, dismissedAtMs: -Infinity });
+            },
+        ),
+      ]),
   },
   {
     name: 'starved-leader-stays',

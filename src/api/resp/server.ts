@@ -113,7 +113,7 @@ export class RespServer {
     // Requests that wait fail as soon as a new map arrives, even if no client sends anything.
     node.data.loop.addParticipant({ beginIteration: () => {}, endIteration: () => state.access.follow() });
     state.sentinel.configuration = options.sentinel ?? DEFAULT_SENTINEL;
-    node.status.lifecycle.watchTicks((_lateMs, nowMs) => state.sentinel.tick(nowMs));
+    node.status.lifecycle.watchTicks((lateMs, nowMs) => state.sentinel.tick(lateMs, nowMs));
     this.#serveHttp = options.serveHttp;
     state.servesHttp = options.serveHttp !== undefined;
     this.#loop = new IoLoop(node);
@@ -188,6 +188,7 @@ export class RespServer {
     const { sessions, pause } = this.state;
     clearInterval(this.#sweeping);
     pause.cancelTimer();
+    this.state.sentinel.handovers.peers.announceClosing();
     this.#loop.readArrived();
     for (const { link } of [...sessions.values()]) link.shutdown();
     await this.#awaitConnections(CLOSE_GRACE_MS / 2);

@@ -27,10 +27,10 @@ const READING_TICKS = 3;
 const LONG_STALL_MS = computeMaxAbsenceMs();
 
 export class LateWrites {
+  readonly minStallMs: number;
   readonly #parts: NodeParts;
   readonly #isolation: IsolationMonitor;
   readonly #master: MasterRole;
-  readonly #minStallMs: number;
   readonly #maxStallMs: number;
   readonly #listeners: ((nowMs: number) => void)[] = [];
   #awakeAtMs = Infinity;
@@ -53,7 +53,7 @@ export class LateWrites {
     this.#master = new MasterRole(parts, isolation, timing, () =>
       this.noteAbsence('was replaced as the master'),
     );
-    this.#minStallMs = Math.min(timing.leaderSilenceMs, LONG_STALL_MS);
+    this.minStallMs = Math.min(timing.leaderSilenceMs, LONG_STALL_MS);
     this.#maxStallMs = computeMaxAbsenceMs(timing.electionTimeoutMs);
     this.#kept = new KeptTerms(parts);
     // A leader of which the node learns after a hang must not count as one that it had before.
@@ -90,7 +90,7 @@ export class LateWrites {
 
   checkClock(nowMs = this.#parts.clock.monotonicMs()): number {
     const stalledMs = nowMs - this.#awakeAtMs;
-    if (stalledMs < this.#minStallMs) return nowMs;
+    if (stalledMs < this.minStallMs) return nowMs;
     this.#awakeAtMs = nowMs;
     const { busy, env } = this.#parts;
     const { workedMs } = busy;

@@ -23,6 +23,8 @@ import type { MessageReceiver } from '../../replication/runtime.js';
 const RESPONSE_TIMEOUT_MS = 2000;
 /** The retry interval. A closed link reopens within this time. */
 const RETRY_MS = 500;
+/** No poll has this id. */
+const NOTICE_ID = 0;
 
 export interface ReportsHost {
   readonly clock: Pick<Clock, 'monotonicMs'>;
@@ -43,6 +45,10 @@ export class Reports implements MessageReceiver {
   write: ((about: string) => string) | undefined;
   /** Writers for requests with exactly this text. They take precedence over `write`. */
   readonly writers = new Map<string, () => string | Promise<string>>();
+  /** Responds to the notices of other nodes, and receives their responses. Without it, a notice counts as a request for a report. */
+  noticeHandler:
+    | { respond(from: NodeId, json: string): string; receive(from: NodeId, json: string): void }
+    | undefined;
   readonly #host: ReportsHost;
   readonly #polls: PeerPolls<string>;
 
@@ -69,12 +75,20 @@ export class Reports implements MessageReceiver {
     return responses;
   }
 
+  /** Sends a request once, and keeps no state for it. */
+  sendNotice(to: NodeId, json: string): void {
+    this.#send(to, MESSAGE.reportRequest, encode(message, { id: NOTICE_ID, json: Buffer.from(json) }));
+  }
+
   receive(from: NodeId, kind: MessageKind, _group: number, body: Buffer): void {
     const { id, json } = decode(message, body);
-    if (kind === MESSAGE.reportReply) this.#polls.receive(id, from, json.toString());
-    else {
+    const handler = id === NOTICE_ID ? this.noticeHandler : undefined;
+    if (kind === MESSAGE.reportReply) {
+      if (handler === undefined) this.#polls.receive(id, from, json.toString());
+      else handler.receive(from, json.toString());
+    } else {
       const about = json.toString();
-      const report = this.writers.get(about)?.() ?? this.write?.(about);
+      const report = handler?.respond(from, about) ?? this.writers.get(about)?.() ?? this.write?.(about);
       const respond = (text: string): void =>
         this.#send(from, MESSAGE.reportReply, encode(message, { id, json: Buffer.from(text) }));
       if (typeof report === 'string') respond(report);

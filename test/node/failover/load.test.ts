@@ -224,5 +224,7 @@ test('a leader that hands over by choice first answers its committed writes', as
   const bucket = data.bucketByName('default')!;
   await world.until('it has handed over', () => data.locate(bucket.slot!, bucket).leader !== leader.id, 500);
   expect(replies).toHaveLength(1);
+  // The end of a process closes its connections.
+  world.crash(first);
   await world.until('the client follows', () => getMaster() !== first, 3000);
 });

@@ -9,7 +9,7 @@ import { SeededRandom } from '../../../sim/env/random.js';
 import { isRenewalKnown } from '../../../sim/faults/last-copies.js';
 import { Power } from '../../../sim/faults/power.js';
 import { StarvedMachines } from '../../../sim/faults/starvation.js';
-import { mayHaveLostMaster } from '../../../sim/resp/master-changes.js';
+import { findSwitchCause } from '../../../sim/resp/master-changes.js';
 
 test("a crash of all members excuses a watcher's reset only in the group with the watched keys", () => {
   const groups = [
@@ -62,8 +62,8 @@ test('a damaged node counts as a copy of the writes that follow its durable repa
   expect(losses.mayHaveLost('n1', 0)).toBe(true);
 });
 
-test("a migration excuses a Sentinel client's repeated write only if it has the slot that determines the master", () => {
-  const isExcusedBy = (first: number, last: number): boolean => {
+test("a migration of the master's slot explains a switch, and excuses no repeated write", () => {
+  const findCause = (first: number, last: number) => {
     const layout = {
       buckets: [{ name: 'default', slot: 1 }],
       groups: [{ id: 1, members: ['n1'] }],
@@ -79,9 +79,9 @@ test("a migration excuses a Sentinel client's repeated write only if it has the 
       running: () => [],
       slotOfKey: () => 1,
     };
-    return mayHaveLostMaster(cluster as never, 'key', 0, 1000, new Map([['n1', 0]]));
+    return findSwitchCause(cluster as never, 'key', 0, 1000, new Map([['n1', 0]]));
   };
-  expect([isExcusedBy(0, 0), isExcusedBy(1, 1), isExcusedBy(2, 2)]).toEqual([false, true, false]);
+  expect([findCause(0, 0), findCause(1, 1), findCause(2, 2)]).toEqual([undefined, 'plan', undefined]);
 });
 
 test.each([
@@ -106,6 +106,7 @@ test.each([
     const cluster = {
       layout,
       faults,
+      stops: { isOrderly: () => false },
       electionTimeoutMs,
       nodes: members.map((id) => ({ id })),
       placements: { listMaps: () => [layout] },
@@ -114,7 +115,9 @@ test.each([
       running: () => [],
       slotOfKey: () => 0,
     };
-    expect(mayHaveLostMaster(cluster as never, 'key', 0, 1000, new Map([['n1', 0]]))).toBe(isExcused);
+    expect(findSwitchCause(cluster as never, 'key', 0, 1000, new Map([['n1', 0]]))).toBe(
+      isExcused ? 'fault' : undefined,
+    );
   },
 );
 

@@ -261,11 +261,13 @@ function createStatus(node: FakeNode): StatusApi {
     isolation: {
       elapsedMs: 0,
       hasLostLogs: false,
+      measureSilence: () => 0,
       getLogNumber: () => 1,
       isCutOff: () => false,
       isCutOffFromLog: () => false,
     },
     lateWrites: {
+      minStallMs: 0,
       onAbsence: () => {},
       revision: 0,
       wasAbsentRecently: false,

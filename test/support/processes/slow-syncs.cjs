@@ -1,12 +1,12 @@
 /**
- * Loaded into a node with `NODE_OPTIONS=--require`: each sync takes 2 to 20 ms longer, as on a network disk. It does not reach the
- * syncs that LMDB and RocksDB make in native code.
+ * Loaded into a node with `NODE_OPTIONS=--require`: each sync takes 2 to 20 ms longer, as on a network disk, or `SYNC_DELAY_MS`.
+ * It does not reach the syncs that LMDB and RocksDB make in native code.
  */
 const fs = require('node:fs');
 const { syncBuiltinESMExports } = require('node:module');
 const { setTimeout: delay } = require('node:timers/promises');
 
-const drawDelayMs = () => 2 + 18 * Math.random();
+const drawDelayMs = () => Number(process.env.SYNC_DELAY_MS ?? 2 + 18 * Math.random());
 const neverNotified = new Int32Array(new SharedArrayBuffer(4));
 
 for (const name of ['fsync', 'fdatasync']) {

@@ -21,8 +21,11 @@ export class SentinelEvent implements ChannelMessage {
   readonly channel: Buffer;
   readonly payload: Buffer;
   readonly isSharded = false;
+  /** The sessions that may receive the event. By default all subscribers do. */
+  readonly recipients: ReadonlySet<object> | undefined;
 
-  constructor(channel: string, payload: string) {
+  constructor(channel: string, payload: string, recipients?: ReadonlySet<object>) {
+    this.recipients = recipients;
     this.channel = Buffer.from(channel);
     this.payload = Buffer.from(payload);
   }

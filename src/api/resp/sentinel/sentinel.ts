@@ -11,8 +11,10 @@ import type { BucketDescription } from '../../../keyspace/types.js';
 import type { NodeServer } from '../../../node/types.js';
 import { Subscriptions } from '../../../services/pubsub/subscriptions.js';
 import { isCoordinator } from '../info/cluster-view.js';
+import type { ClientSession } from '../session/session.js';
 import { AnnouncedAddresses } from './addresses.js';
 import { SentinelEvent } from './events.js';
+import { Handovers } from './handovers.js';
 
 /**
  * How long requests wait for an election. Clients that get no master pause for up to a second, which is longer than most
@@ -22,6 +24,7 @@ const ELECTION_WAIT_MS = 400;
 
 interface SentinelServer {
   readonly node: NodeServer;
+  readonly sessions: ReadonlyMap<number, ClientSession>;
   defaultBucket(): BucketDescription | undefined;
 }
 
@@ -33,10 +36,11 @@ function formatEndpoint(address: string): string {
 export class Sentinel {
   configuration = DEFAULT_SENTINEL;
   readonly addresses: AnnouncedAddresses;
+  readonly handovers: Handovers;
   /** The Sentinel port has its own channels, on which only this class publishes. */
   readonly subscriptions = new Subscriptions();
   readonly #server: SentinelServer;
-  /** The master that subscribers last heard of, and whether they have heard that it is down. */
+  /** The master at the last tick that found one, and whether subscribers have heard that it is down. */
   #announced: NodeDescription | undefined;
   #isAnnouncedDown = false;
   #masterSeenAtMs = 0;
@@ -46,6 +50,9 @@ export class Sentinel {
   constructor(server: SentinelServer) {
     this.#server = server;
     this.addresses = new AnnouncedAddresses(server.node);
+    this.handovers = new Handovers(server.node, server.sessions, ({ from, to }, recipients) =>
+      this.#publish(from, to, recipients),
+    );
   }
 
   /** All names stand for one master, because ioredis reconnects at every switch, whatever its name. */
@@ -106,40 +113,55 @@ export class Sentinel {
 
   /** Like `findMaster`, but waits for an election that has just begun. */
   async awaitMaster(): Promise<NodeDescription | undefined> {
-    const master = this.findMaster();
-    if (master !== undefined || this.#announced === undefined || this.#isAnnouncedDown) return master;
-    return new Promise((resolve) => this.#waiting.push(resolve));
+    let master = this.#followMaster(this.#server.node.status.lateWrites.checkClock());
+    if (master === undefined && this.#announced !== undefined && !this.#isAnnouncedDown)
+      master = await new Promise((resolve) => this.#waiting.push(resolve));
+    this.handovers.noteLookup(master);
+    return master;
   }
 
-  /** Announces a change of the master, and replies to the requests that have waited for it. */
-  tick(nowMs: number): void {
-    this.addresses.tick(nowMs);
+  #followMaster(nowMs: number): NodeDescription | undefined {
     const master = this.findMaster();
-    if (master !== undefined) this.#masterSeenAtMs = nowMs;
+    if (master === undefined) return undefined;
+    const { group } = this.#server.node.data.locate(this.#server.defaultBucket()?.slot ?? 0);
+    this.handovers.noteMaster(master, group, nowMs);
+    return master;
+  }
+
+  /** Follows the master, and replies to the requests that have waited for it. `lateMs` is the delay of this tick. */
+  tick(lateMs: number, nowMs: number): void {
+    this.addresses.tick(nowMs);
+    const master = this.#followMaster(nowMs);
+    const isDown = master === undefined;
+    this.handovers.tick(nowMs, lateMs, !isDown);
+    if (!isDown) this.#masterSeenAtMs = nowMs;
     else if (nowMs - this.#masterSeenAtMs < ELECTION_WAIT_MS) return;
     for (const resolve of this.#waiting.splice(0)) resolve(master);
-    if (this.#announced !== undefined) this.#announce(this.#announced, master);
-    this.#announced = master ?? this.#announced;
-    this.#isAnnouncedDown = master === undefined;
+    const before = this.#announced;
+    if (before !== undefined && isDown !== this.#isAnnouncedDown && (isDown || master.resp === before.resp))
+      this.#publish(before, master);
+    this.#announced = master ?? before;
+    this.#isAnnouncedDown = isDown;
   }
 
-  #announce(before: NodeDescription, master: NodeDescription | undefined): void {
-    const isDown = master === undefined;
-    const hasSwitched = !isDown && master.resp !== before.resp;
-    if (!hasSwitched && isDown === this.#isAnnouncedDown) return;
+  #publish(
+    before: NodeDescription,
+    master: NodeDescription | undefined,
+    recipients?: ReadonlySet<ClientSession>,
+  ): void {
     for (const subscriptions of [this.#server.node.data.channels.subscriptions, this.subscriptions]) {
       const isForSentinelPort = subscriptions === this.subscriptions;
       const publish = (channel: string, payload: string): void =>
-        void subscriptions.deliver(new SentinelEvent(channel, payload));
+        void subscriptions.deliver(new SentinelEvent(channel, payload, recipients));
       const address = this.findRedisAddress(before, isForSentinelPort);
       const from = formatEndpoint(address);
       for (const name of this.masterNames) {
-        if (hasSwitched) {
+        if (master !== undefined && master.resp !== before.resp) {
           const to = formatEndpoint(this.findRedisAddress(master, isForSentinelPort));
           publish('+switch-master', `${name} ${from} ${to}`);
           // This is the event to which node-redis reacts.
           publish('+slave', `slave ${address} ${from} @ ${name} ${to}`);
-        } else publish(isDown ? '+sdown' : '-sdown', `master ${name} ${from}`);
+        } else publish(master === undefined ? '+sdown' : '-sdown', `master ${name} ${from}`);
       }
     }
   }

@@ -2,7 +2,8 @@
  * A blocking command on a connection (`services/blocking`). Later commands queue behind it, but the socket is still read: otherwise
  * the end of the connection would go unnoticed, and the command would take an element for a client that is gone.
  *
- * Invariant: no attempt begins after the user has lost its right, but what a write in flight has taken is always sent.
+ * Invariant: no attempt begins after the user has lost its right or while the connection is held, but what a write in flight has
+ * taken is always sent.
  */
 import { ErrorReply, NULL_ARRAY, type Reply } from '../../../keyspace/reply.js';
 import type { Completion, Request, Route } from '../../../replication/request.js';
@@ -23,10 +24,13 @@ const ENDED = ErrorReply.of('SHUTTING_DOWN', 'the connection has ended');
 export class ClientWait implements Completion, Route, WaitingCommand {
   /** The wait in progress, or undefined if the command is not waiting. */
   running: RunningWait | undefined;
+  isAttempting = false;
   readonly #pending: PendingReply;
   readonly #server: ServerState;
   /** Set when the command has lost its right or its connection. */
   #failure: ErrorReply | undefined;
+  /** The attempt that waits for the end of the connection's hold. */
+  #held: Request | undefined;
 
   constructor(pending: PendingReply, server: ServerState) {
     this.#server = server;
@@ -43,11 +47,13 @@ export class ClientWait implements Completion, Route, WaitingCommand {
 
   unblock(isError: boolean): boolean {
     this.running?.end(isError ? UNBLOCKED : NULL_ARRAY);
+    this.#dropHeld(NULL_ARRAY);
     return this.running !== undefined;
   }
 
   inputEnded(): void {
     this.running?.endUnlessAvailable(ENDED);
+    if (this.isBlocked) this.#dropHeld(ENDED);
   }
 
   end(): void {
@@ -64,14 +70,39 @@ export class ClientWait implements Completion, Route, WaitingCommand {
   #fail(failure: ErrorReply): void {
     this.#failure = failure;
     this.running?.end(failure);
+    this.#dropHeld(failure);
+  }
+
+  #dropHeld(reply: Reply): void {
+    const held = this.#held;
+    this.#held = undefined;
+    held?.completion.complete(reply);
+  }
+
+  resume(rejection: ErrorReply | undefined): void {
+    if (rejection !== undefined) this.#fail(rejection);
+    const held = this.#held;
+    this.#held = undefined;
+    if (held !== undefined) this.submit(held);
   }
 
   /** Sends an attempt of the command to the store. */
   submit(request: Request): void {
     this.#withCurrentRights(() => {
-      if (this.#failure === undefined) this.#server.node.data.submit(request);
-      else request.completion.complete(this.#failure);
+      if (this.#failure !== undefined) request.completion.complete(this.#failure);
+      else if (!request.definition.isWrite) this.#server.node.data.submit(request);
+      else if (this.#pending.owner.session.hold === undefined) this.#attempt(request);
+      else this.#held = request;
     });
+  }
+
+  #attempt(request: Request): void {
+    this.isAttempting = true;
+    const complete = (reply: Reply): void => {
+      this.isAttempting = false;
+      request.completion.complete(reply);
+    };
+    this.#server.node.data.submit({ ...request, completion: { complete } });
   }
 
   complete(reply: Reply): void {

@@ -95,7 +95,7 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pau
   readonly #replies = new ReplyQueue();
   /** Whether the last command returned a Promise that has not settled yet. */
   #awaitsReply = false;
-  /** The parser holds a command that waits for the end of CLIENT PAUSE. */
+  /** The parser holds a command that waits for the end of CLIENT PAUSE, or of a hold. */
   #isPostponed = false;
   /** The parser holds a command that waits for earlier ones, or for the disk. */
   #deferredEntry: CommandEntry | undefined;
@@ -193,12 +193,19 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pau
     return this.#replies.length;
   }
 
+  get isBetweenPipelines(): boolean {
+    if (this.#input.hasMore || this.#parser.midRequest || this.#deferredEntry !== undefined) return false;
+    return !this.#input.mayContinue || (this.#replies.length === 0 && !this.#isPaused);
+  }
+
   /** Called with the next bytes of the client. */
   receive(chunk: Buffer): void {
     this.#server.bytesRead += chunk.length;
     // A closing connection accepts no further requests.
     if (this.#closing) return;
     this.session.lastActiveMs = performance.now();
+    // A hold that has waited for the end of a pipeline begins before this chunk.
+    this.session.hold?.checkDrained();
     this.#input.add(chunk, this.#isWaiting);
     this.#readRequests();
   }
@@ -231,7 +238,11 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pau
 
   #controlFlow(): void {
     const input = this.#input;
-    const awaitsEnd = this.session.wait !== undefined && input.unreadBytes < LIMITS.maxBytesBehindWait;
+    const { hold, wait } = this.session;
+    const awaitsEnd =
+      hold !== undefined && (this.#isPostponed || wait !== undefined)
+        ? !input.isFull
+        : wait !== undefined && input.unreadBytes < LIMITS.maxBytesBehindWait;
     const mustPause = (this.#isWaiting || input.isRejected) && !awaitsEnd && !input.readsAhead();
     if (mustPause === this.#isPaused) return;
     this.#isPaused = mustPause;
@@ -277,7 +288,7 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pau
     session.commandsProcessed++;
     session.tracking?.beginCommand(entry.name);
     server.commandsProcessed++;
-    const rejection = checkCall(session, entry, args, server);
+    const rejection = session.hold?.rejection ?? checkCall(session, entry, args, server);
     if (rejection !== undefined) {
       this.#reject(entry, args, rejection);
       return;
@@ -455,12 +466,15 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pau
     else this.#endWhenDone();
   }
 
-  /** Returns whether the parsed command must wait for the end of CLIENT PAUSE. If so, `unpause` is called later. */
+  /** Returns whether the parsed command must wait for the end of CLIENT PAUSE or of a hold. If so, `unpause` is called later. */
   #mustPause(): boolean {
     const { pause, table } = this.#server;
-    if (!pause.active) return false;
+    const { hold } = this.session;
+    if (!pause.active && hold === undefined) return false;
     const { nameBytes, nameStart, nameEnd } = this.#parser;
-    if (!pause.blocks(table.find(nameBytes, nameStart, nameEnd))) return false;
+    const entry = table.find(nameBytes, nameStart, nameEnd);
+    if (hold?.blocks(entry, this.#input.hasMore) === true) return true;
+    if (!pause.blocks(entry)) return false;
     pause.postponed.add(this);
     return true;
   }
@@ -479,7 +493,9 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pau
     }
     const { args } = this.#parser;
     // The user may have changed while the command waited for earlier ones.
-    const denial = entry && checkCommandAccess(this.session, entry, args, this.#server.access);
+    const denial =
+      entry &&
+      (this.session.hold?.rejection ?? checkCommandAccess(this.session, entry, args, this.#server.access));
     if (entry === undefined) this.#execute();
     else if (denial !== undefined) this.#reject(entry, args, denial);
     else if (entry.data === undefined) this.#runLocalCommand(entry, args);
@@ -592,7 +608,9 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pau
     if (!this.#closing) this.session.heldLocks?.releaseAll();
     this.#inputEnded = true;
     this.session.wait?.inputEnded();
-    this.#endWhenDone();
+    // ioredis reconnects only when the node has closed too, and then repeats its held commands.
+    if (this.session.hold !== undefined && this.session.isIoredis) this.shutdown();
+    else this.#endWhenDone();
   }
 
   #endWhenDone(): void {
@@ -667,7 +685,7 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pau
     this.#endWhenDone();
   }
 
-  /** Continues after CLIENT PAUSE, or after a wait for the disk. */
+  /** Continues after CLIENT PAUSE, a hold, or a wait for the disk. */
   unpause(): void {
     if (this.#isWaiting && !this.#awaitsReply) this.#readRequests();
   }

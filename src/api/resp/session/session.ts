@@ -37,6 +37,8 @@ export interface ClientLink {
   /** Whether the client has closed its side of the connection. */
   readonly hasLeft: boolean;
   readonly isAbandoned: boolean;
+  /** Whether all commands that the client has sent together have begun. */
+  readonly isBetweenPipelines: boolean;
   /** Abandons the connection after a failover (`abandonment.ts`). */
   readonly gate: { sweep(isAfterAbsence: boolean, nowMs: number): void };
   /** Submits a command to the node. Its reply is the next one that the client gets. */
@@ -57,6 +59,8 @@ export interface ClientLink {
   push(message: PushReply | SimpleString): void;
   /** Resolves once every earlier command of the store has been answered. */
   idle(): Promise<void>;
+  /** Runs the commands that were postponed. */
+  unpause(): void;
   /** Ends the connection after the reply to the current command. */
   closeAfterReply(): void;
   /** Reads no more, answers what was read, then ends. */
@@ -85,6 +89,10 @@ export type ReplyMode = 'on' | 'off' | 'skip-next' | 'skipping';
 export interface WaitingCommand {
   readonly slot: number | undefined;
   readonly isBlocked: boolean;
+  /** Whether an attempt that may take an element is in flight. */
+  readonly isAttempting: boolean;
+  /** Sends the attempt that a hold has postponed, or fails the command. */
+  resume(rejection: ErrorReply | undefined): void;
   /** Implements CLIENT UNBLOCK. Returns false if the command is not waiting. */
   unblock(isError: boolean): boolean;
   /** The client has ended its side. It may still read the reply of a command that need not wait. */
@@ -93,6 +101,16 @@ export interface WaitingCommand {
   checkRights(access: AccessControl): void;
   /** Ends the wait because the connection is closing. */
   end(): void;
+}
+
+/** Postpones a client's writes while the master changes (`connection-hold.ts`). */
+export interface ClientHold {
+  /** The reply to all held commands of a client that has closed its side, and may still read. */
+  readonly rejection: ErrorReply | undefined;
+  /** Returns whether all earlier commands are answered, so that the client can leave without harm. */
+  checkDrained(): boolean;
+  /** Returns whether the next command must wait. A single read need not, since its client can repeat it. */
+  blocks(entry: CommandEntry | undefined, isPipelined: boolean): boolean;
 }
 
 export class ClientSession {
@@ -135,6 +153,7 @@ export class ClientSession {
   subscriptions: ClientSubscriptions | undefined = undefined;
   /** The client's blocking command, if there is one. */
   wait: WaitingCommand | undefined = undefined;
+  hold: ClientHold | undefined = undefined;
   /** Undefined until the client first holds a lock. */
   heldLocks: HeldLocks | undefined = undefined;
   /** The state of client-side caching (CLIENT TRACKING), or undefined while it is off. */
@@ -150,6 +169,8 @@ export class ClientSession {
   inspectsEachNode = false;
   /** Whether the client has queried this node as a Sentinel. */
   isSentinelClient = false;
+  /** Whether it has had a reply to SENTINEL MASTER. */
+  hasDescribedMaster = false;
   /** The bucket of the last command on keys (`cut-off.ts`). */
   lastUsedBucket: BucketDescription | undefined = undefined;
   /** The last written key, for WAIT. */
@@ -174,6 +195,15 @@ export class ClientSession {
   logIn(account: Account): void {
     this.account = account;
     this.#isAuthenticated = account.isAssumed ? undefined : true;
+  }
+
+  get hasUsedData(): boolean {
+    return this.lastUsedBucket !== undefined || this.lastCommand?.publishes === true;
+  }
+
+  /** Whether the client has named itself as ioredis or its fork for Valkey. */
+  get isIoredis(): boolean {
+    return /^io(redis|valkey)\b/.test(this.libraryName);
   }
 
   get isSubscriber(): boolean {

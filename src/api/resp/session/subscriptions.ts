@@ -79,6 +79,15 @@ export class ClientSubscriptions implements Subscriber {
     return SUBSCRIPTION_KINDS.every((kind) => this.#names[kind].size === 0);
   }
 
+  get wantsSentinelEvents(): boolean {
+    const { isSentinelClient, isOnSentinelPort } = this.#client;
+    return !this.isEmpty && (this.#hasSentinelTopics || isSentinelClient || isOnSentinelPort);
+  }
+
+  hasOnlyChannel(name: string): boolean {
+    return this.#shownCount('channel') === 1 && this.#names.channel.has(name);
+  }
+
   count(kind: SubscriptionKind): number {
     return this.#names[kind].size;
   }
@@ -131,7 +140,12 @@ export class ClientSubscriptions implements Subscriber {
     const isForSentinel = this.#hasSentinelTopics && !isSharded && isSentinelTopic(pattern ?? channel);
     // An application that subscribes to `*` does not expect the events of a Sentinel.
     const wantsEvents = isForSentinel || this.#client.isSentinelClient || this.#client.isOnSentinelPort;
-    if (message instanceof SentinelEvent ? !wantsEvents : isForSentinel) return;
+    if (
+      message instanceof SentinelEvent
+        ? !wantsEvents || message.recipients?.has(this.#client) === false
+        : isForSentinel
+    )
+      return;
     // A change of the user may end the subscriptions.
     this.#server.access.follow();
     const { link, account } = this.#client;

@@ -22,6 +22,8 @@ import { INCOMPLETE, MALFORMED, type ParseOutcome, REFUSED, type RequestParser }
 const CHECK_MS = 50;
 /** The rejected input that is parsed in one loop iteration. */
 const SKIP_STEP_BYTES = 1024 * 1024;
+/** TLS and sockets cut a long pipeline into chunks of at least this size. */
+const FULL_CHUNK_BYTES = 16 * 1024;
 
 const ADVICE = 'this command was not run: send shorter pipelines, or read replies while sending';
 const TOO_LONG = ErrorReply.of('REQUEST_TOO_LARGE', `the pipeline is too long for limits.memory; ${ADVICE}`);
@@ -32,6 +34,8 @@ const NO_MEMORY = ErrorReply.of(
 
 export class ClientInput {
   receivedBytes = 0;
+  /** Whether the last chunk was so long that the client has probably sent more with it. */
+  mayContinue = false;
   readonly #parser: RequestParser;
   readonly #output: ClientOutput;
   readonly #proceed: () => void;
@@ -89,6 +93,7 @@ export class ClientInput {
   /** `isWaiting` says that the parser may still have requests of the last chunk. */
   add(chunk: Buffer, isWaiting: boolean): void {
     this.receivedBytes += chunk.length;
+    this.mayContinue = chunk.length >= FULL_CHUNK_BYTES;
     if (!isWaiting && this.#queue.sizeBytes === 0 && !this.isRejected) {
       this.#parser.feed(chunk);
       return;
@@ -112,7 +117,7 @@ export class ClientInput {
     if (this.isRejected) return !this.isSkipping;
     const { isBlocked, progress } = this.#output;
     if (!isBlocked || !this.#parser.isTrusted) return false;
-    if (progress === this.#stalledProgress && !this.#isFull) return true;
+    if (progress === this.#stalledProgress && !this.isFull) return true;
     if (this.#timer === undefined) this.#schedule(CHECK_MS, () => this.#check(progress));
     return false;
   }
@@ -129,7 +134,7 @@ export class ClientInput {
     this.#queue.clear();
   }
 
-  get #isFull(): boolean {
+  get isFull(): boolean {
     const maxBytes = MEMORY_GUARD.isShort ? LIMITS.minProgressBytes : LIMITS.maxReadAheadBytes;
     return this.#queue.sizeBytes >= maxBytes;
   }
@@ -146,7 +151,7 @@ export class ClientInput {
   #check(earlierProgress: number): void {
     const isStalled = this.#output.progress === earlierProgress;
     if (isStalled) this.#stalledProgress = earlierProgress;
-    this.#deadlockMs = isStalled && this.#isFull ? this.#deadlockMs + CHECK_MS : 0;
+    this.#deadlockMs = isStalled && this.isFull ? this.#deadlockMs + CHECK_MS : 0;
     if (this.#deadlockMs >= LIMITS.pipelineDeadlockMs) this.reject();
   }
 

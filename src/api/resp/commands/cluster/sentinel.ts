@@ -153,6 +153,10 @@ function toSubcommands(query: MasterQuery): RunnableSubcommand[] {
       const masterName = args[0]?.toString('latin1') ?? '';
       if (unknown !== undefined && !server.sentinel.masterNames.includes(masterName)) return unknown;
       const master = await server.sentinel.awaitMaster();
+      if (query.reply === describeMaster && master !== undefined) {
+        await server.sentinel.handovers.awaitDrain(client);
+        client.hasDescribedMaster = true;
+      }
       return query.reply({ server, isOnSentinelPort: client.isOnSentinelPort, master }, masterName);
     },
   }));

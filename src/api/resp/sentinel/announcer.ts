@@ -1,0 +1,117 @@
+/**
+ * Decides when one kind of subscribers hears of each switch of the master (`docs/internals/stalls.md`, "A planned handover").
+ *
+ * Most libraries compare addresses, and so leave only the former master. ioredis drops its connection at every event, wherever that
+ * leads. Before version 6.2 it also ends for good if the event arrives while it looks up the master.
+ *
+ * Invariants:
+ * - a subscriber hears of switches in their order, and of none from before it looked up the master;
+ * - unless the former master is silent, an event follows a drain of the nodes that its subscribers may leave;
+ * - ioredis gets no event while it may be replacing a connection that the former master has closed.
+ */
+import type { ClientSession } from '../session/session.js';
+import { type DrainOptions, WriteDrain } from './drain.js';
+import { isFormerMasterSilent, type MasterSwitch } from './master-switch.js';
+import type { SentinelPeers } from './peers.js';
+
+/** ioredis pauses for up to a second between two rounds of look-ups. Once it has connected, it replaces its subscriptions. */
+const RECONNECT_MS = 2000;
+/** A client whose connection has surely closed needs no event, so even a slow application gets the time to reconnect. */
+const SLOW_RECONNECT_MS = 15_000;
+/** A master that keeps changing must not delay the events forever. */
+const MAX_QUEUED_SWITCHES = 8;
+
+const DRAINS = {
+  ioredis: { timeoutMs: 3000, leaveMs: 1000, includesOthers: true },
+  // These keep their subscriptions, so the hold always lasts for its whole time.
+  others: { timeoutMs: 3000, leaveMs: 500, includesOthers: false },
+} satisfies Record<string, DrainOptions>;
+
+type Audience = keyof typeof DRAINS;
+
+export interface AnnouncerHost {
+  readonly peers: SentinelPeers;
+  readonly sessions: ReadonlyMap<number, ClientSession>;
+  /** The drains whose clients are leaving. */
+  readonly leaving: Set<WriteDrain>;
+  publish(change: MasterSwitch, recipients: ReadonlySet<ClientSession>): void;
+}
+
+/** Older versions of ioredis do not name themselves, but all subscribe to a single channel. */
+function findAudience({ subscriptions, libraryName, isIoredis }: ClientSession): Audience | undefined {
+  if (subscriptions?.wantsSentinelEvents !== true) return undefined;
+  return subscriptions.hasOnlyChannel('+switch-master') && (isIoredis || libraryName === '')
+    ? 'ioredis'
+    : 'others';
+}
+
+export class Announcer {
+  readonly #host: AnnouncerHost;
+  readonly #audience: Audience;
+  readonly #queue: { readonly change: MasterSwitch; readonly recipients: Set<ClientSession> }[] = [];
+  /** The drain for the first switch in the queue. */
+  #drain: WriteDrain | undefined;
+
+  constructor(host: AnnouncerHost, audience: Audience) {
+    this.#host = host;
+    this.#audience = audience;
+  }
+
+  add(change: MasterSwitch): void {
+    this.#queue.push({ change, recipients: new Set(this.#listSubscribers()) });
+  }
+
+  #listSubscribers(): ClientSession[] {
+    return [...this.#host.sessions.values()].filter((client) => findAudience(client) === this.#audience);
+  }
+
+  tick(nowMs: number, lateMs: number, hasMaster: boolean): void {
+    const [first] = this.#queue;
+    if (first === undefined) return;
+    this.#refresh(nowMs);
+    const { peers } = this.#host;
+    const { change: last } = this.#queue.at(-1)!;
+    const isUrgent =
+      last.dismissedAtMs === undefined && isFormerMasterSilent(peers.node, last, nowMs, lateMs);
+    if (isUrgent || this.#queue.length > MAX_QUEUED_SWITCHES) this.#publish(this.#queue.length, nowMs);
+    else if (first.recipients.size === 0) {
+      if (nowMs >= first.change.subscribedAtMs) this.#publish(1, nowMs);
+    } else if (!hasMaster || this.#mayBeReconnecting(nowMs)) {
+      this.#drain?.release();
+      this.#drain = undefined;
+    } else {
+      this.#drain ??= new WriteDrain(peers, first.change, DRAINS[this.#audience]);
+      // The former master's response may say that it has closed its connections.
+      if (this.#drain.poll(nowMs, lateMs) && !this.#mayBeReconnecting(nowMs)) this.#publish(1, nowMs);
+    }
+  }
+
+  #refresh(nowMs: number): void {
+    for (const { change, recipients } of this.#queue) {
+      if (!this.#host.peers.node.status.peerConnected(change.from.id)) change.dismissedAtMs ??= nowMs;
+      if (change.dismissedAtMs === undefined && nowMs <= change.subscribedAtMs)
+        for (const client of this.#listSubscribers()) recipients.add(client);
+      for (const client of recipients) if (client.link.hasLeft) recipients.delete(client);
+    }
+  }
+
+  #mayBeReconnecting(nowMs: number): boolean {
+    if (this.#audience !== 'ioredis') return false;
+    return this.#queue.some(({ change: { dismissedAtMs = -Infinity, mayHang }, recipients }) => {
+      const needsNoEvent = !mayHang && [...recipients].some(({ isIoredis }) => isIoredis);
+      return nowMs - dismissedAtMs < (needsNoEvent ? SLOW_RECONNECT_MS : RECONNECT_MS);
+    });
+  }
+
+  #publish(count: number, nowMs: number): void {
+    const published = this.#queue.splice(0, count);
+    for (const { change, recipients } of published) this.#host.publish(change, recipients);
+    if (this.#drain === undefined) return;
+    this.#drain.awaitLeaving(
+      published.flatMap(({ recipients }) => [...recipients]),
+      nowMs,
+    );
+    this.#host.leaving.add(this.#drain);
+    this.#drain = undefined;
+  }
+}

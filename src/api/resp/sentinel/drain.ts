@@ -1,0 +1,113 @@
+/**
+ * Makes nodes hold their clients' writes (`write-holds.ts`), and waits until they have answered those that they had taken.
+ * A client that leaves then repeats only commands that have not run.
+ *
+ * Invariant: a drain waits for no node that is silent, and for no other longer than its timeout.
+ */
+import type { ClientSession } from '../session/session.js';
+import { isFormerMasterSilent, type MasterSwitch } from './master-switch.js';
+import type { HoldResponse, SentinelPeers } from './peers.js';
+import { HOLD_MS } from './write-holds.js';
+
+/** An older response does not show that its hold still lasts. */
+const MAX_RESPONSE_AGE_MS = 0.8 * HOLD_MS;
+/** Few clients leave the other nodes, so those hold only for this long after the event, and are awaited for less. */
+const OTHERS_HOLD_MS = 250;
+const OTHERS_TIMEOUT_MS = 1000;
+/** The end of a client's connection to the master may arrive this much later than the end of its subscription. */
+const CLOSING_MS = 50;
+
+export interface DrainOptions {
+  readonly timeoutMs: number;
+  /** The longest time for which the former master waits for the clients to leave. */
+  readonly leaveMs: number;
+  readonly includesOthers: boolean;
+}
+
+export class WriteDrain {
+  readonly #peers: SentinelPeers;
+  readonly #change: MasterSwitch;
+  readonly #options: DrainOptions;
+  readonly #id: number;
+  readonly #responses = new Map<string, HoldResponse>();
+  /** When each node got its first request. */
+  readonly #requestedAtMs = new Map<string, number>();
+  #leaving: { readonly clients: readonly ClientSession[]; readonly untilMs: number } | undefined;
+
+  constructor(peers: SentinelPeers, change: MasterSwitch, options: DrainOptions) {
+    this.#peers = peers;
+    this.#change = change;
+    this.#options = options;
+    this.#id = ++peers.lastDrain;
+    peers.responses.set(this.#id, this.#responses);
+  }
+
+  /** Renews the holds, and returns whether clients may be sent away now. */
+  poll(nowMs: number, lateMs: number): boolean {
+    const { node } = this.#peers;
+    const change = this.#change;
+    const { id } = change.from;
+    const { timeoutMs, includesOthers } = this.#options;
+    const { minStallMs } = node.status.lateWrites;
+    // The holds may have expired while this node stalled, so the timeouts begin again.
+    if (lateMs > MAX_RESPONSE_AGE_MS) this.#requestedAtMs.clear();
+    if (node.status.peerConnected(id) && !isFormerMasterSilent(node, change, nowMs, lateMs)) {
+      const waitedMs = this.#request(id, nowMs);
+      if (this.#responses.get(id)?.hasDismissedClients === true) change.dismissedAtMs ??= nowMs;
+      // A node that has handed over may have done so because it is slow, so it gets more time than a leader.
+      if (Math.min(waitedMs, node.status.isolation.measureSilence(id)) - lateMs >= 2 * minStallMs)
+        return true;
+      if (!this.#isDrained(id, nowMs) && waitedMs < timeoutMs) return false;
+    }
+    const others = includesOthers ? this.#peers.listConnected().filter((other) => other !== id) : [];
+    const awaited = others.filter((other) => {
+      const waitedMs = this.#request(other, nowMs);
+      return (
+        !this.#isDrained(other, nowMs) &&
+        waitedMs < (this.#responses.has(other) ? OTHERS_TIMEOUT_MS : minStallMs)
+      );
+    });
+    return awaited.length === 0;
+  }
+
+  /** Returns the time since the first request. */
+  #request(node: string, nowMs: number): number {
+    const firstMs = this.#requestedAtMs.get(node) ?? nowMs;
+    this.#requestedAtMs.set(node, firstMs);
+    this.#peers.send(node, { about: 'hold', drain: this.#id, sentAtMs: nowMs });
+    return nowMs - firstMs;
+  }
+
+  #isDrained(node: string, nowMs: number): boolean {
+    const response = this.#responses.get(node);
+    const oldestMs = Math.max(nowMs - MAX_RESPONSE_AGE_MS, this.#change.subscribedAtMs);
+    return response?.isDrained === true && response.sentAtMs >= oldestMs;
+  }
+
+  /** Keeps the holds while the clients of these connections to the Sentinel leave. */
+  awaitLeaving(clients: readonly ClientSession[], nowMs: number): void {
+    const { leaveMs } = this.#options;
+    this.#leaving = { clients, untilMs: nowMs + leaveMs };
+    this.#releaseAfter(leaveMs);
+  }
+
+  /** Releases the holds early if all clients have left. Returns whether the drain is over. */
+  checkLeft(nowMs: number): boolean {
+    if (this.#leaving === undefined || nowMs >= this.#leaving.untilMs) return true;
+    if (!this.#leaving.clients.every(({ link }) => link.hasLeft)) return false;
+    this.release();
+    return true;
+  }
+
+  release(): void {
+    this.#releaseAfter(CLOSING_MS);
+  }
+
+  #releaseAfter(delayMs: number): void {
+    this.#peers.responses.delete(this.#id);
+    for (const node of this.#requestedAtMs.keys()) {
+      const afterMs = node === this.#change.from.id ? delayMs : Math.min(delayMs, OTHERS_HOLD_MS);
+      this.#peers.send(node, { about: 'release', drain: this.#id, afterMs });
+    }
+  }
+}

@@ -1,0 +1,68 @@
+/**
+ * Holds the writes of one connection while a Sentinel may send its client away (`sentinel/write-holds.ts`). The socket is still read,
+ * so that its end is noticed.
+ *
+ * Invariants:
+ * - the hold begins between two pipelines, because ioredis fails the rest of one that is answered in part;
+ * - once the connection is drained, no write of it runs until the hold is released;
+ * - the held writes of a client that has closed its side never run, because it may have repeated them elsewhere.
+ */
+import { ErrorReply } from '../../../keyspace/reply.js';
+import type { CommandEntry } from '../commands/command-entry.js';
+import type { ClientHold, ClientSession } from './session.js';
+
+/** A client that never pauses between its commands is held after this time. */
+const MAX_PIPELINE_MS = 1000;
+/** A leaving ioredis passes errors to its application for its `disconnectTimeout`, which is 2 s by default. */
+const REJECT_AFTER_MS = 2200;
+
+const NOT_RUN = ErrorReply.of(
+  'TIMEOUT',
+  'the client closed its side of the connection while the master changed; the command was not run',
+);
+
+export class ConnectionHold implements ClientHold {
+  rejection: ErrorReply | undefined;
+  readonly #client: ClientSession;
+  readonly #startedAtMs: number;
+  #hasBegun = false;
+  #isDrained = false;
+  #leftAtMs: number | undefined;
+
+  constructor(client: ClientSession, nowMs: number) {
+    this.#client = client;
+    this.#startedAtMs = nowMs;
+  }
+
+  checkDrained(): boolean {
+    const { link, wait, hasUsedData } = this.#client;
+    this.#hasBegun ||= !hasUsedData || wait !== undefined || link.isBetweenPipelines;
+    const isAnswered = !hasUsedData || link.inflight === (wait?.isAttempting === false ? 1 : 0);
+    this.#isDrained ||= this.#hasBegun && isAnswered;
+    return this.#isDrained;
+  }
+
+  blocks(entry: CommandEntry | undefined, isPipelined: boolean): boolean {
+    if (!this.#hasBegun || this.rejection !== undefined) return false;
+    if (this.#client.hasUsedData && (isPipelined || !this.checkDrained())) return true;
+    if (entry?.data !== undefined) return isPipelined || entry.isWrite;
+    return entry !== undefined && (entry.usesBucket || entry.publishes || entry.name === 'multi');
+  }
+
+  /** Returns whether the hold is over. */
+  tick(nowMs: number, isReleased: boolean): boolean {
+    const client = this.#client;
+    if (client.link.hasLeft) {
+      this.#leftAtMs ??= nowMs;
+      if (nowMs - this.#leftAtMs < REJECT_AFTER_MS) return false;
+      if (this.#hasBegun) this.rejection = NOT_RUN;
+    } else if (!isReleased) {
+      this.#hasBegun ||= nowMs - this.#startedAtMs >= MAX_PIPELINE_MS;
+      return false;
+    }
+    if (this.rejection === undefined) client.hold = undefined;
+    client.wait?.resume(this.rejection);
+    client.link.unpause();
+    return true;
+  }
+}

@@ -1,0 +1,217 @@
+/** When Sentinels announce a switch, and what becomes of the writes that wait meanwhile. The timers are the shipped ones. */
+import { expect, test, vi } from 'vitest';
+import { SentinelClient } from '../../../sim/resp/sentinel-client.js';
+import { closeSentinelClients, ServerSocket } from '../../../sim/resp/server-socket.js';
+import { defaultConfiguration } from '../../../src/config/types.js';
+import { NodeWorld } from '../../support/nodes/nodes.js';
+
+const { electionTimeoutMs, heartbeatIntervalMs } = defaultConfiguration().cluster;
+const SUBSCRIBE = 'SUBSCRIBE +switch-master';
+
+async function startCluster(size = 3) {
+  const world = new NodeWorld('handovers', size);
+  const { scheduler, machines, nodes } = world;
+  await world.startAll({ electionTimeoutMs, heartbeatIntervalMs });
+  await world.pass(3000);
+  for (const { disk } of machines) disk.faults = { ...disk.faults, syncMeanMs: 50 };
+  const site = {
+    size,
+    get nowMs() {
+      return scheduler.nowMs;
+    },
+    findServer: (machine: number) => nodes.get(machine),
+    within: (machine: number, work: () => void) =>
+      void scheduler.schedule(0, machines[machine]!.process, work),
+    later: (delayMs: number, callback: () => void) => scheduler.schedule(delayMs, undefined, callback),
+  };
+  const slot = nodes.get(0)!.data.bucketByName('default')!.slot!;
+  const findMaster = (via: number): number | undefined =>
+    [...nodes].find(([, { id }]) => id === nodes.get(via)!.data.locate(slot).leader)?.[0];
+  const first = findMaster(0)!;
+  const other = (first + 1) % size;
+
+  /** Opens a connection. The replies to `setUp` are dropped. */
+  const connect = async (machine: number, ...setUp: readonly string[]) => {
+    const client = {
+      received: '',
+      send: (...lines: readonly string[]) =>
+        site.within(machine, () => socket.emit('data', Buffer.from(`${lines.join('\r\n')}\r\n`))),
+      end: () => site.within(machine, () => socket.emit('end')),
+      isClosed: () => socket.destroyed,
+      hears: (text: string, withinMs = 5000): Promise<void> =>
+        world.until(text, () => client.received.includes(text), withinMs),
+    };
+    const receive = (bytes: Buffer): void => {
+      client.received += String(bytes);
+    };
+    const socket: ServerSocket = new ServerSocket(receive, (work) => site.within(machine, work));
+    socket.connectTo(nodes.get(machine)!);
+    client.send('PING', ...setUp);
+    await client.hears('PONG');
+    await world.pass(20);
+    client.received = '';
+    return client;
+  };
+  // A simulated node gets its Redis server with its first connection.
+  for (const machine of nodes.keys()) await connect(machine);
+  await world.pass(300);
+
+  const move = async (): Promise<void> => {
+    const { admin, data } = nodes.get(other)!;
+    await world.settled(
+      admin.slots.plan([{ first: slot, last: slot, group: (data.locate(slot).group % size) + 1 }]),
+    );
+  };
+  const untilSwitched = () => world.until('another master', () => (findMaster(other) ?? first) !== first);
+  /** Resolves at the event. The subscriber stays, so the writes are held for the longest time. */
+  const moveUntilEvent = async (): Promise<void> => {
+    const listener = await connect(other, SUBSCRIBE);
+    await move();
+    await listener.hears('mymaster');
+  };
+  const hang = (machine: number, forMs = 60_000): void =>
+    machines[machine]!.process!.pauseUntil(site.nowMs + forMs);
+  const run = (command: string) => world.run(nodes.get(other)!, command.split(' '));
+
+  /** Starts a Sentinel client that increments a counter. The result ends it, and checks that it has moved without harm. */
+  const count = async () => {
+    const client = new SentinelClient(site);
+    client.onEnd = vi.fn();
+    let [calls, isCalling] = [0, true];
+    const call = (): void => {
+      if (!isCalling) return;
+      calls++;
+      client.send('INCR counter', () => {});
+      site.later(40, call);
+    };
+    call();
+    await world.pass(500);
+    return async (): Promise<void> => {
+      await untilSwitched();
+      await world.pass(3000);
+      isCalling = false;
+      await world.until('all replies', () => client.unanswered === 0);
+      expect(client.onEnd).not.toHaveBeenCalled();
+      expect(client.masters.at(-1)).toBe(findMaster(other));
+      expect(Number(await run('GET counter'))).toBe(calls);
+    };
+  };
+  return { world, site, first, other, connect, move, moveUntilEvent, untilSwitched, hang, run, count };
+}
+
+test('a client follows a move among five nodes, and each write runs once', async () => {
+  const { move, count } = await startCluster(5);
+  const check = await count();
+  await move();
+  await check();
+});
+
+test('a Sentinel that learns of a move late repeats no write at the new master', async () => {
+  const { first, move, hang, count } = await startCluster(5);
+  const check = await count();
+  await move();
+  hang((first + 4) % 5, 2500);
+  await check();
+});
+
+test('a master that hangs after it has closed its connections ends no client', async () => {
+  const { world, site, first, hang, count } = await startCluster();
+  const check = await count();
+  closeSentinelClients(world.nodes.get(first)!, site.later, () => site.later(5, () => hang(first)));
+  await check();
+});
+
+test('a hold delays whole pipelines of a client that stays, but no single read and no new connection', async () => {
+  const { world, first, connect, moveUntilEvent } = await startCluster();
+  const [writer, reader] = [await connect(first), await connect(first)];
+  await moveUntilEvent();
+  writer.send('GET k', 'INCR k');
+  reader.send('EXISTS k');
+  await world.pass(20);
+  const late = await connect(first);
+  late.send('INCR late');
+  await reader.hears(':0');
+  await late.hears(':1');
+  expect(writer.received).toBe('');
+  await writer.hears('$-1\r\n:1', 1500);
+});
+
+test('the held write of a half-closed connection never runs, and fails unless the client is ioredis', async () => {
+  const { world, first, connect, moveUntilEvent, run } = await startCluster();
+  const [netcat, ioredis] = [await connect(first), await connect(first, 'CLIENT SETINFO LIB-NAME ioredis')];
+  await moveUntilEvent();
+  for (const client of [netcat, ioredis]) {
+    client.send('INCR k', 'INCR k');
+    client.end();
+  }
+  await world.until('the close', ioredis.isClosed, 20);
+  await world.until('the close', netcat.isClosed, 3000);
+  expect(netcat.received).toMatch(/^(-TRYAGAIN .*not run\r\n){2}$/);
+  expect([ioredis.received, await run('GET k')]).toEqual(['', null]);
+});
+
+test('BLPOP takes nothing for a client that leaves, and goes on for one that stays', async () => {
+  const { world, first, connect, moveUntilEvent, run } = await startCluster();
+  const [leaving, staying] = [await connect(first, 'BLPOP jobs 0'), await connect(first, 'BLPOP jobs 0')];
+  await moveUntilEvent();
+  await run('RPUSH jobs one');
+  await world.pass(100);
+  leaving.end();
+  await staying.hears('one');
+  expect([leaving.received, leaving.isClosed()]).toEqual(['', true]);
+});
+
+test('SENTINEL MASTER names the next master only when the former holds its writes', async () => {
+  const { world, first, other, connect, move, untilSwitched } = await startCluster();
+  const [writer, lookup] = [await connect(first), await connect(other)];
+  await move();
+  await untilSwitched();
+  lookup.send('SENTINEL MASTER mymaster');
+  await lookup.hears('quorum');
+  writer.send('INCR k');
+  await world.pass(450);
+  expect(writer.received).toBe('');
+  await writer.hears(':1');
+});
+
+test('the successor of a master that hangs is announced in the next tick', async () => {
+  const { first, other, connect, hang, untilSwitched } = await startCluster();
+  const listener = await connect(other, SUBSCRIBE);
+  hang(first);
+  await untilSwitched();
+  await listener.hears('mymaster', 25);
+});
+
+test('a master that hangs during its handover delays the event by less than a second', async () => {
+  const { first, other, connect, move, hang, untilSwitched } = await startCluster();
+  const listener = await connect(other, SUBSCRIBE);
+  await move();
+  await untilSwitched();
+  hang(first);
+  await listener.hears('mymaster', 900);
+});
+
+test('after a kill, ioredis hears of the switch once it could reconnect, and other libraries at once', async () => {
+  const { world, first, other, connect, untilSwitched } = await startCluster();
+  const [ioredis, jedis] = [
+    await connect(other, SUBSCRIBE),
+    await connect(other, 'CLIENT SETINFO LIB-NAME jedis', SUBSCRIBE),
+  ];
+  world.crash(first);
+  await untilSwitched();
+  await jedis.hears('mymaster', 25);
+  const reconnected = await connect(other, SUBSCRIBE);
+  await world.pass(1500);
+  expect(ioredis.received).toBe('');
+  await ioredis.hears('mymaster');
+  expect(reconnected.received).toBe('');
+});
+
+test('after a kill, an ioredis that is slow to reconnect gets no event for ten seconds', async () => {
+  const { world, first, other, connect } = await startCluster();
+  const ioredis = await connect(other, 'CLIENT SETINFO LIB-NAME ioredis', SUBSCRIBE);
+  world.crash(first);
+  await world.pass(10_000);
+  expect(ioredis.received).toBe('');
+  await ioredis.hears('mymaster', 10_000);
+});

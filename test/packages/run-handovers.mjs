@@ -1,0 +1,174 @@
+/**
+ * The applications of `test/process/drills/handovers.test.ts`, with the options of `docs/start/failover.md`. The arguments are the
+ * addresses of the nodes. For each line on standard input the program waits until every client has worked, and prints that line
+ * with the harm since the last one as JSON.
+ */
+import { createInterface } from 'node:readline';
+import { setTimeout as sleep } from 'node:timers/promises';
+import * as bullmq6 from 'bullmq';
+import * as bullmq5 from 'bullmq-5';
+import { Redis } from 'ioredis';
+import { Redis as Redis511 } from 'ioredis-5.11';
+import { Redis as Redis60 } from 'ioredis-6.0';
+import { createSentinel } from 'redis';
+import { connect } from '../../dist/src/client/index.js';
+import { connection } from './sentinel-options.mjs';
+
+const MAX_PAUSE_MS = 200;
+const STUCK_MS = 60_000;
+const POLL_MS = 50;
+/** A job whose delivery a crash has lost returns when its lock has expired. */
+const STALLED_JOBS = { lockDuration: 10_000, stalledInterval: 2000, maxStalledCount: 100 };
+
+const addresses = process.argv.slice(2);
+const sentinels = addresses
+  .map((address) => address.split(':'))
+  .map(([host, port]) => ({ host, port: Number(port) }));
+const options = { ...connection, sentinels };
+const ignore = () => {};
+const harm = new Set();
+/** The number of steps that each loop has completed. */
+const steps = new Map();
+/** The functions that return the address of each counter's node. */
+const locators = new Map();
+
+async function repeat(name, step) {
+  steps.set(name, 0);
+  for (;;) {
+    try {
+      await step();
+      steps.set(name, steps.get(name) + 1);
+    } catch (error) {
+      harm.add(`failed: ${name}: ${error.message}`);
+    }
+    await sleep(MAX_PAUSE_MS * Math.random());
+  }
+}
+
+function count(name, increment) {
+  let last = 0;
+  void repeat(name, async () => {
+    const value = Number(await increment(`${name} ${process.pid}`));
+    if (value !== last + 1) harm.add(`${value > last ? 'repeated' : 'undone'}: ${name}`);
+    last = value;
+  });
+}
+
+/** The jobs are consecutive numbers, and the list keeps their order. */
+function runList(name, push, pop) {
+  let [pushed, popped] = [0, 0];
+  void repeat(`${name} RPUSH`, async () => {
+    await push(`${name} ${process.pid}`, String(++pushed));
+    // The consumer is faster, so that it usually waits.
+    await sleep(MAX_PAUSE_MS / 2);
+  });
+  void repeat(`${name} BLPOP`, async () => {
+    const job = Number(await pop(`${name} ${process.pid}`));
+    if (job !== popped + 1) harm.add(`${job > popped ? 'lost' : 'repeated'}: ${name} BLPOP`);
+    popped = job;
+  });
+}
+
+function runIoredis(name, Client) {
+  const open = () => new Client(options).on('error', ignore).on('end', () => harm.add(`ended: ${name}`));
+  const [redis, consumer] = [open(), open()];
+  count(`${name} INCR`, (key) => redis.incr(key));
+  let calls = 0;
+  count(`${name} pipeline`, async (key) => {
+    const batch = calls++ % 2 === 0 ? redis.pipeline() : redis.multi();
+    const [, [error, value]] = await batch.get(key).incr(key).exec();
+    if (error) throw error;
+    return value;
+  });
+  runList(
+    name,
+    (key, job) => redis.rpush(key, job),
+    async (key) => (await consumer.blpop(key, 0))[1],
+  );
+  locators.set(name, async () => /laddr=(\S+)/.exec(await redis.client('INFO'))[1]);
+}
+
+async function runNodeRedis(name) {
+  const open = () =>
+    createSentinel({
+      name: 'mymaster',
+      sentinelRootNodes: sentinels,
+      scanInterval: 30_000,
+      sentinelClientOptions: { pingInterval: 250, socket: { connectTimeout: 1000, socketTimeout: 1000 } },
+      nodeClientOptions: { socket: { connectTimeout: 1000 } },
+    })
+      .on('error', ignore)
+      .connect();
+  const [redis, consumer] = [await open(), await open()];
+  count(`${name} INCR`, (key) => redis.incr(key));
+  runList(
+    name,
+    (key, job) => redis.rPush(key, job),
+    async (key) => (await consumer.blPop(key, 0)).element,
+  );
+  locators.set(name, async () => (await redis.clientInfo()).laddr);
+}
+
+/** The jobs have no ids of their own, so BullMQ counts them. Each step waits for its job. */
+function runBullMq(name, { Queue, Worker }) {
+  const queue = new Queue(`${name} ${process.pid}`, { connection: options }).on('error', ignore);
+  const waiting = new Map();
+  const work = async ({ data }) => {
+    waiting.get(data.number)?.();
+    if (!waiting.delete(data.number)) harm.add(`repeated: ${name} job`);
+  };
+  new Worker(`${name} ${process.pid}`, work, { connection: options, ...STALLED_JOBS })
+    .on(
+      'error',
+      ({ message }) => /lock|active state/i.test(message) && harm.add(`repeated: ${name} completion`),
+    )
+    .on('stalled', () => harm.add(`lost: ${name} delivery`));
+  let number = 0;
+  count(name, async () => {
+    const done = new Promise((resolve) => waiting.set(++number, resolve));
+    const { id } = await queue.add('job', { number }, { removeOnComplete: true });
+    await done;
+    return id;
+  });
+}
+
+function runQuoinClient(name) {
+  const bucket = connect({ nodes: addresses.map((address) => `redis://${address}`) }).bucket();
+  count(name, (key) => bucket.increment(key));
+}
+
+/** Records those of the names that `list` still returns after a long time. */
+async function awaitNone(kind, list) {
+  const deadlineMs = Date.now() + STUCK_MS;
+  const hasEnded = () => [...harm].some((line) => line.startsWith('ended'));
+  while ((await list()).length > 0 && Date.now() < deadlineMs && !hasEnded()) await sleep(POLL_MS);
+  for (const name of await list()) harm.add(`${kind}: ${name}`);
+}
+
+async function listAwayFrom(master) {
+  const found = await Promise.all([...locators.values()].map((locate) => locate().catch(ignore)));
+  return [...locators.keys()].filter((_, index) => found[index] !== master);
+}
+
+// ioredis leaks this rejection when a Sentinel hangs.
+process.on(
+  'unhandledRejection',
+  ({ message }) => message === 'Command timed out' || harm.add(`failed: ${message}`),
+);
+await runNodeRedis('node-redis');
+runIoredis('ioredis 5.11', Redis511);
+runIoredis('ioredis 6.0', Redis60);
+runIoredis('ioredis', Redis);
+runBullMq('BullMQ 5', bullmq5);
+runBullMq('BullMQ 6', bullmq6);
+runQuoinClient('quoin/client');
+
+for await (const line of createInterface({ input: process.stdin })) {
+  const [, master] = line.split(' ');
+  await awaitNone('not at the master', () => listAwayFrom(master));
+  const before = new Map(steps);
+  await awaitNone('stuck', () => [...steps.keys()].filter((name) => steps.get(name) < before.get(name) + 2));
+  console.log(`${line} ${JSON.stringify({ harm: [...harm] })}`);
+  harm.clear();
+}
+process.exit(0);
