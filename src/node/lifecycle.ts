@@ -19,6 +19,7 @@ import type { NodeId } from '../protocol/log-core.js';
 import type { LogProtocol } from '../replication/log/log-protocol.js';
 import { describeReadinessReasons, type ReadinessReason } from '../replication/readiness-reason.js';
 import { hasLeft, hasNode } from '../topology/managed/departure.js';
+import { checkAddedBuckets } from '../topology/static/bucket-numbers.js';
 import type { LifecycleControl } from './lifecycle-control.js';
 import { NodeParts, type NodeResources } from './parts.js';
 import type { ClientTraffic } from './statistics/client-traffic.js';
@@ -143,7 +144,9 @@ export class NodeLifecycle implements Ticked, LifecycleControl {
     await peers.listen(this.#configuration.listen.grpc);
     this.#tickScheduler.start();
     if (stored !== undefined) {
-      this.#resume(stored, stored.newest.buckets.length !== found?.newest.buckets.length);
+      const storedIds = new Set(found?.newest.buckets.map(({ id }) => id));
+      const addedBuckets = stored.newest.buckets.filter(({ id }) => !storedIds.has(id));
+      this.#resume(stored, addedBuckets);
     } else {
       this.#reason = 'waiting for the other nodes of cluster.join';
       topology.begin();
@@ -240,19 +243,21 @@ export class NodeLifecycle implements Ticked, LifecycleControl {
   // Cluster map
 
   /** Recovers a node that belongs to a cluster. It serves once the other nodes have reported what they know about it. */
-  #resume({ first, newest }: StoredMaps, hasNewBuckets: boolean): void {
-    const { known, rollbackCheck, topology, peers } = this.parts;
+  #resume({ first, newest }: StoredMaps, addedBuckets: ClusterMap['buckets']): void {
+    const { known, logs, rollbackCheck, topology, peers } = this.parts;
     known.update(newest);
     this.isLeaving = isNodeLeaving(newest, this.#resources.self.id);
     this.#guarded(() => {
       this.#raiseToMapLevel(newest);
       this.#recover(newest, first);
       if (this.failure !== undefined) return;
+      const opened = [...logs.allData()].flatMap(({ machine }) => [...machine.buckets.values()]);
+      checkAddedBuckets(addedBuckets, opened);
       const nowMs = this.#env.clock.monotonicMs();
       rollbackCheck.hold(known.current ?? newest, topology.contacts, nowMs, () => {
         if (topology.isRefused === true) return;
         // Otherwise a later shard file could give the numbers of these buckets, and so their keys, to others.
-        if (hasNewBuckets) known.storeResumed(newest);
+        if (addedBuckets.length > 0) known.storeResumed(newest);
         peers.endAccepted();
         this.#serve();
       });

@@ -25,6 +25,7 @@ import type {
   TopologyHost,
   UserAdministration,
 } from '../topology.js';
+import { describeNumberingConflict, NUMBERING_REMEDY } from './bucket-numbers.js';
 import { admitToShard } from './empty-nodes.js';
 import { withEmpty, withHalf, withoutLeavers } from './fewer-shards.js';
 import { Founding } from './founding.js';
@@ -245,11 +246,25 @@ export class StaticTopology implements Topology {
     else if (theirs === undefined) this.#admit(hello);
     else if (theirs.clusterId !== current.clusterId)
       return this.#refuse(hello, 'its data directory is from another store', OTHER_STORE_REMEDY);
-    else this.#applyChange((map) => mergedMap(map, theirs));
+    else {
+      const conflict = this.#findNumberingConflict(current, theirs);
+      if (conflict === undefined) this.#applyChange((map) => mergedMap(map, theirs));
+      // A starting node may still take the numbers from the response.
+      else if (hello.wantsAnswer && theirs.epoch < current.epoch) return true;
+      else return this.#refuse(hello, conflict, NUMBERING_REMEDY);
+    }
     if (current === undefined || theirs !== undefined) this.#hasMetWitness = true;
     this.#differences.delete(hello.node.id);
     this.#refusedMembers.delete(hello.node.id);
     return true;
+  }
+
+  /** A newer map may renumber only the buckets that this start has added, and only before the node serves them. */
+  #findNumberingConflict(mine: ClusterMap, theirs: ClusterMap): string | undefined {
+    const conflict = describeNumberingConflict(mine, theirs);
+    if (conflict === undefined || theirs.epoch <= mine.epoch || this.#host.notServing() === undefined)
+      return conflict;
+    return describeNumberingConflict(this.#host.known.stored()?.newest ?? mine, theirs);
   }
 
   /**
@@ -312,7 +327,11 @@ export class StaticTopology implements Topology {
     if (kind === MESSAGE.mapRequest) this.#sendMap(from);
     else {
       const theirs = decodePeerMap(body);
-      this.#applyChange((map) => (theirs.clusterId === map.clusterId ? mergedMap(map, theirs) : map));
+      this.#applyChange((map) =>
+        theirs.clusterId === map.clusterId && this.#findNumberingConflict(map, theirs) === undefined
+          ? mergedMap(map, theirs)
+          : map,
+      );
     }
   }
 
