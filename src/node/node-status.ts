@@ -122,7 +122,7 @@ export class StatusService implements StatusApi {
         ? [{ bucket, machine: replica.machine }]
         : [];
     });
-    return measureQueues(buckets, clock.wallMs());
+    return measureQueues(buckets, clock.wallMs(), this.clusterTimeMs());
   }
 
   ringPosition(): RingPosition | undefined {

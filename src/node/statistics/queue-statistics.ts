@@ -151,27 +151,31 @@ function findFirstReadyMs(queue: FoundQueue, maxSkipped: number): number {
 }
 
 /** A node does not know the workers' lease, so the first running job counts as waiting only when the longest one has ended. */
-function findAbandonedSinceMs(queue: FoundQueue, wallMs: number): number {
+function measureAbandonedMs(queue: FoundQueue, clusterMs: number): number {
   const { firstPending } = queue;
-  if (firstPending === undefined) return Number.POSITIVE_INFINITY;
-  const endMs = firstPending.deliveredAtMs + MAX_JOB_LEASE_MS;
-  return endMs < wallMs && readDelivery(queue, firstPending.id)?.isCurrent === true
-    ? endMs
-    : Number.POSITIVE_INFINITY;
+  if (firstPending === undefined) return 0;
+  const waitedMs = clusterMs - firstPending.deliveredAtMs - MAX_JOB_LEASE_MS;
+  return waitedMs > 0 && readDelivery(queue, firstPending.id)?.isCurrent === true ? waitedMs : 0;
 }
 
-export function measureQueues(buckets: readonly LocalBucket[], wallMs: number): QueueReport {
+/** Leases run on cluster time, while due times and the ids of deliveries follow the wall clock. */
+export function measureQueues(
+  buckets: readonly LocalBucket[],
+  wallMs: number,
+  clusterMs: number,
+): QueueReport {
   const { found, isTruncated } = findQueues(buckets);
   const maxSkipped = LIMITS.maxQueueMetricLookups / found.filter(({ jobs }) => jobs.ready > 0).length;
   const queues = found.map((queue) => {
     const { bucket, name, jobs, firstDueMs } = queue;
     // Only workers promote delayed jobs, so an overdue one counts as ready.
-    const sinceMs = Math.min(
-      firstDueMs,
-      findFirstReadyMs(queue, maxSkipped),
-      findAbandonedSinceMs(queue, wallMs),
-    );
-    return { bucket: bucket.name, queue: name, jobs, oldestReadyMs: Math.max(0, wallMs - sinceMs) };
+    const sinceMs = Math.min(firstDueMs, findFirstReadyMs(queue, maxSkipped));
+    return {
+      bucket: bucket.name,
+      queue: name,
+      jobs,
+      oldestReadyMs: Math.max(wallMs - sinceMs, measureAbandonedMs(queue, clusterMs)),
+    };
   });
   return { queues, isTruncated };
 }

@@ -46,6 +46,8 @@ test('the job of a worker that is gone ages once the longest lease has ended, un
   submit('quoin.take-jobs', 'queue:q:ready', '1', '5');
   submit('xclaim', 'queue:q:ready', 'workers', 'worker', '0', '1-1', 'idle', '3595000');
   await world.pass(1000);
+  // A step of the wall clock ends no lease.
+  world.machines[0]!.clock.skewMs = 7_200_000;
   expect(measureAge()).toBe(0);
   await world.pass(10_000);
   expect(measureAge()).toBe(6);
