@@ -122,6 +122,7 @@ async function renderApi(): Promise<string> {
     entryPoints: ENTRIES.map(toPath),
     tsconfig: toPath('tsconfig.build.json'),
     readme: 'none',
+    excludeProtected: true,
     sort: ['source-order'],
     disableSources: true,
     excludeExternals: true,
