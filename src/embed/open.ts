@@ -1,6 +1,6 @@
 /** `open`: a store in a directory, on a node inside this process, or the cluster at a URL. */
 
-import { realpathSync } from 'node:fs';
+import { existsSync, realpathSync } from 'node:fs';
 import { QuoinError } from '../base/errors.js';
 import { CONNECT_OPTION_NAMES } from '../client/client.js';
 import {
@@ -101,6 +101,14 @@ function resolveDirectory(path: string): string {
   }
 }
 
+/** A new store at the path would split the application's data, and be in the way when the directory is put back. */
+function checkNotMovedAway(path: string): void {
+  if (!existsSync(path) && listOpenHandles(path).some(({ ownStore }) => ownStore?.compare() === 'away'))
+    throw new QuoinError('DIRECTORY_LOST', `${path} was moved away while this process had it open`, {
+      remedy: 'Put the directory back, or restart the process to begin with an empty store.',
+    });
+}
+
 function checkSharing(shared: unknown, opensPorts: boolean): void {
   if (typeof shared !== 'boolean')
     throw new QuoinError('CONFIG_INVALID', 'open: shared: must be true or false');
@@ -116,15 +124,23 @@ function checkSharing(shared: unknown, opensPorts: boolean): void {
     throw new QuoinError('NOT_SUPPORTED', 'open: shared: Windows is not supported');
 }
 
+interface OpeningMode {
+  /** Without this, the caller must keep the process alive during its calls. */
+  readonly holdsProcess: boolean;
+  /** Whether the new store takes the place of this process's failed ones. */
+  readonly retiresFailed: boolean;
+}
+
 async function openDirectory(
   path: string,
   { shared = false, timeoutMs, ...options }: OpenOptions,
-  holdsProcess: boolean,
+  { holdsProcess, retiresFailed }: OpeningMode,
 ): Promise<OpenedStore> {
   const checked = await configure(path, options);
   const { buckets, logger, ...rest } = options;
   const opensPorts = rest.listen !== undefined || rest.slack !== undefined || checked.cluster.join.length > 0;
   checkSharing(shared, opensPorts);
+  if (!retiresFailed) checkNotMovedAway(path);
   const dataDir = resolveDirectory(path);
   const configuration = { ...checked, node: { ...checked.node, dataDir } };
   const settings = JSON.stringify(shared ? { ...rest, shared } : rest);
@@ -152,7 +168,7 @@ async function openDirectory(
     });
     return createDirectoryStore(restarter, checked.security);
   };
-  for (const handle of listOpenHandles(dataDir)) handle.retireIfFailed();
+  if (retiresFailed) for (const handle of listOpenHandles(dataDir)) handle.retireIfFailed();
   const sharing = shared ? await import('./sharing/shared-store.js') : undefined;
   const store =
     sharing === undefined
@@ -176,18 +192,12 @@ export async function open(urlOrDirectory: string | URL, options: OpenOptions = 
   const location = parseStoreLocation(urlOrDirectory);
   if (isClusterAddress(location))
     return { ...(await openUrl(location, omitOptions(options, NODE_OPTION_NAMES))), backup: rejectBackup };
-  return await openPath(parseDirectoryPath(location), options, { holdsProcess: true });
+  return await openPath(parseDirectoryPath(location), options, { holdsProcess: true, retiresFailed: true });
 }
 
-/** Without `holdsProcess`, the caller must keep the process alive during its calls. */
-export async function openPath(
-  path: string,
-  options: OpenOptions,
-  { holdsProcess }: { readonly holdsProcess: boolean },
-): Promise<OpenedStore> {
+export async function openPath(path: string, options: OpenOptions, mode: OpeningMode): Promise<OpenedStore> {
   const { nodes: _, timeoutMs: __, ...clientOptions } = CONNECT_OPTION_NAMES;
-  const start = (): Promise<OpenedStore> =>
-    openDirectory(path, omitOptions(options, clientOptions), holdsProcess);
+  const start = (): Promise<OpenedStore> => openDirectory(path, omitOptions(options, clientOptions), mode);
   // After a hot reload the directory has its node already, and so may a shared one.
   return await (hasSharedNodes() || options.shared === true ? start() : withEarlyWorker(options, start));
 }

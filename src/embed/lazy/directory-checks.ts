@@ -1,8 +1,9 @@
 /** Rejects the locations at which a new store would be deleted by a build, or would hide the application's data. */
-import { existsSync } from 'node:fs';
+import { existsSync, statSync } from 'node:fs';
 import { dirname, isAbsolute, join, resolve, sep } from 'node:path';
 import { QuoinError } from '../../base/errors.js';
 import { warn } from '../../client/known-options.js';
+import { tryReading } from '../restart/own-store.js';
 
 /** Next.js and Nitro run a built server inside these folders, and clear them at the next build. */
 const BUILD_FOLDERS = ['.next', '.output'];
@@ -17,6 +18,20 @@ function findEnclosingStore(directory: string): string | undefined {
   if (parent === directory) return undefined;
   // One of the files alone may be the project's own.
   return countStoreFiles(parent) === STORE_FILES.length ? parent : findEnclosingStore(parent);
+}
+
+/** A `Quoin` opens again for a call after `beforeExit`, and must then neither create a store nor adopt another one. */
+export class ReopeningGuard {
+  #inode: bigint | undefined;
+
+  async open<Store>(directory: string, open: () => Promise<Store>): Promise<Store> {
+    const readInode = () => tryReading(() => statSync(join(directory, 'log'), { bigint: true }).ino);
+    if (this.#inode !== undefined && this.#inode !== readInode())
+      throw new QuoinError('DIRECTORY_LOST', `${directory} was removed or replaced while it was open`);
+    const store = await open();
+    this.#inode = readInode();
+    return store;
+  }
 }
 
 /** Returns the absolute path. Throws WRONG_ARGUMENTS or FOREIGN_DIRECTORY, but never for a store that exists. */

@@ -9,7 +9,7 @@ import type { Store } from '../../client/store.js';
 import { parseDirectoryPath } from '../directory-path.js';
 import type { OpenedStore } from '../directory-store.js';
 import { NODE_OPTION_NAMES, type OpenOptions, open, openPath } from '../open.js';
-import { checkStoreDirectory } from './directory-checks.js';
+import { checkStoreDirectory, ReopeningGuard } from './directory-checks.js';
 import { DIRECTORY_LIFECYCLE } from './lifecycle.js';
 
 const OPTIONS = new KnownOptions<OpenOptions>('Quoin', { ...URL_OPTION_NAMES, ...NODE_OPTION_NAMES });
@@ -18,6 +18,7 @@ function openWithDefaults(
   urlOrDirectory: string | URL,
   options: OpenOptions,
   workingDirectory: string,
+  guard: ReopeningGuard,
 ): Promise<OpenedStore> {
   const location = parseStoreLocation(urlOrDirectory);
   if (isClusterAddress(location)) return open(location, options);
@@ -25,7 +26,9 @@ function openWithDefaults(
   const opensPorts = listen !== undefined || slack !== undefined || (cluster?.join?.length ?? 0) > 0;
   const shared = options.shared ?? (!opensPorts && process.platform !== 'win32');
   const directory = checkStoreDirectory(parseDirectoryPath(location), workingDirectory);
-  return openPath(directory, { ...options, shared }, { holdsProcess: opensPorts });
+  // Each bundle of a server has its own instance, whose first call is no response to a failure of the others.
+  const mode = { holdsProcess: opensPorts, retiresFailed: !shared };
+  return guard.open(directory, () => openPath(directory, { ...options, shared }, mode));
 }
 
 function hasBackup(store: Store): store is OpenedStore {
@@ -42,8 +45,9 @@ export class Quoin extends BaseQuoin implements OpenedStore {
     const own = { ...options };
     // A later `process.chdir` must not change which store the first call opens.
     const workingDirectory = process.cwd();
+    const guard = new ReopeningGuard();
     super(urlOrDirectory, own, {
-      open: () => openWithDefaults(urlOrDirectory, own, workingDirectory),
+      open: () => openWithDefaults(urlOrDirectory, own, workingDirectory, guard),
       lifecycle: isClusterAddress(String(urlOrDirectory)) ? undefined : DIRECTORY_LIFECYCLE,
     });
   }

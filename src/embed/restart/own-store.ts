@@ -19,12 +19,17 @@ import { isMissingPath, LOCK_FILE, readLock } from '../../env/real/locking/lock-
 export type StoreState = 'unchanged' | 'away' | 'used' | 'gone';
 
 /** Evidence that cannot be read is left out. The node itself reports the fault. */
-function tryReading<T>(read: () => T): T | undefined {
+export function tryReading<T>(read: () => T): T | undefined {
   try {
     return read();
   } catch {
     return undefined;
   }
+}
+
+export function readOpenFile(descriptor: number): Buffer {
+  const bytes = Buffer.alloc(fstatSync(descriptor).size);
+  return bytes.subarray(0, readSync(descriptor, bytes, 0, bytes.length, 0));
 }
 
 export class OwnStore {
@@ -40,7 +45,12 @@ export class OwnStore {
   constructor(directory: string) {
     this.#directory = directory;
     this.#descriptor = tryReading(() => openSync(join(directory, 'log.end'), 'r'));
-    this.noteLocked(tryReading(() => readLockIdentity(directory)));
+    this.noteRunning();
+  }
+
+  /** Call this once a node of this process runs on the store, whichever handle has started it. */
+  noteRunning(): void {
+    this.noteLocked(tryReading(() => readLockIdentity(this.#directory)));
     this.noteStarted();
   }
 
@@ -61,7 +71,7 @@ export class OwnStore {
   }
 
   noteEnded(): void {
-    this.#logEnd = tryReading(() => this.#readLogEnd());
+    this.#logEnd = tryReading(() => readOpenFile(this.#descriptor!));
   }
 
   /** Compares the files at the path with those that the node has left. Throws DISK_FAILED if they cannot be read. */
@@ -75,7 +85,7 @@ export class OwnStore {
       const startNumber = this.#readStartNumber();
       const laterStarts = startNumber - (this.#startNumber ?? startNumber);
       if (laterStarts !== 0) return laterStarts > 0 ? 'used' : 'gone';
-      if (this.#logEnd?.equals(this.#readLogEnd()) !== false) return 'unchanged';
+      if (this.#logEnd?.equals(readOpenFile(this.#descriptor)) !== false) return 'unchanged';
       // A starting node writes `log.end` before it records its start.
       return this.findOtherLockUse() === undefined ? 'gone' : 'used';
     } catch (error) {
@@ -103,10 +113,5 @@ export class OwnStore {
   #readStartNumber(): number {
     const text = readFileSync(join(this.#directory, 'starts.json'), 'utf8');
     return (JSON.parse(text) as { readonly number: number }).number;
-  }
-
-  #readLogEnd(): Buffer {
-    const bytes = Buffer.alloc(fstatSync(this.#descriptor!).size);
-    return bytes.subarray(0, readSync(this.#descriptor!, bytes, 0, bytes.length, 0));
   }
 }

@@ -201,6 +201,7 @@ export class Restarter implements StoreBackend, OpenHandle {
     if (!isWanted) throw new QuoinError('DIRECTORY_LOST', `${this.#directory} has changed again`);
     if (isOwner) {
       this.#reference = reopened;
+      this.ownStore.noteRunning();
       this.#watchNode();
     } else this.attached = reopened;
     warn(`the store in ${this.#directory} serves again`);

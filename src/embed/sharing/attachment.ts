@@ -22,10 +22,10 @@ import {
 import { diskError, systemCode } from '../../env/real/disk-errors.js';
 import type { HeldLockFile } from '../../env/real/locking/held-lock.js';
 import { openSocketPath, type SocketPath } from '../../env/real/sharing/local-socket.js';
-import { PinnedStore } from '../../env/real/sharing/pinned-store.js';
 import type { EmbeddedNode } from '../embedded-node.js';
 import { registerHandle } from '../restart/open-handles.js';
 import { hasSharedNode, type NodeReference, referenceNode, startHoldingLock } from '../shared-nodes.js';
+import { PinnedStore } from './pinned-store.js';
 
 const POLL_MS = 20;
 /**

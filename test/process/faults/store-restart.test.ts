@@ -1,5 +1,6 @@
 /** Real stores outlast a directory that is moved and put back, a lack of descriptors, and a change of the working directory. */
-import { renameSync } from 'node:fs';
+import { execFileSync } from 'node:child_process';
+import { existsSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, test, vi } from 'vitest';
 import { z } from 'zod';
@@ -113,4 +114,47 @@ test('a node with a relative path outlasts a chdir, and waits while its process 
     { DIRECTORY: newDirectory() },
   );
   expect([await end(program), program.output()]).toEqual([0, 'true after\n']);
+});
+
+test('a failed Quoin serves again after another instance has opened the returned directory first', async () => {
+  const directory = join(newDirectory(), 'data');
+  await using first = new quoin.Quoin(directory);
+  await using second = new quoin.Quoin(directory);
+  await first.ready();
+  const putBack = await moveAway(directory, first.bucket());
+  await expect(second.ready()).rejects.toMatchObject({ code: 'DIRECTORY_LOST' });
+  putBack();
+  await second.bucket().set('key', 'back');
+  expect(() => void first.queue('mails', z.int()).work(() => {}, { onError: () => {} })).not.toThrow();
+  await waitFor('the restart', TIMEOUT_MS, () => first.bucket().getText('key'));
+  await (await quoin.open(directory, { shared: true })).close();
+  expect(await first.bucket().getText('key')).toBe('back');
+});
+
+test('an attached Quoin rejects an older copy in the same files, and a call at beforeExit creates no store', async () => {
+  const directory = join(newDirectory(), 'data');
+  const owner = await run(
+    `import { Quoin } from 'quoin';
+    const bucket = new Quoin(process.env.DIRECTORY).bucket();
+    await bucket.set('key', 'old');
+    const timer = setInterval(() => {}, 1000);
+    process.once('SIGUSR2', () => clearInterval(timer));
+    process.once('beforeExit', () => bucket.get('key').catch(({ code }) => console.log('at exit', code)));
+    console.log('owns');`,
+    { DIRECTORY: directory },
+  );
+  await owner.line((line) => line === 'owns', TIMEOUT_MS);
+  await using db = new quoin.Quoin(directory);
+  await db.ready();
+  process.kill(owner.pid, 'SIGSTOP');
+  execFileSync('cp', ['-a', directory, `${directory}.copy`]);
+  process.kill(owner.pid, 'SIGCONT');
+  await db.bucket().set('key', 'new');
+  const putBack = await moveAway(directory, db.bucket());
+  process.kill(owner.pid, 'SIGUSR2');
+  expect([await end(owner), existsSync(directory)]).toEqual([0, false]);
+  expect(owner.output()).toContain('at exit DIRECTORY_LOST');
+  execFileSync('cp', ['-a', `${directory}.copy/.`, `${directory}.away`]);
+  putBack();
+  await expect(db.bucket().getText('key')).rejects.toMatchObject({ code: 'DIRECTORY_LOST' });
 });
