@@ -27,7 +27,12 @@ const ADD_OPTIONS = new KnownOptions<AddJobOptions>('add', {
   signal: true,
   token: true,
 });
-const LIST_OPTIONS = new KnownOptions<JobListOptions>('jobs', { state: true, signal: true });
+/** A held lock, `{ signal, token }`, may be passed to reads too. */
+const LIST_OPTIONS = new KnownOptions<JobListOptions & Record<'token', unknown>>('jobs', {
+  state: true,
+  signal: true,
+  token: true,
+});
 const WORK_OPTIONS = new KnownOptions<WorkOptions>('work', { concurrency: true, onError: true });
 const STOP_OPTIONS = new KnownOptions<{ waitMs: number }>('stop', { waitMs: true });
 export const LIVE_JOB_STATES = ['running', 'ready', 'delayed'] as const;

@@ -269,3 +269,9 @@ test('a loop that replaces each job meets it once', async () => {
   for await (const { id } of queue.jobs()) ids.push(await queue.add(2, { id, delayMs: 1000, replace: true }));
   expect(ids).toEqual(['running', 'ready', 'delayed']);
 });
+
+test('jobs accepts a held lock as its options, like the other reads', async () => {
+  const { listIds } = await openWithAllStates();
+  const held = { signal: new AbortController().signal, token: 1 };
+  expect(await listIds(held)).toEqual(['running', 'ready', 'delayed']);
+});
