@@ -30,8 +30,7 @@ async function startCluster(size = 3) {
   const first = findMaster(0)!;
   const other = (first + 1) % size;
 
-  /** Opens a connection. The replies to `setUp` are dropped. */
-  const connect = async (machine: number, ...setUp: readonly string[]) => {
+  const open = (machine: number) => {
     const client = {
       received: '',
       send: (...lines: readonly string[]) =>
@@ -46,6 +45,11 @@ async function startCluster(size = 3) {
     };
     const socket: ServerSocket = new ServerSocket(receive, (work) => site.within(machine, work));
     socket.connectTo(nodes.get(machine)!);
+    return client;
+  };
+  /** Opens a connection and greets the node. The replies to `setUp` are dropped. */
+  const connect = async (machine: number, ...setUp: readonly string[]) => {
+    const client = open(machine);
     client.send('PING', ...setUp);
     await client.hears('PONG');
     await world.pass(20);
@@ -96,7 +100,7 @@ async function startCluster(size = 3) {
       expect(Number(await run('GET counter'))).toBe(calls);
     };
   };
-  return { world, site, first, other, connect, move, moveUntilEvent, untilSwitched, hang, run, count };
+  return { world, site, first, other, open, connect, move, moveUntilEvent, untilSwitched, hang, run, count };
 }
 
 test('a client follows a move among five nodes, and each write runs once', async () => {
@@ -214,4 +218,53 @@ test('after a kill, an ioredis that is slow to reconnect gets no event for ten s
   await world.pass(10_000);
   expect(ioredis.received).toBe('');
   await ioredis.hears('mymaster', 10_000);
+});
+
+test('a stopping master that hangs before its connections have closed delays the event by two seconds', async () => {
+  const { world, site, first, other, connect, hang } = await startCluster();
+  const ioredis = await connect(other, 'CLIENT SETINFO LIB-NAME ioredis', SUBSCRIBE);
+  const writer = await connect(first, 'CLIENT SETINFO LIB-NAME ioredis');
+  writer.send('INCR k');
+  await world.pass(1);
+  closeSentinelClients(world.nodes.get(first)!, site.later, () => {});
+  site.later(3, () => hang(first));
+  await world.pass(1000);
+  expect(writer.isClosed()).toBe(false);
+  await ioredis.hears('mymaster', 2500);
+});
+
+test('a Sentinel that stalls again and again does not keep the writes of the former master held', async () => {
+  const { world, site, first, connect, move, hang, untilSwitched } = await startCluster(5);
+  const starved = (first + 4) % 5;
+  const [writer, listener] = [await connect(first), await connect(starved, SUBSCRIBE)];
+  await connect(first, 'GET k', 'WAIT 9 0');
+  await move();
+  await untilSwitched();
+  await world.pass(500);
+  for (let stall = 0; stall < 40; stall++) site.later(905 * stall, () => hang(starved, 900));
+  writer.send('INCR k');
+  await writer.hears(':1', 10_000);
+  await listener.hears('mymaster');
+});
+
+test('a command that waits without writing does not prolong the hold to its timeout', async () => {
+  const { world, first, other, connect, move, untilSwitched } = await startCluster();
+  const listener = await connect(other, SUBSCRIBE);
+  await connect(first, 'SET k v', 'WAIT 9 0');
+  await world.pass(500);
+  await move();
+  await untilSwitched();
+  await listener.hears('mymaster', 1500);
+});
+
+test('a client that wants no replies, or begins with a write, loses nothing by closing during a hold', async () => {
+  const { world, first, open, connect, moveUntilEvent, run } = await startCluster();
+  const writers = [await connect(first, 'CLIENT REPLY OFF'), open(first)];
+  await moveUntilEvent();
+  for (const writer of writers) {
+    writer.send('INCR k', 'INCR k');
+    writer.end();
+  }
+  await world.until('the close', () => writers.every(({ isClosed }) => isClosed()));
+  expect(Number(await run('GET k'))).toBe(4);
 });

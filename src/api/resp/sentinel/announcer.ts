@@ -18,6 +18,8 @@ import type { SentinelPeers } from './peers.js';
 const RECONNECT_MS = 2000;
 /** A client whose connection has surely closed needs no event, so even a slow application gets the time to reconnect. */
 const SLOW_RECONNECT_MS = 15_000;
+/** A former master that keeps its link and responds to no ping for this long may hang. */
+const HANG_MS = 1500;
 /** A master that keeps changing must not delay the events forever. */
 const MAX_QUEUED_SWITCHES = 8;
 
@@ -79,6 +81,7 @@ export class Announcer {
     } else if (!hasMaster || this.#mayBeReconnecting(nowMs)) {
       this.#drain?.release();
       this.#drain = undefined;
+      if (hasMaster) this.#detectHangs(nowMs, lateMs);
     } else {
       this.#drain ??= new WriteDrain(peers, first.change, DRAINS[this.#audience]);
       // The former master's response may say that it has closed its connections.
@@ -95,9 +98,22 @@ export class Announcer {
     }
   }
 
+  /** A former master can hang while its event waits, even in the middle of a stop. Only the event then moves its clients. */
+  #detectHangs(nowMs: number, lateMs: number): void {
+    const { peers } = this.#host;
+    const { status } = peers.node;
+    for (const { change } of this.#queue) {
+      const { id } = change.from;
+      if (change.mayHang || !status.peerConnected(id)) continue;
+      peers.send(id, { about: 'ping' });
+      change.mayHang = Math.min(status.isolation.measureSilence(id), nowMs - change.atMs) - lateMs >= HANG_MS;
+    }
+  }
+
   #mayBeReconnecting(nowMs: number): boolean {
     if (this.#audience !== 'ioredis') return false;
-    return this.#queue.some(({ change: { dismissedAtMs = -Infinity, mayHang }, recipients }) => {
+    const mayHang = this.#queue.some(({ change }) => change.mayHang);
+    return this.#queue.some(({ change: { dismissedAtMs = -Infinity }, recipients }) => {
       const needsNoEvent = !mayHang && [...recipients].some(({ isIoredis }) => isIoredis);
       return nowMs - dismissedAtMs < (needsNoEvent ? SLOW_RECONNECT_MS : RECONNECT_MS);
     });

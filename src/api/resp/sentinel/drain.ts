@@ -32,6 +32,7 @@ export class WriteDrain {
   readonly #responses = new Map<string, HoldResponse>();
   /** When each node got its first request. */
   readonly #requestedAtMs = new Map<string, number>();
+  #hasRestarted = false;
   #leaving: { readonly clients: readonly ClientSession[]; readonly untilMs: number } | undefined;
 
   constructor(peers: SentinelPeers, change: MasterSwitch, options: DrainOptions) {
@@ -50,7 +51,11 @@ export class WriteDrain {
     const { timeoutMs, includesOthers } = this.#options;
     const { minStallMs } = node.status.lateWrites;
     // The holds may have expired while this node stalled, so the timeouts begin again.
-    if (lateMs > MAX_RESPONSE_AGE_MS) this.#requestedAtMs.clear();
+    // They do so only once, because a node that keeps stalling would renew the holds forever.
+    if (lateMs > MAX_RESPONSE_AGE_MS && this.#requestedAtMs.size > 0 && !this.#hasRestarted) {
+      this.#hasRestarted = true;
+      this.#requestedAtMs.clear();
+    }
     if (node.status.peerConnected(id) && !isFormerMasterSilent(node, change, nowMs, lateMs)) {
       const waitedMs = this.#request(id, nowMs);
       if (this.#responses.get(id)?.hasDismissedClients === true) change.dismissedAtMs ??= nowMs;

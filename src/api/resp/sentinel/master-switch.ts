@@ -10,8 +10,8 @@ export interface MasterSwitch {
   readonly expectedSinceMs: number;
   /** Until this time, clients to which this Sentinel has named the former master may still subscribe. */
   readonly subscribedAtMs: number;
-  /** Whether the former master may hang with open connections, although it seems to be cut off. */
-  readonly mayHang: boolean;
+  /** Whether the former master may hang with open connections, although it seems to have closed them. */
+  mayHang: boolean;
   /** When this Sentinel learned that the former master has closed its connections. */
   dismissedAtMs: number | undefined;
 }

@@ -29,7 +29,7 @@ export class WriteHolds {
     this.#releasedTicks = 0;
     let isDrained = true;
     for (const client of this.#sessions.values()) {
-      if (!movesWhenClosed(client)) continue;
+      if (!movesWhenClosed(client) || client.replyMode === 'off') continue;
       // A connection that has ended already finishes its commands, as at any other time.
       if (client.hold === undefined && !client.link.hasLeft) {
         const hold = new ConnectionHold(client, nowMs);

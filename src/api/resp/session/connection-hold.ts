@@ -4,14 +4,14 @@
  *
  * Invariants:
  * - the hold begins between two pipelines, because ioredis fails the rest of one that is answered in part;
- * - once the connection is drained, no write of it runs until the hold is released;
+ * - once the connection is drained, no write of it runs until the hold is released, unless its client follows no Sentinel;
  * - the held writes of a client that has closed its side never run, because it may have repeated them elsewhere.
  */
 import { ErrorReply } from '../../../keyspace/reply.js';
 import type { CommandEntry } from '../commands/command-entry.js';
 import type { ClientHold, ClientSession } from './session.js';
 
-/** A client that never pauses between its commands is held after this time. */
+/** A client that never pauses between its commands is held after this time, and only writes are awaited any longer. */
 const MAX_PIPELINE_MS = 1000;
 /** A leaving ioredis passes errors to its application for its `disconnectTimeout`, which is 2 s by default. */
 const REJECT_AFTER_MS = 2200;
@@ -27,6 +27,7 @@ export class ConnectionHold implements ClientHold {
   readonly #startedAtMs: number;
   #hasBegun = false;
   #isDrained = false;
+  #isOverdue = false;
   #leftAtMs: number | undefined;
 
   constructor(client: ClientSession, nowMs: number) {
@@ -38,12 +39,20 @@ export class ConnectionHold implements ClientHold {
     const { link, wait, hasUsedData } = this.#client;
     this.#hasBegun ||= !hasUsedData || wait !== undefined || link.isBetweenPipelines;
     const isAnswered = !hasUsedData || link.inflight === (wait?.isAttempting === false ? 1 : 0);
-    this.#isDrained ||= this.#hasBegun && isAnswered;
+    this.#isDrained ||= this.#hasBegun && (isAnswered || (this.#isOverdue && !link.hasUnansweredWrites));
     return this.#isDrained;
   }
 
   blocks(entry: CommandEntry | undefined, isPipelined: boolean): boolean {
-    if (!this.#hasBegun || this.rejection !== undefined) return false;
+    if (!this.#hasBegun || this.rejection !== undefined || !this.#affects(entry, isPipelined)) return false;
+    const client = this.#client;
+    if (client.replyMode !== 'off' && client.commandsProcessed > 0) return true;
+    // Sentinel clients greet their master and read its replies. Another client would not repeat a write that its close has discarded.
+    client.hold = undefined;
+    return false;
+  }
+
+  #affects(entry: CommandEntry | undefined, isPipelined: boolean): boolean {
     if (this.#client.hasUsedData && (isPipelined || !this.checkDrained())) return true;
     if (entry?.data !== undefined) return isPipelined || entry.isWrite;
     return entry !== undefined && (entry.usesBucket || entry.publishes || entry.name === 'multi');
@@ -52,12 +61,14 @@ export class ConnectionHold implements ClientHold {
   /** Returns whether the hold is over. */
   tick(nowMs: number, isReleased: boolean): boolean {
     const client = this.#client;
+    if (client.hold !== this) return true;
     if (client.link.hasLeft) {
       this.#leftAtMs ??= nowMs;
       if (nowMs - this.#leftAtMs < REJECT_AFTER_MS) return false;
       if (this.#hasBegun) this.rejection = NOT_RUN;
     } else if (!isReleased) {
-      this.#hasBegun ||= nowMs - this.#startedAtMs >= MAX_PIPELINE_MS;
+      this.#isOverdue = nowMs - this.#startedAtMs >= MAX_PIPELINE_MS;
+      this.#hasBegun ||= this.#isOverdue;
       return false;
     }
     if (this.rejection === undefined) client.hold = undefined;

@@ -189,6 +189,10 @@ export class ClientConnection implements ClientLink, ReplyOwner, LoopClient, Pau
     return this.pendingWrites === 0 && !this.#replies.idle;
   }
 
+  get hasUnansweredWrites(): boolean {
+    return this.#replies.hasWrites;
+  }
+
   get inflight(): number {
     return this.#replies.length;
   }

@@ -39,6 +39,8 @@ export interface ClientLink {
   readonly isAbandoned: boolean;
   /** Whether all commands that the client has sent together have begun. */
   readonly isBetweenPipelines: boolean;
+  /** Whether the reply to a write has not been sent yet. */
+  readonly hasUnansweredWrites: boolean;
   /** Abandons the connection after a failover (`abandonment.ts`). */
   readonly gate: { sweep(isAfterAbsence: boolean, nowMs: number): void };
   /** Submits a command to the node. Its reply is the next one that the client gets. */
