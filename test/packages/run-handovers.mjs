@@ -1,5 +1,5 @@
 /**
- * The applications of `test/process/drills/handovers.test.ts`, with the options of `docs/start/failover.md`. The arguments are the
+ * The applications of `test/process/drills/handovers.heavy.test.ts`, with the options of `docs/start/failover.md`. The arguments are the
  * addresses of the nodes. For each line on standard input the program waits until every client has worked, and prints that line
  * with the harm since the last one as JSON.
  */
@@ -24,7 +24,8 @@ const addresses = process.argv.slice(2);
 const sentinels = addresses
   .map((address) => address.split(':'))
   .map(([host, port]) => ({ host, port: Number(port) }));
-const options = { ...connection, sentinels };
+const FOR_IOREDIS_5 = { ...connection, sentinels };
+const FOR_IOREDIS_6 = { ...FOR_IOREDIS_5, socketTimeout: 30_000 };
 const ignore = () => {};
 const harm = new Set();
 /** The number of steps that each loop has completed. */
@@ -69,7 +70,7 @@ function runList(name, push, pop) {
   });
 }
 
-function runIoredis(name, Client) {
+function runIoredis(name, Client, options) {
   const open = () => new Client(options).on('error', ignore).on('end', () => harm.add(`ended: ${name}`));
   const [redis, consumer] = [open(), open()];
   count(`${name} INCR`, (key) => redis.incr(key));
@@ -110,7 +111,7 @@ async function runNodeRedis(name) {
 }
 
 /** The jobs have no ids of their own, so BullMQ counts them. Each step waits for its job. */
-function runBullMq(name, { Queue, Worker }) {
+function runBullMq(name, { Queue, Worker }, options) {
   const queue = new Queue(`${name} ${process.pid}`, { connection: options }).on('error', ignore);
   const waiting = new Map();
   const work = async ({ data }) => {
@@ -156,11 +157,11 @@ process.on(
   ({ message }) => message === 'Command timed out' || harm.add(`failed: ${message}`),
 );
 await runNodeRedis('node-redis');
-runIoredis('ioredis 5.11', Redis511);
-runIoredis('ioredis 6.0', Redis60);
-runIoredis('ioredis', Redis);
-runBullMq('BullMQ 5', bullmq5);
-runBullMq('BullMQ 6', bullmq6);
+runIoredis('ioredis 5.11', Redis511, FOR_IOREDIS_5);
+runIoredis('ioredis 6.0', Redis60, FOR_IOREDIS_6);
+runIoredis('ioredis', Redis, FOR_IOREDIS_6);
+runBullMq('BullMQ 5', bullmq5, FOR_IOREDIS_5);
+runBullMq('BullMQ 6', bullmq6, FOR_IOREDIS_6);
 runQuoinClient('quoin/client');
 
 for await (const line of createInterface({ input: process.stdin })) {

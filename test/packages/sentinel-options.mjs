@@ -7,7 +7,6 @@ const connection = {
   failoverDetector: true,
   connectTimeout: 1000,
   disconnectTimeout: 100,
-  socketTimeout: 30_000,
   sentinelCommandTimeout: 1000,
   sentinelReconnectStrategy: () => 1000,
   retryStrategy: () => 100,

@@ -1,4 +1,4 @@
-/** All changes of the master, on fast and slow disks. This varies `handovers.test.ts`. */
+/** All changes of the master, on fast and slow disks. This varies `handovers.heavy.test.ts`. */
 import { describe, expect, test } from 'vitest';
 import { HandoverDrill } from '../../support/drills/handovers.js';
 import { requireTools } from '../../support/tools.js';
