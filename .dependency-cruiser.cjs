@@ -34,12 +34,12 @@ const PUBLIC_FILES = {
     background-syncs state-file
     env system-errors real/(clock directory-lock disk disk-errors exit-guard git-ignore grpc-network index kernel-lock memory open-files
     permissions quiet-collection random sync-directory watchdog) real/background/(file-threads off-pool peer-lookup)
-    real/locking/(held-lock processes) real/sharing/(kept-socket local-socket pinned-store)`,
+    real/locking/(held-lock lock-file processes) real/sharing/(kept-socket local-socket)`,
   protocol: `
     * anti-entropy/(anti-entropy filling refill repair-groups types) chord/(core types) hints/* mencius/(codec core
     durable-state types) primary/(appointment core state) quorum/(codec core replica-parts types) raft/(codec core
     log-repair log-summary quorum types) swim/(codec core options types) time/*`,
-  security: 'authority credentials enrolment issue join-token node-names node-tls',
+  security: 'authority credentials enrolment expired-certificate issue join-token node-names node-tls pem',
   wal: 'end-marker format manifest merge-segments rebuild salvage salvaged-group types write-ahead-log',
   engine: `
     checksum engine-host engines record scan-part types disk/(open-stores redo-files side-store table-names)
@@ -80,7 +80,7 @@ const PUBLIC_FILES = {
     replica-host) log/replica/writes/log-buckets log/set-aside/types log/transfer/(log-exchange snapshot-records spool spool-directory)
     quorum/(eventual-buckets journal settings slot-reading statistics)`,
   topology: `
-    index names topology chord/(ring-history ring-view) managed/(departure own-entry) static/(shard-map shards)`,
+    index names topology chord/(ring-history ring-view) managed/(departure own-entry) static/(bucket-numbers shard-map shards)`,
   config: 'buckets document index parse schema types units',
   recovery: `
     collection-scrubber damage-log damage-monitor damaged-store lost-notes scrubber verification disk-space/(cluster-disk-space
@@ -96,10 +96,10 @@ const PUBLIC_FILES = {
     dashboard-page quoted-bytes serve auth/(access-control configured-users local-login passwords) grpc/(admission errors schema)
     http/(host-header index listener problem raw-responses server url without-schemas) operations/(blocking
     changed-keys client-commit collection-call consistency counters element-pages gateway keys locks wait-clock watch) resp/(server
-    server-state) resp/session/(session subscriptions) status/(availability figures key-details member-states
+    server-state) resp/session/(session subscriptions) status/(authority-warning availability figures key-details member-states
     migration node-state overview phrases progress rate-series summary top-keys verdict warnings)`,
   embed: `
-    call-host cluster directory-store embedded-node open packet protocol rejoin replace-file start start-worker
+    backup-file call-host cluster directory-store embedded-node open packet protocol rejoin replace-file start start-worker
     directory-path shared-nodes temporary-directory worker-logger worker-transport lazy/quoin sharing/(attachment backup-request)`,
   proxy: '*',
   client: `

@@ -5,8 +5,7 @@
  * Invariant: a hold expires unless it is renewed, so a Sentinel that dies blocks no client.
  */
 import { ConnectionHold } from '../session/connection-hold.js';
-import { movesWhenClosed } from '../session/cut-off.js';
-import type { ClientSession } from '../session/session.js';
+import { type ClientSession, movesWhenClosed } from '../session/session.js';
 
 export const HOLD_MS = 1000;
 /** After a stall, the sockets must be read before a hold ends. A socket's end is read one loop iteration after its data. */

@@ -9,8 +9,8 @@
  */
 import type { Request, SendGate, SendVerdict } from '../../../replication/request.js';
 import type { ServerState } from '../server-state.js';
-import { allowsStaleReads, CUT_OFF, isCutOffRecent, isStranded, movesWhenClosed } from './cut-off.js';
-import type { ClientSession } from './session.js';
+import { allowsStaleReads, CUT_OFF, isCutOffRecent, isStranded } from './cut-off.js';
+import { type ClientSession, movesWhenClosed } from './session.js';
 
 /** Decides for one connection whether its requests may still be sent. */
 export class ConnectionGate implements SendGate {

@@ -10,7 +10,7 @@ import { ErrorReply } from '../../../keyspace/reply.js';
 import type { BucketDescription } from '../../../keyspace/types.js';
 import type { CommandEntry } from '../commands/command-entry.js';
 import type { ServerState } from '../server-state.js';
-import type { ClientSession } from './session.js';
+import { type ClientSession, movesWhenClosed } from './session.js';
 
 export const CUT_OFF = ErrorReply.of(
   'NO_LEADER',
@@ -26,11 +26,6 @@ function isBucketUnavailable({ node }: ServerState, bucket: BucketDescription | 
 /** Channels belong to no bucket. Their clients follow `default`, so that publishers and subscribers meet on one side of a partition. */
 function areChannelsUnavailable(server: ServerState): boolean {
   return isBucketUnavailable(server, server.defaultBucket());
-}
-
-/** `quoin/client` changes nodes by error codes, which also tell it whether a write may have happened. The console has only this node. */
-export function movesWhenClosed(client: ClientSession): boolean {
-  return !client.showsErrorCodes && !client.isConsole;
 }
 
 /**

@@ -286,3 +286,8 @@ export class ClientSession {
     this.#isAuthenticated = undefined;
   }
 }
+
+/** `quoin/client` changes nodes by error codes, which also tell it whether a write may have happened. The console has only this node. */
+export function movesWhenClosed(client: ClientSession): boolean {
+  return !client.showsErrorCodes && !client.isConsole;
+}
