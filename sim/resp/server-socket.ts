@@ -16,7 +16,7 @@ interface RespEndpoint {
   readonly loop: IoLoop;
 }
 
-/** These are the times of `RespServer.closeConnections`. */
+/** These are the times of `RespServer.closeConnections`, without its additional time for writes. */
 const CLOSE_GRACE_MS = 1000;
 const CLOSE_POLL_MS = 10;
 

@@ -29,6 +29,11 @@ import { splitProtocols } from './wire/protocol-splitter.js';
 
 /** How long connections may take to send their last replies when the server closes. */
 const CLOSE_GRACE_MS = 1000;
+/**
+ * The additional time for writes that can no longer be cancelled, which their clients would repeat. In a rolling restart they go to a
+ * leader that has only just started.
+ */
+const WRITE_GRACE_MS = 2000;
 const CLOSE_POLL_MS = 10;
 /** A peer that vanished without closing is noticed after this. */
 const KEEP_ALIVE_MS = 300_000;
@@ -194,15 +199,23 @@ export class RespServer {
     await this.#awaitConnections(CLOSE_GRACE_MS / 2);
     for (const { link } of [...sessions.values()]) link.abandon();
     if (sessions.size > 0) this.state.node.data.recheckRequests();
+    await this.#awaitConnections(WRITE_GRACE_MS, () => this.#hasRunningWrites());
     await this.#awaitConnections(CLOSE_GRACE_MS / 2);
     for (const { link } of [...sessions.values()]) link.destroy();
     this.state.tracking.close();
     this.#stopFollowingUsers();
   }
 
+  #hasRunningWrites(): boolean {
+    const { node, sessions } = this.state;
+    return (
+      !node.status.isolation.hasLostLogs && [...sessions.values()].some(({ link }) => link.pendingWrites > 0)
+    );
+  }
+
   /** Counts polls instead of reading a clock, so that a stall of the process does not use up the time. */
-  async #awaitConnections(forMs: number): Promise<void> {
-    for (let waitedMs = 0; this.state.sessions.size > 0 && waitedMs < forMs; waitedMs += CLOSE_POLL_MS)
+  async #awaitConnections(forMs: number, mustWait = () => this.state.sessions.size > 0): Promise<void> {
+    for (let waitedMs = 0; mustWait() && waitedMs < forMs; waitedMs += CLOSE_POLL_MS)
       await new Promise((resolve) => setTimeout(resolve, CLOSE_POLL_MS));
   }
 }

@@ -384,6 +384,19 @@ describe('connections', () => {
     await client.untilClosed();
   });
 
+  it('get the reply to a write that takes two seconds while the server closes', async () => {
+    const { node, running, connect } = await openServer();
+    const client = await connect();
+    node.holding = true;
+    client.send('SET', 'a', '1');
+    await until(() => node.held.length === 1, 'the request');
+    const closed = running.close();
+    await new Promise((resolve) => setTimeout(resolve, 2000));
+    node.release();
+    expect(await client.next()).toBe('OK');
+    await closed;
+  });
+
   it('cannot be opened at an address that is taken', async () => {
     const { address } = await openServer();
     await expect(openServer({ address }, new FakeNode())).rejects.toMatchObject({ code: 'ADDRESS_IN_USE' });
