@@ -47,14 +47,14 @@ function merge(
 }
 
 describe('a user that was changed in two places at once', () => {
-  test('is as either has changed it, where the other has not', () => {
+  test('keeps each field that only one side has changed', () => {
     const left = { ...BEFORE, passwords: ['first', 'second', 'third'] };
     const right = changed(BEFORE, 'resetkeys', '~app:*', '-flushall', 'bucket:orders');
     const merged = merge(left, right);
     expect(merged).toMatchObject({ ...right, passwords: left.passwords, revision: 8 });
   });
 
-  test('has no password that either has revoked, and needs one that either has given it', () => {
+  test('loses a password that either side revoked, and requires one that either side added', () => {
     expect(
       merge({ ...BEFORE, passwords: ['first'] }, { ...BEFORE, passwords: ['second', 'third'] }),
     ).toMatchObject({
@@ -72,14 +72,14 @@ describe('a user that was changed in two places at once', () => {
     );
   });
 
-  test('is switched off when either has done so, and on when only that has changed', () => {
+  test('is disabled if either side disabled it, and enabled if one side enabled it again', () => {
     const off = changed(BEFORE, 'off');
     expect(merge(off, BEFORE).enabled).toBe(false);
     expect(merge(off, changed(BEFORE, '-flushall')).enabled).toBe(false);
     expect(merge(changed(off, 'on'), changed(off, '-flushall'), off).enabled).toBe(true);
   });
 
-  test('may use the keys that both allow, and new ones where neither has taken any away', () => {
+  test('keeps the key patterns that both sides allow, and gains new ones if neither removed any', () => {
     const some = changed(BEFORE, 'resetkeys', '~a:*', '~b:*');
     const keysOf = (left: UserDescription, right: UserDescription, before = some): readonly string[] =>
       [...merge(left, right, before).keys].sort();
@@ -93,7 +93,7 @@ describe('a user that was changed in two places at once', () => {
     ]);
   });
 
-  test('may run no command that either has forbidden, and those that either has allowed', () => {
+  test('loses the commands that either side denied, and gains the ones that either side allowed', () => {
     const merged = commandsOf(
       merge(changed(BEFORE, '-flushall', '-config|set'), changed(BEFORE, '-@dangerous', '+info')),
     );
@@ -106,12 +106,12 @@ describe('a user that was changed in two places at once', () => {
     );
   });
 
-  test('gets no new set of permissions while the other takes some away', () => {
+  test('gains no selector from one side while the other side restricts it', () => {
     const merged = merge(changed(BEFORE, '(~* +@all)'), changed(BEFORE, 'resetkeys', '~app:*'));
     expect(merged).toMatchObject({ keys: ['~app:*'], selectors: [] });
   });
 
-  test('may do what both allow where both have made it', () => {
+  test('gets only the common rights if both sides created it', () => {
     const made = (password: string, ...rules: readonly string[]): UserDescription => ({
       ...changed(newUser('eve'), 'on', ...rules),
       passwords: [password],

@@ -324,7 +324,7 @@ test('a stream passes on long writes in steps, since TLS copies each write whole
   expect(Math.max(...steps.map(({ length }) => length))).toBe(LIMITS.socketStepBytes);
 });
 
-test('so does a Redis connection, which counts the copy of TLS', () => {
+test('a Redis connection writes long replies in steps, and counts the encrypted copy', () => {
   const socket = Object.assign(new Writable({ write: () => {} }), { encrypted: true });
   const [output, writer] = [new ClientOutput(socket as Writable as Socket), new ReplyWriter()];
   for (const reply of [LARGE, 1]) {
@@ -346,7 +346,7 @@ test('long values become JSON in steps, also where a step divides a character', 
   expect(Math.max(...parts.map(({ length }) => length))).toBeLessThan(2 * JSON_STEP_BYTES);
 });
 
-test('a reply or a request that can never fit is not worth a retry', () => {
+test('a reply or request that can never fit gets REQUEST_TOO_LARGE instead of OVERLOADED', () => {
   attachMemory().liveBytes = 400 * MIB;
   const codes = [{ code: 'OVERLOADED' }, { code: 'REQUEST_TOO_LARGE' }];
   expect([1, 20].map((count) => admitReply(Array<Buffer>(count).fill(LARGE), false))).toMatchObject(codes);

@@ -88,7 +88,7 @@ describe('a Redis client of an eventual bucket', () => {
     }
   });
 
-  test('reads nothing behind a flush in the same pipeline', async () => {
+  test('reads no old value after a flush in the same pipeline', async () => {
     for (const [number, name] of ['FLUSHDB', 'FLUSHALL', 'FLUSHDB'].entries()) {
       const socket = await client(number);
       expect(await socket.command('SET', 'flushed', 'old')).toBe('OK');
@@ -100,7 +100,7 @@ describe('a Redis client of an eventual bucket', () => {
     }
   });
 
-  test('chooses r and w for its connection, in whatever bucket, until it takes that back', async () => {
+  test('sets r and w with CLIENT QUORUM, which lasts across SELECT until it is reset', async () => {
     const socket = await client();
     expect(await socket.command('CLIENT', 'QUORUM', 'R', '3', 'W', '3')).toBe('OK');
     expect(await socket.command('CLIENT', 'QUORUM')).toEqual(['r', 3, 'w', 3]);
@@ -123,7 +123,7 @@ describe('a Redis client of an eventual bucket', () => {
     expect(await socket.command('CLIENT', 'QUORUM')).toEqual([]);
   });
 
-  test('is refused what reads before it writes, and its connection goes on', async () => {
+  test('gets an error for read-modify-write commands, and keeps its connection', async () => {
     const socket = await client();
     const words = /reads before it writes/;
     for (const command of [
@@ -159,7 +159,7 @@ describe('a Redis client of an eventual bucket', () => {
     expect(await socket.command('GET', 'mortal')).toBeNull();
   });
 
-  test('is told by WAIT no more than its writes have promised', async () => {
+  test('gets from WAIT only the replicas that the w of its writes guarantees', async () => {
     const socket = await client();
     expect(await socket.command('SET', 'waited', 'x')).toBe('OK');
     expect(await socket.command('WAIT', '2', '100')).toBe(1);
@@ -173,7 +173,7 @@ describe('a Redis client of an eventual bucket', () => {
     expect(await socket.command('WAIT', '2', '100')).toBe(0);
   });
 
-  test('is told by WAIT of all copies where all its writes were on them, and not after it settled for fewer', async () => {
+  test('gets all replicas from WAIT after writes to all of them, and fewer once it lowers w', async () => {
     const socket = await client();
     await socket.command('CLIENT', 'QUORUM', 'W', '1');
     await socket.command('CLIENT', 'QUORUM', 'W', '3');
@@ -217,7 +217,7 @@ describe('an HTTP client of an eventual bucket', () => {
     );
   });
 
-  test('deletes once: what is not there is not found', async () => {
+  test('gets 404 when it deletes an absent key', async () => {
     await fetch(url('/deleted'), { method: 'PUT', body: 'x' });
     expect((await fetch(url('/deleted', 1), { method: 'DELETE' })).status).toBe(204);
     expect((await fetch(url('/deleted', 2), { method: 'DELETE' })).status).toBe(404);
@@ -244,7 +244,7 @@ describe('an HTTP client of an eventual bucket', () => {
     expect((await fetch(elsewhere, { method: 'PUT', body: 'x' })).status).toBe(400);
   });
 
-  test('is counted for Prometheus, and so is what a node has shed', async () => {
+  test('has its reads and writes counted in the metrics, next to shed batches', async () => {
     const before = await metrics();
     await fetch(url('/counted'), { method: 'PUT', body: 'x' });
     await fetch(url('/counted'));

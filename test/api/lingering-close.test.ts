@@ -81,7 +81,7 @@ describe('a client that sends on and reads late', () => {
   });
 });
 
-test('a client that never hangs up itself is let go of all the same', async () => {
+test('a client that never closes its side does not keep the server from closing', async () => {
   const socket = await dial(await openResp(), true);
   const hungUpOn = new Promise<void>((resolve) => socket.once('end', () => resolve()));
   socket.resume();

@@ -150,7 +150,7 @@ describe('a blocked command', () => {
     return { name, line: withKey(line), fill: withKey(fill), count: withKey(count) };
   });
 
-  test('of each kind is tried here', () => {
+  test('of each kind is covered by these tests', () => {
     const blocking = ALL_COMMANDS.filter(
       ({ getBlockingRequest, internal }) => getBlockingRequest !== undefined && !internal,
     );

@@ -35,7 +35,7 @@ describe('the rotation', () => {
     expect(turns(rotation, 6)).toEqual(['a', 'b', 'c', 'a', 'b', 'c']);
   });
 
-  test('lets go of a coordinator that refuses at once, and of a silent one the second time in a row', () => {
+  test('drops a coordinator after one refused heartbeat, or two silent ones in a row', () => {
     const rotation = rotationOf('a', 'b');
     rotation.recordHeartbeat('a', 0, 'ready', 1);
     rotation.recordHeartbeat('b', 0, 'ready', 1);
@@ -81,7 +81,7 @@ describe('the rotation', () => {
     expect(turns(rotation, 2)).toEqual(['b', 'b']);
   });
 
-  test('does not hear what an earlier heartbeat says after a later one', () => {
+  test('ignores the outcome of a heartbeat that is older than the last recorded one', () => {
     const rotation = rotationOf('a');
     rotation.recordHeartbeat('a', 5, 'ready', 1);
     for (const outcome of ['silent', 'silent', 'refused'] as const)
@@ -101,7 +101,7 @@ describe('the rotation', () => {
     expect(rotation.recordHeartbeat('c', 1, 'ready', 10)).toBe(false);
   });
 
-  test('never hands out a coordinator whose last answer was no good, and hands out all of the best', () => {
+  test('hands out exactly the coordinators in the best usable state, after any heartbeats', () => {
     const anyOutcome = fc.constantFrom<HeartbeatOutcome>('ready', 'waiting', 'unfit', 'refused', 'silent');
     const anyBeat = fc.tuple(fc.constantFrom('a', 'b', 'c'), anyOutcome);
     fc.assert(

@@ -106,7 +106,7 @@ describe('the proxy', () => {
     );
   });
 
-  test('answers for itself in absolute form too, and when it is asked as a whole', async () => {
+  test('serves its own routes in absolute form, and OPTIONS *', async () => {
     const own = await raw('GET', `http://elsewhere:1/v1/coordinator`);
     expect([own.status, own.headers['cache-control'], JSON.parse(own.body)]).toMatchObject([
       200,
@@ -116,7 +116,7 @@ describe('the proxy', () => {
     expect((await raw('OPTIONS', '*')).status).toBe(204);
   });
 
-  test('redirects a client that waits for leave before it has sent the body', async () => {
+  test('redirects a request with Expect: 100-continue before its body is sent', async () => {
     const answer = await exchange(
       'PUT /v1/kv/default/a HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\nExpect: 100-continue\r\n\r\n',
     );
@@ -125,7 +125,7 @@ describe('the proxy', () => {
     expect(answer).toMatch(/^cache-control: no-store\r$/m);
   });
 
-  test('takes turns over the redirects too', async () => {
+  test('redirects to the coordinators in rotation', async () => {
     const places = [];
     for (let i = 0; i < 4; i++) places.push((await raw('GET', '/x')).headers.location);
     expect(places).toEqual(['http://a:80/x', 'http://b:80/x', 'http://a:80/x', 'http://b:80/x']);

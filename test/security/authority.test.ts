@@ -149,7 +149,7 @@ test.each([
   },
 );
 
-test('a token for a new machine does not make it one that is there, unless it was made for that', async () => {
+test('a join token cannot claim the id or host of an existing node, unless it was issued for it', async () => {
   const token = authority.createJoinToken(HOUR_MS);
   await expect(enrol(token, { node: 'n2' })).rejects.toThrow("there is a node 'n2' already");
   await expect(enrol(token, { host: '10.0.0.3' })).rejects.toThrow("10.0.0.3 is the host of node 'n3'");

@@ -62,7 +62,7 @@ test('files are read however they were saved', () => {
   expect(read({ cert: both, key: both }).certificate.subject).toBe('CN=good');
 });
 
-test('certificates between that of the node and the authority are sent along, in their order', () => {
+test('intermediate certificates are put in chain order, and bound the expiry of the chain', () => {
   const middle = { name: 'Middle', key: newKey() };
   const publicKey = createPublicKey(middle.key);
   const between = issueCertificate({ name: middle.name, publicKey, validDays: 1 }, authority.issuer);

@@ -10,7 +10,7 @@ import { createTestDirectory } from '../../support/test-directory.js';
 import { ADMINISTRATOR, CLOSED_DEFAULT, userWith } from '../../support/users.js';
 import { openServer } from '../resp/test-server.js';
 
-test('the audit log says who has changed what from where, and what came of it', async () => {
+test('the audit log records the user, address and outcome of each change', async () => {
   const file = join(createTestDirectory(), 'audit.log');
   const node = new FakeNode();
   node.store.users = [ADMINISTRATOR, CLOSED_DEFAULT, userWith('app', 'pass', '~* +@read')];

@@ -28,7 +28,7 @@ test('all first nodes have the same users, and no other user can log in', async 
   expect(new Set((await Promise.all(logins)).map((account) => account?.name))).toEqual(new Set(['admin']));
 });
 
-test('a running cluster tells which of them it has otherwise', async () => {
+test("configured users that differ from the running cluster's are reported as ignored", async () => {
   const ignored = async (text: string, known: readonly UserDescription[] | undefined) => {
     const configuration = parseConfiguration(text, 'quoin.yaml');
     return await ignoredUsers(configuration, await configuredUsers(configuration), known);
@@ -48,7 +48,7 @@ test('a running cluster tells which of them it has otherwise', async () => {
   expect(await ignored('{ node: { id: n1 } }', users)).toEqual([]);
 });
 
-test('nodes of a sharded store have the same users with the file of before a resharding and the new one', async () => {
+test('the configured users of a sharded store do not depend on its number of shards', async () => {
   const usersWith = async (count: number) => {
     const shards = Array.from({ length: count }, (_, index) => ({
       name: `shard${index}`,

@@ -77,7 +77,7 @@ describe('KV', () => {
       });
   });
 
-  test("an empty value, and a time to live: the key's own, none, or the bucket's", async () => {
+  test("Insert uses the bucket's TTL unless the call gives another one or 0", async () => {
     node.store.create({ name: 'short', replication: 'raft', engine: 'memory', ttlMs: 60_000 });
     const expiryOf = async (more: object): Promise<unknown> => {
       await call(kv, 'Insert', { bucket: 'short', key: bytes('k'), ...more });
@@ -343,7 +343,7 @@ describe('a session', () => {
     ]);
   });
 
-  test('that is named must say which of its operations comes first', async () => {
+  test('that is named but gives no first sequence number ends with INVALID_ARGUMENT', async () => {
     stream.write({ session: '00000000000000ab', operations: [{ insert: insert('a', '1') }] });
     expect(await ending).toMatchObject({ code: status.INVALID_ARGUMENT });
     expect(node.store.version).toBe(0);

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import type { SessionReply } from '../../../src/api/grpc/messages.js';
 import { serviceDefinition } from '../../../src/api/grpc/schema.js';
 
-test('every kind of result arrives as it was given', () => {
+test('every kind of session result round-trips', () => {
   const { responseSerialize, responseDeserialize } = serviceDefinition('quoin.v1.KV').Session!;
   const reply: SessionReply = {
     firstSequence: 2 ** 40,

@@ -61,7 +61,7 @@ const basic = (name: string, password: string) => ({
   authorization: `Basic ${Buffer.from(`${name}:${password}`).toString('base64')}`,
 });
 
-test('a node that does not know the users of its cluster yet answers probes alone', async () => {
+test('a node that does not know its users yet answers only health probes', async () => {
   const node = new FakeNode();
   node.phase = { phase: 'starting', reason: 'waiting for the other nodes' };
   node.firstUsers = 'unknown';
@@ -169,7 +169,7 @@ describe('a cluster with users', () => {
     while ((await ask('GET', KEY, admin)).status === 503);
   });
 
-  test('ends connections that have asked nothing for as long as the limits say', async () => {
+  test('closes idle connections after idleTimeoutMs', async () => {
     const server = await startHttpServer({
       node: new FakeNode(),
       address: '127.0.0.1:0',
@@ -206,7 +206,7 @@ describe('a cluster with users', () => {
     await expect(reader.read()).rejects.toThrow();
   });
 
-  test('asks for a user at every route but those of probes and the page that asks for one itself', async () => {
+  test('requires a login on every route that is not public', async () => {
     const ask = await open(USERS);
     for (const { method, path, needs } of Object.values(ROUTES)) {
       const { status } = await ask(method, path.replaceAll(/:\w+/g, 'x'));
@@ -260,7 +260,7 @@ describe('a request that changes something', () => {
   });
 });
 
-test('a page whose name was made to point here may not even read', async () => {
+test('a page that uses DNS rebinding can neither read nor write keys', async () => {
   const page = { host: 'evil.example:8001', 'user-agent': 'Mozilla/5.0' };
   const ask = await open();
   expect((await ask('GET', KEY, page)).code).toBe('CROSS_ORIGIN');

@@ -36,7 +36,7 @@ test('requests are counted while their step lasts', async () => {
   expect(later.fromMs).toBe(toMs);
 });
 
-test('only scripts of pages are spared the question of the browser for a password', async () => {
+test("a page's script gets a Bearer challenge, and other clients a Basic one", async () => {
   node.store.users = [CLOSED_DEFAULT];
   const challengeTo = async (headers: Record<string, string>): Promise<string | null> =>
     (await call('GET', '/v1/cluster/status', { headers })).headers.get('www-authenticate');

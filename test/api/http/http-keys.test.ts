@@ -47,7 +47,7 @@ describe('a key', () => {
     expect((await call('HEAD', '/v1/kv/default/absent')).status).toBe(404);
   });
 
-  test('may hold nothing', async () => {
+  test('may have an empty value', async () => {
     expect((await call('PUT', KEY)).status).toBe(204);
     const got = await call('GET', KEY);
     expect([got.status, await got.text()]).toEqual([200, '']);
@@ -176,12 +176,12 @@ describe('compare-and-set', () => {
     expect((await call('DELETE', KEY, { headers: { 'if-match': version } })).status).toBe(204);
   });
 
-  test('takes a tag that it never gave for no version at all', async () => {
+  test('fails with 412 for an ETag that the node never issued', async () => {
     for (const tag of ['"0"', '"abc"', 'W/"1"', '""'])
       await expectProblem(await put({ 'if-match': tag }), 412, 'CONDITION_FAILED');
   });
 
-  test('refuses what it does not understand', async () => {
+  test('rejects malformed and unsupported conditions with 400', async () => {
     for (const headers of [
       { 'if-match': '1' },
       { 'if-match': '"1", "2"' },
@@ -191,7 +191,7 @@ describe('compare-and-set', () => {
       await expectProblem(await put(headers), 400, 'WRONG_ARGUMENTS');
   });
 
-  test('saves a reader the bytes that it has', async () => {
+  test('answers a conditional GET with 304 or 412, according to the ETag', async () => {
     const version = (await put({})).headers.get('etag') ?? '';
     const read = (headers: Record<string, string>) => call('GET', KEY, { headers });
     expect((await read({ 'if-none-match': version })).status).toBe(304);
@@ -280,7 +280,7 @@ describe('the list of entries', () => {
     ]);
   });
 
-  test('refuses what it does not understand', async () => {
+  test('rejects invalid parameters and unknown buckets', async () => {
     for (const query of ['?limit=0', '?reverse=1', '?cursor=%2B', '?start=a'])
       await expectProblem(await call('GET', `/v1/entries/default${query}`), 400, 'WRONG_ARGUMENTS');
     await expectProblem(await call('GET', '/v1/entries/nowhere'), 404, 'UNKNOWN_BUCKET');
@@ -290,7 +290,7 @@ describe('the list of entries', () => {
 describe('a key that another node leads', () => {
   const path = '/v1/kv/default/greeting?ttl=1h&redirect=true';
 
-  test('is asked for there, where the client wants that', async () => {
+  test('is redirected to the leader with redirect=true', async () => {
     node.nodes = [describeNode('n1'), describeNode('n2', '127.0.0.1:1', 'n2.example:8001')];
     for (const { id } of node.groups) node.leaders.set(id, 'n2');
     const redirected = async (method: string, target: string): Promise<unknown[]> => {
@@ -317,7 +317,7 @@ describe('a key that another node leads', () => {
     await expectProblem(await call('GET', '/get?key=a&redirect=perhaps'), 400, 'WRONG_ARGUMENTS');
   });
 
-  test('is asked for at the node that leads it in its bucket', async () => {
+  test('is redirected to the leader for its own bucket', async () => {
     node.nodes = [describeNode('n1'), describeNode('n2', '127.0.0.1:1', 'n2.example:8001')];
     node.data.locate = (_slot, bucket) => ({ group: 1, leader: bucket?.name === 'default' ? 'n2' : 'n1' });
     expect((await call('GET', path.replace('ttl=1h&', ''), { redirect: 'manual' })).status).toBe(307);

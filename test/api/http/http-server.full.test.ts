@@ -105,7 +105,7 @@ describe('a request', () => {
     await expectProblem(await call('PUT', `${KEY}?w=2`, { body: 'v' }), 400, 'WRONG_ARGUMENTS');
   });
 
-  test('for what is not there says so', async () => {
+  test('for an unknown bucket or path gets 404', async () => {
     await expectProblem(await call('GET', '/v1/kv/nowhere/a'), 404, 'UNKNOWN_BUCKET');
     await expectProblem(await call('GET', '/nothing/here'), 404, 'NOT_FOUND');
   });
@@ -126,7 +126,7 @@ describe('a request', () => {
     await expectProblem(await call('PATCH', '/nothing/here'), 404, 'NOT_FOUND');
   });
 
-  test('of HTTP/1.1 without a Host header is a problem; HTTP/1.0 needs none', async () => {
+  test('without a Host header gets 400 in HTTP/1.1, and is served in HTTP/1.0', async () => {
     const answer = await exchange('GET /healthz HTTP/1.1\r\nConnection: close\r\n\r\n');
     expect(answer).toMatch(/^HTTP\/1\.1 400 /);
     expect(answer).toContain('application/problem+json');
@@ -136,7 +136,7 @@ describe('a request', () => {
     expect(await exchange('GET /healthz HTTP/1.0\r\n\r\n')).toMatch(/^HTTP\/1\.[01] 200 /);
   });
 
-  test.each(['1.1', '1.0'])('of HTTP/%s with two Host headers is a problem', async (version) => {
+  test.each(['1.1', '1.0'])('of HTTP/%s with two Host headers gets 400', async (version) => {
     const answer = await exchange(
       `GET /healthz HTTP/${version}\r\nHost: a\r\nhost: b\r\nConnection: close\r\n\r\n`,
     );
@@ -153,7 +153,7 @@ describe('a request', () => {
     await expectProblem(await call('GET', KEY), 500, 'SYNC_FAILED');
   });
 
-  test('passes on what the node answers, with its certainty', async () => {
+  test("that fails gets the node's error code, and whether the outcome is definite", async () => {
     const answers = [
       ['OUTCOME_UNKNOWN', 504, false],
       ['NO_LEADER', 503, true],
@@ -272,7 +272,7 @@ describe('buckets', () => {
     await expectProblem(await patch({ eviction: 'none' }), 400, 'WRONG_ARGUMENTS');
   });
 
-  test('refuse what is wrong, taken or not there', async () => {
+  test('reject invalid bodies, names in use and unknown names', async () => {
     await expectProblem(await call('POST', '/v1/buckets', json({ name: 'default' })), 409, 'BUCKET_EXISTS');
     await expectProblem(await call('POST', '/v1/buckets', json({ name: 'a b' })), 400, 'WRONG_ARGUMENTS');
     await expectProblem(await call('POST', '/v1/buckets', json([])), 400, 'WRONG_ARGUMENTS');
@@ -471,7 +471,7 @@ describe('the state of the node', () => {
     });
   });
 
-  test('is there for Prometheus', async () => {
+  test('is exported as Prometheus metrics', async () => {
     await call('PUT', KEY, { body: 'v' });
     await call('GET', KEY);
     const response = await call('GET', '/metrics');
@@ -534,7 +534,7 @@ describe('the listener', () => {
     });
   });
 
-  test('refuses an address that is none', async () => {
+  test('rejects a malformed address', async () => {
     await expect(startHttpServer({ node, address: 'nowhere' })).rejects.toMatchObject({
       code: 'CONFIG_INVALID',
     });

@@ -64,7 +64,7 @@ describe('the target of a request', () => {
     expect(answer.body.toString()).toContain('%23');
   });
 
-  test('* is the server as a whole, and CONNECT leads nowhere', async () => {
+  test('may be * for OPTIONS, while CONNECT gets 405', async () => {
     expect(await exchange('OPTIONS * HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n')).toMatch(
       /^HTTP\/1\.1 204 /,
     );
@@ -147,7 +147,7 @@ function withheld(head: string, until?: string): Promise<string> {
 }
 
 describe('a client that waits before it sends the body', () => {
-  test('is asked for it when the request may go on', async () => {
+  test('gets 100 Continue if the request is acceptable', async () => {
     const answer = await withheld(`PUT ${KEY} HTTP/1.1\r\nConnection: close`, 'HTTP/1.1 100');
     expect(answer.match(/HTTP\/1\.1 \d+/g)).toEqual(['HTTP/1.1 100', 'HTTP/1.1 204']);
     expect(stored('greeting')).toBe('hello');
@@ -166,7 +166,7 @@ describe('a client that waits before it sends the body', () => {
     expect(answer).toContain('application/problem+json');
   });
 
-  test('learns that the key must be absent and is there, and that eventual buckets know no conditions', async () => {
+  test('gets an error at once for a failed or unsupported condition, or an unknown bucket', async () => {
     await call('PUT', KEY, { body: 'old' });
     expect(await withheld(`PUT ${KEY} HTTP/1.1\r\nIf-None-Match: *`)).toMatch(/^HTTP\/1\.1 412 /);
     await node.admin.buckets.create({ name: 'votes', replication: 'quorum', engine: 'memory', ttlMs: 0 });

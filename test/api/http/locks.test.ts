@@ -20,7 +20,7 @@ async function take(query: string): Promise<Place> {
   return (await response.json()) as Place;
 }
 
-test('a lock is held by one, and then by the next one that waits', async () => {
+test('a released lock goes to the next waiter, and its old token gets LOCK_LOST', async () => {
   const holder = await take('ttl=30s');
   const next = await take('');
   expect([holder.held, next.held]).toEqual([true, false]);
@@ -39,14 +39,14 @@ test('a lock is held by one, and then by the next one that waits', async () => {
   );
 });
 
-test('a place that was asked for twice in one session is one place', async () => {
+test('a lock request passes its session and sequence number to the node', async () => {
   const headers = { 'quoin-session': '0123456789abcdef', 'quoin-sequence': '7' };
   node.recording = true;
   await call('POST', '/v1/locks/default?key=gate', { headers });
   expect(node.requests[0]?.session).toMatchObject({ sequence: 7 });
 });
 
-test('writes under a token are done while it holds its lock', async () => {
+test('writes with a fencing token are accepted only while it holds the lock', async () => {
   const { token } = await take('');
   const send = async (under: number): Promise<number[]> => {
     const list = JSON.stringify([{ op: 'put', key: 'list', value: 'x' }]);

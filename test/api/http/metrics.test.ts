@@ -96,7 +96,7 @@ describe('waiting that a client asks for', () => {
   });
 });
 
-test('a histogram counts each request in all buckets that are long enough', async () => {
+test('a histogram counts a request in each bucket whose bound is above its duration', async () => {
   node.status.traffic.resp.writes.add(0.3);
   node.status.traffic.resp.writes.add(1.5);
   const buckets = await samplesOf('quoin_client_request_duration_seconds_bucket');

@@ -8,7 +8,7 @@ const replace = (id: string, body: unknown): Promise<Response> =>
   call('POST', `/v1/nodes/${id}/replacement`, { body: JSON.stringify(body) });
 
 describe('nodes over HTTP', () => {
-  test('leave: the answer is the node as it is from then on', async () => {
+  test('are marked as leaving by DELETE, which returns the updated node', async () => {
     node.nodes = ['n1', 'n2'].map((id) => describeNode(id));
     const response = await call('DELETE', '/v1/nodes/n2');
     expect(response.status).toBe(202);

@@ -46,7 +46,7 @@ describe('a posted list of operations', () => {
     expect([stored('{a}1'), stored('{a}2')]).toEqual([undefined, '']);
   });
 
-  test('counts, takes, and looks whether keys are there', async () => {
+  test('supports increment, has, touch, take and check', async () => {
     const { json } = await post([
       { op: 'increment', key: '{a}1', by: 7 },
       { op: 'increment', key: '{a}1' },

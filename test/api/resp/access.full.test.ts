@@ -66,7 +66,7 @@ describe('logging in', () => {
     expect(await client.command('GET', 'a')).toBe(null);
   });
 
-  it('waits on a node of a cluster whose users it does not know, which answers PING alone', async () => {
+  it('is not possible until the node knows its users, and only PING is served meanwhile', async () => {
     const node = new FakeNode();
     node.phase = { phase: 'starting', reason: 'waiting for the other nodes' };
     node.firstUsers = 'unknown';
@@ -93,7 +93,7 @@ describe('logging in', () => {
     expect(node.stopped).toBe(false);
   });
 
-  it('holds for what comes behind it in a pipeline', async () => {
+  it('applies to the later commands of the same pipeline', async () => {
     const { connect } = await openProtected();
     const client = await connect();
     client.send('AUTH', 'admin', 'root of all');
@@ -111,7 +111,7 @@ describe('logging in', () => {
     expect(client.received.toString('latin1', 0, 1)).toBe('%');
   });
 
-  it('refuses long words before it, as Redis does', async () => {
+  it('is required for long arguments and long commands, as in Redis', async () => {
     const { connect } = await openProtected();
     const client = await connect();
     expect(await client.command('AUTH', 'admin', 'x'.repeat(16_385))).toEqual(
@@ -128,7 +128,7 @@ describe('logging in', () => {
 });
 
 describe('the rights of a user', () => {
-  it('are for commands, subcommands and keys', async () => {
+  it('restrict commands, subcommands and keys', async () => {
     const { connect } = await openProtected();
     const client = await loggedIn(connect, 'reader', 'reads');
     expect(await client.command('GET', 'app:1')).toBe(null);
@@ -155,7 +155,7 @@ describe('the rights of a user', () => {
     expect(await admin.command('ACL', 'LOG')).toEqual([]);
   });
 
-  it('may end at buckets', async () => {
+  it('can be limited to some buckets', async () => {
     const { node, connect } = await openProtected(
       userWith('shopper', 'pass', '~* +@all bucket:shop-*'),
       userWith('mixed', 'pass', '~* +@all bucket:shop-* (+@read ~* bucket:default)'),
@@ -173,7 +173,7 @@ describe('the rights of a user', () => {
     expect(await mixed.command('SET', 'a', '1')).toBeInstanceOf(RespError);
   });
 
-  it('include what a client needs to find its data, unless a rule takes that away', async () => {
+  it('include SELECT and CLUSTER SLOTS unless a rule denies them', async () => {
     const { connect } = await openProtected(
       userWith('new', 'pass', 'on'),
       userWith('bound', 'pass', '~* +@all -select -cluster'),
@@ -202,7 +202,7 @@ describe('the rights of a user', () => {
     );
   });
 
-  it('are those of EXEC for what MULTI has queued', async () => {
+  it('are checked again by EXEC for the queued commands', async () => {
     const { connect } = await openProtected(userWith('writer', 'pass', '~* +@all bucket:default'));
     const admin = await loggedIn(connect, 'admin', 'root of all');
     const client = await loggedIn(connect, 'writer', 'pass');
@@ -244,7 +244,7 @@ describe('the rights of a user', () => {
   });
 });
 
-describe('the last one who may change users', () => {
+describe('the last administrator', () => {
   const lastOne = error(
     'NOPERM no user would be left who may change users: add an administrator first (quoin user add NAME --admin)',
   );

@@ -31,7 +31,7 @@ describe('calls that name their bucket', () => {
     ]);
   });
 
-  test('count, take and look, as the commands of Redis do', async () => {
+  test('support INCREMENT, TOUCH, HAS and TAKE', async () => {
     expect(await call('QUOIN.INCREMENT', 'default', 'key', -3)).toBe(-3);
     expect(await call('QUOIN.TOUCH', 'default', 'key', 60_000)).toBe(1);
     expect([await call('QUOIN.TOUCH', 'default', 'key', 0), await call('TTL', 'key')]).toEqual([1, -1]);
@@ -49,7 +49,7 @@ describe('calls that name their bucket', () => {
     expect(await call('QUOIN.ENTRY', 'default', 'long')).toEqual([65_537, 1, 0]);
   });
 
-  test('carry the stamp of a write to the log', async () => {
+  test('pass the session and sequence number of STAMP to the node', async () => {
     await call('QUOIN.WRITE', 'default', 'key', 'value', 'stamp', SESSION, 7, 5, 0);
     await call('QUOIN.REMOVE', 'default', 'key', 'STAMP', SESSION, 8, 5, 123);
     const stamp = { session: SESSION, acknowledgedBelow: 5 };

@@ -207,7 +207,7 @@ describe('redirects', () => {
     expect(await named.command('GET', KEYS.n2)).toBe(null);
   });
 
-  it('spare reads of a READONLY connection where the node has a replica', async () => {
+  it('are not sent for reads of a READONLY connection if the node has a replica', async () => {
     const servers = await openCluster();
     const { node } = servers[0]!;
     node.recording = true;

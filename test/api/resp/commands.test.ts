@@ -80,7 +80,7 @@ describe('the command table', () => {
 });
 
 describe('PING, ECHO, TIME, QUIT, RESET', () => {
-  it('answer', async () => {
+  it('PING, ECHO, TIME, ASKING and QUIT give their usual replies', async () => {
     const client = await open();
     expect(await client.command('ping')).toBe('PONG');
     expect(await client.command('PING', 'hello')).toBe('hello');
@@ -226,7 +226,7 @@ describe('SELECT', () => {
 });
 
 describe('CLIENT', () => {
-  it('tells and takes names', async () => {
+  it('sets and reports the names of the connection and its library', async () => {
     const client = await open();
     expect(await client.command('CLIENT', 'GETNAME')).toBe(null);
     expect(await client.command('CLIENT', 'SETNAME', 'worker-1')).toBe('OK');
@@ -282,7 +282,7 @@ describe('CLIENT', () => {
     await client.untilClosed();
   });
 
-  it('answers only what the client wants answered', async () => {
+  it('REPLY SKIP and REPLY OFF suppress replies', async () => {
     const client = await open();
     client.write(
       Buffer.concat([
@@ -331,7 +331,7 @@ describe('CLIENT', () => {
     expect([await first.next(), await first.next(), await second.next()]).toEqual(['OK', 'OK', 'OK']);
   });
 
-  it('refuses what there is not, in words that clients pass over', async () => {
+  it('rejects unknown subcommands, and accepts NO-EVICT and NO-TOUCH', async () => {
     const client = await open();
     expect(await client.command('CLIENT', 'MAINT_NOTIFICATIONS', 'ON')).toEqual(
       error("ERR unknown subcommand 'MAINT_NOTIFICATIONS'. Try CLIENT HELP."),
@@ -403,7 +403,7 @@ describe('INFO and CONFIG', () => {
     expect(textOf(await client.command('INFO', 'nosuch'))).toBe('');
   });
 
-  it('counts a refused call as nothing else, and one that failed as a call', async () => {
+  it('counts a rejected command only in rejected_calls, and a failed one in calls too', async () => {
     const client = await open();
     await client.command('GET');
     await client.command('SET', 'a', '1');
@@ -452,7 +452,7 @@ describe('INFO and CONFIG', () => {
 });
 
 describe('SLOWLOG, LATENCY, DEBUG', () => {
-  it('keep what took long, within their bounds', async () => {
+  it('record slow commands, with bounded entries and arguments', async () => {
     const client = await open();
     await client.command(
       'CONFIG',
@@ -490,7 +490,7 @@ describe('SLOWLOG, LATENCY, DEBUG', () => {
     expect(JSON.stringify(await client.command('SLOWLOG', 'GET', '1'))).not.toContain('x'.repeat(129));
   });
 
-  it('DEBUG knows SLEEP alone', async () => {
+  it('DEBUG rejects SEGFAULT and an invalid time for SLEEP', async () => {
     const client = await open();
     expect(await client.command('DEBUG', 'SEGFAULT')).toEqual(
       error("ERR unknown subcommand 'SEGFAULT'. Try DEBUG HELP."),
@@ -526,7 +526,7 @@ describe('WAIT, ROLE, MEMORY, ACL, SHUTDOWN', () => {
     expect(await client.command('WAIT', '1', '-1')).toEqual(error('ERR timeout is negative'));
   });
 
-  it('ROLE says that a leader leads', async () => {
+  it('ROLE reports a leader as master', async () => {
     const client = await open();
     expect(await client.command('ROLE')).toEqual(['master', 0, []]);
   });

@@ -27,7 +27,7 @@ describe('pipelined requests', () => {
     expect(replies).toEqual(['OK', 'PONG', '1', 2, expect.any(RespError), '2']);
   });
 
-  it('are not answered past one that is still open', async () => {
+  it('get no reply while an earlier request is pending', async () => {
     const { node, connect } = await openServer();
     const client = await connect();
     node.holding = true;
@@ -274,7 +274,7 @@ describe('bad input', () => {
     expect(await client.command('SET', 'a', Buffer.alloc(1000))).toBe('OK');
   });
 
-  it('logs each command once that Quoin does not have, and no other words', async () => {
+  it('logs an unknown command once, unless its name is malformed', async () => {
     const logged: unknown[] = [];
     const logger = { ...SILENT_LOGGER, warn: (fields: object) => void logged.push(fields) };
     const client = await (await openServer({ logger })).connect();
@@ -302,7 +302,7 @@ describe('bad input', () => {
     );
   });
 
-  it('refuses a wrong number of words', async () => {
+  it('rejects a wrong number of arguments', async () => {
     const { connect } = await openServer();
     const client = await connect();
     for (const words of [['GET'], ['GET', 'a', 'b'], ['SET', 'a'], ['ECHO'], ['PING', 'a', 'b']]) {
@@ -325,7 +325,7 @@ describe('bad input', () => {
     expect(await other.command('GET', 'a')).toBe(null);
   });
 
-  it('keeps an argument that ends in the middle of nowhere from reaching the node', async () => {
+  it('drops a request whose connection ends within an argument', async () => {
     const { node, connect } = await openServer();
     node.recording = true;
     const client = await connect();

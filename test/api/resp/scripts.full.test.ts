@@ -94,7 +94,7 @@ describe('scripts', () => {
     expect(reply).toBeInstanceOf(RespError);
   });
 
-  it('tell their keys', async () => {
+  it('report their keys through COMMAND GETKEYS', async () => {
     const client = await (await openServer()).connect();
     expect(await client.command('COMMAND', 'GETKEYS', 'EVAL', 'x', '2', 'a', 'b', 'c')).toEqual(['a', 'b']);
   });

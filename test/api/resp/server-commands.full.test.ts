@@ -62,7 +62,7 @@ describe('MONITOR', () => {
       return [replies, lines];
     }));
 
-  it('needs all keys and buckets, and ends with the right', async () => {
+  it('requires access to all keys and buckets, and stops when its right is revoked', async () => {
     const { connect } = await openServer();
     const [admin, monitor] = [await connect(), await connect()];
     await run(admin, 'ACL SETUSER u on nopass +@all ~app:*');

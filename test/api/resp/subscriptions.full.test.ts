@@ -86,7 +86,7 @@ async function eventsAt(address: string): Promise<unknown[]> {
   }
 }
 
-it('tells a subscriber of changes of keys, as by Redis', async () => {
+it('a subscriber gets the same keyspace events as from Redis', async () => {
   const server = await openServer();
   expect(await eventsAt(server.address)).toEqual(await eventsAt(`127.0.0.1:${redis.port}`));
 });
@@ -206,7 +206,7 @@ describe('a subscriber', () => {
 });
 
 describe('a user', () => {
-  it('has only the channels that its rules name, and a subscriber ends with them', async () => {
+  it('may use only the channels in its rules, and is disconnected when it loses a subscribed one', async () => {
     const { connect } = await openServer();
     const [administrator, client, other] = [await connect(), await connect(), await connect()];
     const setUser = (...rules: string[]) => administrator.command('ACL', 'SETUSER', 'ada', ...rules);

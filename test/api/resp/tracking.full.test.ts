@@ -100,7 +100,7 @@ describe('a client that keeps keys', () => {
     expect(await client.command('GET', 'a')).toBeNull();
   });
 
-  it('is told of an old value behind it', async () => {
+  it('gets the invalidation after the reply if the key changed during its read', async () => {
     const server = await openServer();
     const [client, writer] = await openPair(server);
     server.node.holding = true;
@@ -158,7 +158,7 @@ describe('a client that keeps keys', () => {
     expect(await client.next()).toEqual(forget('a'));
   });
 
-  it('chooses what it keeps', async () => {
+  it('selects the tracked keys with OPTIN, OPTOUT and CLIENT CACHING', async () => {
     const server = await openServer();
     const [client, writer] = await openPair(server, 'OPTIN');
     client.write(
@@ -205,7 +205,7 @@ describe('a client that keeps keys', () => {
     expect(await client.next()).toEqual(forget('a'));
   });
 
-  it('keeps nothing of eventual buckets, nor what may be old', async () => {
+  it('gets an invalidation at once after a stale or eventual read', async () => {
     const server = await openServer();
     server.node.store.create({ name: 'eventual', replication: 'quorum', engine: 'memory', ttlMs: 0 });
     const [client, writer] = await openPair(server);
@@ -217,7 +217,7 @@ describe('a client that keeps keys', () => {
     });
   });
 
-  it('is shown to others', async () => {
+  it('appears in CLIENT INFO and INFO until it disconnects', async () => {
     const server = await openServer();
     const [client, other] = await openPair(server);
     await client.command('GET', 'a');
@@ -231,7 +231,7 @@ describe('a client that keeps keys', () => {
   });
 });
 
-it('a user hears of the keys alone that it may list and read', async () => {
+it('BCAST requires access to its prefix, and closes the connection when that is revoked', async () => {
   const { connect } = await openServer();
   const [administrator, client] = [await connect(), await connect()];
   await administrator.command('ACL', 'SETUSER', 'ada', 'on', 'nopass', '~app:*', '+@all');

@@ -139,7 +139,7 @@ describe('MULTI and EXEC', () => {
 });
 
 describe('a transaction whose first command does not begin with its key', () => {
-  it('goes where the keys are', async () => {
+  it('is routed by the keys of that command', async () => {
     const { node, connect } = await openSpreadServer();
     const client = await connect();
     node.recording = true;

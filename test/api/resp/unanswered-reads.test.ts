@@ -74,7 +74,7 @@ describe('a write of a key in an eventual bucket', () => {
     expect(await client.replies(3)).toEqual([0, null, 'OK']);
   });
 
-  it('waits for reads of many keys, and as one of many', async () => {
+  it('waits for MGET and DBSIZE, also as part of an MSET', async () => {
     const { client, ...server } = await openEventual();
     const { node } = server;
     pipeline(client, 'MGET left right', 'MSET other 1 right 2', 'DBSIZE', 'SET new 1');
@@ -91,7 +91,7 @@ describe('a write of a key in an eventual bucket', () => {
     expect(await client.replies(4)).toEqual([[null, null], 'OK', 2, 'OK']);
   });
 
-  it('waits for nothing when other keys are read, or its own behind it', async () => {
+  it('does not wait for reads of other keys, or for later reads of its own', async () => {
     const { client, node } = await openEventual();
     const commands = Array.from({ length: 500 }, (_, i) => [`GET read${i}`, `SET written${i} 1`]).flat();
     pipeline(client, ...commands, 'GET written7');
@@ -114,7 +114,7 @@ describe('a write of a key in an eventual bucket', () => {
     await client.untilClosed();
   });
 
-  it('keeps no connection whose client has gone', async () => {
+  it('does not keep a connection open that its client has reset', async () => {
     const { client, ...server } = await openEventual();
     const { node } = server;
     const other = await server.connect();

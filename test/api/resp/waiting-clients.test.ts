@@ -18,7 +18,7 @@ test('clients that come while a node loads are answered once it serves', async (
   early.close();
 });
 
-test('clients that wait for a node that cannot start are let go', async () => {
+test('waiting clients are disconnected if the node cannot start', async () => {
   const [port = 0] = await freePorts(1);
   const waiting = await WaitingClients.at(`127.0.0.1:${port}`, 10);
   const early = await RespSocket.connect(`127.0.0.1:${port}`);

@@ -84,7 +84,7 @@ describe('a slash command', () => {
     expect(rejection('get --all')).toContain('unknown option --all');
   });
 
-  test('takes what follows a lone -- as it is', () => {
+  test('takes the text after a lone -- literally', () => {
     expect(put('put k -- --bucket "x')).toEqual({ bucket: 'default', key: 'k', value: '--bucket "x' });
     expect(put('put --bucket b -- --k "v"')).toEqual({ bucket: 'b', key: '--k', value: '"v"' });
     expect(parseSlackCommand('get -- "k"')).toEqual({ verb: 'get', bucket: 'default', key: '"k"' });

@@ -210,7 +210,7 @@ describe('a key', () => {
     );
   });
 
-  test('that is absent is told so, with the code and the remedy', async () => {
+  test('that is absent gets NOT_FOUND with a remedy', async () => {
     for (const text of ['get nothing', 'del nothing']) {
       const message = await kv(text);
       expect(message.response_type).toBe('ephemeral');
@@ -313,7 +313,7 @@ describe('an answer', () => {
     expect((await kv('help')).response_type).toBe('ephemeral');
   });
 
-  test('tells of a node that does not serve', async () => {
+  test('reports that the node is stopping or has failed', async () => {
     node.phase = { phase: 'stopping', reason: 'the node is stopping' };
     expect(shown(await kv('get k'))).toContain('SHUTTING_DOWN');
     node.phase = { phase: 'failed', reason: 'the disk is gone' };
@@ -452,7 +452,7 @@ describe('a permission', () => {
     expect(await outcome('get k')).toBe('NOT_PERMITTED');
   });
 
-  test('that is missing refuses politely, to the one who asked, and tells nothing of buckets', async () => {
+  test('that is missing gives a private error, which does not reveal whether the bucket exists', async () => {
     await open({ permissions: [], responseType: 'in_channel' });
     node.recording = true;
     const known = await kv('get k');
