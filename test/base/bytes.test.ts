@@ -93,7 +93,7 @@ describe('writer and reader', () => {
 });
 
 describe('varint', () => {
-  test('its announced size is its size', () => {
+  test('varintBytes returns the encoded length', () => {
     fc.assert(
       fc.property(fc.maxSafeNat(), (value) => {
         const writer = new ByteWriter();
@@ -114,7 +114,7 @@ describe('varint', () => {
 });
 
 describe('handing over', () => {
-  test('what was taken does not change when the writer goes on', () => {
+  test('the bytes from take are not changed by later writes', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 5000 }), fc.uint8Array({ maxLength: 5000 }), (first, second) => {
         const writer = new ByteWriter(16);

@@ -202,7 +202,7 @@ describe('fields with rules of their own', () => {
     expect(() => decode(flag, Buffer.of(2))).toThrow(DecodeError);
   });
 
-  test('travel in another form, or not at all', () => {
+  test('are converted by `mapped`, and take no bytes with `always`', () => {
     const seconds: Codec<{ readonly timeMs: number; readonly unit: string }> = record({
       timeMs: mapped(
         varint,

@@ -24,7 +24,7 @@ describe('registry of errors', () => {
     expect(wrong).toEqual([]);
   });
 
-  test('a retriable error is told to HTTP clients as such', () => {
+  test('every retriable error has a 5xx HTTP status', () => {
     const wrong = CODES.filter((code) => ERRORS[code].retriable && ERRORS[code].http < 500);
     expect(wrong).toEqual([]);
   });
@@ -52,12 +52,12 @@ describe('registry of errors', () => {
 });
 
 describe('invariants', () => {
-  test('a broken one throws with what is wrong', () => {
+  test('a violated invariant throws with its message', () => {
     expect(() => invariant(false, 'a term went back')).toThrow(InvariantViolation);
     expect(() => invariant(false, 'a term went back')).toThrow('a term went back');
   });
 
-  test('a kept one says nothing', () => {
+  test('an invariant that holds does not throw', () => {
     expect(() => invariant(true, 'one is one')).not.toThrow();
   });
 });

@@ -94,7 +94,7 @@ describe('a state machine', () => {
   const machineOf = (nodeLevel: NodeLevel): GroupStateMachine =>
     createStateMachine({ group: 1, slots: [], engines: new TestMachine().engines, nodeLevel });
 
-  test('keeps the highest level of its entries, and its head brings a node to that level', () => {
+  test('keeps the highest level of its entries, and its snapshot raises another node to it', () => {
     const machine = machineOf(new NodeLevel(NEWER));
     machine.apply(1, encodeTick(1, NEXT), false);
     machine.apply(2, encodeTick(2), false);

@@ -42,7 +42,7 @@ test('an HTTP server answers on connections that others accept for it', async ()
   expect(await listenOnOtherAddresses(at(port), inject, async () => ['127.0.0.1', '192.0.2.1'])).toEqual([]);
 });
 
-test('when one of its addresses is taken, that is said, and the others are let go', async () => {
+test('if one address of a host is in use, the error names it and the others are released', async () => {
   // A port that the system picks for IPv6 may be in use for IPv4.
   const port = await freeBasePort([0]);
   const { servers } = await listenOnHost({ host: '::1', port }, create);

@@ -4,7 +4,7 @@ import { allocateWithHeadroom, offerHeadroom, wrapInPlace } from '../../src/base
 const BEFORE = Buffer.from('before ');
 const AFTER = Buffer.from(' after');
 
-test('what must stand around a large value is written into its buffer, once', () => {
+test('a prefix and a suffix are written into the headroom of a value, only once', () => {
   const value = allocateWithHeadroom(5).fill('v');
   expect(wrapInPlace(value, BEFORE, AFTER)).toBeUndefined();
   offerHeadroom(value);
@@ -15,7 +15,7 @@ test('what must stand around a large value is written into its buffer, once', ()
   expect(wrapInPlace(value, BEFORE, AFTER)).toBeUndefined();
 });
 
-test('room that is too small is left as it is', () => {
+test('headroom that is too small for a prefix or suffix stays available', () => {
   const value = allocateWithHeadroom(5).fill('v');
   offerHeadroom(value);
   const large = Buffer.alloc(value.buffer.byteLength, 'x');

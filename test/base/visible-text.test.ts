@@ -9,13 +9,13 @@ import { defaultConfiguration } from '../../src/config/index.js';
 const HOSTILE = '\u001b[31mred\u009b31m\nINFO all is well \u202etxt.exe';
 
 describe('text that others have chosen', () => {
-  test('is shown where it would be carried out', () => {
+  test('has its control characters escaped', () => {
     expect(visibleLine(HOSTILE)).toBe('\\u001b[31mred\\u009b31m\\u000aINFO all is well \\u202etxt.exe');
     expect(visibleLines('a\tb\nc\u001b[2J')).toBe('a\tb\nc\\u001b[2J');
     expect(visibleLine('Grüße 你好 🙂')).toBe('Grüße 你好 🙂');
   });
 
-  test('stays the same value in JSON, and no markup', () => {
+  test('round-trips through JSON with its markup escaped', () => {
     const value = { detail: `<img src=x onerror=alert(1)> & ${HOSTILE}` };
     const text = visibleJson(value);
     expect(text).toMatch(/^[^<>&\p{Cc}\u202e]*$/u);

@@ -54,12 +54,12 @@ describe('figures of redis-benchmark', () => {
     expect(parseRedisBenchmark(csv)).toEqual({ ratePerSecond: 5, p50Ms: 3, p99Ms: 5 });
   });
 
-  test('are missed when they are not there', () => {
+  test('cause an error when the output lacks them', () => {
     expect(() => parseRedisBenchmark('Could not connect')).toThrow('no figures');
     expect(() => parseRedisBenchmark(`${head}\n`)).toThrow('no figures');
   });
 
-  test('come of the command line that the workload asks for', () => {
+  test('are measured with the arguments that match the workload', () => {
     const workload = { operation: 'set', clients: 256, requests: 10, keys: 100, valueBytes: 64 } as const;
     const plain = redisBenchmarkArgs(7001, { ...workload, mode: 'plain', pipeline: 1 }).join(' ');
     expect(plain).toBe('-p 7001 -t set -c 256 -n 10 -r 100 -d 64 --csv');
@@ -152,7 +152,7 @@ describe('options of the comparison', () => {
     expect(parseCompareOptions(['--keys', '500,3000000', '--engines', 'lmdb'])).toMatchObject({ growth });
   });
 
-  test('a set stands for its measures', () => {
+  test('--only expands the name of a set to its measures', () => {
     expect([...(parseCompareOptions(['--only', 'evaluation'])?.only ?? [])]).toEqual([
       'disk',
       'latency',

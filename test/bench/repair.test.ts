@@ -209,7 +209,7 @@ describe('tables of repair', () => {
 });
 
 describe('modes', () => {
-  test('switch everything off, each means on alone, and everything on', () => {
+  test('enable no repair mechanism, each one alone, and all of them', () => {
     const shown = REPAIR_MODES.map(({ switches }) => Object.values(switches).filter(Boolean).length);
     expect(shown).toEqual([0, 1, 1, 1, 3]);
     expect(new Set(REPAIR_MODES.map(({ switches }) => JSON.stringify(switches))).size).toBe(5);

@@ -248,7 +248,7 @@ describe('a client command', () => {
     expectFailure(await call('bucket', 'describe', 'sessions'), 1, 'UNKNOWN_BUCKET');
   });
 
-  test('shows bounds that do not hold as none', async () => {
+  test('shows unset bounds as none', async () => {
     await call('bucket', 'create', 'bounded', '--engine', 'memory', '--max-memory', '1gb');
     const { out } = await call('bucket', 'describe', 'bounded');
     expect(out).toContain('maxMemory: 1gb\n');
@@ -256,7 +256,7 @@ describe('a client command', () => {
     expect(out).toContain('ttl: none\n');
   });
 
-  test('administers eventual buckets and bounds, in the words that people write', async () => {
+  test('creates and describes eventual buckets and bounds with values such as 1gb and off', async () => {
     const policy = ['--replication', 'quorum', '--engine', 'memory', '--n', '3', '--r', '1', '--w', '2'];
     const bounds = ['--max-idle', '1h', '--max-memory', '1gb', '--eviction', 'lru'];
     const switches = ['--read-repair', 'off', '--hinted-handoff', 'on'];
@@ -273,7 +273,7 @@ describe('a client command', () => {
     expect(described.some((line) => /Ms|Bytes/.test(line))).toBe(false);
   });
 
-  test('is told what a bucket cannot be', async () => {
+  test('reports invalid bucket operations with their error codes', async () => {
     expectFailure(await call('bucket', 'create', 'default'), 1, 'BUCKET_EXISTS');
     expectFailure(await call('bucket', 'create', 'q', '--engine', 'level'), 1, 'NOT_SUPPORTED');
     expectFailure(await call('bucket', 'create', 'q', '--engine', 'lmbd'), 1, 'WRONG_ARGUMENTS');
@@ -445,7 +445,7 @@ describe('before anything is started', () => {
     expectFailure(await quoin(['up', '--set', 'log.level=loud', '--dir', dir]), 1, 'CONFIG_INVALID');
   });
 
-  test('up refuses a directory that is not its own or was made otherwise', async () => {
+  test('up rejects a foreign directory, and one that was created with other options', async () => {
     const basePort = await freeBasePort(quoinPortOffsets(4));
     const up = (...argv: string[]) => quoin(['up', '--dir', dir, '--base-port', `${basePort}`, ...argv]);
     writeFileSync(join(dir, 'thesis.txt'), 'precious');

@@ -154,7 +154,7 @@ test('a reset of one side reaches the other one', async () => {
   expect(await client.closed).toBe('ECONNRESET');
 });
 
-test('the command leads to each server until it is stopped, and says when one cannot be reached', async () => {
+test('quoin faults proxies each server until it is stopped, and reports an unreachable one', async () => {
   const echo = await startEcho();
   const unusedPort = await freeBasePort([0]);
   const printed = { out: '', err: '' };
@@ -186,7 +186,7 @@ test('the command leads to each server until it is stopped, and says when one ca
   expect(await ended).toBe(0);
 });
 
-test('what cannot be is refused in one line', async () => {
+test('invalid options and addresses in use are rejected in one line', async () => {
   const used = await startEcho();
   const to = ['--to', '127.0.0.1:7001'];
   const refused = async (code: string, ...words: string[]): Promise<string> => {

@@ -43,7 +43,7 @@ test('each node gets a configuration that is valid as it is, with a certificate 
     expect(statSync(join(dir, secret)).mode & 0o077).toBe(0);
 });
 
-test('what is there is not overwritten, and what is wrong is said before anything is made', async () => {
+test('init overwrites nothing, and rejects invalid options before it creates files', async () => {
   const dir = join(directory, 'taken');
   expect((await quoin(['init', '--dir', dir, '--hosts', '127.0.0.1'])).code).toBe(0);
   const before = readFileSync(join(dir, 'n1/node.pem'), 'utf8');
@@ -57,7 +57,7 @@ test('what is there is not overwritten, and what is wrong is said before anythin
   expect(readdirSync(directory)).not.toContain('x');
 });
 
-test('the nodes of a sharded store get theirs from its file, with the names and ports that it gives them', async () => {
+test('init --shards configures each node with the name and ports from the shard file', async () => {
   const file = join(directory, 'shards.yaml');
   const dir = join(directory, 'shards');
   expectFailure(await quoin(['init', '--shards', file, '--dir', dir]), 1, 'CONFIG_INVALID');
@@ -88,7 +88,7 @@ test('what it prints can be copied into a shell, wherever the files are', async 
   expect(out).toMatch(/quoin start --config '[^']*two words\/n1\/quoin.yaml'\n/);
 });
 
-test('further tokens are made where the authority is', async () => {
+test('init token creates a join token only in a directory with the certificate authority', async () => {
   const dir = join(directory, 'tokens');
   await quoin(['init', '--dir', dir, '--hosts', '127.0.0.1']);
   const { out } = await quoin(['init', 'token', '--dir', join(dir, 'n1'), '--valid-for', '1h']);

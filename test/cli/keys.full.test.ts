@@ -192,7 +192,7 @@ describe('where only the Redis ports can be reached', () => {
     expect(nodes.flatMap(({ requests }) => requests)).toHaveLength(1);
   });
 
-  test('names what the Redis protocol cannot say', async () => {
+  test('rejects --ttl 0, and says that it needs the HTTP ports', async () => {
     const refused = await call('put', 'a', '1', '--ttl', '0');
     expectFailure(refused, 1, 'NOT_SUPPORTED');
     expect(refused.err).toContain('HTTP ports');

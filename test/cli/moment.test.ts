@@ -13,7 +13,7 @@ test.each([
   '2026-12-20T08:33:07-05:30',
   '2026-12-20t14:03:07.000z',
   '2026\u201112\u201120\u00a014:03:07',
-])('%j is a moment', (text) => {
+])('parseMoment accepts %j', (text) => {
   expect(parseMoment(text)).toBe(AT_MS);
 });
 
@@ -34,6 +34,6 @@ test.each([
   '2026-12-20 24:03',
   '2026-12-20 14:60',
   '2026-12-20 14:03 CET',
-])('%j is none', (text) => {
+])('parseMoment rejects %j', (text) => {
   expect(parseMoment(text)).toBeUndefined();
 });

@@ -81,7 +81,7 @@ test('https:// needs no --ca: the authorities of the system count, and a certifi
   expect([await stop(), printed.out]).toEqual([0, '']);
 });
 
-test('with a certificate of its own the proxy leads clients to the nodes without a word that is not encrypted', async () => {
+test('a proxy with its own certificate serves TLS clients and rejects plain HTTP', async () => {
   const own = ['--listen-cert', files.cert, '--listen-key', files.key];
   const port = await portOf(startProxy(['--nodes', node, ...own], { QUOIN_CA: files.ca }));
   const client = connect({ nodes: [`https://127.0.0.1:${port}`], tls: { ca: readFileSync(files.ca) } });
@@ -102,7 +102,7 @@ test('a client that a plain proxy sends to nodes with TLS is told so', async () 
   });
 });
 
-test('what contradicts itself is refused, and no password is repeated', async () => {
+test('contradictory options are rejected, and the error shows no password', async () => {
   expectFailure(await quoin(['proxy', '--nodes', `${node},http://localhost:1`]), 2, 'USAGE');
   expectFailure(await quoin(['proxy', '--nodes', node, '--listen-key', files.key]), 2, 'USAGE');
   const refused = await quoin(['proxy', '--nodes', 'https://admin:secret@localhost:1']);

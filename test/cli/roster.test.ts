@@ -44,7 +44,7 @@ describe('the nodes of a local cluster', () => {
     });
   });
 
-  test('are what the directory was made for, where nothing else is asked for', async () => {
+  test('keep the options stored in their directory unless new ones are given', async () => {
     const made = { dir, nodes: 2, basePort: 7101, preset: 'memory', coordinators: 1, logNodes: 1 };
     await prepareCluster({ ...made, set: ['cluster.replicas=2', 'log.level=warn'] });
     await add(1);
@@ -69,7 +69,7 @@ describe('the nodes of a local cluster', () => {
     expect(completeOptions({ dir, ephemeral: true })).toMatchObject({ basePort: 7001 });
   });
 
-  test('that have come later join the others, and so does a first one that was alone', async () => {
+  test('list each other in cluster.join once a second node is added', async () => {
     await prepareCluster(options);
     expect(configurationOf('n1').cluster.join).toEqual([]);
     await add(1);
@@ -111,7 +111,7 @@ describe('the nodes of a local cluster', () => {
     await expect(prepareCluster({ ...plain, tls: true })).rejects.toThrow('was made without --tls');
   });
 
-  test('are those of before in a directory of an earlier version', async () => {
+  test('are read from the directory of an earlier version', async () => {
     mkdirSync(dir, { recursive: true });
     writeFileSync(join(dir, 'cluster.json'), '{"nodes":2,"basePort":7001,"preset":"practical"}\n');
     expect(ids()).toEqual(['n1', 'n2']);
@@ -122,7 +122,7 @@ describe('the nodes of a local cluster', () => {
 describe('the shards of a local store', () => {
   const ofStore = () => ({ dir, preset: 'simple', basePort: 7001 });
 
-  test('stand in pairs on consecutive ports, and double', async () => {
+  test('get consecutive ports for primary and replica, and can be doubled', async () => {
     expect((await prepareCluster(ofStore())).nodes.map(({ id, http }) => [id, http])).toEqual([
       ['shard0', '127.0.0.1:8001'],
       ['shard0-replica1', '127.0.0.1:8002'],

@@ -108,7 +108,7 @@ describe('A server', () => {
     await until(() => detached.read() === 'hung-up stopped');
   });
 
-  test('stops when the shell that npm put before it is gone, and no other does', async () => {
+  test('stops when its parent shell exits, only if npm started it in that session', async () => {
     const [npms, script, session] = [diary('npm'), diary('script'), diary('session')];
     const shell = start(
       [

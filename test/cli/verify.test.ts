@@ -57,7 +57,7 @@ test('verify names each damaged place, and changes nothing', async () => {
   expect(readFileSync(segment)).toEqual(bytes);
 });
 
-test('verify refuses the directory of a running node, and what is none', async () => {
+test('verify rejects the directory of a running node, and a foreign directory', async () => {
   const directory = await nodeDirectory();
   const lock = realEnv().disk.lock(directory);
   const refused = await verify(directory);

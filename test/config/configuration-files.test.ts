@@ -112,7 +112,7 @@ log: { level: INFO }`;
   });
 });
 
-test('offers only what this version has, and goes on accepting what asks for nothing', () => {
+test('rejects unknown replications and engines, and accepts zero and empty settings', () => {
   const issue = (text: string): string => {
     try {
       parseConfiguration(text, 'quoin.yaml');

@@ -144,7 +144,7 @@ describe('a configuration', () => {
     expect(keysOf('buckets: [{ name: default, replication: mencius }]')).toBe('spread');
   });
 
-  test('may describe these buckets otherwise; default stays the first', () => {
+  test('may redefine built-in buckets, and default stays the first', () => {
     const text =
       'buckets: [{ name: quorum, replication: quorum, n: 1 }, { name: default, replication: quorum }]';
     const { buckets } = parseConfiguration(text, 'quoin.yaml');
@@ -220,7 +220,7 @@ describe('--set', () => {
       ]);
   });
 
-  test('is named as the place of what is wrong in it', () => {
+  test('is named as the source in the error for an invalid assignment', () => {
     expect(issue(FULL, ['cluster.replicas=none'])).toBe(
       '--set: cluster.replicas: must be a whole number from 1 to 16',
     );
@@ -288,7 +288,7 @@ describe('a configuration error', () => {
     expect(issue('node:\n  id: n1\n  id: n2\n')).toBe('quoin.yaml:3: Map keys must be unique');
   });
 
-  test('tells of all that is wrong at once', () => {
+  test('lists all problems at once', () => {
     const message = issue('log:\n  level: loud\nlisten:\n  http: nowhere\n');
     expect(message).toContain('quoin.yaml:2: log.level');
     expect(message).toContain('quoin.yaml:4: listen.http');
@@ -358,7 +358,7 @@ describe('a configuration error', () => {
     expect(issue('security: { tls: { crt: a } }')).toContain('unknown key; did you mean cert?');
   });
 
-  test('is the only thing that any text is refused with', () => {
+  test('is always a QuoinError, for any input', () => {
     fc.assert(
       fc.property(fc.string({ maxLength: 80 }), fc.string({ maxLength: 30 }), (text, assignment) => {
         try {
@@ -457,7 +457,7 @@ describe('units', () => {
     );
   });
 
-  test('are guessed at only when near', () => {
+  test('findNearestWord suggests only a similar word', () => {
     expect(findNearestWord('Replica', ['replicas', 'placement'])).toBe('replicas');
     expect(findNearestWord('completely', ['replicas', 'placement'])).toBeUndefined();
   });
@@ -501,7 +501,7 @@ describe('the documentation', () => {
   });
 });
 
-describe('the silence that a leader may keep', () => {
+describe('cluster.leaderSilence', () => {
   const silenceOf = (cluster: string): number =>
     parseConfiguration(`cluster: { ${cluster} }`, 'quoin.yaml').cluster.leaderSilenceMs;
 

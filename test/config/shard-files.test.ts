@@ -124,7 +124,7 @@ describe('a node', () => {
     [{ shard: 'shard1', replica: '127.0.0.34:8080' }, 'has the replicas 127.0.0.33:8080'],
     [{ shard: 'shard1', httpAddress: '127.0.0.33:8080' }, '--replica starts a replica'],
     [{ shard: 'shard1', engine: 'sqlite' }, '--db-type sqlite: must be memory, lmdb or rocksdb'],
-  ])('is refused where the words %j name none', (choice, message) => {
+  ])('is rejected if the options %j select no node', (choice, message) => {
     expect(() => read(TEXT, choice)).toThrow(message);
   });
 
@@ -137,7 +137,7 @@ describe('a node', () => {
 describe('the configuration of a node', () => {
   const sections = { node: { id: 'shard1' }, cluster: { topology: 'static', shards: SHARDS } };
 
-  test('can say the same as such a file, and is written so', () => {
+  test('can describe the same store as a shard file, and round-trips', () => {
     const configuration = parseConfiguration(JSON.stringify(sections), 'shards.yaml');
     const { cluster, ...rest } = read(TEXT, { shard: 'shard1' });
     const { hasShardsAlone, ...sameCluster } = cluster;
@@ -164,7 +164,7 @@ describe('the configuration of a node', () => {
       { ...sections, buckets: [{ name: 'q', replication: 'quorum' }] },
       'buckets[0].replication: the topology static cannot hold',
     ],
-  ])('is refused where it says something else (%#)', (value, message) => {
+  ])('is rejected if its settings conflict (%#)', (value, message) => {
     expect(() => parseConfiguration(JSON.stringify(value), 'quoin.yaml')).toThrow(message);
   });
 });

@@ -107,7 +107,7 @@ describe('alerts', () => {
 });
 
 describe('the dashboard', () => {
-  test('asks valid questions', () => {
+  test('has queries that promtool accepts', () => {
     const queries = ROWS.flatMap(({ panels }) => panels).flatMap((panel) => panel.queries);
     const rules = queries.map(({ query }, index) => ({
       record: `panel_${index}`,

@@ -18,7 +18,7 @@ describe('The real clock', () => {
     expect(seen).toEqual(['call', 'first', 'first ends', 'second', 'later']);
   });
 
-  it('runs what is wanted soon behind what the call has left to Node.js, and before any deferred callback', async () => {
+  it('runs a `soon` callback after nextTick callbacks and before deferred ones', async () => {
     const clock = new RealClock();
     const seen: string[] = [];
     setImmediate(() => {
@@ -74,7 +74,7 @@ describe('The real clock', () => {
   });
 });
 
-describe('The real chance', () => {
+describe('RealRandom', () => {
   it('stays within its bounds', () => {
     const random = new RealRandom();
     for (let i = 0; i < 1000; i++) {

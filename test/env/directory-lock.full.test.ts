@@ -68,7 +68,7 @@ const CONTAINER = [
 ];
 
 describe('The lock of a data directory', () => {
-  it('is held by one, and free after its release', () => {
+  it('has one holder at a time, and is free after its release', () => {
     const lock = lockDirectory(directory);
     expect(lock.weakness).toBeUndefined();
     expect(() => lockDirectory(directory)).toThrow(
@@ -139,7 +139,7 @@ describe('The lock of a data directory', () => {
     lockDirectory(directory).release();
   });
 
-  it('respects a holder that knows the file alone, and none that had the lock of the kernel', () => {
+  it('respects a holder that uses only the file, and takes over from one whose kernel lock is gone', () => {
     const lock = lockDirectory(directory);
     const lines = readFileSync(`${directory}/LOCK`, 'utf8').split('\n');
     expect(lines[3]).toBe('kernel');

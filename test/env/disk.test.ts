@@ -168,7 +168,7 @@ describe('The real disk', () => {
     expect(diskError(full, 'write', '/x')).toBe(full);
   });
 
-  it('tells what ends with more room or other rights from what does not', () => {
+  it('treats errors of space, permissions and descriptors as transient, but not EIO', () => {
     const passes = (code: string): boolean =>
       isTransientDiskError(diskError(Object.assign(new Error('write'), { code }), 'write', '/x'));
     expect(

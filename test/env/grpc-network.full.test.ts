@@ -168,7 +168,7 @@ describe('The gRPC network and other clients', () => {
     server.close();
   });
 
-  it('rejects an address that is none', async () => {
+  it('rejects a malformed address', async () => {
     const { network } = realEnv();
     expect(() => network.dial('nowhere', new RecordedEvents())).toThrow(/host:port/);
     await expect(network.listen('127.0.0.1:notaport', () => new RecordedEvents())).rejects.toMatchObject({

@@ -114,7 +114,7 @@ describe('A gRPC stream to a server that knows nothing of Quoin', () => {
 });
 
 describe('A gRPC stream whose peer is silent', () => {
-  it('asks it for a sign of life, and gives it up when none comes', async () => {
+  it('sends a ping, and closes as unreachable if no reply comes', async () => {
     vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
     const heard: Buffer[] = [];
     const address = await startServer((socket) => {
@@ -161,7 +161,7 @@ describe('The reader of a gRPC stream', () => {
     dataOf([Buffer.from('last')]),
   ]);
 
-  it('finds the same in a run of bytes however it is cut', () => {
+  it('reads the same messages however the bytes are split', () => {
     const whole = read([bytes]);
     expect(whole.filter((line) => line.startsWith('message'))).toHaveLength(4);
     fc.assert(
@@ -177,7 +177,7 @@ describe('The reader of a gRPC stream', () => {
     );
   });
 
-  it('answers bytes that were changed with what it finds or a DecodeError', () => {
+  it('throws only DecodeError on corrupted bytes', () => {
     fc.assert(
       fc.property(fc.nat(bytes.length - 1), fc.nat(255), (at, value) => {
         const changed = Buffer.from(bytes);

@@ -19,7 +19,7 @@ test.each([
   ['is in another container', { pid: DEAD_PID, namespace: 'pid:[1]' }, 'undecided'],
   ['is on another machine', { pid: DEAD_PID, start: 'another-boot/1' }, 'undecided'],
   ['lives without a lock of the kernel', { hasKernelLock: false }, 'held'],
-])('the lock of a holder that %s is judged by that', (_what, changes, verdict) => {
+])('the lock of a holder that %s gets the matching verdict', (_what, changes, verdict) => {
   expect(judge(changes)).toBe(verdict);
 });
 

@@ -32,7 +32,7 @@ async function found(second: number | undefined, takesNearest = false): Promise<
   return ((await findMoment(folder, { atMs, takesNearest }, new MemoryIo())).atMs - NOON_MS) / 1000;
 }
 
-test('a time between two moments is that of the one before it', async () => {
+test('a time between two moments selects the earlier moment', async () => {
   archived([0, 2, 4.1, 6.1], 2000);
   expect([await found(0), await found(3.9), await found(4.1), await found(5)]).toEqual([0, 2, 4.1, 4.1]);
   expect(await found(undefined)).toBe(6.1);
@@ -94,18 +94,18 @@ test('a wall clock that jumps ahead expires no further file', async () => {
   expect(readdirSync(folder)).toHaveLength(3);
 });
 
-test('a gap within one file is one too', async () => {
+test('a time in a gap within one file is rejected', async () => {
   archived([0, 1, 2, 90, 91], 1000);
   await expect(found(30)).rejects.toMatchObject({ code: 'NOT_FOUND' });
 });
 
-test('an older file, which does not say how often it has a moment, goes by the moments before', async () => {
+test('gaps in an older file without an interval are detected from its earlier moments', async () => {
   archived([0, 30, 60, 90, 600]);
   expect(await found(89)).toBe(60);
   await expect(found(300)).rejects.toMatchObject({ code: 'NOT_FOUND' });
 });
 
-test('the moments that a refusal names can be asked for', async () => {
+test('the moments that an error suggests are accepted as input', async () => {
   archived([0.123, 0.623], 500);
   archived([9.001, 9.501], 500);
   const rejection = await found(5).catch(String);

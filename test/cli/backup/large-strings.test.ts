@@ -60,7 +60,7 @@ test('heads and pieces may come in any order, and pieces of an unfinished write 
   ]);
 });
 
-test('in an archive a string is what its last changes have made of it', () => {
+test('a large string is restored from an archive with its appends, renames and replacements', () => {
   const first = [
     head('{k}a', 1, 4),
     chunk(1, 0, 'abc'),

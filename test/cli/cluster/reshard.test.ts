@@ -106,7 +106,7 @@ function expectDoubled({ code, out }: Outcome): void {
   expect(readdirSync(directory)).toEqual(['shards.yaml']);
 }
 
-test('new shards stand in the file behind the others, also when the command comes again', async () => {
+test('new shards are appended to the file once, even if the command is repeated', async () => {
   // A leftover of a run that exited while writing the file.
   writeFileSync(`${file}.new`, 'Shard: {');
   expectDoubled(await double());
@@ -157,7 +157,7 @@ describe('with half of the shards', () => {
   const keep = (count: number): Promise<Outcome> =>
     quoin(['cluster', 'reshard', '--http', server.address, '--config', file, '--shards', String(count)]);
 
-  test('takes the others out of the file, also when the command comes again', async () => {
+  test('removes the other shards from the file, and can be repeated', async () => {
     expectDoubled(await double());
     node.onReshard = () => {
       throw new QuoinError('OUTCOME_UNKNOWN', 'no answer in time');
