@@ -20,7 +20,7 @@ function groupsOf({ buckets, slotOwners }: ClusterMap): (number | undefined)[] {
   return buckets.map(({ slot }) => (slot === undefined ? undefined : slotOwners[slot]));
 }
 
-test('buckets whose keys live together get slots of their own, in all groups by turns', () => {
+test('buckets whose keys live together get distinct slots, spread evenly over the groups', () => {
   let map = mapWith([
     { ...DEFAULT, keys: 'together' },
     { ...DEFAULT, name: 'spread' },
@@ -51,7 +51,7 @@ test('from level 2 on buckets go to the emptiest groups in rotation, and to any 
   expect(createAll(1, [3, 2])).toEqual([1, 2, 3, 1]);
 });
 
-test('the next bucket goes where one was dropped, and slots on their way count where they go', () => {
+test('a new bucket goes to the group of a dropped one, and migrating slots count for their target', () => {
   const three = ['default', 'b', 'c'].map((name) => ({ ...DEFAULT, name, keys: 'together' as const }));
   const map = mapWith(three);
   const [, dropped] = map.buckets;

@@ -80,7 +80,7 @@ describe('the map that a node knows', () => {
     expect(known.epoch).toBe(3);
   });
 
-  test('stays the first that was stored, whatever comes later', () => {
+  test('keeps its first map when storeFirst is called again', () => {
     const { disk } = manualEnv('first');
     disk.makeDirectory('/data');
     const known = new KnownMap(disk, '/data');

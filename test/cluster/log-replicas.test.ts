@@ -144,7 +144,7 @@ describe('a cluster with a node that keeps logs alone', () => {
     expect(cluster.groups).toEqual({ 0: 'n1 n2 l2 | ', 1: 'n1 n2 | l2', 2: 'n2 n1 | l2' });
   });
 
-  test('does not form of them alone', () => {
+  test('does not form without a storage node', () => {
     expect(() => formed(['l1', 'l2', 'l3'])).toThrow(/role storage.*hold no data/);
   });
 });

@@ -144,7 +144,7 @@ describe('the map as group 0 changes it', () => {
     expect(apply(state, { change: 'create-bucket', bucket: bucketNamed('a') }, 'first')).toEqual(first);
   });
 
-  test('goes on from what was encoded as it would have gone on itself', () => {
+  test('applies further changes identically after it is encoded and restored', () => {
     const anyChange: fc.Arbitrary<MapChange> = fc.oneof(
       fc.record({
         change: fc.constant('create-bucket' as const),
@@ -322,7 +322,7 @@ describe('an eventual bucket', () => {
 });
 
 describe('a node that comes back', () => {
-  test('with a new data directory is known by it, at its addresses, and as one that forgot', () => {
+  test('with a new data directory gets its new incarnation and addresses, and is marked `forgot`', () => {
     const state = freshState(3);
     const before = state.map.nodes[1]!;
     const back = { ...before, incarnation: 'fresh', resp: 'elsewhere:1', weight: 9, roles: ['log'] as const };
@@ -337,7 +337,7 @@ describe('a node that comes back', () => {
     expect(decodeMap(encodeMap(state.map))).toEqual(state.map);
   });
 
-  test('twice is not shut out by the first renewal when that comes late', () => {
+  test('twice keeps its newest incarnation when the first renewal arrives late', () => {
     const state = freshState(3);
     const before = state.map.nodes[1]!;
     const renew = (incarnation: string, replaces?: string): MapResponse =>
@@ -355,7 +355,7 @@ describe('a node that comes back', () => {
     expect(state.map.nodes[1]).toMatchObject({ incarnation: 'fourth' });
   });
 
-  test('with the same, or that is unknown, changes nothing', () => {
+  test('with the same incarnation or an unknown id is rejected', () => {
     const state = freshState(3);
     const [known] = state.map.nodes;
     const renew = (changes: Partial<NodeDescription>): string =>
@@ -377,7 +377,7 @@ describe('users', () => {
   });
   const namesIn = ({ map }: MapState): (string | undefined)[] => (map.users ?? []).map(({ name }) => name);
 
-  test('go together or not at all, and never the last one who may change them', () => {
+  test('are removed atomically, and the last administrator is never removed', () => {
     const state = freshState();
     expect(codeOf(apply(state, add(CLOSED_DEFAULT)))).toBe('NOT_PERMITTED');
     for (const user of [ADMINISTRATOR, CLOSED_DEFAULT, app])
@@ -389,7 +389,7 @@ describe('users', () => {
     expect(namesIn(state)).toEqual(['admin', 'default']);
   });
 
-  test('are changed by an older log as they were when it was written, and can be changed on after that', () => {
+  test('can lose the last administrator through an older log entry, and still be changed afterwards', () => {
     const state = freshState();
     apply(state, { change: 'set-user', user: { ...ADMINISTRATOR, revision: 0 } });
     apply(state, { change: 'set-user', user: { ...CLOSED_DEFAULT, revision: 0 } });
@@ -401,7 +401,7 @@ describe('users', () => {
 });
 
 describe('a node that has moved', () => {
-  test('is known by its new addresses, and by nothing else that it says', () => {
+  test('changes its addresses in the map, but not its weight or roles', () => {
     const state = freshState(3);
     const before = state.map.nodes[1]!;
     const addresses = { resp: 'new:7001', http: 'new:8001', grpc: 'new:9001' };
@@ -417,7 +417,7 @@ describe('a node that has moved', () => {
 });
 
 describe('an answer of group 0', () => {
-  test('is the bucket or the error that it stands for', () => {
+  test('unwraps to its bucket, or throws its error', () => {
     const state = freshState();
     expect(unwrapBucket(create(state, 'a'))).toMatchObject({ name: 'a' });
     expect(() => unwrapBucket(create(state, 'a'))).toThrow(

@@ -73,7 +73,7 @@ const codeOf = (answer: MapResponse): string => (answer.ok ? 'ok' : answer.code)
 describe('nodes with the role map', () => {
   const roles: readonly NodeRole[] = ['map'];
 
-  test('decide the map alone from the third on, and hold no data', () => {
+  test('take over group 0 once there are three, and hold no data', () => {
     const cluster = new Cluster(3);
     cluster.add('m1', { roles });
     cluster.add('m2', { roles });
@@ -87,7 +87,7 @@ describe('nodes with the role map', () => {
     expect(cluster.map.groups).toHaveLength(4);
   });
 
-  test('leave it to those with data when there are fewer than three again', () => {
+  test('return group 0 to the data nodes when fewer than three are left', () => {
     const cluster = new Cluster(3);
     for (const id of ['m1', 'm2', 'm3']) cluster.add(id, { roles });
     cluster.settle();
@@ -97,7 +97,7 @@ describe('nodes with the role map', () => {
 });
 
 describe('a node that joins', () => {
-  test('gets a group of its own and a part in others, whose founders stay what they were', () => {
+  test('gets its own group, and joins others without changing their founders', () => {
     const cluster = new Cluster(3);
     expect(cluster.add('n4')).toMatchObject({ ok: true, node: { id: 'n4', ordinal: 3 } });
     expect(cluster.group(4)).toMatchObject({ founders: cluster.group(4).members });
@@ -178,7 +178,7 @@ describe('a spare', () => {
     expect(cluster.nodeIds).toEqual(['n1', 'n3', 'n4']);
   });
 
-  test('is what a replacement must be', () => {
+  test('is the only kind of node that can replace another', () => {
     const cluster = new Cluster(4);
     expect(codeOf(cluster.apply({ change: 'replace-node', id: 'n2', by: 'n4' }))).toBe('WRONG_ARGUMENTS');
     expect(codeOf(cluster.apply({ change: 'replace-node', id: 'n2', by: 'n9' }))).toBe('NOT_FOUND');
@@ -212,7 +212,7 @@ test('a node that has lost its disk is another member', () => {
 });
 
 describe('a node that is configured otherwise', () => {
-  test('is known so, except for its addresses, and once', () => {
+  test('has its settings updated in the map once, but not its addresses', () => {
     const cluster = new Cluster(3);
     const settings = { zone: 'b', weight: 2, positions: [7], virtualNodes: 32 };
     expect(cluster.configure('n2', { ...settings, grpc: 'new:9001' })).toMatchObject({
@@ -226,7 +226,7 @@ describe('a node that is configured otherwise', () => {
     expect(cluster.map.epoch).toBe(epoch);
   });
 
-  test('changes replicas and placement when it is the last to say so', () => {
+  test('changes replicas and placement only when all remaining nodes agree', () => {
     const cluster = new Cluster(4);
     const configured = { replicas: 2, placement: 'ring' } as const;
     for (const id of ['n1', 'n2', 'n3']) {
@@ -238,7 +238,7 @@ describe('a node that is configured otherwise', () => {
     for (const id of [1, 2, 3]) expect(cluster.group(id).members).toHaveLength(2);
   });
 
-  test('is refused what the cluster cannot do, with what it can', () => {
+  test('is rejected if the cluster cannot support its new roles or weight', () => {
     const cluster = new Cluster(2);
     cluster.configure('n1', { roles: ['storage'] });
     expect(codeOf(cluster.configure('n2', { roles: ['storage'] }))).toBe('LAST_NODE');

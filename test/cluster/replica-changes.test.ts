@@ -75,7 +75,7 @@ class Cluster {
 }
 
 describe('the replicas of eventual buckets', () => {
-  test('begin to change with the members of a group, and are there when each new one has reported', () => {
+  test('start changing with the members of a group, and finish when each new replica has reported', () => {
     const cluster = new Cluster(3);
     expect(cluster.map.replicas).toBeUndefined();
     const before = cluster.map.groups.find(({ id }) => id === 1)!.members;
@@ -101,7 +101,7 @@ describe('the replicas of eventual buckets', () => {
     expect(cluster.map.nodes.map(({ id }) => id)).not.toContain('n2');
   });
 
-  test('are asked for by the old ones still when the new ones change again, and who has reported reports again', () => {
+  test('keep the original old set when a new replica is replaced during the change', () => {
     const cluster = new Cluster(3);
     for (const id of ['n4', 'n5'])
       cluster.apply({ change: 'add-node', node: { ...nodeAt(id), spare: true } });
@@ -137,7 +137,7 @@ describe('the replicas of eventual buckets', () => {
     expect(cluster.replicas).toMatchObject({ begun: 0, slots: [], since: cluster.map.epoch });
   });
 
-  test('become as many as groups have members, up to three, unless their number was chosen', () => {
+  test('grow with the cluster up to three, unless n was set', () => {
     const [following, chosen] = [new Cluster(1), new Cluster(1, 1)];
     for (const cluster of [following, chosen])
       for (const id of ['n2', 'n3', 'n4']) cluster.apply({ change: 'add-node', node: nodeAt(id) });
@@ -148,7 +148,7 @@ describe('the replicas of eventual buckets', () => {
     expect(following.replicas).toMatchObject({ begun: 0, counts: [] });
   });
 
-  test('answer as many at a time as was chosen, however large the cluster becomes', () => {
+  test('keep an explicit r and w when n changes, capped at n', () => {
     const join = (cluster: Cluster, ids: readonly string[]): void => {
       for (const id of ids) cluster.apply({ change: 'add-node', node: nodeAt(id) });
     };
@@ -185,7 +185,7 @@ describe('the replicas of eventual buckets', () => {
     expect(grown({})).toMatchObject({ n: 3, r: 2, w: 2 });
   });
 
-  test('are all waited for when their number changes, and none when it is what it was', () => {
+  test('are all awaited when n changes, and no longer when it changes back', () => {
     const cluster = new Cluster(3, 3);
     const update = (n: number): void =>
       cluster.apply({ change: 'update-bucket', name: 'eventual', changes: { n } });

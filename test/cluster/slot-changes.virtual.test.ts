@@ -151,7 +151,7 @@ describe('movements that are paused', () => {
     expect(moves.reduce((sum, { first, last }) => sum + last - first + 1, 0)).toBe(8192);
   });
 
-  test('may have begun once they have gone on, also when they are paused again', () => {
+  test('count as begun after a resume, even if they are paused again', () => {
     const state = new State();
     state.pause(true);
     state.plan({ first: 7, last: 7, group: 2 });
@@ -162,7 +162,7 @@ describe('movements that are paused', () => {
     expect(brief(state.map.moves)).toEqual(['7-7 1>2 #3', '7-7 2>3 #6']);
   });
 
-  test('change nothing when they are paused again, or go on already', () => {
+  test('leave the map unchanged by a redundant pause or resume', () => {
     const state = new State();
     const { map } = state;
     state.pause(false);

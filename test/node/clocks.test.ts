@@ -121,7 +121,7 @@ describe.each(['default', 'eventual'])('in bucket %s a key with one second to li
 
 describe.each(['default', 'eventual'])('in bucket %s a time of day', (bucket) => {
   test.each([-60_000, HOUR_MS])(
-    'is by the clock of the node that is asked, %i ms after a step',
+    'follows the clock of the receiving node, after a clock step of %i ms',
     async (stepMs) => {
       const world = await ClockWorld.started(`${bucket} times`);
       await world.run(world.all[0]!, ['set', 'before', 'v'], { bucket });

@@ -58,8 +58,8 @@ async function withCoordinator(seed: string, options: StartOptions = {}): Promis
   return [world, nodes, coordinator];
 }
 
-describe('what eventual buckets survive', () => {
-  test('is the crash of all nodes right after a bucket was made: each still has what it acknowledged', async () => {
+describe('eventual buckets after crashes and stops', () => {
+  test('keep acknowledged writes if all nodes crash right after their creation', async () => {
     const world = new NodeWorld('young bucket', 3);
     const [first] = await world.startAll(RARE_CHECKPOINTS);
     await world.settled(first!.admin.buckets.create({ ...EVENTUAL_BUCKET, quorum: { n: 3, r: 1, w: 3 } }));
@@ -70,7 +70,7 @@ describe('what eventual buckets survive', () => {
       for (const key of keys(20)) expect(await world.run(node, ['GET', key], EVENTUAL)).toBe(key);
   });
 
-  test('are the maps decided since the last checkpoint: group 0 decides them again on the first one', async () => {
+  test('keep creations and drops since the last checkpoint, which group 0 replays', async () => {
     const world = new NodeWorld('young maps', 3);
     const [first] = await world.startAll(RARE_CHECKPOINTS);
     for (const name of ['a', 'b', 'c'])
@@ -85,7 +85,7 @@ describe('what eventual buckets survive', () => {
     for (const node of nodes) expect(node.status.map()?.epoch).toBe((before?.epoch ?? 0) + 1);
   });
 
-  test('are checkpoints that hold them together with linearizable buckets, and the logs behind', async () => {
+  test('recover together with linearizable buckets from checkpoints and logs', async () => {
     const world = new NodeWorld('checkpoints', 3);
     const [first] = await world.startAll({ buckets: BUCKETS, checkpointIntervalMs: 200 });
     for (const key of keys(40)) {
@@ -105,7 +105,7 @@ describe('what eventual buckets survive', () => {
     }
   });
 
-  test('is a restart with a journal of records whose bucket was dropped', async () => {
+  test('do not replay the journal records of a dropped bucket', async () => {
     const world = new NodeWorld('dropped', 3);
     const [first] = await world.startAll({ buckets: BUCKETS, ...RARE_CHECKPOINTS });
     await world.settled(first!.admin.buckets.create({ ...EVENTUAL_BUCKET, name: 'gone' }));
@@ -123,7 +123,7 @@ describe('what eventual buckets survive', () => {
     }
   });
 
-  test('are no records of a dropped bucket: they leave the disk also when the node stops before the next checkpoint', async () => {
+  test('are removed from the disk if they were dropped just before a crash', async () => {
     const world = new NodeWorld('left behind', 1);
     const often = { buckets: [SPREAD_BUCKET], checkpointIntervalMs: 200 };
     const [node] = await world.startAll(often);
@@ -142,7 +142,7 @@ describe('what eventual buckets survive', () => {
     await world.until('it has left the disk', () => !tables.has(table));
   });
 
-  test('is an orderly stop: what one replica acknowledged from memory is on disk, and so are hints for the others', async () => {
+  test('keep writes with w = 1, and their hints, across a clean stop', async () => {
     const world = new NodeWorld('stop', 3);
     const buckets = [SPREAD_BUCKET, NO_REPAIR];
     const nodes = await world.startAll({ buckets });
@@ -162,7 +162,7 @@ describe('what eventual buckets survive', () => {
     for (const node of [nodes[1]!, nodes[2]!]) expect(await world.run(node, ['GET', 'a'], ONE)).toBe('x');
   });
 
-  test('is a peer that crashes and comes back while writes wait for it: each write ends once', async () => {
+  test('complete each write once while a replica crashes and returns', async () => {
     const world = new NodeWorld('restart', 3);
     const nodes = await world.startAll({ buckets: BUCKETS });
     const bucket = nodes[0]!.data.bucketByName('eventual')!;
@@ -193,7 +193,7 @@ describe('what eventual buckets survive', () => {
     expect(equal()).toBe(true);
   });
 
-  test('is not the failure of the disk: all that waits ends, nothing is acknowledged, and the node says so', async () => {
+  test('acknowledge nothing at a node whose disk has failed, and go on at the others', async () => {
     const world = new NodeWorld('disk', 3);
     const nodes = await world.startAll({ buckets: BUCKETS });
     const disk = world.machines[0]!.disk;
@@ -274,7 +274,7 @@ describe('a map that changes under requests', () => {
     }
   });
 
-  test('is not to be had without a majority: a flush fails, reads and writes go on', async () => {
+  test('needs a majority, so a flush fails without one while reads and writes of one replica go on', async () => {
     const world = new NodeWorld('minority', 3);
     const nodes = await world.startAll({ buckets: BUCKETS });
     expect(await world.run(nodes[0]!, ['SET', 'a', 'x'], EVENTUAL)).toBe('+OK');

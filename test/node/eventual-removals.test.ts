@@ -161,7 +161,7 @@ describe('a value that was replaced while a replica was away', () => {
 });
 
 describe('what is in use', () => {
-  test('stays when a replica that was cut off has given it up meanwhile', async () => {
+  test('stays although a cut-off replica has evicted it as idle', async () => {
     const world = new NodeWorld('cut off', 3);
     const nodes = await world.startAll(IDLE);
     // Several to a slot, written one after the other: most lie below the bound of what their slot loses.

@@ -202,7 +202,7 @@ describe('an eventual bucket with a bound of idle time', () => {
     for (const node of nodes) expect(node.status.eventual.statistics()!.repair.keysMended).toBe(0);
   });
 
-  test('loses what comes back with a replica that was away, once more', async () => {
+  test('evicts idle keys again when a returning replica brings them back', async () => {
     const world = new NodeWorld('away', 3);
     const nodes = await nodesWith(world, { maxIdleMs: 3000 });
     const commands = Array.from({ length: 100 }, (_, i) => ['SET', `k${i}`, 'v']);

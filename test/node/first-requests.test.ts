@@ -23,7 +23,7 @@ function deferDialsTo(id: string): () => void {
   };
 }
 
-test.each(['chord', 'managed'] as const)('a quorum of a %s cluster answers them', async (topology) => {
+test.each(['chord', 'managed'] as const)('a %s node serves early requests', async (topology) => {
   const world = new NodeWorld(`first requests ${topology}`, 4);
   const options: StartOptions = { topology, buckets: [{ ...EVENTUAL_BUCKET, quorum: { r: 2, w: 2 } }] };
   await world.startAll(options);

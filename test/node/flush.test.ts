@@ -57,7 +57,7 @@ async function flush(
 }
 
 describe('a flush', () => {
-  test('of an eventual bucket names the version up to which all goes', async () => {
+  test('of an eventual bucket names the version up to which records are removed', async () => {
     expect(await flush('flushdb', quorumBucket(2))).toEqual({
       isTaken: true,
       flushed: [['bucket 2', 77]],
@@ -71,7 +71,7 @@ describe('a flush', () => {
     expect({ isTaken, flushed, replies }).toEqual({ isTaken: false, flushed: [], replies: [] });
   });
 
-  test('of all buckets goes both ways, whichever bucket is selected', async () => {
+  test('of all buckets covers eventual and linearizable ones, whichever is selected', async () => {
     for (const bucket of BUCKETS) {
       const { flushed, submitted, replies } = await flush('flushall', bucket);
       expect(flushed).toEqual([
@@ -97,7 +97,7 @@ describe('a flush', () => {
     expect(groupsFailed.replies).toEqual([expect.stringMatching(/^-UNKNOWN .*in part/)]);
   });
 
-  test('is refused where this node has no version behind all that is stored', async () => {
+  test('fails with a clock error if the node cannot issue a version above all stored ones', async () => {
     const { isTaken, flushed, replies } = await flush('flushdb', quorumBucket(1), { fence: 0 });
     expect(isTaken).toBe(true);
     expect(flushed).toEqual([]);

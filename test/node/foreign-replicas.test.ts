@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { ForeignReplica } from '../../src/api/http/routes/foreign-replicas.js';
 import { NodeWorld, SPREAD_BUCKET } from '../support/nodes/nodes.js';
 
-test('replicas that are no nodes pull all keys, then those that are written, each at its own pace', async () => {
+test('foreign replicas independently pull all keys, and then the changed ones', async () => {
   const world = new NodeWorld('foreign', 1);
   const [node] = await world.startAll({
     buckets: [{ ...SPREAD_BUCKET, replication: 'primary', primary: { acks: 0 } }],

@@ -82,7 +82,7 @@ describe('a request about some groups alone', () => {
     expect([counts[0]! + counts[1]!, counts[2]]).toEqual([100, 0]);
   });
 
-  test('finishes a run of slots although it is about others by now', () => {
+  test('finishes the slot range of its cursor although the selected groups have changed', () => {
     const groups = new Groups(thirds);
     groups.set(...names(100));
     const mine = names(100).filter((key) => thirds(computeSlot(bytes(key))) === 2);

@@ -32,8 +32,8 @@ function fixture() {
   return { state, tick };
 }
 
-describe('how a node fares', () => {
-  test('is told once a second, as a rate of that second', () => {
+describe('the load report of a node', () => {
+  test('is made once a second, with the request rate of that second', () => {
     const { state, tick } = fixture();
     for (let nowMs = 20; nowMs < 1000; nowMs += 20) {
       state.commands += 10;
@@ -60,7 +60,7 @@ describe('how a node fares', () => {
     expect(tick(2000, 0)).toMatchObject({ loopLagMs: 0 });
   });
 
-  test('counts a late second for as long as it was', () => {
+  test('computes the rate from the elapsed time when a tick is late', () => {
     const { state, tick } = fixture();
     state.commands = 4000;
     expect(tick(4000, 3980)).toMatchObject({ requestsPerSecond: 1000, loopLagMs: 3980 });

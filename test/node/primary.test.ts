@@ -36,7 +36,7 @@ test('a bucket with primaries keeps each write that one replica has, whichever n
   expect(world.failures.size).toBe(0);
 });
 
-test('a person gives the place of a primary to another node, and nothing is lost', async () => {
+test('an ordered failover makes another node the primary, and loses no write', async () => {
   const world = new NodeWorld('named', 3);
   const nodes = await world.startAll(OPTIONS);
   expect(await world.run(nodes[0]!, ['INCR', 'n'], { bucket })).toBe(1);
@@ -98,7 +98,7 @@ describe('a shard with one replica', () => {
     buckets: [{ ...SAFE, name: 'default', primary: { acks } }],
   });
 
-  test('goes on without the replica, and without the primary when a person says so', async () => {
+  test('goes on without the replica, and without the primary after an ordered failover', async () => {
     const world = new NodeWorld('one replica', 2);
     const options = shard(0);
     const [first, second] = await world.startAll(options);

@@ -68,7 +68,7 @@ const groupOf = (key: string): number => (computeSlot(Buffer.from(key)) % 3) + 1
 const firstKey = (request: Request): string => request.args[0]!.toString();
 
 describe('a command over keys', () => {
-  test('is refused when it names none, and helps where it can without one', () => {
+  test('is rejected without a key, except for its HELP', () => {
     const fixture = new Fixture();
     fixture.submit('MGET');
     fixture.submit('OBJECT', 'HELP');
@@ -167,7 +167,7 @@ describe('a command over keys', () => {
     expect(fixture.replies).toEqual([expect.stringMatching(/^-UNKNOWN .*no node leads/)]);
   });
 
-  test('is certainly undone when none of its parts was done', () => {
+  test('fails definitely when all its parts were rejected', () => {
     const fixture = new Fixture();
     fixture.submit('DEL', 'a', 'b');
     fixture.answer(() => ErrorReply.of('NO_LEADER', 'no node leads'));
@@ -273,7 +273,7 @@ describe('where a replication has no logs yet', () => {
     return { fixture, begin };
   }
 
-  test('requests have them begun once, and go on in their order', async () => {
+  test('requests start the logs once, and then run in order', async () => {
     const { fixture, begin } = withoutLogs();
     fixture.submit('SET', 'a', '1');
     fixture.submit('FLUSHDB');
@@ -289,7 +289,7 @@ describe('where a replication has no logs yet', () => {
     ]);
   });
 
-  test('requests fail with what is in the way', async () => {
+  test('requests fail with the error that kept the logs from starting', async () => {
     const { fixture } = withoutLogs();
     fixture.submit('GET', 'a');
     fixture.beginnings[0]!.reject(new QuoinError('NO_LEADER', 'no leader decides'));
@@ -300,7 +300,7 @@ describe('where a replication has no logs yet', () => {
 });
 
 describe('a command with a cursor', () => {
-  test('begins in the group of the first slot and ends nowhere else than in a group', () => {
+  test('starts in the group of the first slot, and is answered even for the largest cursor', () => {
     const fixture = new Fixture();
     fixture.submit('SCAN', '0');
     fixture.submit('SCAN', '18446744073709551615');

@@ -133,7 +133,7 @@ test('when the link does not open, what waits for it is lost, and the sender hea
   expect(say()).toBe(true);
 });
 
-test('nothing waits for a peer that others miss, but it is looked for', () => {
+test('a peer that other nodes miss is dialled, but no message is queued for it', () => {
   missingMs = 7000;
   expect([hub.connected('n3'), hub.silentMs('n3'), say(), dialsToN3()]).toEqual([false, 7000, false, 1]);
   linkToN3().open();

@@ -79,7 +79,7 @@ describe('an outbox', () => {
     ]);
   });
 
-  test('sends nothing when a turn had nothing to say', () => {
+  test('sends no frame when a flush has no messages', () => {
     const { outbox, link } = connected();
     outbox.flush();
     write(outbox, MESSAGE.raft, 1, text('a', 1));

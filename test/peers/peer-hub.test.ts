@@ -121,7 +121,7 @@ function hellosIn(frames: readonly Buffer[]): Hello[] {
 
 const RAFT = { kind: MESSAGE.raft, group: 2, body: Buffer.from('vote') };
 
-describe('who is listened to', () => {
+describe('the checks of incoming frames', () => {
   test('messages of a known node come through, with sender, kind and group', async () => {
     const { env, messages } = await Fixture.serving();
     env.network.connect().deliver(frame({}, [RAFT]));
@@ -192,7 +192,7 @@ describe('who is listened to', () => {
     expect(fixture.told).toEqual([]);
   });
 
-  test('a node of another version is refused, and that is said', async () => {
+  test('a frame of another version closes the link, and is reported', async () => {
     const fixture = await Fixture.serving();
     const link = fixture.env.network.connect();
     const bytes = frame({}, [RAFT]);
@@ -212,7 +212,7 @@ describe('who is listened to', () => {
     expect(stranger.closed).toBe(true);
   });
 
-  test('a boot number that could not stand in a log as a session is none', async () => {
+  test('a boot id that is not a valid session id closes the link', async () => {
     const fixture = await Fixture.serving();
     const link = fixture.env.network.connect();
     link.deliver(frame({ boot: 'AAAAAAAAAAAAAAAA' }, [RAFT]));
@@ -246,7 +246,7 @@ describe('who is listened to', () => {
     ]);
   });
 
-  test('a newer map of a known node is told, once for each frame; an older one is not', async () => {
+  test('a newer map epoch of a known node is reported, and an older one is not', async () => {
     const fixture = await Fixture.serving();
     const link = fixture.env.network.connect();
     link.deliver(frame({ epoch: 4 }, []));
@@ -390,7 +390,7 @@ describe('dialling', () => {
     expect(network.dialsTo('n2:9001')).toBeLessThan(60);
   });
 
-  test('is at once when a link that had been of use breaks', async () => {
+  test('is repeated at once when a long-lived link breaks', async () => {
     const fixture = await Fixture.serving();
     fixture.link('n2').open();
     fixture.env.clock.advance(60_000);
@@ -640,7 +640,7 @@ describe('a peer that has moved', () => {
     },
   );
 
-  test('is not dialled at an address that is none', async () => {
+  test('is not dialled at a malformed address', async () => {
     const fixture = await Fixture.serving();
     fixture.link('n2').end('refused');
     const dials = fixture.env.network.dials.length;
@@ -753,7 +753,7 @@ describe('what is sent', () => {
 });
 
 describe('a hello', () => {
-  test('comes back as it was, and nothing else passes for one', () => {
+  test('round-trips, and is rejected if it is truncated or lacks a field', () => {
     const said = hello('n1', { map: '{"a":1}', wantsAnswer: true });
     expect(decodeHello(encodeHello(said))).toEqual(said);
     const whole = encodeHello(said);

@@ -211,7 +211,7 @@ class Sights {
   }
 }
 
-test('a link that slowly takes a large message needs no way around it, and one that stands still does', () => {
+test('a link that drains slowly gets no relay, and a stalled one does', () => {
   const sights = new Sights();
   const { outbox, rerouted } = sights;
   outbox.sendLarge(MESSAGE.raft, 1, [Buffer.alloc(300 * LIMITS.maxFrameBytes)]);
@@ -225,7 +225,7 @@ test('a link that slowly takes a large message needs no way around it, and one t
   expect(rerouted).toEqual(['n3']);
 });
 
-test('a peer that sends much needs no way around it, however late its next word is, unless it hears nothing', () => {
+test('a peer whose frames arrive gets no relay, unless it reports that it misses this node', () => {
   const sights = new Sights();
   const { rerouted, relays } = sights;
   const receive = (): void => {
@@ -240,7 +240,7 @@ test('a peer that sends much needs no way around it, however late its next word 
   expect(rerouted).toEqual(['n3']);
 });
 
-test('a node that has stood still reads what the others said meanwhile before it looks for ways around them', () => {
+test('a node that was paused reads the pending reports before it chooses a relay', () => {
   const sights = new Sights();
   const { rerouted } = sights;
   const hearAll = (): void => {
@@ -258,7 +258,7 @@ test('a node that has stood still reads what the others said meanwhile before it
   expect(rerouted).toEqual([]);
 });
 
-test('a peer that is silent for a moment is not looked for through one that has said nothing since', () => {
+test('a silent peer is not relayed through a node that has gone silent too', () => {
   const sights = new Sights();
   const { rerouted } = sights;
   sights.pass(1000, () => sights.say('n2', 'n1', 'n3'));

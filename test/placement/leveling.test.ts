@@ -79,7 +79,7 @@ describe('leveling', () => {
     expect(moved(owners, after).length).toBeLessThanOrEqual(SLOT_COUNT / 4);
   });
 
-  test('moves nothing where there is little of anything', () => {
+  test('moves nothing while the excess is below leastExcess', () => {
     const owners = equalRuns(3);
     const amounts = amountsOf({ 10: 3, 20: 3, 30: 3 });
     expect(plan(owners, amounts, 3, { leastExcess: 7 }).owners).toBe(owners);
@@ -116,7 +116,7 @@ function drawn({ seed, skew, used }: { seed: number; skew: number; used: number 
 const PARAMETERS = { seed: 7, numRuns: 20 };
 
 describe('whatever the load', () => {
-  test('no group is left busy that could give a slot away with a gain', () => {
+  test('the busiest group ends within the tolerance, except for indivisible slots', () => {
     fc.assert(
       fc.property(anyLoad, (load) => {
         const amounts = drawn(load);
@@ -146,7 +146,7 @@ describe('whatever the load', () => {
     );
   });
 
-  test('no more moves than there is too much, and none to a group that has enough', () => {
+  test('a plan moves at most the excess load and one more slot', () => {
     fc.assert(
       fc.property(anyLoad, (load) => {
         const amounts = drawn(load);

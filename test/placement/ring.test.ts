@@ -34,7 +34,7 @@ describe('ring placement', () => {
     );
   });
 
-  test('depends on the nodes alone, not on the way to them', () => {
+  test('is the same whether the nodes started together or joined one by one', () => {
     const direct = ring(nodesOf(5), 3);
     const grown = follow(ring, [nodesOf(3), nodesOf(4), nodesOf(5)]).at(-1)!;
     expect(comparable(grown)).toEqual(comparable(direct));

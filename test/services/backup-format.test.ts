@@ -71,7 +71,7 @@ describe('the format of backups', () => {
     expect(end).toMatchObject({ end: { records: 2, pieces: 2 } });
   });
 
-  test('shows every changed byte, and every cut', async () => {
+  test('detects every changed byte and every truncation', async () => {
     for (let at = 0; at < GOLDEN.length; at++) {
       const changed = Buffer.from(GOLDEN);
       changed[at]! ^= 0x21;

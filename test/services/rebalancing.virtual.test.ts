@@ -22,7 +22,7 @@ async function read(world: NodeWorld, node: Node, keys: readonly string[], times
 }
 
 describe('rebalancing', () => {
-  test('by load lets hot slots leave a busy group, and then leaves all where it is', async () => {
+  test('by load moves hot slots out of a busy group, and a second run moves nothing', async () => {
     const world = new NodeWorld('hot slots', 3, { keys: 'spread' });
     const nodes = await world.startAll();
     for (const key of KEYS) await world.run(nodes[0]!, ['SET', key, 'x']);
@@ -109,7 +109,7 @@ describe('rebalancing', () => {
     expect(nodes[0]!.status.map()!.epoch).toBe(epoch);
   });
 
-  test('by bytes evens out what groups hold, and by slots gives each its number again', async () => {
+  test('by bytes evens out the sizes of groups, and by slots their slot counts', async () => {
     const world = new NodeWorld('bytes', 3, { keys: 'spread' });
     const nodes = await world.startAll();
     for (const key of KEYS) await world.run(nodes[0]!, ['SET', key, 'x'.repeat(LARGE_BYTES)]);

@@ -160,7 +160,7 @@ test('a change that two nodes have made for one request counts once', () => {
   expect(mergeMaps(again, late).buckets.map(({ name }) => name)).toContain('b');
 });
 
-test('what nodes report to have counts no more when others have changed the ring before', () => {
+test('reports of filled replicas no longer count after a merge with a concurrent join', () => {
   const isChanging = ({ replicas }: ClusterMap): boolean => (replicas?.begun ?? 0) > 0;
   const joined = (id: string): ClusterMap =>
     withChange(FIRST, `join ${id}`, { change: 'add-node', node: nodeNamed(id) }, false).map;
@@ -250,7 +250,7 @@ test('nodes that two parts take in have ordinals of their own, which no later ch
   ]);
 });
 
-test('a user is what its latest change has made it, also behind changes of the same user elsewhere', () => {
+test('concurrent changes of a user are merged, and a later change overrides them', () => {
   const setUser = (
     map: ClusterMap,
     id: string,

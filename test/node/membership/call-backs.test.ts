@@ -26,7 +26,7 @@ describe.each(['managed', 'chord'] as const)('a %s cluster', (topology) => {
     return world;
   }
 
-  test('lets a node in once it is reached where it says, and says until then what is wrong', async () => {
+  test('admits a node only when its advertised address is reachable, and reports why it waits', async () => {
     const world = await worldOf('newcomer');
     const newcomer = await world.start(2, { ...options, advertise: NOBODY });
     await world.until('it knows why it waits', () => /advertise/.test(newcomer.status.state().reason));

@@ -70,7 +70,7 @@ test('nodes with the role map decide it alone once there are three, also while d
   expect(deciders[0]!.status.map()!.buckets.at(-1)).toMatchObject({ name: 'later' });
 });
 
-test('a node that asks to be let in knows no users before it is', async () => {
+test('a joining node reports its users as unknown until it is admitted', async () => {
   const world = new NodeWorld('users', 2, { keys: 'spread' });
   const newcomer = await world.start(1, JOIN_FIRST);
   await world.pass(1000);

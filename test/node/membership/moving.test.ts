@@ -68,7 +68,7 @@ describe('a node that returns at other addresses', () => {
     expect(addressesIn(nodes[0]!)[1]).toBe('node-1:7101 node-1:8101 node-1:9101');
   });
 
-  test('lets one in again that has lost its disk, and waits where they all were before', async () => {
+  test('readmits a node that has lost its disk and knows only the old addresses', async () => {
     const world = new NodeWorld('all move but the one that waits', 3);
     const nodes = await world.startAll();
     await world.run(nodes[0]!, ['SET', 'greeting', 'hello']);

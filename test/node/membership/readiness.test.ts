@@ -102,7 +102,7 @@ describe('a node that was away, in a cluster with buckets of every replication',
     await expectIn(world, second!, 'after');
   }
 
-  test.each(['stopped', 'lost its disk'])('and has %s is ready when the next one may go', async (how) => {
+  test.each(['stopped', 'lost its disk'])('and has %s is ready once another may stop', async (how) => {
     const { world, nodes } = await cluster(how);
     world.crash(2);
     if (how !== 'stopped') {
@@ -115,7 +115,7 @@ describe('a node that was away, in a cluster with buckets of every replication',
     await expectSafe(world, nodes, third);
   });
 
-  test('and was cut off is ready when the next one may go', async () => {
+  test('and was cut off is ready once another may stop', async () => {
     const { world, nodes } = await cluster('cut off');
     for (const other of [0, 1]) {
       world.fabric.block(2, other);
@@ -129,7 +129,7 @@ describe('a node that was away, in a cluster with buckets of every replication',
     await expectSafe(world, nodes, nodes[2]!);
   });
 
-  test('and is gone has a successor that is ready when the next one may go', async () => {
+  test('and is gone has a replacement that is ready once another may stop', async () => {
     const world = new NodeWorld('successor', 4, { keys: 'spread' });
     const founding = { ...options, join: [0, 1, 2].map((number) => addressOfNode(number)) };
     const nodes = await Promise.all([0, 1, 2].map((number) => world.start(number, founding)));

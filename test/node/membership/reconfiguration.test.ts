@@ -144,7 +144,7 @@ test('a node that loses the storage role migrates its data away, and gets it aga
   await expectAll(world, nodes[3]!);
 });
 
-test('a spare that is none any more stores data; one that has replaced a node is not emptied', async () => {
+test('a spare gets data once it is reconfigured, and keeps it once it has replaced a node', async () => {
   const world = new NodeWorld('spares', 5, { keys: 'spread' });
   const join = world.machines.slice(0, 3).map(({ address }) => address);
   const nodes = await Promise.all(

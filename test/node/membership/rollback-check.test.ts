@@ -70,7 +70,7 @@ describe('an older copy of one member', () => {
     expect(await read(world, third)).toBe('new');
   });
 
-  test('waits for the only one that knows, says so, and leaves nothing behind at the others', async () => {
+  test('waits for the only peer that can confirm it, and does not keep the original from returning', async () => {
     const { world, nodes, newest } = await withOlderCopy('older copy alone');
     world.crash(0, 'keep');
     const copy = await world.start(1, OPTIONS);
@@ -108,7 +108,7 @@ describe('a state from before', () => {
     await expectLostDisk(world, 1, /in group \d this node has acknowledged entry \d+ of term \d+; /);
   });
 
-  test('in which the node was another one is refused', async () => {
+  test('the node rejoined with another data directory is refused', async () => {
     const world = new NodeWorld('renewed', 3, { keys: 'spread' });
     await world.startAll(OPTIONS);
     world.crash(1, 'keep');
@@ -267,7 +267,7 @@ describe('what others say of a node', () => {
     expect(receive('later')).toMatchObject({ code: 'LOST_DISK' });
   });
 
-  test('counts when it comes from the process that speaks for a peer, and from no other', () => {
+  test('counts only if it comes from the accepted process of a peer', () => {
     const { continuity, starts } = fixture(6);
     expect(continuity.receive(hello(), false)).toBeUndefined();
     expect(starts.seen('n2', 'n2')).toBeUndefined();
@@ -284,7 +284,7 @@ describe('what others say of a node', () => {
     expect(continuity.receive(hello({ testimony: now }), true)).toMatchObject({ code: 'LOST_DISK' });
   });
 
-  test('counts while the node waits when it comes from where the node has asked', () => {
+  test('counts during the wait only if it comes from the address that the node has asked', () => {
     const elsewhere = { ...MAP.nodes[1]!, grpc: 'staging:3' };
     for (const [node, isHeard] of [
       [MAP.nodes[1]!, true],
@@ -310,7 +310,7 @@ describe('what others say of a node', () => {
     expect(continuity.receive(hello({ testimony: later }), true)).toMatchObject({ code: 'LOST_DISK' });
   });
 
-  test('is taken at its strictest by a copy: what its node called committed must be there', () => {
+  test('lets a copy open only if it has every entry that the node had reported as committed', () => {
     for (const [lastIndex, opens] of [
       [8, false],
       [9, true],

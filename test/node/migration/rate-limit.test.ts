@@ -38,7 +38,7 @@ test('a pause holds slots where they are, also when all nodes have started again
   for (const key of KEYS) expect(await world.run(nodes[2]!, ['GET', key])).toBe('x');
 });
 
-test('a node gives away no more bytes a second than it may', async () => {
+test('a node sends migrating slots at about moveBytesPerSecond', async () => {
   const valueBytes = 20_000;
   const bytesPerSecond = 200_000;
   const world = new NodeWorld('rate of moves', 3, { keys: 'spread' });

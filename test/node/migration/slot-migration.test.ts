@@ -137,7 +137,7 @@ describe('slots that move while the cluster serves', () => {
     }
   });
 
-  test('arrive whichever node dies meanwhile, and are all that the commands on many keys see', async () => {
+  test('arrive whichever leader dies, and commands over all keys stay correct', async () => {
     const world = new NodeWorld('slots and crashes', 3, { keys: 'spread' });
     const nodes = await world.startAll();
     for (const key of KEYS) await world.run(nodes[0]!, ['SET', key, '0']);

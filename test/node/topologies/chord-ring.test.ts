@@ -214,7 +214,7 @@ describe('a ring without a master', () => {
     await expectAll(world, fifth, 20);
   });
 
-  test('puts together what two parts have changed that could not see each other', async () => {
+  test('merges the changes of both sides when a partition heals', async () => {
     const world = new NodeWorld('parts', 4);
     const nodes = await world.startAll(RING);
     const bucket = (name: string): BucketSpecification => ({ ...BUCKET, name });
@@ -262,7 +262,7 @@ describe('a ring without a master', () => {
   });
 
   test.each([0, 8])(
-    'takes over what nodes have taken in that were removed while they were cut off with %i changes of their own, and lets them go',
+    'keeps the writes of nodes that were removed while cut off with %i map changes, and then stops them',
     async (buckets) => {
       const world = new NodeWorld('given up', 5);
       const nodes = await world.startAll({ ...RING, replicas: 2 });

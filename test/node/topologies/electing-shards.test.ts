@@ -89,7 +89,7 @@ test('members replace a primary that dies or comes back empty, and lose no ackno
   expect(world.failures.size).toBe(0);
 });
 
-test('a person can still give the place of an elected primary to another node', async () => {
+test('an operator can still order a failover from an elected primary', async () => {
   const world = new NodeWorld('handed over', 3);
   const nodes = await world.startAll(fileOf([3]));
   await write(world, nodes[0]!, 0, 5);

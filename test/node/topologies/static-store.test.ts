@@ -59,7 +59,7 @@ describe('a store of two shards with a replica each', () => {
     );
   });
 
-  test('gives the place of a primary that is admitted without its directory to its replica, with all that it has', async () => {
+  test('fails over to the replica without loss when a primary is admitted with an empty directory', async () => {
     const world = new NodeWorld('lost directory', 4);
     const options = { shards: SHARDS, buckets: BUCKETS };
     const nodes = await world.startAll(options);

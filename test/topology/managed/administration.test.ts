@@ -82,7 +82,7 @@ describe('a change of the map', () => {
     await expect(done).rejects.toEqual(failure('UNKNOWN_BUCKET'));
   });
 
-  test('fails as a defect when the refusal is in no registry', async () => {
+  test('fails with INTERNAL when it is rejected with an unknown error code', async () => {
     const fixture = new Fixture();
     fixture.leader = 'n2';
     const done = fixture.administration.submit(CHANGE);

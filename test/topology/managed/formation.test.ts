@@ -97,7 +97,7 @@ describe('forming a cluster', () => {
     expect(new Fixture('n1', { join: [] }).outcome).toBe('formed');
   });
 
-  test('takes its list in any order, and once', () => {
+  test('ignores the order of the join list, and duplicates in it', () => {
     const fixture = new Fixture('n1', { join: ['n3:9001', 'n1:9001', 'n2:9001', 'n3:9001'] });
     fixture.formation.receive(new Fixture('n2').hello());
     fixture.formation.receive(new Fixture('n3').hello());
@@ -266,7 +266,7 @@ describe('a cluster that has formed already', () => {
     expect(fixture.outcome).toBe('WRONG_CLUSTER');
   });
 
-  test('is not found in a map that cannot be read; one of a newer program is told', () => {
+  test('is not joined through a malformed map, and a newer format gives LOG_TOO_NEW', () => {
     const fixture = new Fixture('n1');
     expect(fixture.formation.receive(formed().hello({ map: '{"format":1' }))).toBe(false);
     expect(fixture.outcome).toBe('waiting');

@@ -256,7 +256,7 @@ describe('first nodes of which some are missing', () => {
     expect(clustersAfterLostMap({ forgetsVote: true })).toBe(2);
   });
 
-  test('begin a second cluster where it is forgotten who has been spoken to, and only there', () => {
+  test('begin a second cluster only if they forget their hellos', () => {
     expect(clustersAfterLostHellos({})).toBe(1);
     expect(clustersAfterLostHellos({ forgetsHellos: true })).toBe(2);
   });

@@ -106,7 +106,7 @@ describe('a node that has moved', () => {
 });
 
 describe('a node that is configured otherwise', () => {
-  test('says so until the map agrees, and then what has to be done on the others', async () => {
+  test('submits its settings once, and warns which nodes still differ', async () => {
     const configured = { replicas: 5, placement: 'balanced' } as const;
     const changed = { ...KNOWN, zone: 'b', configured };
     const { configured: said, warnings, tick } = fixture(changed);
