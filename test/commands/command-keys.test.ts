@@ -46,7 +46,7 @@ describe('the keys of a command', () => {
     expect(keysOf(line)).toEqual(keys);
   });
 
-  test('may have one more in front of those that are counted', () => {
+  test('may include an `ownKey` before the counted keys', () => {
     const shape = { firstKey: 3, lastKey: 4, keyStep: 1, ownKey: 1 };
     expect([0, 1, 2].map((n) => keyIndex(shape, n))).toEqual([0, 2, 3]);
     expect(keyCount(shape, 6)).toBe(3);

@@ -194,13 +194,13 @@ describe('OBJECT', () => {
     ]);
   });
 
-  test('explains itself', () => {
+  test('HELP lists the subcommands', () => {
     expect(plain(new TestMachine().run('OBJECT', 'HELP'))).toContain('+ENCODING <key>');
   });
 });
 
 describe('RANDOMKEY', () => {
-  test('comes by every key in time', () => {
+  test('eventually returns every key', () => {
     const machine = new TestMachine();
     const keys = ['a', 'b', 'c', 'd'];
     for (const key of keys) machine.run('SET', key, 'v');
@@ -295,7 +295,7 @@ describe('SCAN', () => {
 
 describe('commands for bits', () => {
   // An exception while the log is applied would end every replica, again and again.
-  test('take as many words as a request may have', () => {
+  test('accept hundreds of thousands of arguments', () => {
     const machine = new TestMachine();
     machine.run('SET', 'k', 'v');
     const run = (name: string, words: readonly string[]): unknown =>

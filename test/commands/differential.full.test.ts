@@ -395,7 +395,7 @@ describe('a real redis-server and the state machine', () => {
     },
   );
 
-  test('answer bad words about bits alike', async () => {
+  test('give the same errors for invalid arguments of BITCOUNT and BITPOS', async () => {
     const machine = new TestMachine();
     for (const store of [redis.client.call.bind(redis.client), machine.run.bind(machine)])
       await store('SET', 'present', 'foobar');

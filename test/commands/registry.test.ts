@@ -36,7 +36,7 @@ const IDS = `1 get, 2 set, 3 del, 4 incr, 5 setnx, 6 setex, 7 psetex, 8 getset, 
 458 georadiusbymember, 459 georadiusbymember_ro`;
 
 describe('the command registry', () => {
-  test('keeps the ids that stand in logs', () => {
+  test('keeps the command ids that logs store', () => {
     const present = ALL_COMMANDS.map(({ id, name }) => `${id} ${name}`);
     expect(present).toEqual(IDS.split(/,\s+/));
   });
@@ -52,7 +52,7 @@ describe('the command registry', () => {
     expect(commandById(99)).toBeUndefined();
   });
 
-  test('gives every command what its scope needs', () => {
+  test('gives each command the key positions, cursor or merge function that its scope needs', () => {
     for (const definition of ALL_COMMANDS) {
       const { name, scope, internal } = definition;
       if (scope === 'keys')

@@ -75,7 +75,7 @@ describe('the reply codec', () => {
     expect(() => decodeReply(Buffer.from([16, 0]))).toThrow(DecodeError);
   });
 
-  test('keeps the constants that are told by identity', () => {
+  test('decodes OK and NULL_ARRAY to the same objects', () => {
     expect(decodeReply(encodeReply(OK))).toBe(OK);
     expect(decodeReply(encodeReply(NULL_ARRAY))).toBe(NULL_ARRAY);
   });
@@ -117,7 +117,7 @@ describe('the reply codec', () => {
     expect(() => decodeReply(deep)).toThrow(DecodeError);
   });
 
-  test('keeps its bytes', () => {
+  test('keeps its wire format', () => {
     const reply = [OK, 300, -1, null, Buffer.from('ab'), -(2n ** 63n), new ErrorReply('WRONG_TYPE', 'E')];
     expect(encodeReply(reply).toString('hex')).toBe(
       '0f0703' +

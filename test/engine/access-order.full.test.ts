@@ -158,7 +158,7 @@ describe('the order of use', () => {
     );
   });
 
-  test('keeps exact order within one order, ties included', () => {
+  test('keeps the exact LRU order of keys that are used at the same time', () => {
     const engine = new MemoryEngine();
     engine.access.track();
     for (const name of ['a', 'b', 'c', 'd']) put(engine, name, 10);
@@ -277,7 +277,7 @@ describe('the memory of an engine under a bound', () => {
   });
 });
 
-describe('who is given up', () => {
+describe('the choice of keys to evict', () => {
   const HOT = Array.from({ length: 200 }, (_, i) => `hot${i}`);
 
   /** Keys in steady use, then a scan that writes and reads thousands of others once; evicts down to 1000 keys. */
@@ -326,7 +326,7 @@ describe('who is given up', () => {
     expect(frequency()).toBe(0);
   });
 
-  test('what was once used often and is used no more goes before what is used now, under lfu', () => {
+  test('lfu evicts a formerly hot key before one that is in use now', () => {
     const engine = new MemoryEngine();
     const { access } = engine;
     access.track();

@@ -8,7 +8,7 @@ function restored(bytes: Buffer): DamageTracker {
 }
 
 describe('what is known of damage', () => {
-  test('comes back from its note', () => {
+  test('is restored from its encoded note', () => {
     const damage = new DamageTracker();
     damage.addRange(0, 2 ** 40);
     damage.add(2 ** 41, Buffer.from('key'), 7);

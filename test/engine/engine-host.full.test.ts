@@ -250,7 +250,7 @@ describe('buckets of the engine host', () => {
     expect(() => machine.host.openInternal('7')).toThrow(/has an invalid name/);
   });
 
-  test('what waits there of a slot is known to be damaged, also after the next checkpoint', async () => {
+  test('damage in the staged records of a slot is still known after the next checkpoint', async () => {
     const machine = new Machine();
     const key = Buffer.from('\0key');
     // Buckets share the table, so a record's key hash is not the hash of its stored key.

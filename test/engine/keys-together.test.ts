@@ -31,7 +31,7 @@ function checkpoint(host: EngineHost): Promise<void> {
 }
 
 test.each(ENGINES)(
-  '%s finds them again after a restart, misses none that is absent, and drops them',
+  '%s finds exactly the stored keys of a one-slot bucket after a restart, and can drop it',
   async (engine) => {
     const directory = createTestDirectory();
     const bucket = { id: 7, name: 'ledger', engine, slot: 5 };
@@ -56,7 +56,7 @@ test.each(ENGINES)(
   },
 );
 
-test('memory moves them together when it has become sparse', async () => {
+test('the memory engine compacts a sparse one-slot bucket without losing keys', async () => {
   const directory = createTestDirectory();
   const host = await openHost(directory);
   const engine = host.open({ id: 7, name: 'ledger', engine: 'memory', slot: 5 });

@@ -48,7 +48,7 @@ function empty() {
 }
 
 describe('the memory engine of merged records', () => {
-  test('is what a bucket in memory gets whose records merge, and no other', () => {
+  test('is used only for memory buckets with mergesRecords', () => {
     const { host } = new MergedMachine();
     const named = { name: 'b', engine: 'memory' } as const;
     expect(host.open({ ...named, id: 1, mergesRecords: true })).toMatchObject({ isMerged: true });
@@ -99,7 +99,7 @@ describe('the memory engine of merged records', () => {
     expect(machine.durable()).toEqual({ b: 'again, and older@5', c: '1@10' });
   });
 
-  test('a removed key that is there again, and older, while the checkpoint runs, is on the disk as it is then', async () => {
+  test('a removed key that returns with an older version during a checkpoint is stored with it', async () => {
     const machine = new MergedMachine();
     merge(machine.engine(), 'a', '1', 10);
     await machine.checkpoint();

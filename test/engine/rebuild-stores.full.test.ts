@@ -116,7 +116,7 @@ test.each([
   expect(() => host().note('group/1')).toThrow(expect.objectContaining({ code: 'CHECKPOINT_DAMAGED' }));
 });
 
-test('without the notes of the last checkpoint all is as of the one before it', async () => {
+test('a rebuild falls back to the previous checkpoint if the notes of the last one are lost', async () => {
   const engines = host();
   const engine = engines.open(BUCKET);
   const { keyHash, key } = writeOf('key', '');

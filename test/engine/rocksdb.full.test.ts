@@ -76,7 +76,7 @@ test('a damaged file is reported with the code that a damaged LMDB file has', as
   removeDirectory(directory);
 });
 
-test('a store that is gone, or of another time than the one beside it, is refused', async () => {
+test('a RocksDB store that is missing, or out of step with the home store, is rejected', async () => {
   const directory = temporaryDirectory();
   const own = join(directory, 'rocksdb');
   const copy = join(directory, 'copy');

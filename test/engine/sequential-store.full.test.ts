@@ -366,7 +366,7 @@ describe('the files of memory engines', () => {
     removeDirectory(copy);
   });
 
-  test('are told apart where they are damaged: each key has its newest value, or is known to be damaged', async () => {
+  test('with damage give each key its newest value, or report the key as damaged', async () => {
     await start();
     for (const write of writesOf(1500, 'first')) put(write);
     await checkpoint();

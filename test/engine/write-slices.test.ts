@@ -63,7 +63,7 @@ describe('a long run of writes', () => {
     expect(events).toEqual(['timer', 'slice']);
   });
 
-  test('rests after a slice until as much is due as is done', async () => {
+  test('pauses after a slice while it is ahead of its schedule', async () => {
     const fixture = new Fixture();
     fixture.pause(10);
     expect(await fixture.pass(1000)).toBe(false);

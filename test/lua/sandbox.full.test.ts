@@ -60,7 +60,7 @@ describe('a script cannot leave its world', () => {
     expect(reply).toContain(`Script attempted to access nonexistent global variable '${name}'`);
   });
 
-  test('words of JavaScript are names like others', () => {
+  test('JavaScript keywords are ordinary Lua names', () => {
     expect(
       world.show(
         'local var,let,this,class,new,eval,arguments=1,2,3,4,5,6,7 return {var,let,this,class,new,eval,arguments}',

@@ -110,7 +110,7 @@ function damage(world: NodeWorld, number: number, random: SeededRandom): void {
 }
 
 // Orders of events in which members had to take the state of one whose records were damaged, or to put a log together from single entries.
-test.each(variants([12, 39, 52, 68, 135], 2))('what another node has is not lost (%i)', async (seed) => {
+test.each(variants([12, 39, 52, 68, 135], 2))('damage on all nodes loses no write (%i)', async (seed) => {
   const world = new NodeWorld(`everywhere ${seed}`, 3);
   const random = new SeededRandom(`everywhere ${seed}`);
   const clients = new Clients(world, random);

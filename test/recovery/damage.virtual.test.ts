@@ -84,7 +84,7 @@ const COMMANDS: readonly (readonly [bucket: string, words: readonly Word[], answ
 ];
 
 test.each(COMMANDS)(
-  'in bucket %s %j is answered as if nothing had happened',
+  'in bucket %s, %j on a damaged record gets the right reply, and the record is repaired',
   async (bucket, words, answer) => {
     const scene = await stored(words.join(), bucket, '7');
     const { world, nodes, owner } = scene;

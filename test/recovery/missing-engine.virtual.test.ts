@@ -9,7 +9,7 @@ const checkEngine = (kind: EngineKind): void => {
 };
 const BUCKET = { ...SPREAD_BUCKET, name: 'archive', engine: 'rocksdb' as const };
 
-test('a bucket that asks for it is not created, and the node goes on', async () => {
+test('a bucket that needs a missing engine is not created, and the node goes on', async () => {
   const world = new NodeWorld('missing engine', 1);
   const [node] = await world.startAll({ checkEngine });
   await expect(world.settled(node!.admin.buckets.create(BUCKET))).rejects.toMatchObject({
@@ -19,7 +19,7 @@ test('a bucket that asks for it is not created, and the node goes on', async () 
   expect(await world.run(node!, ['set', 'a', '1'])).toBe('+OK');
 });
 
-test('a node whose configuration asks for it does not start', async () => {
+test('a node whose configuration needs a missing engine does not start', async () => {
   const world = new NodeWorld('missing engine at the start', 1);
   const starting = world.start(0, { checkEngine, buckets: [SPREAD_BUCKET, BUCKET] });
   await expect(starting).rejects.toMatchObject({ code: 'PACKAGE_MISSING' });

@@ -46,7 +46,7 @@ async function expectEqualReplicas(world: NodeWorld): Promise<void> {
 describe.each(variants(['interval', 'never'] as const))('with storage.sync: %s', (sync) => {
   const options = { ...OPTIONS, sync };
 
-  test('a node that loses power comes back by itself, and all has what was acknowledged', async () => {
+  test('a node that loses power recovers by itself, and no acknowledged write is lost', async () => {
     const { world, nodes } = await worldOf(`one ${sync}`, options);
     for (let value = 0; value < 20; value++)
       expect(await world.run(nodes[0]!, ['SET', `key-${value}`, String(value)])).toBe('+OK');

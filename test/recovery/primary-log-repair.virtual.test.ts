@@ -220,7 +220,7 @@ describe('a primary whose log begins behind its state', () => {
     return older;
   }
 
-  test('gives its place to a replica, and gets the state from that', async () => {
+  test('fails over to a replica, and gets the state from it', async () => {
     const world = new NodeWorld('older store', 2);
     world.contents[0]!.putBack(await withShortLog(world));
     const [node] = await startAgain(world, [0], options);
@@ -228,7 +228,7 @@ describe('a primary whose log begins behind its state', () => {
     expect(node!.admin.failovers.getPrimary(1)).toBe('shard0-replica1');
   });
 
-  test('does so when its whole store is gone, too', async () => {
+  test('also fails over when its whole store is gone', async () => {
     const world = new NodeWorld('no store', 2);
     await withShortLog(world);
     world.contents[0]!.putBack(new SimulatedDiskContents());
@@ -238,7 +238,7 @@ describe('a primary whose log begins behind its state', () => {
   });
 
   test.each([0, 1])(
-    'leaves it to a person, at any node, when the replica was away for too long (node %i)',
+    'waits for an ordered failover if the replica was away for too long (ordered at node %i)',
     async (asked) => {
       const world = new NodeWorld('replica behind', 2);
       const [node] = await world.startAll(options);

@@ -42,7 +42,7 @@ const written = fc.record({
 });
 
 describe('the keys of an entry, read ahead', () => {
-  test('are told command by command, whatever stands between them', () => {
+  test('yield the key hash of each command in order', () => {
     const engine = new MemoryEngine();
     fc.assert(
       fc.property(fc.array(written, { maxLength: 300, size: 'max' }), (commands) => {
@@ -80,7 +80,7 @@ describe('the keys of an entry, read ahead', () => {
     expect(engines.map(({ fetched }) => fetched)).toEqual([[tokens.slice(0, 30)], [tokens.slice(30)]]);
   });
 
-  test('are there for each command and no more', () => {
+  test('throw when more are requested than the entry has commands', () => {
     const ahead = new KeyPrefetcher(() => undefined);
     ahead.begin(payloadOf([{ session: 'ffffffffffffffff', bucketId: 0, args: [] }]));
     expect(ahead.next()).toBe(NO_KEY_HASH);

@@ -142,7 +142,7 @@ describe('the command that was given a version', () => {
     }
   });
 
-  test('is told by the version itself where entries were counted', () => {
+  test('is computed from the version where versions were counted by entry', () => {
     const versions = new LogVersions();
     versions.restoreCounted(0);
     expect(versions.findCommand(5 * 4096 + 3)).toEqual({ index: 5, position: 3 });

@@ -31,7 +31,7 @@ function written(line: string, into = bucket): string {
 }
 
 describe('the commands of eventual buckets', () => {
-  test('have a use that agrees with what they are', () => {
+  test('have an `inEventualBuckets` that agrees with their scope and `isWrite`', () => {
     for (const definition of ALL_COMMANDS) {
       const use = definition.inEventualBuckets;
       // Eventual buckets have no collections.
@@ -74,7 +74,7 @@ describe('the commands of eventual buckets', () => {
       expect(written(line)).toBe(`k= until ${DELETED_MS}`);
   });
 
-  test('options that make a write look at what is there are refused, and so is all that reads before it writes', () => {
+  test('conditional writes and commands that read before they write get READ_MODIFY_WRITE', () => {
     for (const line of [
       'set k v NX',
       'set k v XX',
@@ -130,7 +130,7 @@ describe('the commands of eventual buckets', () => {
     expect(replyToWrite(command('quoin.put'), absent)).toBe(1234);
   });
 
-  test('a request without its quorum says what is known of it', () => {
+  test('each reason for a failed quorum request has its error code', () => {
     expect(failedWrite('unreachable').code).toBe('QUORUM_UNREACHABLE');
     expect(failedWrite('timeout').code).toBe('OUTCOME_UNKNOWN');
     expect(failedWrite('overloaded').code).toBe('OVERLOADED');
@@ -182,7 +182,7 @@ describe('a read of one key of an eventual bucket', () => {
     expect(answer('ttl k', { ...live, expiresAtMs: 0 })).toBe(-1);
   });
 
-  test('its key is where the command has it', () => {
+  test('getReadKey finds the key, also after a subcommand', () => {
     expect(getReadKey(command('get'), [bytes('k')])).toEqual(bytes('k'));
     expect(getReadKey(command('object'), [bytes('ENCODING'), bytes('k')])).toEqual(bytes('k'));
     expect(getReadKey(command('object'), [bytes('HELP')])).toBeUndefined();

@@ -253,7 +253,7 @@ describe('a flush of an eventual bucket', () => {
 });
 
 describe('a version that a flush or a purge covers', () => {
-  test('is refused with the version above which a writer is taken', () => {
+  test('is rejected, and the store reports the version that a write must exceed', () => {
     const machine = new StoreMachine();
     const flushedThrough = versionAgo(-50);
     machine.store.openBucket(quorumBucket(1, 'memory', { flushedThrough }));

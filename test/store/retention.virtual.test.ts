@@ -32,7 +32,7 @@ function has(engine: MemoryEngine, name: string): boolean {
   return engine.get(computeKeyHash(key), key) !== undefined;
 }
 
-describe('the keeper of a bound of memory', () => {
+describe('the enforcer of maxMemory', () => {
   for (const eviction of ['lru', 'lfu'] as const) {
     test(`holds it within 5 % through many writes of changing sizes, with ${eviction}, and uses it`, () => {
       const bound = 3 * MIB;
@@ -121,7 +121,7 @@ describe('the keeper of a bound of memory', () => {
   });
 });
 
-describe('the keeper of a bound of idle time', () => {
+describe('the enforcer of maxIdle', () => {
   test('removes what was not used for as long, and not a moment earlier', () => {
     const { engine, keeper } = keeperOf({ maxIdleMs: 500 });
     put(engine, 'a', Buffer.alloc(1), 1);
@@ -162,12 +162,12 @@ describe('the keeper of a bound of idle time', () => {
 });
 
 describe('bounds', () => {
-  test('need an engine that knows who was used when', () => {
+  test('need an engine that tracks accesses', () => {
     const policy: RetentionPolicy = { maxIdleMs: 1, maxMemoryBytes: 0, eviction: 'lru' };
     expect(RetentionEnforcer.of({ engine: new ReferenceEngine(), policy })).toBe(undefined);
   });
 
-  test('are none when nothing is bounded', () => {
+  test('are absent when maxIdle and maxMemory are both 0', () => {
     expect(isBounded(undefined)).toBe(false);
     expect(isBounded({ maxIdleMs: 0, maxMemoryBytes: 0, eviction: 'lfu' })).toBe(false);
     expect(isBounded({ maxIdleMs: 1, maxMemoryBytes: 0, eviction: 'noeviction' })).toBe(true);
@@ -192,7 +192,7 @@ describe('quoin.evict', () => {
     expect(machine.control('quoin.evict', 'a', 1, 'b')).toMatchObject({ code: 'WRONG_ARGUMENTS' });
   });
 
-  test('gives a bucket with bounds its keeper as the log says, and takes it away', () => {
+  test('a bounded bucket has its enforcer after a restore, and none after a reset', () => {
     const policy: RetentionPolicy = { maxIdleMs: 60_000, maxMemoryBytes: 0, eviction: 'noeviction' };
     const bounded = { ...bucketOf(0), retention: policy };
     const machine = new TestMachine({ engine: () => new MemoryEngine(), buckets: [bounded] });

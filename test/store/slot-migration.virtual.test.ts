@@ -20,7 +20,7 @@ const SLOT = computeSlot(bytes('k'));
 const MOVE = { slot: SLOT, move: 300 };
 
 describe('a slot that moves', () => {
-  test('is written into logs as it always was', () => {
+  test('keeps the byte format of its log entries', () => {
     const source = new TestMachine({ keys: 'spread' });
     source.run('SET', 'k', 'v');
     expect(encodeFreeze([MOVE]).toString('hex')).toBe('020101000000cd1dac02');
@@ -129,7 +129,7 @@ describe('slots that move between groups which share engines', () => {
             },
         ),
     ],
-  ])('are found out when %s', (_bug, plant) => {
+  ])('fail the check when %s', (_bug, plant) => {
     const restore = plant();
     try {
       const isFound = (seed: number): boolean => {

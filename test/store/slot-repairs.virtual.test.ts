@@ -110,7 +110,7 @@ describe('a slot that is missing', () => {
     },
   );
 
-  test('gets from another replica, and from what the log had meanwhile, what all hold', () => {
+  test('catches up from the copy of another replica and the later log entries', () => {
     const pair = new Pair();
     const { whole, other } = pair;
     pair.run('SET', 'k', 1);

@@ -82,7 +82,7 @@ describe('a slot that is copied in parts while commands change it', () => {
   });
 
   test.each([500, 1e6])(
-    'is so too when it is sent in sorted runs, with %i bytes for noted keys',
+    'ends as a consistent copy when it is sent in sorted runs, with %i bytes for tracked keys',
     (maxTrackedChangeBytes) => {
       onTestFinished(changeLimits({ maxUnsortedKeys: KEYS / 2, maxTrackedChangeBytes }));
       fc.assert(

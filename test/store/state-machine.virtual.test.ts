@@ -540,7 +540,7 @@ describe('a snapshot', () => {
 });
 
 describe('the slots of a group', () => {
-  test('are runs, read off the map', () => {
+  test('are listed as ranges from the slot owners of the map', () => {
     const owners = new Uint16Array(SLOT_COUNT).fill(2);
     owners.fill(1, 10, 20);
     owners.fill(1, 30, 31);

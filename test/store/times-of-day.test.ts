@@ -52,11 +52,11 @@ describe('a time of day on a clock that is ahead', () => {
     ['quoin.get', [Buffer.from('v'), 7, AT_MS + AHEAD_MS], [Buffer.from('v'), 7, AT_MS]],
     ['quoin.get', [Buffer.from('v'), 7, 0], [Buffer.from('v'), 7, 0]],
     ['quoin.get', null, null],
-  ])('is brought back in the answer of %s', (name, reply, expected) => {
+  ])('is converted back in the reply of %s', (name, reply, expected) => {
     expect(translated([name, 'k'])?.restore?.(reply)).toEqual(expected);
   });
 
-  test('is brought there and back within a transaction', () => {
+  test('is converted in the arguments and replies of a transaction', () => {
     const queue = (...words: Word[]) => ({
       bucketId: 3,
       definition: command(String(words[0])),
@@ -76,7 +76,7 @@ describe('a time of day on a clock that is ahead', () => {
   });
 });
 
-test('clocks that differ by little are held for equal, and a difference is steady', () => {
+test('ClockDifference ignores small differences and jitter', () => {
   const difference = new ClockDifference();
   expect([3, -60, 99, 60_000, 60_040, 59_960, 60_150, 40].map((ms) => difference.of(ms))).toEqual([
     0, 0, 0, 60_000, 60_000, 60_000, 60_150, 0,

@@ -113,7 +113,7 @@ describe('a transaction over a key that was absent', () => {
     expect(passes(machine, position)).toBe(false);
   });
 
-  test('does not mind that it had expired already and is removed only now', () => {
+  test('passes if the key had expired before the watch and is removed only now', () => {
     const machine = new TestMachine({ keys: 'spread' });
     machine.run('SET', KEY, 'v', 'PX', 10);
     machine.nowMs += 10;
@@ -121,7 +121,7 @@ describe('a transaction over a key that was absent', () => {
     expect(passes(machine, position)).toBe(true);
   });
 
-  test('does not mind older keys of its slot that go, nor younger ones of others', () => {
+  test('passes if older keys of its slot, or newer keys of other slots, are deleted', () => {
     const machine = new TestMachine({ keys: 'spread' });
     machine.run('SET', '{t}older', 'v');
     const position = watch(machine);

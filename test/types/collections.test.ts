@@ -321,7 +321,7 @@ test('a scan finds each member that is there all the time, whatever comes and go
   expect(missed).toEqual([]);
 });
 
-test('lists of values show what a collection is', () => {
+test('a range read with values shows the type and size of a collection', () => {
   const store = new TestMachine({ buckets: [{ ...bucketOf(0), slot: SLOT_COUNT - 1 }] });
   store.run('hset', 'h', 'f', 'v');
   const reply = store.run('quoin.range', '0', '', '', 'up', 10, 'values');

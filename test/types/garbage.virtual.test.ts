@@ -87,7 +87,7 @@ test('many short elements that are removed do not hide few long ones', () => {
   expect(countHashes(store.machine)).toBe(1);
 });
 
-test('a replica that restarts, or gets the slot, discounts the same', () => {
+test('a replica that restarts, or gets the slot, does not count a deleted hash either', () => {
   const store = createStore();
   fill(store, '{a}hash');
   fill(store, '{a}kept');

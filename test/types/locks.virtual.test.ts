@@ -164,7 +164,7 @@ describe.each([
     });
   });
 
-  test('is void for all when its record is deleted', () => {
+  test('is lost for its holder and its waiters when its record is deleted', () => {
     const machine = machineOf();
     const [holder, next] = clientsOf(machine, 2) as [LockClient, LockClient];
     for (const client of [holder, next]) client.ask();

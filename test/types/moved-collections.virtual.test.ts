@@ -24,7 +24,7 @@ describe('collections in slots that move', () => {
       'two collections get the same id',
       () => patchMethod(ElementSpace.prototype, 'newId', () => () => Buffer.alloc(10, 1)),
     ],
-  ])('are found out when %s', (_bug, plant) => {
+  ])('fail the check when %s', (_bug, plant) => {
     const restore = plant();
     try {
       const isFound = (seed: number): boolean => {

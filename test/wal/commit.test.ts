@@ -69,7 +69,7 @@ describe.each(['blocking', 'background'] as const)('A commit (%s)', (syncStrateg
     expect(harness.log.group(1).lastIndex()).toBe(3);
   });
 
-  it('tells a full disk', () => {
+  it('fails with DISK_FULL on a full disk, and keeps failing once space is freed', () => {
     const harness = new LogHarness({ syncStrategy });
     harness.log.append(1, [entry(1, 1)]);
     expect(harness.commit()).toBeUndefined();
@@ -293,7 +293,7 @@ describe('A large batch', () => {
       expect(harness.commit()).toMatchObject({ code: 'DISK_FAILED' });
     });
 
-    it('is told of a close meanwhile, once', () => {
+    it('fails once with SHUTTING_DOWN if the log is closed meanwhile', () => {
       const harness = atTheEndOfASegment();
       const outcomes: (Error | undefined)[] = [];
       harness.log.commit((error) => outcomes.push(error));

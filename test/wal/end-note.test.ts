@@ -28,7 +28,7 @@ function expectRejection(harness: LogHarness, message: string | RegExp): void {
   expect(harness.disk.snapshot()).toEqual(before);
 }
 
-describe('a log that ends before it did', () => {
+describe('a log that has lost its end', () => {
   test.each([
     ['its last byte', (bytes: Buffer) => bytes.subarray(0, -1)],
     ['half of it', (bytes: Buffer) => bytes.subarray(0, bytes.length / 2)],
@@ -83,7 +83,7 @@ describe("another node's log", () => {
     expectRejection(harness, "a segment of another node's log");
   });
 
-  test('is refused though neither says whose it is', () => {
+  test('is refused even if neither log names its owner', () => {
     const { owner: _, ...unowned } = OPTIONS;
     const harness = new LogHarness(unowned);
     append(harness, 1, 5);
@@ -112,7 +112,7 @@ describe('the note of the end', () => {
     expect(harness.log.group(1).lastIndex()).toBe(10);
   });
 
-  test('is missed when it is gone or says nothing', () => {
+  test('keeps the log from opening if it is missing or zeroed', () => {
     const harness = logOf(3);
     const whole = harness.disk.snapshot();
     harness.disk.tamper(END_PATH, (bytes) => bytes.fill(0));

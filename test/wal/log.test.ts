@@ -38,7 +38,7 @@ describe('A log', () => {
     });
   });
 
-  it('tells appended entries at once, and after a restart what was committed', () => {
+  it('returns appended entries at once, and only the committed ones after a restart', () => {
     const harness = new LogHarness();
     harness.log.append(1, entries(1, 4, 1));
     harness.log.append(7, [entry(1, 5, '')]);
@@ -307,7 +307,7 @@ describe('Segments', () => {
     expect(harness.restart().group(5).recovered.hardState.term).toBe(3);
   });
 
-  it('gives a copied entry back as it is when another took its place while the copy was written', () => {
+  it('return the new entry if an entry was replaced while it was copied forward', () => {
     const harness = new LogHarness({ segmentBytes: 4 * 1024 * 1024, relocationBytes: 2048, cacheBytes: 0 });
     const { log } = harness;
     log.append(1, entries(1, 3, 1));

@@ -239,7 +239,7 @@ describe('Damage', () => {
     expect(entriesOf(harness).length).toBeGreaterThan(0);
   });
 
-  it('is the loss of a segment that a large batch began, and not a death before that was named', () => {
+  it('is the loss of a segment that a large batch began, but not a crash before it was recorded', () => {
     const harness = new LogHarness({ segmentBytes: 2048 });
     harness.log.append(1, [entry(1, 1, Buffer.alloc(3000, 1))]);
     harness.commit();
@@ -272,7 +272,7 @@ describe('Damage', () => {
     expectDamage(harness, /no segment is there/);
   });
 
-  it('is a record of the reach that says nothing; one of a newer version is refused as such', () => {
+  it('is a malformed record of the newest segment, while a newer format gives LOG_TOO_NEW', () => {
     for (const text of ['', 'null', '{"format":1}', '{"format":1,"newestSegment":"1"}']) {
       const { harness } = logOf(['first']);
       harness.disk.replace(REACH_PATH, Buffer.from(text));
@@ -339,7 +339,7 @@ describe('A directory that holds something else', () => {
     refused([['family-photo.jpg', Buffer.from('...')]], 'FOREIGN_DIRECTORY');
   });
 
-  it('is refused when a file has the name of a segment but is none', () => {
+  it('is refused when a foreign file has the name of a segment', () => {
     refused(
       [['0000000001.log', Buffer.from('2026-11-20 INFO server started, listening on port 80\n')]],
       'FOREIGN_DIRECTORY',
@@ -371,7 +371,7 @@ describe('A directory that holds something else', () => {
 });
 
 describe('A repair that fails', () => {
-  it('is the error of opening, and the next opening repairs', () => {
+  it('fails the opening of the log, and is repeated by the next one', () => {
     const { harness, starts } = logOf(['first', 'second'], { fillBytes: 512 });
     harness.disk.tamper(ONE, (bytes) => bytes.fill(0xee, starts[1]! + 5, starts[2]));
     harness.disk.failSyncs = true;

@@ -109,7 +109,7 @@ describe('a history on disk', () => {
     expect(replica.after(100)).toBe('gone');
   });
 
-  test('begins again with a state to which it does not lead', () => {
+  test('starts over when the node restarts with the state of another replica', () => {
     const replica = new Replica();
     replica.put('a');
     replica.store('state');
@@ -173,7 +173,7 @@ describe('a history on disk', () => {
     expect(replica.after(101)).toBe('b');
   });
 
-  test('gives its room back when the bucket does not ask for it any more', () => {
+  test('frees its disk space when historyBytes is removed from the bucket', () => {
     const replica = new Replica();
     for (let i = 0; i < 30; i++) {
       replica.put(`${i}`, 100_000);
